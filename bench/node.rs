@@ -32,7 +32,7 @@ use gtstore::wire::codec::Writer;
 use gtstore::wire::frame::Decoder;
 use gtstore::wire::manager::ManagerToNode;
 use gtstore::wire::pack::Packer;
-use gtstore::wire::peer::{PeerRequest, Worth};
+use gtstore::wire::peer::{PeerRequest, TimeLeft};
 use gtstore::wire::{Message, encode_table};
 use std::array::from_fn;
 use std::time::Duration;
@@ -227,9 +227,9 @@ impl Cluster {
         let (mut asked, mut answered) = (0, 0);
         while answered < count {
             while asked < count && asked - answered < args.batch as u64 {
-                let worth = Worth { ttl_ms: 2000, sent_us: self.now_us };
+                let time_left = TimeLeft { ttl_ms: 2000, sent_us: self.now_us };
                 let (node, client) = (asked as usize % NODES, asked as usize / NODES % CLIENTS);
-                let message = ClientRequest::Data { worth, request: request(asked) };
+                let message = ClientRequest::Data { time_left, request: request(asked) };
                 self.clients[node][client].0.send(RequestId(asked), &message);
                 asked += 1;
             }

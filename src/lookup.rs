@@ -105,7 +105,7 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         self.entries.get_mut(place).map(|entry| &mut entry.1)
     }
 
-    /// Where the key's entry would be marked: for [`glance`](Self::glance).
+    /// Where the key's entry would be marked: for [`prefetch`](Self::prefetch).
     #[must_use]
     pub fn bucket(&self, key: &K) -> usize {
         self.bucket_of(self.hasher.hash_one(key))
@@ -114,7 +114,7 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
     /// Reads a mark there, so that it is in the processor's cache when the key is asked for. The number returned
     /// says nothing.
     #[must_use]
-    pub fn glance(&self, bucket: usize) -> u64 {
+    pub fn prefetch(&self, bucket: usize) -> u64 {
         self.buckets.get(bucket).map_or(0, |Bucket([mark, ..])| mark.number.into())
     }
 

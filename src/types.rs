@@ -8,6 +8,9 @@ use std::time::Duration;
 /// The longest-lived bytes of a request: a key, as it came from the wire.
 pub type Key = bytes::Bytes;
 
+/// The keys of one keyspace in one sector: the unit in which data is stored, compared and moved.
+pub type Shard = (KeyspaceId, SectorId);
+
 /// A storage node, unique in its cluster and never reused. 0 is "no node".
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct NodeId(pub u32);

@@ -10,7 +10,7 @@ use crate::limits::{CLIENT_ASK_AGAIN_MS, CLIENT_GRACE_MS, CLIENT_HOP_MS, REQUEST
 use crate::types::{Epoch, Instant, Now, OpId, RequestId};
 use crate::wire::client::{ClientRequest, DataRequest};
 use crate::wire::hello::Server;
-use crate::wire::peer::Worth;
+use crate::wire::peer::TimeLeft;
 
 impl Client {
     /// Finds a server for a row that has none.
@@ -248,16 +248,16 @@ impl Client {
         let left_ms = row.deadline.ms_left(now.mono);
         // A little less than we wait ourselves, or a server's last word would come too late.
         let ttl_ms = left_ms - (left_ms / 10).min(CLIENT_GRACE_MS);
-        let worth = Worth { ttl_ms, sent_us: self.time.to_true(now.mono).0 };
+        let time_left = TimeLeft { ttl_ms, sent_us: self.time.to_true(now.mono).0 };
         let message = match &mut row.job {
             Job::Read { terms } | Job::ReadToDelete { terms, .. } => {
                 terms.direct = direct;
-                ClientRequest::Data { worth, request: DataRequest::Get { terms: terms.clone() } }
+                ClientRequest::Data { time_left, request: DataRequest::Get { terms: terms.clone() } }
             }
             Job::Write { terms, write, .. } => {
                 terms.direct = direct;
                 let request = DataRequest::Put { terms: terms.clone(), write: write.clone() };
-                ClientRequest::Data { worth, request }
+                ClientRequest::Data { time_left, request }
             }
             Job::Ask { request, .. } => request.clone(),
         };

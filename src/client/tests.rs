@@ -300,7 +300,7 @@ fn a_refusal_near_the_end_is_the_answer_not_a_retry_that_may_be_lost() {
     let mut world = World::new(Routing::Forwarder);
     world.call(put("k"));
     let (message, request) = match world.sends.remove(0) {
-        (_, request, ClientRequest::Data { worth, .. }) => (worth, request),
+        (_, request, ClientRequest::Data { time_left, .. }) => (time_left, request),
         other => panic!("{other:?}"),
     };
     assert!((1900..2000).contains(&message.ttl_ms), "the server's last word comes before our end");
@@ -319,7 +319,7 @@ fn a_request_with_time_left_is_never_sent_as_worth_none() {
     let server = world.server("n1");
     world.tell(Input::Welcomed { server, by: Server::Node(NodeId(1)), cluster_id: ClusterId(1) });
     match world.sends.remove(0) {
-        (_, _, ClientRequest::Data { worth, .. }) => assert_eq!(worth.ttl_ms, 1),
+        (_, _, ClientRequest::Data { time_left, .. }) => assert_eq!(time_left.ttl_ms, 1),
         other => panic!("{other:?}"),
     }
 }

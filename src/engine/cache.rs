@@ -196,7 +196,7 @@ impl Cache {
 
     /// Reads a little of a value, so that it is in the processor's cache when it is asked for.
     #[must_use]
-    pub fn glance(&self, slot: CacheSlot) -> u64 {
+    pub fn prefetch(&self, slot: CacheSlot) -> u64 {
         let (number, offset) = parts(slot);
         match self.chunks.get(number).and_then(Option::as_ref).map(|chunk| &chunk.held) {
             Some(Held::Small { bytes, .. }) => bytes.get(offset).copied().unwrap_or(0).into(),

@@ -23,12 +23,12 @@ use super::reads::Purpose;
 use super::record::{MergeRecord, Record};
 use super::scan::records_in;
 use super::segments::MayBe;
-use super::store::{At, Engine, Intent, MS_PER_HOUR, find};
+use super::store::{Engine, Intent, MS_PER_HOUR, find};
 use super::{DiskEvent, FileName, ReadFault, Stretch, Ticket};
 use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, SPACE_PERCENT_TIGHT};
 use crate::mutant::Mutant;
 use crate::ring::Durability;
-use crate::types::{Dot, Instant, Key, Now};
+use crate::types::{Dot, Instant, Key, Now, Shard};
 use crate::version::{Content, Sibling};
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -119,7 +119,7 @@ enum Pause {
 #[derive(Debug)]
 struct Move {
     ticket: Ticket,
-    place: At,
+    place: Shard,
     key: Key,
     from: u64,
     to: Location,
@@ -283,7 +283,7 @@ impl Engine {
     }
 
     /// Says at the log's end what a key holds, which is of contents that are elsewhere, or nothing.
-    pub(super) fn write_statement(&mut self, place: At, key: &Key) {
+    pub(super) fn write_statement(&mut self, place: Shard, key: &Key) {
         let outline = self.outline(place, key).unwrap_or_default();
         let location = self.append(&Record::Merge(state(place, key, &outline, Vec::new())), false);
         self.note_statement(place, key, location, &outline);
@@ -384,7 +384,7 @@ impl Engine {
 }
 
 /// What a key holds now, with the contents of these siblings; those of the others are elsewhere.
-fn state(place: At, key: &Key, outline: &Outline, added: Vec<Sibling>) -> MergeRecord {
+fn state(place: Shard, key: &Key, outline: &Outline, added: Vec<Sibling>) -> MergeRecord {
     let kept = outline.siblings().iter().map(|sibling| sibling.dot);
     MergeRecord {
         keyspace: place.0,

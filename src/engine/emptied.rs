@@ -12,9 +12,9 @@
 
 use super::outline::{Kind, Outline, Stored};
 use super::salvage::next_place;
-use super::store::{At, Engine};
+use super::store::Engine;
 use crate::limits::SWEEP_KEYS_PER_TURN;
-use crate::types::{Key, WallMs};
+use crate::types::{Key, Shard, WallMs};
 use crate::version::Sibling;
 
 /// How far the index has been looked through for such values.
@@ -23,7 +23,7 @@ pub(super) struct Emptied {
     /// None that is held ends later.
     last_end: WallMs,
     /// Where the looking goes on.
-    cursor: Option<(At, Option<Key>)>,
+    cursor: Option<(Shard, Option<Key>)>,
 }
 
 impl Emptied {
@@ -65,7 +65,7 @@ impl Engine {
         }
     }
 
-    fn mark_emptied(&mut self, place: At, key: &Key, before: &Outline) {
+    fn mark_emptied(&mut self, place: Shard, key: &Key, before: &Outline) {
         let wall = self.past.wall();
         let is_early =
             |sibling: &Sibling<Stored>| sibling.content.kind == Kind::Emptied && sibling.is_lost(wall);

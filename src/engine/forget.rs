@@ -9,16 +9,22 @@
 
 use super::outline::Outline;
 use super::record::{MergeRecord, Record};
-use super::store::{At, Engine, Merged};
+use super::store::{Engine, Merged};
 use crate::ring::Durability;
-use crate::types::Key;
+use crate::types::{Key, Shard};
 use crate::version::VersionVector;
 
 impl Engine {
     /// Takes a key away if `seen` accounts for all that is held of it: nothing has come since.
     ///
     /// To be called when no copy of it can come back: a merge with one would bring it back here.
-    pub fn forget(&mut self, place: At, key: &Key, seen: &VersionVector, durability: Durability) -> Merged {
+    pub fn forget(
+        &mut self,
+        place: Shard,
+        key: &Key,
+        seen: &VersionVector,
+        durability: Durability,
+    ) -> Merged {
         let held = self.outline(place, key).filter(|outline| seen.descends(outline.context()));
         let Some(before) = held else {
             return Merged { ticket: self.log.last_record(), changed: false, replaced: false };
@@ -43,7 +49,7 @@ impl Engine {
     /// Cuts a key's context down to its siblings' own dots.
     ///
     /// To be called when no copy of anything that the rest of it replaced is left anywhere.
-    pub fn trim(&mut self, place: At, key: &Key, durability: Durability) -> Merged {
+    pub fn trim(&mut self, place: Shard, key: &Key, durability: Durability) -> Merged {
         let nothing = Merged { ticket: self.log.last_record(), changed: false, replaced: false };
         let Some(before) = self.outline(place, key) else { return nothing };
         // Of a node's dots the siblings' highest counts: a context covers all below.

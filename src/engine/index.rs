@@ -8,9 +8,8 @@ use super::cache::{Cache, Owners, PINNED, Pinned};
 use super::entry::{self, Actors, Entry};
 use super::outline::{CacheSlot, Kind, Location, Outline, Stored};
 use super::shelf::{Shelf, tag_of};
-use super::store::At;
 use super::tree::{LEAVES, first_tag, hash_of, leaf_of};
-use crate::types::{Dot, Key, KeyspaceId, SectorId};
+use crate::types::{Dot, Key, KeyspaceId, SectorId, Shard};
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -18,7 +17,7 @@ use std::collections::BTreeMap;
 /// Where a key is in the index, or belongs: holds until the index is changed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Spot {
-    place: At,
+    place: Shard,
     tag: u32,
     /// On its shelf.
     at: Result<usize, usize>,
@@ -28,7 +27,7 @@ pub(super) struct Spot {
 /// A key that is about to be asked for: see [`Engine::look_ahead`](super::Engine::look_ahead).
 #[derive(Clone, Copy, Debug)]
 pub struct Ahead {
-    place: At,
+    place: Shard,
     tag: u32,
     need: Need,
     handle: Option<Handle>,
@@ -49,7 +48,7 @@ pub enum Need {
 impl Ahead {
     /// So much of this key.
     #[must_use]
-    pub fn new(place: At, key: &[u8], need: Need) -> Self {
+    pub fn new(place: Shard, key: &[u8], need: Need) -> Self {
         Self { place, tag: tag_of(key), need, handle: None, slot: None }
     }
 
@@ -94,12 +93,12 @@ impl Index {
         }
     }
 
-    fn shelf(&self, place: At) -> Option<&Shelf> {
+    fn shelf(&self, place: Shard) -> Option<&Shelf> {
         self.shelves.get(&place.0)?.get(usize::from(place.1.0))
     }
 
     /// Where a key is, or belongs.
-    pub(super) fn seek(&self, place: At, key: &[u8]) -> Spot {
+    pub(super) fn seek(&self, place: Shard, key: &[u8]) -> Spot {
         let (tag, arena) = (tag_of(key), &self.arena);
         let Some(shelf) = self.shelf(place) else { return Spot { place, tag, at: Err(0), handle: None } };
         let at = shelf.seek(tag, |handle| Entry::new(arena.get(handle)).key().cmp(key));
@@ -112,7 +111,7 @@ impl Index {
     pub(super) fn look_ahead(&self, keys: &mut [Ahead]) -> u64 {
         let mut seen = 0;
         for key in keys.iter() {
-            seen ^= self.shelf(key.place).map_or(0, |shelf| shelf.glance(key.tag, key.need == Need::Leaf));
+            seen ^= self.shelf(key.place).map_or(0, |shelf| shelf.prefetch(key.tag, key.need == Need::Leaf));
         }
         for key in keys.iter_mut() {
             let shelf = self.shelf(key.place);
@@ -128,7 +127,7 @@ impl Index {
             let entry = key.handle.map(|handle| Entry::new(self.arena.get(handle)));
             key.slot = entry.and_then(|entry| entry.slots().next()).and_then(|(_, slot)| slot);
         }
-        keys.iter().filter_map(|key| key.slot).fold(seen, |seen, slot| seen ^ self.cache.glance(slot))
+        keys.iter().filter_map(|key| key.slot).fold(seen, |seen, slot| seen ^ self.cache.prefetch(slot))
     }
 
     fn entry(&self, spot: Spot) -> Option<Entry<'_>> {
@@ -136,7 +135,7 @@ impl Index {
     }
 
     /// What is known of a key, and where that is, or is to be put.
-    pub(super) fn held(&self, place: At, key: &[u8]) -> (Spot, Option<Outline>) {
+    pub(super) fn held(&self, place: Shard, key: &[u8]) -> (Spot, Option<Outline>) {
         let spot = self.seek(place, key);
         (spot, self.entry(spot).map(|entry| entry.outline(&self.actors)))
     }
@@ -184,7 +183,7 @@ impl Index {
     }
 
     /// What is known of a key.
-    pub(super) fn outline(&self, place: At, key: &[u8]) -> Option<Outline> {
+    pub(super) fn outline(&self, place: Shard, key: &[u8]) -> Option<Outline> {
         self.entry(self.seek(place, key)).map(|entry| entry.outline(&self.actors))
     }
 
@@ -195,7 +194,7 @@ impl Index {
 
     /// Makes `after` what is known of a key, in the place of `before`. Values of siblings that are
     /// no longer there leave memory.
-    pub(super) fn install(&mut self, place: At, key: &[u8], before: Option<&Outline>, after: &Outline) {
+    pub(super) fn install(&mut self, place: Shard, key: &[u8], before: Option<&Outline>, after: &Outline) {
         let mut packed = std::mem::take(&mut self.packed);
         packed.clear();
         entry::encode(key, after, &mut self.actors, &mut packed);
@@ -269,17 +268,17 @@ impl Index {
     }
 
     /// The keys of a keyspace's sector after `after`, in the shelf's order.
-    pub(super) fn walk(&self, place: At, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
+    pub(super) fn walk(&self, place: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
         self.entries(place, after)
             .map(|entry| (Key::copy_from_slice(entry.key()), entry.outline(&self.actors)))
     }
 
     /// The same keys alone.
-    pub(super) fn names(&self, place: At, after: Option<&Key>) -> impl Iterator<Item = &[u8]> {
+    pub(super) fn names(&self, place: Shard, after: Option<&Key>) -> impl Iterator<Item = &[u8]> {
         self.entries(place, after).map(|entry| entry.key())
     }
 
-    fn entries(&self, place: At, after: Option<&Key>) -> impl Iterator<Item = Entry<'_>> {
+    fn entries(&self, place: Shard, after: Option<&Key>) -> impl Iterator<Item = Entry<'_>> {
         let arena = &self.arena;
         let handles = self.shelf(place).into_iter().flat_map(move |shelf| {
             // The lowest tag, and a key below all: the front of the shelf.
@@ -290,22 +289,22 @@ impl Index {
     }
 
     /// How many keys of a keyspace's sector there are, deleted ones counted.
-    pub(super) fn count(&self, place: At) -> u64 {
+    pub(super) fn count(&self, place: Shard) -> u64 {
         self.shelf(place).map_or(0, |shelf| shelf.len() as u64)
     }
 
     /// The sum of all objects' hashes of a keyspace's sector; 0 when there are none.
-    pub(super) fn root(&self, place: At) -> u64 {
+    pub(super) fn root(&self, place: Shard) -> u64 {
         self.shelf(place).map_or(0, |shelf| shelf.tree.root())
     }
 
     /// The same by leaf.
-    pub(super) fn leaves(&self, place: At) -> [u64; LEAVES] {
+    pub(super) fn leaves(&self, place: Shard) -> [u64; LEAVES] {
         self.shelf(place).map_or([0; LEAVES], |shelf| shelf.tree.leaves())
     }
 
     /// The keys of one leaf, each with its object's hash.
-    pub(super) fn leaf(&self, place: At, leaf: u8) -> impl Iterator<Item = (Key, u64)> {
+    pub(super) fn leaf(&self, place: Shard, leaf: u8) -> impl Iterator<Item = (Key, u64)> {
         let from_first = self.shelf(place).into_iter().flat_map(move |shelf| {
             // Before every key of that tag.
             shelf.after(first_tag(leaf), |_| Ordering::Greater)
@@ -318,7 +317,7 @@ impl Index {
     }
 
     /// Keyspaces and sectors of which something is held, from `from` on, in order.
-    pub(super) fn places(&self, from: At) -> impl Iterator<Item = At> {
+    pub(super) fn places(&self, from: Shard) -> impl Iterator<Item = Shard> {
         self.shelves.range(from.0..).flat_map(move |(&keyspace, shelves)| {
             let first = if keyspace == from.0 { usize::from(from.1.0) } else { 0 };
             let held = shelves.iter().enumerate().skip(first).filter(|(_, shelf)| !shelf.is_empty());
@@ -337,7 +336,12 @@ impl Index {
 
     /// Forgets what lies below a log position alone. An object without siblings, such as what is owed
     /// to another node, is where the last word on it is. At start: nothing of it is in memory.
-    pub(super) fn drop_older(&mut self, place: At, below: u64, said_at: impl Fn(&Key) -> Option<Location>) {
+    pub(super) fn drop_older(
+        &mut self,
+        place: Shard,
+        below: u64,
+        said_at: impl Fn(&Key) -> Option<Location>,
+    ) {
         let old: Vec<(Key, Outline)> = self
             .walk(place, None)
             .filter(|(key, outline)| {
@@ -351,7 +355,7 @@ impl Index {
     }
 
     /// Nothing is known of a key any more.
-    pub(super) fn remove(&mut self, place: At, key: &[u8], outline: &Outline) {
+    pub(super) fn remove(&mut self, place: Shard, key: &[u8], outline: &Outline) {
         let spot = self.seek(place, key);
         let Some(handle) = spot.handle else { return };
         self.swap(spot, hash_of(spot.tag, outline), 0);
@@ -371,7 +375,7 @@ impl Index {
 
     /// Gives up a keyspace's sector. Its keys are gone at once; their room is freed by
     /// [`clear_dropped`](Self::clear_dropped).
-    pub(super) fn drop_shelf(&mut self, place: At) {
+    pub(super) fn drop_shelf(&mut self, place: Shard) {
         let shelf = std::mem::take(shelf_mut(&mut self.shelves, place));
         if !shelf.is_empty() {
             self.dropped.push(shelf);
@@ -436,7 +440,7 @@ impl Owners for Arena {
     }
 }
 
-fn shelf_mut(shelves: &mut BTreeMap<KeyspaceId, Vec<Shelf>>, place: At) -> &mut Shelf {
+fn shelf_mut(shelves: &mut BTreeMap<KeyspaceId, Vec<Shelf>>, place: Shard) -> &mut Shelf {
     let sectors = shelves.entry(place.0).or_default();
     let at = usize::from(place.1.0);
     if sectors.len() <= at {

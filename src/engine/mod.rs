@@ -71,9 +71,7 @@ pub use recovery::{Damage, Recovered, RecoveryError, recover};
 pub use shelf::tag_of;
 use storage::is_lost;
 pub use storage::{FileName, Storage, replace};
-pub use store::{
-    At, Engine, Fetched, Figures, Loaded, Merged, Settings as EngineSettings, ValueName, Wanted,
-};
+pub use store::{Engine, Fetched, Figures, Loaded, Merged, Settings as EngineSettings, ValueName, Wanted};
 pub use tree::LEAVES;
 
 use bytes::Bytes;

@@ -28,9 +28,9 @@ use super::Ticket;
 use super::outline::Location;
 use super::record::{BadStretch, Record, ShelfRecord};
 use super::recovery::Damage;
-use super::store::{At, Engine};
+use super::store::Engine;
 use crate::ring::Durability;
-use crate::types::SectorId;
+use crate::types::{SectorId, Shard};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Of what this node's copy is known not to be whole.
@@ -41,9 +41,9 @@ pub(super) struct Quarantine {
     /// Bad stretches of nobody knows which places that were dealt with, by their positions; where each
     /// ends, and where that is said.
     settled: BTreeMap<u64, (u64, Location)>,
-    places: BTreeSet<At>,
+    places: BTreeSet<Shard>,
     /// Those that are whole again as soon as this is durable.
-    lifting: BTreeMap<At, Ticket>,
+    lifting: BTreeMap<Shard, Ticket>,
 }
 
 impl Quarantine {
@@ -83,28 +83,28 @@ impl Engine {
     /// Whether this node's copy of a sector is known not to be whole: it is not served from, and
     /// not coordinated.
     #[must_use]
-    pub fn is_quarantined(&self, place: At) -> bool {
+    pub fn is_quarantined(&self, place: Shard) -> bool {
         self.quarantine.places.contains(&place) || self.is_concerned(place)
     }
 
     /// Whether damage about which nothing has been done may have taken something of a place.
     #[must_use]
-    pub fn is_concerned(&self, place: At) -> bool {
+    pub fn is_concerned(&self, place: Shard) -> bool {
         self.quarantine.unsettled.iter().any(|damage| self.concerns(damage, place))
     }
 
-    fn concerns(&self, damage: &Damage, place: At) -> bool {
+    fn concerns(&self, damage: &Damage, place: Shard) -> bool {
         let given_up = self.shelf_records.get(&place).map_or(0, |(record, _)| record.dropped_below);
         damage.place.is_none_or(|of| of == place) && damage.end > given_up
     }
 
     /// The places in quarantine.
-    pub fn quarantined(&self) -> impl Iterator<Item = At> {
+    pub fn quarantined(&self) -> impl Iterator<Item = Shard> {
         self.quarantine.places.iter().copied()
     }
 
     /// Those that are still to be filled.
-    pub fn rebuilding(&self) -> impl Iterator<Item = At> {
+    pub fn rebuilding(&self) -> impl Iterator<Item = Shard> {
         self.quarantined().filter(|place| !self.quarantine.lifting.contains_key(place))
     }
 
@@ -143,7 +143,7 @@ impl Engine {
     ///
     /// To be called in a life that has coordinated nothing there: the contexts of later writes must
     /// not cover dots that go with it.
-    pub fn quarantine(&mut self, place: At) {
+    pub fn quarantine(&mut self, place: Shard) {
         self.quarantine.lifting.remove(&place);
         self.give_up(place, true);
         self.quarantine.places.insert(place);
@@ -196,7 +196,7 @@ impl Engine {
     }
 
     /// A place holds again what every other owner held of it: it is served once that is durable.
-    pub fn lift(&mut self, place: At) {
+    pub fn lift(&mut self, place: Shard) {
         if !self.quarantine.places.contains(&place) || self.quarantine.lifting.contains_key(&place) {
             return;
         }
@@ -222,7 +222,7 @@ impl Engine {
 
     /// Segments older than what has been given up stay while that may be all there is.
     fn keep_evidence(&mut self) {
-        let given_up = |place: &At| self.shelf_records.get(place).map(|(record, _)| record.dropped_below);
+        let given_up = |place: &Shard| self.shelf_records.get(place).map(|(record, _)| record.dropped_below);
         self.segments.keep_below(self.quarantine.places.iter().filter_map(given_up).max().unwrap_or(0));
     }
 }

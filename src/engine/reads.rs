@@ -1,9 +1,8 @@
 //! Reads that are under way: what each is for, and which segments must stay for them.
 
 use super::outline::Location;
-use super::store::At;
 use super::{ReadId, ReadRequest, Stretch};
-use crate::types::{Dot, Key};
+use crate::types::{Dot, Key, Shard};
 use std::collections::BTreeMap;
 
 /// Reads under way, and those to be handed out.
@@ -21,13 +20,13 @@ pub(super) struct Reads {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Purpose {
     /// Somebody waits for a value.
-    Value { segment: u64, location: Location, place: At, key: Key, dot: Dot },
+    Value { segment: u64, location: Location, place: Shard, key: Key, dot: Dot },
     /// What is needed of a stretch is written anew.
     Compact(Stretch),
     /// A stretch is looked at for damage.
     Scrub(Stretch),
     /// A record of a damaged segment, which a key needs, is to be written anew.
-    Salvage { stretch: Stretch, place: At, key: Key },
+    Salvage { stretch: Stretch, place: Shard, key: Key },
     /// The index file of a segment is being written.
     Index { segment: u64 },
 }
@@ -54,7 +53,7 @@ impl Reads {
     }
 
     /// Reads a value back.
-    pub(super) fn value(&mut self, segment: u64, location: Location, of: (At, Key, Dot)) -> ReadId {
+    pub(super) fn value(&mut self, segment: u64, location: Location, of: (Shard, Key, Dot)) -> ReadId {
         let (place, key, dot) = of;
         let id = self.next(|_| Purpose::Value { segment, location, place, key, dot });
         let (position, length) = (location.position, location.bytes);

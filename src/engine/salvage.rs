@@ -18,10 +18,10 @@
 use super::outline::{Location, Outline, Stored};
 use super::reads::Purpose;
 use super::record::{BadStretch, MergeRecord, Record, ShelfRecord, read_record};
-use super::store::{At, Engine, Loaded, Source, records_of, with_content};
+use super::store::{Engine, Loaded, Source, records_of, with_content};
 use super::{FileName, ReadFault, Stretch};
 use crate::limits::{SCAN_BYTES, SWEEP_KEYS_PER_TURN};
-use crate::types::{Key, KeyspaceId, SectorId};
+use crate::types::{Key, KeyspaceId, SectorId, Shard};
 use crate::version::{Content, VersionVector};
 use bytes::Bytes;
 
@@ -43,7 +43,7 @@ struct Sweep {
     end: u64,
     /// What memory has all of was written anew.
     is_restated: bool,
-    place: At,
+    place: Shard,
     after: Option<Key>,
 }
 
@@ -93,7 +93,7 @@ impl Engine {
     /// Writes anew what the segment says that memory has all of, some of it. Whether that was the rest.
     fn restate(&mut self, sweep: &Sweep) -> bool {
         let statements = self.statements.iter().filter(|(_, location)| sweep.covers(*location));
-        let statements: Vec<(At, Key)> =
+        let statements: Vec<(Shard, Key)> =
             statements.map(|(of, _)| of.clone()).take(SWEEP_KEYS_PER_TURN).collect();
         let shelves = self.shelf_records.values().filter(|(_, location)| sweep.covers(*location));
         let shelves: Vec<ShelfRecord> =
@@ -110,7 +110,7 @@ impl Engine {
     }
 
     /// Records of the segment that the index needs, of a few keys; and whether those were the last keys.
-    fn find_records(&self, sweep: &mut Sweep) -> (Vec<(At, Key, Location)>, bool) {
+    fn find_records(&self, sweep: &mut Sweep) -> (Vec<(Shard, Key, Location)>, bool) {
         let (mut found, mut bytes, mut keys) = (Vec::new(), 0_u32, 0);
         while let Some(place) = self.places(sweep.place).next() {
             let from = sweep.after.take().filter(|_| place == sweep.place);
@@ -140,7 +140,7 @@ impl Engine {
     pub(super) fn salvage_with(
         &mut self,
         stretch: Stretch,
-        place: At,
+        place: Shard,
         key: &Key,
         result: Result<Bytes, ReadFault>,
     ) {
@@ -166,7 +166,7 @@ impl Engine {
     fn lose_record(
         &mut self,
         location: Location,
-        (place, key): (At, &Key),
+        (place, key): (Shard, &Key),
         fault: ReadFault,
         has_room: bool,
     ) {
@@ -198,7 +198,7 @@ impl Engine {
     /// Values of a record that are marked as lost lie nowhere from now on: their segment need not stay for
     /// them. The key's next record names them, which is how a start knows of them. One that expires stays until
     /// then, for a start would not know when. Whether there are any.
-    fn let_go(&mut self, location: Location, place: At, key: &Key) -> bool {
+    fn let_go(&mut self, location: Location, place: Shard, key: &Key) -> bool {
         let Some(before) = self.outline(place, key) else { return false };
         let after = before.map(|sibling| {
             let is_lost = sibling.content.damaged
@@ -223,7 +223,7 @@ impl Engine {
     }
 }
 
-pub(super) fn next_place(place: At) -> Option<At> {
+pub(super) fn next_place(place: Shard) -> Option<Shard> {
     match (place.1.0.checked_add(1), place.0.0.checked_add(1)) {
         (Some(sector), _) => Some((place.0, SectorId(sector))),
         (None, Some(keyspace)) => Some((KeyspaceId(keyspace), SectorId(0))),

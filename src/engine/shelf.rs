@@ -60,7 +60,7 @@ impl Shelf {
 
     /// Reads where a tag belongs, on the shelf and, if that is wanted, in the tree.
     #[must_use]
-    pub fn glance(&self, tag: u32, with_leaf: bool) -> u64 {
+    pub fn prefetch(&self, tag: u32, with_leaf: bool) -> u64 {
         let leaf = if with_leaf { self.tree.leaf(tag) } else { 0 };
         self.slots.get(self.home(tag)).copied().unwrap_or(0) ^ leaf
     }

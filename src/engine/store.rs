@@ -22,13 +22,10 @@ use super::{DiskEvent, DiskRequest, FileName, ReadDone, ReadFault, ReadId, ReadR
 use crate::limits::{CACHE_CHUNKS_PER_TURN, SWEEP_EVERY_MS, SWEEP_KEYS_PER_TURN};
 use crate::mutant::{Mutant, Planted};
 use crate::ring::Durability;
-use crate::types::{Dot, Instant, Key, KeyspaceId, Now, SectorId, WallMs};
+use crate::types::{Dot, Instant, Key, Now, Shard, WallMs};
 use crate::version::{Content, Few, Object, Sibling};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-
-/// A keyspace's sector.
-pub type At = (KeyspaceId, SectorId);
 
 /// Names a value on the disk: the log position of the record that carries it, and the write that stored it.
 /// A write's name alone would not do: where a context claims writes that are yet to come, two keys may get the
@@ -128,7 +125,7 @@ pub struct Engine {
     pub(super) scrub: Scrub,
     pub(super) salvage: Salvage,
     pub(super) quarantine: Quarantine,
-    pub(super) shelf_records: BTreeMap<At, (ShelfRecord, Location)>,
+    pub(super) shelf_records: BTreeMap<Shard, (ShelfRecord, Location)>,
     pub(super) unreadable: u64,
 }
 
@@ -146,7 +143,7 @@ impl Engine {
     ///
     /// Memory changes at once; the write may be acknowledged when the disk has reported the
     /// ticket. New values are copied out of the buffers they came in.
-    pub fn merge(&mut self, place: At, key: &Key, object: &Object, durability: Durability) -> Merged {
+    pub fn merge(&mut self, place: Shard, key: &Key, object: &Object, durability: Durability) -> Merged {
         let (spot, before) = self.index.held(place, key);
         if let [sibling] = object.siblings()
             && before.as_ref().is_none_or(|held| replaces(object, sibling.dot, held))
@@ -217,7 +214,7 @@ impl Engine {
     /// held: nearly every write is one, and this is the same with less to look at.
     fn replace_by(
         &mut self,
-        (place, key): (At, &Key),
+        (place, key): (Shard, &Key),
         spot: Spot,
         before: Option<&Outline>,
         (object, sibling): (&Object, &Sibling),
@@ -297,13 +294,19 @@ impl Engine {
 
     /// What is held of a key, but for the values.
     #[must_use]
-    pub fn outline(&self, place: At, key: &[u8]) -> Option<Outline> {
+    pub fn outline(&self, place: Shard, key: &[u8]) -> Option<Outline> {
         self.index.outline(place, key)
     }
 
     /// What is held of a key: its context, and the siblings that are wanted, whole. `loaded` has
     /// the values that an earlier try found on the disk.
-    pub fn read(&mut self, place: At, key: &Key, wanted: impl Fn(Dot) -> bool, loaded: &Loaded) -> Fetched {
+    pub fn read(
+        &mut self,
+        place: Shard,
+        key: &Key,
+        wanted: impl Fn(Dot) -> bool,
+        loaded: &Loaded,
+    ) -> Fetched {
         let Some(outline) = self.index.outline(place, key) else { return Fetched::Absent };
         let mut siblings = Few::default();
         let mut on_disk = Vec::new();
@@ -339,7 +342,7 @@ impl Engine {
         }
     }
 
-    pub(super) fn fetch(&mut self, place: At, key: &Key, dot: Dot, location: Location) -> Wanted {
+    pub(super) fn fetch(&mut self, place: Shard, key: &Key, dot: Dot, location: Location) -> Wanted {
         let segment = self.segments.at(location.position).map_or(0, |(start, _)| start);
         // Kept until the disk has answered: it must not pin the buffer that it came in.
         let read = self.reads.value(segment, location, (place, Key::copy_from_slice(key), dot));
@@ -383,7 +386,7 @@ impl Engine {
     }
 
     /// A value that was read stays in memory, if it is still what the key holds.
-    fn keep_read(&mut self, place: At, key: &Key, dot: Dot, location: Location, value: &Bytes) {
+    fn keep_read(&mut self, place: Shard, key: &Key, dot: Dot, location: Location, value: &Bytes) {
         let (spot, held) = self.index.held(place, key);
         let held = held.as_ref().and_then(|outline| find(outline, dot));
         if held.is_some_and(|held| held.content.location == Some(location) && held.content.slot.is_none()) {
@@ -394,7 +397,7 @@ impl Engine {
     /// A value cannot be read back. It is never served; a copy of it from a peer takes its place.
     pub(super) fn note_unreadable(
         &mut self,
-        place: At,
+        place: Shard,
         key: &Key,
         dot: Dot,
         location: Location,
@@ -426,50 +429,50 @@ impl Engine {
     }
 
     /// The keys of a keyspace's sector after `after`, in the index's order.
-    pub fn walk(&self, place: At, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
+    pub fn walk(&self, place: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
         self.index.walk(place, after)
     }
 
     /// The same keys alone.
-    pub fn names(&self, place: At, after: Option<&Key>) -> impl Iterator<Item = &[u8]> {
+    pub fn names(&self, place: Shard, after: Option<&Key>) -> impl Iterator<Item = &[u8]> {
         self.index.names(place, after)
     }
 
     /// How many keys of a keyspace's sector are held, deleted ones counted.
     #[must_use]
-    pub fn count(&self, place: At) -> u64 {
+    pub fn count(&self, place: Shard) -> u64 {
         self.index.count(place)
     }
 
     /// The root of a keyspace's sector's hash tree: equal when two copies of it are.
     #[must_use]
-    pub fn tree_root(&self, place: At) -> u64 {
+    pub fn tree_root(&self, place: Shard) -> u64 {
         self.index.root(place)
     }
 
     /// Its leaves.
     #[must_use]
-    pub fn tree_leaves(&self, place: At) -> [u64; LEAVES] {
+    pub fn tree_leaves(&self, place: Shard) -> [u64; LEAVES] {
         self.index.leaves(place)
     }
 
     /// The keys under one leaf, each with its object's hash.
-    pub fn tree_leaf(&self, place: At, leaf: u8) -> impl Iterator<Item = (Key, u64)> {
+    pub fn tree_leaf(&self, place: Shard, leaf: u8) -> impl Iterator<Item = (Key, u64)> {
         self.index.leaf(place, leaf)
     }
 
     /// Keyspaces and sectors of which something is held, from `from` on, in order.
-    pub fn places(&self, from: At) -> impl Iterator<Item = At> {
+    pub fn places(&self, from: Shard) -> impl Iterator<Item = Shard> {
         self.index.places(from)
     }
 
     /// Gives up everything of a keyspace's sector, durably. The space is freed by and by.
-    pub fn drop_shelf(&mut self, place: At) {
+    pub fn drop_shelf(&mut self, place: Shard) {
         self.give_up(place, false);
     }
 
     /// The same, of a place that is, or is not, to be filled again by other owners.
-    pub(super) fn give_up(&mut self, place: At, needs_rebuild: bool) {
+    pub(super) fn give_up(&mut self, place: Shard, needs_rebuild: bool) {
         let below = self.log.end();
         let mut record = self.shelf_records.get(&place).map_or_else(
             || ShelfRecord {

@@ -5,7 +5,9 @@ use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, STATEMENTS_MAX};
 use crate::mutant::Planted;
 use crate::ring::Durability;
 use crate::sim::SimDisk;
-use crate::types::{Actor, Dot, Incarnation, Instant, Key, KeyspaceId, NodeId, Now, SectorId, Stamp, WallMs};
+use crate::types::{
+    Actor, Dot, Incarnation, Instant, Key, KeyspaceId, NodeId, Now, SectorId, Shard, Stamp, WallMs,
+};
 use crate::version::{Content, Few, Object, Replaces, Sibling, VersionVector};
 use bytes::Bytes;
 
@@ -20,7 +22,7 @@ struct Bench {
     failed: Option<u32>,
 }
 
-const PLACE: At = (KeyspaceId(0), SectorId(0));
+const PLACE: Shard = (KeyspaceId(0), SectorId(0));
 
 fn settings() -> EngineSettings {
     EngineSettings {
@@ -46,14 +48,14 @@ impl Bench {
     }
 
     /// The `seq`-th write, of a value or a tombstone, on its disk.
-    fn write(&mut self, place: At, key: &str, seq: u64, content: Content) -> Object {
+    fn write(&mut self, place: Shard, key: &str, seq: u64, content: Content) -> Object {
         let object = self.merge(place, key, seq, content);
         self.turn();
         object
     }
 
     /// The same, before the turn ends.
-    fn merge(&mut self, place: At, key: &str, seq: u64, content: Content) -> Object {
+    fn merge(&mut self, place: Shard, key: &str, seq: u64, content: Content) -> Object {
         let dot = Dot { actor: Actor { node: NodeId(1), incarnation: Incarnation(1) }, seq };
         let mut object = Object::default();
         let sibling = Sibling { dot, stamp: Stamp(seq), expiry: None, content };
@@ -104,7 +106,7 @@ impl Bench {
     }
 
     /// Flips a bit of the last byte of what a key's first sibling was written as.
-    fn rot(&mut self, place: At, key: &str) {
+    fn rot(&mut self, place: Shard, key: &str) {
         let outline = self.engine.outline(place, key.as_bytes()).unwrap();
         let location = outline.siblings()[0].content.location.unwrap();
         let files = self.disk.list().unwrap();
@@ -118,7 +120,7 @@ impl Bench {
     }
 
     /// What a key's first sibling says, if that can be read.
-    fn read(&mut self, place: At, key: &str) -> Option<Content> {
+    fn read(&mut self, place: Shard, key: &str) -> Option<Content> {
         let key = Key::copy_from_slice(key.as_bytes());
         let mut loaded = Loaded::new();
         loop {
@@ -139,7 +141,7 @@ impl Bench {
         }
     }
 
-    fn is_damaged(&self, place: At, key: &str) -> bool {
+    fn is_damaged(&self, place: Shard, key: &str) -> bool {
         let outline = self.engine.outline(place, key.as_bytes()).unwrap();
         outline.siblings().iter().any(|sibling| sibling.content.damaged)
     }
@@ -421,7 +423,7 @@ fn what_a_dropped_sector_held_is_cleared_away_without_waiting_for_requests() {
     assert!(bench.engine.figures().live_bytes < 200);
 }
 
-const OTHER: At = (KeyspaceId(0), SectorId(1));
+const OTHER: Shard = (KeyspaceId(0), SectorId(1));
 
 /// Two places with segments full of values, all of it on the disk, and one value of the first rotten
 /// where a start must find it.
@@ -448,7 +450,7 @@ fn settle(engine: &mut Engine) {
     engine.settle_damage();
 }
 
-fn keys(engine: &Engine, place: At) -> Vec<Key> {
+fn keys(engine: &Engine, place: Shard) -> Vec<Key> {
     engine.walk(place, None).map(|entry| entry.0).collect()
 }
 

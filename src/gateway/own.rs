@@ -6,7 +6,7 @@ use crate::limits::{REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
 use crate::types::{ClientId, Now, OpId, Stamp};
 use crate::version::{Content, Context};
 use crate::wire::client::{ClientReply, ClientRequest, DataReply, DataRequest, DataResult, Terms, Write};
-use crate::wire::peer::Worth;
+use crate::wire::peer::TimeLeft;
 
 /// Whoever asks the own machine: a client of its own, with names for its writes.
 #[derive(Debug)]
@@ -24,16 +24,16 @@ impl Own {
     /// A call as a request, and what its answer will mean.
     pub(super) fn request(&mut self, now: Now, call: Call, ttl_ms: u32) -> (ClientRequest, Intent) {
         let ttl_ms = if ttl_ms == 0 { REQUEST_TTL_MS } else { ttl_ms.min(REQUEST_TTL_MS_MAX) };
-        let worth = Worth { ttl_ms, sent_us: now.mono.0 };
+        let time_left = TimeLeft { ttl_ms, sent_us: now.mono.0 };
         match call {
             Call::Get { item } => (
-                ClientRequest::Data { worth, request: DataRequest::Get { terms: terms(item) } },
+                ClientRequest::Data { time_left, request: DataRequest::Get { terms: terms(item) } },
                 Intent::Read,
             ),
             Call::Put { item, value, context } => {
-                self.write(now, worth, item, Content::Value(value), context)
+                self.write(now, time_left, item, Content::Value(value), context)
             }
-            Call::Delete { item, context } => self.write(now, worth, item, Content::Tombstone, context),
+            Call::Delete { item, context } => self.write(now, time_left, item, Content::Tombstone, context),
             Call::Ask { request, .. } => (request, Intent::Read),
         }
     }
@@ -41,7 +41,7 @@ impl Own {
     fn write(
         &mut self,
         now: Now,
-        worth: Worth,
+        time_left: TimeLeft,
         item: Item,
         content: Content,
         context: Option<Context>,
@@ -52,7 +52,7 @@ impl Own {
         let stamp = self.clock.stamp(now.wall, floor);
         let write = Write { content, context, op, attempt: 0, stamp, ttl_ms: item.ttl_ms };
         let request = DataRequest::Put { terms: terms(item), write };
-        (ClientRequest::Data { worth, request }, Intent::WriteUnapplied)
+        (ClientRequest::Data { time_left, request }, Intent::WriteUnapplied)
     }
 }
 

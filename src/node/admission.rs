@@ -30,26 +30,27 @@ pub(super) struct Admission {
     series: (Instant, Instant),
     /// Requests read in this turn of the loop, and those of them that were refused.
     turn: (usize, usize),
-    appetite: usize,
+    requests_to_read: usize,
 }
 
 impl Admission {
     pub(super) fn new(planted: Planted) -> Self {
         let (since, refused, series) = Default::default();
-        Self { planted, since, refused, series, turn: (0, 0), appetite: CLIENT_REQUESTS_PER_TURN }
+        Self { planted, since, refused, series, turn: (0, 0), requests_to_read: CLIENT_REQUESTS_PER_TURN }
     }
 
     /// The turn is over: how many requests the next one may read, so that as many are begun as usual.
     pub(super) fn end_turn(&mut self) {
         let (read, refused) = std::mem::take(&mut self.turn);
-        let appetite = (CLIENT_REQUESTS_PER_TURN * read).checked_div(read - refused);
+        let requests_to_read = (CLIENT_REQUESTS_PER_TURN * read).checked_div(read - refused);
         let most = if read == 0 { CLIENT_REQUESTS_PER_TURN } else { STALE_REQUESTS_PER_TURN };
-        self.appetite = appetite.unwrap_or(most).clamp(CLIENT_REQUESTS_PER_TURN, STALE_REQUESTS_PER_TURN);
+        self.requests_to_read =
+            requests_to_read.unwrap_or(most).clamp(CLIENT_REQUESTS_PER_TURN, STALE_REQUESTS_PER_TURN);
     }
 
     /// See [`end_turn`](Self::end_turn).
-    pub(super) fn appetite(&self) -> usize {
-        self.appetite
+    pub(super) fn requests_to_read(&self) -> usize {
+        self.requests_to_read
     }
 
     /// Whether a request that has just been read has waited for too long to be begun.
@@ -124,7 +125,7 @@ mod tests {
             (0..begun).for_each(|_| assert!(!admission.refuses(arrival(0, 2000))));
             (0..refused).for_each(|_| assert!(admission.refuses(arrival(900, 2000))));
             admission.end_turn();
-            admission.appetite()
+            admission.requests_to_read()
         };
         assert_eq!(after(0, 0), CLIENT_REQUESTS_PER_TURN);
         assert_eq!(after(128, 0), CLIENT_REQUESTS_PER_TURN);

@@ -33,7 +33,7 @@ impl Node {
         for input in inputs {
             if let Input::PeerReply { request, .. } = input {
                 if let Some(Row::Put(row)) = self.pending.get(RowId::from(*request)) {
-                    seen ^= row.glance();
+                    seen ^= row.prefetch();
                 }
             } else if let Some((key, write)) = self.aim(now, input) {
                 keys.push(key);
@@ -44,7 +44,7 @@ impl Node {
             let owners = self.table().and_then(|table| table.sector(key.sector()).slots.first());
             seen ^= u64::from(owners.is_some_and(|slot| slot.holder() == self.me()));
         }
-        seen = writes.iter().fold(seen, |seen, &bucket| seen ^ self.ops.glance(bucket));
+        seen = writes.iter().fold(seen, |seen, &bucket| seen ^ self.ops.prefetch(bucket));
         black_box(seen ^ self.engine.look_ahead(&mut keys));
     }
 
@@ -52,16 +52,19 @@ impl Node {
     fn aim(&self, now: Now, input: &Input) -> Option<(Ahead, Option<WriteName>)> {
         if let Input::Peer { message: PeerRequest::Store { place, key, write, .. }, .. } = input {
             let write = write.map(|(op, _)| WriteName::new(op, place.keyspace, key));
-            return Some((Ahead::new((place.keyspace, place.sector), key, Need::Leaf), write));
+            return Some((Ahead::new(place.shard(), key, Need::Leaf), write));
         }
         if let Input::Peer { message: PeerRequest::Read { place, key, .. }, .. } = input {
             // Nearly always it holds the same, which takes no look at the value.
-            return Some((Ahead::new((place.keyspace, place.sector), key, Need::Outline), None));
+            return Some((Ahead::new(place.shard(), key, Need::Outline), None));
         }
-        let Input::Client { conn, message: ClientRequest::Data { worth, request }, .. } = input else {
+        let Input::Client { conn, message: ClientRequest::Data { time_left, request }, .. } = input else {
             return None;
         };
-        if is_late(self.freshness.glance(*conn, now.mono, *worth), u64::from(worth.ttl_ms) * 1000) {
+        if is_late(
+            self.freshness.estimate_wait_us(*conn, now.mono, *time_left),
+            u64::from(time_left.ttl_ms) * 1000,
+        ) {
             // It will be refused, and nothing of it looked at.
             return None;
         }

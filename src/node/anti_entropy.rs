@@ -30,14 +30,14 @@ use super::io::{Lane, Output};
 use super::load::{Then, Waiting};
 use super::pending::RowId;
 use super::{Node, Row};
-use crate::engine::{At, Fetched, LEAVES, Loaded, Wanted};
+use crate::engine::{Fetched, LEAVES, Loaded, Wanted};
 use crate::limits::{
     COMPARE_EVERY_MS, COMPARE_PLACES_MAX, COMPARE_RETRY_MS, COMPARE_STEP_MS, LISTED_KEYS_MAX,
     TRANSFER_CHUNK_BYTES,
 };
 use crate::mutant::Mutant;
 use crate::ring::Durability;
-use crate::types::{Fence, Instant, Key, NodeId, Now, SectorId};
+use crate::types::{Fence, Instant, Key, NodeId, Now, SectorId, Shard};
 use crate::version::Object;
 use crate::wire::peer::{Listed, PeerReply, PeerRequest, Place, TransferRole};
 use apart::Apart;
@@ -68,7 +68,7 @@ pub(super) struct AntiEntropy {
     /// When it last went on.
     went_on_at: Instant,
     /// Where the next round begins.
-    cursor: Option<At>,
+    cursor: Option<Shard>,
     /// Owners still to be compared with in this round, and what is shared with them.
     rounds: VecDeque<(NodeId, Vec<Place>)>,
     /// What is being exchanged with one of them.
@@ -97,7 +97,7 @@ enum Purpose {
     /// The other owner's copies lack what hints had no room for.
     Dropped,
     /// The two have been apart; the place to go on from, if there are more.
-    Apart { next: Option<At> },
+    Apart { next: Option<Shard> },
 }
 
 /// What is being exchanged with one owner.
@@ -115,7 +115,7 @@ struct Exchange {
     /// Of the first of the differing leaves the other owner had more to offer than one answer takes.
     has_more: bool,
     /// Places that could not be made equal.
-    missed: BTreeMap<At, Place>,
+    missed: BTreeMap<Shard, Place>,
     step: Step,
     /// Places there were.
     total: usize,
@@ -174,7 +174,7 @@ impl Exchange {
 
     /// A place that cannot be made equal, or of which that is not known.
     fn miss(&mut self, place: Place) {
-        self.missed.insert((place.keyspace, place.sector), place);
+        self.missed.insert(place.shard(), place);
     }
 
     /// Not all of a place that was offered could be had.
@@ -323,7 +323,7 @@ impl Node {
         let mut shared: BTreeMap<NodeId, Vec<Place>> = BTreeMap::new();
         for (place, others) in owned {
             // What is in quarantine is compared with all of them, by the rebuild.
-            if self.is_incomplete((place.keyspace, place.sector)) {
+            if self.is_incomplete(place.shard()) {
                 continue;
             }
             // What is on its way would be fetched before it is sent, at a rate of its own.
@@ -345,7 +345,11 @@ impl Node {
 
     /// The next places that this node owns, each with its other owners, the next one first; and where
     /// to go on. All of them, or those of one sector.
-    fn owned_places(&self, from: At, only: Option<SectorId>) -> (Vec<(Place, Vec<NodeId>)>, Option<At>) {
+    fn owned_places(
+        &self,
+        from: Shard,
+        only: Option<SectorId>,
+    ) -> (Vec<(Place, Vec<NodeId>)>, Option<Shard>) {
         let Some(table) = self.table() else { return (Vec::new(), None) };
         let me = self.me();
         let keyspaces = table.keyspaces.range(from.0..);
@@ -410,7 +414,7 @@ impl Node {
     }
 
     fn ask_roots(&mut self, now: Now, exchange: Exchange, out: &mut Vec<Output>) {
-        let root = |&place: &Place| (place, self.engine.tree_root((place.keyspace, place.sector)));
+        let root = |&place: &Place| (place, self.engine.tree_root(place.shard()));
         let places = exchange.places.iter().take(ROOTS_AT_ONCE).map(root).collect();
         self.ask_of(now, exchange, Asked::Roots, PeerRequest::Compare { places }, out);
     }
@@ -424,7 +428,7 @@ impl Node {
         leaves: Vec<u8>,
         out: &mut Vec<Output>,
     ) {
-        let at = (place.keyspace, place.sector);
+        let at = place.shard();
         let (mut listed, mut asked, mut later) = (Vec::new(), Vec::new(), Vec::new());
         for leaf in leaves {
             if listed.len() >= LISTED_AT_ONCE {
@@ -485,7 +489,7 @@ impl Node {
             return;
         };
         let place = *place;
-        let taken = self.take_objects((place.keyspace, place.sector), wanted.iter(), loaded);
+        let taken = self.take_objects(place.shard(), wanted.iter(), loaded);
         match taken {
             Taken::OnDisk(missing) => {
                 let deadline = now.mono.after_ms(COMPARE_RETRY_MS);
@@ -527,7 +531,7 @@ impl Node {
     }
 
     /// Objects of keys, as many as make a message: how many keys that are, and those held whole.
-    fn take_objects<'a>(&mut self, at: At, keys: impl Iterator<Item = &'a Key>, loaded: &Loaded) -> Taken {
+    fn take_objects<'a>(&mut self, at: Shard, keys: impl Iterator<Item = &'a Key>, loaded: &Loaded) -> Taken {
         let (mut entries, mut missing, mut bytes, mut count, mut lacking) = (Vec::new(), Vec::new(), 0, 0, 0);
         // What is left of a damaged copy may be older than what has been reaped elsewhere.
         let gives = !self.is_incomplete(at);
@@ -578,7 +582,7 @@ impl Node {
                 apart.collect::<Vec<_>>().into_iter().for_each(|place| exchange.miss(place));
                 exchange.places.drain(..exchange.places.len().min(usize::from(compared)));
                 let mut differ = |(place, leaves): (Place, Vec<u64>)| {
-                    let ours = self.engine.tree_leaves((place.keyspace, place.sector));
+                    let ours = self.engine.tree_leaves(place.shard());
                     let leaf = |at: usize| (ours.get(at) != leaves.get(at)).then(|| u8::try_from(at).ok())?;
                     let leaves: Vec<u8> = (0..LEAVES).filter_map(leaf).collect();
                     if !leaves.is_empty() {
@@ -593,7 +597,7 @@ impl Node {
             (Asked::Leaves(place, mut leaves), PeerReply::Listing { done, offered, wanted }) => {
                 // Of a leaf with more than one answer takes some is offered, and it is asked about again.
                 exchange.has_more = done == 0 && !offered.is_empty();
-                let at = (place.keyspace, place.sector);
+                let at = place.shard();
                 let told = leaves.get(..usize::from(done).clamp(1, leaves.len().max(1))).unwrap_or_default();
                 let mut wanted = self.keys_named(at, told, &wanted);
                 if self.is_outdated(at) {
@@ -630,7 +634,7 @@ impl Node {
                     if !is_merged && self.engine.is_memory_used_up() {
                         // Of a key that is not held comes a value for which there is no memory, or a delete
                         // that makes none: not to be sent in vain in every round.
-                        let at = (place.keyspace, place.sector);
+                        let at = place.shard();
                         offered.retain(|key| self.engine.outline(at, key).is_some());
                     }
                 }
@@ -654,7 +658,7 @@ impl Node {
     }
 
     /// The keys under these leaves that a peer wants, by the names it gives them.
-    fn keys_named(&self, at: At, leaves: &[u8], names: &[u64]) -> VecDeque<Key> {
+    fn keys_named(&self, at: Shard, leaves: &[u8], names: &[u64]) -> VecDeque<Key> {
         let mut names = names.to_vec();
         names.sort_unstable();
         let keys = leaves.iter().flat_map(|&leaf| self.engine.tree_leaf(at, leaf)).map(|entry| entry.0);
@@ -663,7 +667,7 @@ impl Node {
 
     /// Whether they may be merged, and were.
     fn merge_fetched(&mut self, place: Place, peer: NodeId, fence: Fence, entries: &[(Key, Object)]) -> bool {
-        let at = (place.keyspace, place.sector);
+        let at = place.shard();
         let Some(table) = self.table() else { return false };
         let durability =
             table.keyspaces.get(&at.0).map_or(Durability::Sync, |entry| entry.settings.durability);

@@ -29,7 +29,7 @@ use crate::short::Short;
 use crate::types::{ClusterId, Fence, Instant, Key, NodeId, Now, WallMs};
 use crate::version::{Content, Context, Few, Object, Sibling, key_mark};
 use crate::wire::client::{DataReply, DataResult, Reason, Terms, TraceRole, Version};
-use crate::wire::peer::{PeerReply, PeerRequest, Place, Worth};
+use crate::wire::peer::{PeerReply, PeerRequest, Place, TimeLeft};
 use std::borrow::Cow;
 
 /// How often one node is asked the same, behind tables that it lacked.
@@ -300,10 +300,10 @@ impl Node {
     /// Takes our own copy for an answer, or has its values read from the disk; the others are asked meanwhile.
     fn read_own(&mut self, now: Now, id: RowId, row: &mut Get, loaded: &Loaded) {
         let me = self.me();
-        let place = (row.place.keyspace, row.place.sector);
+        let place = row.place.shard();
         match self.engine.read(place, &row.key, |_| true, loaded) {
             Fetched::Absent => {
-                let vouched = self.vouches((row.place.keyspace, row.place.sector), row.durability);
+                let vouched = self.vouches(row.place.shard(), row.durability);
                 row.take_answer(now, me, None, vouched);
             }
             Fetched::Whole(object) if !object.lacks_value(now.wall) => {
@@ -460,7 +460,7 @@ impl Node {
         // It was our own disk that was slow: "the same" would wait for it as well.
         let is_late = matches!(row.own, Own::Loading { .. }) && now.mono >= row.hedge_at;
         let message = PeerRequest::Read {
-            worth: Worth { ttl_ms: row.deadline.ms_left(now.mono).max(1), sent_us: now.mono.0 },
+            time_left: TimeLeft { ttl_ms: row.deadline.ms_left(now.mono).max(1), sent_us: now.mono.0 },
             place: row.place,
             key: row.key.clone(),
             digest: row.own.digest().filter(|_| !kept && !is_late),
@@ -698,13 +698,14 @@ impl Node {
     ) {
         if node == self.me() {
             if self.takes_copy(merged, row.durability) {
-                let place = (row.place.keyspace, row.place.sector);
+                let place = row.place.shard();
                 self.engine.merge(place, &row.key, merged, row.durability);
             }
         } else if self.peers.is_up(node, Lane::Foreground) {
-            let worth = Worth { ttl_ms: row.deadline.ms_left(now.mono).max(1), sent_us: now.mono.0 };
+            let time_left = TimeLeft { ttl_ms: row.deadline.ms_left(now.mono).max(1), sent_us: now.mono.0 };
             let (place, fence, key, object) = (row.place, row.fence, row.key.clone(), merged.clone());
-            let message = PeerRequest::Store { worth, place, fence, key, object, write: None, owed_to: None };
+            let message =
+                PeerRequest::Store { time_left, place, fence, key, object, write: None, owed_to: None };
             out.push(Output::Peer { to: node, lane: Lane::Foreground, request: id.into(), message });
         }
     }

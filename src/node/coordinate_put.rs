@@ -20,7 +20,7 @@ use super::pending::RowId;
 use super::request::{Begun, Checked};
 use super::trace::Trace;
 use super::{Ack, Node, ReplyTo, Row, Taken, WriteName};
-use crate::engine::{At, Fetched, Loaded, Outline, Ticket};
+use crate::engine::{Fetched, Loaded, Outline, Ticket};
 use crate::limits::{
     ASKERS_MAX, FALLBACKS_MAX, HISTORY_ACTORS_DELETED_MAX, HISTORY_ACTORS_MAX, OVERTAKEN_LOOK_MS, SETTLE_MS,
     SIBLING_BYTES_MAX, SIBLINGS_MAX, STAMP_AHEAD_MS_MAX,
@@ -29,10 +29,10 @@ use crate::mutant::Mutant;
 use crate::quorum::{Tally, Verdict};
 use crate::ring::{Conflict, Durability, Table};
 use crate::short::Short;
-use crate::types::{Dot, Epoch, Fence, Instant, Key, NodeId, Now, Stamp, WallMs};
+use crate::types::{Dot, Epoch, Fence, Instant, Key, NodeId, Now, Shard, Stamp, WallMs};
 use crate::version::{Content, Context, Object, Replaces, Sibling};
 use crate::wire::client::{DataReply, DataResult, Reason, Terms, TraceRole, Write};
-use crate::wire::peer::{PeerReply, PeerRequest, Place, Standing, Worth};
+use crate::wire::peer::{PeerReply, PeerRequest, Place, Standing, TimeLeft};
 
 /// How often one row pushes its table to peers that are behind.
 const PUSHES_MAX: u8 = 8;
@@ -100,7 +100,7 @@ impl Put {
     }
 
     /// Reads some of what an answer to it will need: see [`ahead`](super::ahead).
-    pub(super) fn glance(&self) -> u64 {
+    pub(super) fn prefetch(&self) -> u64 {
         let lists =
             self.tally.slots() + self.stand_ins.len() + self.also.len() + self.object.siblings().len();
         lists as u64 ^ self.started.0 ^ self.context.stamp.0 ^ self.name.op.seq
@@ -125,13 +125,13 @@ impl Put {
         self.fence
     }
 
-    fn worth(&self, now: Now) -> Worth {
-        Worth { ttl_ms: self.deadline.ms_left(now.mono).max(1), sent_us: now.mono.0 }
+    fn time_left(&self, now: Now) -> TimeLeft {
+        TimeLeft { ttl_ms: self.deadline.ms_left(now.mono).max(1), sent_us: now.mono.0 }
     }
 
     fn message(&self, now: Now, owed_to: Option<NodeId>) -> PeerRequest {
         PeerRequest::Store {
-            worth: self.worth(now),
+            time_left: self.time_left(now),
             place: self.place,
             fence: self.fence,
             key: self.key.clone(),
@@ -236,7 +236,7 @@ impl Node {
 
     /// Siblings that say no more than that there is nothing. A new write takes their place although
     /// nobody has seen them: they would count as concurrent values for ever.
-    fn dead_siblings(&self, at: At, held: &Outline) -> Vec<Dot> {
+    fn dead_siblings(&self, at: Shard, held: &Outline) -> Vec<Dot> {
         // By other clocks an expired value may be there still. Where nothing has been heard of those, and
         // the key has room for half as many siblings at most, this node's own has to do.
         let values: usize = held.siblings().iter().map(|sibling| sibling.content.kind.value_bytes()).sum();
@@ -363,7 +363,7 @@ impl Node {
 
     /// The same, of a row whose quorum may have been decided already.
     fn store_on(&mut self, now: Now, mut row: Box<Put>, decided: Option<Verdict>, out: &mut Vec<Output>) {
-        let place = (row.place.keyspace, row.place.sector);
+        let place = row.place.shard();
         let merged = self.engine.merge(place, &row.key, &row.object, row.durability);
         let id = self.pending.reserve();
         self.ops.insert(row.name, Taken { dot: row.dot, row: Some(id) });
@@ -568,7 +568,7 @@ impl Node {
         to: NodeId,
         out: &mut Vec<Output>,
     ) {
-        let at = (row.place.keyspace, row.place.sector);
+        let at = row.place.shard();
         if row.pushes >= PUSHES_MAX || !self.peers.is_up(to, Lane::Foreground) {
             return;
         }
@@ -666,7 +666,7 @@ impl Node {
     /// acknowledged before the higher one began, which would then lose for good to an older one. Its own
     /// coordinator raises it if it must be. See [`outlast`](Self::outlast).
     fn raise(&mut self, now: Now, id: RowId, mut row: Box<Put>, higher: Stamp, out: &mut Vec<Output>) {
-        let place = (row.place.keyspace, row.place.sector);
+        let place = row.place.shard();
         let outline = self.engine.outline(place, &row.key).unwrap_or_default();
         if outline.siblings().is_empty() {
             // It has been deleted, and that long ago.

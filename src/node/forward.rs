@@ -27,7 +27,7 @@ use crate::engine::Loaded;
 use crate::limits::{FORWARD_GRACE_MS, FORWARD_HOP_MS, FORWARD_LOOK_MS};
 use crate::types::{Instant, NodeId, Now, SectorId};
 use crate::wire::client::{DataReply, DataRequest, DataResult, Provenance, Reason, TraceRole, TraceStep};
-use crate::wire::peer::{PeerReply, PeerRequest, Worth};
+use crate::wire::peer::{PeerReply, PeerRequest, TimeLeft};
 
 /// How often a request is sent before its forwarder gives up: no retry storms.
 const SENDS_MAX: u8 = 4;
@@ -193,9 +193,9 @@ impl Node {
             until: now.mono.after_ms(hop_ms),
         };
         let ttl_ms = left_ms - (left_ms / 10).min(FORWARD_GRACE_MS);
-        let worth = Worth { ttl_ms, sent_us: now.mono.0 };
+        let time_left = TimeLeft { ttl_ms, sent_us: now.mono.0 };
         let begin_ms = u32::try_from(hop_ms).unwrap_or(u32::MAX);
-        let message = PeerRequest::Forward { worth, begin_ms, request: row.request.clone() };
+        let message = PeerRequest::Forward { time_left, begin_ms, request: row.request.clone() };
         out.push(Output::Peer { to: owner, lane: Lane::Foreground, request: id.into(), message });
         self.put_row_back(id, Row::Forward(row));
     }

@@ -24,7 +24,7 @@
 use crate::limits::{ADMISSION_WAIT_MS, CONNECTIONS_MAX, REQUEST_TTL_MS_MAX};
 use crate::lookup::Lookup;
 use crate::types::{ConnId, Instant};
-use crate::wire::peer::Worth;
+use crate::wire::peer::TimeLeft;
 
 const WINDOW_US: u64 = 60_000_000;
 /// Long enough that not every message of it was held up in the network.
@@ -107,21 +107,21 @@ impl Freshness {
     }
 
     /// What has become of a request's time on its way.
-    pub fn arrival(&mut self, conn: ConnId, now: Instant, worth: Worth) -> Arrival {
-        let waited_us = self.waited_us(conn, now, worth.sent_us);
-        let ttl_us = u64::from(worth.ttl_ms.min(REQUEST_TTL_MS_MAX)) * 1000;
+    pub fn arrival(&mut self, conn: ConnId, now: Instant, time_left: TimeLeft) -> Arrival {
+        let waited_us = self.waited_us(conn, now, time_left.sent_us);
+        let ttl_us = u64::from(time_left.ttl_ms.min(REQUEST_TTL_MS_MAX)) * 1000;
         let left_us = ttl_us.checked_sub(waited_us).filter(|&left| left > 0);
         Arrival { waited_us, ttl_us, deadline: left_us.map(|left| Instant(now.0.saturating_add(left))) }
     }
 
     /// The instant after which the request is not worth working on; `None` if that has passed.
-    pub fn deadline(&mut self, conn: ConnId, now: Instant, worth: Worth) -> Option<Instant> {
-        self.arrival(conn, now, worth).deadline
+    pub fn deadline(&mut self, conn: ConnId, now: Instant, time_left: TimeLeft) -> Option<Instant> {
+        self.arrival(conn, now, time_left).deadline
     }
 
     /// About how long a request has waited since it was sent, in microseconds. Nothing is learnt from it.
-    pub fn glance(&self, conn: ConnId, now: Instant, worth: Worth) -> u64 {
-        let offset = offset(now, worth.sent_us);
+    pub fn estimate_wait_us(&self, conn: ConnId, now: Instant, time_left: TimeLeft) -> u64 {
+        let offset = offset(now, time_left.sent_us);
         self.links.get(&conn).map_or(0, |offsets| offsets.waited_us(offset))
     }
 
@@ -195,19 +195,19 @@ mod tests {
     #[test]
     fn time_spent_waiting_in_a_socket_is_taken_off() {
         let mut freshness = Freshness::default();
-        let worth = |sent_us| Worth { ttl_ms: 100, sent_us };
+        let time_left = |sent_us| TimeLeft { ttl_ms: 100, sent_us };
         let conn = ConnId(1);
         // The sender's clock is 1 s behind ours; the first message took no time to speak of.
-        assert_eq!(freshness.deadline(conn, Instant(1_000_000), worth(0)), Some(Instant(1_100_000)));
+        assert_eq!(freshness.deadline(conn, Instant(1_000_000), time_left(0)), Some(Instant(1_100_000)));
         // Sent at 10 ms, read 60 ms later than the first would have been: 40 ms are left.
-        assert_eq!(freshness.deadline(conn, Instant(1_070_000), worth(10_000)), Some(Instant(1_110_000)));
-        assert_eq!(freshness.deadline(conn, Instant(1_200_000), worth(20_000)), None);
+        assert_eq!(freshness.deadline(conn, Instant(1_070_000), time_left(10_000)), Some(Instant(1_110_000)));
+        assert_eq!(freshness.deadline(conn, Instant(1_200_000), time_left(20_000)), None);
     }
 
     /// How long a message seems to have waited that was sent then, by a clock of its own, and read now.
     fn late_ms(freshness: &mut Freshness, now_ms: u64, sent_ms: u64) -> u64 {
-        let worth = Worth { ttl_ms: 2000, sent_us: sent_ms * 1000 };
-        freshness.arrival(ConnId(1), Instant(now_ms * 1000), worth).waited_us / 1000
+        let time_left = TimeLeft { ttl_ms: 2000, sent_us: sent_ms * 1000 };
+        freshness.arrival(ConnId(1), Instant(now_ms * 1000), time_left).waited_us / 1000
     }
 
     #[test]
@@ -245,8 +245,8 @@ mod tests {
         freshness.turn_ended(Instant(0), true, None);
         for second in 0..200 {
             let sent_us = [0, u64::MAX, 1 << 62, second][second as usize % 4];
-            let worth = Worth { ttl_ms: u32::MAX, sent_us };
-            freshness.arrival(ConnId(1), Instant(second * 1_000_000), worth);
+            let time_left = TimeLeft { ttl_ms: u32::MAX, sent_us };
+            freshness.arrival(ConnId(1), Instant(second * 1_000_000), time_left);
         }
     }
 
@@ -257,7 +257,7 @@ mod tests {
             let sent_us = minute * 60_000_000;
             // Our clock gains 6 ms a minute on the sender's.
             let now = Instant(sent_us + minute * 6_000);
-            assert!(freshness.deadline(ConnId(1), now, Worth { ttl_ms: 100, sent_us }).is_some());
+            assert!(freshness.deadline(ConnId(1), now, TimeLeft { ttl_ms: 100, sent_us }).is_some());
         }
     }
 
@@ -265,8 +265,8 @@ mod tests {
     fn waited_ms(freshness: &mut Freshness, seconds: std::ops::Range<u64>, late_ms: u64) -> Vec<u64> {
         let arrival = |second: u64| {
             let sent_us = second * 1_000_000;
-            let worth = Worth { ttl_ms: 2000, sent_us };
-            freshness.arrival(ConnId(1), Instant(sent_us + late_ms * 1000), worth).waited_us / 1000
+            let time_left = TimeLeft { ttl_ms: 2000, sent_us };
+            freshness.arrival(ConnId(1), Instant(sent_us + late_ms * 1000), time_left).waited_us / 1000
         };
         seconds.map(arrival).collect()
     }

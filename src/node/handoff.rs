@@ -22,13 +22,13 @@ use super::io::{Lane, Output};
 use super::load::{Then, Waiting};
 use super::pending::RowId;
 use super::{Node, Row};
-use crate::engine::{At, Fetched, Loaded, Outline, Wanted};
+use crate::engine::{Fetched, Loaded, Outline, Wanted};
 use crate::limits::{
     HINT_RETRY_MS, HINTS_WALKED_PER_TURN, TRANSFER_CHUNK_BYTES, TRANSFER_RETRY_MS, WATCH_MS,
 };
 use crate::mutant::Mutant;
 use crate::ring::{Durability, Slot};
-use crate::types::{Epoch, Instant, Key, NodeId, Now, SectorId, Stamp};
+use crate::types::{Epoch, Instant, Key, NodeId, Now, SectorId, Shard, Stamp};
 use crate::version::{Object, VersionVector};
 use crate::wire::peer::{PeerReply, PeerRequest, Place, TransferRole};
 use std::collections::BTreeMap;
@@ -83,7 +83,7 @@ impl Default for Phase {
 /// A place on the shelves: after this name on this shelf.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Cursor {
-    shelf: At,
+    shelf: Shard,
     after: Option<Key>,
 }
 
@@ -158,7 +158,7 @@ impl Node {
         let cursor = self.handoffs.walks.get(&owed_to).and_then(|walk| walk.cursor.clone());
         let mut walked = 0;
         let first = cursor.as_ref().map_or((FIRST_SHELF, SectorId(0)), |cursor| cursor.shelf);
-        let shelves: Vec<At> = self.engine.places(first).collect();
+        let shelves: Vec<Shard> = self.engine.places(first).collect();
         for shelf in shelves {
             let after = cursor.as_ref().filter(|cursor| cursor.shelf == shelf);
             let after = after.and_then(|cursor| cursor.after.clone());
@@ -206,7 +206,7 @@ impl Node {
     /// Who is to have what is owed to a node of a sector: its slot's nodes while it is an owner, else all
     /// owners. Where it is not to lie here until they can be reached, owners that can, or another keeper.
     /// None if nobody is to have it just now.
-    fn receivers(&self, kind: HintKind, at: At, owed_to: NodeId) -> Option<(TransferRole, Vec<NodeId>)> {
+    fn receivers(&self, kind: HintKind, at: Shard, owed_to: NodeId) -> Option<(TransferRole, Vec<NodeId>)> {
         let table = self.table()?;
         // A keyspace that is gone has no owners.
         let (n, w) =
@@ -256,7 +256,7 @@ impl Node {
     /// name looked at.
     fn names_for(
         &self,
-        shelf: At,
+        shelf: Shard,
         owed_to: NodeId,
         after: Option<&Key>,
         walked: &mut usize,
@@ -279,7 +279,7 @@ impl Node {
     }
 
     /// Bytes that a hint takes on its way, about.
-    fn piece_bytes(&self, shelf: At, key: &Key, outline: &Outline) -> usize {
+    fn piece_bytes(&self, shelf: Shard, key: &Key, outline: &Outline) -> usize {
         let values = |outline: &Outline| -> usize {
             outline.siblings().iter().map(|sibling| sibling.content.kind.value_bytes()).sum()
         };
@@ -294,8 +294,8 @@ impl Node {
     fn gather(
         &mut self,
         kind: HintKind,
-        shelf: At,
-        at: At,
+        shelf: Shard,
+        at: Shard,
         names: Vec<(Key, Outline)>,
         loaded: &Loaded,
     ) -> Gathered {

@@ -12,11 +12,11 @@
 //! write that is whole without them.
 
 use super::Node;
-use crate::engine::{At, Engine, Fetched, Kind, Loaded, Merged, Outline};
+use crate::engine::{Engine, Fetched, Kind, Loaded, Merged, Outline};
 use crate::limits::HINT_OVERHEAD_BYTES;
 use crate::mutant::Mutant;
 use crate::ring::Durability;
-use crate::types::{Dot, Key, KeyspaceId, NodeId, Stamp};
+use crate::types::{Dot, Key, KeyspaceId, NodeId, Shard, Stamp};
 use crate::version::{Object, VersionVector};
 use crate::wire::peer::Place;
 use bytes::{BufMut, BytesMut};
@@ -137,7 +137,7 @@ struct Weight {
 }
 
 /// The shelf on which hints of a kind lie.
-pub(super) fn shelf_of(kind: HintKind, (keyspace, sector): At) -> At {
+pub(super) fn shelf_of(kind: HintKind, (keyspace, sector): Shard) -> Shard {
     let mark = match kind {
         HintKind::Copy => COPIES,
         HintKind::Debt => DEBTS,
@@ -149,7 +149,7 @@ pub(super) fn shelf_of(kind: HintKind, (keyspace, sector): At) -> At {
 pub(super) const FIRST_SHELF: KeyspaceId = KeyspaceId(DEBTS);
 
 /// What lies on a shelf of hints: the kind, and where the keys belong.
-pub(super) fn kind_of((keyspace, sector): At) -> Option<(HintKind, At)> {
+pub(super) fn kind_of((keyspace, sector): Shard) -> Option<(HintKind, Shard)> {
     let at = (KeyspaceId(keyspace.0 & !(COPIES | DEBTS)), sector);
     match keyspace.0 & (COPIES | DEBTS) {
         COPIES => Some((HintKind::Copy, at)),
@@ -183,7 +183,7 @@ fn weight_of(name: &[u8], outline: &Outline) -> Weight {
 impl Node {
     /// What an earlier life kept for others. At start alone.
     pub(super) fn count_hints(&mut self) {
-        let shelves: Vec<At> = self.engine.places((FIRST_SHELF, Default::default())).collect();
+        let shelves: Vec<Shard> = self.engine.places((FIRST_SHELF, Default::default())).collect();
         for shelf in shelves {
             for (name, outline) in self.engine.walk(shelf, None) {
                 if let Some((node, _)) = split_name(&name) {
@@ -208,13 +208,13 @@ impl Node {
             self.drop_hint(owed_to);
             return None;
         }
-        let shelf = shelf_of(HintKind::Copy, (place.keyspace, place.sector));
+        let shelf = shelf_of(HintKind::Copy, place.shard());
         Some(self.keep(shelf, &name_of(owed_to, key), object, owed_to, durability))
     }
 
     /// Whether one of these writes is kept here already for another node, an owner or a former one.
     pub(super) fn keeps_for_another(&self, place: Place, entries: &[(Key, Object)], owed_to: NodeId) -> bool {
-        let shelf = shelf_of(HintKind::Copy, (place.keyspace, place.sector));
+        let shelf = shelf_of(HintKind::Copy, place.shard());
         let others: Vec<NodeId> = self.ledger.creditors().filter(|&other| other != owed_to).collect();
         entries.iter().any(|(key, object)| {
             others.iter().any(|&other| {
@@ -237,14 +237,14 @@ impl Node {
         let name = name_of(owed_to, key);
         if self.ledger.of(owed_to).bytes.saturating_add(name.len() as u64) > self.options.hint_bytes_max {
             self.drop_hint(owed_to);
-            return self.note_lacking(owed_to, (place.keyspace, place.sector));
+            return self.note_lacking(owed_to, place.shard());
         }
-        let shelf = shelf_of(HintKind::Debt, (place.keyspace, place.sector));
+        let shelf = shelf_of(HintKind::Debt, place.shard());
         self.keep(shelf, &name, &Object::from_parts(context.clone(), Vec::new()), owed_to, durability);
     }
 
     /// One that was kept in an earlier state of this directory goes.
-    pub(super) fn drop_old_hint(&mut self, shelf: At, name: &Key) {
+    pub(super) fn drop_old_hint(&mut self, shelf: Shard, name: &Key) {
         let seen = self.engine.outline(shelf, name).map(|outline| outline.context().clone());
         if let Some(owed_to) = seen.and_then(|seen| self.take_away(shelf, name, &seen)) {
             self.ledger.note_dropped(owed_to);
@@ -252,7 +252,7 @@ impl Node {
     }
 
     /// What was kept cannot be read: it goes without having arrived.
-    pub(super) fn drop_unreadable(&mut self, shelf: At, name: &Key, seen: &VersionVector) {
+    pub(super) fn drop_unreadable(&mut self, shelf: Shard, name: &Key, seen: &VersionVector) {
         if let Some(owed_to) = self.take_away(shelf, name, seen) {
             log::error!("a hint for node {owed_to} cannot be read from the disk, and is dropped");
             self.ledger.note_dropped(owed_to);
@@ -272,7 +272,7 @@ impl Node {
 
     fn keep(
         &mut self,
-        shelf: At,
+        shelf: Shard,
         name: &Key,
         object: &Object,
         owed_to: NodeId,
@@ -287,7 +287,7 @@ impl Node {
 
     /// A hint has arrived, or there is nobody left to have it. It goes, unless it has grown since
     /// `seen` was sent: then all of it is sent again.
-    pub(super) fn forget_hint(&mut self, shelf: At, name: &Key, (seen, stamp): (&VersionVector, Stamp)) {
+    pub(super) fn forget_hint(&mut self, shelf: Shard, name: &Key, (seen, stamp): (&VersionVector, Stamp)) {
         let has_risen = self.engine.outline(shelf, name).is_some_and(|held| held.highest_stamp() > stamp);
         if has_risen && !self.options.planted.is(Mutant::HintForgottenThoughGrown) {
             return;
@@ -298,7 +298,7 @@ impl Node {
     }
 
     /// Takes a hint off its shelf, unless it has grown since `seen`. Says whom it was owed to.
-    fn take_away(&mut self, shelf: At, name: &Key, seen: &VersionVector) -> Option<NodeId> {
+    fn take_away(&mut self, shelf: Shard, name: &Key, seen: &VersionVector) -> Option<NodeId> {
         let (owed_to, _) = split_name(name)?;
         let durability = kind_of(shelf).map_or(Durability::Os, |(_, at)| self.hint_durability(at.0));
         let before = self.engine.outline(shelf, name).map(|outline| weight_of(name, &outline));
@@ -320,7 +320,7 @@ impl Node {
     /// Whether an engine accounts for a write, in its node's own copy or in what that keeps for others: for
     /// the simulator's auditor.
     #[must_use]
-    pub fn is_accounted_for(engine: &Engine, place: At, key: &Key, dot: Dot) -> bool {
+    pub fn is_accounted_for(engine: &Engine, place: Shard, key: &Key, dot: Dot) -> bool {
         let is_kept = |(name, kept): (Key, Outline)| {
             split_name(&name).is_some_and(|(_, of)| of == *key) && kept.context().covers(dot)
         };
@@ -335,7 +335,7 @@ impl Node {
     }
 
     /// Whether copies of this place are kept for owners that are away.
-    pub(super) fn keeps_copies_of(&self, place: At) -> bool {
+    pub(super) fn keeps_copies_of(&self, place: Shard) -> bool {
         let shelf = shelf_of(HintKind::Copy, place);
         self.engine.places(shelf).next() == Some(shelf)
     }
@@ -348,7 +348,7 @@ impl Node {
 
     /// What is kept of a key for owners that are away, as one object.
     pub(super) fn kept_copies(&mut self, place: Place, key: &[u8], loaded: &Loaded) -> Fetched {
-        let shelf = shelf_of(HintKind::Copy, (place.keyspace, place.sector));
+        let shelf = shelf_of(HintKind::Copy, place.shard());
         let creditors: Vec<NodeId> = self.ledger.creditors().collect();
         let (mut kept, mut wanted) = (None::<Object>, Vec::new());
         for node in creditors {

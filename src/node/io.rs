@@ -1,8 +1,8 @@
 //! What can happen to a storage node, and what it can ask for.
 
-use crate::engine::{At, DiskEvent, DiskRequest, ReadDone, ReadRequest};
+use crate::engine::{DiskEvent, DiskRequest, ReadDone, ReadRequest};
 use crate::short::Short;
-use crate::types::{ConnId, Dot, Key, NodeId, RequestId};
+use crate::types::{ConnId, Dot, Key, NodeId, RequestId, Shard};
 use crate::version::VersionVector;
 use crate::wire::client::{ClientReply, ClientRequest};
 use crate::wire::manager::{ManagerToNode, NodeToManager};
@@ -143,7 +143,7 @@ pub enum Output {
     /// was acknowledged.
     Reaped {
         /// Keyspace and sector.
-        at: At,
+        at: Shard,
         /// The key.
         key: Key,
         /// The context it had.

@@ -62,7 +62,7 @@ impl Node {
 
     /// What it was to do before its end and has not, in words: its machine is not to be taken for free.
     #[must_use]
-    pub fn regret(&self) -> Option<&'static str> {
+    pub fn why_not_left(&self) -> Option<&'static str> {
         (self.departure == Departure::Wanted)
             .then_some("this node has not left the cluster as it was to: it is still a member, with data")
     }

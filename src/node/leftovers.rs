@@ -20,11 +20,11 @@ use super::Node;
 use super::hints::{FIRST_SHELF, HintKind, shelf_of};
 use super::identity::Identity;
 use super::io::Output;
-use crate::engine::{At, FileName, Ticket};
+use crate::engine::{FileName, Ticket};
 use crate::limits::LEFTOVERS_LOOK_MS;
 use crate::mutant::Mutant;
 use crate::ring::{Durability, Table};
-use crate::types::{Epoch, Health, Instant, NodeId, Now};
+use crate::types::{Epoch, Health, Instant, NodeId, Now, Shard};
 use std::sync::Arc;
 
 /// How far the giving up is.
@@ -108,7 +108,8 @@ impl Node {
     }
 
     fn drop_leftovers(&mut self, now: Now, table: &Table) {
-        let dropped: Vec<At> = self.leftovers().filter(|&at| self.is_wanted_by_nobody(table, at)).collect();
+        let dropped: Vec<Shard> =
+            self.leftovers().filter(|&at| self.is_wanted_by_nobody(table, at)).collect();
         dropped.iter().for_each(|&at| self.engine.drop_shelf(at));
         // What was said of them in a fence round is true only once that is durable.
         self.fences.void_round();
@@ -119,13 +120,13 @@ impl Node {
 
     /// Copies of what others own. Keyspaces are for good: one that the table lacks is nobody's, and what
     /// there is of it stays.
-    fn leftovers(&self) -> impl Iterator<Item = At> {
-        let places = self.engine.places(At::default()).take_while(|place| place.0 < FIRST_SHELF);
-        let is_known = |at: &At| self.table().is_some_and(|table| table.keyspaces.contains_key(&at.0));
+    fn leftovers(&self) -> impl Iterator<Item = Shard> {
+        let places = self.engine.places(Shard::default()).take_while(|place| place.0 < FIRST_SHELF);
+        let is_known = |at: &Shard| self.table().is_some_and(|table| table.keyspaces.contains_key(&at.0));
         places.filter(move |at| is_known(at) && !self.owns(*at))
     }
 
-    fn is_wanted_by_nobody(&self, table: &Table, at: At) -> bool {
+    fn is_wanted_by_nobody(&self, table: &Table, at: Shard) -> bool {
         let sector = table.sector(at.1);
         // The first owners of a sector are given with the first table: one without has none to take it.
         if sector.slots.is_empty() || sector.is_moving() {

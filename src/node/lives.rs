@@ -31,7 +31,7 @@ use crate::limits::{LIVES_KEPT_EVERY_MS, MEMBERS_MAX};
 use crate::mutant::Mutant;
 use crate::types::{Actor, Health, Incarnation, Instant, Lived, NodeId, Now};
 use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::peer::{PeerReply, PeerRequest, Saying};
+use crate::wire::peer::{Heartbeat, PeerReply, PeerRequest};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -210,7 +210,7 @@ impl Node {
     }
 
     /// A node, or another for it, tells how it stands. Returns whether that is news.
-    pub(super) fn note_saying(&mut self, node: NodeId, said: Saying) -> bool {
+    pub(super) fn note_saying(&mut self, node: NodeId, said: Heartbeat) -> bool {
         self.lives.hear(node, said.lived);
         self.peers.note(node, said)
     }

@@ -644,8 +644,8 @@ impl Node {
     /// How many requests clients may bring in the next turn of the loop. None while much is on its way to other
     /// owners: it would only come to wait behind that, on links that have a limit.
     #[must_use]
-    pub fn appetite(&self) -> usize {
-        if self.pending.owed_bytes() > OWED_BYTES_MAX { 0 } else { self.admission.appetite() }
+    pub fn requests_to_read(&self) -> usize {
+        if self.pending.owed_bytes() > OWED_BYTES_MAX { 0 } else { self.admission.requests_to_read() }
     }
 }
 

@@ -9,7 +9,7 @@ use super::liveness::{Liveness, Next};
 use crate::limits::{PEER_SUSPECT_MS, PROBE_MS};
 use crate::ring::Table;
 use crate::types::{Health, Incarnation, Instant, NodeId};
-use crate::wire::peer::Saying;
+use crate::wire::peer::Heartbeat;
 use std::collections::BTreeMap;
 
 /// Every other member of the table.
@@ -27,7 +27,7 @@ struct Peer {
     /// When it left a request unanswered: passed over in routing for a while, and until it answers.
     passed_over: Option<Instant>,
     liveness: Liveness,
-    said: Saying,
+    said: Heartbeat,
     /// The life that answers on the foreground link, once it has said so.
     life: Option<Incarnation>,
     /// A life whose directory was put back, as far as that was said in the log.
@@ -44,7 +44,7 @@ impl Peer {
             bulk_up: false,
             passed_over: None,
             liveness: Liveness::new(now),
-            said: Saying::default(),
+            said: Heartbeat::default(),
             life: None,
             put_back: None,
             is_unmet: false,
@@ -231,7 +231,7 @@ impl Peers {
 
     /// Takes note of what a peer says of itself, unless something later is known. Returns whether
     /// it is news.
-    pub fn note(&mut self, node: NodeId, said: Saying) -> bool {
+    pub fn note(&mut self, node: NodeId, said: Heartbeat) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else { return false };
         let is_news = (said.starts, said.beat) > (peer.said.starts, peer.said.beat);
         if is_news {
@@ -242,7 +242,7 @@ impl Peers {
 
     /// What a peer last said of itself, as far as it has come here.
     #[must_use]
-    pub fn said(&self, node: NodeId) -> Saying {
+    pub fn said(&self, node: NodeId) -> Heartbeat {
         self.peers.get(&node).map(|peer| peer.said).unwrap_or_default()
     }
 

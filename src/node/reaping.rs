@@ -26,16 +26,16 @@
 use super::io::{Lane, Output};
 use super::pending::RowId;
 use super::{Ack, Node, Row};
-use crate::engine::{At, Outline, Stored};
+use crate::engine::{Outline, Stored};
 use crate::limits::{
     CONTEXT_GROWN, HISTORY_ACTORS_MAX, REAP_LOOK_KEYS, REAP_LOOK_MS, REAP_REST_MS, REAP_RETRY_MS,
     REAP_STEP_MS_MAX, REAPED_AT_ONCE, TRANSFER_CHUNK_BYTES,
 };
 use crate::mutant::Mutant;
 use crate::ring::{Durability, Slot, Table};
-use crate::types::{Fence, Instant, Key, NodeId, Now, Room, SectorId, WallMs};
+use crate::types::{Fence, Instant, Key, NodeId, Now, Room, SectorId, Shard, WallMs};
 use crate::version::Sibling;
-use crate::wire::peer::{FenceStep, PeerReply, PeerRequest, Place, Relic, RoundId};
+use crate::wire::peer::{FenceStep, PeerReply, PeerRequest, Place, ReapCandidate, RoundId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ pub(super) struct Reaping {
     /// When it last went on.
     went_on_at: Instant,
     /// Where the looking goes on.
-    cursor: Option<(At, Option<Key>)>,
+    cursor: Option<(Shard, Option<Key>)>,
     /// What was found since the last round, and its bytes.
     found: Relics,
     bytes: usize,
@@ -57,13 +57,13 @@ pub(super) struct Reaping {
     /// Rounds led in this life.
     rounds: u32,
     /// By place, the latest end of a value that all its owners have found to be long past.
-    agreed_past: BTreeMap<At, WallMs>,
+    agreed_past: BTreeMap<Shard, WallMs>,
     /// When it may be logged again that clocks differ.
     tell_clocks_at: Instant,
 }
 
 /// Keys to be settled, by place.
-type Relics = Vec<(Place, Vec<Relic>)>;
+type Relics = Vec<(Place, Vec<ReapCandidate>)>;
 
 /// A round under way.
 #[derive(Debug)]
@@ -111,13 +111,13 @@ impl Reaping {
     }
 
     /// What ended by then in a place is long past by the clocks of all its owners.
-    pub(super) fn agreed_past(&self, at: At) -> WallMs {
+    pub(super) fn agreed_past(&self, at: Shard) -> WallMs {
         self.agreed_past.get(&at).copied().unwrap_or_default()
     }
 }
 
 /// Bytes that a relic takes on its way, about.
-fn relic_bytes(relic: &Relic) -> usize {
+fn relic_bytes(relic: &ReapCandidate) -> usize {
     32 + relic.key.len() + 16 * relic.context.entries().len()
 }
 
@@ -193,7 +193,8 @@ impl Node {
                 let goes = was_dead(&outline, before);
                 if goes || had_grown(&outline, before) {
                     let digest = self.digest(&outline, &key);
-                    let relic = Relic { key, digest, context: outline.context().clone(), stays: !goes };
+                    let relic =
+                        ReapCandidate { key, digest, context: outline.context().clone(), stays: !goes };
                     bytes += relic_bytes(&relic);
                     relics.push(relic);
                 }
@@ -214,7 +215,7 @@ impl Node {
     }
 
     /// The place, if this node is to lead there: the first owner of a sector of which nothing moves.
-    fn leads(&self, table: &Table, (keyspace, sector): At) -> Option<Place> {
+    fn leads(&self, table: &Table, (keyspace, sector): Shard) -> Option<Place> {
         table.keyspaces.get(&keyspace)?;
         let owners = table.sectors.get(usize::from(sector.0))?;
         let is_settled = !owners.is_moving() || self.options.planted.is(Mutant::ReapWhileMoving);
@@ -495,8 +496,8 @@ impl Node {
     }
 
     /// Lets go of a key if it is held just as told. Returns whether it was.
-    fn let_go(&mut self, place: Place, relic: &Relic, out: &mut Vec<Output>) -> bool {
-        let at = (place.keyspace, place.sector);
+    fn let_go(&mut self, place: Place, relic: &ReapCandidate, out: &mut Vec<Output>) -> bool {
+        let at = place.shard();
         let Some(outline) = self.same_as(place, relic) else { return false };
         let durability = self.durability_of(place).unsynced();
         let mut left = Vec::new();
@@ -523,8 +524,8 @@ impl Node {
     }
 
     /// What is held of a key, if it is just what was told.
-    fn same_as(&self, place: Place, relic: &Relic) -> Option<Outline> {
-        let at = (place.keyspace, place.sector);
+    fn same_as(&self, place: Place, relic: &ReapCandidate) -> Option<Outline> {
+        let at = place.shard();
         let same = |outline: &Outline| {
             *outline.context() == relic.context && self.digest(outline, &relic.key) == relic.digest
         };
@@ -538,12 +539,12 @@ impl Node {
     pub(super) fn settle(
         &mut self,
         (reap, fence): (bool, Fence),
-        places: &[(Place, Vec<Relic>)],
+        places: &[(Place, Vec<ReapCandidate>)],
         out: &mut Vec<Output>,
     ) -> (PeerReply, Option<crate::engine::Ticket>) {
         let (mut differ, mut at, past) = (Vec::new(), 0_u16, self.engine.long_past());
         for (place, relics) in places {
-            let is_whole = !self.is_incomplete((place.keyspace, place.sector));
+            let is_whole = !self.is_incomplete(place.shard());
             let owns = self.agree(*place, None).is_ok() && is_whole;
             let behind = !reap || self.is_behind(fence);
             for relic in relics {
@@ -591,7 +592,7 @@ impl Node {
 }
 
 /// The relic of this number in the whole list.
-fn nth_relic(relics: &Relics, at: u16) -> Option<(Place, &Relic)> {
+fn nth_relic(relics: &Relics, at: u16) -> Option<(Place, &ReapCandidate)> {
     relics.iter().flat_map(|(place, relics)| relics.iter().map(|relic| (*place, relic))).nth(at.into())
 }
 
@@ -600,7 +601,8 @@ impl Round {
     fn drop_out(&mut self) {
         let (differing, strange) = (std::mem::take(&mut self.differing), std::mem::take(&mut self.strange));
         for (place, relics) in &mut self.relics {
-            let differs = |relic: &Relic| differing.iter().any(|(at, key)| at == place && *key == relic.key);
+            let differs =
+                |relic: &ReapCandidate| differing.iter().any(|(at, key)| at == place && *key == relic.key);
             relics.retain(|relic| !strange.contains(&place.sector) && !differs(relic));
         }
         self.relics.retain(|entry| !entry.1.is_empty());

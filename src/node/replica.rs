@@ -6,12 +6,12 @@ use super::anti_entropy::Fetching;
 use super::io::Output;
 use super::load::{Then, Waiting};
 use super::{Ack, Node, ReplyTo, Row, Taken, WriteName};
-use crate::engine::{At, Fetched, Loaded, Outline, Ticket, Wanted};
+use crate::engine::{Fetched, Loaded, Outline, Ticket, Wanted};
 use crate::mutant::Mutant;
 use crate::ring::{Durability, KeyspaceSettings, Table};
-use crate::types::{ConnId, Dot, Epoch, Fence, Instant, Key, NodeId, Now, OpId, RequestId};
+use crate::types::{ConnId, Dot, Epoch, Fence, Instant, Key, NodeId, Now, OpId, RequestId, Shard};
 use crate::version::{Content, Object};
-use crate::wire::peer::{PeerReply, PeerRequest, Place, Standing, TransferRole, Worth};
+use crate::wire::peer::{PeerReply, PeerRequest, Place, Standing, TimeLeft, TransferRole};
 use std::sync::Arc;
 
 /// A peer's question for what is held of a key.
@@ -40,19 +40,19 @@ impl Node {
     ) {
         let reply = match message {
             PeerRequest::Introduce { lives } => self.meet(from, &lives),
-            PeerRequest::Forward { worth, begin_ms, request: data } => {
-                let begin = Worth { ttl_ms: begin_ms, ..worth };
+            PeerRequest::Forward { time_left, begin_ms, request: data } => {
+                let begin = TimeLeft { ttl_ms: begin_ms, ..time_left };
                 let in_time = self.freshness.deadline(conn, now.mono, begin).is_some();
-                let deadline = self.freshness.deadline(conn, now.mono, worth).filter(|_| in_time);
+                let deadline = self.freshness.deadline(conn, now.mono, time_left).filter(|_| in_time);
                 return self.begin(now, ReplyTo::Forwarder { conn, request }, data, deadline, out);
             }
-            PeerRequest::Store { worth, place, fence, key, object, write, owed_to } => {
+            PeerRequest::Store { time_left, place, fence, key, object, write, owed_to } => {
                 // An owner's own copy is merged however late it is, although nobody waits for the answer any
                 // more. Its coordinator takes it for sent, and owes it to nobody: left out, it would have
                 // to be found and fetched by comparing copies, which costs far more. So no work is shed
                 // by that; what a node cannot do is refused before it has begun (`admission`), or when the
                 // disk is behind.
-                let in_time = self.freshness.deadline(conn, now.mono, worth).is_some();
+                let in_time = self.freshness.deadline(conn, now.mono, time_left).is_some();
                 if !in_time && owed_to.is_some() {
                     return;
                 }
@@ -64,8 +64,8 @@ impl Node {
                     }
                 }
             }
-            PeerRequest::Read { worth, place, key, digest, kept, fence } => {
-                let Some(deadline) = self.freshness.deadline(conn, now.mono, worth) else { return };
+            PeerRequest::Read { time_left, place, key, digest, kept, fence } => {
+                let Some(deadline) = self.freshness.deadline(conn, now.mono, time_left) else { return };
                 if kept && fence > self.fences.adopted() {
                     // What is kept here may have been read before that fence.
                     return out.push(Output::PeerReply { conn, request, message: PeerReply::Overloaded });
@@ -145,12 +145,12 @@ impl Node {
     }
 
     /// Whether its own copy of a place is not whole, and so nothing is answered or coordinated from it.
-    pub(super) fn withholds(&self, at: At) -> bool {
+    pub(super) fn withholds(&self, at: Shard) -> bool {
         self.is_incomplete(at) && !self.options.planted.is(Mutant::ServeQuarantined)
     }
 
     /// Whether this node is an owner of a place by the table in force.
-    pub(super) fn owns(&self, (keyspace, sector): At) -> bool {
+    pub(super) fn owns(&self, (keyspace, sector): Shard) -> bool {
         let n = |table: &Arc<Table>| Some(usize::from(table.keyspaces.get(&keyspace)?.settings.n));
         let owners =
             self.table().and_then(|table| Some((table.sectors.get(usize::from(sector.0))?, n(table)?)));
@@ -259,7 +259,7 @@ impl Node {
             Ok(settings) => settings,
             Err(refusal) => return Some(refusal),
         };
-        let at = (place.keyspace, place.sector);
+        let at = place.shard();
         if self.is_outdated(at) {
             // What it has is about to be replaced by another owner's copy.
             return Some(PeerReply::Overloaded);
@@ -348,7 +348,7 @@ impl Node {
         if tell.kept {
             return self.tell_kept(tell, loaded);
         }
-        let place = (tell.place.keyspace, tell.place.sector);
+        let place = tell.place.shard();
         let settings = match self.agree(tell.place, Some(&tell.key)) {
             Ok(settings) => settings,
             Err(refusal) => return Some(refusal),
@@ -385,7 +385,7 @@ impl Node {
             Ok(settings) => settings,
             Err(refusal) => return Some(refusal),
         };
-        let at = (place.keyspace, place.sector);
+        let at = place.shard();
         if self.engine.is_disk_behind(settings.durability) || self.is_outdated(at) {
             return Some(PeerReply::Full);
         }

@@ -23,9 +23,9 @@ impl Node {
         out: &mut Vec<Output>,
     ) {
         let message = match message {
-            ClientRequest::Data { worth, request: data } => {
+            ClientRequest::Data { time_left, request: data } => {
                 let to = ReplyTo::Client { conn, request, asked: now.mono };
-                let arrival = self.freshness.arrival(conn, now.mono, worth);
+                let arrival = self.freshness.arrival(conn, now.mono, time_left);
                 if self.admission.refuses(arrival) {
                     return self.reply(to, DataReply::refused(Reason::Overloaded), out);
                 }

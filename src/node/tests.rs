@@ -34,7 +34,7 @@ use crate::wire::client::{
 };
 use crate::wire::encode_table;
 use crate::wire::manager::{ManagerToNode, NodeToManager};
-use crate::wire::peer::{PeerReply, PeerRequest, Place, Standing, TransferRole, Worth};
+use crate::wire::peer::{PeerReply, PeerRequest, Place, Standing, TimeLeft, TransferRole};
 use bytes::Bytes;
 
 const CLUSTER: ClusterId = ClusterId(7);
@@ -113,8 +113,8 @@ impl Stage {
     }
 
     fn ask(&mut self, request: DataRequest) {
-        let worth = Worth { ttl_ms: 2000, sent_us: self.now_us };
-        let message = ClientRequest::Data { worth, request };
+        let time_left = TimeLeft { ttl_ms: 2000, sent_us: self.now_us };
+        let message = ClientRequest::Data { time_left, request };
         self.tell(Input::Client { conn: CLIENT, request: RequestId(9), message });
     }
 
@@ -272,10 +272,10 @@ fn object_of(node: u32, stamp: Stamp) -> Object {
 #[test]
 fn every_asker_for_a_write_that_is_being_stored_is_answered() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
-    let worth = Worth { ttl_ms: 2000, sent_us: stage.now_us };
+    let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     // The client's second attempt comes first: the other one was held up on its way.
     for (conn, request) in [(ConnId(2), RequestId(20)), (ConnId(3), RequestId(30))] {
-        let message = PeerRequest::Forward { worth, begin_ms: 400, request: put(5, None, "once") };
+        let message = PeerRequest::Forward { time_left, begin_ms: 400, request: put(5, None, "once") };
         stage.tell(Input::Peer { conn, from: NodeId(4), request, message });
     }
     stage.sync();
@@ -337,12 +337,12 @@ fn a_later_write_beats_one_of_equal_stamp_by_a_higher_actor() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     // Node 3's write was acknowledged before node 2's began, in the same millisecond.
     let place = place();
-    let worth = Worth { ttl_ms: 2000, sent_us: stage.now_us };
+    let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     for (from, object) in [(3u32, object_of(3, stamp)), (2, object_of(2, stamp))] {
         let dot = object.siblings()[0].dot;
         let write = Some((OpId { client: ClientId(u128::from(from)), seq: 1 }, dot));
         let message = PeerRequest::Store {
-            worth,
+            time_left,
             place,
             fence: Fence(0),
             key: Key::from_static(b"k"),
@@ -367,12 +367,13 @@ fn a_later_write_beats_one_of_equal_stamp_by_a_higher_actor() {
 #[test]
 fn an_owner_that_stood_still_takes_the_writes_that_were_answered_without_it() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
-    let (worth, at) = (Worth { ttl_ms: 2000, sent_us: stage.now_us }, (place().keyspace, place().sector));
+    let (time_left, at) =
+        (TimeLeft { ttl_ms: 2000, sent_us: stage.now_us }, (place().keyspace, place().sector));
     let (object, fence) = (object_of(3, Stamp::at(WallMs(900))), Fence(0));
     let write = Some((OpId { client: ClientId(3), seq: 1 }, object.siblings()[0].dot));
     let store = |key: &'static [u8]| {
         let (key, place, object) = (Key::from_static(key), place(), object.clone());
-        let message = PeerRequest::Store { worth, place, fence, key, object, write, owed_to: None };
+        let message = PeerRequest::Store { time_left, place, fence, key, object, write, owed_to: None };
         Input::Peer { conn: ConnId(50), from: NodeId(3), request: RequestId(3), message }
     };
     stage.tell(store(b"k"));
@@ -389,13 +390,13 @@ fn is_replaced_late(planted: Planted) -> bool {
     stage.tell(Input::Opened { conn: CLIENT, sent_us: stage.now_us });
     // Nothing was asked there until the node stood still. The client has long asked elsewhere, and written anew;
     // that comes from the other owners by way of hints, which do not say whose write it was.
-    let worth = Worth { ttl_ms: 2000, sent_us: stage.now_us + 100_000 };
+    let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us + 100_000 };
     stage.now_us += 3_000_000;
     let (key, since) = (Key::from_static(b"k"), object_of(3, Stamp::at(WallMs(1500))));
     let (role, fence) = (TransferRole::Owner, Fence(0));
     let message = PeerRequest::Transfer { role, place: place(), fence, entries: vec![(key, since.clone())] };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(3), message });
-    let message = ClientRequest::Data { worth, request: put(5, None, "late") };
+    let message = ClientRequest::Data { time_left, request: put(5, None, "late") };
     stage.tell(Input::Client { conn: CLIENT, request: RequestId(9), message });
     let held = stage.node.engine().outline((place().keyspace, place().sector), b"k").unwrap();
     !held.has(since.siblings()[0].dot)
@@ -446,7 +447,7 @@ fn below_the_reserve_a_put_goes_to_another_owner_and_is_refused_before_it_has_a_
 fn below_the_reserve_a_replica_refuses_values_and_takes_tombstones_and_transfers() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     let place = place();
-    let worth = Worth { ttl_ms: 2000, sent_us: stage.now_us };
+    let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     let key = Key::from_static(b"k");
     let value = object_of(3, Stamp::at(WallMs(900)));
     let mut tombstone = Object::default();
@@ -455,7 +456,7 @@ fn below_the_reserve_a_replica_refuses_values_and_takes_tombstones_and_transfers
     tombstone.put(Replaces::All, &VersionVector::default(), sibling);
     let write = Some((OpId { client: ClientId(5), seq: 1 }, dot));
     let store = |object: &Object, write| PeerRequest::Store {
-        worth,
+        time_left,
         place,
         fence: Fence(0),
         key: key.clone(),
@@ -494,7 +495,7 @@ fn below_the_reserve_a_replica_refuses_values_and_takes_tombstones_and_transfers
 #[test]
 fn a_replica_whose_disk_is_far_behind_takes_no_more_until_it_has_caught_up() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
-    let worth = Worth { ttl_ms: 2000, sent_us: stage.now_us };
+    let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     let store = |stage: &mut Stage, seq: u64| {
         let dot = Dot { actor: Actor { node: NodeId(2), incarnation: Incarnation(1) }, seq };
         let content = Content::Value(Bytes::from_static(b"v"));
@@ -502,7 +503,7 @@ fn a_replica_whose_disk_is_far_behind_takes_no_more_until_it_has_caught_up() {
         let sibling = Sibling { dot, stamp: Stamp(seq), expiry: None, content };
         object.put(Replaces::All, &VersionVector::default(), sibling);
         let (key, place, fence) = (Key::from_static(b"k"), place(), Fence(0));
-        let message = PeerRequest::Store { worth, place, fence, key, object, write: None, owed_to: None };
+        let message = PeerRequest::Store { time_left, place, fence, key, object, write: None, owed_to: None };
         stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(seq), message });
         stage.tell(Input::TurnEnd { is_calm: true });
     };

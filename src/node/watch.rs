@@ -16,7 +16,7 @@ use super::{NO_ROW, Node};
 use crate::limits::{GOSSIP_MS, GOSSIP_RUMORS_MAX, PEERS_ASKED, STALL_MS, WATCH_MS};
 use crate::types::{Epoch, Health, Instant, Lived, NodeId, Now};
 use crate::wire::Vitals;
-use crate::wire::peer::{PeerRequest, Saying};
+use crate::wire::peer::{Heartbeat, PeerRequest};
 use std::hash::Hasher;
 use twox_hash::XxHash3_64;
 
@@ -37,10 +37,10 @@ impl Watch {
 
 impl Node {
     /// What this node says of itself.
-    pub(super) fn own_saying(&self) -> Saying {
+    pub(super) fn own_saying(&self) -> Heartbeat {
         let vitals = self.vitals();
         let lived = Lived { life: self.identity.incarnation, until: self.engine.durable_position() };
-        Saying { starts: self.identity.starts, beat: self.watch.beat, lived, vitals }
+        Heartbeat { starts: self.identity.starts, beat: self.watch.beat, lived, vitals }
     }
 
     /// How this node stands.
@@ -154,7 +154,7 @@ impl Node {
     }
 
     /// What is known of all nodes, this one first; of very many only some, others each time.
-    pub(super) fn rumors(&self) -> Vec<(NodeId, Saying)> {
+    pub(super) fn rumors(&self) -> Vec<(NodeId, Heartbeat)> {
         let known: Vec<_> = self.peers.all().map(|id| (id, self.peers.said(id))).collect();
         let first = self.lot(NodeId(0), known.len());
         let others = known.iter().cycle().skip(first).take(known.len()).filter(|entry| entry.1.beat > 0);
@@ -163,7 +163,7 @@ impl Node {
     }
 
     /// Another node tells what it knows of all.
-    pub(super) fn hear_rumors(&mut self, rumors: &[(NodeId, Saying)], out: &mut Vec<Output>) {
+    pub(super) fn hear_rumors(&mut self, rumors: &[(NodeId, Heartbeat)], out: &mut Vec<Output>) {
         let mut newest = None;
         for &(node, said) in rumors {
             let is_own = node == self.me() && said.lived.life == self.identity.incarnation;

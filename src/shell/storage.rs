@@ -207,7 +207,7 @@ impl Process {
             }
             return Err(text);
         }
-        match (end, node.regret()) {
+        match (end, node.why_not_left()) {
             (Some(End::Taken(taken)), _) => Ok(End::Taken(taken)),
             (_, Some(text)) => Err(text.to_owned()),
             (_, None) => Ok(End::Stopped),
@@ -218,7 +218,7 @@ impl Process {
         let (mut turn, mut now) = (Turn::default(), self.server.now().mono);
         while self.end.is_none() && !turn.is_overdue {
             self.links.dial_due(&mut self.server.net, now, self.node.identity());
-            self.server.net.expect(self.node.appetite());
+            self.server.net.expect(self.node.requests_to_read());
             self.server.wait(&mut turn, now, self.deadline())?;
             if let Some(web) = &mut self.web {
                 web.begin_turn(turn.now, turn.lag_us);

@@ -15,7 +15,7 @@ pub use membership::{ClusterCommand, ClusterPlan, PlanRow, SectorLoad, TransferS
 pub use process::ProcessFigures;
 
 use super::Vitals;
-use super::peer::Worth;
+use super::peer::TimeLeft;
 use crate::ring::{KeyspaceSettings, MemberState};
 use crate::types::{
     ClusterId, Dot, Epoch, Health, Incarnation, Key, KeyspaceId, NodeId, OpId, SectorId, Stamp, WallMs,
@@ -30,7 +30,7 @@ pub enum ClientRequest {
     /// Read or write a key. Nodes only.
     Data {
         /// How long it is worth.
-        worth: Worth,
+        time_left: TimeLeft,
         /// What is asked.
         request: DataRequest,
     },

@@ -8,7 +8,9 @@ pub(crate) use encoding::{ABSENT, FORWARD_REQUEST, HELD, READ, SAME, STORE, STOR
 use super::Vitals;
 use super::client::{DataReply, DataRequest};
 use crate::ring::Changes;
-use crate::types::{Dot, Epoch, Fence, Incarnation, Key, KeyspaceId, Lived, NodeId, OpId, SectorId, Stamp};
+use crate::types::{
+    Dot, Epoch, Fence, Incarnation, Key, KeyspaceId, Lived, NodeId, OpId, SectorId, Shard, Stamp,
+};
 use crate::version::{Object, VersionVector};
 use bytes::Bytes;
 
@@ -17,7 +19,7 @@ use bytes::Bytes;
 /// Time *left*, never a wall clock. The receiver keeps the smallest (arrival - sent) a link has
 /// shown and takes the excess off, so that time spent waiting in a socket counts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Worth {
+pub struct TimeLeft {
     /// Milliseconds left when it was sent.
     pub ttl_ms: u32,
     /// The sender's monotonic clock at sending, in microseconds.
@@ -35,9 +37,17 @@ pub struct Place {
     pub conf_epoch: Epoch,
 }
 
+impl Place {
+    /// Keyspace and sector, without the configuration.
+    #[must_use]
+    pub fn shard(self) -> Shard {
+        (self.keyspace, self.sector)
+    }
+}
+
 /// What a node says of itself, as others pass it on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Saying {
+pub struct Heartbeat {
     /// How often it has been started: the higher is the later life.
     pub starts: u32,
     /// Counts what it has said in that life: the higher is the later.
@@ -59,7 +69,7 @@ pub enum PeerRequest {
     /// Coordinate a client's request.
     Forward {
         /// How long it is worth.
-        worth: Worth,
+        time_left: TimeLeft,
         /// Milliseconds after sending within which it is to be begun or not at all: after them
         /// the forwarder asks another owner.
         begin_ms: u32,
@@ -69,7 +79,7 @@ pub enum PeerRequest {
     /// Merge this object and acknowledge once it is durable.
     Store {
         /// How long it is worth.
-        worth: Worth,
+        time_left: TimeLeft,
         /// Where it belongs.
         place: Place,
         /// The sender's fence when it read the object.
@@ -86,7 +96,7 @@ pub enum PeerRequest {
     /// Say what you hold.
     Read {
         /// How long it is worth.
-        worth: Worth,
+        time_left: TimeLeft,
         /// Where it belongs.
         place: Place,
         /// The key.
@@ -123,7 +133,7 @@ pub enum PeerRequest {
         /// The fence of the round.
         fence: Fence,
         /// By place.
-        places: Vec<(Place, Vec<Relic>)>,
+        places: Vec<(Place, Vec<ReapCandidate>)>,
     },
     /// A step of a fence round.
     RaiseFence {
@@ -181,7 +191,7 @@ pub enum PeerRequest {
     /// What I know of all nodes; tell me what you know.
     Gossip {
         /// Nodes, and what each last said of itself.
-        rumors: Vec<(NodeId, Saying)>,
+        rumors: Vec<(NodeId, Heartbeat)>,
     },
 }
 
@@ -198,7 +208,7 @@ pub enum TransferRole {
 
 /// A key of which nothing is left but what says so, or whose context has grown.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Relic {
+pub struct ReapCandidate {
     /// The key.
     pub key: Key,
     /// Of the object, as in reads.
@@ -286,7 +296,7 @@ pub enum PeerReply {
     /// My table is older than yours: push it.
     Behind(Epoch),
     /// Alive; and what it says of itself.
-    Alive(Saying),
+    Alive(Heartbeat),
     /// The table asked for.
     Table(Bytes),
     /// The changes asked for.
@@ -338,7 +348,7 @@ pub enum PeerReply {
     /// What is known of all nodes.
     Gossip {
         /// Nodes, and what each last said of itself.
-        rumors: Vec<(NodeId, Saying)>,
+        rumors: Vec<(NodeId, Heartbeat)>,
     },
     /// Which keys were not held as told, by their places in the whole list.
     Settled {

@@ -11,7 +11,7 @@ use gtstore::version::{Content, Context};
 use gtstore::wire::Message;
 use gtstore::wire::client::{ClientReply, ClientRequest, DataReply, DataRequest, DataResult, Terms, Write};
 use gtstore::wire::hello::{Hello, Role};
-use gtstore::wire::peer::Worth;
+use gtstore::wire::peer::TimeLeft;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -104,7 +104,7 @@ impl Client {
 
     /// Asks for a read or write of a key.
     pub fn data(&mut self, request: DataRequest) -> DataReply {
-        match self.ask(&worth(request)) {
+        match self.ask(&time_left(request)) {
             Ok(ClientReply::Data(reply)) => reply,
             other => panic!("{other:?}"),
         }
@@ -151,10 +151,10 @@ impl Client {
 }
 
 /// A request, with the usual time to work on it, counted from now.
-pub fn worth(request: DataRequest) -> ClientRequest {
+pub fn time_left(request: DataRequest) -> ClientRequest {
     // By the same clock as the Hello.
     let sent_us = clock::mono().0;
-    ClientRequest::Data { worth: Worth { ttl_ms: REQUEST_TTL_MS, sent_us }, request }
+    ClientRequest::Data { time_left: TimeLeft { ttl_ms: REQUEST_TTL_MS, sent_us }, request }
 }
 
 /// A key of a keyspace (empty for the default one), on the keyspace's own terms.

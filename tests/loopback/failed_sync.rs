@@ -1,7 +1,7 @@
 //! Syncs that fail below the process, on most owners at once: the disk then lacks what was written, and nothing in the
 //! files says so. The nodes must not take that for a key that was never there.
 
-use crate::common::client::{Client, terms, worth};
+use crate::common::client::{Client, terms, time_left};
 use crate::common::cluster::Cluster;
 use crate::common::preload::Preload;
 use crate::common::wait_until;
@@ -77,7 +77,7 @@ fn nor_is_it_if_the_last_sync_of_a_process_fails_that_could_not_finish_its_reque
             // Those of which the node is the first owner wait for its sync, and keep it from stopping at once.
             for key in 0..KEYS_IN_HAND {
                 let (terms, write) = (terms("", &format!("in hand {key}")), client.write("v", None));
-                client.begin(&worth(DataRequest::Put { terms, write }));
+                client.begin(&time_left(DataRequest::Put { terms, write }));
             }
             node.process().signal("TERM");
         }

@@ -1,6 +1,6 @@
 //! SIGTERM, SIGHUP, SIGSTOP and SIGCONT.
 
-use crate::common::client::{Client, terms, worth};
+use crate::common::client::{Client, terms, time_left};
 use crate::common::cluster::{Cluster, status_of};
 use crate::common::wait_until;
 use gtstore::client::{Call, Error, ErrorKind, Item, Reason, Store, Target};
@@ -22,7 +22,7 @@ fn sigterm_finishes_what_is_in_hand_and_what_was_acknowledged_is_there_later() {
         .map(|at| {
             let write = client.write(&format!("value{at}"), None);
             let put = DataRequest::Put { terms: terms("", &format!("key{at}")), write };
-            (client.begin(&worth(put)), at)
+            (client.begin(&time_left(put)), at)
         })
         .collect();
     let mut stored = Vec::new();
@@ -93,7 +93,7 @@ fn a_server_whose_terminal_closes_finishes_what_is_in_hand_although_that_is_told
         node.process().signal("STOP");
     }
     let write = client.write("value", None);
-    client.begin(&worth(DataRequest::Put { terms: terms("", "key"), write }));
+    client.begin(&time_left(DataRequest::Put { terms: terms("", "key"), write }));
     // What came before it has been read.
     assert!(matches!(client.ask(&ClientRequest::Status), Ok(ClientReply::Status(_))));
     let node = cluster.nodes[0].process();

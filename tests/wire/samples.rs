@@ -27,7 +27,8 @@ use gtstore::wire::frame::write_frame;
 use gtstore::wire::hello::{Hello, Opening, RefusalCause, Refused, Role, Server, Welcome};
 use gtstore::wire::manager::{ManagerToNode, NodeToManager};
 use gtstore::wire::peer::{
-    FenceStep, Listed, PeerReply, PeerRequest, Place, Relic, RoundId, Saying, Standing, TransferRole, Worth,
+    FenceStep, Heartbeat, Listed, PeerReply, PeerRequest, Place, ReapCandidate, RoundId, Standing, TimeLeft,
+    TransferRole,
 };
 use gtstore::wire::{Message, Vitals};
 use std::collections::BTreeSet;
@@ -216,8 +217,8 @@ fn vitals(first: u32) -> Vitals {
     }
 }
 
-fn saying(first: u32) -> Saying {
-    Saying { starts: first, beat: first + 1, lived: lived(first + 2), vitals: vitals(first) }
+fn saying(first: u32) -> Heartbeat {
+    Heartbeat { starts: first, beat: first + 1, lived: lived(first + 2), vitals: vitals(first) }
 }
 
 fn lived(first: u32) -> Lived {
@@ -255,7 +256,7 @@ pub fn store(value: Bytes) -> PeerRequest {
     let object =
         Object::from_parts(VersionVector::default(), vec![sibling(dot(1, 1), None, Content::Value(value))]);
     PeerRequest::Store {
-        worth: worth(),
+        time_left: time_left(),
         place: place(),
         fence: Fence(44),
         key: key(),
@@ -265,8 +266,8 @@ pub fn store(value: Bytes) -> PeerRequest {
     }
 }
 
-fn worth() -> Worth {
-    Worth { ttl_ms: 1999, sent_us: 123_456_789 }
+fn time_left() -> TimeLeft {
+    TimeLeft { ttl_ms: 1999, sent_us: 123_456_789 }
 }
 
 fn place() -> Place {
@@ -416,7 +417,7 @@ fn loads() -> Vec<SectorLoad> {
 }
 
 fn client_requests() -> Vec<(&'static str, ClientRequest)> {
-    let data = |request| ClientRequest::Data { worth: worth(), request };
+    let data = |request| ClientRequest::Data { time_left: time_left(), request };
     let create = |conflict, durability| ClientRequest::CreateKeyspace {
         name: "carts".to_owned(),
         settings: settings(conflict, durability),
@@ -600,8 +601,8 @@ fn status() -> ClusterStatus {
     }
 }
 
-fn relics() -> Vec<(Place, Vec<Relic>)> {
-    let relic = Relic { key: key(), digest: 52, context: object().context().clone(), stays: true };
+fn relics() -> Vec<(Place, Vec<ReapCandidate>)> {
+    let relic = ReapCandidate { key: key(), digest: 52, context: object().context().clone(), stays: true };
     vec![(place(), vec![relic.clone(), relic])]
 }
 
@@ -612,7 +613,7 @@ fn raise_fence(step: FenceStep) -> PeerRequest {
 
 fn peer_requests() -> Vec<(&'static str, PeerRequest)> {
     let store = |write| PeerRequest::Store {
-        worth: worth(),
+        time_left: time_left(),
         place: place(),
         fence: Fence(44),
         key: key(),
@@ -621,7 +622,7 @@ fn peer_requests() -> Vec<(&'static str, PeerRequest)> {
         owed_to: None,
     };
     let read = |digest| PeerRequest::Read {
-        worth: worth(),
+        time_left: time_left(),
         place: place(),
         key: key(),
         digest,
@@ -629,7 +630,7 @@ fn peer_requests() -> Vec<(&'static str, PeerRequest)> {
         fence: Fence(59),
     };
     let hint = PeerRequest::Store {
-        worth: worth(),
+        time_left: time_left(),
         place: place(),
         fence: Fence(44),
         key: key(),
@@ -638,7 +639,7 @@ fn peer_requests() -> Vec<(&'static str, PeerRequest)> {
         owed_to: Some(NodeId(6)),
     };
     let kept = PeerRequest::Read {
-        worth: worth(),
+        time_left: time_left(),
         place: place(),
         key: key(),
         digest: None,
@@ -651,8 +652,8 @@ fn peer_requests() -> Vec<(&'static str, PeerRequest)> {
     };
     let listed = vec![Listed { key: 33, object: 34 }, Listed { key: 35, object: 36 }];
     vec![
-        ("get", PeerRequest::Forward { worth: worth(), begin_ms: 400, request: get(true, true) }),
-        ("put", PeerRequest::Forward { worth: worth(), begin_ms: 400, request: put_value() }),
+        ("get", PeerRequest::Forward { time_left: time_left(), begin_ms: 400, request: get(true, true) }),
+        ("put", PeerRequest::Forward { time_left: time_left(), begin_ms: 400, request: put_value() }),
         ("write", store(Some((op(), dot(3, 4))))),
         ("repair", store(None)),
         ("digest", read(Some(0xdead_beef_dead_beef))),

@@ -117,9 +117,13 @@ fn time_in_which_the_client_stood_still_is_no_calls_time() {
 
     // The other one was lost with its connection, and has time enough to be asked for again.
     world.close("n1");
-    let (addr, _, ClientRequest::Data { worth, .. }) = world.sends.remove(0) else { panic!("no read") };
-    assert_eq!((addr.as_str(), worth.sent_us), ("n2", world.now.mono.0), "servers are told the true time");
-    assert!((1300..1500).contains(&worth.ttl_ms), "{worth:?}");
+    let (addr, _, ClientRequest::Data { time_left, .. }) = world.sends.remove(0) else { panic!("no read") };
+    assert_eq!(
+        (addr.as_str(), time_left.sent_us),
+        ("n2", world.now.mono.0),
+        "servers are told the true time"
+    );
+    assert!((1300..1500).contains(&time_left.ttl_ms), "{time_left:?}");
     world.mute = vec![node_addr(2)];
     world.pass_ms(1600);
     assert_eq!(world.outcome().unwrap_err().kind, ErrorKind::Timeout);

@@ -15,14 +15,14 @@ const SIZE_LINE_MAX: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct Chunks {
     body: BytesMut,
-    at: At,
+    at: Shard,
     /// Bytes of trailers read over so far.
     trailer_bytes: usize,
 }
 
 /// What comes next.
 #[derive(Clone, Copy, Debug, Default)]
-enum At {
+enum Shard {
     /// A line with the size of a chunk.
     #[default]
     Size,
@@ -44,32 +44,32 @@ impl Chunks {
     pub(super) fn take(&mut self, buffer: &mut BytesMut) -> Result<Option<Bytes>, Fault> {
         loop {
             match self.at {
-                At::Size => {
+                Shard::Size => {
                     let Some(line) = line(buffer, SIZE_LINE_MAX)? else { return Ok(None) };
                     let size = size(&line)?;
                     if size > HTTP_BODY_BYTES_MAX - self.body.len() {
                         return Err(Fault::BODY_TOO_LARGE);
                     }
-                    self.at = if size == 0 { At::Trailer } else { At::Data(size) };
+                    self.at = if size == 0 { Shard::Trailer } else { Shard::Data(size) };
                 }
-                At::Data(left) => {
+                Shard::Data(left) => {
                     let count = left.min(buffer.len());
                     self.body.extend_from_slice(&buffer.split_to(count));
                     if count < left {
-                        self.at = At::Data(left - count);
+                        self.at = Shard::Data(left - count);
                         return Ok(None);
                     }
-                    self.at = At::End;
+                    self.at = Shard::End;
                 }
-                At::End => match buffer.get(..2) {
+                Shard::End => match buffer.get(..2) {
                     Some(b"\r\n") => {
                         buffer.advance(2);
-                        self.at = At::Size;
+                        self.at = Shard::Size;
                     }
                     Some(_) => return Err(Fault::bad("a chunk is longer than its size")),
                     None => return Ok(None),
                 },
-                At::Trailer => {
+                Shard::Trailer => {
                     let Some(line) = line(buffer, HTTP_HEAD_BYTES_MAX)? else { return Ok(None) };
                     if line.is_empty() {
                         return Ok(Some(std::mem::take(&mut self.body).freeze()));

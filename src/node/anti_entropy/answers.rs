@@ -31,7 +31,7 @@ impl Node {
             if differing.len() >= DIFFERING_MAX {
                 break;
             }
-            let at = (place.keyspace, place.sector);
+            let at = place.shard();
             if self.agree(place, None).is_err() || self.is_incomplete(at) {
                 apart.push(compared);
             } else if self.engine.tree_root(at) != root {
@@ -47,7 +47,7 @@ impl Node {
         if let Err(refusal) = self.agree(place, None) {
             return refusal;
         }
-        let at = (place.keyspace, place.sector);
+        let at = place.shard();
         if self.is_incomplete(at) {
             return PeerReply::Unreadable;
         }
@@ -98,7 +98,7 @@ impl Node {
         if let Err(refusal) = self.agree(fetching.place, None) {
             return Some(refusal);
         }
-        let at = (fetching.place.keyspace, fetching.place.sector);
+        let at = fetching.place.shard();
         match self.take_objects(at, fetching.keys.iter(), loaded) {
             Taken::Whole { count, lacking, entries } => {
                 let small = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);

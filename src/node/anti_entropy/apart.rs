@@ -6,16 +6,15 @@
 //! well: who restarts the next node counts on this one.
 
 use super::{Exchange, Purpose};
-use crate::engine::At;
 use crate::limits::COMPARE_PLACES_MAX;
 use crate::node::Node;
 use crate::ring::Sector;
-use crate::types::{Health, NodeId, Now, SectorId};
+use crate::types::{Health, NodeId, Now, SectorId, Shard};
 use std::collections::BTreeMap;
 
 /// By owner, the first place that has not been compared with its copy since.
 #[derive(Debug, Default)]
-pub(super) struct Apart(BTreeMap<NodeId, At>);
+pub(super) struct Apart(BTreeMap<NodeId, Shard>);
 
 impl Apart {
     pub(super) fn is_empty(&self) -> bool {
@@ -29,7 +28,7 @@ impl Node {
         let others = self.table().map(|table| table.present().map(|(id, _)| id).collect::<Vec<_>>());
         let me = self.me();
         self.anti_entropy.apart = Apart(
-            others.into_iter().flatten().filter(|&id| id != me).map(|id| (id, At::default())).collect(),
+            others.into_iter().flatten().filter(|&id| id != me).map(|id| (id, Shard::default())).collect(),
         );
     }
 
@@ -39,7 +38,7 @@ impl Node {
         if self.anti_entropy.exchange.as_ref().is_some_and(|exchange| exchange.peer == owner) {
             self.end_exchange(self.now);
         }
-        self.anti_entropy.apart.0.insert(owner, At::default());
+        self.anti_entropy.apart.0.insert(owner, Shard::default());
         self.compare_in(0);
     }
 
@@ -57,7 +56,7 @@ impl Node {
     }
 
     /// An owner that is there again, and has been handed what is kept for it here: all the less differs then.
-    pub(super) fn met(&self) -> Option<(NodeId, At)> {
+    pub(super) fn met(&self) -> Option<(NodeId, Shard)> {
         let is_ready = |owner| self.can_compare(owner) && self.ledger.of(owner).hints == 0;
         self.anti_entropy.apart.0.iter().map(|(&owner, &from)| (owner, from)).find(|entry| is_ready(entry.0))
     }
@@ -68,7 +67,7 @@ impl Node {
         while let Some((owner, from)) = self.met() {
             // What is behind is compared by the rebuild.
             let shared = self.shared_with(owner, from).filter(|&at| !self.is_outdated(at));
-            let shared: Vec<At> = shared.take(COMPARE_PLACES_MAX + 1).collect();
+            let shared: Vec<Shard> = shared.take(COMPARE_PLACES_MAX + 1).collect();
             let next = shared.get(COMPARE_PLACES_MAX).copied();
             let places: Vec<_> = shared
                 .into_iter()
@@ -85,7 +84,7 @@ impl Node {
 
     /// Places that this node and another one own, from one on. What is on its way to one of them is sent, and lacks
     /// nothing then.
-    fn shared_with(&self, other: NodeId, from: At) -> impl Iterator<Item = At> + '_ {
+    fn shared_with(&self, other: NodeId, from: Shard) -> impl Iterator<Item = Shard> + '_ {
         let me = self.me();
         let keyspaces = self
             .table()
@@ -104,7 +103,7 @@ impl Node {
     }
 
     /// An exchange with an owner that is there again has ended, well or not.
-    pub(super) fn note_met(&mut self, now: Now, exchange: &Exchange, next: Option<At>) {
+    pub(super) fn note_met(&mut self, now: Now, exchange: &Exchange, next: Option<Shard>) {
         match next {
             Some(next) => drop(self.anti_entropy.apart.0.insert(exchange.peer, next)),
             None => drop(self.anti_entropy.apart.0.remove(&exchange.peer)),

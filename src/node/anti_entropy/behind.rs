@@ -22,14 +22,14 @@
 //! [`doubts`]: super::doubts
 
 use super::rebuild::Sources;
-use crate::engine::{At, Outline};
+use crate::engine::Outline;
 use crate::limits::SWEEP_KEYS_PER_TURN;
 use crate::mutant::Mutant;
 use crate::node::Node;
 use crate::node::hints::COPIES;
 use crate::node::io::Output;
 use crate::ring::Durability;
-use crate::types::{Key, KeyspaceId, Lived, NodeId};
+use crate::types::{Key, KeyspaceId, Lived, NodeId, Shard};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Of what this node's copies are behind, and whose.
@@ -37,13 +37,13 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(in crate::node) struct Behind {
     /// Other nodes that know more of this directory's lives.
     missed: BTreeMap<NodeId, Missed>,
-    places: BTreeSet<At>,
+    places: BTreeSet<Shard>,
     /// What was taken from them is being synced.
     is_ending: bool,
     /// Nodes with which this directory has caught up since, and the life that each knew.
     caught_up: BTreeMap<NodeId, Lived>,
     /// What was kept for others by then is looked through from here on, by what this node had met.
-    old_hints: Option<(NodeId, At, Option<Key>)>,
+    old_hints: Option<(NodeId, Shard, Option<Key>)>,
 }
 
 /// What another node knows, and this directory lacks.
@@ -55,16 +55,16 @@ struct Missed {
 }
 
 impl Behind {
-    pub(super) fn places(&self) -> impl Iterator<Item = At> {
+    pub(super) fn places(&self) -> impl Iterator<Item = Shard> {
         self.places.iter().copied()
     }
 
-    pub(super) fn contains(&self, at: At) -> bool {
+    pub(super) fn contains(&self, at: Shard) -> bool {
         self.places.contains(&at)
     }
 
     /// A place is no more this node's.
-    pub(super) fn forget(&mut self, at: At) {
+    pub(super) fn forget(&mut self, at: Shard) {
         self.places.remove(&at);
     }
 
@@ -108,9 +108,9 @@ impl Node {
             return;
         }
         let is_shared =
-            |at: &At| is_ahead && self.sources(*at).is_some_and(|sources| sources.others.contains(&node));
+            |at: &Shard| is_ahead && self.sources(*at).is_some_and(|sources| sources.others.contains(&node));
         let all = self.all_owned_places();
-        let shared: Vec<At> = all.iter().copied().filter(is_shared).collect();
+        let shared: Vec<Shard> = all.iter().copied().filter(is_shared).collect();
         log::error!(
             "this data directory was put back to an earlier state: node {node} knows a later one. {} places are \
              brought up to date from the other owners, and serve nobody before that; all others are compared",
@@ -137,11 +137,11 @@ impl Node {
     }
 
     /// Whether this node's copy of a place is not to be relied on: damaged, or behind that of another owner.
-    pub(in crate::node) fn is_incomplete(&self, at: At) -> bool {
+    pub(in crate::node) fn is_incomplete(&self, at: Shard) -> bool {
         self.engine.is_quarantined(at) || self.is_outdated(at)
     }
 
-    pub(in crate::node) fn is_outdated(&self, at: At) -> bool {
+    pub(in crate::node) fn is_outdated(&self, at: Shard) -> bool {
         self.anti_entropy.behind.contains(at)
     }
 
@@ -152,7 +152,7 @@ impl Node {
     }
 
     /// What is held of a key in a place that is behind that of a peer goes, unless it came since.
-    pub(super) fn give_up_old(&mut self, at: At, key: &Key, peer: NodeId, durability: Durability) {
+    pub(super) fn give_up_old(&mut self, at: Shard, key: &Key, peer: NodeId, durability: Durability) {
         if let Some(held) = self.engine.outline(at, key).filter(|held| self.is_old(held, peer)) {
             self.engine.forget(at, key, held.context(), durability);
         }
@@ -181,7 +181,7 @@ impl Node {
 
     /// A place has been compared with an owner that is ahead, or there is none any more: what may be missing yet is
     /// with the others.
-    pub(super) fn catch_up(&mut self, at: At) {
+    pub(super) fn catch_up(&mut self, at: Shard) {
         if self.anti_entropy.behind.places.remove(&at) {
             self.anti_entropy.doubts.raise(at);
         }

@@ -18,12 +18,11 @@
 //! [`transfer`]: crate::node::transfer
 
 use super::rebuild::Sources;
-use crate::engine::At;
 use crate::mutant::Mutant;
 use crate::node::Node;
 use crate::node::io::Output;
 use crate::ring::Durability;
-use crate::types::{ConnId, RequestId};
+use crate::types::{ConnId, RequestId, Shard};
 use crate::wire::peer::{PeerReply, Place, Standing};
 use std::collections::BTreeSet;
 
@@ -37,7 +36,7 @@ pub(in crate::node) struct Doubts {
     /// The directory was put back to an earlier state: even synced data may be missing.
     lacks_synced: bool,
     /// Places not compared with all their other owners yet; none before there is a table.
-    places: Option<BTreeSet<At>>,
+    places: Option<BTreeSet<Shard>>,
 }
 
 impl Doubts {
@@ -54,21 +53,21 @@ impl Doubts {
         }
     }
 
-    pub(super) fn places(&self) -> impl Iterator<Item = At> {
+    pub(super) fn places(&self) -> impl Iterator<Item = Shard> {
         self.places.iter().flatten().copied()
     }
 
-    fn contain(&self, at: At) -> bool {
+    fn contain(&self, at: Shard) -> bool {
         self.places.as_ref().is_some_and(|places| places.contains(&at))
     }
 
     /// A place may lack what was acknowledged with it.
-    pub(super) fn raise(&mut self, at: At) {
+    pub(super) fn raise(&mut self, at: Shard) {
         self.places.get_or_insert_default().insert(at);
     }
 
     /// A place has been compared with all its other owners, or is no more this node's.
-    pub(super) fn settle(&mut self, at: At) {
+    pub(super) fn settle(&mut self, at: Shard) {
         if let Some(places) = &mut self.places {
             places.remove(&at);
         }
@@ -83,12 +82,13 @@ impl Node {
         if self.anti_entropy.doubts.places.is_some() {
             return;
         }
-        let has_lost = |at: &At| {
+        let has_lost = |at: &Shard| {
             let keyspace = table.keyspaces.get(&at.0);
             keyspace.is_some_and(|keyspace| self.anti_entropy.doubts.has_lost(keyspace.settings.durability))
         };
-        let has_others = |at: &At| self.sources(*at).is_some_and(|Sources { others, .. }| !others.is_empty());
-        let places: BTreeSet<At> =
+        let has_others =
+            |at: &Shard| self.sources(*at).is_some_and(|Sources { others, .. }| !others.is_empty());
+        let places: BTreeSet<Shard> =
             self.all_owned_places().into_iter().filter(has_lost).filter(has_others).collect();
         if !places.is_empty() {
             log::info!("{} places may lack unsynced writes of an earlier life: comparing", places.len());
@@ -102,14 +102,14 @@ impl Node {
     }
 
     /// Whether "nothing here" can be relied on.
-    pub(in crate::node) fn vouches(&self, at: At, durability: Durability) -> bool {
+    pub(in crate::node) fn vouches(&self, at: Shard, durability: Durability) -> bool {
         let doubts = &self.anti_entropy.doubts;
         let is_careless = self.options.planted.is(Mutant::VouchAfterLoss);
         is_careless || (!doubts.contain(at) && (doubts.places.is_some() || !doubts.has_lost(durability)))
     }
 
     /// Whether this node's copy of a place may lack what was acknowledged with it.
-    pub(in crate::node) fn is_in_doubt(&self, at: At) -> bool {
+    pub(in crate::node) fn is_in_doubt(&self, at: Shard) -> bool {
         self.anti_entropy.doubts.contain(at)
     }
 
@@ -126,7 +126,7 @@ impl Node {
         if self.leftovers.is_raising() {
             return Some(PeerReply::Overloaded);
         }
-        let at = (place.keyspace, place.sector);
+        let at = place.shard();
         if let Some(places) = &mut self.anti_entropy.doubts.places {
             places.insert(at);
         }

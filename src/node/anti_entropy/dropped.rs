@@ -10,10 +10,9 @@
 //! [`HintStatus`]: crate::wire::client::HintStatus
 
 use super::{Exchange, Purpose};
-use crate::engine::At;
 use crate::limits::{COMPARE_PLACES_MAX, COMPARE_RETRY_MS};
 use crate::node::Node;
-use crate::types::{Epoch, Instant, NodeId, Now};
+use crate::types::{Epoch, Instant, NodeId, Now, Shard};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long after an exchange with an owner the next one is begun, in milliseconds. Longer than there is a pause
@@ -24,7 +23,7 @@ const AGAIN_MS: u64 = 2 * COMPARE_RETRY_MS;
 #[derive(Debug, Default)]
 pub(super) struct Dropped {
     /// By owner; every place is one of this node's own as well, by the table of that epoch.
-    lacking: BTreeSet<(NodeId, At)>,
+    lacking: BTreeSet<(NodeId, Shard)>,
     epoch: Epoch,
     /// When owners are asked again.
     again: BTreeMap<NodeId, Instant>,
@@ -38,7 +37,7 @@ impl Dropped {
 
 impl Node {
     /// Another owner will not get a write of this place as a hint.
-    pub(in crate::node) fn note_lacking(&mut self, owner: NodeId, at: At) {
+    pub(in crate::node) fn note_lacking(&mut self, owner: NodeId, at: Shard) {
         let is_first = self.anti_entropy.dropped.is_empty();
         self.anti_entropy.dropped.lacking.insert((owner, at));
         if is_first {
@@ -53,7 +52,7 @@ impl Node {
         self.anti_entropy
             .dropped
             .lacking
-            .range((owner, At::default())..)
+            .range((owner, Shard::default())..)
             .take_while(|entry| entry.0 == owner)
             .count()
             + in_hand.map_or(0, |exchange| exchange.unfinished().len())
@@ -70,15 +69,15 @@ impl Node {
         }
         let Dropped { lacking, again, .. } = &self.anti_entropy.dropped;
         // What a copy on its way lacks is sent to it, or else brought when all of it has arrived.
-        let has_arrived = |&&(owner, (_, sector)): &&(NodeId, At)| {
+        let has_arrived = |&&(owner, (_, sector)): &&(NodeId, Shard)| {
             self.table().is_some_and(|table| !table.sector(sector).is_arriving(owner))
         };
         let is_due = |owner: NodeId| again.get(&owner).is_none_or(|&at| at <= now.mono);
         let mut owners = lacking.iter().filter(has_arrived).map(|entry| entry.0);
         let peer = owners.find(|&owner| self.can_compare(owner) && is_due(owner))?;
         let next =
-            lacking.range((peer, At::default())..).take_while(|entry| entry.0 == peer).filter(has_arrived);
-        let taken: Vec<(NodeId, At)> = next.take(COMPARE_PLACES_MAX).copied().collect();
+            lacking.range((peer, Shard::default())..).take_while(|entry| entry.0 == peer).filter(has_arrived);
+        let taken: Vec<(NodeId, Shard)> = next.take(COMPARE_PLACES_MAX).copied().collect();
         for entry in &taken {
             self.anti_entropy.dropped.lacking.remove(entry);
         }
@@ -87,7 +86,7 @@ impl Node {
     }
 
     /// Whether another node owns a place beside this one.
-    fn shares(&self, at: At, owner: NodeId) -> bool {
+    fn shares(&self, at: Shard, owner: NodeId) -> bool {
         self.sources(at).is_some_and(|sources| sources.others.contains(&owner))
     }
 

@@ -21,12 +21,11 @@
 //! is coordinated here; so no dot of this life is among those that went, and none needs to be.
 
 use super::{Exchange, Purpose};
-use crate::engine::At;
 use crate::limits::{COMPARE_EVERY_MS, COMPARE_PLACES_MAX, COMPARE_RETRY_MS};
 use crate::mutant::Mutant;
 use crate::node::Node;
 use crate::node::hints::kind_of;
-use crate::types::{Epoch, Instant, NodeId, Now};
+use crate::types::{Epoch, Instant, NodeId, Now, Shard};
 use crate::wire::peer::Place;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub(super) struct Rebuild {
     /// With whom each place has been compared, and under which configuration.
-    pub(super) compared: BTreeMap<At, (Epoch, BTreeSet<NodeId>)>,
+    pub(super) compared: BTreeMap<Shard, (Epoch, BTreeSet<NodeId>)>,
     /// What the exchange under way is about.
     asked: Vec<Place>,
     /// Owners from which not all could be had, and when they are asked again.
@@ -59,14 +58,14 @@ impl Node {
             return;
         }
         let is_anybodys = found.iter().any(|damage| damage.place.is_none());
-        let mut places: BTreeSet<At> = found.iter().filter_map(|damage| damage.place).collect();
+        let mut places: BTreeSet<Shard> = found.iter().filter_map(|damage| damage.place).collect();
         if is_anybodys {
-            places.extend(self.engine.places(At::default()));
+            places.extend(self.engine.places(Shard::default()));
             places.extend(self.all_owned_places());
         }
         // Without a table nobody can say which places there were.
         let is_known = !is_anybodys || self.table().is_some();
-        let (hints, places): (Vec<At>, Vec<At>) = places
+        let (hints, places): (Vec<Shard>, Vec<Shard>) = places
             .into_iter()
             .filter(|&at| self.engine.is_concerned(at))
             .partition(|&at| kind_of(at).is_some());
@@ -76,7 +75,7 @@ impl Node {
             hints.into_iter().for_each(|shelf| self.engine.drop_shelf(shelf));
         }
         if is_known {
-            let has_source = |at: &&At| self.sources(**at).is_none_or(|sources| sources.has_whole);
+            let has_source = |at: &&Shard| self.sources(**at).is_none_or(|sources| sources.has_whole);
             let alone = places.len() - places.iter().filter(has_source).count();
             log::warn!("{} damaged sectors (of keyspaces) are rebuilt from their other owners", places.len());
             if alone > 0 {
@@ -89,18 +88,18 @@ impl Node {
         }
     }
 
-    pub(super) fn all_owned_places(&self) -> Vec<At> {
-        let (mut all, mut cursor) = (Vec::new(), Some(At::default()));
+    pub(super) fn all_owned_places(&self) -> Vec<Shard> {
+        let (mut all, mut cursor) = (Vec::new(), Some(Shard::default()));
         while let Some(from) = cursor {
             let (owned, next) = self.owned_places(from, None);
-            all.extend(owned.iter().map(|(place, _)| (place.keyspace, place.sector)));
+            all.extend(owned.iter().map(|(place, _)| place.shard()));
             cursor = next;
         }
         all
     }
 
     /// Places that every other owner is to be compared with: those in quarantine, and those in doubt.
-    fn incomplete(&self) -> impl Iterator<Item = At> {
+    fn incomplete(&self) -> impl Iterator<Item = Shard> {
         self.engine
             .rebuilding()
             .chain(self.anti_entropy.doubts.places())
@@ -113,14 +112,14 @@ impl Node {
     }
 
     /// A place lacks nothing any more that another owner has.
-    fn complete(&mut self, at: At) {
+    fn complete(&mut self, at: Shard) {
         self.engine.lift(at);
         self.anti_entropy.behind.forget(at);
         self.anti_entropy.doubts.settle(at);
     }
 
     /// Who is to fill a place; none if this node does not own it.
-    pub(super) fn sources(&self, at: At) -> Option<Sources> {
+    pub(super) fn sources(&self, at: Shard) -> Option<Sources> {
         let table = self.table()?;
         let n = usize::from(table.keyspaces.get(&at.0)?.settings.n);
         let owners = table.sectors.get(usize::from(at.1.0))?;
@@ -137,7 +136,7 @@ impl Node {
 
     /// Other owners with whom a place is still to be compared.
     fn missing(&self, sources: &Sources) -> Vec<NodeId> {
-        let at = (sources.place.keyspace, sources.place.sector);
+        let at = sources.place.shard();
         let compared = self.anti_entropy.rebuild.compared.get(&at);
         let known = compared.filter(|entry| entry.0 == sources.place.conf_epoch);
         let is_known = |node: &NodeId| known.is_some_and(|entry| entry.1.contains(node));
@@ -186,7 +185,7 @@ impl Node {
         let left = exchange.unfinished();
         let asked = std::mem::take(&mut self.anti_entropy.rebuild.asked);
         for place in asked {
-            let at = (place.keyspace, place.sector);
+            let at = place.shard();
             if left.contains_key(&at) {
                 continue;
             }

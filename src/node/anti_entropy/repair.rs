@@ -12,10 +12,9 @@
 //! of all.
 
 use super::{Exchange, Purpose, Step};
-use crate::engine::At;
 use crate::limits::COMPARE_RETRY_MS;
 use crate::node::Node;
-use crate::types::{Instant, NodeId, Now, SectorId};
+use crate::types::{Instant, NodeId, Now, SectorId, Shard};
 use crate::wire::client::{ClientReply, RepairStatus};
 use crate::wire::peer::Place;
 use std::collections::{BTreeMap, VecDeque};
@@ -29,7 +28,7 @@ const TRIES_MAX: u8 = 4;
 pub(super) struct Repair {
     sector: Option<SectorId>,
     /// Where to go on taking places; none once all were taken.
-    cursor: Option<At>,
+    cursor: Option<Shard>,
     batches: VecDeque<Batch>,
     /// Places there were when it was begun, once for each owner to compare them with.
     total: u64,
@@ -51,9 +50,9 @@ struct Batch {
 
 impl Exchange {
     /// Places that are not known to be equal now, those that could not be made so among them.
-    pub(super) fn unfinished(&self) -> BTreeMap<At, Place> {
+    pub(super) fn unfinished(&self) -> BTreeMap<Shard, Place> {
         let all = self.places.iter().chain(self.missed.values()).copied().chain(self.differing());
-        all.map(|place| ((place.keyspace, place.sector), place)).collect()
+        all.map(|place| (place.shard(), place)).collect()
     }
 
     /// Places that were found to differ, and are not known to be equal now.
@@ -95,14 +94,14 @@ impl Node {
     fn begin_repair(&mut self, now: Now, sector: Option<SectorId>) {
         let before = self.anti_entropy.repair.as_ref().filter(|_| self.is_repairing());
         let sector = sector.filter(|_| before.is_none_or(|before| before.sector == sector));
-        let (mut total, mut cursor) = (0, Some(At::default()));
+        let (mut total, mut cursor) = (0, Some(Shard::default()));
         while let Some(from) = cursor {
             let (owned, next) = self.owned_places(from, sector);
             total += owned.iter().map(|(_, others)| others.len() as u64).sum::<u64>();
             cursor = next;
         }
         log::info!("a repair was asked for: {total} places to compare with other owners");
-        let (cursor, batches) = (Some(At::default()), VecDeque::new());
+        let (cursor, batches) = (Some(Shard::default()), VecDeque::new());
         let repair = Repair { sector, cursor, batches, total, compared: 0, missed: 0, sent: 0, fetched: 0 };
         self.anti_entropy.repair = Some(repair);
         match &mut self.anti_entropy.exchange {
@@ -160,12 +159,12 @@ impl Node {
         }
     }
 
-    fn take_places(&mut self, now: Now, from: At, sector: Option<SectorId>) {
+    fn take_places(&mut self, now: Now, from: Shard, sector: Option<SectorId>) {
         let (owned, cursor) = self.owned_places(from, sector);
         let mut shared: BTreeMap<NodeId, Vec<Place>> = BTreeMap::new();
         let mut missed = 0;
         for (place, others) in owned {
-            if self.is_incomplete((place.keyspace, place.sector)) {
+            if self.is_incomplete(place.shard()) {
                 // That is the rebuild's to end.
                 missed += others.len() as u64;
                 continue;

@@ -52,7 +52,7 @@ impl Bench {
     }
 
     fn ask(&mut self, request: DataRequest) -> Vec<Output> {
-        let message = ClientRequest::Data { worth: Worth { ttl_ms: 2000, sent_us: 0 }, request };
+        let message = ClientRequest::Data { time_left: TimeLeft { ttl_ms: 2000, sent_us: 0 }, request };
         self.tell(Input::Client { conn: ConnId(1), request: RequestId(1), message })
     }
 
@@ -168,10 +168,10 @@ fn get() -> DataRequest {
 fn reads_handed_on(out: &[Output]) -> Vec<(RequestId, u32)> {
     let read = |output: &Output| {
         let Output::Peer { to: OTHER, request, message, .. } = output else { return None };
-        let PeerRequest::Forward { worth, request: DataRequest::Get { .. }, .. } = message else {
+        let PeerRequest::Forward { time_left, request: DataRequest::Get { .. }, .. } = message else {
             return None;
         };
-        Some((*request, worth.ttl_ms))
+        Some((*request, time_left.ttl_ms))
     };
     out.iter().filter_map(read).collect()
 }

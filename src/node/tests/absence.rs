@@ -19,10 +19,10 @@ fn over() -> [Object; 2] {
 /// Node 1, which holds this, beside two other owners and node 4.
 fn holding(object: &Object) -> Stage {
     let mut stage = Stage::with(&four());
-    let worth = Worth { ttl_ms: 2000, sent_us: stage.now_us };
+    let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     let (place, key, object) = (place_in(&four()), Key::from_static(b"k"), object.clone());
     let message =
-        PeerRequest::Store { worth, place, fence: Fence(0), key, object, write: None, owed_to: None };
+        PeerRequest::Store { time_left, place, fence: Fence(0), key, object, write: None, owed_to: None };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(3), message });
     stage.sync();
     stage.out.clear();

@@ -22,9 +22,9 @@ impl Stage {
     fn vouches_for(&mut self, place: Place) -> bool {
         self.now_us += 10_000;
         self.tell(Input::Tick);
-        let worth = Worth { ttl_ms: 2000, sent_us: self.now_us };
+        let time_left = TimeLeft { ttl_ms: 2000, sent_us: self.now_us };
         let (key, fence) = (Key::from_static(b"k"), Fence(0));
-        let read = PeerRequest::Read { worth, place, key, digest: None, kept: false, fence };
+        let read = PeerRequest::Read { time_left, place, key, digest: None, kept: false, fence };
         match self.asked_by_peer(read) {
             PeerReply::Absent { vouched } => vouched,
             other => panic!("{other:?}"),
@@ -106,10 +106,10 @@ fn what_lives_in_memory_is_acknowledged_once_the_table_that_makes_this_node_an_o
     stage.adopt(&owners);
     // One write of another coordinator, one of its own.
     let place = Place { conf_epoch: Epoch(2), ..place() };
-    let worth = Worth { ttl_ms: 2000, sent_us: stage.now_us };
+    let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     let (key, object) = (Key::from_static(b"theirs"), object_of(3, Stamp::at(WallMs(900))));
     let message =
-        PeerRequest::Store { worth, place, fence: Fence(0), key, object, write: None, owed_to: None };
+        PeerRequest::Store { time_left, place, fence: Fence(0), key, object, write: None, owed_to: None };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(3), request: RequestId(3), message });
     stage.ask(put(5, None, "own"));
     let (request, _) = stage.asked(2).pop().unwrap();

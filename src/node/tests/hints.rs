@@ -209,9 +209,9 @@ fn an_owner_is_compared_with_first_that_lacks_what_hints_had_no_room_for() {
 
 /// A write for node 3, brought by the coordinator node 2 to node 1, which is no owner.
 fn hint(stage: &mut Stage, place: Place, object: &Object) -> Vec<PeerReply> {
-    let worth = Worth { ttl_ms: 2000, sent_us: stage.now_us };
+    let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     let (key, object, owed_to) = (Key::from_static(b"k"), object.clone(), Some(NodeId(3)));
-    let message = PeerRequest::Store { worth, place, fence: Fence(0), key, object, write: None, owed_to };
+    let message = PeerRequest::Store { time_left, place, fence: Fence(0), key, object, write: None, owed_to };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(3), message });
     stage.sync();
     let replies = stage.out.extract_if(.., |output| matches!(output, Output::PeerReply { .. }));
@@ -423,10 +423,11 @@ fn left_with(refused: impl Fn(u32, &[u8]) -> bool) -> u64 {
     table.sectors[1 - at].slots = settled(&[1, 5, 6]);
     let mut stage = Stage::with(&table);
     for key in [&b"{k}a"[..], b"{k}b"] {
-        let worth = Worth { ttl_ms: 2000, sent_us: stage.now_us };
+        let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
         let object = Object::from_parts(VersionVector::default(), vec![written(1, 5)]);
         let (place, key, owed_to) = (place_in(&table), Key::from_static(key), Some(NodeId(3)));
-        let message = PeerRequest::Store { worth, place, fence: Fence(0), key, object, write: None, owed_to };
+        let message =
+            PeerRequest::Store { time_left, place, fence: Fence(0), key, object, write: None, owed_to };
         stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(4), request: RequestId(3), message });
     }
     stage.sync();

@@ -5,7 +5,7 @@ use crate::engine::{FileName, Storage};
 use crate::limits::LEFTOVERS_LOOK_MS;
 use crate::mutant::Mutant;
 use crate::wire::Vitals;
-use crate::wire::peer::Saying;
+use crate::wire::peer::Heartbeat;
 
 impl Stage {
     /// Node 1 writes the key, and the others store it; gives back what they were sent.
@@ -36,7 +36,7 @@ impl Stage {
     fn hear_all(&mut self) {
         let vitals = Vitals { epoch: self.node.own_saying().vitals.epoch, ..Vitals::default() };
         let beat = (self.now_us / 1000) as u32 + vitals.epoch.0 as u32;
-        let saying = Saying { starts: 1, beat, vitals, ..Saying::default() };
+        let saying = Heartbeat { starts: 1, beat, vitals, ..Heartbeat::default() };
         for from in (2..=4).map(NodeId) {
             let message = PeerRequest::Gossip { rumors: vec![(from, saying)] };
             self.tell(Input::Peer { conn: ConnId(50), from, request: RequestId(3), message });

@@ -3,7 +3,7 @@
 use super::*;
 use crate::engine::{Kind, index_file, read_stretch};
 use crate::wire::Vitals;
-use crate::wire::peer::Saying;
+use crate::wire::peer::Heartbeat;
 
 const HOUR_MS: u64 = 3_600_000;
 /// So many of them fill a segment.
@@ -46,10 +46,10 @@ impl Stage {
 
     /// Another owner sends its copy.
     fn take_copy(&mut self, key: &'static str, object: Object) {
-        let worth = Worth { ttl_ms: 2000, sent_us: self.now_us };
+        let time_left = TimeLeft { ttl_ms: 2000, sent_us: self.now_us };
         let (place, key) = (place(), Key::from_static(key.as_bytes()));
         let message =
-            PeerRequest::Store { worth, place, fence: Fence(0), key, object, write: None, owed_to: None };
+            PeerRequest::Store { time_left, place, fence: Fence(0), key, object, write: None, owed_to: None };
         self.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(3), message });
         self.sync();
     }
@@ -150,7 +150,7 @@ fn a_value_is_there_again_once_a_clock_that_was_ahead_for_long_is_right() {
     stage.out.clear();
     // They have been silent for long.
     let vitals = Vitals { epoch: Epoch(1), ..Vitals::default() };
-    let said = Saying { starts: 1, beat: 1, vitals, ..Saying::default() };
+    let said = Heartbeat { starts: 1, beat: 1, vitals, ..Heartbeat::default() };
     [2, 3].into_iter().for_each(|peer| stage.answer(peer, RequestId(0), PeerReply::Alive(said)));
     stage.ask(DataRequest::Get { terms: terms_of("a") });
     // One after the other: this copy does not count.

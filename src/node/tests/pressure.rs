@@ -61,16 +61,16 @@ fn no_more_is_read_from_clients_while_they_wait_for_many_large_values_to_be_stor
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     let most = (OWED_BYTES_MAX >> 20) as u128;
     for client in 0..=most {
-        assert!(stage.node.appetite() > 0);
+        assert!(stage.node.requests_to_read() > 0);
         let DataRequest::Put { terms, write } = put(client, None, "") else { unreachable!() };
         stage.ask(DataRequest::Put { terms, write: Write { content: large(), ..write } });
     }
-    assert_eq!(stage.node.appetite(), 0);
+    assert_eq!(stage.node.requests_to_read(), 0);
     stage.sync();
     for (request, _) in stage.asked(2) {
         stage.answer(2, request, PeerReply::Stored { standing: Standing::Highest });
     }
-    assert!(stage.node.appetite() > 0, "they are answered, though node 3 is silent");
+    assert!(stage.node.requests_to_read() > 0, "they are answered, though node 3 is silent");
 }
 
 /// Node 1 of a cluster whose keys live in memory alone.

@@ -61,10 +61,17 @@ fn a_write_is_raised_above_an_older_one_and_a_copy_that_has_replaced_it_is_not_c
 
 /// Another node brings what it holds.
 fn bring(stage: &mut Stage, object: &Object) {
-    let worth = Worth { ttl_ms: 2000, sent_us: stage.now_us };
+    let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     let (object, fence) = (object.clone(), Fence(0));
-    let message =
-        PeerRequest::Store { worth, place: place(), fence, key: key(), object, write: None, owed_to: None };
+    let message = PeerRequest::Store {
+        time_left,
+        place: place(),
+        fence,
+        key: key(),
+        object,
+        write: None,
+        owed_to: None,
+    };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(3), message });
     stage.sync();
 }

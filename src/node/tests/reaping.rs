@@ -4,7 +4,7 @@ use super::*;
 use crate::types::Fence;
 use crate::types::Room;
 use crate::wire::Vitals;
-use crate::wire::peer::{FenceStep, Relic, Saying};
+use crate::wire::peer::{FenceStep, Heartbeat, ReapCandidate};
 
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 
@@ -38,10 +38,10 @@ fn tombstone(seq: u64) -> Object {
 }
 
 fn store(stage: &mut Stage, key: &'static str, object: &Object, fence: Fence) {
-    let worth = Worth { ttl_ms: 2000, sent_us: stage.now_us };
+    let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     let (key, object) = (Key::from_static(key.as_bytes()), object.clone());
     let message =
-        PeerRequest::Store { worth, place: place(), fence, key, object, write: None, owed_to: None };
+        PeerRequest::Store { time_left, place: place(), fence, key, object, write: None, owed_to: None };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(3), message });
 }
 
@@ -59,7 +59,7 @@ fn begin(stage: &mut Stage) {
     stage.sync();
 }
 
-fn keys_of(places: &[(Place, Vec<Relic>)]) -> Vec<Key> {
+fn keys_of(places: &[(Place, Vec<ReapCandidate>)]) -> Vec<Key> {
     places.iter().flat_map(|entry| &entry.1).map(|relic| relic.key.clone()).collect()
 }
 
@@ -146,7 +146,7 @@ fn nobody_is_asked_while_a_member_cannot_write_anything_down() {
         stage.now_us += 600_000;
         for (peer, room) in [(2, Room::Enough), (3, Room::Enough), (4, theirs)] {
             let vitals = Vitals { room, epoch: Epoch(1), ..Vitals::default() };
-            let said = Saying { starts: 1, beat, vitals, ..Saying::default() };
+            let said = Heartbeat { starts: 1, beat, vitals, ..Heartbeat::default() };
             stage.answer(peer, RequestId(0), PeerReply::Alive(said));
         }
         stage.tell(Input::Disk(own));
@@ -213,8 +213,12 @@ fn agrees_before_its_disk(planted: Planted) -> bool {
     store(&mut stage, "e", &tombstone(5), Fence(0));
     let outline = stage.node.engine().outline((KeyspaceId(0), SectorId(0)), b"e").unwrap();
     let digest = stage.node.digest(&outline, b"e");
-    let relic =
-        Relic { key: Key::from_static(b"e"), digest, context: outline.context().clone(), stays: false };
+    let relic = ReapCandidate {
+        key: Key::from_static(b"e"),
+        digest,
+        context: outline.context().clone(),
+        stays: false,
+    };
     let message = PeerRequest::Settle { reap: false, fence: Fence(1), places: vec![(place(), vec![relic])] };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(4), message });
     let agrees = |stage: &Stage| {
@@ -321,7 +325,7 @@ fn the_leader_alone_decides_between_forgetting_a_key_and_trimming_its_context() 
         let at = (KeyspaceId(0), SectorId(0));
         let outline = stage.node.engine().outline(at, key.as_bytes()).unwrap();
         let digest = stage.node.digest(&outline, key.as_bytes());
-        let relic = Relic { key: key.into(), digest, context: outline.context().clone(), stays };
+        let relic = ReapCandidate { key: key.into(), digest, context: outline.context().clone(), stays };
         let message =
             PeerRequest::Settle { reap: true, fence: Fence(0), places: vec![(place(), vec![relic])] };
         stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(4), message });
@@ -348,7 +352,8 @@ fn a_value_is_agreed_to_be_over_only_once_it_has_been_by_our_clock_for_long() {
         stage.out.clear();
         let outline = stage.node.engine().outline(at, key.as_bytes()).unwrap();
         let digest = stage.node.digest(&outline, key.as_bytes());
-        let relic = Relic { key: key.into(), digest, context: outline.context().clone(), stays: false };
+        let relic =
+            ReapCandidate { key: key.into(), digest, context: outline.context().clone(), stays: false };
         let message =
             PeerRequest::Settle { reap: false, fence: Fence(1), places: vec![(place(), vec![relic])] };
         stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(4), message });

@@ -77,11 +77,11 @@ fn differ(apart: Vec<u16>, places: Vec<(Place, Vec<u64>)>) -> PeerReply {
 #[test]
 fn a_copy_in_quarantine_takes_what_it_is_brought_and_gives_nothing() {
     let mut stage = stage();
-    let (worth, key) = (Worth { ttl_ms: 2000, sent_us: stage.now_us }, Key::from_static(b"k"));
+    let (time_left, key) = (TimeLeft { ttl_ms: 2000, sent_us: stage.now_us }, Key::from_static(b"k"));
     assert_eq!(stage.node.engine().outline(AT, b"k"), None, "what is left of it may be too old");
     let object = object_of(2, Stamp(7));
     let store = PeerRequest::Store {
-        worth,
+        time_left,
         place: place(),
         fence: Fence(0),
         key: key.clone(),
@@ -91,7 +91,7 @@ fn a_copy_in_quarantine_takes_what_it_is_brought_and_gives_nothing() {
     };
     assert_eq!(stage.asked_by_peer(store), PeerReply::Stored { standing: Standing::Highest });
     let read = PeerRequest::Read {
-        worth,
+        time_left,
         place: place(),
         key: key.clone(),
         digest: None,

@@ -1,14 +1,14 @@
 //! Copies that leave quarantine: each is looked at just then, before anybody reads it.
 
 use super::Run;
-use crate::engine::At;
 use crate::ring::Durability;
 use crate::sim::process::ProcId;
 use crate::sim::workload::Told;
+use crate::types::Shard;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What was in quarantine when this was last looked at, by process and its life.
-pub(super) type Quarantines = BTreeMap<(ProcId, u64), BTreeSet<At>>;
+pub(super) type Quarantines = BTreeMap<(ProcId, u64), BTreeSet<Shard>>;
 
 impl Run {
     /// A copy that is whole again must know of every write that was acknowledged before its node's
@@ -17,7 +17,7 @@ impl Run {
         let mut now = Quarantines::new();
         for (proc, node) in self.world.nodes() {
             // It is lifted under this very table: by the next one the node may be an owner again, and empty.
-            let places: BTreeSet<At> = node.engine().rebuilding().collect();
+            let places: BTreeSet<Shard> = node.engine().rebuilding().collect();
             if !places.is_empty() || self.quarantines.contains_key(&(proc, self.world.procs[proc.0].life)) {
                 now.insert((proc, self.world.procs[proc.0].life), places);
             }
@@ -25,13 +25,13 @@ impl Run {
         let before = std::mem::replace(&mut self.quarantines, now);
         for (of, places) in before {
             let Some(left) = self.quarantines.get(&of) else { continue };
-            let lifted: Vec<At> = places.difference(left).copied().collect();
+            let lifted: Vec<Shard> = places.difference(left).copied().collect();
             lifted.into_iter().for_each(|place| self.audit_rebuild(of.0, place));
         }
         self.quarantines.retain(|_, places| !places.is_empty());
     }
 
-    fn audit_rebuild(&mut self, proc: ProcId, place: At) {
+    fn audit_rebuild(&mut self, proc: ProcId, place: Shard) {
         let Some((_, node)) = self.world.nodes().find(|entry| entry.0 == proc) else { return };
         let (Some(table), Some(me)) = (node.table(), self.world.node_id(proc)) else { return };
         let Some(keyspace) = table.keyspaces.get(&place.0) else { return };

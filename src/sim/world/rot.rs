@@ -1,11 +1,11 @@
 //! Bits that flip on a disk long after they were written.
 
 use super::World;
-use crate::engine::{At, FileName, Kind, Manifest, Outline, SEGMENT_HEADER_BYTES};
+use crate::engine::{FileName, Kind, Manifest, Outline, SEGMENT_HEADER_BYTES};
 use crate::ring::{Durability, Slot};
 use crate::sim::process::{ProcId, Running};
 use crate::sim::rng::Rng;
-use crate::types::{Key, KeyspaceId, SectorId};
+use crate::types::{Key, KeyspaceId, SectorId, Shard};
 
 /// Values that are looked at before it is left be.
 const TRIES: usize = 4;
@@ -21,7 +21,7 @@ pub(in crate::sim) enum Rot {
 
 /// A value in a sealed segment.
 struct Found {
-    place: At,
+    place: Shard,
     key: Key,
     segment: u64,
     /// Where its record begins, where it does, where both end, and where the segment does: in the
@@ -111,7 +111,7 @@ impl World {
     }
 
     /// Whether an owner in another slot would have the same of a key after a power loss.
-    fn is_whole_elsewhere(&self, proc: ProcId, place: At, key: &Key) -> bool {
+    fn is_whole_elsewhere(&self, proc: ProcId, place: Shard, key: &Key) -> bool {
         let Running::Node(node) = &self.procs[proc.0].running else { return false };
         let (Some(table), Some(held)) = (node.table(), node.engine().outline(place, key)) else {
             return false;

@@ -24,7 +24,7 @@ use crate::version::Content;
 use crate::wire::Message;
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::object::{decode_context, decode_dot, encode_context, encode_dot};
-use crate::wire::peer::Worth;
+use crate::wire::peer::TimeLeft;
 use crate::wire::table::{decode_settings, encode_settings, member_state, member_state_byte};
 use crate::wire::vitals::{VITALS_BYTES, decode_vitals, encode_vitals};
 use bytes::Bytes;
@@ -93,9 +93,9 @@ impl Message for ClientRequest {
 
     fn encode(&self, out: &mut Writer) {
         match self {
-            ClientRequest::Data { worth, request } => {
-                out.u32(worth.ttl_ms);
-                out.u64(worth.sent_us);
+            ClientRequest::Data { time_left, request } => {
+                out.u32(time_left.ttl_ms);
+                out.u64(time_left.sent_us);
                 request.encode_tagged(out);
             }
             ClientRequest::Contact
@@ -132,7 +132,7 @@ impl Message for ClientRequest {
         let mut reader = Reader::new(body);
         let message = match kind {
             DATA_REQUEST => ClientRequest::Data {
-                worth: Worth { ttl_ms: reader.u32()?, sent_us: reader.u64()? },
+                time_left: TimeLeft { ttl_ms: reader.u32()?, sent_us: reader.u64()? },
                 request: DataRequest::decode_tagged(&mut reader)?,
             },
             CONTACT => ClientRequest::Contact,

@@ -3,7 +3,8 @@
 //! Pure translation; called by way of [`Message`] only.
 
 use super::{
-    FenceStep, Listed, PeerReply, PeerRequest, Place, Relic, RoundId, Saying, Standing, TransferRole, Worth,
+    FenceStep, Heartbeat, Listed, PeerReply, PeerRequest, Place, ReapCandidate, RoundId, Standing, TimeLeft,
+    TransferRole,
 };
 use crate::engine::LEAVES;
 use crate::limits::{
@@ -71,13 +72,13 @@ pub(in crate::wire) const TABLE_KINDS: [u8; 4] = [PUSH_TABLE, PUSH_CHANGES, PEER
 const TRANSFER_ENTRIES_MAX: usize = 4096;
 const ENTRY_BYTES_MIN: usize = 12;
 
-fn encode_worth(worth: Worth, out: &mut Writer) {
-    out.u32(worth.ttl_ms);
-    out.u64(worth.sent_us);
+fn encode_worth(time_left: TimeLeft, out: &mut Writer) {
+    out.u32(time_left.ttl_ms);
+    out.u64(time_left.sent_us);
 }
 
-fn decode_worth(reader: &mut Reader) -> Result<Worth, DecodeError> {
-    Ok(Worth { ttl_ms: reader.u32()?, sent_us: reader.u64()? })
+fn decode_worth(reader: &mut Reader) -> Result<TimeLeft, DecodeError> {
+    Ok(TimeLeft { ttl_ms: reader.u32()?, sent_us: reader.u64()? })
 }
 
 fn encode_place(place: Place, out: &mut Writer) {
@@ -94,22 +95,22 @@ fn decode_place(reader: &mut Reader) -> Result<Place, DecodeError> {
     })
 }
 
-fn encode_saying(said: &Saying, out: &mut Writer) {
+fn encode_saying(said: &Heartbeat, out: &mut Writer) {
     out.u32(said.starts);
     out.u32(said.beat);
     encode_lived(said.lived, out);
     encode_vitals(&said.vitals, out);
 }
 
-fn decode_saying(reader: &mut Reader) -> Result<Saying, DecodeError> {
+fn decode_saying(reader: &mut Reader) -> Result<Heartbeat, DecodeError> {
     let (starts, beat, lived) = (reader.u32()?, reader.u32()?, decode_lived(reader)?);
-    Ok(Saying { starts, beat, lived, vitals: decode_vitals(reader)? })
+    Ok(Heartbeat { starts, beat, lived, vitals: decode_vitals(reader)? })
 }
 
 /// Bytes of a node's id and its saying.
 const RUMOR_BYTES: usize = 12 + LIVED_BYTES + VITALS_BYTES;
 
-fn encode_rumors(rumors: &[(NodeId, Saying)], out: &mut Writer) {
+fn encode_rumors(rumors: &[(NodeId, Heartbeat)], out: &mut Writer) {
     out.count(rumors.len());
     for (node, said) in rumors {
         out.u32(node.0);
@@ -117,7 +118,7 @@ fn encode_rumors(rumors: &[(NodeId, Saying)], out: &mut Writer) {
     }
 }
 
-fn decode_rumors(reader: &mut Reader) -> Result<Vec<(NodeId, Saying)>, DecodeError> {
+fn decode_rumors(reader: &mut Reader) -> Result<Vec<(NodeId, Heartbeat)>, DecodeError> {
     let count = reader.count("rumors", GOSSIP_RUMORS_MAX, RUMOR_BYTES)?;
     (0..count).map(|_| Ok((NodeId(reader.u32()?), decode_saying(reader)?))).collect()
 }
@@ -153,13 +154,13 @@ impl Message for PeerRequest {
     fn encode(&self, out: &mut Writer) {
         match self {
             PeerRequest::Introduce { lives } => encode_lives(lives, out),
-            PeerRequest::Forward { worth, begin_ms, request } => {
-                encode_worth(*worth, out);
+            PeerRequest::Forward { time_left, begin_ms, request } => {
+                encode_worth(*time_left, out);
                 out.u32(*begin_ms);
                 request.encode_tagged(out);
             }
-            PeerRequest::Store { worth, place, fence, key, object, write, owed_to } => {
-                encode_worth(*worth, out);
+            PeerRequest::Store { time_left, place, fence, key, object, write, owed_to } => {
+                encode_worth(*time_left, out);
                 encode_place(*place, out);
                 out.u32(fence.0);
                 out.bytes(key);
@@ -167,8 +168,8 @@ impl Message for PeerRequest {
                 out.u32(owed_to.unwrap_or_default().0);
                 encode_object(object, out);
             }
-            PeerRequest::Read { worth, place, key, digest, kept, fence } => {
-                encode_worth(*worth, out);
+            PeerRequest::Read { time_left, place, key, digest, kept, fence } => {
+                encode_worth(*time_left, out);
                 encode_place(*place, out);
                 out.u32(fence.0);
                 out.bytes(key);
@@ -232,26 +233,26 @@ impl Message for PeerRequest {
         let message = match kind {
             INTRODUCE => PeerRequest::Introduce { lives: decode_lives(&mut reader)? },
             FORWARD_REQUEST => PeerRequest::Forward {
-                worth: decode_worth(&mut reader)?,
+                time_left: decode_worth(&mut reader)?,
                 begin_ms: reader.u32()?,
                 request: DataRequest::decode_tagged(&mut reader)?,
             },
             STORE => {
-                let (worth, place) = (decode_worth(&mut reader)?, decode_place(&mut reader)?);
+                let (time_left, place) = (decode_worth(&mut reader)?, decode_place(&mut reader)?);
                 let fence = Fence(reader.u32()?);
                 let key = decode_key(&mut reader)?;
                 let write = decode_write(&mut reader)?;
                 let owed_to = Some(NodeId(reader.u32()?)).filter(|&node| node != NodeId(0));
                 let object = decode_object(&mut reader)?;
-                PeerRequest::Store { worth, place, fence, key, object, write, owed_to }
+                PeerRequest::Store { time_left, place, fence, key, object, write, owed_to }
             }
             READ => {
-                let (worth, place) = (decode_worth(&mut reader)?, decode_place(&mut reader)?);
+                let (time_left, place) = (decode_worth(&mut reader)?, decode_place(&mut reader)?);
                 let fence = Fence(reader.u32()?);
                 let key = decode_key(&mut reader)?;
                 let kept = reader.bool("kept")?;
                 let digest = if reader.bool("digest flag")? { Some(reader.u64()?) } else { None };
-                PeerRequest::Read { worth, place, key, digest, kept, fence }
+                PeerRequest::Read { time_left, place, key, digest, kept, fence }
             }
             TRANSFER => PeerRequest::Transfer {
                 role: decode_role(&mut reader)?,
@@ -401,7 +402,7 @@ fn decode_sectors(reader: &mut Reader) -> Result<Vec<SectorId>, DecodeError> {
     (0..count).map(|_| Ok(SectorId(reader.u16()?))).collect()
 }
 
-fn encode_relics(places: &[(Place, Vec<Relic>)], out: &mut Writer) {
+fn encode_relics(places: &[(Place, Vec<ReapCandidate>)], out: &mut Writer) {
     out.count(places.len());
     for (place, relics) in places {
         encode_place(*place, out);
@@ -415,7 +416,7 @@ fn encode_relics(places: &[(Place, Vec<Relic>)], out: &mut Writer) {
     }
 }
 
-fn decode_relics(reader: &mut Reader) -> Result<Vec<(Place, Vec<Relic>)>, DecodeError> {
+fn decode_relics(reader: &mut Reader) -> Result<Vec<(Place, Vec<ReapCandidate>)>, DecodeError> {
     let count = reader.count("places", REAPED_AT_ONCE, 16)?;
     let (mut places, mut left) = (Vec::with_capacity(count), REAPED_AT_ONCE);
     for _ in 0..count {
@@ -424,7 +425,7 @@ fn decode_relics(reader: &mut Reader) -> Result<Vec<(Place, Vec<Relic>)>, Decode
         left -= count;
         let mut relic = || {
             let (key, digest, context) = (decode_key(reader)?, reader.u64()?, decode_vector(reader)?);
-            Ok(Relic { key, digest, context, stays: reader.bool("whether a key stays")? })
+            Ok(ReapCandidate { key, digest, context, stays: reader.bool("whether a key stays")? })
         };
         places.push((place, (0..count).map(|_| relic()).collect::<Result<_, DecodeError>>()?));
     }

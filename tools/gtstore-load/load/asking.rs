@@ -6,7 +6,7 @@ use crate::options::{Routing, Until};
 use crate::stats::{Done, Trouble};
 use crate::workload::OpKind;
 use gtstore::types::{Instant, Now, RequestId, Stamp};
-use gtstore::wire::peer::Worth;
+use gtstore::wire::peer::TimeLeft;
 
 /// Where a request's id has what: from the lowest bit a worker's place, the place of a key within a
 /// scan, and the worker's generation.
@@ -152,7 +152,7 @@ impl Load {
         let Some(row) = self.workers.get_mut(worker) else { return false };
         let spent_ms = u32::try_from(now.mono.micros_since(new.due) / 1000).unwrap_or(u32::MAX);
         let ttl_ms = self.timeout_ms.saturating_sub(spent_ms).max(1);
-        let worth = Worth { ttl_ms, sent_us: now.mono.0 };
+        let time_left = TimeLeft { ttl_ms, sent_us: now.mono.0 };
         let is_write = match new.op.kind {
             OpKind::Get | OpKind::Scan => false,
             OpKind::Put | OpKind::Insert => true,
@@ -169,14 +169,14 @@ impl Load {
             op: (write.name, new.attempt),
             stamp: write.stamp,
         });
-        let message = self.messages.fill(worth, key, direct, writing);
+        let message = self.messages.fill(time_left, key, direct, writing);
         if !self.net.send(conn, request_id(row.generation, worker, 0), message) {
             return false;
         }
         // The rest of a scan goes the same way: whoever does not own a key forwards.
         for part in 1..new.op.keys {
             let key = self.data.key(new.op.key + u64::from(part));
-            let message = self.messages.fill(worth, key, false, None);
+            let message = self.messages.fill(time_left, key, false, None);
             self.net.send(conn, request_id(row.generation, worker, part), message);
         }
         row.in_flight =

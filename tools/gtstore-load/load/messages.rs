@@ -6,7 +6,7 @@ use gtstore::ring::KeyspaceSettings;
 use gtstore::types::{OpId, Stamp};
 use gtstore::version::{Content, Context};
 use gtstore::wire::client::{ClientRequest, DataRequest, Terms, Write};
-use gtstore::wire::peer::Worth;
+use gtstore::wire::peer::TimeLeft;
 
 /// The messages.
 #[derive(Debug)]
@@ -47,7 +47,7 @@ impl Messages {
             stamp: Stamp::default(),
             ttl_ms: None,
         };
-        let data = |request| ClientRequest::Data { worth: Worth::default(), request };
+        let data = |request| ClientRequest::Data { time_left: TimeLeft::default(), request };
         let w = if settings.w == 0 { keyspace.w } else { settings.w };
         let r = if settings.r == 0 { keyspace.r } else { settings.r };
         Self {
@@ -67,14 +67,14 @@ impl Messages {
     /// The message that reads a key, or writes it.
     pub fn fill(
         &mut self,
-        worth: Worth,
+        time_left: TimeLeft,
         key: Bytes,
         direct: bool,
         writing: Option<Writing>,
     ) -> &ClientRequest {
         let message = if writing.is_some() { &mut self.put } else { &mut self.get };
-        if let ClientRequest::Data { worth: old_worth, request } = message {
-            *old_worth = worth;
+        if let ClientRequest::Data { time_left: old_worth, request } = message {
+            *old_worth = time_left;
             let terms = request.terms_mut();
             (terms.key, terms.direct) = (key, direct);
             if let (DataRequest::Put { write, .. }, Some(new)) = (request, writing) {
