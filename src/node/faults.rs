@@ -4,11 +4,9 @@
 //! from its silence. Off unless the operator has allowed it; nothing but a client's wish, or the
 //! process's end, changes what is dropped.
 
-use super::Node;
 use super::io::{Input, Output};
 use crate::limits::CONNECTIONS_MAX;
 use crate::lookup::Lookup;
-use crate::short::Short;
 use crate::types::{ConnId, NodeId};
 use crate::wire::client::ClientReply;
 use std::collections::BTreeSet;
@@ -63,8 +61,8 @@ impl Faults {
     }
 
     fn let_through(&self, output: Output) -> Option<Output> {
-        if let Output::Peers { to, request, message } = output {
-            let to: Short<_, 4> = to.iter().copied().filter(|peer| !self.dropped.contains(peer)).collect();
+        if let Output::Peers { mut to, request, message } = output {
+            to.retain(|peer| !self.dropped.contains(peer));
             return (!to.is_empty()).then_some(Output::Peers { to, request, message });
         }
         (!self.is_withheld(&output)).then_some(output)
@@ -91,32 +89,30 @@ impl Faults {
             | Output::Fatal(_) => false,
         }
     }
-}
 
-impl Node {
     /// A client wants messages from and to these nodes dropped, and no others.
-    pub(super) fn inject_faults(&mut self, drop_from: &[NodeId]) -> ClientReply {
-        if !self.faults.is_allowed {
+    pub(super) fn inject(&mut self, me: NodeId, drop_from: &[NodeId]) -> ClientReply {
+        if !self.is_allowed {
             return not_allowed();
         }
-        let dropped: BTreeSet<NodeId> = drop_from.iter().copied().filter(|&node| node != self.me()).collect();
-        if dropped != self.faults.dropped {
+        let dropped: BTreeSet<NodeId> = drop_from.iter().copied().filter(|&node| node != me).collect();
+        if dropped != self.dropped {
             let names: Vec<String> = dropped.iter().map(ToString::to_string).collect();
             match names.is_empty() {
                 true => log::warn!("faults on purpose: no message is dropped any more"),
                 false => log::warn!("faults on purpose: no message from or to node {}", names.join(", ")),
             }
         }
-        self.faults.dropped = dropped;
+        self.dropped = dropped;
         ClientReply::FaultsSet
     }
 
     /// A client wants to know whose messages are dropped.
-    pub(super) fn tell_faults(&self) -> ClientReply {
-        if !self.faults.is_allowed {
+    pub(super) fn status(&self) -> ClientReply {
+        if !self.is_allowed {
             return not_allowed();
         }
-        ClientReply::Dropped(self.faults.dropped.iter().copied().collect())
+        ClientReply::Dropped(self.dropped.iter().copied().collect())
     }
 }
 

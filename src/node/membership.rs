@@ -1,295 +1,226 @@
-//! The node's place in the cluster: joining through the manager, adopting tables, telling others.
+//! The node's dealings with the manager: joining, reporting, and adopting tables, which peers also pass on.
 //!
-//! A table is adopted whole, never mixed, and only if its epoch is higher than ours; it goes to
-//! the disk in order with the log, so that whatever is acknowledged under it is acknowledged with
-//! it. Two different tables of one epoch mean two authors: the second is refused, loudly. So is a later one
-//! that cannot have come of ours: its manager was started from an old copy.
+//! A table is adopted whole, and only if its epoch is higher than ours. It is written in order with the log, so a write
+//! that is acknowledged under a table is durable with it. Two kinds of table are refused with an error in the log: a
+//! different one of our epoch, and a later one that cannot descend from ours. Both come from a second manager, or from
+//! one that was started with an old copy of its directory.
 
+use super::Node;
+use super::base::Asker;
+use super::env::Env;
 use super::io::{Lane, Output};
-use super::{NO_ROW, Node, Row, View};
+use super::pending::Event;
 use crate::engine::FileName;
 use crate::limits::REPORT_MS;
 use crate::mutant::Mutant;
-use crate::ring::{Ages, Changes, Durability, Fault, Member, Table, check_descent};
-use crate::types::{ClusterId, Epoch, Health, Incarnation, NodeId, Now};
+use crate::ring::{Changes, Fault, Member, Table, check_descent};
+use crate::types::{ClusterId, Epoch, Health, NodeId};
 use crate::wire::hello::clusters_meet;
 use crate::wire::manager::{Join, ManagerToNode, NodeToManager};
-use crate::wire::peer::PeerRequest;
+use crate::wire::peer::{ClusterReply, PeerRequest};
 use crate::wire::{changed_table, decode_table, table_sum};
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-fn tell_two_authors(epoch: Epoch) {
-    log::error!("two different tables of epoch {epoch}: the cluster has had two managers; keeping ours");
-}
-
-/// What is said of a data directory that the process at `first` has. `node` is 0 in one that was copied before that
-/// process was let in.
-fn in_use(first: &str, node: NodeId) -> String {
-    let name = if node == NodeId(0) { String::new() } else { format!(", as node {node}") };
-    format!(
-        "this data directory is in use by the process at {first}{name}, or was copied while that one ran. Stop that \
-         one first, or give this one a directory of its own with --data-dir"
-    )
-}
-
-impl View {
-    /// What has changed in the table since an epoch, if that is known here.
-    pub(super) fn changes(&self, since: Epoch) -> Option<Changes> {
-        self.ages.changes(&self.table, table_sum(&self.bytes), since)
-    }
-}
-
 impl Node {
-    pub(super) fn on_manager_up(&mut self, now: Now, out: &mut Vec<Output>) {
-        self.manager_up = true;
-        self.report_at = now.mono.after_ms(REPORT_MS);
-        out.push(Output::Manager(NodeToManager::Join(Join {
-            node: self.identity.node,
-            disk_uuid: self.identity.disk_uuid,
-            incarnation: self.identity.incarnation,
-            starts: self.identity.starts,
-            addr: self.options.addr.clone(),
-            zone: self.options.zone.clone(),
-            weight: self.options.weight,
-            epoch: self.table().map_or(Epoch(0), |table| table.epoch),
-            manual: self.options.manual,
-        })));
+    pub(super) fn on_manager_up(&mut self) {
+        self.is_manager_up = true;
+        self.report_at = self.env.now().after_ms(REPORT_MS);
+        let (identity, options) = (&self.env.replica.identity, &self.env.base.options);
+        self.tell_manager(NodeToManager::Join(Join {
+            node: identity.node,
+            disk_uuid: identity.disk_uuid,
+            incarnation: identity.incarnation,
+            starts: identity.starts,
+            addr: options.addr.clone(),
+            zone: options.zone.clone(),
+            weight: options.weight,
+            epoch: self.env.base.view.epoch(),
+            manual: options.manual,
+        }));
     }
 
-    pub(super) fn on_manager(&mut self, now: Now, message: ManagerToNode, out: &mut Vec<Output>) {
+    pub(super) fn on_manager(&mut self, message: ManagerToNode) {
         match message {
-            ManagerToNode::Joined { node, cluster_id } => self.joined(now, node, cluster_id, out),
+            ManagerToNode::Joined { node, cluster_id } => self.on_joined(node, cluster_id),
             ManagerToNode::Rejected { text } => {
-                out.push(Output::Fatal(format!("the manager does not take this node: {text}")));
+                self.fail(format!("the manager does not take this node: {text}"))
             }
-            ManagerToNode::Contested { rival } => out.push(Output::Manager(NodeToManager::Here { rival })),
-            ManagerToNode::Taken { first, life } => self.taken(first, life, out),
-            ManagerToNode::Table(bytes) => self.adopt_bytes(now, bytes, out),
+            ManagerToNode::Contested { rival } => self.tell_manager(NodeToManager::Here { rival }),
+            // Another process is this node. If it may be using this very directory, that must be left alone.
+            ManagerToNode::Taken { first, life } if self.env.replica.identity.has_lived(life) => {
+                self.fail(in_use(&first, self.env.me()));
+            }
+            ManagerToNode::Taken { first, .. } => self.env.base.out.push(Output::Taken(first)),
+            ManagerToNode::Table(bytes) => self.on_table(&bytes),
             ManagerToNode::Changes(changes) => {
-                if !self.adopt_changes(now, &changes, out) {
-                    out.push(Output::Manager(NodeToManager::WantTable));
+                if !self.apply_changes(&changes) {
+                    self.tell_manager(NodeToManager::WantTable);
                 }
             }
-            ManagerToNode::CannotLeave { text } => self.cannot_leave(&text),
+            ManagerToNode::CannotLeave { text } => self.on_leave_refused(&text),
             ManagerToNode::OfferTable => {
-                if let Some(view) = &self.view {
-                    out.push(Output::Manager(NodeToManager::Table(view.bytes.clone())));
+                if let Some(ours) = self.env.base.view.adopted() {
+                    self.tell_manager(NodeToManager::Table(ours.bytes.clone()));
                 }
             }
         }
     }
 
-    /// Another process is this node. In a copy of its directory this one can begin anew; the directory itself it
-    /// must leave alone.
-    fn taken(&self, first: String, life: Incarnation, out: &mut Vec<Output>) {
-        out.push(if self.identity.has_lived(life) {
-            Output::Fatal(in_use(&first, self.identity.node))
-        } else {
-            Output::Taken(first)
-        });
-    }
-
-    fn joined(&mut self, now: Now, node: NodeId, cluster_id: ClusterId, out: &mut Vec<Output>) {
-        if self.identity.node == node && self.identity.cluster_id == cluster_id {
-            // The manager has just met this life of ours, and shows what it last heard.
-            return self.report(now, out);
-        }
-        if self.identity.node != NodeId(0) {
-            let text = format!(
-                "this directory is node {} of cluster {}, but the manager says node {node} of cluster {cluster_id}; \
-                 start with the right manager or the right --data-dir",
-                self.identity.node, self.identity.cluster_id
-            );
-            return out.push(Output::Fatal(text));
-        }
-        self.identity.node = node;
-        self.identity.cluster_id = cluster_id;
-        self.store_identity(out);
-        out.push(Output::IdentityChanged);
-        log::info!("joined cluster {cluster_id} as node {node}");
-        // A table told before we knew who we are could not be followed.
-        if let Some(view) = self.view.take() {
-            self.adopt(now, view.table, view.bytes, out);
-        }
-    }
-
-    /// Takes a table told by the manager or a peer, if it is newer and of this cluster.
-    pub(super) fn adopt_bytes(&mut self, now: Now, bytes: Bytes, out: &mut Vec<Output>) {
+    /// Adopts a table from the manager or a peer, if it is newer and belongs to this cluster.
+    pub(super) fn on_table(&mut self, bytes: &Bytes) {
         let table = match decode_table(bytes.clone()) {
             Ok(table) => table,
-            Err(error) => return log::warn!("a table that was told cannot be read: {error}"),
+            Err(error) => return log::warn!("a received table cannot be read: {error}"),
         };
-        if !clusters_meet(table.cluster_id, self.identity.cluster_id) {
-            return log::warn!("a table of cluster {} was told; ignored", table.cluster_id);
+        let (identity, view) = (&self.env.replica.identity, &self.env.base.view);
+        if !clusters_meet(table.cluster_id, identity.cluster_id) {
+            return log::warn!("received a table of cluster {}; ignored", table.cluster_id);
         }
-        let ours = self.view.as_ref().map_or((Epoch(0), &[][..]), |view| (view.table.epoch, &view.bytes[..]));
-        if table.epoch == ours.0 && bytes != ours.1 {
-            return tell_two_authors(table.epoch);
+        if table.epoch == view.epoch() && view.adopted().is_none_or(|ours| ours.bytes != bytes) {
+            return log_two_managers(table.epoch);
         }
-        if table.epoch > ours.0 {
-            let us = table.members.get(&self.identity.node);
-            if let Some(other) = us.filter(|member| member.disk_uuid != self.identity.disk_uuid) {
-                // A manager that had lost its latest table gave the same id twice. Two nodes of one name
-                // would make the same dots.
-                let text = format!(
-                    "node {} is another one, at {}, in the cluster's table of epoch {}: this node was given \
-                     an id that was taken. Move its --data-dir away and start it with an empty one, to join \
-                     as a new node; gtstore-storage --dump DIR prints what it holds",
-                    self.identity.node, other.addr, table.epoch
-                );
-                return out.push(Output::Fatal(text));
-            }
-            if let Err(fault) = self.check_author(&table) {
-                return log::error!(
-                    "the table of epoch {} is not followed, for {fault}: its manager was started from an old copy of \
-                     its directory, or this node has followed one that was. See \"an old copy\" in docs/operations.md",
-                    table.epoch
-                );
-            }
-            // The bytes may be a slice of a receive buffer.
-            self.adopt(now, Arc::new(table), Bytes::copy_from_slice(&bytes), out);
+        if table.epoch <= view.epoch() {
+            return;
+        }
+        if let Some(other) =
+            table.members.get(&identity.node).filter(|member| member.disk_uuid != identity.disk_uuid)
+        {
+            // A manager that had lost its latest table gave one id to two nodes.
+            return self.fail(format!(
+                "node {} is another one, at {}, in the cluster's table of epoch {}: this node was given \
+                 an id that was taken. Move its --data-dir away and start it with an empty one, to join \
+                 as a new node; gtstore-storage --dump DIR prints what it holds",
+                identity.node, other.addr, table.epoch
+            ));
+        }
+        if let Err(fault) = self.check_descent(&table) {
+            return log::error!(
+                "the table of epoch {} is not followed, for {fault}: its manager was started from an old copy of \
+                 its directory, or this node has followed one that was. See \"an old copy\" in docs/operations.md",
+                table.epoch
+            );
+        }
+        // The bytes must not pin the receive buffer.
+        self.adopt(Arc::new(table), Bytes::copy_from_slice(bytes));
+    }
+
+    /// Applies a peer's changes to the table, or asks it for the whole table.
+    pub(super) fn on_peer_changes(&mut self, peer: NodeId, changes: &Changes) {
+        if !self.apply_changes(changes) && self.env.peers.has_link(peer, Lane::Foreground) {
+            self.env.base.notify(peer, Lane::Foreground, PeerRequest::FetchTable);
         }
     }
 
-    /// Whether a later table has all that ours has. What it lacked would be given up here, and by every node.
-    fn check_author(&self, table: &Table) -> Result<(), Fault> {
+    /// Sends a peer the changes since an epoch if they are known, and otherwise the whole table.
+    pub(super) fn send_table(&mut self, to: Asker, since: Option<Epoch>) {
+        let Some(ours) = self.env.base.view.adopted() else { return };
+        let changes = since.and_then(|since| ours.changes(since));
+        let reply = changes.map_or_else(|| ClusterReply::Table(ours.bytes.clone()), ClusterReply::Changes);
+        self.env.base.reply(to, reply);
+    }
+
+    /// Tells the manager this node's vitals, the peers that it does not hear, and the streams that have finished.
+    pub(super) fn report(&mut self) {
+        self.report_at = self.env.now().after_ms(REPORT_MS);
+        if !self.is_manager_up || self.env.me() == NodeId(0) {
+            return;
+        }
+        let mut vitals = self.vitals();
+        vitals.epoch = self.env.base.view.durable_table().map_or(Epoch(0), |table| table.epoch);
+        let peers = &self.env.peers;
+        let silent = peers.all().filter(|&peer| peers.health(peer) > Health::Suspected).collect();
+        self.tell_manager(NodeToManager::Report { vitals, silent });
+        let streamed = self.upkeep.transfers.streamed();
+        if !streamed.is_empty() {
+            self.tell_manager(NodeToManager::Streamed(streamed));
+        }
+        self.report_departure();
+    }
+
+    pub(super) fn tell_manager(&mut self, message: NodeToManager) {
+        self.env.base.out.push(Output::Manager(message));
+    }
+
+    /// Ends the process with an error.
+    pub(super) fn fail(&mut self, text: String) {
+        self.env.base.out.push(Output::Fatal(text));
+    }
+
+    fn on_joined(&mut self, node: NodeId, cluster_id: ClusterId) {
+        let Env { base, replica, .. } = &mut self.env;
+        let known = (replica.identity.node, replica.identity.cluster_id);
+        if known == (node, cluster_id) {
+            // Until it has a report, the manager shows the vitals of an earlier incarnation.
+            return self.report();
+        }
+        if known.0 != NodeId(0) {
+            return self.fail(format!(
+                "this directory is node {} of cluster {}, but the manager says node {node} of cluster {cluster_id}; \
+                 start with the right manager or the right --data-dir",
+                known.0, known.1
+            ));
+        }
+        (replica.identity.node, replica.identity.cluster_id) = (node, cluster_id);
+        replica.store_identity(base);
+        base.out.push(Output::IdentityChanged);
+        log::info!("joined cluster {cluster_id} as node {node}");
+        if let Some(early) = base.view.join(node) {
+            self.adopt(early.table, early.bytes);
+        }
+    }
+
+    /// Checks that a later table has all that ours has. Every node would drop the data of anything that it lacks.
+    fn check_descent(&self, table: &Table) -> Result<(), Fault> {
         let Some(ours) = self.table() else { return Ok(()) };
         check_descent(ours, table)?;
-        let is_another = |id: &NodeId, known: &Member| {
+        let is_replaced = |id: &NodeId, known: &Member| {
             table.members.get(id).is_some_and(|member| member.disk_uuid != known.disk_uuid)
         };
-        match ours.members.iter().find(|&(id, known)| is_another(id, known)) {
-            Some((&id, _)) if !self.options.planted.is(Mutant::KnowByAddress) => {
-                Err(Fault::MemberMissing(id))
-            }
+        match ours.members.iter().find(|&(id, known)| is_replaced(id, known)) {
+            Some((&id, _)) if !self.env.is_planted(Mutant::KnowByAddress) => Err(Fault::MemberMissing(id)),
             Some(_) | None => Ok(()),
         }
     }
 
-    /// Takes what has changed in the table, if that is news. False if the whole table is needed: ours is
-    /// not the one that the changes are of.
-    fn adopt_changes(&mut self, now: Now, changes: &Changes, out: &mut Vec<Output>) -> bool {
-        let Some(view) = &self.view else { return false };
-        match changes.epoch.cmp(&view.table.epoch) {
+    /// Returns false if the changes do not fit our table, so that the whole table is needed.
+    fn apply_changes(&mut self, changes: &Changes) -> bool {
+        let Some(ours) = self.env.base.view.adopted() else { return false };
+        match changes.epoch.cmp(&ours.table.epoch) {
             Ordering::Less => {}
-            Ordering::Equal if changes.sum == table_sum(&view.bytes) => {}
-            Ordering::Equal => tell_two_authors(changes.epoch),
-            Ordering::Greater => match changed_table(&view.table, changes) {
-                Some(bytes) => self.adopt_bytes(now, bytes, out),
+            Ordering::Equal if changes.sum == table_sum(&ours.bytes) => {}
+            Ordering::Equal => log_two_managers(changes.epoch),
+            Ordering::Greater => match changed_table(&ours.table, changes) {
+                Some(bytes) => self.on_table(&bytes),
                 None => return false,
             },
         }
         true
     }
 
-    /// The same from a peer, who is asked for the whole table if it is needed.
-    pub(super) fn changes_told(&mut self, now: Now, from: NodeId, changes: &Changes, out: &mut Vec<Output>) {
-        if !self.adopt_changes(now, changes, out) && self.peers.has_link(from, Lane::Foreground) {
-            let message = PeerRequest::FetchTable;
-            out.push(Output::Peer { to: from, lane: Lane::Foreground, request: NO_ROW, message });
-        }
-    }
-
-    fn adopt(&mut self, now: Now, table: Arc<Table>, bytes: Bytes, out: &mut Vec<Output>) {
+    fn adopt(&mut self, table: Arc<Table>, bytes: Bytes) {
         log::info!("table of epoch {}", table.epoch);
-        out.extend(self.engine.take_batch().map(Output::Disk));
-        let request = self.engine.replace(FileName::Table, bytes.clone());
-        let ticket = self.engine.last_request();
-        out.push(Output::Disk(request));
-        let ages = match self.view.take() {
-            Some(old) => old.ages.following(&old.table, &table),
-            None => Ages::new(&table),
-        };
-        self.view = Some(View { table: Arc::clone(&table), bytes, ages, ticket, durable: false });
-        self.settle_damage();
-        self.raise_doubts();
-        self.peers.follow(&table, self.me(), now.mono, out);
-        self.hedges.follow(|node| self.peers.is_peer(node));
-        for id in self.pending.ids() {
-            match self.pending.take(id) {
-                Some(Row::Put(row)) => self.put_retarget(now, id, row, &table, out),
-                Some(Row::Get(row)) => self.get_retarget(now, id, row, &table, out),
-                Some(
-                    row @ (Row::Forward(_)
-                    | Row::Chunk(_)
-                    | Row::Piece(_)
-                    | Row::Comparing(_)
-                    | Row::Settling(_)
-                    | Row::Load(_)),
-                ) => {
-                    self.put_row_back(id, row);
-                }
-                None => {}
-            }
-        }
+        let Env { base, replica, peers, .. } = &mut self.env;
+        let ticket = replica.replace_file(FileName::Table, bytes.clone(), base);
+        peers.follow(&table, base.view.me(), base.now.mono, &mut base.out);
+        base.view.adopt(table, bytes, ticket);
+        replica.assess(&base.view);
+        self.route_to_all(|| Event::TableChanged);
     }
+}
 
-    /// Once the table in force is durable, sectors may be streamed under it.
-    pub(super) fn table_when_durable(&mut self, now: Now, out: &mut Vec<Output>) {
-        let Some(view) = &mut self.view else { return };
-        if !view.durable && self.engine.is_durable(view.ticket, Durability::Sync) {
-            view.durable = true;
-            self.follow_moves(now, out);
-            self.follow_own_standing(out);
-            self.report(now, out);
-        }
-    }
+fn log_two_managers(epoch: Epoch) {
+    log::error!("two different tables of epoch {epoch}: the cluster has had two managers; keeping ours");
+}
 
-    /// A peer's table is of this epoch: whoever has the older one is brought up to date.
-    pub(super) fn compare_epoch(&self, peer: NodeId, epoch: Epoch, out: &mut Vec<Output>) {
-        let Some(view) = &self.view else { return };
-        if !self.peers.has_link(peer, Lane::Foreground) || epoch == view.table.epoch {
-            return;
-        }
-        let message = if epoch > view.table.epoch {
-            PeerRequest::FetchChanges { since: view.table.epoch }
-        } else {
-            match view.changes(epoch) {
-                Some(changes) => PeerRequest::PushChanges(changes),
-                None => PeerRequest::PushTable(view.bytes.clone()),
-            }
-        };
-        out.push(Output::Peer { to: peer, lane: Lane::Foreground, request: NO_ROW, message });
-    }
-
-    pub(super) fn on_link_up(&mut self, now: Now, peer: NodeId, lane: Lane, out: &mut Vec<Output>) {
-        if self.peers.set_link(peer, lane, true, now.mono) {
-            match lane {
-                Lane::Foreground => self.introduce(peer, out),
-                Lane::Bulk => self.stream(now, out),
-            }
-        }
-    }
-
-    pub(super) fn report_when_due(&mut self, now: Now, out: &mut Vec<Output>) {
-        if now.mono >= self.report_at {
-            self.report(now, out);
-        }
-    }
-
-    pub(super) fn report(&mut self, now: Now, out: &mut Vec<Output>) {
-        self.report_at = now.mono.after_ms(REPORT_MS);
-        if !self.manager_up || self.identity.node == NodeId(0) {
-            return;
-        }
-        let mut vitals = self.vitals();
-        if !self.view.as_ref().is_some_and(|view| view.durable) {
-            vitals.epoch = Epoch(0);
-        }
-        let does_answer = |health| match health {
-            Health::Up | Health::Suspected => true,
-            Health::CutOff | Health::Down => false,
-        };
-        let silent = self.peers.all().filter(|&peer| !does_answer(self.peers.health(peer))).collect();
-        out.push(Output::Manager(NodeToManager::Report { vitals, silent }));
-        let streamed = self.transfers.streamed();
-        if !streamed.is_empty() {
-            out.push(Output::Manager(NodeToManager::Streamed(streamed)));
-        }
-        self.tell_of_leaving(out);
-    }
+/// The error for a directory that the process at `first` uses. `node` is 0 if it was copied before that one joined.
+fn in_use(first: &str, node: NodeId) -> String {
+    let name = if node == NodeId(0) { String::new() } else { format!(", as node {node}") };
+    format!(
+        "this data directory is in use by the process at {first}{name}, or was copied while that one ran. Stop that \
+         one first, or give this one a directory of its own with --data-dir"
+    )
 }
 
 #[cfg(test)]

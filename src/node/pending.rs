@@ -1,42 +1,110 @@
-//! The bounded table of requests in flight.
+//! The bounded table of work in flight: one row for each request, bulk message or disk read that awaits an event.
 //!
-//! A row's id carries a generation, so that a late or repeated answer to a request that has ended
-//! finds nothing rather than somebody else's row. The table knows when each row next wants to be
-//! looked at, and whether somebody waits for it, and nothing of what the rows are.
+//! The table hands out ids, keeps the timers, and counts the rows that a client waits for. The state of the work stays
+//! with the row's [`Owner`], to which the node passes each [`Event`]. An id carries a generation, so a late or
+//! duplicate reply to a row that has ended finds nothing.
 
-use crate::types::{Instant, RequestId};
+use super::io::Lane;
+use crate::engine::Loaded;
+use crate::types::{Fence, Instant, NodeId, RequestId};
+use crate::wire::client::Reason;
+use crate::wire::peer::PeerReply;
 use std::collections::BTreeSet;
 
-/// A row of the pending table: slot and generation. Used as the request id towards peers.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+/// A row of the table: slot and generation. It is also the request id of the row's messages to peers. The default
+/// names no row.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct RowId {
     slot: u32,
     generation: u32,
 }
 
-/// The rows, each with the time at which it wants to be woken.
+/// The part of the node that handles a row's events.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Owner {
+    /// A client's request that this node forwards or coordinates.
+    Requests,
+    /// A peer's read of the local copy.
+    Replica,
+    /// Background work.
+    Upkeep(Task),
+    /// A wait for values from the disk, on behalf of one of the others.
+    Disk,
+}
+
+/// The kinds of background work that have rows.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Task {
+    /// Streaming a sector to a new owner.
+    Transfer,
+    /// Delivering hints.
+    Handoff,
+    /// Comparing copies with another owner.
+    Compare,
+    /// Serving objects to an owner that compares its copies with ours.
+    Fetch,
+    /// Leading a round that reaps tombstones.
+    Reap,
+}
+
+/// What can happen to a row.
 #[derive(Debug)]
-pub struct Pending<R> {
-    slots: Vec<Slot<R>>,
+pub enum Event {
+    /// A peer replied to a message with the row's id.
+    Reply(NodeId, PeerReply),
+    /// No more replies will come from this peer on this lane. Sent to every row.
+    Lost(NodeId, Lane),
+    /// The row's local write is durable.
+    Durable,
+    /// The values that it needs were read from the disk, or could not be.
+    Loaded(Result<Loaded, Reason>),
+    /// A newer table was adopted. Sent to every row.
+    TableChanged,
+    /// Its timer fired.
+    Due,
+}
+
+/// What the table knows of a row between two events.
+#[derive(Clone, Copy, Debug)]
+pub struct Wait {
+    /// When its timer fires.
+    pub until: Instant,
+    /// While a client awaits the answer: the bytes to be stored before that.
+    pub owed_bytes: Option<usize>,
+    /// If it runs a quorum: the fence under which it read the objects that it holds.
+    pub fence: Option<Fence>,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Pending {
+    slots: Vec<Slot>,
     free: Vec<u32>,
-    wakes: BTreeSet<(Instant, RowId)>,
-    /// Most rows that somebody waits for, and most others.
-    rows_max: (usize, usize),
-    /// Rows that somebody waits for, and the bytes of what they are to store.
-    owed: (usize, usize),
-    /// The mistake of using ids again, for the simulator to catch.
+    timers: BTreeSet<(Instant, RowId)>,
+    /// Caps on the rows that a client waits for, and on all others.
+    owed_max: usize,
+    others_max: usize,
+    owed: usize,
+    owed_bytes: usize,
+    /// A planted bug: ids are used again.
     reuse_ids: bool,
 }
 
-#[derive(Debug)]
-struct Slot<R> {
+#[derive(Debug, Default)]
+struct Slot {
     generation: u32,
-    /// None while the slot is free, or its row is being worked on.
-    row: Option<R>,
-    wake: Option<Instant>,
-    /// Bytes to be stored before somebody is answered; none if nobody waits.
-    owed: Option<usize>,
-    used: bool,
+    /// None while the slot is free.
+    owner: Option<Owner>,
+    timer: Option<Instant>,
+    owed_bytes: Option<usize>,
+    fence: Option<Fence>,
+}
+
+impl RowId {
+    /// A small number that no other live row has, to index a vector with.
+    pub fn index(self) -> usize {
+        self.slot as usize
+    }
 }
 
 impl From<RowId> for RequestId {
@@ -52,149 +120,116 @@ impl From<RequestId> for RowId {
     }
 }
 
-impl<R> Pending<R> {
-    /// An empty table for at most so many rows that somebody waits for, and so many others.
-    #[must_use]
-    pub fn new(rows_max: (usize, usize), reuse_ids: bool) -> Self {
-        Self {
-            slots: Vec::new(),
-            free: Vec::new(),
-            wakes: BTreeSet::new(),
-            rows_max,
-            owed: (0, 0),
-            reuse_ids,
-        }
+impl Wait {
+    /// For a row that only has a timer.
+    pub fn until(until: Instant) -> Self {
+        Self { until, owed_bytes: None, fence: None }
+    }
+}
+
+impl Pending {
+    pub fn new(owed_max: usize, others_max: usize, reuse_ids: bool) -> Self {
+        let (slots, free, timers) = Default::default();
+        Self { slots, free, timers, owed_max, others_max, owed: 0, owed_bytes: 0, reuse_ids }
     }
 
-    /// Rows in flight.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.slots.len() - self.free.len()
-    }
-
-    /// Those of them whose answers somebody waits for.
-    #[must_use]
-    pub fn owed(&self) -> usize {
-        self.owed.0
-    }
-
-    /// Bytes that these are to store before they are answered.
-    #[must_use]
-    pub fn owed_bytes(&self) -> usize {
-        self.owed.1
-    }
-
-    /// Whether nothing is in flight.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
-    /// Whether another row would be one too many.
-    #[must_use]
-    pub fn is_full(&self) -> bool {
-        self.owed.0 >= self.rows_max.0 || self.len() - self.owed.0 >= self.rows_max.1
-    }
-
-    /// Reserves a row, to be filled by [`put_back`](Self::put_back).
-    pub fn reserve(&mut self) -> RowId {
+    /// Adds a row. It has no timer before [`wait`](Self::wait) is called.
+    pub fn begin(&mut self, owner: Owner) -> RowId {
         let slot = self.free.pop().unwrap_or_else(|| {
-            self.slots.push(Slot { generation: 1, row: None, wake: None, owed: None, used: false });
+            self.slots.push(Slot { generation: 1, ..Slot::default() });
             u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX)
         });
         let entry = &mut self.slots[slot as usize];
-        entry.used = true;
+        entry.owner = Some(owner);
         RowId { slot, generation: entry.generation }
     }
 
-    /// Takes a row out to work on it; its id stays reserved.
-    pub fn take(&mut self, id: RowId) -> Option<R> {
-        self.entry(id)?.row.take()
+    /// Ends a row, if it exists, and begins another in its place. Replies to the old id then find nothing.
+    pub fn renew(&mut self, id: RowId, owner: Owner) -> RowId {
+        self.end(id);
+        self.begin(owner)
     }
 
-    /// Puts a row in, or back, to be woken at `wake`. `owed`: if somebody waits for it, the bytes to be stored
-    /// until then.
-    pub fn put_back(&mut self, id: RowId, row: R, wake: Instant, owed: Option<usize>) {
-        let Some(entry) = self.entry(id) else { return };
-        entry.row = Some(row);
-        let before = entry.wake.replace(wake);
-        let was_owed = std::mem::replace(&mut entry.owed, owed);
-        self.count(was_owed, owed);
-        if before != Some(wake) {
-            before.map(|before| self.wakes.remove(&(before, id)));
-            self.wakes.insert((wake, id));
+    /// Records what a row waits for, in place of what it waited for before.
+    pub fn wait(&mut self, id: RowId, wait: Wait) {
+        let Some(slot) = self.slot_mut(id) else { return };
+        slot.fence = wait.fence;
+        let timer = slot.timer.replace(wait.until);
+        let owed_before = std::mem::replace(&mut slot.owed_bytes, wait.owed_bytes);
+        self.count(owed_before, wait.owed_bytes);
+        if timer != Some(wait.until) {
+            timer.map(|at| self.timers.remove(&(at, id)));
+            self.timers.insert((wait.until, id));
         }
     }
 
     /// Ends a row: its id will never find anything again.
     pub fn end(&mut self, id: RowId) {
-        self.unwake(id);
-        let reuse = self.reuse_ids;
-        if let Some(entry) = self.entry(id) {
-            entry.row = None;
-            entry.used = false;
-            let was_owed = entry.owed.take();
-            if !reuse {
-                entry.generation = entry.generation.wrapping_add(1);
-            }
-            self.count(was_owed, None);
-            self.free.push(id.slot);
-        }
+        // Generation 0 is that of the id which names no row.
+        let generation = id.generation.wrapping_add(u32::from(!self.reuse_ids)).max(1);
+        let Some(slot) = self.slot_mut(id) else { return };
+        let ended = std::mem::replace(slot, Slot { generation, ..Slot::default() });
+        ended.timer.map(|at| self.timers.remove(&(at, id)));
+        self.count(ended.owed_bytes, None);
+        self.free.push(id.slot);
     }
 
-    /// A row, to look at.
-    #[must_use]
-    pub fn get(&self, id: RowId) -> Option<&R> {
-        let entry = self.slots.get(id.slot as usize)?;
-        if entry.generation == id.generation { entry.row.as_ref() } else { None }
-    }
-
-    /// A row, to change in place.
-    pub fn get_mut(&mut self, id: RowId) -> Option<&mut R> {
-        self.entry(id)?.row.as_mut()
-    }
-
-    /// When the first row wants to be woken.
-    #[must_use]
-    pub fn next_wake(&self) -> Option<Instant> {
-        self.wakes.first().map(|entry| entry.0)
-    }
-
-    /// A row whose time has come, taken off the clock until it is put back.
+    /// The next row whose timer has fired. Its owner must end it or have it wait again.
     pub fn pop_due(&mut self, now: Instant) -> Option<RowId> {
-        let &(wake, id) = self.wakes.first()?;
-        if wake > now {
-            return None;
-        }
-        self.unwake(id);
+        self.next_wake().filter(|&at| at <= now)?;
+        let (_, id) = self.timers.pop_first()?;
+        self.slot_mut(id)?.timer = None;
         Some(id)
     }
 
-    /// Ids of all rows, in slot order. For rare events alone: a link lost, a table adopted.
-    #[must_use]
+    /// The owner of a row; none once it has ended.
+    pub fn owner(&self, id: RowId) -> Option<Owner> {
+        self.slots.get(id.index()).filter(|slot| slot.generation == id.generation)?.owner
+    }
+
+    /// When the first timer fires.
+    pub fn next_wake(&self) -> Option<Instant> {
+        self.timers.first().map(|timer| timer.0)
+    }
+
+    /// The number of rows.
+    pub fn rows(&self) -> usize {
+        self.slots.len() - self.free.len()
+    }
+
+    /// The number of rows that a client waits for.
+    pub fn owed(&self) -> usize {
+        self.owed
+    }
+
+    /// The bytes that those rows must store before they answer.
+    pub fn owed_bytes(&self) -> usize {
+        self.owed_bytes
+    }
+
+    /// Whether one of the two caps is reached.
+    pub fn is_full(&self) -> bool {
+        self.owed >= self.owed_max || self.rows() - self.owed >= self.others_max
+    }
+
+    /// All rows, in slot order. Walks the table, so it is for rare events: a lost link, a new table.
     pub fn ids(&self) -> Vec<RowId> {
-        let used = self.slots.iter().enumerate().filter(|(_, entry)| entry.row.is_some());
-        used.map(|(slot, entry)| RowId {
-            slot: u32::try_from(slot).unwrap_or(u32::MAX),
-            generation: entry.generation,
-        })
-        .collect()
+        let used = self.slots.iter().zip(0..).filter(|(entry, _)| entry.owner.is_some());
+        used.map(|(entry, slot)| RowId { slot, generation: entry.generation }).collect()
     }
 
-    fn count(&mut self, before: Option<usize>, owed: Option<usize>) {
-        self.owed.0 = self.owed.0 + usize::from(owed.is_some()) - usize::from(before.is_some());
-        self.owed.1 = self.owed.1 + owed.unwrap_or(0) - before.unwrap_or(0);
+    /// The oldest fence under which a running quorum read its objects; none if no quorum runs. Walks the table.
+    pub fn oldest_fence(&self) -> Option<Fence> {
+        self.slots.iter().filter_map(|slot| slot.fence).min()
     }
 
-    fn entry(&mut self, id: RowId) -> Option<&mut Slot<R>> {
-        let entry = self.slots.get_mut(id.slot as usize)?;
-        (entry.used && entry.generation == id.generation).then_some(entry)
+    fn count(&mut self, before: Option<usize>, after: Option<usize>) {
+        self.owed = self.owed + usize::from(after.is_some()) - usize::from(before.is_some());
+        self.owed_bytes = self.owed_bytes + after.unwrap_or(0) - before.unwrap_or(0);
     }
 
-    fn unwake(&mut self, id: RowId) {
-        if let Some(wake) = self.entry(id).and_then(|entry| entry.wake.take()) {
-            self.wakes.remove(&(wake, id));
-        }
+    fn slot_mut(&mut self, id: RowId) -> Option<&mut Slot> {
+        self.slots.get_mut(id.index()).filter(|slot| slot.owner.is_some() && slot.generation == id.generation)
     }
 }
 
@@ -202,64 +237,67 @@ impl<R> Pending<R> {
 mod tests {
     use super::*;
 
+    const OWED: Wait = Wait { until: Instant(10), owed_bytes: Some(5), fence: None };
+
+    fn add(pending: &mut Pending, wait: Wait) -> RowId {
+        let id = pending.begin(Owner::Requests);
+        pending.wait(id, wait);
+        id
+    }
+
     #[test]
-    fn a_late_answer_finds_nothing_rather_than_somebody_elses_row() {
-        let mut pending = Pending::new((2, 2), false);
-        let first = pending.reserve();
-        pending.put_back(first, 'a', Instant(10), Some(5));
+    fn a_late_reply_finds_nothing_rather_than_another_row() {
+        let mut pending = Pending::new(2, 2, false);
+        let first = add(&mut pending, OWED);
+        assert_eq!(pending.owner(RowId::default()), None);
         pending.end(first);
-        let second = pending.reserve();
-        pending.put_back(second, 'b', Instant(20), Some(5));
-        assert_eq!(pending.get(first), None);
-        assert_eq!(pending.take(first), None);
-        assert_eq!(pending.get(second), Some(&'b'));
-        let wire = RequestId::from(second);
-        assert_eq!(RowId::from(wire), second);
+        let second = add(&mut pending, OWED);
+        assert_eq!((pending.owner(first), pending.owner(second)), (None, Some(Owner::Requests)));
+        assert_eq!(RowId::from(RequestId::from(second)), second);
     }
 
     #[test]
-    fn rows_are_woken_in_order_and_once() {
-        let mut pending = Pending::new((8, 8), false);
-        let ids: Vec<_> = [30, 10, 20]
-            .into_iter()
-            .map(|at| {
-                let id = pending.reserve();
-                pending.put_back(id, at, Instant(at), None);
-                id
-            })
-            .collect();
+    fn timers_fire_in_order_and_once() {
+        let mut pending = Pending::new(8, 8, false);
+        let ids = [30, 10, 20].map(|at| add(&mut pending, Wait::until(Instant(at))));
         assert_eq!(pending.next_wake(), Some(Instant(10)));
-        assert_eq!(pending.pop_due(Instant(20)), Some(ids[1]));
-        assert_eq!(pending.pop_due(Instant(20)), Some(ids[2]));
-        assert_eq!(pending.pop_due(Instant(20)), None);
-        assert_eq!(pending.len(), 3);
+        assert_eq!([(); 3].map(|()| pending.pop_due(Instant(20))), [Some(ids[1]), Some(ids[2]), None]);
+        assert_eq!(pending.rows(), 3);
     }
 
     #[test]
-    fn rows_that_somebody_waits_for_are_counted_until_they_are_answered_or_end() {
-        let mut pending = Pending::new((8, 8), false);
-        let ids = [(); 3].map(|()| pending.reserve());
-        ids.into_iter().for_each(|id| pending.put_back(id, 'a', Instant(10), Some(5)));
+    fn rows_that_a_client_waits_for_are_counted_until_they_answer_or_end() {
+        let mut pending = Pending::new(8, 8, false);
+        let ids = [(); 3].map(|()| add(&mut pending, OWED));
         assert_eq!((pending.owed(), pending.owed_bytes()), (3, 15));
-        pending.put_back(ids[0], 'a', Instant(10), None);
+        pending.wait(ids[0], Wait::until(Instant(10)));
         pending.end(ids[0]);
         assert_eq!(pending.owed(), 2);
         pending.end(ids[1]);
         pending.end(ids[1]);
-        assert_eq!((pending.owed(), pending.owed_bytes(), pending.len()), (1, 5, 1));
+        assert_eq!((pending.owed(), pending.owed_bytes(), pending.rows()), (1, 5, 1));
     }
 
     #[test]
-    fn a_full_table_says_so() {
-        let mut pending = Pending::new((1, 2), false);
+    fn a_row_holds_its_fence_back_until_it_ends() {
+        let mut pending = Pending::new(8, 8, false);
+        let ids = [Some(4), Some(3), None].map(|at| add(&mut pending, Wait { fence: at.map(Fence), ..OWED }));
+        assert_eq!(pending.oldest_fence(), Some(Fence(3)));
+        pending.end(ids[1]);
+        assert_eq!(pending.oldest_fence(), Some(Fence(4)));
+        pending.end(ids[0]);
+        assert_eq!(pending.oldest_fence(), None);
+    }
+
+    #[test]
+    fn rows_that_have_answered_count_against_a_cap_of_their_own() {
+        let mut pending = Pending::new(1, 2, false);
         assert!(!pending.is_full());
-        let id = pending.reserve();
-        pending.put_back(id, 'a', Instant(10), Some(5));
+        let id = add(&mut pending, OWED);
         assert!(pending.is_full());
-        // It is answered, and goes on.
-        pending.put_back(id, 'a', Instant(10), None);
+        pending.wait(id, Wait::until(Instant(10)));
         assert!(!pending.is_full());
-        pending.reserve();
+        pending.begin(Owner::Disk);
         assert!(pending.is_full());
     }
 }

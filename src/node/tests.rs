@@ -4,6 +4,7 @@ mod absence;
 mod contexts;
 mod doubts;
 mod faults;
+mod forward;
 mod hints;
 mod leftovers;
 mod lifetimes;
@@ -15,9 +16,10 @@ mod rebuild;
 mod slow_disk;
 mod transfer;
 
+use super::base::NO_ROW;
 use super::identity::Identity;
 use super::io::{Input, Lane, Output};
-use super::{NO_ROW, Node, Options};
+use super::{Node, Options};
 use crate::engine::{DiskEvent, Fetched, Loaded, LogWriter, ReadDone, ReadFault, ReadRequest};
 use crate::limits::WAITING_REQUESTS_MAX;
 use crate::machine::Machine;
@@ -34,7 +36,10 @@ use crate::wire::client::{
 };
 use crate::wire::encode_table;
 use crate::wire::manager::{ManagerToNode, NodeToManager};
-use crate::wire::peer::{PeerReply, PeerRequest, Place, Standing, TimeLeft, TransferRole};
+use crate::wire::peer::{
+    ClusterReply, CompareReply, PeerReply, PeerRequest, Place, ReadReply, ReapReply, Refusal, Standing,
+    TimeLeft, TransferRole,
+};
 use bytes::Bytes;
 
 const CLUSTER: ClusterId = ClusterId(7);
@@ -90,6 +95,10 @@ impl Stage {
     fn tell(&mut self, input: Input) {
         let now = Now { mono: Instant(self.now_us), wall: WallMs(1_000) };
         self.node.handle(now, input, &mut self.out);
+    }
+
+    fn sectors_uncompared(&self) -> usize {
+        self.node.upkeep.anti_entropy.sectors_uncompared(&self.node.env)
     }
 
     fn adopt(&mut self, table: &Table) {
@@ -180,7 +189,7 @@ impl Stage {
 /// What a peer says that has lived once, and knows no earlier state of node 1.
 pub(super) fn introduced() -> PeerReply {
     let present = Lived { life: Incarnation(1), until: u64::MAX };
-    PeerReply::Introduced { lives: vec![present], missed: None, is_sound: true }
+    PeerReply::Cluster(ClusterReply::Introduced { lives: vec![present], missed: None, is_sound: true })
 }
 
 /// Options of a node that is played with.
@@ -280,7 +289,7 @@ fn every_asker_for_a_write_that_is_being_stored_is_answered() {
     }
     stage.sync();
     let (request, _) = stage.asked(2).pop().unwrap();
-    stage.answer(2, request, PeerReply::Stored { standing: Standing::Highest });
+    stage.answer(2, request, PeerReply::STORED);
     let answered = stage.out.iter().filter_map(|output| match output {
         Output::PeerReply { request, message: PeerReply::Forwarded(_), .. } => Some(*request),
         _ => None,
@@ -299,17 +308,17 @@ fn what_a_node_said_while_it_was_being_filled_is_asked_again_once_it_owns_alone(
     stage.tell(Input::Tick);
     let early = stage.asked(4);
     assert!(!early.is_empty(), "the moving slot was not asked: {:?}", stage.out);
-    stage.answer(4, early[0].0, PeerReply::Absent { vouched: true });
+    stage.answer(4, early[0].0, PeerReply::Read(ReadReply::Absent { vouched: true }));
     assert_eq!(stage.told(), None);
     // Everything has arrived at node 4, and the slot is its own.
     stage.adopt(&table(2, settled(&[1, 2, 4])));
     assert_eq!(stage.told(), None, "an absence from before everything had arrived was counted");
     // Nor does a late copy of that answer count.
-    stage.answer(4, early[0].0, PeerReply::Absent { vouched: true });
+    stage.answer(4, early[0].0, PeerReply::Read(ReadReply::Absent { vouched: true }));
     assert_eq!(stage.told(), None);
     let again = stage.asked(4);
     assert_eq!(again.len(), 1, "it was not asked again");
-    stage.answer(4, again[0].0, PeerReply::Held(object_of(3, Stamp::at(WallMs(900)))));
+    stage.answer(4, again[0].0, PeerReply::Read(ReadReply::Held(object_of(3, Stamp::at(WallMs(900))))));
     assert!(matches!(stage.told(), Some(DataResult::Found { .. })));
 }
 
@@ -523,7 +532,7 @@ fn a_replica_whose_disk_is_far_behind_takes_no_more_until_it_has_caught_up() {
         refused.is_empty()
     });
     let taken = taken.count();
-    assert_eq!(refused, [PeerReply::Overloaded], "nothing is written yet");
+    assert_eq!(refused, [PeerReply::Refused(Refusal::Overloaded)], "nothing is written yet");
     // Segments that were begun have manifests that wait, too.
     assert!((WAITING_REQUESTS_MAX * 9 / 10..=WAITING_REQUESTS_MAX + 1).contains(&taken), "{taken}");
     stage.ask(put(5, None, "value"));
@@ -532,7 +541,7 @@ fn a_replica_whose_disk_is_far_behind_takes_no_more_until_it_has_caught_up() {
     assert_eq!(replies(&mut stage).len(), taken);
     store(&mut stage, taken as u64 + 2);
     stage.sync();
-    assert_eq!(replies(&mut stage), [PeerReply::Stored { standing: Standing::Highest }]);
+    assert_eq!(replies(&mut stage), [PeerReply::STORED]);
 }
 
 /// Node 1 in a second life, with a write on its disk and nothing in memory, asked for it; and what
@@ -573,12 +582,12 @@ fn a_copy_that_cannot_be_read_is_not_served_and_is_mended_by_the_read_that_met_i
     stage.tell(Input::Read(done));
     let (second, third) = (stage.asked(2), stage.asked(3));
     assert_eq!((second.len(), third.len()), (1, 1), "our own copy was counted");
-    stage.answer(2, second[0].0, PeerReply::Held(first_write()));
+    stage.answer(2, second[0].0, PeerReply::Read(ReadReply::Held(first_write())));
     assert_eq!(stage.told(), None);
-    stage.answer(3, third[0].0, PeerReply::Held(first_write()));
+    stage.answer(3, third[0].0, PeerReply::Read(ReadReply::Held(first_write())));
     assert!(matches!(stage.told(), Some(DataResult::Found { .. })));
     let at = (place().keyspace, place().sector);
-    let held = stage.node.engine_mut().read(at, &Key::from_static(b"k"), |_| true, &Loaded::new());
+    let held = stage.node.env.replica.engine.read(at, &Key::from_static(b"k"), |_| true, &Loaded::new());
     assert_eq!(held, Fetched::Whole(first_write()));
 }
 
@@ -591,7 +600,7 @@ fn a_disk_that_gives_an_error_is_asked_once_and_what_it_holds_is_not_written_off
     assert_eq!(stage.wanted(), [], "the same is read over and over");
     assert_eq!((stage.asked(2).len(), stage.asked(3).len()), (1, 1), "others have to make up for it");
     let at = (place().keyspace, place().sector);
-    let held = stage.node.engine_mut().read(at, &Key::from_static(b"k"), |_| true, &Loaded::new());
+    let held = stage.node.env.replica.engine.read(at, &Key::from_static(b"k"), |_| true, &Loaded::new());
     assert!(matches!(held, Fetched::OnDisk(_)), "{held:?}");
 }
 
@@ -603,7 +612,7 @@ fn an_owner_that_holds_the_same_as_a_copy_that_cannot_be_read_is_asked_for_all_o
     stage.tell(Input::Read(done));
     stage.asked(3);
     // It was asked while ours was still to be read.
-    stage.answer(2, request, PeerReply::Same);
+    stage.answer(2, request, PeerReply::Read(ReadReply::Same));
     let again = stage.asked(2);
     assert!(matches!(again[..], [(_, PeerRequest::Read { digest: None, .. })]), "{again:?}");
 }
@@ -623,7 +632,7 @@ fn of_owners_that_were_all_late_the_one_that_was_heard_last_is_asked() {
         stage.tell(Input::Tick);
     }
     let late = read(3, &mut stage).expect("one owner more is asked");
-    stage.answer(3, late, PeerReply::Absent { vouched: true });
+    stage.answer(3, late, PeerReply::Read(ReadReply::Absent { vouched: true }));
     // Node 2 stands still: it comes first in the sector's order, and says nothing to anybody.
     stage.ask(DataRequest::Get { terms: terms() });
     assert_eq!(read(2, &mut stage), None);

@@ -31,7 +31,7 @@ use crate::types::{ConnId, NodeId, RequestId};
 use crate::wire::client::{ClientRequest, ClusterCommand, DATA_REQUEST};
 use crate::wire::hello::{Hello, Welcome};
 use crate::wire::manager::ManagerToNode;
-use crate::wire::peer::PeerReply;
+use crate::wire::peer::{ClusterReply, PeerReply};
 use bytes::Bytes;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -332,7 +332,10 @@ impl World {
         let now = self.procs[proc.0].now(self.now_us);
         let image_of = self.images.get(&proc).copied();
         match &input {
-            node::io::Input::PeerReply { message: PeerReply::Introduced { missed: Some(_), .. }, .. } => {
+            node::io::Input::PeerReply {
+                message: PeerReply::Cluster(ClusterReply::Introduced { missed: Some(_), .. }),
+                ..
+            } => {
                 self.seen.note_told(self.now_us, image_of.unwrap_or(proc));
             }
             // The node goes on from this directory, which may lack what was written to the other one.

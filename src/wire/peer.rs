@@ -3,7 +3,7 @@
 mod encoding;
 
 pub(super) use encoding::TABLE_KINDS;
-pub(crate) use encoding::{ABSENT, FORWARD_REQUEST, HELD, READ, SAME, STORE, STORED};
+pub(crate) use encoding::{ABSENT, FORWARD_REQUEST, HELD, READ, SAME, STORE, STORED, TRANSFER_ENTRIES_MAX};
 
 use super::Vitals;
 use super::client::{DataReply, DataRequest};
@@ -265,16 +265,6 @@ pub enum Standing {
 /// What a peer answers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PeerReply {
-    /// Who answers on this link.
-    Introduced {
-        /// The lives of its data directory, the present one first.
-        lives: Vec<Lived>,
-        /// A life of the asker of which more is known here than it named: its directory was put back to an earlier
-        /// state.
-        missed: Option<Lived>,
-        /// Nothing that was acknowledged here is missing, as far as is known.
-        is_sound: bool,
-    },
     /// The coordinator's answer to a forwarded request.
     Forwarded(DataReply),
     /// Merged and durable.
@@ -282,6 +272,21 @@ pub enum PeerReply {
         /// How the write stands among what is held.
         standing: Standing,
     },
+    /// The reply to a read.
+    Read(ReadReply),
+    /// A reply in anti-entropy.
+    Compare(CompareReply),
+    /// A reply in a round that reaps tombstones.
+    Reap(ReapReply),
+    /// A reply about nodes or tables. No request in flight waits for it.
+    Cluster(ClusterReply),
+    /// Why a request about data was not served.
+    Refused(Refusal),
+}
+
+/// The reply to a read.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ReadReply {
     /// What is held is just what the digest says.
     Same,
     /// What is held.
@@ -291,29 +296,11 @@ pub enum PeerReply {
         /// Whether that can be relied on: a node that lost unsynced data does not vouch.
         vouched: bool,
     },
-    /// Your configuration of this sector is older than mine, of this table epoch.
-    Stale(Epoch),
-    /// My table is older than yours: push it.
-    Behind(Epoch),
-    /// Alive; and what it says of itself.
-    Alive(Heartbeat),
-    /// The table asked for.
-    Table(Bytes),
-    /// The changes asked for.
-    Changes(Changes),
-    /// Too busy to take it.
-    Overloaded,
-    /// What is held cannot be read from the disk, or is not known to be whole.
-    Unreadable,
-    /// No room for it, or not yet: what is kept of it for another comes first.
-    Full,
-    /// How long ago the node that was asked after answered.
-    Heard {
-        /// The node.
-        node: NodeId,
-        /// In milliseconds; none if it does not answer here either.
-        ms_ago: Option<u32>,
-    },
+}
+
+/// A reply in anti-entropy.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum CompareReply {
     /// Which places differ.
     Differ {
         /// So many of the places asked for were looked at, from the first on.
@@ -345,11 +332,11 @@ pub enum PeerReply {
         /// What is held of them.
         entries: Vec<(Key, Object)>,
     },
-    /// What is known of all nodes.
-    Gossip {
-        /// Nodes, and what each last said of itself.
-        rumors: Vec<(NodeId, Heartbeat)>,
-    },
+}
+
+/// A reply in a round that reaps tombstones.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ReapReply {
     /// Which keys were not held as told, by their places in the whole list.
     Settled {
         /// In order.
@@ -365,6 +352,48 @@ pub enum PeerReply {
         /// is damaged.
         strange: Vec<SectorId>,
     },
+}
+
+/// A reply about nodes or tables. No request in flight waits for it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ClusterReply {
+    /// Who answers on this link.
+    Introduced {
+        /// The lives of its data directory, the present one first.
+        lives: Vec<Lived>,
+        /// A life of the asker of which more is known here than it named: its directory was put back to an earlier
+        /// state.
+        missed: Option<Lived>,
+        /// Nothing that was acknowledged here is missing, as far as is known.
+        is_sound: bool,
+    },
+    /// Alive; and what it says of itself.
+    Alive(Heartbeat),
+    /// How long ago the node that was asked after answered.
+    Heard {
+        /// The node.
+        node: NodeId,
+        /// In milliseconds; none if it does not answer here either.
+        ms_ago: Option<u32>,
+    },
+    /// What is known of all nodes.
+    Gossip {
+        /// Nodes, and what each last said of itself.
+        rumors: Vec<(NodeId, Heartbeat)>,
+    },
+    /// The table asked for.
+    Table(Bytes),
+    /// The changes asked for.
+    Changes(Changes),
+}
+
+/// Why a request about data was not served.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Refusal {
+    /// Your configuration of this sector is older than mine, of this table epoch.
+    Stale(Epoch),
+    /// My table is older than yours: push it.
+    Behind(Epoch),
     /// What was to be merged was read before the fence that this node enforces.
     Fenced {
         /// That fence.
@@ -372,4 +401,45 @@ pub enum PeerReply {
         /// The table's epoch under which it was raised.
         epoch: Epoch,
     },
+    /// Too busy to take it.
+    Overloaded,
+    /// What is held cannot be read from the disk, or is not known to be whole.
+    Unreadable,
+    /// No room for it, or not yet: what is kept of it for another comes first.
+    Full,
+}
+
+impl PeerReply {
+    /// An acknowledgement with nothing to add.
+    pub const STORED: Self = Self::Stored { standing: Standing::Highest };
+}
+
+impl From<ReadReply> for PeerReply {
+    fn from(reply: ReadReply) -> Self {
+        Self::Read(reply)
+    }
+}
+
+impl From<CompareReply> for PeerReply {
+    fn from(reply: CompareReply) -> Self {
+        Self::Compare(reply)
+    }
+}
+
+impl From<ReapReply> for PeerReply {
+    fn from(reply: ReapReply) -> Self {
+        Self::Reap(reply)
+    }
+}
+
+impl From<ClusterReply> for PeerReply {
+    fn from(reply: ClusterReply) -> Self {
+        Self::Cluster(reply)
+    }
+}
+
+impl From<Refusal> for PeerReply {
+    fn from(reply: Refusal) -> Self {
+        Self::Refused(reply)
+    }
 }

@@ -27,8 +27,8 @@ use gtstore::wire::frame::write_frame;
 use gtstore::wire::hello::{Hello, Opening, RefusalCause, Refused, Role, Server, Welcome};
 use gtstore::wire::manager::{ManagerToNode, NodeToManager};
 use gtstore::wire::peer::{
-    FenceStep, Heartbeat, Listed, PeerReply, PeerRequest, Place, ReapCandidate, RoundId, Standing, TimeLeft,
-    TransferRole,
+    ClusterReply, CompareReply, FenceStep, Heartbeat, Listed, PeerReply, PeerRequest, Place, ReadReply,
+    ReapCandidate, ReapReply, Refusal, RoundId, Standing, TimeLeft, TransferRole,
 };
 use gtstore::wire::{Message, Vitals};
 use std::collections::BTreeSet;
@@ -86,15 +86,16 @@ fn samples_of<M: Family>(messages: Vec<(&str, M)>, out: &mut Vec<Sample>) {
     assert_eq!(seen, wanted, "every variant of {} needs a sample", M::NAME);
 }
 
-/// Names a family's variants once, for the match and for the list.
+/// Names a family's variants once, for the match and for the list. Those of nested families follow the braces.
 macro_rules! family {
-    ($family:ident { $($variant:ident),* $(,)? }) => {
+    ($family:ident { $($variant:ident),* $(,)? } $(, $outer:ident($nested:ident: $($inner:ident),*))*) => {
         impl Family for $family {
             const NAME: &'static str = stringify!($family);
-            const VARIANTS: &'static [&'static str] = &[$(stringify!($variant)),*];
+            const VARIANTS: &'static [&'static str] = &[$(stringify!($variant),)* $($(stringify!($inner),)*)*];
             fn name(&self) -> &'static str {
                 match self {
                     $($family::$variant { .. } => stringify!($variant),)*
+                    $($($family::$outer($nested::$inner { .. }) => stringify!($inner),)*)*
                 }
             }
         }
@@ -158,30 +159,14 @@ family!(PeerRequest {
     RaiseFence,
     Gossip
 });
-family!(PeerReply {
-    Introduced,
-    Forwarded,
-    Stored,
-    Same,
-    Held,
-    Absent,
-    Stale,
-    Behind,
-    Alive,
-    Table,
-    Changes,
-    Overloaded,
-    Unreadable,
-    Full,
-    Heard,
-    Differ,
-    Listing,
-    Objects,
-    Settled,
-    FenceRaised,
-    Fenced,
-    Gossip
-});
+family!(
+    PeerReply { Forwarded, Stored },
+    Read(ReadReply: Same, Held, Absent),
+    Compare(CompareReply: Differ, Listing, Objects),
+    Reap(ReapReply: Settled, FenceRaised),
+    Cluster(ClusterReply: Introduced, Alive, Heard, Gossip, Table, Changes),
+    Refused(Refusal: Stale, Behind, Fenced, Overloaded, Unreadable, Full)
+);
 family!(NodeToManager { Join, Report, Streamed, HandedOver, Leave, Here, WantTable, Table });
 family!(ManagerToNode { Joined, Rejected, Contested, Taken, CannotLeave, Table, Changes, OfferTable });
 
@@ -688,36 +673,81 @@ fn peer_replies() -> Vec<(&'static str, PeerReply)> {
         ("highest", PeerReply::Stored { standing: Standing::Highest }),
         ("below", PeerReply::Stored { standing: Standing::Below(Stamp(21)) }),
         ("repeated", PeerReply::Stored { standing: Standing::Repeated }),
-        ("", PeerReply::Same),
-        ("", PeerReply::Held(object())),
-        ("vouched", PeerReply::Absent { vouched: true }),
-        ("not-vouched", PeerReply::Absent { vouched: false }),
-        ("", PeerReply::Stale(Epoch(22))),
-        ("", PeerReply::Behind(Epoch(23))),
-        ("", PeerReply::Alive(saying(24))),
-        ("", PeerReply::Differ { compared: 37, apart: vec![52, 53], places: vec![(place(), vec![38, 39])] }),
-        ("", PeerReply::Listing { done: 43, offered: vec![key()], wanted: vec![40, 41] }),
+        ("", PeerReply::Read(ReadReply::Same)),
+        ("", PeerReply::Read(ReadReply::Held(object()))),
+        ("vouched", PeerReply::Read(ReadReply::Absent { vouched: true })),
+        ("not-vouched", PeerReply::Read(ReadReply::Absent { vouched: false })),
+        ("", PeerReply::Refused(Refusal::Stale(Epoch(22)))),
+        ("", PeerReply::Refused(Refusal::Behind(Epoch(23)))),
+        ("", PeerReply::Cluster(ClusterReply::Alive(saying(24)))),
         (
             "",
-            PeerReply::Objects { taken: 42, lacking: 54, fence: Fence(46), entries: vec![(key(), object())] },
+            PeerReply::Compare(CompareReply::Differ {
+                compared: 37,
+                apart: vec![52, 53],
+                places: vec![(place(), vec![38, 39])],
+            }),
         ),
-        ("", PeerReply::Settled { differ: vec![0, 7] }),
-        ("done", PeerReply::FenceRaised { done: true, fence: Fence(48), strange: vec![SectorId(49)] }),
-        ("not done", PeerReply::FenceRaised { done: false, fence: Fence(48), strange: Vec::new() }),
-        ("", PeerReply::Fenced { fence: Fence(50), epoch: Epoch(51) }),
-        ("", PeerReply::Heard { node: NodeId(27), ms_ago: Some(28) }),
-        ("not at all", PeerReply::Heard { node: NodeId(27), ms_ago: None }),
-        ("", PeerReply::Gossip { rumors: vec![(NodeId(29), saying(30)), (NodeId(31), saying(32))] }),
-        ("", PeerReply::Table(Bytes::from_static(b"a table"))),
-        ("", PeerReply::Changes(changes())),
-        ("known", PeerReply::Introduced { lives: vec![lived(79), lived(81)], missed: None, is_sound: true }),
+        (
+            "",
+            PeerReply::Compare(CompareReply::Listing {
+                done: 43,
+                offered: vec![key()],
+                wanted: vec![40, 41],
+            }),
+        ),
+        (
+            "",
+            PeerReply::Compare(CompareReply::Objects {
+                taken: 42,
+                lacking: 54,
+                fence: Fence(46),
+                entries: vec![(key(), object())],
+            }),
+        ),
+        ("", PeerReply::Reap(ReapReply::Settled { differ: vec![0, 7] })),
+        (
+            "done",
+            PeerReply::Reap(ReapReply::FenceRaised {
+                done: true,
+                fence: Fence(48),
+                strange: vec![SectorId(49)],
+            }),
+        ),
+        (
+            "not done",
+            PeerReply::Reap(ReapReply::FenceRaised { done: false, fence: Fence(48), strange: Vec::new() }),
+        ),
+        ("", PeerReply::Refused(Refusal::Fenced { fence: Fence(50), epoch: Epoch(51) })),
+        ("", PeerReply::Cluster(ClusterReply::Heard { node: NodeId(27), ms_ago: Some(28) })),
+        ("not at all", PeerReply::Cluster(ClusterReply::Heard { node: NodeId(27), ms_ago: None })),
+        (
+            "",
+            PeerReply::Cluster(ClusterReply::Gossip {
+                rumors: vec![(NodeId(29), saying(30)), (NodeId(31), saying(32))],
+            }),
+        ),
+        ("", PeerReply::Cluster(ClusterReply::Table(Bytes::from_static(b"a table")))),
+        ("", PeerReply::Cluster(ClusterReply::Changes(changes()))),
+        (
+            "known",
+            PeerReply::Cluster(ClusterReply::Introduced {
+                lives: vec![lived(79), lived(81)],
+                missed: None,
+                is_sound: true,
+            }),
+        ),
         (
             "missed",
-            PeerReply::Introduced { lives: vec![lived(79)], missed: Some(lived(83)), is_sound: false },
+            PeerReply::Cluster(ClusterReply::Introduced {
+                lives: vec![lived(79)],
+                missed: Some(lived(83)),
+                is_sound: false,
+            }),
         ),
-        ("", PeerReply::Overloaded),
-        ("", PeerReply::Unreadable),
-        ("", PeerReply::Full),
+        ("", PeerReply::Refused(Refusal::Overloaded)),
+        ("", PeerReply::Refused(Refusal::Unreadable)),
+        ("", PeerReply::Refused(Refusal::Full)),
     ]
 }
 

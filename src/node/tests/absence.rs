@@ -39,7 +39,7 @@ fn what_is_over_for_one_owner_is_not_said_to_be_missing_while_the_others_may_hav
         // Node 4 stands in for one of them, and keeps nothing.
         stage.ask(DataRequest::Get { terms: terms() });
         let (request, _) = stage.asked(4).pop().unwrap();
-        stage.answer(4, request, PeerReply::Absent { vouched: false });
+        stage.answer(4, request, PeerReply::Read(ReadReply::Absent { vouched: false }));
         let reply = stage.told_by().unwrap();
         assert_eq!(reply.result, DataResult::Refused(Reason::NoQuorum), "{object:?}");
         assert_eq!((reply.by.answered, reply.by.needed), (1, 2));
@@ -54,7 +54,7 @@ fn a_single_copy_that_is_over_has_others_asked_and_two_owners_are_enough() {
         stage.ask(DataRequest::Get { terms });
         assert_eq!(stage.told(), None, "a later write may be on the two others");
         let (request, _) = stage.asked(3).pop().unwrap();
-        stage.answer(3, request, PeerReply::Same);
+        stage.answer(3, request, PeerReply::Read(ReadReply::Same));
         assert!(matches!(stage.told(), Some(DataResult::Missing { .. })));
     }
 }

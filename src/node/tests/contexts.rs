@@ -25,7 +25,7 @@ fn ask(stage: &mut Stage, client: u128, context: Option<Context>) -> DataResult 
 #[test]
 fn a_context_that_claims_writes_not_yet_made_covers_none_of_them() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
-    let actor = stage.node.identity.actor();
+    let actor = stage.node.env.replica.identity.actor();
     let mut request = put(1, claim([(actor, 1_000_000)], Stamp(5)), "first");
     request.terms_mut().quorum = 1;
     stage.ask(request);
@@ -52,10 +52,11 @@ fn a_context_that_nothing_could_go_above_is_refused() {
 #[test]
 fn a_false_claim_is_met_for_its_own_key_alone() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
-    let claimed = claim([(stage.node.identity.actor(), CLAIMED_SEQ_MAX)], Stamp(5));
+    let claimed = claim([(stage.node.env.replica.identity.actor(), CLAIMED_SEQ_MAX)], Stamp(5));
     let answer = ask(&mut stage, 1, claimed);
     assert!(matches!(answer, DataResult::Stored { .. }), "{answer:?}");
-    assert_eq!(stage.node.seq, 1, "all further writes of the node would be above the claim");
+    let next = stage.node.env.replica.next_dot(&VersionVector::default(), &VersionVector::default());
+    assert_eq!(next.seq, 2, "all further writes of the node would be above the claim");
 }
 
 #[test]

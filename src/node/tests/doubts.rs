@@ -26,7 +26,7 @@ impl Stage {
         let (key, fence) = (Key::from_static(b"k"), Fence(0));
         let read = PeerRequest::Read { time_left, place, key, digest: None, kept: false, fence };
         match self.asked_by_peer(read) {
-            PeerReply::Absent { vouched } => vouched,
+            PeerReply::Read(ReadReply::Absent { vouched }) => vouched,
             other => panic!("{other:?}"),
         }
     }
@@ -113,7 +113,7 @@ fn what_lives_in_memory_is_acknowledged_once_the_table_that_makes_this_node_an_o
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(3), request: RequestId(3), message });
     stage.ask(put(5, None, "own"));
     let (request, _) = stage.asked(2).pop().unwrap();
-    stage.answer(2, request, PeerReply::Stored { standing: Standing::Highest });
+    stage.answer(2, request, PeerReply::STORED);
     let acknowledged = |stage: &Stage| {
         let is_one = |output: &&Output| match output {
             Output::PeerReply { message: PeerReply::Stored { .. }, .. } => true,
@@ -152,11 +152,11 @@ fn who_hands_on_a_copy_that_may_lack_something_says_so_before_it_counts_as_hande
         let asked = stage.asked(4);
         let doubts: Vec<_> =
             asked.into_iter().filter(|(_, message)| matches!(message, PeerRequest::Doubt { .. })).collect();
-        let before = stage.node.transfers.streamed().len();
+        let before = stage.node.upkeep.transfers.streamed().len();
         for &(request, _) in &doubts {
-            stage.answer(4, request, PeerReply::Stored { standing: Standing::Highest });
+            stage.answer(4, request, PeerReply::STORED);
         }
-        (doubts.len(), before, stage.node.transfers.streamed().len())
+        (doubts.len(), before, stage.node.upkeep.transfers.streamed().len())
     };
     let sectors = unsynced().sectors.len();
     assert_eq!(arrived(1), (0, sectors, sectors), "nothing was lost, and there is nothing to send");
@@ -170,7 +170,7 @@ fn who_gets_such_a_copy_vouches_for_no_absence_before_it_has_compared_it_either(
     let mut stage = Stage::with(&table);
     assert!(stage.vouches_for(place));
     let told = stage.asked_by_peer(PeerRequest::Doubt { place });
-    assert_eq!(told, PeerReply::Stored { standing: Standing::Highest });
+    assert_eq!(told, PeerReply::STORED);
     assert!(!stage.vouches_for(place));
     // Nor does its next life, although the machine has been up all the time.
     let mut stage = Stage::booted(stage.disk, &table, 1);

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::limits::KEEPER_FULL_MS;
-use crate::node::hints::Owed;
+use crate::node::replica::Owed;
 
 /// Two sectors of four members: the key's is held by 1, 2 and 3, and 4 may stand in for them.
 pub(super) fn four() -> Table {
@@ -30,7 +30,7 @@ impl Stage {
     /// A peer is back, and answers.
     fn regain(&mut self, peer: u32) {
         self.link(peer);
-        self.answer(peer, NO_ROW, PeerReply::Alive(Default::default()));
+        self.answer(peer, NO_ROW, PeerReply::Cluster(ClusterReply::Alive(Default::default())));
         self.pass(200);
     }
 
@@ -42,7 +42,7 @@ impl Stage {
     }
 
     fn owed(&self, peer: u32) -> Owed {
-        self.node.ledger.of(NodeId(peer))
+        self.node.env.replica.ledger.of(NodeId(peer))
     }
 
     /// The one hint that was sent to this peer: the request's name and the object.
@@ -58,7 +58,7 @@ impl Stage {
     }
 }
 
-const STORED: PeerReply = PeerReply::Stored { standing: Standing::Highest };
+const STORED: PeerReply = PeerReply::STORED;
 
 #[test]
 fn a_fallback_stands_in_for_an_owner_that_is_away_and_the_answer_says_so() {
@@ -118,7 +118,10 @@ fn a_write_that_needs_a_fallback_without_room_is_refused_before_anything_is_done
         (told.by.answered, told.result)
     };
     let nobody = (1, DataResult::Refused(Reason::Unconfirmed));
-    assert_eq!(ask(&mut stage, 5, [PeerReply::Full, PeerReply::Full]), nobody);
+    assert_eq!(
+        ask(&mut stage, 5, [PeerReply::Refused(Refusal::Full), PeerReply::Refused(Refusal::Full)]),
+        nobody
+    );
     let keys = stage.node.engine().size();
     stage.ask(put(6, None, "another value"));
     // Owners are tried a few times.
@@ -131,7 +134,7 @@ fn a_write_that_needs_a_fallback_without_room_is_refused_before_anything_is_done
             panic!("there may be room for a tombstone")
         };
         assert_eq!(owed_to, NodeId(owner));
-        stage.answer(4, asked, PeerReply::Full);
+        stage.answer(4, asked, PeerReply::Refused(Refusal::Full));
     }
     stage.sync();
     assert_eq!(stage.told(), Some(DataResult::Refused(Reason::Unconfirmed)));
@@ -140,7 +143,10 @@ fn a_write_that_needs_a_fallback_without_room_is_refused_before_anything_is_done
     assert_eq!(stage.told(), Some(DataResult::Refused(Reason::HintsFull)), "now there is known to be none");
     // There may be room again.
     stage.now_us += KEEPER_FULL_MS * 1000;
-    assert!(matches!(ask(&mut stage, 9, [PeerReply::Full, STORED]), (2, DataResult::Stored { .. })));
+    assert!(matches!(
+        ask(&mut stage, 9, [PeerReply::Refused(Refusal::Full), STORED]),
+        (2, DataResult::Stored { .. })
+    ));
 }
 
 #[test]
@@ -185,7 +191,13 @@ fn an_owner_is_compared_with_first_that_lacks_what_hints_had_no_room_for() {
         stage.answer(2, asked[0].0, STORED);
     }
     assert!(writes > 1 && stage.owed(3).adds_up());
-    assert_eq!((stage.node.copies_lacking(NodeId(3)), stage.node.copies_lacking(NodeId(2))), (1, 0));
+    assert_eq!(
+        (
+            stage.node.upkeep.anti_entropy.gaps_of(NodeId(3)),
+            stage.node.upkeep.anti_entropy.gaps_of(NodeId(2))
+        ),
+        (1, 0)
+    );
     stage.regain(3);
     // Beside the hints that there are.
     let compared = |stage: &mut Stage| loop {
@@ -197,14 +209,18 @@ fn an_owner_is_compared_with_first_that_lacks_what_hints_had_no_room_for() {
     };
     let (request, places) = compared(&mut stage);
     assert_eq!(places, 1, "the other sector can wait");
-    assert_eq!(stage.node.copies_lacking(NodeId(3)), 1, "it is not there yet");
+    assert_eq!(stage.node.upkeep.anti_entropy.gaps_of(NodeId(3)), 1, "it is not there yet");
     // It is busy, and asked once more.
-    stage.answer(3, request, PeerReply::Overloaded);
-    assert_eq!(stage.node.copies_lacking(NodeId(3)), 1);
+    stage.answer(3, request, PeerReply::Refused(Refusal::Overloaded));
+    assert_eq!(stage.node.upkeep.anti_entropy.gaps_of(NodeId(3)), 1);
     let (request, _) = compared(&mut stage);
-    stage.answer(3, request, PeerReply::Differ { compared: 1, apart: Vec::new(), places: Vec::new() });
+    stage.answer(
+        3,
+        request,
+        PeerReply::Compare(CompareReply::Differ { compared: 1, apart: Vec::new(), places: Vec::new() }),
+    );
     stage.pass(100);
-    assert_eq!(stage.node.copies_lacking(NodeId(3)), 0);
+    assert_eq!(stage.node.upkeep.anti_entropy.gaps_of(NodeId(3)), 0);
 }
 
 /// A write for node 3, brought by the coordinator node 2 to node 1, which is no owner.
@@ -252,7 +268,7 @@ fn a_hint_that_has_grown_since_it_was_sent_is_sent_again_whole() {
     assert_eq!(hint(&mut stage, place_in(&table), &both), [STORED]);
     stage.answer(3, request, STORED);
     stage.pass(900);
-    stage.answer(3, RequestId(0), PeerReply::Alive(Default::default()));
+    stage.answer(3, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(Default::default())));
     stage.pass(300);
     let (request, sent) = stage.handed(3);
     assert_eq!(sent, both, "a part of it would count the other as replaced");
@@ -270,7 +286,7 @@ fn hints_survive_a_restart_and_are_counted_anew() {
     let before = stage.owed(3);
     let mut stage = Stage::on(stage.disk, &table);
     assert_eq!((stage.owed(3).hints, stage.owed(3).bytes), (before.hints, before.bytes));
-    assert_eq!(stage.node.own_saying().vitals.keys, 0, "a hint is no key of this node's");
+    assert_eq!(stage.node.heartbeat().vitals.keys, 0, "a hint is no key of this node's");
     stage.regain(3);
     let wanted = stage.wanted();
     assert_eq!(wanted.len(), 1, "its value is on the disk: {wanted:?}");
@@ -283,7 +299,7 @@ fn hints_beyond_their_cap_are_refused_and_counted_and_those_of_others_are_not() 
     stage.lose(3);
     let large = |seq| Object::from_parts(VersionVector::default(), vec![written(seq, 3000)]);
     assert_eq!(hint(&mut stage, place_in(&table), &large(1)), [STORED]);
-    assert_eq!(hint(&mut stage, place_in(&table), &large(2)), [PeerReply::Full]);
+    assert_eq!(hint(&mut stage, place_in(&table), &large(2)), [PeerReply::Refused(Refusal::Full)]);
     assert_eq!((stage.owed(3).hints, stage.owed(3).dropped), (1, 1));
     assert_eq!(stage.owed(2), Owed::default());
 }
@@ -332,7 +348,7 @@ fn an_owner_takes_no_hint_for_another_and_nobody_takes_one_for_no_owner() {
     let table = four();
     let mut stage = Stage::with(&table);
     let object = Object::from_parts(VersionVector::default(), vec![written(1, 5)]);
-    assert_eq!(hint(&mut stage, place_in(&table), &object), [PeerReply::Stale(Epoch(1))]);
+    assert_eq!(hint(&mut stage, place_in(&table), &object), [PeerReply::Refused(Refusal::Stale(Epoch(1)))]);
     assert_eq!(stage.owed(3), Owed::default());
 }
 
@@ -406,7 +422,7 @@ fn a_keeper_takes_no_write_that_it_keeps_for_another_owner() {
     assert_eq!(hint(&mut stage, place_in(&table), &object), [STORED]);
     let mut keep =
         |owed_to| transfer(&mut stage, TransferRole::Keeper(NodeId(owed_to)), place_in(&table), &object);
-    assert_eq!((keep(4), keep(3)), (PeerReply::Full, STORED));
+    assert_eq!((keep(4), keep(3)), (PeerReply::Refused(Refusal::Full), STORED));
 }
 
 /// Node 1 leaves, and keeps two writes for node 3. Of their owners only node 4 is there; nodes 5 and 6 may
@@ -440,13 +456,13 @@ fn left_with(refused: impl Fn(u32, &[u8]) -> bool) -> u64 {
     for _ in 0..50 {
         stage.pass(100);
         for peer in [4, 5, 6] {
-            stage.answer(peer, RequestId(0), PeerReply::Alive(Default::default()));
+            stage.answer(peer, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(Default::default())));
             for (request, message) in stage.asked(peer) {
                 let PeerRequest::Transfer { role: TransferRole::Keeper(_), entries, .. } = message else {
                     continue;
                 };
                 let refuses = entries.iter().any(|(key, _)| refused(peer, key));
-                stage.answer(peer, request, if refuses { PeerReply::Full } else { STORED });
+                stage.answer(peer, request, if refuses { PeerReply::Refused(Refusal::Full) } else { STORED });
             }
         }
     }
@@ -466,7 +482,7 @@ fn what_one_keeper_refuses_goes_to_another_and_holds_up_nothing_else() {
 fn a_node_takes_no_copy_of_a_sector_beside_what_it_keeps_of_it_for_another() {
     let (mut stage, place, object) = to_own_beside_kept(Planted::NONE);
     let chunk = |stage: &mut Stage| transfer(stage, TransferRole::NewOwner, place, &object);
-    assert_eq!(chunk(&mut stage), PeerReply::Full, "two copies on one disk");
+    assert_eq!(chunk(&mut stage), PeerReply::Refused(Refusal::Full), "two copies on one disk");
     // The owners that are up get what was kept, and the move goes on, whenever node 3 comes back.
     stage.pass(200);
     let (second, _) = stage.handed(2);
@@ -538,12 +554,12 @@ fn a_read_counts_what_a_fallback_keeps_and_never_takes_its_nothing_for_an_absenc
     let asked = stage.asked(4);
     assert!(matches!(asked[..], [(_, PeerRequest::Read { kept: true, .. })]), "{asked:?}");
     let kept = Object::from_parts(VersionVector::default(), vec![written(1, 5)]);
-    stage.answer(4, asked[0].0, PeerReply::Held(kept));
+    stage.answer(4, asked[0].0, PeerReply::Read(ReadReply::Held(kept)));
     assert!(matches!(stage.told(), Some(DataResult::Found { .. })));
     stage.ask(DataRequest::Get { terms: Terms { key: Key::from_static(b"other"), ..terms() } });
     let asked = stage.asked(4);
     if let [(request, PeerRequest::Read { kept: true, .. })] = asked[..] {
-        stage.answer(4, request, PeerReply::Absent { vouched: false });
+        stage.answer(4, request, PeerReply::Read(ReadReply::Absent { vouched: false }));
     }
     stage.pass(3000);
     assert_eq!(stage.told(), Some(DataResult::Refused(Reason::NoQuorum)), "nothing was taken for absence");
@@ -552,34 +568,38 @@ fn a_read_counts_what_a_fallback_keeps_and_never_takes_its_nothing_for_an_absenc
 #[test]
 fn an_owner_that_was_away_is_compared_with_whatever_is_known_of_it() {
     let mut stage = Stage::with(&four());
-    assert_eq!(stage.node.sectors_apart(), 0, "a new node has missed nothing");
+    assert_eq!(stage.sectors_uncompared(), 0, "a new node has missed nothing");
     stage.lose(3);
     for _ in 0..50 {
         for peer in [2, 4] {
-            stage.answer(peer, RequestId(0), PeerReply::Alive(Default::default()));
+            stage.answer(peer, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(Default::default())));
         }
         stage.pass(100);
     }
-    assert_eq!(stage.node.sectors_apart(), 0, "it may be away for long");
+    assert_eq!(stage.sectors_uncompared(), 0, "it may be away for long");
     stage.regain(3);
-    let shared = stage.node.sectors_apart();
+    let shared = stage.sectors_uncompared();
     assert!(shared > 0, "health is well before it has what it missed");
     let (request, places) = match stage.compared_with(3) {
         (request, PeerRequest::Compare { places }) => (request, places.len()),
         (_, other) => panic!("{other:?}"),
     };
-    assert_eq!((places, stage.node.sectors_apart()), (shared, shared));
+    assert_eq!((places, stage.sectors_uncompared()), (shared, shared));
     let compared = u16::try_from(places).unwrap();
-    stage.answer(3, request, PeerReply::Differ { compared, apart: Vec::new(), places: Vec::new() });
+    stage.answer(
+        3,
+        request,
+        PeerReply::Compare(CompareReply::Differ { compared, apart: Vec::new(), places: Vec::new() }),
+    );
     stage.pass(100);
-    assert_eq!((stage.node.sectors_apart(), stage.node.copies_lacking(NodeId(3))), (0, 0));
+    assert_eq!((stage.sectors_uncompared(), stage.node.upkeep.anti_entropy.gaps_of(NodeId(3))), (0, 0));
 }
 
 #[test]
 fn a_node_that_begins_again_is_compared_with_all_others() {
     let stage = Stage::with(&four());
     let mut stage = Stage::on(stage.disk, &four());
-    assert!(stage.node.sectors_apart() > 0);
+    assert!(stage.sectors_uncompared() > 0);
     for peer in [2, 3] {
         assert!(matches!(stage.compared_with(peer), (_, PeerRequest::Compare { .. })));
         stage.lose(peer);

@@ -17,7 +17,7 @@ impl Stage {
             for (request, message) in self.asked(peer) {
                 if let PeerRequest::Store { object, .. } = message {
                     sent = Some(object);
-                    self.answer(peer, request, PeerReply::Stored { standing: Standing::Highest });
+                    self.answer(peer, request, PeerReply::STORED);
                 }
             }
         }
@@ -34,7 +34,7 @@ impl Stage {
 
     /// All others say how they are.
     fn hear_all(&mut self) {
-        let vitals = Vitals { epoch: self.node.own_saying().vitals.epoch, ..Vitals::default() };
+        let vitals = Vitals { epoch: self.node.heartbeat().vitals.epoch, ..Vitals::default() };
         let beat = (self.now_us / 1000) as u32 + vitals.epoch.0 as u32;
         let saying = Heartbeat { starts: 1, beat, vitals, ..Heartbeat::default() };
         for from in (2..=4).map(NodeId) {
@@ -62,7 +62,7 @@ fn outlives_a_write_after_the_return(planted: Planted) -> bool {
     let mut at_node_2 = stage.write(5, "before");
     stage.all_adopt(&table(2, settled(&[2, 3, 4])));
     stage.look_for_leftovers();
-    assert_eq!(stage.node.own_saying().vitals.keys, 0, "the copy is still there");
+    assert_eq!(stage.node.heartbeat().vitals.keys, 0, "the copy is still there");
     stage.all_adopt(&table(3, settled(&[1, 2, 3])));
     at_node_2.merge(&stage.write(6, "after"));
     at_node_2.siblings().len() == 2
@@ -94,7 +94,7 @@ fn a_table_made_from_an_old_copy_is_refused_and_takes_nothing_away() {
         stage.all_adopt(&other);
         stage.look_for_leftovers();
         assert_eq!(stage.node.table().unwrap().epoch, Epoch(2), "{other:?}");
-        assert_eq!(stage.node.own_saying().vitals.keys, 1);
+        assert_eq!(stage.node.heartbeat().vitals.keys, 1);
     }
 }
 
@@ -110,5 +110,5 @@ fn what_there_is_of_an_unknown_keyspace_stays() {
     let mut stage = Stage::on(disk, &told);
     stage.all_adopt(&told);
     stage.look_for_leftovers();
-    assert_eq!(stage.node.own_saying().vitals.keys, 1);
+    assert_eq!(stage.node.heartbeat().vitals.keys, 1);
 }

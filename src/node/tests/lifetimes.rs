@@ -37,7 +37,7 @@ impl Stage {
                 if let PeerRequest::Store { object, .. } = message {
                     sent = Some(object);
                 }
-                self.answer(peer, request, PeerReply::Stored { standing: Standing::Highest });
+                self.answer(peer, request, PeerReply::STORED);
             }
         }
         assert!(matches!(self.told(), Some(DataResult::Stored { .. })), "{:?}", self.out);
@@ -116,7 +116,7 @@ fn a_new_owner_is_sent_each_keys_own_value_even_if_two_writes_have_one_name() {
                 assert_eq!(value[0], key[0], "{key:?} was sent with another key's value");
                 sent += 1;
             }
-            stage.answer(4, request, PeerReply::Stored { standing: Standing::Highest });
+            stage.answer(4, request, PeerReply::STORED);
         }
     }
     assert_eq!(sent, 6);
@@ -151,14 +151,16 @@ fn a_value_is_there_again_once_a_clock_that_was_ahead_for_long_is_right() {
     // They have been silent for long.
     let vitals = Vitals { epoch: Epoch(1), ..Vitals::default() };
     let said = Heartbeat { starts: 1, beat: 1, vitals, ..Heartbeat::default() };
-    [2, 3].into_iter().for_each(|peer| stage.answer(peer, RequestId(0), PeerReply::Alive(said)));
+    [2, 3]
+        .into_iter()
+        .for_each(|peer| stage.answer(peer, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(said))));
     stage.ask(DataRequest::Get { terms: terms_of("a") });
     // One after the other: this copy does not count.
     for peer in [2, 3, 2] {
         for (request, message) in stage.asked(peer) {
             let PeerRequest::Read { digest, .. } = message else { continue };
             assert_eq!(digest, None, "that theirs is the same would be no answer");
-            stage.answer(peer, request, PeerReply::Held(sent[0].clone()));
+            stage.answer(peer, request, PeerReply::Read(ReadReply::Held(sent[0].clone())));
         }
     }
     let told = stage.told();

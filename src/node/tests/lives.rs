@@ -8,7 +8,7 @@ use crate::wire::peer::Heartbeat;
 fn log_of(stage: &mut Stage, node: u32, beat: u32, until: u64) {
     let lived = Lived { life: Incarnation(1), until };
     let said = Heartbeat { starts: 1, beat, lived, vitals: Vitals::default() };
-    stage.answer(node, NO_ROW, PeerReply::Alive(said));
+    stage.answer(node, NO_ROW, PeerReply::Cluster(ClusterReply::Alive(said)));
 }
 
 /// What node 1 answers a node that has begun another life after so much of its first one.
@@ -20,7 +20,9 @@ fn met(stage: &mut Stage, node: u32, until: u64) -> Option<Lived> {
     let message = PeerRequest::Introduce { lives: lives.to_vec() };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(node), request: RequestId(3), message });
     let answers = std::mem::take(&mut stage.out).into_iter().find_map(|output| match output {
-        Output::PeerReply { message: PeerReply::Introduced { missed, .. }, .. } => Some(missed),
+        Output::PeerReply {
+            message: PeerReply::Cluster(ClusterReply::Introduced { missed, .. }), ..
+        } => Some(missed),
         _ => None,
     });
     answers.expect("an answer")
@@ -50,11 +52,11 @@ fn how_far_a_log_was_is_known_after_a_restart() {
 #[test]
 fn a_process_that_was_put_back_with_its_memory_ends() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
-    let life = stage.node.identity.incarnation;
+    let life = stage.node.env.replica.identity.incarnation;
     let mut hears = |beat| {
         let lived = Lived { life, until: 0 };
         let rumors = vec![(NodeId(1), Heartbeat { starts: 1, beat, lived, vitals: Vitals::default() })];
-        stage.answer(2, NO_ROW, PeerReply::Gossip { rumors });
+        stage.answer(2, NO_ROW, PeerReply::Cluster(ClusterReply::Gossip { rumors }));
         std::mem::take(&mut stage.out).iter().any(|output| matches!(output, Output::Fatal(_)))
     };
     assert!(!hears(0));
@@ -66,7 +68,11 @@ fn behind(is_sound: bool) -> Stage {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     let lived = Lived { life: Incarnation(1), until: u64::MAX };
     let missed = Some(Lived { life: Incarnation(6_000_000), until: 9 });
-    stage.answer(2, NO_ROW, PeerReply::Introduced { lives: vec![lived], missed, is_sound });
+    stage.answer(
+        2,
+        NO_ROW,
+        PeerReply::Cluster(ClusterReply::Introduced { lives: vec![lived], missed, is_sound }),
+    );
     stage
 }
 
@@ -74,10 +80,10 @@ fn behind(is_sound: bool) -> Stage {
 fn a_node_that_was_put_back_goes_by_those_that_lack_nothing() {
     let at = (KeyspaceId(0), SectorId(0));
     let stage = behind(true);
-    assert!(stage.node.is_outdated(at) && stage.node.is_in_doubt(at));
+    assert!(stage.node.env.replica.trust.is_outdated(at) && stage.node.env.replica.trust.is_in_doubt(at));
     // One that lacks something itself may know less.
     let mut stage = behind(false);
-    assert!(!stage.node.is_outdated(at) && stage.node.is_in_doubt(at));
+    assert!(!stage.node.env.replica.trust.is_outdated(at) && stage.node.env.replica.trust.is_in_doubt(at));
     // Both go on, each with what the other one knew among its former lives.
     stage.sync();
     stage.now_us += 1_000_000;

@@ -15,10 +15,10 @@ fn is_asked(stage: &mut Stage, peer: u32, what: impl Fn(&PeerRequest) -> bool) -
     (0..15).any(|_| {
         stage.now_us += 100_000;
         [2, 3, 4].into_iter().for_each(|peer| {
-            stage.answer(peer, RequestId(0), PeerReply::Alive(Default::default()));
+            stage.answer(peer, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(Default::default())));
         });
         stage.tell(Input::Tick);
-        assert!(stage.node.pending.owed() > REQUESTS_BEFORE_REPAIR);
+        assert!(stage.node.env.base.pending.owed() > REQUESTS_BEFORE_REPAIR);
         stage.asked(peer).iter().any(|(_, message)| what(message))
     })
 }
@@ -47,13 +47,13 @@ fn work_in_the_background_makes_way_for_requests_until_they_are_answered() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     press(&mut stage);
     let now = Now { mono: Instant(stage.now_us), wall: WallMs(1000) };
-    assert!(stage.node.makes_way(now, now.mono));
+    assert!(stage.node.env.base.yields_to_clients(now.mono));
     stage.sync();
     for (request, _) in stage.asked(2) {
-        stage.answer(2, request, PeerReply::Stored { standing: Standing::Highest });
+        stage.answer(2, request, PeerReply::STORED);
     }
-    assert!(stage.node.pending.len() > REQUESTS_BEFORE_REPAIR, "node 3 has not answered yet");
-    assert!(!stage.node.makes_way(now, now.mono), "nobody waits for it");
+    assert!(stage.node.env.base.pending.rows() > REQUESTS_BEFORE_REPAIR, "node 3 has not answered yet");
+    assert!(!stage.node.env.base.yields_to_clients(now.mono), "nobody waits for it");
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn no_more_is_read_from_clients_while_they_wait_for_many_large_values_to_be_stor
     assert_eq!(stage.node.requests_to_read(), 0);
     stage.sync();
     for (request, _) in stage.asked(2) {
-        stage.answer(2, request, PeerReply::Stored { standing: Standing::Highest });
+        stage.answer(2, request, PeerReply::STORED);
     }
     assert!(stage.node.requests_to_read() > 0, "they are answered, though node 3 is silent");
 }
@@ -125,14 +125,22 @@ fn a_node_without_memory_for_what_it_lacks_does_not_have_all_of_it_sent_in_every
     stage.answer(
         2,
         request,
-        PeerReply::Differ { compared: 1, apart: vec![], places: vec![(place(), leaves)] },
+        PeerReply::Compare(CompareReply::Differ {
+            compared: 1,
+            apart: vec![],
+            places: vec![(place(), leaves)],
+        }),
     );
     let (request, _) = stage.compared_with(2);
     let offered = ["new", "newer", "key1"].map(Key::from).to_vec();
-    stage.answer(2, request, PeerReply::Listing { done: 1, offered, wanted: vec![] });
+    stage.answer(2, request, PeerReply::Compare(CompareReply::Listing { done: 1, offered, wanted: vec![] }));
     let (request, _) = stage.compared_with(2);
     let entries = vec![(Key::from("new"), copy(200, 200, large()).1)];
-    stage.answer(2, request, PeerReply::Objects { taken: 1, lacking: 0, fence: Fence(0), entries });
+    stage.answer(
+        2,
+        request,
+        PeerReply::Compare(CompareReply::Objects { taken: 1, lacking: 0, fence: Fence(0), entries }),
+    );
     let (_, message) = stage.compared_with(2);
     // That one may have been deleted, which would make room.
     assert!(matches!(&message, PeerRequest::Fetch { keys, .. } if keys[..] == ["key1"]), "{message:?}");

@@ -12,7 +12,7 @@ fn key() -> Key {
 
 fn held(stage: &mut Stage) -> Object {
     let at = (place().keyspace, place().sector);
-    match stage.node.engine_mut().read(at, &key(), |_| true, &Loaded::new()) {
+    match stage.node.env.replica.engine.read(at, &key(), |_| true, &Loaded::new()) {
         Fetched::Whole(held) => held,
         other => panic!("not in memory: {other:?}"),
     }
@@ -54,7 +54,7 @@ fn a_write_is_raised_above_an_older_one_and_a_copy_that_has_replaced_it_is_not_c
     let mut other_way = raised.clone();
     other_way.merge(&theirs);
     assert_eq!(other_way, theirs);
-    stage.answer(2, request, PeerReply::Stored { standing: Standing::Highest });
+    stage.answer(2, request, PeerReply::STORED);
     stage.sync();
     assert!(matches!(stage.told(), Some(DataResult::Stored { .. })));
 }
@@ -115,7 +115,7 @@ fn a_write_that_was_replaced_is_acknowledged_when_a_quorum_has_what_is_above_the
     assert_eq!(stage.told(), None, "only one owner is known to have it");
     let (request, sent) = stored(&mut stage, 2);
     assert_eq!(sent, raised);
-    stage.answer(2, request, PeerReply::Stored { standing: Standing::Highest });
+    stage.answer(2, request, PeerReply::STORED);
     stage.sync();
     assert!(matches!(stage.told(), Some(DataResult::Stored { .. })));
 }
@@ -140,7 +140,7 @@ fn of_two_writes_of_one_coordinator_the_later_one_is_raised_by_itself_and_answer
     asked.retain(|(_, message)| matches!(message, PeerRequest::Store { .. }));
     assert_eq!(asked.len(), 2, "both are sent once more: {asked:?}");
     for (request, _) in asked {
-        stage.answer(2, request, PeerReply::Stored { standing: Standing::Highest });
+        stage.answer(2, request, PeerReply::STORED);
     }
     stage.sync();
     let told = [stage.told(), stage.told()];
@@ -179,7 +179,7 @@ fn a_write_whose_quorum_comes_with_a_change_of_owners_is_raised_first_all_the_sa
     assert_eq!(stage.told(), None, "a reader may still be given the older write");
     let (request, raised) = stored(&mut stage, 4);
     assert!(raised.highest_stamp() > HIGHER, "{raised:?}");
-    stage.answer(4, request, PeerReply::Stored { standing: Standing::Highest });
+    stage.answer(4, request, PeerReply::STORED);
     stage.sync();
     assert!(matches!(stage.told(), Some(DataResult::Stored { .. })));
 }

@@ -64,7 +64,7 @@ fn keys_of(places: &[(Place, Vec<ReapCandidate>)]) -> Vec<Key> {
 }
 
 fn raised(done: bool) -> PeerReply {
-    PeerReply::FenceRaised { done, fence: Fence(1), strange: Vec::new() }
+    PeerReply::Reap(ReapReply::FenceRaised { done, fence: Fence(1), strange: Vec::new() })
 }
 
 fn held(stage: &Stage) -> Vec<&'static str> {
@@ -82,7 +82,7 @@ fn what_every_owner_holds_goes_behind_a_fence_that_every_member_has() {
     let told = keys_of(places);
     assert_eq!(told.len(), KEYS.len());
     // Whatever the one has said, the other's numbers are those of what it was asked.
-    let differ = |differ: &[u16]| PeerReply::Settled { differ: differ.to_vec() };
+    let differ = |differ: &[u16]| PeerReply::Reap(ReapReply::Settled { differ: differ.to_vec() });
     stage.answer(3, request, differ(&[0]));
     answer(&mut stage, &[(2, differ(&[2]))]);
     answer(&mut stage, &[2, 3, 4].map(|peer| (peer, raised(true))));
@@ -106,8 +106,9 @@ fn what_every_owner_holds_goes_behind_a_fence_that_every_member_has() {
     let mut refused = |fence| {
         store(&mut stage, "a", &tombstone(1), fence);
         stage.sync();
-        let is_refusal =
-            |output: &Output| matches!(output, Output::PeerReply { message: PeerReply::Fenced { .. }, .. });
+        let is_refusal = |output: &Output| {
+            matches!(output, Output::PeerReply { message: PeerReply::Refused(Refusal::Fenced { .. }), .. })
+        };
         let found = stage.out.iter().any(is_refusal);
         stage.out.clear();
         found
@@ -119,7 +120,10 @@ fn what_every_owner_holds_goes_behind_a_fence_that_every_member_has() {
 fn a_member_that_is_not_done_or_away_holds_a_round_up() {
     let mut stage = stage();
     begin(&mut stage);
-    answer(&mut stage, &[2, 3].map(|peer| (peer, PeerReply::Settled { differ: Vec::new() })));
+    answer(
+        &mut stage,
+        &[2, 3].map(|peer| (peer, PeerReply::Reap(ReapReply::Settled { differ: Vec::new() }))),
+    );
     answer(&mut stage, &[(2, raised(true)), (3, raised(true)), (4, raised(false))]);
     // Asked again, and again.
     stage.now_us += 600_000;
@@ -147,7 +151,7 @@ fn nobody_is_asked_while_a_member_cannot_write_anything_down() {
         for (peer, room) in [(2, Room::Enough), (3, Room::Enough), (4, theirs)] {
             let vitals = Vitals { room, epoch: Epoch(1), ..Vitals::default() };
             let said = Heartbeat { starts: 1, beat, vitals, ..Heartbeat::default() };
-            stage.answer(peer, RequestId(0), PeerReply::Alive(said));
+            stage.answer(peer, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(said)));
         }
         stage.tell(Input::Disk(own));
         begin(&mut stage);
@@ -212,7 +216,7 @@ fn agrees_before_its_disk(planted: Planted) -> bool {
     let mut stage = stage_with(planted);
     store(&mut stage, "e", &tombstone(5), Fence(0));
     let outline = stage.node.engine().outline((KeyspaceId(0), SectorId(0)), b"e").unwrap();
-    let digest = stage.node.digest(&outline, b"e");
+    let digest = stage.node.env.replica.digest(&outline, b"e");
     let relic = ReapCandidate {
         key: Key::from_static(b"e"),
         digest,
@@ -222,7 +226,7 @@ fn agrees_before_its_disk(planted: Planted) -> bool {
     let message = PeerRequest::Settle { reap: false, fence: Fence(1), places: vec![(place(), vec![relic])] };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(4), message });
     let agrees = |stage: &Stage| {
-        let agreement = PeerReply::Settled { differ: Vec::new() };
+        let agreement = PeerReply::Reap(ReapReply::Settled { differ: Vec::new() });
         let is_agreement =
             |output: &Output| matches!(output, Output::PeerReply { message, .. } if *message == agreement);
         stage.out.iter().any(is_agreement)
@@ -274,7 +278,7 @@ fn a_leader_with_a_request_of_its_own_in_hand_goes_on_when_that_is_over() {
     let (mut stage, reads) = with_a_read_in_hand(Planted::NONE);
     assert_eq!(held(&stage), KEYS, "what is in hand may have been read before the fence");
     for (peer, request) in reads {
-        stage.answer(peer, request, PeerReply::Absent { vouched: true });
+        stage.answer(peer, request, PeerReply::Read(ReadReply::Absent { vouched: true }));
     }
     assert!(stage.told().is_some());
     for _ in 0..3 {
@@ -293,7 +297,7 @@ fn go_on(stage: &mut Stage) -> Vec<(u32, RequestId)> {
         for (request, message) in stage.asked(peer) {
             match message {
                 PeerRequest::Settle { .. } => {
-                    stage.answer(peer, request, PeerReply::Settled { differ: Vec::new() });
+                    stage.answer(peer, request, PeerReply::Reap(ReapReply::Settled { differ: Vec::new() }));
                 }
                 PeerRequest::RaiseFence { .. } => stage.answer(peer, request, raised(true)),
                 PeerRequest::Read { .. } => reads.push((peer, request)),
@@ -324,7 +328,7 @@ fn the_leader_alone_decides_between_forgetting_a_key_and_trimming_its_context() 
         stage.sync();
         let at = (KeyspaceId(0), SectorId(0));
         let outline = stage.node.engine().outline(at, key.as_bytes()).unwrap();
-        let digest = stage.node.digest(&outline, key.as_bytes());
+        let digest = stage.node.env.replica.digest(&outline, key.as_bytes());
         let relic = ReapCandidate { key: key.into(), digest, context: outline.context().clone(), stays };
         let message =
             PeerRequest::Settle { reap: true, fence: Fence(0), places: vec![(place(), vec![relic])] };
@@ -351,7 +355,7 @@ fn a_value_is_agreed_to_be_over_only_once_it_has_been_by_our_clock_for_long() {
         stage.sync();
         stage.out.clear();
         let outline = stage.node.engine().outline(at, key.as_bytes()).unwrap();
-        let digest = stage.node.digest(&outline, key.as_bytes());
+        let digest = stage.node.env.replica.digest(&outline, key.as_bytes());
         let relic =
             ReapCandidate { key: key.into(), digest, context: outline.context().clone(), stays: false };
         let message =
@@ -360,7 +364,9 @@ fn a_value_is_agreed_to_be_over_only_once_it_has_been_by_our_clock_for_long() {
         stage.sync();
         let differ = if agreed { vec![] } else { vec![0] };
         let answers = |output: &Output| match output {
-            Output::PeerReply { message, .. } => *message == PeerReply::Settled { differ: differ.clone() },
+            Output::PeerReply { message, .. } => {
+                *message == PeerReply::Reap(ReapReply::Settled { differ: differ.clone() })
+            }
             _ => false,
         };
         assert!(stage.out.iter().any(answers), "{key}: {:?}", stage.out);
@@ -371,12 +377,16 @@ fn a_value_is_agreed_to_be_over_only_once_it_has_been_by_our_clock_for_long() {
 fn a_node_that_joins_takes_the_fence_that_the_others_have_however_high() {
     let mut stage = stage();
     for fence in [Fence(5_000_000), Fence(5_000_001)] {
-        let told = PeerReply::Fenced { fence, epoch: Epoch(1) };
+        let told = PeerReply::Refused(Refusal::Fenced { fence, epoch: Epoch(1) });
         stage.answer(2, RequestId(77), told);
-        assert_eq!(stage.node.fences.adopted(), fence);
+        assert_eq!(stage.node.env.replica.fence(), fence);
     }
-    stage.answer(2, RequestId(77), PeerReply::Fenced { fence: Fence(u32::MAX), epoch: Epoch(1) });
-    assert_eq!(stage.node.fences.adopted(), Fence(5_000_001), "one bad number would use them all up");
+    stage.answer(
+        2,
+        RequestId(77),
+        PeerReply::Refused(Refusal::Fenced { fence: Fence(u32::MAX), epoch: Epoch(1) }),
+    );
+    assert_eq!(stage.node.env.replica.fence(), Fence(5_000_001), "one bad number would use them all up");
 }
 
 fn value_of_node(node: u32, expiry: Option<WallMs>) -> Object {

@@ -29,7 +29,7 @@ impl Stage {
         for _ in 0..30 {
             self.now_us += 100_000;
             for peer in [2, 3] {
-                self.answer(peer, RequestId(0), PeerReply::Alive(Default::default()));
+                self.answer(peer, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(Default::default())));
             }
             self.tell(Input::Tick);
             let mut asked = self.asked(peer);
@@ -71,7 +71,7 @@ impl Stage {
 }
 
 fn differ(apart: Vec<u16>, places: Vec<(Place, Vec<u64>)>) -> PeerReply {
-    PeerReply::Differ { compared: 1, apart, places }
+    PeerReply::Compare(CompareReply::Differ { compared: 1, apart, places })
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn a_copy_in_quarantine_takes_what_it_is_brought_and_gives_nothing() {
         write: None,
         owed_to: None,
     };
-    assert_eq!(stage.asked_by_peer(store), PeerReply::Stored { standing: Standing::Highest });
+    assert_eq!(stage.asked_by_peer(store), PeerReply::STORED);
     let read = PeerRequest::Read {
         time_left,
         place: place(),
@@ -98,15 +98,15 @@ fn a_copy_in_quarantine_takes_what_it_is_brought_and_gives_nothing() {
         kept: false,
         fence: Fence(0),
     };
-    assert_eq!(stage.asked_by_peer(read), PeerReply::Unreadable);
+    assert_eq!(stage.asked_by_peer(read), PeerReply::Refused(Refusal::Unreadable));
     let compare = PeerRequest::Compare { places: vec![(place(), 0)] };
     assert_eq!(stage.asked_by_peer(compare), differ(vec![0], Vec::new()));
     let list = PeerRequest::List { place: place(), leaves: vec![0], listed: Vec::new() };
-    assert_eq!(stage.asked_by_peer(list), PeerReply::Unreadable);
+    assert_eq!(stage.asked_by_peer(list), PeerReply::Refused(Refusal::Unreadable));
     let fetch = PeerRequest::Fetch { place: place(), keys: vec![key] };
     assert!(matches!(
         stage.asked_by_peer(fetch),
-        PeerReply::Objects { taken: 1, lacking: 1, entries, .. } if entries.is_empty()
+        PeerReply::Compare(CompareReply::Objects { taken: 1, lacking: 1, entries, .. }) if entries.is_empty()
     ));
     stage.ask(put(9, None, "mine"));
     assert!(matches!(stage.asked(2)[..], [(_, PeerRequest::Forward { .. })]), "it must not coordinate");
@@ -124,11 +124,19 @@ fn a_copy_is_whole_again_when_every_other_owner_has_told_all_that_it_holds() {
     let (request, message) = stage.compared_with(2);
     assert!(matches!(message, PeerRequest::List { .. }), "{message:?}");
     let offered = vec![Key::from_static(b"k")];
-    stage.answer(2, request, PeerReply::Listing { done: 1, offered, wanted: Vec::new() });
+    stage.answer(
+        2,
+        request,
+        PeerReply::Compare(CompareReply::Listing { done: 1, offered, wanted: Vec::new() }),
+    );
     let (request, message) = stage.compared_with(2);
     assert!(matches!(message, PeerRequest::Fetch { .. }), "{message:?}");
     let entries = vec![(Key::from_static(b"k"), object_of(2, Stamp(7)))];
-    stage.answer(2, request, PeerReply::Objects { taken: 1, lacking: 0, fence: Fence(0), entries });
+    stage.answer(
+        2,
+        request,
+        PeerReply::Compare(CompareReply::Objects { taken: 1, lacking: 0, fence: Fence(0), entries }),
+    );
     // Node 3's own copy is in quarantine: it tells nothing.
     let (request, _) = stage.compared_with(3);
     stage.answer(3, request, differ(vec![0], Vec::new()));
@@ -156,12 +164,21 @@ fn an_owner_that_cannot_read_what_it_holds_is_asked_again_before_a_copy_counts_a
     stage.answer(3, request, differ(Vec::new(), vec![(place(), leaves)]));
     let (request, _) = stage.compared_with(3);
     let offered = vec![Key::from_static(b"k")];
-    stage.answer(3, request, PeerReply::Listing { done: 1, offered, wanted: Vec::new() });
+    stage.answer(
+        3,
+        request,
+        PeerReply::Compare(CompareReply::Listing { done: 1, offered, wanted: Vec::new() }),
+    );
     let (request, _) = stage.compared_with(3);
     stage.answer(
         3,
         request,
-        PeerReply::Objects { taken: 1, lacking: 1, fence: Fence(0), entries: Vec::new() },
+        PeerReply::Compare(CompareReply::Objects {
+            taken: 1,
+            lacking: 1,
+            fence: Fence(0),
+            entries: Vec::new(),
+        }),
     );
     assert!(stage.is_quarantined());
     stage.equal(3);
@@ -174,7 +191,7 @@ fn what_was_compared_under_other_owners_counts_for_nothing_and_a_sector_given_up
     stage.equal(2);
     stage.adopt(&table(2, settled(&[1, 2, 4])));
     stage.sync();
-    stage.answer(4, RequestId(0), PeerReply::Alive(Default::default()));
+    stage.answer(4, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(Default::default())));
     let (request, message) = stage.compared_with(2);
     let PeerRequest::Compare { places } = message else { panic!("{message:?}") };
     assert_eq!(places[0].0.conf_epoch, Epoch(2));
@@ -193,8 +210,8 @@ fn a_sector_that_waits_to_be_filled_before_it_moves_does_not_count_as_work_in_ha
     stage.adopt(&table(2, slots));
     stage.sync();
     // With hundreds of them the node would be too busy, for ever, to have them filled.
-    assert!(stage.node.pending.is_empty());
-    assert!(stage.node.transfers.wake().is_some(), "it is not tried again");
+    assert_eq!(stage.node.env.base.pending.rows(), 0);
+    assert!(stage.node.upkeep.transfers.wake().is_some(), "it is not tried again");
     let sent = stage.asked(4);
     assert!(!sent.iter().any(|(_, message)| matches!(message, PeerRequest::Transfer { .. })), "{sent:?}");
 }
@@ -219,7 +236,10 @@ fn a_leaf_with_more_keys_than_one_answer_takes_is_offered_bit_by_bit() {
     let mut leaves = vec![8, 9];
     while !leaves.is_empty() {
         let list = PeerRequest::List { place: place(), leaves: leaves.clone(), listed: listed.clone() };
-        let PeerReply::Listing { done, offered, wanted } = stage.asked_by_peer(list) else { panic!() };
+        let PeerReply::Compare(CompareReply::Listing { done, offered, wanted }) = stage.asked_by_peer(list)
+        else {
+            panic!()
+        };
         assert_eq!(wanted, [0; 0]);
         told.push((done, offered.len()));
         leaves.drain(..usize::from(done));

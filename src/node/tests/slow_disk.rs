@@ -11,7 +11,7 @@ fn a_read_that_waits_for_our_own_disk_asks_another_owner_for_the_value_itself() 
     stage.sync();
     let (request, message) = stage.asked(2).pop().unwrap();
     let PeerRequest::Store { object, .. } = message else { panic!("{message:?}") };
-    stage.answer(2, request, PeerReply::Stored { standing: Standing::Highest });
+    stage.answer(2, request, PeerReply::STORED);
     // In the next life it is on the disk alone.
     let mut stage = Stage::on(stage.disk, &table);
     stage.ask(DataRequest::Get { terms: terms() });
@@ -21,13 +21,13 @@ fn a_read_that_waits_for_our_own_disk_asks_another_owner_for_the_value_itself() 
     let Some((first, (request, PeerRequest::Read { digest: Some(_), .. }))) = asked.pop() else {
         panic!("{asked:?}")
     };
-    stage.answer(first, request, PeerReply::Same);
+    stage.answer(first, request, PeerReply::Read(ReadReply::Same));
     assert_eq!(stage.told(), None, "nobody has sent the value");
     stage.now_us += HEDGE_DELAY_US.1;
     stage.tell(Input::Tick);
     let other = 5 - first;
     let asked = stage.asked(other);
     let [(request, PeerRequest::Read { digest: None, .. })] = asked[..] else { panic!("{asked:?}") };
-    stage.answer(other, request, PeerReply::Held(object));
+    stage.answer(other, request, PeerReply::Read(ReadReply::Held(object)));
     assert!(matches!(stage.told(), Some(DataResult::Found { .. })), "the disk is still waited for");
 }

@@ -64,12 +64,12 @@ impl Stage {
 
     /// Copies that have arrived at a node.
     fn arrived(&self, at: u32) -> usize {
-        self.node.transfers.streamed().iter().filter(|copy| copy.to == NodeId(at)).count()
+        self.node.upkeep.transfers.streamed().iter().filter(|copy| copy.to == NodeId(at)).count()
     }
 }
 
 fn stored() -> PeerReply {
-    PeerReply::Stored { standing: Standing::Highest }
+    PeerReply::STORED
 }
 
 /// Nodes that copies are compared with in half a minute.
@@ -77,12 +77,16 @@ fn compared_with(stage: &mut Stage) -> BTreeSet<u32> {
     let mut compared = BTreeSet::new();
     for _ in 0..300 {
         for peer in [2, 3, 4] {
-            stage.answer(peer, RequestId(0), PeerReply::Alive(Default::default()));
+            stage.answer(peer, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(Default::default())));
             for (request, message) in stage.asked(peer) {
                 let PeerRequest::Compare { places } = message else { continue };
                 compared.insert(peer);
                 let compared = u16::try_from(places.len()).unwrap();
-                stage.answer(peer, request, PeerReply::Differ { compared, apart: vec![], places: vec![] });
+                stage.answer(
+                    peer,
+                    request,
+                    PeerReply::Compare(CompareReply::Differ { compared, apart: vec![], places: vec![] }),
+                );
             }
         }
         stage.later(100);
@@ -121,7 +125,7 @@ fn a_receiver_without_room_is_not_sent_the_same_over_and_over() {
     for _ in 0..30 {
         for (request, _) in stage.chunks(3) {
             sent += 1;
-            stage.answer(3, request, PeerReply::Full);
+            stage.answer(3, request, PeerReply::Refused(Refusal::Full));
         }
         stage.later(10);
     }
@@ -146,7 +150,8 @@ fn a_sector_is_sent_whole_before_others_are_begun_and_goes_behind_them_if_it_is_
             order.push(sector);
             stage.answer(3, request, stored());
         }
-        let begun = stage.node.transfers.status().into_iter().filter(|copy| copy.keys > 0 && !copy.done);
+        let begun =
+            stage.node.upkeep.transfers.status().into_iter().filter(|copy| copy.keys > 0 && !copy.done);
         assert!(begun.count() <= TRANSFERS_TO_ONE, "{order:?}");
         stage.later(10);
     }

@@ -6,7 +6,7 @@
 use super::World;
 use crate::engine::{Engine, EngineSettings};
 use crate::mutant::Planted;
-use crate::node::Node;
+use crate::node::is_accounted_for;
 use crate::ring::{Durability, Table};
 use crate::sim::process::{ProcId, Running};
 use crate::types::{Dot, Key, KeyspaceId, NodeId, SectorId};
@@ -118,14 +118,13 @@ impl World {
         let counts = |id: usize| match &self.procs[id].running {
             Running::Node(node) => {
                 // What is not even in memory is on no disk.
-                Node::is_accounted_for(node.engine(), place, key, dot)
-                    && engine(id).is_none_or(|engine| Node::is_accounted_for(&engine, place, key, dot))
+                is_accounted_for(node.engine(), place, key, dot)
+                    && engine(id).is_none_or(|engine| is_accounted_for(&engine, place, key, dot))
             }
             Running::Down => {
                 let was_node = self.procs[id].name.starts_with("node") && self.procs[id].life > 0;
                 // What was acknowledged by one that has died since is on its disk, if on any.
-                let had_it =
-                    || engine(id).is_some_and(|engine| Node::is_accounted_for(&engine, place, key, dot));
+                let had_it = || engine(id).is_some_and(|engine| is_accounted_for(&engine, place, key, dot));
                 was_node && self.gone.get(&ProcId(id)).is_none_or(|gone| gone.is_dead && had_it())
             }
             Running::Manager(_) | Running::Client(_) => false,

@@ -3,8 +3,8 @@
 //! Pure translation; called by way of [`Message`] only.
 
 use super::{
-    FenceStep, Heartbeat, Listed, PeerReply, PeerRequest, Place, ReapCandidate, RoundId, Standing, TimeLeft,
-    TransferRole,
+    ClusterReply, CompareReply, FenceStep, Heartbeat, Listed, PeerReply, PeerRequest, Place, ReadReply,
+    ReapCandidate, ReapReply, Refusal, RoundId, Standing, TimeLeft, TransferRole,
 };
 use crate::engine::LEAVES;
 use crate::limits::{
@@ -69,7 +69,7 @@ const INTRODUCED: u8 = 0x76;
 pub(in crate::wire) const TABLE_KINDS: [u8; 4] = [PUSH_TABLE, PUSH_CHANGES, PEER_TABLE, PEER_CHANGES];
 
 /// Entries of one transfer chunk: its byte cap over the smallest entry.
-const TRANSFER_ENTRIES_MAX: usize = 4096;
+pub(crate) const TRANSFER_ENTRIES_MAX: usize = 4096;
 const ENTRY_BYTES_MIN: usize = 12;
 
 fn encode_worth(time_left: TimeLeft, out: &mut Writer) {
@@ -453,44 +453,44 @@ fn decode_differ(reader: &mut Reader) -> Result<PeerReply, DecodeError> {
     let apart = (0..count).map(|_| reader.u16()).collect::<Result<_, _>>()?;
     let count = reader.count("differing places", COMPARE_PLACES_MAX, 16)?;
     let place = |_| Ok((decode_place(reader)?, decode_hashes("leaves", LEAVES, reader)?));
-    Ok(PeerReply::Differ {
+    Ok(PeerReply::Compare(CompareReply::Differ {
         compared,
         apart,
         places: (0..count).map(place).collect::<Result<_, DecodeError>>()?,
-    })
+    }))
 }
 
 impl Message for PeerReply {
     fn kind(&self) -> u8 {
         match self {
-            PeerReply::Introduced { .. } => INTRODUCED,
+            PeerReply::Cluster(ClusterReply::Introduced { .. }) => INTRODUCED,
             PeerReply::Forwarded(_) => FORWARDED,
             PeerReply::Stored { .. } => STORED,
-            PeerReply::Same => SAME,
-            PeerReply::Held(_) => HELD,
-            PeerReply::Absent { .. } => ABSENT,
-            PeerReply::Stale(_) => STALE,
-            PeerReply::Behind(_) => BEHIND,
-            PeerReply::Alive(_) => ALIVE,
-            PeerReply::Table(_) => PEER_TABLE,
-            PeerReply::Changes(_) => PEER_CHANGES,
-            PeerReply::Overloaded => OVERLOADED,
-            PeerReply::Unreadable => UNREADABLE,
-            PeerReply::Full => FULL,
-            PeerReply::Heard { .. } => HEARD,
-            PeerReply::Gossip { .. } => GOSSIP_BACK,
-            PeerReply::Differ { .. } => DIFFER,
-            PeerReply::Listing { .. } => LISTING,
-            PeerReply::Objects { .. } => OBJECTS,
-            PeerReply::Settled { .. } => SETTLED,
-            PeerReply::FenceRaised { .. } => FENCE_RAISED,
-            PeerReply::Fenced { .. } => FENCED,
+            PeerReply::Read(ReadReply::Same) => SAME,
+            PeerReply::Read(ReadReply::Held(_)) => HELD,
+            PeerReply::Read(ReadReply::Absent { .. }) => ABSENT,
+            PeerReply::Refused(Refusal::Stale(_)) => STALE,
+            PeerReply::Refused(Refusal::Behind(_)) => BEHIND,
+            PeerReply::Cluster(ClusterReply::Alive(_)) => ALIVE,
+            PeerReply::Cluster(ClusterReply::Table(_)) => PEER_TABLE,
+            PeerReply::Cluster(ClusterReply::Changes(_)) => PEER_CHANGES,
+            PeerReply::Refused(Refusal::Overloaded) => OVERLOADED,
+            PeerReply::Refused(Refusal::Unreadable) => UNREADABLE,
+            PeerReply::Refused(Refusal::Full) => FULL,
+            PeerReply::Cluster(ClusterReply::Heard { .. }) => HEARD,
+            PeerReply::Cluster(ClusterReply::Gossip { .. }) => GOSSIP_BACK,
+            PeerReply::Compare(CompareReply::Differ { .. }) => DIFFER,
+            PeerReply::Compare(CompareReply::Listing { .. }) => LISTING,
+            PeerReply::Compare(CompareReply::Objects { .. }) => OBJECTS,
+            PeerReply::Reap(ReapReply::Settled { .. }) => SETTLED,
+            PeerReply::Reap(ReapReply::FenceRaised { .. }) => FENCE_RAISED,
+            PeerReply::Refused(Refusal::Fenced { .. }) => FENCED,
         }
     }
 
     fn encode(&self, out: &mut Writer) {
         match self {
-            PeerReply::Introduced { lives, missed, is_sound } => {
+            PeerReply::Cluster(ClusterReply::Introduced { lives, missed, is_sound }) => {
                 encode_lives(lives, out);
                 out.bool(*is_sound);
                 out.bool(missed.is_some());
@@ -502,22 +502,27 @@ impl Message for PeerReply {
                 Standing::Below(stamp) => stamp.0,
                 Standing::Repeated => u64::MAX,
             }),
-            PeerReply::Same | PeerReply::Overloaded | PeerReply::Unreadable | PeerReply::Full => {}
-            PeerReply::Held(object) => encode_object(object, out),
-            PeerReply::Absent { vouched } => out.bool(*vouched),
-            PeerReply::Stale(epoch) | PeerReply::Behind(epoch) => out.u64(epoch.0),
-            PeerReply::Alive(said) => encode_saying(said, out),
-            PeerReply::Table(bytes) => out.value(bytes),
-            PeerReply::Changes(changes) => encode_changes(changes, out),
-            PeerReply::Heard { node, ms_ago } => {
+            PeerReply::Read(ReadReply::Same)
+            | PeerReply::Refused(Refusal::Overloaded)
+            | PeerReply::Refused(Refusal::Unreadable)
+            | PeerReply::Refused(Refusal::Full) => {}
+            PeerReply::Read(ReadReply::Held(object)) => encode_object(object, out),
+            PeerReply::Read(ReadReply::Absent { vouched }) => out.bool(*vouched),
+            PeerReply::Refused(Refusal::Stale(epoch)) | PeerReply::Refused(Refusal::Behind(epoch)) => {
+                out.u64(epoch.0)
+            }
+            PeerReply::Cluster(ClusterReply::Alive(said)) => encode_saying(said, out),
+            PeerReply::Cluster(ClusterReply::Table(bytes)) => out.value(bytes),
+            PeerReply::Cluster(ClusterReply::Changes(changes)) => encode_changes(changes, out),
+            PeerReply::Cluster(ClusterReply::Heard { node, ms_ago }) => {
                 out.u32(node.0);
                 out.bool(ms_ago.is_some());
                 if let Some(ms_ago) = ms_ago {
                     out.u32(*ms_ago);
                 }
             }
-            PeerReply::Gossip { rumors } => encode_rumors(rumors, out),
-            PeerReply::Differ { compared, apart, places } => {
+            PeerReply::Cluster(ClusterReply::Gossip { rumors }) => encode_rumors(rumors, out),
+            PeerReply::Compare(CompareReply::Differ { compared, apart, places }) => {
                 out.u16(*compared);
                 out.count(apart.len());
                 apart.iter().for_each(|&at| out.u16(at));
@@ -528,28 +533,28 @@ impl Message for PeerReply {
                     leaves.iter().for_each(|&leaf| out.u64(leaf));
                 }
             }
-            PeerReply::Listing { done, offered, wanted } => {
+            PeerReply::Compare(CompareReply::Listing { done, offered, wanted }) => {
                 out.u16(*done);
                 encode_keys(offered, out);
                 out.count(wanted.len());
                 wanted.iter().for_each(|&key| out.u64(key));
             }
-            PeerReply::Objects { taken, lacking, fence, entries } => {
+            PeerReply::Compare(CompareReply::Objects { taken, lacking, fence, entries }) => {
                 out.u16(*taken);
                 out.u16(*lacking);
                 out.u32(fence.0);
                 encode_entries(entries, out);
             }
-            PeerReply::Settled { differ } => {
+            PeerReply::Reap(ReapReply::Settled { differ }) => {
                 out.count(differ.len());
                 differ.iter().for_each(|&at| out.u16(at));
             }
-            PeerReply::FenceRaised { done, fence, strange } => {
+            PeerReply::Reap(ReapReply::FenceRaised { done, fence, strange }) => {
                 out.bool(*done);
                 out.u32(fence.0);
                 encode_sectors(strange, out);
             }
-            PeerReply::Fenced { fence, epoch } => {
+            PeerReply::Refused(Refusal::Fenced { fence, epoch }) => {
                 out.u32(fence.0);
                 out.u64(epoch.0);
             }
@@ -559,11 +564,11 @@ impl Message for PeerReply {
     fn decode(kind: u8, body: Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(body);
         let message = match kind {
-            INTRODUCED => PeerReply::Introduced {
+            INTRODUCED => PeerReply::Cluster(ClusterReply::Introduced {
                 lives: decode_lives(&mut reader)?,
                 is_sound: reader.bool("sound")?,
                 missed: if reader.bool("missed")? { Some(decode_lived(&mut reader)?) } else { None },
-            },
+            }),
             FORWARDED => PeerReply::Forwarded(DataReply::decode_tagged(&mut reader)?),
             STORED => {
                 let standing = match reader.u64()? {
@@ -573,46 +578,51 @@ impl Message for PeerReply {
                 };
                 PeerReply::Stored { standing }
             }
-            SAME => PeerReply::Same,
-            HELD => PeerReply::Held(decode_object(&mut reader)?),
-            ABSENT => PeerReply::Absent { vouched: reader.bool("vouched")? },
-            STALE => PeerReply::Stale(Epoch(reader.u64()?)),
-            BEHIND => PeerReply::Behind(Epoch(reader.u64()?)),
-            ALIVE => PeerReply::Alive(decode_saying(&mut reader)?),
-            PEER_TABLE => PeerReply::Table(reader.bytes("table", MANAGER_BODY_BYTES_MAX)?),
-            PEER_CHANGES => PeerReply::Changes(decode_changes(&mut reader)?),
-            OVERLOADED => PeerReply::Overloaded,
-            UNREADABLE => PeerReply::Unreadable,
-            FULL => PeerReply::Full,
-            HEARD => PeerReply::Heard {
+            SAME => PeerReply::Read(ReadReply::Same),
+            HELD => PeerReply::Read(ReadReply::Held(decode_object(&mut reader)?)),
+            ABSENT => PeerReply::Read(ReadReply::Absent { vouched: reader.bool("vouched")? }),
+            STALE => PeerReply::Refused(Refusal::Stale(Epoch(reader.u64()?))),
+            BEHIND => PeerReply::Refused(Refusal::Behind(Epoch(reader.u64()?))),
+            ALIVE => PeerReply::Cluster(ClusterReply::Alive(decode_saying(&mut reader)?)),
+            PEER_TABLE => {
+                PeerReply::Cluster(ClusterReply::Table(reader.bytes("table", MANAGER_BODY_BYTES_MAX)?))
+            }
+            PEER_CHANGES => PeerReply::Cluster(ClusterReply::Changes(decode_changes(&mut reader)?)),
+            OVERLOADED => PeerReply::Refused(Refusal::Overloaded),
+            UNREADABLE => PeerReply::Refused(Refusal::Unreadable),
+            FULL => PeerReply::Refused(Refusal::Full),
+            HEARD => PeerReply::Cluster(ClusterReply::Heard {
                 node: NodeId(reader.u32()?),
                 ms_ago: if reader.bool("heard flag")? { Some(reader.u32()?) } else { None },
-            },
-            GOSSIP_BACK => PeerReply::Gossip { rumors: decode_rumors(&mut reader)? },
+            }),
+            GOSSIP_BACK => PeerReply::Cluster(ClusterReply::Gossip { rumors: decode_rumors(&mut reader)? }),
             DIFFER => decode_differ(&mut reader)?,
-            LISTING => PeerReply::Listing {
+            LISTING => PeerReply::Compare(CompareReply::Listing {
                 done: reader.u16()?,
                 offered: decode_keys(&mut reader)?,
                 wanted: decode_hashes("wanted keys", LISTED_KEYS_MAX, &mut reader)?,
-            },
-            OBJECTS => PeerReply::Objects {
+            }),
+            OBJECTS => PeerReply::Compare(CompareReply::Objects {
                 taken: reader.u16()?,
                 lacking: reader.u16()?,
                 fence: Fence(reader.u32()?),
                 entries: decode_entries(&mut reader)?,
-            },
+            }),
             SETTLED => {
                 let count = reader.count("keys that differ", REAPED_AT_ONCE, 2)?;
-                PeerReply::Settled {
+                PeerReply::Reap(ReapReply::Settled {
                     differ: (0..count).map(|_| reader.u16()).collect::<Result<_, DecodeError>>()?,
-                }
+                })
             }
-            FENCE_RAISED => PeerReply::FenceRaised {
+            FENCE_RAISED => PeerReply::Reap(ReapReply::FenceRaised {
                 done: reader.bool("done")?,
                 fence: Fence(reader.u32()?),
                 strange: decode_sectors(&mut reader)?,
-            },
-            FENCED => PeerReply::Fenced { fence: Fence(reader.u32()?), epoch: Epoch(reader.u64()?) },
+            }),
+            FENCED => PeerReply::Refused(Refusal::Fenced {
+                fence: Fence(reader.u32()?),
+                epoch: Epoch(reader.u64()?),
+            }),
             other => return Err(DecodeError::UnknownKind(other)),
         };
         reader.finish()?;

@@ -1,0 +1,83 @@
+//! What every room of the node may use: the time, the options, the table, rows, and the list of outputs.
+
+use super::disk_wait::{DiskWait, DiskWaits};
+use super::io::{Lane, Output};
+use super::options::Options;
+use super::pending::{Owner, Pending, RowId, Wait};
+use super::view::View;
+use crate::limits::{PENDING_ROWS_MAX, REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR, UNOWED_ROWS_MAX};
+use crate::mutant::Mutant;
+use crate::types::{ConnId, Instant, NodeId, Now, RequestId};
+use crate::wire::peer::{PeerReply, PeerRequest, TimeLeft};
+
+/// The request id of messages whose reply needs no row.
+pub const NO_ROW: RequestId = RequestId(0);
+
+/// See the module.
+#[derive(Debug)]
+pub struct Base {
+    /// The time of the input being handled.
+    pub now: Now,
+    /// The caller's list of outputs, while an input is handled.
+    pub out: Vec<Output>,
+    pub options: Options,
+    pub view: View,
+    pub pending: Pending,
+    pub disk_waits: DiskWaits,
+    /// The node finishes the requests in flight, and begins nothing new.
+    pub is_stopping: bool,
+}
+
+/// Where the reply to a request goes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Asker {
+    pub conn: ConnId,
+    pub request: RequestId,
+}
+
+impl Base {
+    pub fn new(options: Options, view: View) -> Self {
+        let reuse_ids = options.planted.is(Mutant::ReuseRequestId);
+        let pending = Pending::new(PENDING_ROWS_MAX, UNOWED_ROWS_MAX, reuse_ids);
+        let (now, out, disk_waits) = Default::default();
+        Self { now, out, options, view, pending, disk_waits, is_stopping: false }
+    }
+
+    /// Sends a request whose reply goes to a row.
+    pub fn send(&mut self, to: NodeId, lane: Lane, row: RowId, message: PeerRequest) {
+        self.out.push(Output::Peer { to, lane, request: row.into(), message });
+    }
+
+    /// Sends a request that no row waits for.
+    pub fn notify(&mut self, to: NodeId, lane: Lane, message: PeerRequest) {
+        self.out.push(Output::Peer { to, lane, request: NO_ROW, message });
+    }
+
+    /// Replies to a peer.
+    pub fn reply(&mut self, to: Asker, message: impl Into<PeerReply>) {
+        self.out.push(Output::PeerReply { conn: to.conn, request: to.request, message: message.into() });
+    }
+
+    /// Gives a wait for the disk its row.
+    pub fn wait_for_disk(&mut self, wait: DiskWait) -> RowId {
+        let id = self.pending.begin(Owner::Disk);
+        self.pending.wait(id, Wait { owed_bytes: wait.is_owed.then_some(0), ..Wait::until(wait.deadline) });
+        self.disk_waits.insert(id, wait);
+        id
+    }
+
+    /// The time left until a deadline, as a message carries it.
+    pub fn time_left(&self, deadline: Instant) -> TimeLeft {
+        TimeLeft { ttl_ms: deadline.ms_left(self.now.mono).max(1), sent_us: self.now.mono.0 }
+    }
+
+    /// Whether background work that last ran at `last` must yield to clients. Under constant load it still takes a
+    /// step every [`REPAIR_STEP_MS_MAX`].
+    pub fn yields_to_clients(&self, last: Instant) -> bool {
+        self.pending.owed() > REQUESTS_BEFORE_REPAIR && self.now.mono < last.after_ms(REPAIR_STEP_MS_MAX)
+    }
+
+    pub fn is_planted(&self, mutant: Mutant) -> bool {
+        self.options.planted.is(mutant)
+    }
+}

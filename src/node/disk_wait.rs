@@ -1,0 +1,105 @@
+//! Work that waits for values from the disk.
+//!
+//! ```text
+//! the engine says "on disk" --> DiskWait --every value read, or found damaged--> Event::Loaded(Ok)
+//!                                        --deadline, or the disk refuses--> Event::Loaded(Err)
+//! ```
+//! The waiter then starts its step again with the values. So it sees every change made meanwhile, and a merge never
+//! waits.
+
+use super::pending::{Owner, RowId};
+use crate::engine::{Engine, Loaded, ReadDone, ReadFault, ReadId, Wanted};
+use crate::types::Instant;
+use crate::wire::client::Reason;
+use std::collections::BTreeMap;
+
+/// All waits, by their rows.
+#[derive(Debug, Default)]
+pub struct DiskWaits {
+    waits: BTreeMap<RowId, DiskWait>,
+    reads: BTreeMap<ReadId, RowId>,
+}
+
+/// One wait for some values.
+#[derive(Debug)]
+pub struct DiskWait {
+    /// Receives the outcome.
+    pub waiter: Owner,
+    /// The row that the outcome is addressed to; by default the wait's own.
+    pub row: Option<RowId>,
+    pub deadline: Instant,
+    /// A client waits, and no other row counts for it.
+    pub is_owed: bool,
+    loaded: Loaded,
+    reads: Vec<ReadId>,
+    /// Why a value that exists was not read.
+    refused: Option<Reason>,
+}
+
+impl DiskWait {
+    /// `loaded` has the values that earlier waits of the same step have read.
+    pub fn new(waiter: Owner, loaded: &Loaded, wanted: &[Wanted], deadline: Instant) -> Self {
+        let reads = wanted.iter().map(|wanted| wanted.read).collect();
+        Self { waiter, row: None, deadline, is_owed: false, loaded: loaded.clone(), reads, refused: None }
+    }
+
+    /// Addresses the outcome to a row that the waiter has already.
+    pub fn for_row(self, row: RowId) -> Self {
+        Self { row: Some(row), ..self }
+    }
+
+    /// Counts the wait among the rows that a client waits for.
+    pub fn owed(self) -> Self {
+        Self { is_owed: true, ..self }
+    }
+
+    /// The values, or why the waiter has to go on without them.
+    pub fn outcome(self, now: Instant) -> Result<Loaded, Reason> {
+        match self.refused {
+            Some(reason) if self.reads.is_empty() => Err(reason),
+            None if now < self.deadline => Ok(self.loaded),
+            Some(_) | None => Err(Reason::Expired),
+        }
+    }
+}
+
+impl DiskWaits {
+    pub fn insert(&mut self, id: RowId, wait: DiskWait) {
+        self.reads.extend(wait.reads.iter().map(|&read| (read, id)));
+        self.waits.insert(id, wait);
+    }
+
+    pub fn remove(&mut self, id: RowId) -> Option<DiskWait> {
+        let wait = self.waits.remove(&id)?;
+        for read in &wait.reads {
+            self.reads.remove(read);
+        }
+        Some(wait)
+    }
+
+    /// Passes a finished read to the engine. Returns the wait that it completes, if any.
+    pub fn on_read(&mut self, done: ReadDone, engine: &mut Engine) -> Option<RowId> {
+        let read = done.id;
+        // The engine's own reads, for compaction and scrub, give no value.
+        let (name, value) = engine.on_read(done)?;
+        let id = self.reads.remove(&read)?;
+        let wait = self.waits.get_mut(&id)?;
+        wait.reads.retain(|&awaited| awaited != read);
+        match value {
+            Ok(bytes) => {
+                wait.loaded.insert(name, bytes);
+            }
+            Err(ReadFault::Busy) => wait.refused = Some(Reason::Overloaded),
+            // Retrying this disk is no use; another owner's may work.
+            Err(ReadFault::Failed) => wait.refused = Some(Reason::NoQuorum),
+            // The engine has noted it, and will not ask for the value again.
+            Err(ReadFault::Missing | ReadFault::Damaged) => {}
+        }
+        wait.reads.is_empty().then_some(id)
+    }
+
+    /// The waiter of each wait.
+    pub fn waiters(&self) -> impl Iterator<Item = Owner> {
+        self.waits.values().map(|wait| wait.waiter)
+    }
+}

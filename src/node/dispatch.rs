@@ -1,0 +1,304 @@
+//! Passes each input to the room that handles it. Every kind of message that a node receives has its arm here.
+
+use super::base::Asker;
+use super::env::Env;
+use super::io::{Input, Lane, Output};
+use super::pending::{Event, Owner, RowId};
+use super::replica::PeerRead;
+use super::requests::ReplyTo;
+use super::upkeep::{compare_lists, compare_roots};
+use super::{Node, Stage};
+use crate::engine::{DiskEvent, Loaded};
+use crate::machine::Machine;
+use crate::mutant::Mutant;
+use crate::ring::Durability;
+use crate::types::{Instant, NodeId};
+use crate::wire::client::{ClientReply, ClientRequest, DataReply, DataRequest, Reason};
+use crate::wire::peer::{ClusterReply, PeerReply, PeerRequest, Refusal, TimeLeft};
+
+impl Node {
+    pub(super) fn dispatch(&mut self, input: Input) {
+        let (now, env) = (self.env.now(), &mut self.env);
+        match input {
+            Input::Opened { .. } if env.is_planted(Mutant::FirstIsFresh) => {}
+            Input::Opened { conn, sent_us } => env.traffic.freshness.opened(conn, now, sent_us),
+            Input::Client { conn, request, message } => self.on_client(Asker { conn, request }, message),
+            Input::Peer { conn, from, request, message } => {
+                let asker = Asker { conn, request };
+                if let Err(refusal) = self.on_peer(asker, from, message) {
+                    self.env.base.reply(asker, refusal);
+                }
+            }
+            Input::PeerReply { from, request, message } => self.on_peer_reply(from, request.into(), message),
+            Input::LinkUp { peer, lane } => self.on_link_up(peer, lane),
+            Input::LinkDown { peer, lane } => {
+                env.peers.set_link(peer, lane, false, now);
+                env.peers.schedule.check_soon(now);
+                self.route_to_all(|| Event::Lost(peer, lane));
+            }
+            Input::ManagerUp => self.on_manager_up(),
+            Input::ManagerDown => self.is_manager_up = false,
+            Input::Manager(message) => self.on_manager(message),
+            Input::Disk(event) => self.on_disk(event),
+            Input::Read(done) => {
+                if let Some(id) = env.base.disk_waits.on_read(done, &mut env.replica.engine) {
+                    self.end_disk_wait(id);
+                }
+            }
+            Input::TurnEnd { is_calm } => self.on_turn_end(is_calm),
+            Input::Tick => self.on_tick(),
+            Input::Stop => self.on_stop(),
+        }
+    }
+
+    fn on_client(&mut self, asker: Asker, message: ClientRequest) {
+        let error = |text: &str| ClientReply::Error(text.to_owned());
+        let message = match message {
+            ClientRequest::Data { time_left, request } => return self.admit(asker, time_left, request),
+            ClientRequest::Contact => self.contact(),
+            ClientRequest::Table { known } => self.table_since(known),
+            ClientRequest::Status => ClientReply::Status(self.cluster_status()),
+            ClientRequest::Dump { keyspace, prefix, after } => self.dump(&keyspace, &prefix, after),
+            ClientRequest::Transfers => ClientReply::Transfers(self.upkeep.transfers.status()),
+            ClientRequest::Heat => {
+                let (over_ms, sectors) = self.env.traffic.heat.lately(self.env.now());
+                ClientReply::Heat { over_ms, sectors }
+            }
+            ClientRequest::Figures { since } => ClientReply::Figures(Box::new(self.statistics(since))),
+            ClientRequest::Hints => ClientReply::Hints(self.hint_status()),
+            ClientRequest::Repair { begin, sector } => self.repair(begin, sector),
+            ClientRequest::Faults { drop_from } => self.faults.inject(self.env.me(), &drop_from),
+            ClientRequest::Dropped => self.faults.status(),
+            ClientRequest::Process => error("this node runs outside a server process"),
+            ClientRequest::Cluster(_) => {
+                error("only the manager changes the membership; name it with --manager")
+            }
+            ClientRequest::CreateKeyspace { .. } => {
+                error("keyspaces are made by the manager; this is a storage node")
+            }
+        };
+        self.env.base.out.push(Output::Reply { conn: asker.conn, request: asker.request, message });
+    }
+
+    /// Begins a client's read or write, unless it has waited too long in its socket.
+    fn admit(&mut self, asker: Asker, time_left: TimeLeft, request: DataRequest) {
+        let now = self.env.now();
+        let to = ReplyTo::Client { asker, asked_at: now };
+        let arrival = self.env.traffic.freshness.arrival(asker.conn, now, time_left);
+        if self.env.traffic.admission.refuses(arrival) {
+            return to.send(DataReply::refused(Reason::Overloaded), &mut self.env);
+        }
+        self.begin(to, request, arrival.deadline);
+    }
+
+    /// `deadline` is none if it has passed.
+    fn begin(&mut self, to: ReplyTo, request: DataRequest, deadline: Option<Instant>) {
+        let Some(deadline) = deadline else {
+            return to.send(DataReply::refused(Reason::Expired), &mut self.env);
+        };
+        self.requests.begin(to, request, deadline, &Loaded::new(), &mut self.env);
+        self.upkeep.anti_entropy.collect_gaps(&mut self.env);
+    }
+
+    fn on_peer(&mut self, asker: Asker, from: NodeId, message: PeerRequest) -> Result<(), Refusal> {
+        let now = self.env.now();
+        let Env { base, replica, peers, traffic } = &mut self.env;
+        let mut deadline_of = |time_left| traffic.freshness.deadline(asker.conn, now, time_left);
+        match message {
+            PeerRequest::Forward { time_left, begin_ms, request } => {
+                let deadline =
+                    deadline_of(TimeLeft { ttl_ms: begin_ms, ..time_left }).and(deadline_of(time_left));
+                self.begin(ReplyTo::Forwarder(asker), request, deadline);
+            }
+            PeerRequest::Store { time_left, place, fence, key, object, write, owed_to } => {
+                match (owed_to, deadline_of(time_left)) {
+                    // An owner stores however late: the coordinator keeps no debt, and anti-entropy costs far more.
+                    (None, _) => {
+                        if let Some(row) =
+                            replica.store(asker, (place, fence), (&key, &object), write, base)?
+                        {
+                            self.requests.note_other_attempt(row, &self.env);
+                        }
+                    }
+                    (Some(owed_to), Some(_)) => {
+                        replica.store_hint(asker, (place, fence), (key, object), owed_to, base)?
+                    }
+                    (Some(_), None) => log::debug!("a hint from node {from} came after its deadline"),
+                }
+            }
+            PeerRequest::Read { time_left, place, key, digest, kept, fence } => {
+                match deadline_of(time_left) {
+                    Some(deadline) => {
+                        let read =
+                            PeerRead { from: asker, place, key, digest, of_hints: kept, fence, deadline };
+                        replica.read(read, &Loaded::new(), base);
+                    }
+                    None => log::debug!("a read from node {from} came after its deadline"),
+                }
+            }
+            PeerRequest::Transfer { role, place, fence, entries } => {
+                replica.store_bulk(asker, (place, fence), &entries, role, base)?
+            }
+            PeerRequest::Doubt { place } => replica.inherit_doubt(asker, place, base)?,
+            PeerRequest::Settle { reap: false, places, .. } => {
+                replica.confirm_candidates(asker, &places, base)
+            }
+            PeerRequest::Settle { reap: true, fence, places } => {
+                replica.reap_candidates(asker, fence, &places, base)
+            }
+            PeerRequest::RaiseFence { round, step, fence, sectors } => {
+                let (reply, ticket) = replica.raise_fence(from, (round, step, fence), &sectors, base);
+                replica.reply_when_durable(asker, reply.into(), (ticket, Durability::Sync), base);
+            }
+            PeerRequest::Compare { places } => self.env.base.reply(asker, compare_roots(&places, &self.env)),
+            PeerRequest::List { place, leaves, listed } => {
+                self.env.base.reply(asker, compare_lists(place, &leaves, &listed, &self.env)?)
+            }
+            PeerRequest::Fetch { place, keys } => {
+                self.upkeep.fetches.serve(asker, place, &keys, &Loaded::new(), &mut self.env)
+            }
+            PeerRequest::Introduce { lives } => self.on_introduce(asker, from, &lives),
+            PeerRequest::Probe { epoch } => self.on_probe(asker, from, epoch),
+            PeerRequest::AskAfter { node } => {
+                base.reply(asker, ClusterReply::Heard { node, ms_ago: peers.heard_ms_ago(node, now) })
+            }
+            PeerRequest::Gossip { rumors } => self.on_gossip(asker, &rumors),
+            PeerRequest::FetchTable => self.send_table(asker, None),
+            PeerRequest::FetchChanges { since } => self.send_table(asker, Some(since)),
+            PeerRequest::PushTable(bytes) => self.on_table(&bytes),
+            PeerRequest::PushChanges(changes) => self.on_peer_changes(from, &changes),
+        }
+        Ok(())
+    }
+
+    fn on_peer_reply(&mut self, from: NodeId, id: RowId, reply: PeerReply) {
+        self.hear(from);
+        if let PeerReply::Cluster(reply) = reply {
+            return self.on_cluster_reply(from, reply);
+        }
+        if let PeerReply::Refused(refusal) = reply {
+            self.learn_from(from, refusal);
+        }
+        self.route(id, Event::Reply(from, reply));
+    }
+
+    fn on_cluster_reply(&mut self, from: NodeId, reply: ClusterReply) {
+        match reply {
+            ClusterReply::Introduced { lives, missed, is_sound } => {
+                self.on_introduced(from, &lives, missed, is_sound)
+            }
+            ClusterReply::Alive(heartbeat) => {
+                self.env.peers.note_heartbeat(from, heartbeat);
+                self.env.peers.compare_epoch(from, heartbeat.vitals.epoch, &mut self.env.base);
+            }
+            ClusterReply::Heard { node, ms_ago } => self.env.peers.told_of(node, ms_ago),
+            ClusterReply::Gossip { rumors } => self.hear_rumors(&rumors),
+            ClusterReply::Table(bytes) => self.on_table(&bytes),
+            ClusterReply::Changes(changes) => self.on_peer_changes(from, &changes),
+        }
+    }
+
+    /// Removes the cause of a refusal, if it is a table or a fence that one side lacks.
+    fn learn_from(&mut self, peer: NodeId, refusal: Refusal) {
+        let Env { base, replica, peers, .. } = &mut self.env;
+        match refusal {
+            Refusal::Fenced { fence, epoch } if epoch <= base.view.epoch() => {
+                replica.learn_fence(fence, base)
+            }
+            // The table comes before the fence: this node may no longer be a member.
+            Refusal::Stale(epoch) | Refusal::Behind(epoch) | Refusal::Fenced { epoch, .. } => {
+                peers.compare_epoch(peer, epoch, base)
+            }
+            Refusal::Overloaded | Refusal::Unreadable | Refusal::Full => {}
+        }
+    }
+
+    fn on_link_up(&mut self, peer: NodeId, lane: Lane) {
+        if self.env.peers.set_link(peer, lane, true, self.env.now()) {
+            match lane {
+                Lane::Foreground => self.env.introduce(peer),
+                Lane::Bulk => self.upkeep.transfers.stream(&mut self.env),
+            }
+        }
+    }
+
+    fn on_disk(&mut self, event: DiskEvent) {
+        self.env.replica.on_disk(event);
+        while let Some(id) = self.env.replica.release(&mut self.env.base) {
+            self.route(id, Event::Durable);
+        }
+        if self.env.base.view.became_durable(&self.env.replica.engine) {
+            self.upkeep.transfers.follow_table(&mut self.env);
+            self.end_if_evicted();
+            self.report();
+        }
+        self.upkeep.leftovers.on_disk(&mut self.env);
+    }
+
+    fn on_tick(&mut self) {
+        while let Some(id) = self.env.base.pending.pop_due(self.env.now()) {
+            self.route(id, Event::Due);
+        }
+        self.upkeep.transfers.tick(&mut self.env);
+        self.upkeep.leftovers.tick(&mut self.env);
+        if self.env.now() >= self.report_at {
+            self.report();
+        }
+        self.check_peers();
+        self.upkeep.anti_entropy.tick(&self.upkeep.transfers, &mut self.env);
+        self.upkeep.reaping.tick(&mut self.env);
+    }
+
+    fn on_turn_end(&mut self, is_calm: bool) {
+        let wake = self.deadline();
+        let Env { base, replica, traffic, .. } = &mut self.env;
+        traffic.freshness.turn_ended(base.now.mono, is_calm, wake);
+        if replica.engine.is_index_full() {
+            let text =
+                "the index has no room for more keys: run more storage nodes, each with a share of them";
+            return base.out.push(Output::Fatal(text.to_owned()));
+        }
+        traffic.admission.end_turn();
+        replica.end_turn(base);
+        if base.is_stopping && !replica.holds_acks() && base.pending.owed() == 0 {
+            if std::mem::replace(&mut self.stage, Stage::Closed) != Stage::Closed {
+                base.out.extend(replica.engine.close().map(Output::Disk));
+            }
+            base.out.push(Output::Stopped);
+        }
+    }
+
+    /// Passes an event to every row.
+    pub(super) fn route_to_all(&mut self, event: impl Fn() -> Event) {
+        for id in self.env.base.pending.ids() {
+            self.route(id, event());
+        }
+    }
+
+    /// Passes an event to its row's owner. A row that has ended has none, so a late reply changes nothing.
+    fn route(&mut self, id: RowId, event: Event) {
+        if let Some(owner) = self.env.base.pending.owner(id) {
+            self.deliver(owner, id, event);
+        }
+    }
+
+    fn deliver(&mut self, owner: Owner, id: RowId, event: Event) {
+        match owner {
+            Owner::Requests => {
+                self.requests.on(id, event, &mut self.env);
+                self.upkeep.anti_entropy.collect_gaps(&mut self.env);
+            }
+            Owner::Replica => self.env.replica.on(id, event, &mut self.env.base),
+            Owner::Upkeep(task) => self.upkeep.on(task, id, event, &mut self.env),
+            Owner::Disk if matches!(event, Event::Due) => self.end_disk_wait(id),
+            Owner::Disk => {}
+        }
+    }
+
+    fn end_disk_wait(&mut self, id: RowId) {
+        self.env.base.pending.end(id);
+        if let Some(wait) = self.env.base.disk_waits.remove(id) {
+            self.deliver(wait.waiter, wait.row.unwrap_or(id), Event::Loaded(wait.outcome(self.env.now())));
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! The environment of requests and of background work: everything of the node but these two rooms, which therefore
+//! cannot touch each other.
+
+use super::base::Base;
+use super::io::Lane;
+use super::peers::Peers;
+use super::replica::Replica;
+use super::traffic::Traffic;
+use crate::mutant::Mutant;
+use crate::ring::Table;
+use crate::types::{Instant, NodeId, SectorId};
+use crate::wire::peer::PeerRequest;
+use std::sync::Arc;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Env {
+    pub base: Base,
+    pub replica: Replica,
+    pub peers: Peers,
+    pub traffic: Traffic,
+}
+
+impl Env {
+    /// Names this node's incarnations to a peer.
+    pub fn introduce(&mut self, to: NodeId) {
+        let lives = self.replica.incarnations_for(to);
+        self.base.notify(to, Lane::Foreground, PeerRequest::Introduce { lives });
+    }
+
+    /// The monotonic time of the input being handled.
+    pub fn now(&self) -> Instant {
+        self.base.now.mono
+    }
+
+    pub fn me(&self) -> NodeId {
+        self.base.view.me()
+    }
+
+    pub fn table(&self) -> Option<&Arc<Table>> {
+        self.base.view.table()
+    }
+
+    pub fn is_planted(&self, mutant: Mutant) -> bool {
+        self.base.is_planted(mutant)
+    }
+
+    /// Whether a node is this one, or can be sent requests.
+    pub fn reaches(&self, node: NodeId) -> bool {
+        node == self.me() || self.peers.is_up(node, Lane::Foreground)
+    }
+
+    /// Whether a node is this one, or is expected to reply promptly.
+    pub fn trusts(&self, node: NodeId) -> bool {
+        node == self.me() || self.peers.is_trusted(node, self.now())
+    }
+
+    /// Time since a node was last heard.
+    pub fn silence_ms(&self, node: NodeId) -> u32 {
+        if node == self.me() { 0 } else { self.peers.heard_ms_ago(node, self.now()).unwrap_or(u32::MAX) }
+    }
+
+    /// The reachable peers that can stand in for absent owners of a sector, in order of preference.
+    pub fn fallbacks(&self, sector: SectorId) -> impl Iterator<Item = NodeId> {
+        let all = self.table().map(|table| table.fallbacks(sector)).unwrap_or_default();
+        all.into_iter().filter(|&node| node != self.me() && self.reaches(node))
+    }
+}

@@ -1,0 +1,46 @@
+//! The settings that a storage node is started with.
+
+use crate::mutant::Planted;
+
+/// How a node is started.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Where peers and clients reach it, `HOST:PORT`.
+    pub addr: String,
+    /// Failure domain; empty if none was given.
+    pub zone: String,
+    /// Share of the data relative to other members; 100 by default.
+    pub weight: u16,
+    /// Bytes of values kept in memory.
+    pub cache_bytes: usize,
+    /// A new node owns nothing until an operator admits it.
+    pub manual: bool,
+    /// When told to stop, the node first leaves the cluster.
+    pub leave_on_stop: bool,
+    /// Cap on the rate at which moving sectors are sent; 0 for no cap but the clients' latency.
+    pub transfer_bytes_per_second: u64,
+    /// Size at which a log segment is sealed and the next one begun.
+    pub segment_bytes: u64,
+    /// Rate at which the log is read back to find bit rot; 0 turns the scrub off.
+    pub scrub_bytes_per_second: u64,
+    /// Cap on the hints kept for each absent node.
+    pub hint_bytes_max: u64,
+    /// Pause between two rounds of anti-entropy; 0 turns the rounds off.
+    pub compare_every_ms: u64,
+    /// Least age at which a tombstone is reaped.
+    pub reap_after_ms: u64,
+    /// Least time between two removals of shards that have moved to other nodes.
+    pub drop_every_ms: u64,
+    /// Clients may have messages from and to peers dropped, for demonstrations.
+    pub allow_fault_injection: bool,
+    /// Garbage in the log that is not compacted while the disk has room.
+    pub garbage_bytes: u64,
+    /// Free disk space below which puts are refused.
+    pub disk_reserve_bytes: u64,
+    /// A fresh random number for each start. It names the incarnation, and a new data directory.
+    pub chance: u128,
+    /// Identifies the machine's boot. When it has changed, unsynced data may be gone.
+    pub boot_id: u64,
+    /// A planted bug, for the simulator.
+    pub planted: Planted,
+}

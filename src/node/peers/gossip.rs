@@ -1,0 +1,91 @@
+//! What nodes tell each other about the cluster: heartbeats, silent peers, and newer tables.
+//!
+//! Once a second a node raises the number of its heartbeat and exchanges all heartbeats that it knows with one random
+//! peer. Of two heartbeats of a node the higher number is the later. A silent peer whose number still rises elsewhere
+//! is cut off from here, not down. (Gossip after Demers et al., "Epidemic Algorithms for Replicated Database
+//! Maintenance", 1987; indirect probes after Das et al., "SWIM", 2002.)
+
+use super::Peers;
+use crate::limits::{GOSSIP_RUMORS_MAX, PEERS_ASKED};
+use crate::node::base::Base;
+use crate::node::io::Lane;
+use crate::types::{Actor, Epoch, NodeId};
+use crate::wire::peer::{Heartbeat, PeerRequest};
+use std::hash::Hasher;
+use twox_hash::XxHash3_64;
+
+impl Peers {
+    /// Raises this node's heartbeat, and sends all known heartbeats to a random peer.
+    pub fn gossip(&mut self, me: Actor, own: Heartbeat, base: &mut Base) {
+        self.beat = self.beat.saturating_add(1);
+        let chosen = self.draw(me, me.node, self.linked().count());
+        if let Some(to) = self.linked().nth(chosen) {
+            let rumors = self.rumors(me, Heartbeat { beat: self.beat, ..own });
+            base.notify(to, Lane::Foreground, PeerRequest::Gossip { rumors });
+        }
+    }
+
+    /// Takes the heartbeats that a peer passes on. If some name a newer table, one of those nodes is asked for it.
+    pub fn hear_rumors(&mut self, rumors: &[(NodeId, Heartbeat)], base: &mut Base) {
+        let mut newest = None;
+        for &(node, heartbeat) in rumors {
+            if self.note_heartbeat(node, heartbeat) {
+                self.told_of(node, Some(0));
+                newest = newest.max(Some((heartbeat.vitals.epoch, node)));
+            }
+        }
+        if let Some((epoch, node)) = newest.filter(|newest| newest.0 > base.view.epoch()) {
+            self.compare_epoch(node, epoch, base);
+        }
+    }
+
+    /// The number of this node's heartbeat.
+    pub fn beat(&self) -> u32 {
+        self.beat
+    }
+
+    /// The known heartbeats, this node's first. In a large cluster it is a different sample with each beat.
+    pub fn rumors(&self, me: Actor, own: Heartbeat) -> Vec<(NodeId, Heartbeat)> {
+        let mut known: Vec<_> = self.all().map(|node| (node, self.heartbeat(node))).collect();
+        let first = self.draw(me, NodeId(0), known.len());
+        known.rotate_left(first);
+        let others = known.into_iter().filter(|entry| entry.1.beat > 0);
+        std::iter::once((me.node, own)).chain(others).take(GOSSIP_RUMORS_MAX).collect()
+    }
+
+    /// Asks a few other nodes when they last heard a peer that is silent here.
+    pub fn ask_after(&self, me: Actor, silent: NodeId, base: &mut Base) {
+        let is_well = |&other: &NodeId| other != silent && self.is_well(other, Lane::Foreground);
+        let mut others: Vec<NodeId> = self.all().filter(is_well).collect();
+        let first = self.draw(me, silent, others.len());
+        others.rotate_left(first);
+        for to in others.into_iter().take(PEERS_ASKED) {
+            base.notify(to, Lane::Foreground, PeerRequest::AskAfter { node: silent });
+        }
+    }
+
+    /// A peer has the table of this epoch. Fetches it if it is newer than ours, and pushes ours if it is older.
+    pub fn compare_epoch(&self, peer: NodeId, epoch: Epoch, base: &mut Base) {
+        let Some(ours) = base.view.adopted() else { return };
+        if !self.has_link(peer, Lane::Foreground) || epoch == ours.table.epoch {
+            return;
+        }
+        let message = if epoch > ours.table.epoch {
+            PeerRequest::FetchChanges { since: ours.table.epoch }
+        } else if let Some(changes) = ours.changes(epoch) {
+            PeerRequest::PushChanges(changes)
+        } else {
+            PeerRequest::PushTable(ours.bytes.clone())
+        };
+        base.notify(peer, Lane::Foreground, message);
+    }
+
+    /// A pseudo-random number below `count` that differs by node, beat and `salt`.
+    fn draw(&self, me: Actor, salt: NodeId, count: usize) -> usize {
+        let mut hasher = XxHash3_64::with_seed(u64::from(self.beat));
+        hasher.write_u32(me.node.0);
+        hasher.write_u32(me.incarnation.0);
+        hasher.write_u32(salt.0);
+        hasher.finish().checked_rem(count as u64).unwrap_or(0) as usize
+    }
+}

@@ -1,0 +1,249 @@
+//! The fence: which copies on their way may still be merged, and a member's part in raising it.
+//!
+//! ```text
+//! round of a leader      Adopt --> what is read from now on is marked with the new fence
+//! (reaping)              Enforce --> what was read before it is refused
+//! ```
+//! Whatever carries an object from node to node says under which fence it was read. Once every member
+//! has adopted a fence while it kept nothing for others, has ended what it began before, and refuses
+//! what is older, no copy read before the round is left anywhere but with the owners. On that alone
+//! rests that a tombstone may go (`docs/protocol.md`, "Tombstones and fences"). One fence serves the whole cluster,
+//! since a round needs every member anyway.
+//!
+//! A node that is told by one that enforces a fence that its own is older was no member when that
+//! fence was raised, for each of them had adopted it durably before any enforced it. It joined later,
+//! what it has was read behind the fence, and it may adopt it at once.
+
+use super::Replica;
+use crate::engine::{FileName, Storage, Ticket};
+use crate::limits::FENCE_STEP_MAX;
+use crate::mutant::Mutant;
+use crate::node::base::Base;
+use crate::node::view::View;
+use crate::types::{Epoch, Fence, NodeId, SectorId, Stamp};
+use crate::wire::codec::{DecodeError, Reader, Writer};
+use crate::wire::peer::{FenceStep, ReapReply, Refusal, RoundId};
+use bytes::Bytes;
+
+const MAGIC: u64 = u64::from_le_bytes(*b"GTSFEN01");
+
+/// The fences of a node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct Fences {
+    /// What is read here is marked with this one.
+    adopted: Fence,
+    /// What was read before this one is refused here.
+    enforced: Fence,
+    /// The table's epoch when that was raised.
+    epoch: Epoch,
+    /// The highest stamp of what has been let go of here: a new write of a key of which nothing is held
+    /// goes above it, as it would above the tombstone, which another owner may still have.
+    reaped_stamp: Stamp,
+    /// The round in which `adopted` was; unknown after a restart.
+    round: RoundId,
+    /// When all of this is durable.
+    ticket: Ticket,
+}
+
+impl Fences {
+    /// Reads the file of a data directory.
+    ///
+    /// # Errors
+    /// In words: it is damaged, or the disk fails.
+    pub(super) fn read(storage: &mut impl Storage) -> Result<Self, String> {
+        let read = storage.read(FileName::Fence).map_err(|error| format!("the fence file: {error}"))?;
+        let Some(bytes) = read else { return Ok(Self::default()) };
+        Self::decode(&bytes).map_err(|error| {
+            format!(
+                "the fence file is damaged ({error}): which copies are too old to be merged is not known, and \
+                 deleted values could come back. Move the directory away, and start with an empty one to join \
+                 as a new node; the other owners have copies of what was here, and gtstore-storage --dump DIR \
+                 prints it"
+            )
+        })
+    }
+
+    pub(super) fn raise_stamp(&mut self, stamp: Stamp) {
+        self.reaped_stamp = self.reaped_stamp.max(stamp);
+    }
+
+    /// What is taken in now may have been read before the fence that was adopted last: the round in
+    /// which that was comes to nothing here.
+    pub(super) fn void_round(&mut self) {
+        self.round = RoundId::default();
+    }
+
+    /// Whether a fence may be the next: one bad number must not use them all up. A node that has never
+    /// had one joins where the others are.
+    fn is_near(&self, fence: Fence) -> bool {
+        let is_first = self.adopted == Fence::default();
+        fence > self.adopted && (is_first || fence.0 - self.adopted.0 <= FENCE_STEP_MAX)
+    }
+
+    /// Whether what was read before a fence is refused here.
+    pub(super) fn enforces(&self, fence: Fence) -> bool {
+        self.enforced >= fence
+    }
+
+    fn encode(&self) -> Bytes {
+        let mut out = Writer::default();
+        out.u64(MAGIC);
+        out.u32(self.adopted.0);
+        out.u32(self.enforced.0);
+        out.u64(self.epoch.0);
+        out.u64(self.reaped_stamp.0);
+        let body = out.into_bytes();
+        let mut out = Writer::default();
+        out.raw(&body);
+        out.u32(crc32c::crc32c(&body));
+        out.into_bytes()
+    }
+
+    /// The content of the file.
+    ///
+    /// # Errors
+    /// It is damaged or of another format.
+    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new(bytes.clone());
+        if reader.u64()? != MAGIC {
+            return Err(DecodeError::Invalid("fence format"));
+        }
+        let (adopted, enforced) = (Fence(reader.u32()?), Fence(reader.u32()?));
+        let (epoch, reaped_stamp) = (Epoch(reader.u64()?), Stamp(reader.u64()?));
+        let fences = Self { adopted, enforced, epoch, reaped_stamp, ..Self::default() };
+        let checked = bytes.len().saturating_sub(4);
+        if reader.u32()? != crc32c::crc32c(bytes.get(..checked).unwrap_or_default()) {
+            return Err(DecodeError::Invalid("fence checksum"));
+        }
+        reader.finish()?;
+        Ok(fences)
+    }
+}
+
+/// Why bytes are no fence file, if they are none.
+#[must_use]
+pub fn fence_fault(bytes: &Bytes) -> Option<DecodeError> {
+    Fences::decode(bytes).err()
+}
+
+impl Replica {
+    /// The fence that objects read now are marked with.
+    pub fn fence(&self) -> Fence {
+        self.fences.adopted
+    }
+
+    /// The highest stamp that was reaped here. A write of a key that is not held is stamped above it.
+    pub fn reaped_stamp(&self) -> Stamp {
+        self.fences.reaped_stamp
+    }
+
+    /// Checks that an object read under this fence may be merged.
+    pub fn check_fence(&self, fence: Fence) -> Result<(), Refusal> {
+        let Fences { enforced, epoch, .. } = self.fences;
+        if fence < enforced && !self.planted.is(Mutant::AcceptOldFence) {
+            return Err(Refusal::Fenced { fence: enforced, epoch });
+        }
+        Ok(())
+    }
+
+    /// Adopts a newer fence that a peer enforces. The table must be at least as new as that fence.
+    pub fn learn_fence(&mut self, fence: Fence, base: &mut Base) {
+        let me = base.view.me();
+        let is_member = base.view.table().is_some_and(|table| table.present().any(|(node, _)| node == me));
+        if self.fences.is_near(fence) && is_member {
+            (self.fences.adopted, self.fences.round) = (fence, RoundId::default());
+            self.store_fences(base);
+        }
+    }
+
+    /// Takes a member's step in a round. The reply must wait until the ticket is durable.
+    pub fn raise_fence(
+        &mut self,
+        from: NodeId,
+        (round, step, fence): (RoundId, FenceStep, Fence),
+        sectors: &[SectorId],
+        base: &mut Base,
+    ) -> (ReapReply, Ticket) {
+        let done = base.view.durable_table().is_some_and(|table| table.epoch == round.epoch)
+            && from == round.leader
+            && match step {
+                FenceStep::Adopt => self.adopt_fence(round, fence, base),
+                FenceStep::Enforce => self.enforce_fence(round, fence, base),
+            };
+        let is_stray = |&sector: &SectorId| done && self.has_stray_copy(sector, &base.view);
+        let strange = sectors.iter().copied().filter(is_stray).collect();
+        // Of two rounds for the same fence the second is sent a higher one, which ends it.
+        let is_taken = fence == self.fences.adopted && round != self.fences.round;
+        let adopted = Fence(self.fences.adopted.0.saturating_add(u32::from(is_taken)));
+        (ReapReply::FenceRaised { done, fence: adopted, strange }, self.fences.ticket)
+    }
+
+    /// Writes the fence file. With the ticket all earlier writes to the log are durable, too.
+    pub fn store_fences(&mut self, base: &mut Base) -> Ticket {
+        self.fences.ticket = self.replace_file(FileName::Fence, self.fences.encode(), base);
+        self.fences.ticket
+    }
+
+    /// Returns whether no object read before the fence is left here.
+    fn adopt_fence(&mut self, round: RoundId, fence: Fence, base: &mut Base) -> bool {
+        if (fence, round) != (self.fences.adopted, self.fences.round) {
+            let has_hints = self.has_hinted_copies() && !self.planted.is(Mutant::ReapWithHints);
+            if !self.fences.is_near(fence) || has_hints {
+                return false;
+            }
+            (self.fences.adopted, self.fences.round) = (fence, round);
+            // This also makes the removal of delivered hints durable.
+            self.store_fences(base);
+        }
+        !has_rows_before(fence, base)
+    }
+
+    fn enforce_fence(&mut self, round: RoundId, fence: Fence, base: &mut Base) -> bool {
+        if (fence, round) != (self.fences.adopted, self.fences.round) || has_rows_before(fence, base) {
+            return false;
+        }
+        if self.fences.enforced < fence {
+            (self.fences.enforced, self.fences.epoch) = (fence, round.epoch);
+            self.store_fences(base);
+        }
+        true
+    }
+
+    /// Whether this node has data of a sector that anti-entropy does not compare: it is no owner, or its copy is
+    /// incomplete.
+    fn has_stray_copy(&self, sector: SectorId, view: &View) -> bool {
+        let keyspaces = view.table().into_iter().flat_map(|table| table.keyspaces.keys());
+        keyspaces.map(|&keyspace| (keyspace, sector)).any(|shard| {
+            self.is_incomplete(shard) || (!view.owns(shard) && self.engine.walk(shard, None).next().is_some())
+        })
+    }
+}
+
+/// Whether a request in flight holds objects that were read before a fence.
+fn has_rows_before(fence: Fence, base: &Base) -> bool {
+    !base.is_planted(Mutant::ReapWithOldRows)
+        && base.pending.oldest_fence().is_some_and(|oldest| oldest < fence)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_fence_is_never_taken_for_another() {
+        let fences = Fences {
+            adopted: Fence(7),
+            enforced: Fence(6),
+            epoch: Epoch(9),
+            reaped_stamp: Stamp(8),
+            ..Fences::default()
+        };
+        let bytes = fences.encode();
+        assert_eq!(Fences::decode(&bytes), Ok(fences));
+        for bit in 0..bytes.len() * 8 {
+            let mut flipped = bytes.to_vec();
+            flipped[bit / 8] ^= 1 << (bit % 8);
+            assert!(fence_fault(&Bytes::from(flipped)).is_some(), "bit {bit}");
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! The account of hints: how many are kept for each node, and what became of the others.
+
+use crate::engine::{Kind, Outline};
+use crate::limits::HINT_OVERHEAD_BYTES;
+use crate::types::{NodeId, Shard};
+use std::collections::BTreeMap;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Ledger {
+    owed: BTreeMap<NodeId, Owed>,
+    in_engine: (u64, u64),
+    /// Shards of other owners that lack a write whose debt had no room, until anti-entropy takes them over.
+    pub unhinted: Vec<(NodeId, Shard)>,
+}
+
+/// The hints for one node. The last three are counted since this process started.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Owed {
+    /// Hints kept now.
+    pub hints: u64,
+    /// Their bytes, as counted against the cap.
+    pub bytes: u64,
+    /// Keys that needed a hint, those found at start included. Each is kept, delivered or dropped.
+    pub missed: u64,
+    /// Hints that arrived, or for which no receiver or object was left.
+    pub delivered: u64,
+    /// Hints that had no room, or became unreadable.
+    pub dropped: u64,
+}
+
+/// What one hint counts for: against the cap, and in the engine's keys and bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Weight {
+    counted: u64,
+    keys: u64,
+    bytes: u64,
+}
+
+impl Owed {
+    /// Whether every hint is accounted for.
+    pub fn adds_up(self) -> bool {
+        self.missed == self.hints + self.delivered + self.dropped
+    }
+}
+
+impl Weight {
+    pub(super) fn of(name: &[u8], hint: &Outline) -> Self {
+        let kinds = || hint.siblings().iter().map(|sibling| sibling.content.kind);
+        let bytes = (name.len() + kinds().map(Kind::value_bytes).sum::<usize>()) as u64;
+        let keys = u64::from(kinds().any(|kind| matches!(kind, Kind::Value(_))));
+        let counted = HINT_OVERHEAD_BYTES + bytes + 16 * hint.context().entries().len() as u64;
+        Self { counted, keys, bytes }
+    }
+}
+
+impl Ledger {
+    /// Whether a hint of `bytes` fits under the cap. One that does not is counted as dropped.
+    pub(super) fn admit(&mut self, node: NodeId, bytes: u64, bytes_max: u64) -> bool {
+        let owed = self.owed.entry(node).or_default();
+        if owed.bytes.saturating_add(bytes) <= bytes_max {
+            return true;
+        }
+        if owed.dropped == 0 {
+            log::warn!(
+                "there is no room for more hints for node {node} ({} bytes are kept): what it misses \
+                 from now on it gets when its copies are compared with those of other owners",
+                owed.bytes
+            );
+        }
+        owed.missed += 1;
+        owed.dropped += 1;
+        false
+    }
+
+    pub(super) fn note_delivered(&mut self, node: NodeId) {
+        self.owed.entry(node).or_default().delivered += 1;
+    }
+
+    pub(super) fn note_dropped(&mut self, node: NodeId) {
+        self.owed.entry(node).or_default().dropped += 1;
+    }
+
+    /// A hint was added, changed or removed.
+    pub(super) fn recount(&mut self, node: NodeId, before: Option<Weight>, after: Option<Weight>) {
+        let owed = self.owed.entry(node).or_default();
+        owed.missed += u64::from(before.is_none() && after.is_some());
+        owed.hints = owed.hints + u64::from(after.is_some()) - u64::from(before.is_some());
+        let (before, after) = (before.unwrap_or_default(), after.unwrap_or_default());
+        owed.bytes = owed.bytes + after.counted - before.counted;
+        self.in_engine.0 = self.in_engine.0 + after.keys - before.keys;
+        self.in_engine.1 = self.in_engine.1 + after.bytes - before.bytes;
+        // Compaction empties expired values without notice, so the sums can be too high. Reset them when possible.
+        if owed.hints == 0 {
+            owed.bytes = 0;
+        }
+        if self.owed.values().all(|owed| owed.hints == 0) {
+            self.in_engine = (0, 0);
+        }
+    }
+
+    pub fn of(&self, node: NodeId) -> Owed {
+        self.owed.get(&node).copied().unwrap_or_default()
+    }
+
+    /// The nodes for which hints are kept.
+    pub fn targets(&self) -> impl Iterator<Item = NodeId> {
+        self.all().filter(|entry| entry.1.hints > 0).map(|entry| entry.0)
+    }
+
+    /// Every node that needed a hint since the start, in id order.
+    pub fn all(&self) -> impl Iterator<Item = (NodeId, Owed)> {
+        self.owed.iter().map(|(&node, &owed)| (node, owed))
+    }
+
+    /// The bytes of all hints.
+    pub fn bytes(&self) -> u64 {
+        self.owed.values().map(|owed| owed.bytes).sum()
+    }
+
+    /// How many of the engine's keys and bytes are hints.
+    pub fn in_engine(&self) -> (u64, u64) {
+        self.in_engine
+    }
+}

@@ -1,0 +1,262 @@
+//! This node's copy of the data: the engine, the other files of its directory, and what they may be trusted for.
+//!
+//! | file | owns |
+//! |---|---|
+//! | [`store`], [`read`] | serving a peer's writes and reads |
+//! | [`sync_gate`] | acknowledgements that wait for the disk |
+//! | [`recent`] | the names of recent writes, so that a retry is applied once |
+//! | [`hints`], [`ledger`] | writes kept for absent owners |
+//! | [`space`] | refusing writes before the disk is full |
+//! | [`trust`] | shards that are damaged, outdated, or may lack writes |
+//! | [`fences`], [`reap`] | a member's part in reaping tombstones |
+//!
+//! The replica replies to peers and never asks them anything. It acknowledges a write only through the sync gate.
+
+mod fences;
+mod hints;
+mod ledger;
+mod read;
+mod reap;
+mod recent;
+mod space;
+mod store;
+mod sync_gate;
+mod trust;
+
+pub use fences::fence_fault;
+pub use hints::{FIRST_COPY_SHELF, FIRST_SHELF, HintKind, is_accounted_for, kind_of, split_name};
+pub use ledger::Owed;
+pub use read::PeerRead;
+pub use reap::is_dead;
+pub use recent::WriteName;
+
+use super::base::{Asker, Base};
+use super::identity::Identity;
+use super::io::Output;
+use super::options::Options;
+use super::pending::RowId;
+use crate::clock::HybridClock;
+use crate::engine::{Damage, DiskEvent, Engine, EngineSettings, FileName, Recovered, Storage, Ticket};
+use crate::mutant::{Mutant, Planted};
+use crate::ring::Durability;
+use crate::types::{Dot, KeyspaceId, Shard};
+use crate::version::{Object, VersionVector, key_mark};
+use crate::wire::peer::PeerReply;
+use bytes::Bytes;
+use fences::Fences;
+use ledger::Ledger;
+use reap::Expiries;
+use recent::RecentWrites;
+use space::Space;
+use std::collections::BTreeMap;
+use sync_gate::SyncGate;
+use trust::Trust;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Replica {
+    pub engine: Engine,
+    pub identity: Identity,
+    pub clock: HybridClock,
+    pub recent: RecentWrites,
+    pub ledger: Ledger,
+    pub trust: Trust,
+    /// The disk request that last wrote `identity`.
+    identity_ticket: Ticket,
+    /// The identity of the next incarnation, while it is being written. Writing `identity` meanwhile would undo it.
+    next_identity: Option<(Identity, Ticket)>,
+    /// The sequence number of the last dot made by this process.
+    seq: u64,
+    gate: SyncGate<Ack>,
+    space: Space,
+    fences: Fences,
+    expiries: Expiries,
+    /// Peers' reads that wait for the disk.
+    reads: BTreeMap<RowId, PeerRead>,
+    planted: Planted,
+}
+
+/// What waits at the sync gate.
+#[derive(Debug)]
+enum Ack {
+    /// A row of this node, for its local write.
+    Own(RowId),
+    /// A reply to a peer.
+    Peer(Asker, PeerReply),
+}
+
+impl Replica {
+    /// Opens a data directory: begins a new incarnation durably, and recovers the log.
+    pub fn open(storage: &mut impl Storage, options: &Options) -> Result<Self, String> {
+        let mut raised = Identity::raise(storage, options.chance, options.boot_id, options.planted)?;
+        let settings = EngineSettings {
+            cache_bytes: options.cache_bytes,
+            garbage_bytes: options.garbage_bytes,
+            reserve_bytes: options.disk_reserve_bytes,
+            segment_bytes: options.segment_bytes,
+            reap_after_ms: options.reap_after_ms,
+            segment_salt: raised.identity.disk_uuid.0 as u64,
+            scrub_bytes_per_second: options.scrub_bytes_per_second,
+            planted: options.planted,
+        };
+        let (engine, found) = Engine::open(storage, settings).map_err(|error| error.to_string())?;
+        raised.log_read(storage, options.boot_id, (found.next_position, found.cut_bytes == 0))?;
+        log_recovery(&found, engine.unsettled_damage());
+        Ok(Self {
+            engine,
+            trust: Trust::new(&raised),
+            identity: raised.identity,
+            clock: HybridClock::default(),
+            recent: RecentWrites::default(),
+            ledger: Ledger::default(),
+            identity_ticket: Ticket::default(),
+            next_identity: None,
+            seq: 0,
+            gate: SyncGate::default(),
+            space: Space::new(options.disk_reserve_bytes),
+            fences: Fences::read(storage)?,
+            expiries: Expiries::default(),
+            reads: BTreeMap::new(),
+            planted: options.planted,
+        })
+    }
+
+    /// Names a new write. The dot is above all that the held object and the client's context claim of this actor: a
+    /// forged context could otherwise cover writes not made yet. Such a claim affects only its own key.
+    pub fn next_dot(&mut self, held: &VersionVector, seen: &VersionVector) -> Dot {
+        let actor = self.identity.actor();
+        self.seq += 1;
+        let claimed = held.seq_of(actor).max(seen.seq_of(actor));
+        Dot { actor, seq: self.seq.max(claimed.saturating_add(1)) }
+    }
+
+    /// Returns whether a row's local write is durable already. If it is not, the row gets an event once it is.
+    pub fn await_durable(&mut self, row: RowId, ticket: Ticket, durability: Durability, base: &Base) -> bool {
+        self.hold(Ack::Own(row), ticket, durability, base).is_some()
+    }
+
+    /// Replies to a peer once a write is durable.
+    pub fn reply_when_durable(
+        &mut self,
+        to: Asker,
+        reply: PeerReply,
+        (ticket, durability): (Ticket, Durability),
+        base: &mut Base,
+    ) {
+        if let Some(Ack::Peer(to, reply)) = self.hold(Ack::Peer(to, reply), ticket, durability, base) {
+            base.reply(to, reply);
+        }
+    }
+
+    pub fn on_disk(&mut self, event: DiskEvent) {
+        self.engine.on_disk(event);
+        self.space.on_disk(event);
+    }
+
+    /// Sends the replies whose writes have become durable, up to the next row whose write has, which it returns.
+    pub fn release(&mut self, base: &mut Base) -> Option<RowId> {
+        loop {
+            match self.gate.release(&self.engine)? {
+                Ack::Own(row) => return Some(row),
+                Ack::Peer(to, reply) => base.reply(to, reply),
+            }
+        }
+    }
+
+    /// Lets the engine do its background work, and hands the turn's records to the disk as one write.
+    pub fn end_turn(&mut self, base: &mut Base) {
+        self.engine.work(base.now);
+        base.out.extend(self.engine.take_batch().map(Output::Disk));
+        base.out.extend(self.engine.take_requests().map(Output::Disk));
+        base.out.extend(self.engine.take_reads().map(Output::Read));
+    }
+
+    /// Replaces a file of the directory, ordered behind all records logged so far.
+    pub fn replace_file(&mut self, name: FileName, bytes: Bytes, base: &mut Base) -> Ticket {
+        base.out.extend(self.engine.take_batch().map(Output::Disk));
+        base.out.push(Output::Disk(self.engine.replace(name, bytes)));
+        self.engine.last_request()
+    }
+
+    pub fn store_identity(&mut self, base: &mut Base) {
+        self.identity_ticket = self.replace_file(FileName::Identity, self.identity.encode(), base);
+    }
+
+    /// Writes the identity of a new incarnation, which begins once that is durable.
+    pub fn prepare_incarnation(&mut self, base: &mut Base) {
+        let mut identity = self.identity.clone();
+        identity.begin_life(base.options.chance);
+        let ticket = self.replace_file(FileName::Identity, identity.encode(), base);
+        self.next_identity = Some((identity, ticket));
+    }
+
+    /// Begins the prepared incarnation if its identity is durable. Returns whether it did.
+    pub fn begin_incarnation(&mut self) -> bool {
+        let next = self.next_identity.take_if(|next| self.engine.is_durable(next.1, Durability::Sync));
+        next.map(|(identity, _)| self.identity = identity).is_some()
+    }
+
+    /// Removes shards that other nodes own now.
+    pub fn drop_shards(&mut self, shards: &[Shard]) {
+        shards.iter().for_each(|&shard| self.engine.drop_shelf(shard));
+        // The present round must not take them for gone before that is durable.
+        self.fences.void_round();
+    }
+
+    /// Whether an acknowledgement waits for the disk.
+    pub fn holds_acks(&self) -> bool {
+        !self.gate.is_empty()
+    }
+
+    /// The digest by which owners tell whether they hold the same object.
+    pub fn digest<C: Clone>(&self, object: &Object<C>, key: &[u8]) -> u64 {
+        match self.planted.is(Mutant::EqualOnFirstActor) {
+            true => object.digest_of_first_actor(key),
+            false => object.digest(key),
+        }
+    }
+
+    /// The mark that binds a context to its key and to this cluster.
+    pub fn key_mark(&self, keyspace: KeyspaceId, key: &[u8]) -> u32 {
+        key_mark(self.identity.cluster_id, keyspace, key)
+    }
+
+    /// Holds an acknowledgement until its write is durable, or gives it back if it is.
+    ///
+    /// A write to a `memory` keyspace waits for the table to be durable. After a restart the node doubts the shards
+    /// that its stored table names; with an older table it would take an empty shard for complete.
+    fn hold(&mut self, ack: Ack, ticket: Ticket, durability: Durability, base: &Base) -> Option<Ack> {
+        let durability =
+            if self.planted.is(Mutant::AckBeforeDurable) { Durability::Memory } else { durability };
+        let (ticket, durability) = match base.view.adopted() {
+            // A replaced file is durable as soon as it is written.
+            Some(table) if durability == Durability::Memory => (table.ticket, Durability::Os),
+            Some(_) | None => (ticket, durability),
+        };
+        self.gate.hold(&self.engine, ticket, durability, ack)
+    }
+}
+
+/// What recovery found, for the operator.
+fn log_recovery(found: &Recovered, unsettled: &[Damage]) {
+    log::info!("read {} log records back", found.records);
+    if found.cut_bytes > 0 {
+        log::warn!("cut {} bytes of a torn tail off the log; none had been synced", found.cut_bytes);
+    }
+    if found.damage.len() > unsettled.len() {
+        log::info!("the log has damage that was dealt with in an earlier life");
+    }
+    for damage in unsettled {
+        let what = match damage.place {
+            Some((keyspace, sector)) => format!("sector {sector} of keyspace {} is", keyspace.0),
+            None => "nobody can say whose data it was: all sectors are".to_owned(),
+        };
+        log::error!(
+            "the log is damaged: {} in {} at log position {}; {what} in quarantine: other owners serve what \
+             this node does not, until they have filled it again",
+            damage.what,
+            FileName::Segment(damage.segment).to_text(),
+            damage.position
+        );
+    }
+}

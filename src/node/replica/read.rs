@@ -1,0 +1,97 @@
+//! Serves a coordinator's read: from this node's own copy, or, as a fallback, from its hints.
+
+use super::Replica;
+use crate::engine::{Fetched, Loaded, Wanted};
+use crate::node::base::{Asker, Base};
+use crate::node::disk_wait::DiskWait;
+use crate::node::pending::{Event, Owner, RowId};
+use crate::types::{Fence, Instant, Key};
+use crate::wire::peer::{Place, ReadReply, Refusal};
+
+/// A peer's read of one key.
+#[derive(Debug)]
+pub struct PeerRead {
+    pub from: Asker,
+    pub place: Place,
+    pub key: Key,
+    /// The digest of the coordinator's copy. An equal object is not sent.
+    pub digest: Option<u64>,
+    /// This node is asked as a fallback.
+    pub of_hints: bool,
+    /// The fence under which the coordinator will pass the object on.
+    pub fence: Fence,
+    pub deadline: Instant,
+}
+
+enum Found {
+    Reply(ReadReply),
+    OnDisk(Vec<Wanted>),
+}
+
+impl Replica {
+    /// Replies to a read, at once or when its values have come from the disk.
+    pub fn read(&mut self, read: PeerRead, loaded: &Loaded, base: &mut Base) {
+        let found = match read.of_hints {
+            true => self.find_hinted(&read, loaded, base),
+            false => self.find_own(&read, loaded, base),
+        };
+        match found {
+            Ok(Found::Reply(reply)) => base.reply(read.from, reply),
+            Ok(Found::OnDisk(_)) if base.pending.is_full() => base.reply(read.from, Refusal::Overloaded),
+            Ok(Found::OnDisk(wanted)) => {
+                let id = base.wait_for_disk(DiskWait::new(Owner::Replica, loaded, &wanted, read.deadline));
+                // The key must not pin the receive buffer.
+                self.reads.insert(id, PeerRead { key: Key::copy_from_slice(&read.key), ..read });
+            }
+            Err(refusal) => base.reply(read.from, refusal),
+        }
+    }
+
+    /// Resumes a read that waited for the disk.
+    pub fn on(&mut self, id: RowId, event: Event, base: &mut Base) {
+        let Event::Loaded(loaded) = event else { return };
+        let Some(read) = self.reads.remove(&id) else { return };
+        match loaded {
+            Ok(loaded) => self.read(read, &loaded, base),
+            // Not `Unreadable`: the copy needs no repair.
+            Err(_) => base.reply(read.from, Refusal::Overloaded),
+        }
+    }
+
+    fn find_own(&mut self, read: &PeerRead, loaded: &Loaded, base: &Base) -> Result<Found, Refusal> {
+        let durability = base.view.check_owner(read.place, Some(&read.key))?;
+        let shard = read.place.shard();
+        if self.withholds(shard) {
+            return Err(Refusal::Unreadable);
+        }
+        let Some(outline) = self.engine.outline(shard, &read.key) else {
+            return Ok(Found::Reply(ReadReply::Absent { vouched: self.vouches(shard, durability) }));
+        };
+        if outline.siblings().iter().any(|sibling| sibling.is_lost(base.now.wall)) {
+            // Even if the digests are equal, so that the coordinator sends the missing value.
+            return Err(Refusal::Unreadable);
+        }
+        if read.digest == Some(self.digest(&outline, &read.key)) {
+            return Ok(Found::Reply(ReadReply::Same));
+        }
+        match self.engine.read(shard, &read.key, |_| true, loaded) {
+            Fetched::Whole(object) => Ok(Found::Reply(ReadReply::Held(object))),
+            Fetched::OnDisk(wanted) => Ok(Found::OnDisk(wanted)),
+            Fetched::Absent | Fetched::Unreadable => Err(Refusal::Unreadable),
+        }
+    }
+
+    fn find_hinted(&mut self, read: &PeerRead, loaded: &Loaded, base: &Base) -> Result<Found, Refusal> {
+        if read.fence > self.fence() {
+            // The hints may have been read before that fence.
+            return Err(Refusal::Overloaded);
+        }
+        base.view.check_place(read.place, Some(&read.key))?;
+        Ok(match self.read_hints(read.place.shard(), &read.key, loaded) {
+            Fetched::Whole(object) => Found::Reply(ReadReply::Held(object)),
+            Fetched::OnDisk(wanted) => Found::OnDisk(wanted),
+            // A fallback does not know what the owners hold.
+            Fetched::Absent | Fetched::Unreadable => Found::Reply(ReadReply::Absent { vouched: false }),
+        })
+    }
+}

@@ -1,0 +1,268 @@
+//! How far this node's shards can be trusted. Anti-entropy heals all three states by comparing with the other owners.
+//!
+//! | state | cause | serves reads | takes writes | vouches for "not found" |
+//! |---|---|---|---|---|
+//! | in doubt | writes may be lost: a restart (`memory`), power loss or failed sync (`os`) | yes | yes | no |
+//! | quarantined | the log is damaged | no | yes | no |
+//! | outdated | the directory was restored from a snapshot | no | no | no |
+//!
+//! A shard in doubt must not say "nothing here", or it would complete a quorum that has forgotten a write. It may again
+//! once it was compared with every other owner, even if all of them lost theirs. When no shard is in doubt any more
+//! the identity file records that, so that the next start in this boot of the machine doubts nothing.
+//!
+//! A new owner inherits the doubt with the shard. Waiting for the comparison before streaming would not do: owners that
+//! change at the same time would wait for each other.
+
+use super::Replica;
+use super::hints::kind_of;
+use crate::mutant::Mutant;
+use crate::node::base::{Asker, Base};
+use crate::node::identity::Raised;
+use crate::node::view::View;
+use crate::ring::Durability;
+use crate::types::{Lived, NodeId, Shard};
+use crate::wire::peer::{PeerReply, Place, Refusal};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The shards that are in doubt or outdated. The engine knows the quarantined ones.
+#[derive(Debug, Default)]
+pub struct Trust {
+    /// What earlier incarnations may have lost, by durability.
+    lost_memory: bool,
+    lost_unsynced: bool,
+    lost_synced: bool,
+    /// None before there is a table.
+    doubted: Option<BTreeSet<Shard>>,
+    outdated: BTreeSet<Shard>,
+    /// Peers that know a later state of this directory.
+    missed: BTreeMap<NodeId, Missed>,
+    /// No shard is outdated any more, and the data fetched for that is being synced.
+    is_syncing: bool,
+    /// Peers that this directory has caught up with since, and the incarnation that each knew.
+    caught_up: BTreeMap<NodeId, Lived>,
+}
+
+/// An incarnation that a peer knows and this directory lacks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Missed {
+    lived: Lived,
+    /// The peer lacks nothing itself, so its copies replace ours.
+    is_ahead: bool,
+}
+
+impl Trust {
+    pub(super) fn new(raised: &Raised) -> Self {
+        let &Raised { lost_memory, lost_unsynced, .. } = raised;
+        Self { lost_memory, lost_unsynced, lost_synced: raised.identity.lacks_synced, ..Self::default() }
+    }
+
+    /// A peer knows a later state of this directory. All shards are in doubt, and if the peer is ahead those shared
+    /// with it are outdated. Returns these; none if all this was known.
+    pub fn fall_behind(
+        &mut self,
+        peer: NodeId,
+        lived: Lived,
+        is_ahead: bool,
+        view: &View,
+    ) -> Option<Vec<Shard>> {
+        let missed = Missed { lived, is_ahead };
+        if self.missed.insert(peer, missed) == Some(missed) {
+            return None;
+        }
+        let shared: Vec<Shard> = view.owned().filter(|&shard| is_ahead && view.shares(shard, peer)).collect();
+        self.is_syncing = false;
+        self.outdated.extend(&shared);
+        view.owned().for_each(|shard| self.doubt(shard));
+        Some(shared)
+    }
+
+    /// An outdated shard was compared with an owner that is ahead, or has no such owner any more. It is now in doubt.
+    pub fn catch_up(&mut self, shard: Shard) {
+        if self.outdated.remove(&shard) {
+            self.doubt(shard);
+        }
+    }
+
+    pub fn end_doubt(&mut self, shard: Shard) {
+        if let Some(doubted) = &mut self.doubted {
+            doubted.remove(&shard);
+        }
+    }
+
+    pub fn is_in_doubt(&self, shard: Shard) -> bool {
+        self.doubted.as_ref().is_some_and(|doubted| doubted.contains(&shard))
+    }
+
+    pub fn shards_in_doubt(&self) -> usize {
+        self.doubted.as_ref().map_or(0, BTreeSet::len)
+    }
+
+    pub fn is_outdated(&self, shard: Shard) -> bool {
+        self.outdated.contains(&shard)
+    }
+
+    /// Whether a peer's copies replace this node's outdated ones.
+    pub fn is_ahead(&self, peer: NodeId) -> bool {
+        self.missed.get(&peer).is_some_and(|missed| missed.is_ahead)
+    }
+
+    /// Whether an earlier incarnation may have lost data of this durability.
+    pub fn has_lost(&self, durability: Durability) -> bool {
+        match durability {
+            Durability::Sync => self.lost_synced,
+            Durability::Os => self.lost_unsynced,
+            Durability::Memory => self.lost_memory,
+        }
+    }
+
+    fn doubt(&mut self, shard: Shard) {
+        self.doubted.get_or_insert_default().insert(shard);
+    }
+}
+
+impl Replica {
+    /// Works out which shards are affected by the damage and losses found at start. That may need a table, so it is
+    /// called at start and with every table.
+    pub fn assess(&mut self, view: &View) {
+        self.quarantine_damage(view);
+        if self.trust.doubted.is_some() || view.table().is_none() {
+            return;
+        }
+        // A shard without another owner is not in doubt: there is nobody to ask.
+        let has_others = |&shard: &Shard| view.shared(shard).is_some_and(|shared| !shared.others.is_empty());
+        let has_lost = |shard: &Shard| self.trust.has_lost(view.durability(shard.0));
+        let doubted: BTreeSet<Shard> = view.owned().filter(has_lost).filter(has_others).collect();
+        if !doubted.is_empty() {
+            log::info!("{} shards may lack unsynced writes from before this start: comparing", doubted.len());
+        }
+        self.trust.doubted = Some(doubted);
+    }
+
+    /// A shard that is being streamed here is in doubt at its source, and so is here.
+    pub fn inherit_doubt(&mut self, to: Asker, place: Place, base: &mut Base) -> Result<(), Refusal> {
+        let durability = base.view.check_owner(place, None)?;
+        if self.next_identity.is_some() {
+            return Err(Refusal::Overloaded);
+        }
+        self.trust.doubt(place.shard());
+        // The doubt must survive a restart, so the identity has to name another boot.
+        let lacks_synced = self.identity.lacks_synced || durability == Durability::Sync;
+        if self.identity.boot_id == base.options.boot_id || lacks_synced != self.identity.lacks_synced {
+            (self.identity.boot_id, self.identity.lacks_synced) = (!base.options.boot_id, lacks_synced);
+            self.store_identity(base);
+        }
+        self.reply_when_durable(to, PeerReply::STORED, (self.identity_ticket, Durability::Sync), base);
+        Ok(())
+    }
+
+    /// A shard has all that its other owners have, or is no longer this node's.
+    pub fn mark_healed(&mut self, shard: Shard) {
+        self.engine.lift(shard);
+        self.trust.outdated.remove(&shard);
+        self.trust.end_doubt(shard);
+    }
+
+    /// Records the progress of a restored directory. Once no shard is outdated and that is durable, returns the peers
+    /// that knew better, to which the node must introduce itself again.
+    pub fn record_catch_up(&mut self, base: &mut Base) -> Vec<NodeId> {
+        let trust = &mut self.trust;
+        if trust.missed.is_empty() || self.next_identity.is_some() {
+            return Vec::new();
+        }
+        let begins_sync = trust.outdated.is_empty() && !std::mem::replace(&mut trust.is_syncing, true);
+        // The next start must doubt synced data, too, whichever peers it meets.
+        if !std::mem::replace(&mut self.identity.lacks_synced, true) || begins_sync {
+            self.store_identity(base);
+        } else if trust.is_syncing && self.engine.is_durable(self.identity_ticket, Durability::Sync) {
+            trust.caught_up.extend(trust.missed.iter().map(|(&peer, missed)| (peer, missed.lived)));
+            return std::mem::take(&mut trust.missed).into_keys().collect();
+        }
+        Vec::new()
+    }
+
+    /// Once no shard is in doubt, records that in the identity, behind all data fetched meanwhile.
+    pub fn record_end_of_doubts(&mut self, base: &mut Base) {
+        let is_over =
+            self.trust.doubted.as_ref().is_some_and(BTreeSet::is_empty) && self.trust.missed.is_empty();
+        let is_recorded = self.identity.boot_id == base.options.boot_id && !self.identity.lacks_synced;
+        if is_over && !is_recorded && self.next_identity.is_none() {
+            self.trust.caught_up.values().for_each(|&lived| self.identity.learn(lived));
+            (self.identity.boot_id, self.identity.lacks_synced) = (base.options.boot_id, false);
+            self.store_identity(base);
+        }
+    }
+
+    /// Whether a shard is quarantined or outdated.
+    pub fn is_incomplete(&self, shard: Shard) -> bool {
+        self.engine.is_quarantined(shard) || self.trust.is_outdated(shard)
+    }
+
+    /// Whether no request may be served or coordinated from a shard.
+    pub fn withholds(&self, shard: Shard) -> bool {
+        self.is_incomplete(shard) && !self.planted.is(Mutant::ServeQuarantined)
+    }
+
+    /// Whether a key's absence from a shard proves that this node never acknowledged it.
+    pub fn vouches(&self, shard: Shard, durability: Durability) -> bool {
+        let is_doubted = match &self.trust.doubted {
+            Some(doubted) => doubted.contains(&shard),
+            None => self.trust.has_lost(durability),
+        };
+        !is_doubted || self.planted.is(Mutant::VouchAfterLoss)
+    }
+
+    /// The shards that must be compared with every other owner. One may come more than once.
+    pub fn unhealed(&self) -> impl Iterator<Item = Shard> {
+        let Trust { doubted, outdated, .. } = &self.trust;
+        self.engine.rebuilding().chain(doubted.iter().flatten().chain(outdated).copied())
+    }
+
+    /// Whether no synced write is missing here, as far as is known.
+    pub fn is_sound(&self) -> bool {
+        !self.identity.lacks_synced && self.trust.missed.is_empty()
+    }
+
+    /// This directory's incarnations as they are named to a peer, the present one first.
+    pub fn incarnations_for(&self, peer: NodeId) -> Vec<Lived> {
+        let mut named: Vec<Lived> = self.identity.lives().collect();
+        named.splice(1..1, self.trust.caught_up.get(&peer).copied());
+        named
+    }
+
+    /// Empties and quarantines the shards that damage in the log affects.
+    ///
+    /// Dropping data calls for a new incarnation, so that later writes do not cover the dots that went with it. The
+    /// start has just begun one, and nothing is coordinated from a quarantined shard.
+    fn quarantine_damage(&mut self, view: &View) {
+        let found = self.engine.unsettled_damage();
+        if found.is_empty() {
+            return;
+        }
+        let affects_all = found.iter().any(|damage| damage.place.is_none());
+        let mut shards: BTreeSet<Shard> = found.iter().filter_map(|damage| damage.place).collect();
+        if affects_all {
+            shards.extend(self.engine.places(Shard::default()).chain(view.owned()));
+        }
+        shards.retain(|&shard| self.engine.is_concerned(shard));
+        let (hints, shards): (Vec<Shard>, Vec<Shard>) =
+            shards.iter().partition(|&&shard| kind_of(shard).is_some());
+        if !hints.is_empty() {
+            // A hint whose removal was lost would be delivered again, and could bring a reaped key back.
+            log::warn!("hints are lost with what is damaged: other owners' copies are compared");
+            hints.into_iter().for_each(|shelf| self.engine.drop_shelf(shelf));
+        }
+        if affects_all && view.table().is_none() {
+            // Only a table says which shards there were.
+            return;
+        }
+        log::warn!("{} damaged sectors (of keyspaces) are rebuilt from their other owners", shards.len());
+        let alone = shards.iter().filter(|&&shard| view.owns(shard) && !view.has_other_holder(shard)).count();
+        if alone > 0 {
+            log::error!(
+                "{alone} of them have no other owner, and stay in quarantine: see docs/operations.md"
+            );
+        }
+        shards.into_iter().for_each(|shard| self.engine.quarantine(shard));
+        self.engine.settle_damage();
+    }
+}

@@ -1,0 +1,121 @@
+//! The coordinator's own copy in a read. Other owners are sent its digest and may reply "the same", even while its
+//! values are still coming from the disk.
+
+use super::Read;
+use super::copies::CopyId;
+use crate::engine::{Fetched, Loaded};
+use crate::node::disk_wait::DiskWait;
+use crate::node::env::Env;
+use crate::node::pending::Owner;
+use crate::types::NodeId;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) enum Own {
+    /// There is none, it is unreadable, or this node is no owner.
+    #[default]
+    Nothing,
+    /// Its values are being read. Owners that hold the same are counted when they are there.
+    Loading {
+        digest: u64,
+        same: Vec<NodeId>,
+    },
+    Held {
+        digest: u64,
+        copy: CopyId,
+    },
+}
+
+impl Own {
+    pub(super) fn digest(&self) -> Option<u64> {
+        match *self {
+            Own::Nothing => None,
+            Own::Loading { digest, .. } | Own::Held { digest, .. } => Some(digest),
+        }
+    }
+}
+
+impl Read {
+    /// Counts the local copy, or has its values read from the disk.
+    pub(super) fn read_own(&mut self, loaded: &Loaded, env: &mut Env) {
+        let (me, shard) = (env.me(), self.checked.place.shard());
+        match env.replica.engine.read(shard, &self.key, |_| true, loaded) {
+            Fetched::Absent => {
+                self.count(me, None, env.replica.vouches(shard, self.checked.settings.durability), env)
+            }
+            Fetched::Whole(object) if !object.lacks_value(env.base.now.wall) => {
+                let (digest, copy) = (env.replica.digest(&object, &self.key), self.copies.add(object));
+                self.own = Own::Held { digest, copy };
+                self.count(me, Some(copy), true, env);
+            }
+            Fetched::OnDisk(wanted) => {
+                if let Some(outline) = env.replica.engine.outline(shard, &self.key) {
+                    self.own =
+                        Own::Loading { digest: env.replica.digest(&outline, &self.key), same: Vec::new() };
+                }
+                let wait = DiskWait::new(Owner::Requests, loaded, &wanted, self.checked.deadline);
+                env.base.wait_for_disk(wait.for_row(self.id));
+            }
+            Fetched::Whole(_) | Fetched::Unreadable => {
+                self.replies.refuse(me);
+                self.copies.unreadable.push(me);
+            }
+        }
+    }
+
+    /// The values have come. The object may have changed meanwhile, and the present one is the better answer.
+    pub(super) fn own_loaded(&mut self, loaded: &Loaded, env: &mut Env) {
+        let before = std::mem::take(&mut self.own);
+        self.read_own(loaded, env);
+        if self.to.is_some() && self.replies.is_refused(env.me()) {
+            self.ask_one_more(env);
+        }
+        let Own::Loading { digest, same } = before else { return };
+        for owner in same {
+            if self.own.digest() == Some(digest) {
+                self.on_same(owner, env)
+            } else {
+                self.ask_again(owner, env)
+            }
+        }
+    }
+
+    /// The disk did not deliver. Other owners have to make up for it.
+    pub(super) fn own_failed(&mut self, env: &mut Env) {
+        self.replies.refuse(env.me());
+        if let Own::Loading { same, .. } = std::mem::take(&mut self.own) {
+            same.into_iter().for_each(|owner| self.ask_again(owner, env));
+        }
+        if self.to.is_some() {
+            self.ask_one_more(env);
+        }
+    }
+
+    /// An owner holds the object whose digest it was sent.
+    pub(super) fn on_same(&mut self, owner: NodeId, env: &mut Env) {
+        match &mut self.own {
+            &mut Own::Held { copy, .. } => self.count(owner, Some(copy), true, env),
+            Own::Loading { same, .. } => same.push(owner),
+            Own::Nothing => self.ask_again(owner, env),
+        }
+    }
+
+    /// Stops waiting for the disk if an owner has sent the very object that is being read.
+    pub(super) fn take_as_own(&mut self, copy: CopyId, env: &Env) {
+        let Own::Loading { digest, ref mut same } = self.own else { return };
+        if self.copies.object(copy).is_some_and(|object| env.replica.digest(object, &self.key) == digest) {
+            let same = std::mem::take(same);
+            self.own = Own::Held { digest, copy };
+            same.into_iter().chain([env.me()]).for_each(|owner| self.count(owner, Some(copy), true, env));
+        }
+    }
+
+    /// Asks an owner that replied "the same" of an object which is no longer to be had here.
+    fn ask_again(&mut self, owner: NodeId, env: &mut Env) {
+        if env.reaches(owner) {
+            self.ask(owner, env);
+        } else {
+            self.replies.refuse(owner);
+        }
+    }
+}

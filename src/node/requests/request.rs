@@ -1,0 +1,71 @@
+//! What all kinds of request have in common: how they are driven, and how they answer.
+
+use crate::engine::Wanted;
+use crate::node::base::Asker;
+use crate::node::env::Env;
+use crate::node::io::Output;
+use crate::node::pending::{Event, RowId, Wait};
+use crate::types::Instant;
+use crate::wire::client::{ClientReply, DataReply, DataResult, Reason};
+use crate::wire::peer::PeerReply;
+
+/// A request in flight.
+pub(super) trait Request {
+    /// Takes a row in the pending table, and sends the first messages.
+    fn start(&mut self, env: &mut Env) -> Step;
+
+    /// Handles an event. It must expect replies that are late, duplicated, or of the wrong kind.
+    fn on(&mut self, event: Event, env: &mut Env) -> Step;
+
+    /// Its row. A request takes a new one when replies to its earlier messages must no longer count.
+    fn id(&self) -> RowId;
+
+    /// What it waits for after [`Step::Wait`].
+    fn wait(&self) -> Wait;
+}
+
+/// Whether a request needs further events.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[must_use]
+pub(super) enum Step {
+    Wait,
+    Done,
+}
+
+/// Why a request's quorum was not begun. Nothing was changed.
+#[derive(Debug)]
+pub(super) enum NotBegun {
+    /// These values must be read from the disk first.
+    OnDisk(Vec<Wanted>),
+    Refused(Reason),
+}
+
+/// Who awaits the answer to a request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ReplyTo {
+    Client { asker: Asker, asked_at: Instant },
+    Forwarder(Asker),
+}
+
+impl From<Reason> for NotBegun {
+    fn from(reason: Reason) -> Self {
+        NotBegun::Refused(reason)
+    }
+}
+
+impl ReplyTo {
+    /// Sends the answer. It is counted on the node that the client asked, so once in the cluster.
+    pub fn send(self, reply: DataReply, env: &mut Env) {
+        match self {
+            ReplyTo::Client { asker: Asker { conn, request }, asked_at } => {
+                let now = env.base.now;
+                env.traffic.statistics.answered(now.wall, now.mono.micros_since(asked_at), &reply.result);
+                if matches!(reply.result, DataResult::Refused(Reason::Overloaded)) {
+                    env.traffic.admission.count(now.mono);
+                }
+                env.base.out.push(Output::Reply { conn, request, message: ClientReply::Data(reply) });
+            }
+            ReplyTo::Forwarder(asker) => env.base.reply(asker, PeerReply::Forwarded(reply)),
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Who did what for a request, as its coordinator tells it with the answer: how many copies answered,
+//! always; and each node's part with its times, where the client has asked for that.
+
+use crate::quorum::Tally;
+use crate::types::{Dot, Instant, NodeId};
+use crate::wire::client::{Provenance, TraceRole, TraceStep};
+
+/// What a coordinator notes of a request.
+#[derive(Debug)]
+pub(super) struct Trace {
+    coordinator: NodeId,
+    started: Instant,
+    /// None if nobody wants to know.
+    steps: Option<Vec<TraceStep>>,
+}
+
+impl Trace {
+    pub(super) fn new(coordinator: NodeId, started: Instant, is_wanted: bool) -> Self {
+        let mut trace = Self { coordinator, started, steps: is_wanted.then(Vec::new) };
+        trace.push(coordinator, TraceRole::Coordinator, 0);
+        trace
+    }
+
+    fn push(&mut self, node: NodeId, role: TraceRole, asked_us: u32) {
+        if let Some(steps) = &mut self.steps {
+            steps.push(TraceStep { node, role, asked_us, answered_us: None, dots: Vec::new() });
+        }
+    }
+
+    fn micros(&self, now: Instant) -> u32 {
+        u32::try_from(now.micros_since(self.started)).unwrap_or(u32::MAX - 1)
+    }
+
+    pub(super) fn asked(&mut self, now: Instant, node: NodeId, role: TraceRole) {
+        self.push(node, role, self.micros(now));
+    }
+
+    /// A node has said which writes it stored, or holds.
+    pub(super) fn answered(&mut self, now: Instant, node: NodeId, dots: impl Iterator<Item = Dot>) {
+        let at = self.micros(now);
+        let Some(steps) = &mut self.steps else { return };
+        let dots: Vec<Dot> = dots.collect();
+        for step in steps.iter_mut().filter(|step| step.node == node) {
+            step.answered_us = Some(at);
+            step.dots.clone_from(&dots);
+        }
+    }
+
+    /// What goes with the answer.
+    pub(super) fn provenance(&self, tally: &Tally) -> Provenance {
+        let small = |count: usize| u8::try_from(count).unwrap_or(u8::MAX);
+        Provenance {
+            coordinator: self.coordinator,
+            answered: small(tally.accepted()),
+            fallbacks: small(tally.accepted().saturating_sub(tally.by_owners())),
+            needed: small(tally.needed()),
+            slots: small(tally.slots()),
+            trace: self.steps.clone().unwrap_or_default(),
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! The sloppy part of a write's quorum: fallbacks keep hints for owners that are absent or refuse the write.
+
+use super::Write;
+use crate::limits::FALLBACKS_MAX;
+use crate::node::env::Env;
+use crate::node::peers::HintRoom;
+use crate::quorum::Verdict;
+use crate::types::NodeId;
+use crate::version::Content;
+use crate::wire::client::TraceRole;
+
+/// A fallback that was asked to keep the write for an owner. No node is asked for two owners at once.
+#[derive(Debug)]
+pub(super) struct Fallback {
+    node: NodeId,
+    absent: NodeId,
+    state: State,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum State {
+    Awaited,
+    /// The hint is durable.
+    Stored,
+    /// It refused, or its link was lost.
+    Failed,
+}
+
+impl Write {
+    /// Asks the next fallback to keep the write for an owner. If there is none, the owner counts as having refused.
+    pub(super) fn ask_fallback(&mut self, absent: NodeId, env: &mut Env) -> Option<Verdict> {
+        let Some(node) = self.next_fallback(absent, env) else { return self.tally.refuse(absent) };
+        self.fallbacks.push(Fallback { node, absent, state: State::Awaited });
+        self.trace.asked(env.now(), node, TraceRole::Fallback);
+        self.send(node, env);
+        if self.checked.strict {
+            return self.tally.refuse(absent);
+        }
+        self.tally.expect_stand_in(absent);
+        None
+    }
+
+    pub(super) fn fallback_stored(&mut self, node: NodeId, env: &Env) -> Option<Verdict> {
+        let absent = self.set_state(node, State::Stored)?;
+        self.trace.answered(env.now(), node, std::iter::once(self.version.dot));
+        self.tally.stand_in(absent)
+    }
+
+    pub(super) fn fallback_failed(&mut self, node: NodeId, env: &mut Env) -> Option<Verdict> {
+        let absent = self.set_state(node, State::Failed)?;
+        self.ask_fallback(absent, env)
+    }
+
+    /// A fallback has no room for one owner's hints. Each owner has its own cap, so it may stand in for another.
+    pub(super) fn fallback_is_full(&mut self, node: NodeId, env: &mut Env) -> Option<Verdict> {
+        let absent = self.stands_in_for(node)?;
+        env.peers.full_fallbacks.note(env.now(), node, absent, self.hint_room());
+        let is_open = |&owner: &NodeId| {
+            !env.reaches(owner) && !self.has_fallback(owner) && self.may_keep(node, owner, env)
+        };
+        let Some(other) = self.tally.missing().find(is_open) else { return self.fallback_failed(node, env) };
+        *self.fallback_mut(node)? = Fallback { node, absent: other, state: State::Awaited };
+        self.tally.expect_stand_in(other);
+        self.send(node, env);
+        self.ask_fallback(absent, env)
+    }
+
+    /// No reply will come from a peer. If one was awaited, a fallback takes its place.
+    pub(super) fn on_lost(&mut self, peer: NodeId, env: &mut Env) -> Option<Verdict> {
+        if self.fallback_mut(peer).is_some_and(|fallback| fallback.state == State::Awaited) {
+            self.fallback_failed(peer, env)
+        } else if self.tally.is_missing(peer) && !self.has_fallback(peer) {
+            self.ask_fallback(peer, env)
+        } else {
+            None
+        }
+    }
+
+    /// The owner for which a node was asked to keep a hint.
+    pub(super) fn stands_in_for(&self, node: NodeId) -> Option<NodeId> {
+        self.fallbacks.iter().find(|fallback| fallback.node == node).map(|fallback| fallback.absent)
+    }
+
+    /// Whether a fallback has stored a hint for this owner.
+    pub(super) fn is_hinted_for(&self, owner: NodeId) -> bool {
+        self.fallbacks.iter().any(|fallback| fallback.absent == owner && fallback.state == State::Stored)
+    }
+
+    /// Whether a fallback's reply is awaited for an owner that still lacks the write.
+    pub(super) fn awaits_fallback(&self) -> bool {
+        self.fallbacks
+            .iter()
+            .any(|fallback| fallback.state == State::Awaited && self.tally.is_missing(fallback.absent))
+    }
+
+    fn next_fallback(&self, absent: NodeId, env: &Env) -> Option<NodeId> {
+        if self.fallbacks.len() >= FALLBACKS_MAX || !env.base.view.is_current(self.checked.place) {
+            return None;
+        }
+        let is_free = |&node: &NodeId| self.stands_in_for(node).is_none() && self.may_keep(node, absent, env);
+        env.fallbacks(self.checked.place.sector).find(is_free)
+    }
+
+    /// Returns the owner that the fallback stands in for.
+    fn set_state(&mut self, node: NodeId, state: State) -> Option<NodeId> {
+        let fallback = self.fallback_mut(node)?;
+        fallback.state = state;
+        Some(fallback.absent)
+    }
+
+    fn fallback_mut(&mut self, node: NodeId) -> Option<&mut Fallback> {
+        self.fallbacks.iter_mut().find(|fallback| fallback.node == node)
+    }
+
+    fn has_fallback(&self, owner: NodeId) -> bool {
+        self.fallbacks.iter().any(|fallback| fallback.absent == owner && fallback.state != State::Failed)
+    }
+
+    fn may_keep(&self, node: NodeId, absent: NodeId, env: &Env) -> bool {
+        env.peers.full_fallbacks.may_keep(env.now(), node, absent, self.hint_room())
+    }
+
+    fn hint_room(&self) -> HintRoom {
+        let own = self.version.object.siblings().iter().find(|sibling| sibling.dot == self.version.dot);
+        HintRoom::new(
+            self.checked.settings.durability,
+            own.is_some_and(|own| own.content == Content::Tombstone),
+        )
+    }
+}

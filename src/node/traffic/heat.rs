@@ -1,0 +1,78 @@
+//! How much is asked of each sector: operations that this node has coordinated lately.
+//!
+//! Each operation is counted by one node, its coordinator, so that the counts of all nodes together
+//! are what was asked of the cluster. Nobody is told unless he asks. There is no timer: a window that
+//! is over is put by with the first operation after it.
+
+use crate::limits::HEAT_WINDOW_MS;
+use crate::types::{Instant, SectorId};
+use crate::wire::client::SectorLoad;
+
+/// Operations by sector, in the present window and the one before.
+#[derive(Debug, Default)]
+pub struct Heat {
+    began: Instant,
+    counts: Vec<u32>,
+    /// How long the window before took, and what came in it.
+    before: (u64, Vec<u32>),
+}
+
+impl Heat {
+    /// An operation on a key of this sector.
+    pub fn count(&mut self, now: Instant, sector: SectorId) {
+        self.turn(now);
+        let at = usize::from(sector.0);
+        if self.counts.len() <= at {
+            self.counts.resize(at + 1, 0);
+        }
+        if let Some(count) = self.counts.get_mut(at) {
+            *count = count.saturating_add(1);
+        }
+    }
+
+    /// What there was of late, and for how long that was.
+    pub fn lately(&mut self, now: Instant) -> (u32, Vec<SectorLoad>) {
+        self.turn(now);
+        let ms = self.before.0 + now.micros_since(self.began) / 1000;
+        let of = |counts: &[u32], at: usize| counts.get(at).copied().unwrap_or(0);
+        let all = (0..=u16::MAX).map(SectorId).take(self.counts.len().max(self.before.1.len()));
+        let loads = all.map(|sector| {
+            let at = usize::from(sector.0);
+            let operations = of(&self.counts, at).saturating_add(of(&self.before.1, at));
+            SectorLoad { sector, operations }
+        });
+        (u32::try_from(ms.max(1)).unwrap_or(u32::MAX), loads.filter(|load| load.operations > 0).collect())
+    }
+
+    fn turn(&mut self, now: Instant) {
+        if self.began == Instant::default() {
+            self.began = now;
+        }
+        let ms = now.micros_since(self.began) / 1000;
+        if ms < HEAT_WINDOW_MS {
+            return;
+        }
+        let counts = std::mem::take(&mut self.counts);
+        // After a long pause nothing of late is known but that there was nothing.
+        self.before = if ms < 2 * HEAT_WINDOW_MS { (ms, counts) } else { (HEAT_WINDOW_MS, Vec::new()) };
+        self.began = now;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_told_is_of_the_last_two_windows_and_says_how_long_they_took() {
+        let (mut heat, start) = (Heat::default(), Instant(1_000_000));
+        let load = |sector, operations| SectorLoad { sector: SectorId(sector), operations };
+        (0..10).for_each(|_| heat.count(start, SectorId(3)));
+        assert_eq!(heat.lately(start.after_ms(5000)), (5000, vec![load(3, 10)]));
+        let second = start.after_ms(HEAT_WINDOW_MS);
+        heat.count(second, SectorId(1));
+        let both = u32::try_from(HEAT_WINDOW_MS).unwrap() + 2000;
+        assert_eq!(heat.lately(second.after_ms(2000)), (both, vec![load(1, 1), load(3, 10)]));
+        assert_eq!(heat.lately(second.after_ms(3 * HEAT_WINDOW_MS)).1, [], "a long time ago");
+    }
+}

@@ -1,0 +1,57 @@
+//! Measurements of client traffic, and the limits that follow from them.
+//!
+//! | file | answers |
+//! |---|---|
+//! | [`freshness`] | how long did this request wait in a socket? |
+//! | [`admission`] | is it refused for that, and how many are read in a turn? |
+//! | [`pace`] | how fast may sectors be streamed without slowing clients down? |
+//! | [`statistics`], [`heat`] | how many requests were served, how fast, and of which sectors? |
+//!
+//! None of them sends a message or knows of the rest of the node.
+
+mod admission;
+mod freshness;
+mod heat;
+mod pace;
+mod statistics;
+
+use super::options::Options;
+use crate::types::{Instant, Now};
+use admission::Admission;
+pub use admission::is_late;
+use freshness::Freshness;
+use heat::Heat;
+use pace::Pace;
+use statistics::Statistics;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Traffic {
+    pub freshness: Freshness,
+    pub admission: Admission,
+    pub statistics: Statistics,
+    pub heat: Heat,
+    pub pace: Pace,
+    /// Sectors are being streamed from here. Only then does `pace` measure latencies.
+    pub is_streaming: bool,
+}
+
+impl Traffic {
+    pub fn new(options: &Options) -> Self {
+        Self {
+            freshness: Freshness::default(),
+            admission: Admission::new(options.planted),
+            statistics: Statistics::default(),
+            heat: Heat::default(),
+            pace: Pace::new(options.transfer_bytes_per_second),
+            is_streaming: false,
+        }
+    }
+
+    /// A quorum that this node began at `started` has answered.
+    pub fn quorum_answered(&mut self, now: Now, started: Instant) {
+        if self.is_streaming {
+            self.pace.answered(now, now.mono.micros_since(started));
+        }
+    }
+}

@@ -1,0 +1,273 @@
+//! Anti-entropy: owners compare their copies in the background, and exchange what differs.
+//!
+//! This file runs one [`exchange`] at a time, and yields to clients between its steps; [`serve`] is the peer's side.
+//! The next exchange comes from the first of these that has one:
+//!
+//! 1. [`repair`]: an operator asked for it
+//! 2. [`rebuild`]: this node's shards are damaged, outdated or in doubt
+//! 3. [`gaps`]: another owner is known to lack writes
+//! 4. [`returned`]: a peer is back
+//! 5. [`rounds`]: everything, every `--compare-every`
+
+mod exchange;
+mod gaps;
+mod rebuild;
+mod repair;
+mod returned;
+mod rounds;
+mod serve;
+
+pub use serve::{Fetches, compare_lists, compare_roots};
+
+use super::restored;
+use super::transfer::Transfers;
+use crate::limits::{COMPARE_EVERY_MS, COMPARE_RETRY_MS, COMPARE_STEP_MS};
+use crate::mutant::Mutant;
+use crate::node::env::Env;
+use crate::node::pending::{Event, RowId};
+use crate::types::{Instant, NodeId, SectorId, Shard};
+use crate::wire::client::RepairStatus;
+use exchange::{Exchange, Progress};
+use gaps::Gaps;
+use rebuild::Rebuild;
+use repair::Repair;
+use returned::Returned;
+use rounds::Rounds;
+
+/// The pause while clients come first, or while a peer is about to be ready.
+const BUSY_MS: u64 = 50;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct AntiEntropy {
+    look_at: Instant,
+    last_step_at: Instant,
+    running: Option<(Exchange, Purpose)>,
+    repair: Repair,
+    rebuild: Rebuild,
+    gaps: Gaps,
+    returned: Returned,
+    rounds: Rounds,
+}
+
+/// Where an exchange came from, and so who is told of its end.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Purpose {
+    Repair { tries: u8 },
+    Rebuild,
+    Gaps,
+    Returned { next: Option<Shard> },
+    Round,
+}
+
+impl AntiEntropy {
+    /// The node starts, and has been out of touch with every member.
+    pub fn start(&mut self, env: &Env) {
+        env.base.view.other_members().for_each(|peer| self.returned.set(peer, Some(Shard::default())));
+    }
+
+    /// Takes the next step, if it is time and clients leave room.
+    pub fn tick(&mut self, transfers: &Transfers, env: &mut Env) {
+        if env.now() >= self.look_at {
+            restored::record_progress(env);
+            env.replica.record_end_of_doubts(&mut env.base);
+            self.look_at = env.now().after_ms(self.step(transfers, env));
+        }
+    }
+
+    pub(super) fn on(&mut self, id: RowId, event: Event, env: &mut Env) {
+        if let Some(progress) = self.running.as_mut().and_then(|(exchange, _)| exchange.on(id, event, env)) {
+            self.look_at = env.now().after_ms(self.follow(progress, env));
+        }
+    }
+
+    /// A peer replies again after a silence.
+    pub fn peer_returned(&mut self, peer: NodeId, env: &mut Env) {
+        // A running exchange with it says nothing of the writes made meanwhile.
+        if self.running.as_ref().is_some_and(|(exchange, _)| exchange.peer == peer) {
+            self.abort(env);
+        }
+        self.returned.set(peer, Some(Shard::default()));
+        self.look_within(0, env);
+    }
+
+    /// Takes over the shards whose debts had no room.
+    pub fn collect_gaps(&mut self, env: &mut Env) {
+        while let Some((owner, shard)) = env.replica.ledger.unhinted.pop() {
+            if self.gaps.is_empty() {
+                self.look_within(COMPARE_RETRY_MS, env);
+            }
+            self.gaps.add(owner, shard);
+        }
+    }
+
+    /// These shards turned out to be outdated. Earlier comparisons merged, where they should have replaced.
+    pub(super) fn start_over(&mut self, outdated: &[Shard], env: &mut Env) {
+        self.rebuild.forget(outdated);
+        if self.running.is_some() {
+            self.abort(env);
+        }
+        self.look_within(0, env);
+    }
+
+    /// Begins a repair of one sector, or of all.
+    pub fn begin_repair(&mut self, sector: Option<SectorId>, env: &Env) {
+        self.repair =
+            Repair::new(sector.filter(|_| !self.is_repairing() || self.repair.sector == sector), env);
+        if let Some((_, purpose @ Purpose::Repair { .. })) = &mut self.running {
+            // It goes on, but does not count for the new repair.
+            *purpose = Purpose::Round;
+        }
+        self.look_within(0, env);
+    }
+
+    pub fn repair_status(&self) -> RepairStatus {
+        self.repair.status(self.running_for(Purpose::is_repair))
+    }
+
+    /// The shards that are known to differ, or that a repair has yet to compare.
+    pub fn repairs_left(&self) -> u64 {
+        let background = self.running_for(|purpose| !purpose.is_repair());
+        self.repair_status().left + background.map_or(0, |exchange| exchange.known_to_differ().count() as u64)
+    }
+
+    /// The number of an owner's shards that are known to lack writes.
+    pub fn gaps_of(&self, owner: NodeId) -> usize {
+        let running =
+            self.running_for(|purpose| purpose == Purpose::Gaps).filter(|exchange| exchange.peer == owner);
+        self.gaps.of(owner).count() + running.map_or(0, |exchange| exchange.unfinished().len())
+    }
+
+    /// The number of sectors that are yet to be compared with peers that are back.
+    pub fn sectors_uncompared(&self, env: &Env) -> usize {
+        self.returned.sectors(env)
+    }
+
+    pub(super) fn wake(&self) -> Instant {
+        self.look_at
+    }
+
+    /// Continues the running exchange or begins one. Returns the pause until the next step, in milliseconds.
+    fn step(&mut self, transfers: &Transfers, env: &mut Env) -> u64 {
+        let (has_rounds, was_repairing) = (env.base.options.compare_every_ms > 0, self.is_repairing());
+        if !has_rounds && !was_repairing && !self.has_urgent_work(env) && self.running.is_none() {
+            return COMPARE_EVERY_MS;
+        }
+        if env.base.yields_to_clients(self.last_step_at)
+            || env.base.is_stopping
+            || env.is_planted(Mutant::SkipAntiEntropy)
+        {
+            return BUSY_MS;
+        }
+        self.last_step_at = env.now();
+        let turns_page = self.rounds.is_between_pages();
+        if self.running.is_none() {
+            self.running = self.next_exchange(transfers, env);
+        }
+        if let Some((exchange, _)) = &mut self.running {
+            let progress = exchange.step(env);
+            self.follow(progress, env)
+        } else if was_repairing || self.returned.sectors(env) > 0 {
+            BUSY_MS
+        } else if !has_rounds || env.now() < self.rounds.next_at || (turns_page && !self.rounds.has_work()) {
+            // No partner is there. A node that has just started finds its peers in a moment.
+            COMPARE_RETRY_MS
+        } else {
+            self.pause_between_exchanges(env)
+        }
+    }
+
+    fn next_exchange(&mut self, transfers: &Transfers, env: &mut Env) -> Option<(Exchange, Purpose)> {
+        if let Some((exchange, tries)) = self.repair.next(env) {
+            Some((exchange, Purpose::Repair { tries }))
+        } else if let Some(exchange) = self.rebuild.next(env) {
+            Some((exchange, Purpose::Rebuild))
+        } else if let Some(exchange) = self.gaps.next(env) {
+            Some((exchange, Purpose::Gaps))
+        } else if let Some((exchange, next)) = self.returned.next(env) {
+            Some((exchange, Purpose::Returned { next }))
+        } else if self.repair.has_work() || env.base.options.compare_every_ms == 0 {
+            None
+        } else {
+            Some((self.rounds.next(transfers, env)?, Purpose::Round))
+        }
+    }
+
+    /// Acts on the running exchange's progress. Returns the pause until the next step, in milliseconds.
+    fn follow(&mut self, progress: Progress, env: &mut Env) -> u64 {
+        match progress {
+            Progress::Waiting => COMPARE_RETRY_MS,
+            Progress::Ready => COMPARE_STEP_MS,
+            Progress::Ended => {
+                self.end_exchange(env);
+                self.pause_between_exchanges(env)
+            }
+            Progress::Failed => {
+                self.end_exchange(env);
+                COMPARE_RETRY_MS
+            }
+        }
+    }
+
+    fn abort(&mut self, env: &mut Env) {
+        self.look_at = env.now().after_ms(self.follow(Progress::Failed, env));
+    }
+
+    fn end_exchange(&mut self, env: &mut Env) {
+        let Some((mut exchange, purpose)) = self.running.take() else { return };
+        exchange.close(env);
+        match purpose {
+            Purpose::Repair { tries } => self.repair.ended(&exchange, tries, env),
+            Purpose::Rebuild => self.rebuild.ended(&exchange, env),
+            Purpose::Gaps => self.gaps.ended(&exchange, env.now()),
+            Purpose::Returned { next } => {
+                self.returned.set(exchange.peer, next);
+                self.gaps.ended(&exchange, env.now());
+            }
+            // The next round covers the same shards.
+            Purpose::Round => {}
+        }
+    }
+
+    /// In milliseconds: short while work is ready, and otherwise until the next round at most.
+    fn pause_between_exchanges(&mut self, env: &Env) -> u64 {
+        if self.rounds.has_work() || self.repair.has_work() || self.returned.ready(env).is_some() {
+            return COMPARE_STEP_MS;
+        }
+        self.rounds.finish(env);
+        let pause_ms = if self.returned.sectors(env) > 0 {
+            BUSY_MS
+        } else if self.has_urgent_work(env) {
+            COMPARE_RETRY_MS
+        } else {
+            env.base.options.compare_every_ms
+        };
+        pause_ms.min(u64::from(self.rounds.next_at.ms_left(env.now()))).max(COMPARE_STEP_MS)
+    }
+
+    /// Cuts the pause between two exchanges short.
+    fn look_within(&mut self, ms: u64, env: &Env) {
+        if self.running.is_none() {
+            self.look_at = self.look_at.min(env.now().after_ms(ms));
+        }
+    }
+
+    /// Whether some copy is known or suspected to lack writes.
+    fn has_urgent_work(&self, env: &Env) -> bool {
+        env.replica.unhealed().next().is_some() || !self.gaps.is_empty() || !self.returned.is_empty()
+    }
+
+    fn is_repairing(&self) -> bool {
+        self.repair.has_work() || self.running_for(Purpose::is_repair).is_some()
+    }
+
+    fn running_for(&self, is_meant: impl Fn(Purpose) -> bool) -> Option<&Exchange> {
+        self.running.as_ref().filter(|running| is_meant(running.1)).map(|running| &running.0)
+    }
+}
+
+impl Purpose {
+    fn is_repair(self) -> bool {
+        matches!(self, Purpose::Repair { .. })
+    }
+}

@@ -1,0 +1,123 @@
+//! Heals shards that are quarantined, outdated or in doubt, by comparing each with *every* other owner under one
+//! configuration. An acknowledged write may be with any of them.
+//!
+//! An owner counts only if it gave all that it holds: not while its own copy is quarantined or has unreadable values.
+//! So two damaged copies of a shard wait for each other, and a damaged sole copy stays in quarantine. Declaring their
+//! data lost is an operator's decision (`docs/operations.md`, "When something is wrong").
+//!
+//! A quarantined shard takes writes meanwhile, and its acknowledgements count. It only cannot report a concurrent
+//! higher stamp that it has lost; another owner of that write may.
+
+use super::exchange::{Exchange, can_compare};
+use crate::limits::{COMPARE_EVERY_MS, COMPARE_PLACES_MAX, COMPARE_RETRY_MS};
+use crate::mutant::Mutant;
+use crate::node::env::Env;
+use crate::node::view::Shared;
+use crate::types::{Epoch, Instant, NodeId, Shard};
+use crate::wire::peer::Place;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The progress of the rebuild. It begins again after a restart.
+#[derive(Debug, Default)]
+pub(super) struct Rebuild {
+    /// For each shard, a configuration and the owners that it was compared with under it.
+    compared: BTreeMap<Shard, (Epoch, BTreeSet<NodeId>)>,
+    /// The shards of the running exchange.
+    running: Vec<Place>,
+    /// When owners that did not give everything are asked again.
+    again_at: BTreeMap<NodeId, Instant>,
+}
+
+impl Rebuild {
+    /// The next exchange, with an owner that replies.
+    pub(super) fn next(&mut self, env: &mut Env) -> Option<Exchange> {
+        env.table()?;
+        let mut by_peer: BTreeMap<NodeId, Vec<Place>> = BTreeMap::new();
+        for shard in env.replica.unhealed().collect::<BTreeSet<_>>() {
+            let Some(shared) = env.base.view.shared(shard) else {
+                // It is no longer this node's. Should it return, it is streamed here in full.
+                env.replica.mark_healed(shard);
+                continue;
+            };
+            let trust = &mut env.replica.trust;
+            if shared.others.is_empty() {
+                // Nobody is left to ask. A quarantine stays, for the operator to decide.
+                trust.end_doubt(shard);
+            }
+            if !shared.others.iter().any(|&owner| trust.is_ahead(owner)) {
+                trust.catch_up(shard);
+            }
+            let trust = &env.replica.trust;
+            for peer in self
+                .uncompared(&shared, env)
+                .filter(|&peer| !trust.is_outdated(shard) || trust.is_ahead(peer))
+            {
+                by_peer.entry(peer).or_default().push(shared.place);
+            }
+        }
+        let is_due = |peer: NodeId| self.again_at.get(&peer).is_none_or(|&at| at <= env.now());
+        let (peer, mut places) =
+            by_peer.into_iter().find(|&(peer, _)| can_compare(peer, env) && is_due(peer))?;
+        places.truncate(COMPARE_PLACES_MAX);
+        self.running.clone_from(&places);
+        Some(Exchange::new(peer, places))
+    }
+
+    /// An exchange has ended. The shards that it finished count.
+    pub(super) fn ended(&mut self, exchange: &Exchange, env: &mut Env) {
+        let (peer, left) = (exchange.peer, exchange.unfinished());
+        for place in std::mem::take(&mut self.running) {
+            if !left.contains_key(&place.shard()) {
+                self.count(place, peer, env);
+            }
+        }
+        if left.is_empty() {
+            log::info!("rebuild: {} sectors are left to be compared", env.replica.unhealed().count());
+            self.again_at.remove(&peer);
+            return;
+        }
+        // Memory does not come back quickly.
+        let wait_ms =
+            if env.replica.engine.is_memory_used_up() { COMPARE_EVERY_MS } else { COMPARE_RETRY_MS };
+        if self.again_at.insert(peer, env.now().after_ms(wait_ms)).is_none() {
+            log::warn!(
+                "rebuild: node {peer} has not told all that it holds of {} sectors that may lack something: it \
+                 is asked again until it does",
+                left.len()
+            );
+        }
+    }
+
+    /// Comparisons of these shards that were made or begun so far do not count.
+    pub(super) fn forget(&mut self, shards: &[Shard]) {
+        for shard in shards {
+            self.compared.remove(shard);
+        }
+    }
+
+    /// A shard has all that a peer holds of it.
+    fn count(&mut self, place: Place, peer: NodeId, env: &mut Env) {
+        let shard = place.shard();
+        let (epoch, owners) = self.compared.entry(shard).or_default();
+        if std::mem::replace(epoch, place.conf_epoch) != place.conf_epoch {
+            owners.clear();
+        }
+        owners.insert(peer);
+        env.replica.trust.catch_up(shard);
+        let is_complete = |shared: Shared| self.uncompared(&shared, env).next().is_none();
+        if env.base.view.has_other_holder(shard) && env.base.view.shared(shard).is_some_and(is_complete) {
+            self.compared.remove(&shard);
+            env.replica.mark_healed(shard);
+        }
+    }
+
+    /// The owners that a shard has not been compared with under its present configuration.
+    fn uncompared(&self, shared: &Shared, env: &Env) -> impl Iterator<Item = NodeId> {
+        let known =
+            self.compared.get(&shared.place.shard()).filter(|entry| entry.0 == shared.place.conf_epoch);
+        let one_is_enough = env.is_planted(Mutant::LiftAfterOneOwner);
+        let is_done =
+            move |owner: &NodeId| known.is_some_and(|entry| one_is_enough || entry.1.contains(owner));
+        shared.others.iter().copied().filter(move |owner| !is_done(owner))
+    }
+}

@@ -1,0 +1,66 @@
+//! The regular rounds. Each owner compares a shard with the next owner in slot order that replies, so a write that any
+//! of them has reaches all.
+
+use super::exchange::{Exchange, can_compare};
+use crate::node::env::Env;
+use crate::node::upkeep::transfer::Transfers;
+use crate::node::view::Shared;
+use crate::types::{Instant, NodeId, Shard};
+use crate::wire::peer::Place;
+use std::collections::BTreeMap;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Rounds {
+    /// No round begins before then.
+    pub(super) next_at: Instant,
+    /// The shards of the present page that are still to be compared, by partner.
+    page: BTreeMap<NodeId, Vec<Place>>,
+    /// Where the round's next page begins.
+    cursor: Option<Shard>,
+    is_running: bool,
+}
+
+impl Rounds {
+    /// The next exchange. Begins a round if one is due.
+    pub(super) fn next(&mut self, transfers: &Transfers, env: &Env) -> Option<Exchange> {
+        if self.page.is_empty() && (self.cursor.is_some() || env.now() >= self.next_at) {
+            self.turn_page(transfers, env);
+        }
+        let (peer, places) = self.page.pop_first()?;
+        can_compare(peer, env).then(|| Exchange::new(peer, places))
+    }
+
+    /// Ends the running round, if there is one, and schedules the next.
+    pub(super) fn finish(&mut self, env: &Env) {
+        if std::mem::take(&mut self.is_running) {
+            self.next_at = env.now().after_ms(env.base.options.compare_every_ms);
+        }
+    }
+
+    pub(super) fn is_between_pages(&self) -> bool {
+        self.page.is_empty()
+    }
+
+    pub(super) fn has_work(&self) -> bool {
+        !self.page.is_empty() || self.cursor.is_some()
+    }
+
+    fn turn_page(&mut self, transfers: &Transfers, env: &Env) {
+        let (page, cursor) = env.base.view.owned_page(self.cursor.unwrap_or_default(), None);
+        (self.cursor, self.is_running) = (cursor, true);
+        for Shared { place, others } in page {
+            // An incomplete shard is left to the rebuild, and an arriving one to its stream, which is paced.
+            let is_arriving = |node| env.base.view.is_arriving(place.sector, node);
+            if env.replica.is_incomplete(place.shard()) || is_arriving(env.me()) {
+                continue;
+            }
+            // But a stream may be held up by an unreadable value that only its receiver has.
+            let is_partner = |node| !is_arriving(node) || transfers.is_held_up(place.sector, node);
+            if let Some(partner) = others.into_iter().find(|&node| is_partner(node) && can_compare(node, env))
+            {
+                self.page.entry(partner).or_default().push(place);
+            }
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Reads many objects and sends them to a peer as one message: for moves, hints and repairs alike.
+//!
+//! The receiver merges, so sending a batch twice is harmless. Each caller decides what to send and when to retry.
+
+use crate::engine::{Fetched, Loaded, Outline, Wanted};
+use crate::node::disk_wait::DiskWait;
+use crate::node::env::Env;
+use crate::node::io::Lane;
+use crate::node::pending::{Owner, RowId, Task, Wait};
+use crate::types::{Key, NodeId, Shard};
+use crate::version::Object;
+use crate::wire::peer::{PeerRequest, Place, TransferRole};
+
+/// An estimate of the bytes that an entry takes in a message beside its key and values.
+pub(super) const ENTRY_OVERHEAD_BYTES: usize = 64;
+
+/// Objects of one shard, collected for a message.
+#[derive(Debug, Default)]
+pub(super) struct Batch {
+    pub(super) entries: Vec<(Key, Object)>,
+    /// Values that must come from the disk first. The batch is then collected again.
+    on_disk: Vec<Wanted>,
+}
+
+impl Batch {
+    /// Adds a key's object, if it has one. Returns false if it is unreadable.
+    pub(super) fn read(&mut self, shard: Shard, key: &Key, loaded: &Loaded, env: &mut Env) -> bool {
+        self.read_as(key, (shard, key), loaded, env)
+    }
+
+    /// Does [`read`](Self::read) for an object that is stored under another name, as a hint is.
+    pub(super) fn read_as(
+        &mut self,
+        key: &Key,
+        (shelf, name): (Shard, &Key),
+        loaded: &Loaded,
+        env: &mut Env,
+    ) -> bool {
+        match env.replica.engine.read(shelf, name, |_| true, loaded) {
+            Fetched::Whole(object) => self.entries.push((key.clone(), object)),
+            Fetched::OnDisk(wanted) => self.on_disk.extend(wanted),
+            Fetched::Absent => {}
+            Fetched::Unreadable => return false,
+        }
+        true
+    }
+
+    /// Whether some values are not in memory.
+    pub(super) fn needs_disk(&self) -> bool {
+        !self.on_disk.is_empty()
+    }
+
+    /// Waits for those values. The task gets them in an event for the returned row.
+    pub(super) fn load(&self, task: Task, timeout_ms: u64, loaded: &Loaded, env: &mut Env) -> RowId {
+        let deadline = env.now().after_ms(timeout_ms);
+        env.base.wait_for_disk(DiskWait::new(Owner::Upkeep(task), loaded, &self.on_disk, deadline))
+    }
+
+    /// The message that carries the batch. It must be sent in the turn in which it was read, under that fence.
+    pub(super) fn into_message(self, role: TransferRole, place: Place, env: &Env) -> PeerRequest {
+        PeerRequest::Transfer { role, place, fence: env.replica.fence(), entries: self.entries }
+    }
+}
+
+/// Sends a message on the bulk lane. The returned row gets the replies, or times out.
+pub(super) fn send(task: Task, to: &[NodeId], message: PeerRequest, timeout_ms: u64, env: &mut Env) -> RowId {
+    let id = env.base.pending.begin(Owner::Upkeep(task));
+    env.base.pending.wait(id, Wait::until(env.now().after_ms(timeout_ms)));
+    for (&peer, message) in to.iter().zip(std::iter::repeat_n(message, to.len())) {
+        env.base.send(peer, Lane::Bulk, id, message);
+    }
+    id
+}
+
+/// The bytes of all values of an object.
+pub(super) fn value_bytes(outline: &Outline) -> usize {
+    outline.siblings().iter().map(|sibling| sibling.content.kind.value_bytes()).sum()
+}

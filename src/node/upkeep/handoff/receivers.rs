@@ -1,0 +1,59 @@
+//! Chooses the nodes that hints are delivered to. No messages here.
+//!
+//! Hints go to the shard's *present* owners: to the slot of the node that they are owed to while it has one, and
+//! otherwise to all slots. If those cannot be reached the hints wait, with three exceptions: this node is leaving, it
+//! has become an owner itself (two copies would share its disk), or the hints' target was evicted.
+
+use crate::mutant::Mutant;
+use crate::node::env::Env;
+use crate::node::io::Lane;
+use crate::node::replica::{HintKind, kind_of};
+use crate::ring::Slot;
+use crate::types::{NodeId, Shard};
+use crate::wire::peer::TransferRole;
+
+/// The nodes that must all acknowledge a hint before it is removed.
+pub(super) struct Receivers {
+    pub(super) role: TransferRole,
+    pub(super) nodes: Vec<NodeId>,
+}
+
+/// The receivers of one node's hints on a shelf; none if the hints must wait. `refused_by` names fallbacks to skip.
+pub(super) fn choose(shelf: Shard, owed_to: NodeId, refused_by: &[NodeId], env: &Env) -> Option<Receivers> {
+    let (table, view, (kind, shard)) = (env.table()?, &env.base.view, kind_of(shelf)?);
+    let owners = |nodes| Receivers { role: TransferRole::Owner, nodes };
+    if env.is_planted(Mutant::HintToExOwner) {
+        return env.peers.is_up(owed_to, Lane::Bulk).then(|| owners(vec![owed_to]));
+    }
+    let is_up = |node: NodeId| node == env.me() || env.peers.is_up(node, Lane::Bulk);
+    // A write must reach both nodes of a moving slot, because the stream may be past its key.
+    let living = |slot: &Slot| slot.nodes().filter(|&node| !table.is_lost(node));
+    let is_alive = |slot: &&Slot| living(slot).next().is_some();
+    let is_reachable = |slot: &&Slot| is_alive(slot) && living(slot).all(is_up);
+    let slots = view.slots_of(shard);
+    let own_slot = slots.iter().find(|slot| slot.nodes().any(|node| node == owed_to));
+    let wanted = own_slot.map_or(slots, std::slice::from_ref);
+    if wanted.iter().all(|slot| is_reachable(&slot)) {
+        return Some(owners(wanted.iter().flat_map(living).collect()));
+    }
+    let must_pass_on = view.is_leaving() || (kind == HintKind::Copy && view.owns(shard));
+    if !must_pass_on && !table.is_lost(owed_to) {
+        return None;
+    }
+    // With another fallback the write stays on as many disks as acknowledged it. This is not done merely because the
+    // target was evicted: two fallbacks would pass the hint back and forth.
+    if must_pass_on
+        && let Some(node) = env.fallbacks(shard.1).find(|node| is_up(*node) && !refused_by.contains(node))
+    {
+        return Some(Receivers { role: TransferRole::Keeper(owed_to), nodes: vec![node] });
+    }
+    // W slots are what the keyspace promises, and the others get the write from them. If owners were evicted and no
+    // fallback is left, the living slots must do: moves have to finish before the evicted copies can be rebuilt.
+    let w = usize::from(table.keyspaces.get(&shard.0)?.settings.w);
+    let alive = slots.iter().filter(is_alive).count();
+    let is_depleted =
+        (1..slots.len()).contains(&alive) && table.fallbacks(shard.1).iter().all(|&node| table.is_lost(node));
+    let reachable = slots.iter().filter(is_reachable);
+    let is_enough = reachable.clone().count() >= if is_depleted { w.min(alive) } else { w };
+    is_enough.then(|| owners(reachable.flat_map(living).collect()))
+}

@@ -1,0 +1,101 @@
+//! Drops shards that this node no longer owns, once no node can ask for them.
+//!
+//! ```text
+//! resting --a shard can be dropped--> a new incarnation is written --durable--> the shards are dropped --> resting
+//! ```
+//! A shard can be dropped when its sector has stopped moving, every member that replies has the table in which it
+//! moved, and no debt names it. Debts are read from the shard; without it they would count as delivered, and their
+//! target would have to wait for anti-entropy. Until then nothing of the sector is reaped anywhere, so a leftover never
+//! brings a deleted key back, even if the sector returns.
+//!
+//! The node forgets dots of its own with the shards. Later dots of the same actor would cover them, should the sector
+//! return: hence the new incarnation (`docs/protocol.md`, "Versions"). Dropping a shard takes one record and no walk.
+
+use crate::limits::LEFTOVERS_LOOK_MS;
+use crate::mutant::Mutant;
+use crate::node::env::Env;
+use crate::node::io::Output;
+use crate::node::replica::FIRST_SHELF;
+use crate::types::{Epoch, Health, Instant, NodeId, Shard};
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Leftovers {
+    look_at: Instant,
+    dropped_at: Option<Instant>,
+    /// There are no leftovers under the table of this epoch.
+    none_in: Option<Epoch>,
+    awaits_incarnation: bool,
+}
+
+impl Leftovers {
+    /// Looks for shards to drop, if it is time.
+    pub fn tick(&mut self, env: &mut Env) {
+        let (now, view) = (env.now(), &env.base.view);
+        if self.wake().is_none_or(|at| at > now) {
+            return;
+        }
+        self.look_at = now.after_ms(LEFTOVERS_LOOK_MS);
+        // A node on its way out leaves everything as it is.
+        let is_steady = view.durable_table().is_some() && view.is_staying() && !env.base.is_stopping;
+        let is_due = self.dropped_at.is_none_or(|at| at.after_ms(env.base.options.drop_every_ms) <= now);
+        if !is_steady || !is_due || self.none_in == Some(view.epoch()) {
+            return;
+        }
+        self.none_in = leftovers(env).next().is_none().then_some(view.epoch());
+        if !leftovers(env).any(|shard| is_droppable(shard, env)) {
+            return;
+        }
+        if env.is_planted(Mutant::DropUnderOldActor) {
+            return self.drop_all(env);
+        }
+        env.replica.prepare_incarnation(&mut env.base);
+        self.awaits_incarnation = true;
+    }
+
+    /// Drops the shards if the new incarnation has become durable.
+    pub fn on_disk(&mut self, env: &mut Env) {
+        if env.replica.begin_incarnation() {
+            env.base.out.push(Output::IdentityChanged);
+            // Otherwise peers would take a link that is dialed later for a second process's.
+            let linked: Vec<NodeId> = env.peers.linked().collect();
+            linked.into_iter().for_each(|peer| env.introduce(peer));
+            self.drop_all(env);
+        }
+    }
+
+    pub(super) fn wake(&self) -> Option<Instant> {
+        (!self.awaits_incarnation).then_some(self.look_at)
+    }
+
+    fn drop_all(&mut self, env: &mut Env) {
+        let shards: Vec<Shard> = leftovers(env).filter(|&shard| is_droppable(shard, env)).collect();
+        env.replica.drop_shards(&shards);
+        log::info!("gave up {} copies of sectors that other nodes own now", shards.len());
+        *self = Self {
+            look_at: env.now().after_ms(LEFTOVERS_LOOK_MS),
+            dropped_at: Some(env.now()),
+            ..Self::default()
+        };
+    }
+}
+
+/// Stored shards that other nodes own. Keyspaces are never deleted, so data of one that the table lacks is left alone.
+fn leftovers(env: &Env) -> impl Iterator<Item = Shard> {
+    let stored = env.replica.engine.places(Shard::default()).take_while(|&shard| shard < FIRST_SHELF);
+    let is_known = |shard: &Shard| env.table().is_some_and(|table| table.keyspaces.contains_key(&shard.0));
+    stored.filter(is_known).filter(|&shard| !env.base.view.owns(shard))
+}
+
+fn is_droppable(shard: Shard, env: &Env) -> bool {
+    let Some(sector) = env.table().map(|table| table.sector(shard.1)) else { return false };
+    // A node that is down learns the table before it serves again.
+    let knows = |node| {
+        env.peers.health(node) == Health::Down || env.peers.heartbeat(node).vitals.epoch >= sector.conf_epoch
+    };
+    // A sector without slots has not been given its first owners yet.
+    !sector.slots.is_empty()
+        && !sector.is_moving()
+        && !env.replica.has_debts_of(shard)
+        && env.base.view.other_members().all(knows)
+}

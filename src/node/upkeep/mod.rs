@@ -1,0 +1,84 @@
+//! Background work that keeps every shard complete, on the right nodes, and no larger than necessary.
+//!
+//! | file | work |
+//! |---|---|
+//! | [`transfer`] | streams sectors to their new owners |
+//! | [`handoff`] | delivers hints |
+//! | [`anti_entropy`] | compares copies with other owners, and exchanges what differs |
+//! | [`restored`] | drops the stale data of a directory that was restored from a snapshot |
+//! | [`reaping`] | leads the rounds that remove tombstones |
+//! | [`leftovers`] | drops shards that have moved away |
+//!
+//! The first three send their objects through [`bulk`]. All use the bulk lane, so no client's request queues behind
+//! them.
+
+mod anti_entropy;
+mod bulk;
+mod handoff;
+mod leftovers;
+mod reaping;
+mod restored;
+mod transfer;
+
+pub use anti_entropy::{compare_lists, compare_roots};
+
+use super::env::Env;
+use super::pending::{Event, RowId, Task};
+use crate::mutant::Mutant;
+use crate::types::{Instant, Lived, NodeId};
+use anti_entropy::{AntiEntropy, Fetches};
+use handoff::Handoffs;
+use leftovers::Leftovers;
+use reaping::Reaping;
+use transfer::Transfers;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Upkeep {
+    pub transfers: Transfers,
+    pub handoffs: Handoffs,
+    pub anti_entropy: AntiEntropy,
+    pub fetches: Fetches,
+    pub reaping: Reaping,
+    pub leftovers: Leftovers,
+}
+
+impl Upkeep {
+    /// Passes an event to the work that owns its row.
+    pub fn on(&mut self, task: Task, id: RowId, event: Event, env: &mut Env) {
+        match task {
+            Task::Transfer => self.transfers.on(id, event, env),
+            Task::Handoff => self.handoffs.on(id, event, env),
+            Task::Compare => self.anti_entropy.on(id, event, env),
+            Task::Fetch => self.fetches.on(id, event, env),
+            Task::Reap => self.reaping.on(event, env),
+        }
+    }
+
+    /// A peer knows a later state of this node's directory: see [`restored`]. `is_ahead`: it lacks nothing itself.
+    pub fn fall_behind(&mut self, peer: NodeId, missed: Lived, is_ahead: bool, env: &mut Env) {
+        if env.is_planted(Mutant::GoOnWhenPutBack) {
+            return;
+        }
+        let Some(outdated) = env.replica.trust.fall_behind(peer, missed, is_ahead, &env.base.view) else {
+            return;
+        };
+        log::error!(
+            "this data directory was put back to an earlier state: node {peer} knows a later one. {} shards are \
+             brought up to date from the other owners, and serve nobody before that; all others are compared",
+            outdated.len()
+        );
+        if is_ahead {
+            self.handoffs.drop_stale_hints(peer);
+        }
+        self.anti_entropy.start_over(&outdated, env);
+        self.transfers.start_over(env);
+        restored::record_progress(env);
+    }
+
+    /// When some work next wants a tick. Hints are delivered when the node checks its peers.
+    pub fn wake(&self) -> Instant {
+        let optional = [self.transfers.wake(), self.leftovers.wake()].into_iter().flatten();
+        optional.fold(self.anti_entropy.wake().min(self.reaping.wake()), Instant::min)
+    }
+}

@@ -1,0 +1,80 @@
+//! Drops the stale data of a directory that was restored from a snapshot or a backup.
+//!
+//! ```text
+//! a peer knows a later state of this directory --> all shards shared with it are outdated
+//!   compared with that peer: keys that it lacks are dropped, keys that differ are replaced by its objects
+//! --> in doubt, as after a loss: merged with every other owner's copy --> healed
+//! ```
+//! A restored copy counts as lost, like a dead disk: acknowledged writes are with the other owners. It only saves
+//! sending what is unchanged. Merging it would bring back keys that were deleted and reaped since. Writes coordinated
+//! here in incarnations that the peer never met are the exception: they may exist nowhere else, so they stay.
+//!
+//! An owner that was not met yet may know more, so all other shards are in doubt meanwhile. The missed incarnation is
+//! named as this directory's own only to the peer that knew it, once no shard is outdated and that is durable. A
+//! restart before that finds itself behind again. When nothing is in doubt it becomes a former incarnation like any.
+//!
+//! If several nodes were restored, one that has not caught up replaces nobody's copy: a write that it lacks may be
+//! acknowledged and exist only here. Shards shared with it are merely in doubt, and a deleted key may return.
+
+use crate::engine::Outline;
+use crate::limits::SWEEP_KEYS_PER_TURN;
+use crate::node::env::Env;
+use crate::node::replica::FIRST_COPY_SHELF;
+use crate::types::{Actor, Key, NodeId, Shard};
+
+/// A walk that drops the restored directory's hints. They were delivered long ago, or the owners have the writes.
+#[derive(Debug)]
+pub(super) struct StaleHints {
+    ahead: NodeId,
+    shelf: Shard,
+    after: Option<Key>,
+}
+
+impl StaleHints {
+    pub(super) fn new(ahead: NodeId) -> Self {
+        Self { ahead, shelf: FIRST_COPY_SHELF, after: None }
+    }
+
+    /// Drops some more. Returns the rest of the walk.
+    pub(super) fn sweep(self, env: &mut Env) -> Option<Self> {
+        let shelf = env.replica.engine.places(self.shelf).next()?;
+        let after = self.after.filter(|_| shelf == self.shelf);
+        let hints: Vec<_> =
+            env.replica.engine.walk(shelf, after.as_ref()).take(SWEEP_KEYS_PER_TURN).collect();
+        for (name, hint) in &hints {
+            if is_stale(hint, self.ahead, env) {
+                env.replica.drop_hint(shelf, name, &env.base.view);
+            }
+        }
+        let after = hints.last().map(|(name, _)| name.clone());
+        let shelf = if after.is_some() {
+            shelf
+        } else {
+            env.replica.engine.places(shelf).find(|&next| next > shelf)?
+        };
+        Some(Self { ahead: self.ahead, shelf, after })
+    }
+}
+
+/// Drops a key of an outdated shard, unless it has a write that the peer which is ahead cannot know.
+pub(super) fn drop_stale(shard: Shard, key: &Key, ahead: NodeId, env: &mut Env) {
+    if let Some(held) = env.replica.engine.outline(shard, key).filter(|held| is_stale(held, ahead, env)) {
+        env.replica.engine.forget(shard, key, held.context(), env.base.view.durability(shard.0));
+    }
+}
+
+/// Makes the progress durable, and tells the peers that knew better once the directory has caught up.
+pub(super) fn record_progress(env: &mut Env) {
+    for peer in env.replica.record_catch_up(&mut env.base) {
+        env.introduce(peer);
+    }
+}
+
+/// Whether no sibling was coordinated here in an incarnation that the peer has not met. Other coordinators have their
+/// own writes. The position in the log would not tell, because compaction moves records.
+fn is_stale(held: &Outline, peer: NodeId, env: &Env) -> bool {
+    let met = env.peers.incarnations.met_by(peer);
+    let unmet = || env.replica.identity.lives().map(|lived| lived.life).take_while(|&life| Some(life) != met);
+    let is_unmet = |actor: Actor| actor.node == env.me() && unmet().any(|life| life == actor.incarnation);
+    !held.siblings().iter().any(|sibling| is_unmet(sibling.dot.actor))
+}

@@ -1,0 +1,82 @@
+//! Walks through one replica slot's data, keyspace by keyspace, a chunk at a time. No messages here.
+
+use crate::engine::{Loaded, Outline};
+use crate::limits::TRANSFER_CHUNK_BYTES;
+use crate::node::env::Env;
+use crate::node::upkeep::bulk::{Batch, value_bytes};
+use crate::types::{Key, KeyspaceId, SectorId, Shard};
+use crate::wire::peer::TRANSFER_ENTRIES_MAX;
+
+/// A position in a slot's data. Everything before it has arrived.
+#[derive(Clone, Debug)]
+pub(super) struct Cursor {
+    pub(super) shard: Shard,
+    /// The slot's index in its sector. Keyspaces with fewer replicas have no data in it.
+    pub(super) rank: usize,
+    after: Option<Key>,
+}
+
+/// What follows a cursor.
+pub(super) enum Next {
+    End,
+    /// A chunk, and the position behind it.
+    Chunk(Batch, Cursor),
+    Unreadable(Key),
+    /// An incomplete shard. The new owner would take what it is sent for all there is.
+    Withheld,
+}
+
+impl Cursor {
+    pub(super) fn start(sector: SectorId, rank: usize) -> Self {
+        Self { shard: (KeyspaceId(0), sector), rank, after: None }
+    }
+
+    /// The slot's shards from the cursor's on.
+    pub(super) fn shards(&self, env: &Env) -> impl Iterator<Item = Shard> {
+        let keyspaces = env.table().into_iter().flat_map(|table| table.keyspaces.range(self.shard.0..));
+        keyspaces
+            .filter(|(_, entry)| self.rank < usize::from(entry.settings.n))
+            .map(|(&id, _)| (id, self.shard.1))
+    }
+
+    pub(super) fn is_at_end(&self, env: &Env) -> bool {
+        self.next_shard(env).is_none()
+    }
+
+    /// Reads the next chunk. It has at least one key, however large.
+    pub(super) fn read(&self, loaded: &Loaded, env: &mut Env) -> Next {
+        let Some(shard) = self.next_shard(env) else { return Next::End };
+        if env.replica.is_incomplete(shard) {
+            return Next::Withheld;
+        }
+        let (mut keys, mut bytes) = (Vec::new(), 0);
+        for (key, outline) in env.replica.engine.walk(shard, self.after_in(shard)).take(TRANSFER_ENTRIES_MAX)
+        {
+            bytes += key.len() + encoded_bytes(&outline);
+            if !keys.is_empty() && bytes > TRANSFER_CHUNK_BYTES {
+                break;
+            }
+            keys.push(key);
+        }
+        let mut batch = Batch::default();
+        match keys.iter().find(|key| !batch.read(shard, key, loaded, env)) {
+            Some(key) => Next::Unreadable(key.clone()),
+            None => Next::Chunk(batch, Self { shard, rank: self.rank, after: keys.pop() }),
+        }
+    }
+
+    /// The first shard that has keys behind the cursor, or may have because it is incomplete.
+    fn next_shard(&self, env: &Env) -> Option<Shard> {
+        let has_keys = |shard| env.replica.engine.walk(shard, self.after_in(shard)).next().is_some();
+        self.shards(env).find(|&shard| env.replica.is_incomplete(shard) || has_keys(shard))
+    }
+
+    fn after_in(&self, shard: Shard) -> Option<&Key> {
+        self.after.as_ref().filter(|_| shard == self.shard)
+    }
+}
+
+/// An estimate of an object's size in a message.
+fn encoded_bytes(outline: &Outline) -> usize {
+    value_bytes(outline) + 32 * outline.siblings().len() + 16 * outline.context().entries().len()
+}

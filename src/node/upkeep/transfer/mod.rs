@@ -1,0 +1,408 @@
+//! Streams sectors to the nodes that are to own them (`docs/protocol.md`, "Tables and moves").
+//!
+//! ```text
+//! a durable table has a slot moving from this node, or from an evicted co-owner --> a stream, from the first key
+//!   chunk --> the new owner merges, syncs, acknowledges --> next chunk ... --> streamed
+//! streamed --reported to the manager--> the table gives the slot to the new owner --> the stream is forgotten
+//! ```
+//! The table must be durable here first. From then on every write goes to both nodes of the slot or counts for neither,
+//! and every write acknowledged earlier with this node's help is found by the walk. So the copies need no comparison
+//! before the slot is handed over. Anti-entropy evens out unacknowledged writes afterwards; before, it would fetch what
+//! is yet to be sent, without regard to the pace that clients leave room for.
+//!
+//! Each receiver gets a few sectors at a time. So sectors change hands one by one, and a receiver that hangs holds up
+//! no other. A stream that cannot go on is queued behind all others.
+//!
+//! Positions are kept in memory. A receiver that restarts is sent the rest, and a source that restarts begins its few
+//! unfinished sectors again. A stored position would have to be bound to the transfer, to the receiver's incarnation
+//! and to the shards that it may have dropped since.
+
+mod cursor;
+
+use super::bulk;
+use crate::engine::Loaded;
+use crate::limits::{
+    SECTORS_MAX, TRANSFER_AGAIN_MS, TRANSFER_RETRY_MS, TRANSFERS_TO_ONE, TRANSFERS_TOLD_MAX,
+};
+use crate::mutant::Mutant;
+use crate::node::env::Env;
+use crate::node::io::Lane;
+use crate::node::pending::{Event, RowId, Task, Wait};
+use crate::ring::Slot;
+use crate::types::{Instant, NodeId, SectorId, Shard};
+use crate::wire::client::TransferStatus;
+use crate::wire::manager::Arrived;
+use crate::wire::peer::{PeerReply, PeerRequest, Refusal, TransferRole};
+use cursor::{Cursor, Next};
+use std::collections::BTreeMap;
+
+/// All streams from this node.
+#[derive(Debug, Default)]
+pub struct Transfers {
+    streams: BTreeMap<Arrived, Stream>,
+    /// Messages that await their acknowledgement, and chunks that await the disk.
+    chunks: BTreeMap<RowId, Chunk>,
+    loads: BTreeMap<RowId, (Arrived, Cursor)>,
+    /// When the pace allows the next chunk.
+    paced_until: Option<Instant>,
+    /// When the first stuck stream is tried again.
+    retry_at: Option<Instant>,
+    /// The last turn given out.
+    turns: u64,
+}
+
+/// One replica slot on its way to a new owner.
+#[derive(Debug)]
+struct Stream {
+    phase: Phase,
+    start: Cursor,
+    /// Lower turns are served first.
+    turn: u64,
+    /// The log says why it is held up, and no chunk has arrived since.
+    is_held_up: bool,
+    /// It returns to the start after the chunk in flight.
+    starts_over: bool,
+    /// Shards that were in doubt at the start, of which the new owner has not been told yet.
+    doubted: Vec<Shard>,
+    keys_arrived: u64,
+    keys_total: u64,
+    bytes_sent: u64,
+}
+
+#[derive(Debug)]
+enum Phase {
+    Ready(Cursor),
+    /// The next chunk's values are being read from the disk.
+    Reading,
+    /// A chunk awaits its acknowledgement.
+    Sending,
+    /// It is tried again at that time. This takes no row, because every sector of the node may be stuck.
+    Stuck(Cursor, Instant),
+    /// Everything is durable at the new owner.
+    Streamed,
+}
+
+/// A message in flight.
+#[derive(Debug)]
+struct Chunk {
+    slot: Arrived,
+    keys: u64,
+    /// It carries no data, but the doubt about this shard.
+    doubted: Option<Shard>,
+    /// Where the stream goes on if it is lost, and if it arrives.
+    from: Cursor,
+    next: Cursor,
+    retry_at: Instant,
+}
+
+impl Stream {
+    fn new(start: Cursor, env: &Env) -> Self {
+        let mut stream = Self {
+            phase: Phase::Streamed,
+            start: start.clone(),
+            turn: 0,
+            is_held_up: false,
+            starts_over: false,
+            doubted: start.shards(env).filter(|&shard| env.replica.trust.is_in_doubt(shard)).collect(),
+            keys_arrived: 0,
+            keys_total: start.shards(env).map(|shard| env.replica.engine.count(shard)).sum(),
+            bytes_sent: 0,
+        };
+        stream.go_on(start, env);
+        stream
+    }
+
+    fn go_on(&mut self, cursor: Cursor, env: &Env) {
+        let cursor = self.resume_at(cursor);
+        let is_done = self.doubted.is_empty() && cursor.is_at_end(env) && !waits_for_quiet(env);
+        self.phase = if is_done { Phase::Streamed } else { Phase::Ready(cursor) };
+    }
+
+    fn resume_at(&mut self, mut cursor: Cursor) -> Cursor {
+        // The slot may have changed its index while the cursor was in flight.
+        cursor.rank = self.start.rank;
+        if std::mem::take(&mut self.starts_over) { self.start.clone() } else { cursor }
+    }
+
+    /// Marks the stream as held up. Returns whether that is news, and so worth logging.
+    fn hold_up(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_held_up, true)
+    }
+
+    fn is_in_flight(&self) -> bool {
+        matches!(self.phase, Phase::Sending | Phase::Reading)
+    }
+
+    fn is_streamed(&self) -> bool {
+        matches!(self.phase, Phase::Streamed)
+    }
+}
+
+impl Transfers {
+    /// The table has become durable. Begins the streams that it asks for, and forgets the others.
+    pub fn follow_table(&mut self, env: &mut Env) {
+        let ignores_epoch = env.is_planted(Mutant::SnapshotBeforeEpoch);
+        let mut before = std::mem::take(&mut self.streams);
+        for (slot, rank) in slots_to_stream(env) {
+            // A stream that set out in an earlier epoch has missed the writes since.
+            let same_way = |known: &Arrived| (known.sector, known.to) == (slot.sector, slot.to);
+            let known = if ignores_epoch { before.keys().copied().find(same_way) } else { Some(slot) };
+            let known =
+                known.and_then(|known| before.remove(&known)).filter(|stream| stream.start.rank == rank);
+            self.streams
+                .insert(slot, known.unwrap_or_else(|| Stream::new(Cursor::start(slot.sector, rank), env)));
+        }
+        self.streams.extend(before.into_iter().filter(|(_, stream)| ignores_epoch && stream.is_streamed()));
+        env.traffic.is_streaming = !self.streams.is_empty();
+        self.stream(env);
+    }
+
+    /// Sends as many chunks as the pace and the receivers allow.
+    pub fn stream(&mut self, env: &mut Env) {
+        self.paced_until = None;
+        self.retry_stuck(env.now());
+        while !self.streams.is_empty() {
+            // The pace comes first, because it is cheaper than a search of all streams.
+            self.paced_until = env.traffic.pace.wait(env.base.now);
+            if self.paced_until.is_some() {
+                return;
+            }
+            let Some(slot) = self.next_ready(env) else { return };
+            self.send_next(slot, &Loaded::new(), env);
+        }
+    }
+
+    pub fn tick(&mut self, env: &mut Env) {
+        if self.wake().is_some_and(|at| at <= env.now()) {
+            self.stream(env);
+        }
+    }
+
+    pub(super) fn on(&mut self, id: RowId, event: Event, env: &mut Env) {
+        if let Event::Loaded(loaded) = event {
+            return self.on_loaded(id, loaded.ok(), env);
+        }
+        let Some(chunk) = self.chunks.get_mut(&id) else { return };
+        let slot @ Arrived { sector, to, .. } = chunk.slot;
+        match event {
+            Event::Reply(from, _) if from != to => {}
+            Event::Reply(_, PeerReply::Stored { .. }) => {
+                self.end_chunk(id, true, env);
+                self.stream(env);
+            }
+            // Room does not come back quickly, so the chunk is sent again only when it times out.
+            Event::Reply(_, PeerReply::Refused(Refusal::Full))
+                if let Some(stream) = self.streams.get_mut(&slot) =>
+            {
+                if stream.hold_up() {
+                    log::warn!("node {to} does not take sector {sector} yet: it has no room, or is busy");
+                }
+            }
+            // Tables or fences are being exchanged, which takes only a moment.
+            Event::Reply(..) => {
+                chunk.retry_at = chunk.retry_at.min(env.now().after_ms(TRANSFER_AGAIN_MS));
+                env.base.pending.wait(id, Wait::until(chunk.retry_at));
+            }
+            Event::Lost(peer, Lane::Bulk) if peer == to => self.end_chunk(id, false, env),
+            Event::Due => {
+                self.queue_last(slot);
+                self.end_chunk(id, false, env);
+                self.stream(env);
+            }
+            Event::Lost(..) | Event::Loaded(_) | Event::Durable | Event::TableChanged => {}
+        }
+    }
+
+    /// Begins all streams again, because this node's copies may lack acknowledged writes.
+    pub(super) fn start_over(&mut self, env: &mut Env) {
+        for stream in self.streams.values_mut() {
+            let before = std::mem::replace(stream, Stream::new(stream.start.clone(), env));
+            if before.is_in_flight() {
+                (stream.phase, stream.starts_over) = (before.phase, true);
+            }
+        }
+        self.stream(env);
+    }
+
+    /// The slots that have arrived completely.
+    pub fn streamed(&self) -> Vec<Arrived> {
+        self.streams
+            .iter()
+            .filter(|entry| entry.1.is_streamed())
+            .map(|entry| *entry.0)
+            .take(SECTORS_MAX)
+            .collect()
+    }
+
+    pub fn status(&self) -> Vec<TransferStatus> {
+        let row = |(slot, stream): (&Arrived, &Stream)| TransferStatus {
+            sector: slot.sector,
+            to: slot.to,
+            keys: stream.keys_arrived,
+            keys_total: stream.keys_total.max(stream.keys_arrived),
+            bytes: stream.bytes_sent,
+            done: stream.is_streamed(),
+        };
+        self.streams.iter().map(row).take(TRANSFERS_TOLD_MAX).collect()
+    }
+
+    pub fn wake(&self) -> Option<Instant> {
+        self.paced_until.into_iter().chain(self.retry_at).min()
+    }
+
+    pub(super) fn is_held_up(&self, sector: SectorId, to: NodeId) -> bool {
+        self.streams.iter().any(|(slot, stream)| (slot.sector, slot.to) == (sector, to) && stream.is_held_up)
+    }
+
+    /// The stream to serve next, among those whose receiver is up and can take more. A begun one precedes a new one.
+    fn next_ready(&self, env: &Env) -> Option<Arrived> {
+        let mut in_flight = BTreeMap::<NodeId, usize>::new();
+        for (slot, _) in self.streams.iter().filter(|entry| entry.1.is_in_flight()) {
+            *in_flight.entry(slot.to).or_default() += 1;
+        }
+        let takes_more = |to| {
+            in_flight.get(&to).is_none_or(|&count| count < TRANSFERS_TO_ONE)
+                && env.peers.is_up(to, Lane::Bulk)
+        };
+        let ready = self
+            .streams
+            .iter()
+            .filter(|(slot, stream)| matches!(stream.phase, Phase::Ready(_)) && takes_more(slot.to));
+        ready.min_by_key(|(_, stream)| (stream.turn, stream.bytes_sent == 0)).map(|(&slot, _)| slot)
+    }
+
+    /// Sends a ready stream's next message, or has its values read.
+    fn send_next(&mut self, slot: Arrived, loaded: &Loaded, env: &mut Env) {
+        let Some(stream) = self.streams.get_mut(&slot) else { return };
+        let Phase::Ready(from) = &stream.phase else { return };
+        let (from, sector) = (from.clone(), slot.sector);
+        let retry_at = env.now().after_ms(TRANSFER_RETRY_MS);
+        if env.is_planted(Mutant::SwitchWithoutStream) {
+            stream.phase = Phase::Streamed;
+            return;
+        }
+        if let Some(&shard) = stream.doubted.last() {
+            stream.phase = Phase::Sending;
+            let chunk = Chunk { slot, keys: 0, doubted: Some(shard), next: from.clone(), from, retry_at };
+            return self.send(chunk, PeerRequest::Doubt { place: env.base.view.place(shard) }, env);
+        }
+        match from.read(loaded, env) {
+            Next::End if waits_for_quiet(env) => self.postpone(slot, from, env),
+            Next::End => stream.phase = Phase::Streamed,
+            Next::Chunk(batch, _) if batch.needs_disk() => {
+                stream.phase = Phase::Reading;
+                self.loads.insert(batch.load(Task::Transfer, TRANSFER_RETRY_MS, loaded, env), (slot, from));
+            }
+            Next::Chunk(batch, next) => {
+                let bytes: usize =
+                    batch.entries.iter().map(|(key, object)| key.len() + object.value_bytes()).sum();
+                env.traffic.pace.pay(env.now(), bytes as u64, env.base.options.transfer_bytes_per_second);
+                stream.bytes_sent += bytes as u64;
+                stream.phase = Phase::Sending;
+                let keys = batch.entries.len() as u64;
+                let message =
+                    batch.into_message(TransferRole::NewOwner, env.base.view.place(next.shard), env);
+                self.send(Chunk { slot, keys, doubted: None, from, next, retry_at }, message, env);
+            }
+            Next::Withheld => {
+                if stream.hold_up() {
+                    log::warn!(
+                        "sector {sector} is handed over when other owners have filled this node's copy"
+                    );
+                }
+                self.postpone(slot, from, env);
+            }
+            Next::Unreadable(key) => {
+                if stream.hold_up() {
+                    log::error!(
+                        "sector {sector} cannot be handed over: the value of {key:?} cannot be read from the \
+                         disk; it is tried again until a peer's copy has taken its place"
+                    );
+                }
+                self.postpone(slot, from, env);
+            }
+        }
+    }
+
+    fn send(&mut self, chunk: Chunk, message: PeerRequest, env: &mut Env) {
+        self.chunks
+            .insert(bulk::send(Task::Transfer, &[chunk.slot.to], message, TRANSFER_RETRY_MS, env), chunk);
+    }
+
+    fn end_chunk(&mut self, id: RowId, has_arrived: bool, env: &mut Env) {
+        env.base.pending.end(id);
+        let Some(chunk) = self.chunks.remove(&id) else { return };
+        let Some(stream) = self.streams.get_mut(&chunk.slot) else { return };
+        if has_arrived {
+            stream.keys_arrived += chunk.keys;
+            stream.is_held_up = false;
+            stream.doubted.retain(|&shard| Some(shard) != chunk.doubted);
+        }
+        stream.go_on(if has_arrived { chunk.next } else { chunk.from }, env);
+    }
+
+    fn on_loaded(&mut self, id: RowId, loaded: Option<Loaded>, env: &mut Env) {
+        let Some((slot, from)) = self.loads.remove(&id) else { return };
+        let stream = self.streams.get_mut(&slot).filter(|stream| matches!(stream.phase, Phase::Reading));
+        match (loaded, stream) {
+            (Some(loaded), Some(stream)) => {
+                stream.phase = Phase::Ready(stream.resume_at(from));
+                self.send_next(slot, &loaded, env);
+            }
+            (Some(_), None) => return,
+            (None, _) => self.postpone(slot, from, env),
+        }
+        self.stream(env);
+    }
+
+    /// Tries a stream again later, behind all others.
+    fn postpone(&mut self, slot: Arrived, from: Cursor, env: &Env) {
+        self.queue_last(slot);
+        if let Some(stream) = self.streams.get_mut(&slot) {
+            let retry_at = env.now().after_ms(TRANSFER_RETRY_MS);
+            stream.phase = Phase::Stuck(stream.resume_at(from), retry_at);
+            self.retry_at.get_or_insert(retry_at);
+        }
+    }
+
+    fn queue_last(&mut self, slot: Arrived) {
+        self.turns += 1;
+        self.streams.entry(slot).and_modify(|stream| stream.turn = self.turns);
+    }
+
+    fn retry_stuck(&mut self, now: Instant) {
+        if self.retry_at.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        for stream in self.streams.values_mut() {
+            let Phase::Stuck(ref from, at) = stream.phase else { continue };
+            if at <= now {
+                stream.phase = Phase::Ready(from.clone());
+            } else {
+                self.retry_at = Some(self.retry_at.map_or(at, |first| first.min(at)));
+            }
+        }
+    }
+}
+
+/// The moving slots of which this node is a source, each with its index in its sector.
+fn slots_to_stream(env: &Env) -> Vec<(Arrived, usize)> {
+    let Some(table) = env.table() else { return Vec::new() };
+    let sources_max = if env.is_planted(Mutant::RebuildFromOneSource) { 1 } else { usize::MAX };
+    let mut slots = Vec::new();
+    for (sector, id) in table.sectors.iter().zip((0..=u16::MAX).map(SectorId)) {
+        for (rank, &slot) in sector.slots.iter().enumerate() {
+            if let Slot::Moving { new: to, since, .. } = slot
+                && table.sources(id, slot).into_iter().take(sources_max).any(|source| source == env.me())
+            {
+                slots.push((Arrived { sector: id, to, since }, rank));
+            }
+        }
+    }
+    slots
+}
+
+/// A planted bug: a stream ends only at an instant when no quorum runs.
+fn waits_for_quiet(env: &Env) -> bool {
+    env.is_planted(Mutant::WaitForEqualCopies) && env.base.pending.oldest_fence().is_some()
+}

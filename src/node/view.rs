@@ -1,0 +1,270 @@
+//! The table in force at this node, and what follows from it: which shards the node owns, with which other nodes,
+//! and whether a peer's message was sent under the same owners.
+//!
+//! Only [`membership`](super::membership) changes it.
+
+use crate::engine::{Engine, FileName, Storage, Ticket};
+use crate::limits::COMPARE_PLACES_MAX;
+use crate::mutant::{Mutant, Planted};
+use crate::ring::{Ages, Changes, Durability, MemberState, Slot, Table};
+use crate::types::{Epoch, KeyspaceId, NodeId, SectorId, Shard};
+use crate::wire::peer::{Place, Refusal};
+use crate::wire::{decode_table, encode_table, table_sum};
+use bytes::Bytes;
+use std::sync::Arc;
+
+/// See the module.
+#[derive(Debug)]
+pub struct View {
+    /// 0 before the node has joined.
+    me: NodeId,
+    adopted: Option<Adopted>,
+    planted: Planted,
+}
+
+/// A table that the node has adopted.
+#[derive(Debug)]
+pub struct Adopted {
+    pub table: Arc<Table>,
+    /// Its encoding, as it is stored and sent.
+    pub bytes: Bytes,
+    /// The disk request that makes it durable.
+    pub ticket: Ticket,
+    ages: Ages,
+    is_durable: bool,
+}
+
+/// A shard of this node, with its other owners.
+pub struct Shared {
+    pub place: Place,
+    pub others: Vec<NodeId>,
+}
+
+impl Adopted {
+    /// What has changed in the table since an epoch, if that is known here.
+    pub fn changes(&self, since: Epoch) -> Option<Changes> {
+        self.ages.changes(&self.table, table_sum(&self.bytes), since)
+    }
+}
+
+impl View {
+    /// Reads the table of a data directory, if it has one.
+    pub fn open(storage: &mut impl Storage, me: NodeId, planted: Planted) -> Result<Self, String> {
+        let adopted = stored_table(storage)?.map(|table| Adopted {
+            bytes: encode_table(&table),
+            ages: Ages::new(&table),
+            table: Arc::new(table),
+            ticket: Ticket::default(),
+            is_durable: true,
+        });
+        Ok(Self { me, adopted, planted })
+    }
+
+    /// The node was given its id. Returns a table that came before that, which must be adopted again.
+    pub fn join(&mut self, me: NodeId) -> Option<Adopted> {
+        self.me = me;
+        self.adopted.take()
+    }
+
+    pub fn adopt(&mut self, table: Arc<Table>, bytes: Bytes, ticket: Ticket) {
+        let ages = match self.adopted.take() {
+            Some(old) => old.ages.following(&old.table, &table),
+            None => Ages::new(&table),
+        };
+        self.adopted = Some(Adopted { table, bytes, ticket, ages, is_durable: false });
+    }
+
+    /// Returns whether the table has become durable since the last call.
+    pub fn became_durable(&mut self, engine: &Engine) -> bool {
+        let Some(adopted) = self.adopted.as_mut().filter(|adopted| !adopted.is_durable) else { return false };
+        adopted.is_durable = engine.is_durable(adopted.ticket, Durability::Sync);
+        adopted.is_durable
+    }
+
+    pub fn me(&self) -> NodeId {
+        self.me
+    }
+
+    pub fn adopted(&self) -> Option<&Adopted> {
+        self.adopted.as_ref()
+    }
+
+    pub fn table(&self) -> Option<&Arc<Table>> {
+        self.adopted().map(|adopted| &adopted.table)
+    }
+
+    /// The table, once it is on the disk.
+    pub fn durable_table(&self) -> Option<&Arc<Table>> {
+        self.adopted().filter(|adopted| adopted.is_durable).map(|adopted| &adopted.table)
+    }
+
+    /// The table's epoch; 0 without a table.
+    pub fn epoch(&self) -> Epoch {
+        self.table().map_or(Epoch(0), |table| table.epoch)
+    }
+
+    /// A keyspace's durability; the safest for one that is unknown.
+    pub fn durability(&self, keyspace: KeyspaceId) -> Durability {
+        let entry = self.table().and_then(|table| table.keyspaces.get(&keyspace));
+        entry.map_or(Durability::Sync, |entry| entry.settings.durability)
+    }
+
+    /// The first `n` replica slots of a sector.
+    pub fn slots(&self, sector: SectorId, n: u8) -> &[Slot] {
+        self.table().map(|table| table.slots(sector, n)).unwrap_or_default()
+    }
+
+    /// A shard under its present configuration.
+    pub fn place(&self, (keyspace, sector): Shard) -> Place {
+        let conf_epoch = self.table().map_or(Epoch(0), |table| table.sector(sector).conf_epoch);
+        Place { keyspace, sector, conf_epoch }
+    }
+
+    /// Whether a shard's owners are still those of `place`.
+    pub fn is_current(&self, place: Place) -> bool {
+        self.table().is_some_and(|table| table.sector(place.sector).conf_epoch == place.conf_epoch)
+    }
+
+    /// The replica slots of a shard; none if its keyspace or sector is unknown.
+    pub fn slots_of(&self, (keyspace, sector): Shard) -> &[Slot] {
+        let entry = self.table().and_then(|table| table.keyspaces.get(&keyspace));
+        entry.map_or(&[], |entry| self.slots(sector, entry.settings.n))
+    }
+
+    /// Whether a node owns a shard. Both nodes of a moving slot do.
+    pub fn is_owner(&self, node: NodeId, shard: Shard) -> bool {
+        self.slots_of(shard).iter().any(|slot| slot.nodes().any(|owner| owner == node))
+    }
+
+    /// Whether this node owns a shard.
+    pub fn owns(&self, shard: Shard) -> bool {
+        self.is_owner(self.me, shard)
+    }
+
+    /// Whether a sector is still being streamed to a node.
+    pub fn is_arriving(&self, sector: SectorId, node: NodeId) -> bool {
+        self.table().is_some_and(|table| table.sector(sector).is_arriving(node))
+    }
+
+    /// Checks that a peer's message was sent under the shard's present configuration, and that its key belongs to the
+    /// shard. Returns the keyspace's durability.
+    pub fn check_place(&self, place: Place, key: Option<&[u8]>) -> Result<Durability, Refusal> {
+        let Some(table) = self.table() else { return Err(Refusal::Behind(Epoch(0))) };
+        let conf_epoch = table.sector(place.sector).conf_epoch;
+        if place.conf_epoch < conf_epoch && !self.planted.is(Mutant::AcceptOldOwners) {
+            return Err(Refusal::Stale(table.epoch));
+        }
+        let keyspace = table.keyspaces.get(&place.keyspace).filter(|_| place.conf_epoch <= conf_epoch);
+        let durability = keyspace.ok_or(Refusal::Behind(table.epoch))?.settings.durability;
+        let is_in_sector = key.is_none_or(|key| table.sector_of(key) == place.sector);
+        if is_in_sector { Ok(durability) } else { Err(Refusal::Stale(table.epoch)) }
+    }
+
+    /// Does [`check_place`](Self::check_place), and checks that this node owns the shard.
+    pub fn check_owner(&self, place: Place, key: Option<&[u8]>) -> Result<Durability, Refusal> {
+        let durability = self.check_place(place, key)?;
+        let owns = self.owns(place.shard()) || self.planted.is(Mutant::AcceptOldOwners);
+        if owns { Ok(durability) } else { Err(Refusal::Stale(self.epoch())) }
+    }
+
+    /// A shard with its other owners that are not evicted; none if this node does not own it.
+    pub fn shared(&self, shard: Shard) -> Option<Shared> {
+        let owners = self.slots_of(shard).iter().flat_map(Slot::nodes);
+        let others = owners.filter(|&node| self.is_living_peer(node));
+        self.owns(shard).then(|| Shared { place: self.place(shard), others: others.collect() })
+    }
+
+    /// Whether this node and a peer that is not evicted both own a shard.
+    pub fn shares(&self, shard: Shard, peer: NodeId) -> bool {
+        self.owns(shard) && self.is_living_peer(peer) && self.is_owner(peer, shard)
+    }
+
+    /// Whether, by the table, a peer has a complete copy of a shard.
+    pub fn has_other_holder(&self, shard: Shard) -> bool {
+        self.slots_of(shard).iter().any(|slot| self.is_living_peer(slot.holder()))
+    }
+
+    /// All shards of the cluster in order, from one on.
+    pub fn shards(&self, from: Shard) -> impl Iterator<Item = Shard> {
+        self.table().into_iter().flat_map(move |table| {
+            table.keyspaces.range(from.0..).flat_map(move |(&keyspace, _)| {
+                let first = if keyspace == from.0 { usize::from(from.1.0) } else { 0 };
+                (0..=u16::MAX).take(table.sectors.len()).skip(first).map(move |id| (keyspace, SectorId(id)))
+            })
+        })
+    }
+
+    /// All shards that this node owns.
+    pub fn owned(&self) -> impl Iterator<Item = Shard> {
+        self.shards(Shard::default()).filter(|&shard| self.owns(shard))
+    }
+
+    /// This node's shards among the next [`COMPARE_PLACES_MAX`], of all sectors or of one, and where the next page
+    /// begins. The other owners are in slot order, beginning behind this node.
+    pub fn owned_page(&self, from: Shard, only: Option<SectorId>) -> (Vec<Shared>, Option<Shard>) {
+        let mut shards = self.shards(from).filter(|shard| only.is_none_or(|only| only == shard.1));
+        let page = shards.by_ref().take(COMPARE_PLACES_MAX).filter_map(|shard| {
+            let slots = self.slots_of(shard).iter();
+            let mut others: Vec<NodeId> = match self.planted.is(Mutant::ReapWhileMoving) {
+                true => slots.map(Slot::holder).collect(),
+                false => slots.flat_map(Slot::nodes).collect(),
+            };
+            let mine = others.iter().position(|&node| node == self.me)?;
+            others.rotate_left(mine);
+            others.retain(|&node| node != self.me);
+            Some(Shared { place: self.place(shard), others })
+        });
+        (page.collect(), shards.next())
+    }
+
+    /// All members that have not left, but for this node.
+    pub fn other_members(&self) -> impl Iterator<Item = NodeId> {
+        let members = self.table().into_iter().flat_map(|table| table.present());
+        members.map(|(node, _)| node).filter(|&node| node != self.me)
+    }
+
+    /// This node's state as a member.
+    pub fn member_state(&self) -> Option<MemberState> {
+        self.table()?.members.get(&self.me).map(|member| member.state)
+    }
+
+    /// Whether this node is leaving the cluster, or has left.
+    pub fn is_leaving(&self) -> bool {
+        matches!(self.member_state(), Some(MemberState::Leaving | MemberState::Left))
+    }
+
+    /// Whether this node is a member, and is neither leaving nor evicted.
+    pub fn is_staying(&self) -> bool {
+        matches!(self.member_state(), Some(MemberState::Joining | MemberState::Normal | MemberState::Waiting))
+    }
+
+    fn is_living_peer(&self, node: NodeId) -> bool {
+        node != self.me && self.table().is_some_and(|table| !table.is_lost(node))
+    }
+}
+
+/// Reads the table file. A damaged one is moved aside: the cluster has the table, and a node without one serves
+/// nothing until it has fetched it.
+fn stored_table(storage: &mut impl Storage) -> Result<Option<Table>, String> {
+    let read = storage.read(FileName::Table).map_err(|error| format!("the table file: {error}"))?;
+    read.map(decode_table).transpose().or_else(|error| {
+        let aside = set_table_aside(storage)
+            .map_err(|why| format!("the table file: {error}, and it cannot be moved aside: {why}"))?;
+        log::warn!(
+            "the table file cannot be read: {error}; it is {} now, and the table is fetched from the \
+             manager or the other nodes: until then nothing is served",
+            aside.to_text()
+        );
+        Ok(None)
+    })
+}
+
+/// Gives the table file a name that no file has.
+fn set_table_aside(storage: &mut impl Storage) -> std::io::Result<FileName> {
+    let files = storage.list()?;
+    let mut names = (0..=u16::MAX).map(FileName::TableDamaged);
+    let aside = names.find(|name| !files.contains(name)).ok_or(std::io::ErrorKind::AlreadyExists)?;
+    storage.rename(FileName::Table, aside)?;
+    storage.sync_directory()?;
+    Ok(aside)
+}
