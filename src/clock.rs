@@ -7,15 +7,15 @@
 use crate::limits::CLOCK_DRAG_MS_MAX;
 use crate::types::{Stamp, WallMs};
 
-/// A process's source of stamps: each is above the one before it and above what it observed.
+/// A process's source of stamps. Each stamp is above the previous one and above those observed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HybridClock {
     last: Stamp,
 }
 
 impl HybridClock {
-    /// Takes note of a stamp made elsewhere. One more than [`CLOCK_DRAG_MS_MAX`] ahead of the
-    /// wall is not followed further than that.
+    /// Observes a stamp from another process. The clock follows it to at most [`CLOCK_DRAG_MS_MAX`] ahead of wall
+    /// time.
     pub fn observe(&mut self, seen: Stamp, wall: WallMs) {
         let ceiling = Stamp::at(WallMs(wall.0.saturating_add(CLOCK_DRAG_MS_MAX)));
         self.last = self.last.max(seen.min(ceiling));
@@ -31,7 +31,7 @@ impl HybridClock {
         self.last.max(floor.next())
     }
 
-    /// The latest stamp given or followed.
+    /// The latest stamp issued or observed.
     #[must_use]
     pub fn latest(&self) -> Stamp {
         self.last

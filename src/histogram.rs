@@ -1,13 +1,13 @@
-//! How long things took: counts by time, in buckets that grow with it.
+//! Latency histograms with logarithmic buckets.
 //!
-//! Two buckets to a doubling, from 32 microseconds to 8 seconds, so that a quantile is off by a quarter at
-//! most, and histograms of many nodes add up. Pure; noting one time costs a few instructions.
+//! There are two buckets per doubling, from 32 microseconds to 8 seconds. A quantile is therefore off by at most a
+//! quarter, and the histograms of many nodes can be added. Pure; recording a sample costs a few instructions.
 
-/// Below 32 µs; two for each doubling up to 8.4 s; above.
+/// Number of buckets: one below 32 µs, two per doubling up to 8.4 s, and one above that.
 pub const BUCKETS: usize = 38;
 const FIRST_LOG: u32 = 5;
 
-/// See the module.
+/// Counts of durations by bucket, and their sum.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Histogram {
     counts: [u64; BUCKETS],
@@ -20,14 +20,14 @@ impl Default for Histogram {
     }
 }
 
-/// Where a time is counted.
+/// The index of the bucket for a duration.
 fn bucket(us: u64) -> usize {
     let Some(log) = us.checked_ilog2().filter(|&log| log >= FIRST_LOG) else { return 0 };
     let half = (us >> (log - 1)) & 1;
     (1 + (log - FIRST_LOG) as usize * 2 + half as usize).min(BUCKETS - 1)
 }
 
-/// Times of a bucket are below this many microseconds; the last one has no end.
+/// A bucket's exclusive upper bound in microseconds; `None` for the last bucket.
 #[must_use]
 pub fn end_us(bucket: usize) -> Option<u64> {
     let half = bucket as u64 % 2;
@@ -35,13 +35,13 @@ pub fn end_us(bucket: usize) -> Option<u64> {
 }
 
 impl Histogram {
-    /// One made of counts and a sum that came from elsewhere.
+    /// Builds a histogram from its bucket counts and sum.
     #[must_use]
     pub fn from_parts(counts: [u64; BUCKETS], sum_us: u64) -> Self {
         Self { counts, sum_us }
     }
 
-    /// Counts one time.
+    /// Records one duration.
     pub fn note(&mut self, us: u64) {
         if let Some(count) = self.counts.get_mut(bucket(us)) {
             *count += 1;
@@ -49,7 +49,7 @@ impl Histogram {
         self.sum_us = self.sum_us.saturating_add(us);
     }
 
-    /// Adds what another has counted.
+    /// Adds another histogram's samples.
     pub fn add(&mut self, other: &Self) {
         for (count, more) in self.counts.iter_mut().zip(other.counts) {
             *count = count.saturating_add(more);
@@ -57,13 +57,13 @@ impl Histogram {
         self.sum_us = self.sum_us.saturating_add(other.sum_us);
     }
 
-    /// Times counted.
+    /// The number of samples.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.counts.iter().fold(0, |sum, &count| sum.saturating_add(count))
     }
 
-    /// All of them together, in microseconds.
+    /// The sum of all samples, in microseconds.
     #[must_use]
     pub fn sum_us(&self) -> u64 {
         self.sum_us
@@ -75,8 +75,7 @@ impl Histogram {
         &self.counts
     }
 
-    /// The time below which this part of all lies, in microseconds: the middle of its bucket. None if
-    /// nothing was counted.
+    /// The quantile `part` (0 to 1) in microseconds, as the middle of its bucket. `None` if there are no samples.
     #[must_use]
     pub fn quantile_us(&self, part: f64) -> Option<u64> {
         let all = self.count();

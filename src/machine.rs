@@ -1,22 +1,21 @@
-//! What the storage node, the manager and the client have in common.
+//! The state machine interface of the storage node, the manager and the client.
 
 use crate::types::{Instant, Now};
 
-/// A pure state machine: it is told what happened and answers with what it wants done.
+/// A pure state machine: it takes events and returns effects.
 ///
-/// The driver (the shell's reactor or the simulator) calls [`handle`](Machine::handle) for each
-/// thing that happens, carries out the outputs *in order*, and calls it again with a tick input
-/// once [`deadline`](Machine::deadline) has passed. A machine reads no clock, opens no socket
-/// and keeps no thread; two runs given the same inputs give the same outputs.
+/// The driver (the shell's reactor or the simulator) calls [`handle`](Machine::handle) for each event and carries
+/// out the outputs *in order*. It sends a tick once [`deadline`](Machine::deadline) has passed. A machine reads no
+/// clock, opens no socket and keeps no thread, so equal inputs give equal outputs.
 pub trait Machine {
-    /// What can happen to it.
+    /// The events that the machine handles.
     type Input;
-    /// What it can ask for.
+    /// The effects that the machine requests.
     type Output;
 
-    /// Takes one input and appends what is to be done to `out`.
+    /// Handles one input and appends the resulting effects to `out`.
     fn handle(&mut self, now: Now, input: Self::Input, out: &mut Vec<Self::Output>);
 
-    /// When it next wants a tick, if at all.
+    /// When the machine next needs a tick, if at all.
     fn deadline(&self) -> Option<Instant>;
 }

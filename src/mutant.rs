@@ -1,8 +1,8 @@
 //! Planted bugs: known mistakes of this family of systems, each of which the simulator must catch.
 //!
-//! A simulator that catches no planted bug proves nothing. A bug is planted by naming it in a
-//! node's configuration; the code asks [`Planted::is`] at the place where the mistake would be.
-//! Without the `planted-bugs` feature (any release build) the question is a constant `false`.
+//! A simulator that catches no planted bug proves nothing. A bug is planted by naming it in a node's
+//! configuration, and the code calls [`Planted::is`] where the mistake would be. Without the `planted-bugs`
+//! feature (any release build) that call is a constant `false`.
 
 /// The mistakes that can be planted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -19,52 +19,49 @@ pub enum Mutant {
     DropReplicaWrite,
     /// Two versions count as equal when their newest dot of one actor is.
     EqualOnFirstActor,
-    /// A write repeated elsewhere is run as if it were new, overwriting what came between.
+    /// A write retried at another coordinator is treated as new, and overwrites intervening writes.
     BlindRetry,
     /// A node keeps its incarnation across restarts, so that a lost dot is made again.
     StableIncarnation,
-    /// A node counts its lives instead of drawing a number for each, so that a directory that was put back gives
-    /// new writes the names of earlier ones.
+    /// Incarnations are counted instead of random, so a restored directory reuses dots.
     CountLives,
-    /// A node whose directory was put back to an earlier state goes on with what it has.
+    /// A node restored from a snapshot keeps serving its old data.
     GoOnWhenPutBack,
-    /// A node that has not been started since its snapshot was taken passes for the one that it was.
+    /// Peers ignore log positions, and so miss a restore if the node was not restarted after the snapshot.
     TrustLivesAlone,
-    /// "Not found" is said after R empty answers, whatever W is.
+    /// A read returns "not found" after R empty replies, regardless of W.
     EagerNotFound,
     /// A moving slot counts as soon as its new node answers.
     NewOwnerCountsAlone,
     /// A dead owner's copy is rebuilt from one of the other owners alone.
     RebuildFromOneSource,
-    /// Copies that moved away are given up without a new incarnation.
+    /// Copies that moved away are dropped without a new incarnation.
     DropUnderOldActor,
     /// A moving slot is committed without its data having been streamed.
     SwitchWithoutStream,
-    /// A copy that sets out anew goes on with what was read for it under an earlier epoch.
+    /// A restarted move resumes the stream of an earlier epoch.
     SnapshotBeforeEpoch,
-    /// What has once arrived counts for whatever goes the same way later.
+    /// An arrival report also counts for later moves of the sector to the same node.
     UnboundArrivals,
-    /// Data messages are acted on although they were sent to a sector's former owners, by these as well.
+    /// Data messages with an outdated sector epoch are accepted, even by former owners.
     AcceptOldOwners,
-    /// Tombstones of a sector that moves go when those hold them that have it whole, who alone compare
-    /// their copies.
+    /// A moving sector's tombstones are reaped without the new owner's agreement.
     ReapWhileMoving,
-    /// A moved copy is taken for whole only at an instant in which it equals the old one.
+    /// A move finishes only at an instant when the old and new copies are equal.
     WaitForEqualCopies,
     /// A node with an empty disk is given the id of the one that was at its address.
     KnowByAddress,
-    /// A manager tells a table before it is durable, and waits for no member that may have it when it is
-    /// started.
+    /// A manager publishes a table before it is durable, and skips the roll call after a restart.
     TellBeforeDurable,
-    /// A manager that is cut off counts for how long it has not heard members.
+    /// A manager counts members' silence while it is cut off itself.
     EvictWhenCutOff,
-    /// A manager gives up members that it does not hear, though others do.
+    /// A manager evicts members that their peers still hear.
     EvictThoughHeard,
-    /// While a member is being rebuilt no other is given up, not even one that this waits for.
+    /// No member is evicted during a rebuild, not even one that blocks the rebuild.
     EvictOneAlone,
-    /// A fallback counts although the request asked for owners alone.
+    /// A fallback counts toward a strict quorum.
     CountFallbackInStrict,
-    /// A fallback acknowledges what it keeps for an owner that is away before that is durable.
+    /// A fallback acknowledges a hint before it is durable.
     HintBeforeDurable,
     /// A hint is forgotten when it is sent, not when it has arrived.
     HintForgottenWhenSent,
@@ -72,31 +69,31 @@ pub enum Mutant {
     AbsentBeatsHeld,
     /// A new owner acknowledges a piece of a moving sector before it is durable.
     ChunkBeforeDurable,
-    /// A node takes a copy that moves to it although it keeps one for an owner that is away.
+    /// A node accepts a moving copy while it holds hints for the same shard.
     OwnBesideKept,
-    /// A hint goes to the node it was kept for, whoever owns the key by then.
+    /// A hint goes to its original target, even if that node no longer owns the key.
     HintToExOwner,
-    /// A replica acknowledges at once what it holds already, durable or not.
+    /// A replica immediately acknowledges a write that it already holds, durable or not.
     AckUnchangedAtOnce,
-    /// A hint is forgotten when part of it has arrived.
+    /// A hint is removed although it grew after it was sent.
     HintForgottenThoughGrown,
     /// A replica keeps no tombstones.
     ForgetTombstones,
     /// A write that lost to an older one with a higher stamp is acknowledged all the same.
     SkipRaise,
-    /// A tombstone goes without a fence round.
+    /// A tombstone is reaped without a fence round.
     ReapWithoutFence,
-    /// A node adopts a fence although it keeps writes for others.
+    /// A node adopts a fence while it holds hinted copies.
     ReapWithHints,
-    /// A node says that it is behind a fence although requests in hand have read before it.
+    /// A node confirms a fence while requests in flight hold objects read before it.
     ReapWithOldRows,
-    /// A tombstone goes although not every owner holds it.
+    /// A tombstone is reaped although not every owner holds it.
     ReapUnequal,
     /// An owner says that it holds a tombstone before that is durable.
     AgreeBeforeDurable,
-    /// What was read before a fence is merged behind it.
+    /// An object read before an enforced fence is merged.
     AcceptOldFence,
-    /// A write may say with a context of another cluster what it has seen.
+    /// A write is accepted with a context from another cluster.
     TakeAnyContext,
     /// A node that may have lost unsynced writes vouches for a key's absence at once.
     VouchAfterLoss,
@@ -106,7 +103,7 @@ pub enum Mutant {
     SkipAntiEntropy,
     /// A copy in quarantine is served, and coordinated from.
     ServeQuarantined,
-    /// A place leaves quarantine when it has been compared with one other owner.
+    /// A shard leaves quarantine after a comparison with only one other owner.
     LiftAfterOneOwner,
     /// Recovery serves what follows a torn record.
     TornTailServed,
@@ -114,7 +111,7 @@ pub enum Mutant {
     IgnoreWatermark,
     /// Recovery and the log writer leave the directory unsynced.
     SkipDirectorySync,
-    /// A segment that is left for the next one is not synced any more.
+    /// A segment is not synced when it is sealed.
     SkipSealSync,
     /// Recovery uses an index file without looking at its checksum.
     TrustIndexFile,
@@ -122,19 +119,19 @@ pub enum Mutant {
     KeepUnsyncedSegment,
     /// Recovery replays a segment that a finished compaction left behind.
     KeepLeftovers,
-    /// A manifest is written before what it speaks of is durable.
+    /// A manifest is written before the data that it refers to is durable.
     ManifestBeforeSync,
     /// A segment is begun, and written to, before a manifest names it.
     UnnamedSegment,
-    /// Compaction lets the index point to where nothing has been written yet.
+    /// Compaction points the index at records that are not written yet.
     MoveBeforeWritten,
-    /// Compaction drops records that carry no value, although they are the last word on a key.
+    /// Compaction drops a valueless record although it is the key's latest.
     DropStatements,
-    /// A node drops what is over by its own clock at the moment.
+    /// A node drops expired values by a single reading of its own clock.
     TrustOwnClock,
     /// A node begins every request, however long it has waited.
     AdmitAll,
-    /// The first request on a connection is taken for one that has not waited.
+    /// The first request on a connection is assumed not to have waited.
     FirstIsFresh,
 }
 

@@ -5,7 +5,7 @@
 use std::fmt;
 use std::time::Duration;
 
-/// The longest-lived bytes of a request: a key, as it came from the wire.
+/// A key, as received from the wire.
 pub type Key = bytes::Bytes;
 
 /// The keys of one keyspace in one sector: the unit in which data is stored, compared and moved.
@@ -15,7 +15,7 @@ pub type Shard = (KeyspaceId, SectorId);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct NodeId(pub u32);
 
-/// A client's own 128-bit random identity; with a sequence number it names a request for good.
+/// A client's random 128-bit id. With a sequence number it identifies a request uniquely.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct ClientId(pub u128);
 
@@ -39,38 +39,39 @@ pub struct SectorId(pub u16);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct KeyspaceId(pub u16);
 
-/// One life of a node: raised durably at each process start, and whenever objects are given up.
+/// A random number for one period of a node's history. A new one is stored durably at each process start, and
+/// whenever the node drops copies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Incarnation(pub u32);
 
-/// A life of a data directory, as far as it is known.
+/// An incarnation of a data directory, and how far its log is known to have reached.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Lived {
-    /// The life.
+    /// The incarnation.
     pub life: Incarnation,
-    /// The log position up to which it is known.
+    /// The highest known log position.
     pub until: u64,
 }
 
-/// One life of one node: the writer of dots.
+/// One incarnation of one node: the issuer of dots.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Actor {
     /// The node.
     pub node: NodeId,
-    /// Which of its lives.
+    /// The node's incarnation.
     pub incarnation: Incarnation,
 }
 
-/// The name of one write: never used twice, whatever a disk lost.
+/// The unique id of one write. It is never reused, even after data loss.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Dot {
-    /// Who made the write.
+    /// The coordinator that issued the dot.
     pub actor: Actor,
-    /// The actor's own count, over all keys, from 1.
+    /// The actor's write counter, shared by all keys and starting at 1.
     pub seq: u64,
 }
 
-/// A mark in the life of the cluster: copies read before it are refused behind it.
+/// A cluster-wide counter for reaping. Once a fence is enforced, objects read under an older one are refused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Fence(pub u32);
 
@@ -80,10 +81,10 @@ pub struct Fence(pub u32);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Stamp(pub u64);
 
-/// The name of a client's write, the same in every attempt at it.
+/// A client's id for a write, the same in every attempt.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct OpId {
-    /// Who asked.
+    /// The client.
     pub client: ClientId,
     /// The client's own count of its writes.
     pub seq: u64,
@@ -93,8 +94,7 @@ pub struct OpId {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct ConnId(pub u64);
 
-/// A request on a connection, chosen by its sender. On links between nodes it is a
-/// [`RowId`](crate::node::pending::RowId): slot and generation.
+/// A request's id on a connection, chosen by its sender. Between nodes it encodes a pending row's slot and generation.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct RequestId(pub u64);
 
@@ -106,7 +106,7 @@ pub struct Instant(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct WallMs(pub u64);
 
-/// How one process finds another: a verdict of its own, that others need not share.
+/// One process's view of another's liveness. Other processes may disagree.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum Health {
     /// It answers.
@@ -120,13 +120,13 @@ pub enum Health {
     Down,
 }
 
-/// Whether a node's disk has room, as the node finds it.
+/// The state of a node's disk space.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum Room {
-    /// For everything.
+    /// There is room for all writes.
     #[default]
     Enough,
-    /// Less is free than its reserve: it refuses puts; deletes and reads go on.
+    /// Free space is below the reserve. Puts are refused; deletes and reads continue.
     Low,
     /// Nothing can be written at all.
     Full,
@@ -154,7 +154,7 @@ impl Instant {
         Self(self.0.saturating_add(ms.saturating_mul(1000)))
     }
 
-    /// So many microseconds later.
+    /// This instant, `us` microseconds later.
     #[must_use]
     pub fn after_us(self, us: u64) -> Self {
         Self(self.0.saturating_add(us))
@@ -166,8 +166,7 @@ impl Instant {
         self.0.saturating_sub(earlier.0)
     }
 
-    /// Milliseconds left until `self`, seen from `now`, begun ones counted whole; 0 only once it
-    /// has passed: whatever still has time is never told that it has none.
+    /// Milliseconds from `now` until `self`, rounded up, so that 0 means the deadline has passed.
     #[must_use]
     pub fn ms_left(self, now: Self) -> u32 {
         u32::try_from(self.0.saturating_sub(now.0).div_ceil(1000)).unwrap_or(u32::MAX)
@@ -206,7 +205,7 @@ impl Health {
 }
 
 impl Room {
-    /// Its number in messages.
+    /// The wire encoding.
     #[must_use]
     pub fn to_byte(self) -> u8 {
         match self {
@@ -216,7 +215,7 @@ impl Room {
         }
     }
 
-    /// By its number in messages.
+    /// Decodes the wire encoding.
     #[must_use]
     pub fn from_byte(byte: u8) -> Option<Self> {
         [Room::Enough, Room::Low, Room::Full].into_iter().find(|room| room.to_byte() == byte)

@@ -1,7 +1,7 @@
-//! Members that are away: plans leave them out, and what would wait for them for ever is refused.
+//! Members that are away (not reporting). Plans leave them out, and changes that would block on them are refused.
 //!
-//! They keep what they have, for they may be back soon, and have their share once they are. Who is away is
-//! not known before the members have had the time to connect to a manager that was just started.
+//! They keep their sectors, since they may return soon, and get their share when they do. A manager that has just
+//! started does not know who is away until the members have had time to connect.
 
 use super::Manager;
 use crate::limits::REPORT_STALE_MS;
@@ -10,8 +10,8 @@ use crate::types::{Instant, NodeId};
 use std::collections::BTreeSet;
 
 impl Manager {
-    /// An input has come. If none did for longer than members are silent that are connected, this manager has
-    /// stood still: it knows no more than one that was just started.
+    /// Called for every input. A gap longer than connected members ever stay silent means that the manager was
+    /// stalled. It then knows no more about liveness than after a start.
     pub(super) fn stay_awake(&mut self, now: Instant) {
         let gap_us = now.micros_since(std::mem::replace(&mut self.awake_at, now));
         if self.awake_since.is_none() {
@@ -22,12 +22,12 @@ impl Manager {
         }
     }
 
-    /// When a manager that was started, or stood still, knows who is away, at the latest.
+    /// The latest time at which the manager knows who is away, after a start or a stall.
     pub(super) fn known_at(&self) -> Instant {
         self.awake_since.unwrap_or_default().after_ms(2 * REPORT_STALE_MS)
     }
 
-    /// Whether it may yet turn out that a member is up of which nothing was heard.
+    /// Whether a member that has not reported may still turn out to be up.
     pub(super) fn may_come(&self, now: Instant) -> bool {
         now < self.known_at() && self.table.eligible().any(|(node, _)| !self.members.is_up(node, now))
     }
@@ -37,20 +37,21 @@ impl Manager {
         now >= self.known_at() && !self.members.is_up(node, now)
     }
 
-    /// Members that are away and may be back: what they have stays theirs, whether they are to own it or not.
+    /// Members that are away but may return. They keep their sectors, even those they are due to hand over.
     pub(super) fn away(&self, now: Instant, table: &Table) -> BTreeSet<NodeId> {
         let may_be_back = |state| match state {
             MemberState::Joining | MemberState::Normal | MemberState::Leaving => true,
-            // One that waits owns nothing.
+            // A waiting member owns nothing.
             MemberState::Waiting | MemberState::Lost | MemberState::Left | MemberState::Removed => false,
         };
         let members = table.members.iter().filter(|entry| may_be_back(entry.1.state));
         members.map(|(&node, _)| node).filter(|&node| self.is_away(node, now)).collect()
     }
 
-    /// What `plan` makes of a table without members that are away, and who these are. With them where half are
-    /// away, for then it is rather this manager that is cut off, and where it cannot be done otherwise. It is to
-    /// follow the table `before`.
+    /// Runs `plan` without the members that are away, and returns the successor of `before` and the members left out.
+    ///
+    /// Plans with all members instead if there is no valid plan without them, or if half are away: then it is more
+    /// likely the manager that is cut off.
     pub(super) fn planned(
         &self,
         now: Instant,
@@ -69,10 +70,10 @@ impl Manager {
         Ok((plan(&BTreeSet::new())?, BTreeSet::new()))
     }
 
-    /// Whether enough of these members are up to own `n` copies of each sector without those that are away.
+    /// Checks that the `owners` that are up are a majority and can hold `n` copies of each sector.
     ///
     /// # Errors
-    /// They are not: what others give up would wait for those that are away.
+    /// Too few are up, so moves would block on members that are away.
     pub(super) fn check_up(
         &self,
         now: Instant,

@@ -1,14 +1,13 @@
-//! Members that are given up for having been silent for too long (`--evict-after`).
+//! Automatic eviction of members that have been silent for too long (`--evict-after`).
 //!
-//! Silence says something about a member only while this manager hears most of the others. While it does not,
-//! it is rather the manager that is cut off: that time counts against nobody, and afterwards members have
-//! [`RETURN_MS`] to connect again. Nor is a member dead that others hear: then it is the way from it to this manager
-//! that is cut.
+//! A member's silence counts only while the manager hears most members. Otherwise the manager itself is probably
+//! cut off: that time is not counted, and members then get [`RETURN_MS`] to reconnect. A member that its peers
+//! still hear is not evicted, since only its link to the manager is broken.
 //!
 //! ```text
-//! heard --silent for --evict-after, while most members were heard, and these are heard after that--> due
-//! due --no member that is up hears it, and all that it has is whole on others that are up;
-//!       nothing is rebuilt, or that may wait for it--> given up
+//! heard --silent for --evict-after while a majority was heard, and a majority is heard after that--> due
+//! due --no live member hears it, each of its sectors has a complete copy on a live member,
+//!       and no rebuild is running, unless the rebuild may be blocked on this member--> evicted
 //! ```
 
 use super::Manager;
@@ -19,27 +18,27 @@ use crate::ring::{MemberState, Table};
 use crate::types::{Instant, NodeId, Now};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How long members have to connect again to a manager that has heard few of them, in milliseconds. A
-/// connection that has stood across the cut ends after ten seconds at the latest, and a dial after five.
+/// How long members get to reconnect after the manager was cut off, in milliseconds. A connection across a
+/// partition times out within ten seconds, and a dial within five.
 const RETURN_MS: u64 = 10_000;
-/// How often members that are due and cannot be given up are looked at again, in milliseconds.
+/// How often a due but blocked eviction is checked again, in milliseconds.
 const AGAIN_MS: u64 = REPORT_MS;
-/// How often silence is counted at most, in milliseconds: not with each of the reports of many members.
+/// Minimum interval between updates of silence times, in milliseconds, so that not every report causes one.
 const COUNT_MS: u64 = 100;
 
-/// How long members have been silent, as far as that says something about them.
+/// How long each member has been silent, excluding time in which the manager was cut off.
 #[derive(Debug, Default)]
 pub(super) struct Silences {
-    /// Since when each member would have been silent if the time that does not count had not been.
+    /// The start of each member's silence, shifted forward by the excluded time.
     since: BTreeMap<NodeId, Instant>,
     counted_at: Instant,
-    /// Nobody is given up before.
+    /// No member is evicted before this time.
     not_before: Instant,
 }
 
 impl Manager {
-    /// Counts how long members have been silent. Before an input is taken in: a member that is up then was up
-    /// ever since the last one.
+    /// Updates the silence times. Called before an input is handled, so that a member that is up now has been up
+    /// since the previous input.
     pub(super) fn count_silence(&mut self, now: Instant) {
         let passed_us = now.micros_since(self.silences.counted_at);
         if self.evict_after_ms.is_none() || passed_us < COUNT_MS * 1000 {
@@ -62,7 +61,7 @@ impl Manager {
         self.silences.since = members.map(|(&node, _)| silence(node)).collect();
     }
 
-    /// The latest time since which more than half of the members were heard; none unless more than half are up.
+    /// The latest time since which a majority of members has been heard; `None` unless a majority is up.
     fn most_heard(&self, now: Instant, table: &Table) -> Option<Instant> {
         let up = table.eligible().filter(|&(node, _)| self.members.is_up(node, now));
         let mut heard: Vec<Instant> = up.filter_map(|(node, _)| self.members.heard(node)).collect();
@@ -76,7 +75,7 @@ impl Manager {
         Some(first.after_ms(self.evict_after_ms?).max(self.silences.not_before))
     }
 
-    /// Gives up a member that has been silent for too long, if one may go.
+    /// Evicts one member that has been silent for too long, if that is safe.
     pub(super) fn evict(&mut self, now: Now, next: &mut Table) {
         if self.evict_at().is_none_or(|at| at > now.mono) {
             return;
@@ -85,12 +84,12 @@ impl Manager {
         let Some(node) = self.evictable(now.mono, next) else { return };
         log::warn!("node {node} has been away for too long: its sectors are rebuilt on other nodes");
         give_up(next, node);
-        // In another table: a slot that is called off cannot set out anew in the same one.
+        // Plan in a later table: a slot's move cannot be cancelled and restarted in the same epoch.
         self.plan_at = Some(now.mono.after_ms(PLAN_SETTLE_MS));
     }
 
-    /// Of the members that are due, the one that has been silent for longest and may go. While another is being
-    /// rebuilt only one that this may wait for: any other may have the last copy of something.
+    /// The longest-silent member that is due and safe to evict. During a rebuild only members that may block it
+    /// qualify, since any other may hold the last copy of some write.
     fn evictable(&self, now: Instant, table: &Table) -> Option<NodeId> {
         let most_heard = self.most_heard(now, table)?;
         let is_up = |node| self.members.is_up(node, now);
@@ -117,7 +116,7 @@ impl Manager {
             .map(|(&node, _)| node)
     }
 
-    /// Whether a member that is up may hear this one: all would have said that it does not answer them.
+    /// Whether some live member has not reported `node` as silent, and so may still hear it.
     fn is_heard_elsewhere(&self, now: Instant, table: &Table, node: NodeId) -> bool {
         let mut others = table.present().map(|(other, _)| other).filter(|&other| other != node);
         let hears = |other| {
@@ -126,9 +125,10 @@ impl Manager {
         others.any(hears) && !self.planted.is(Mutant::EvictThoughHeard)
     }
 
-    /// Whether of each sector that a member has there is another copy, on a member that is up and whole: a copy that is
-    /// damaged, or was put back, is itself filled from the one that would be given up. In keyspaces of fewer copies as
-    /// well, but for those of a single one: they would keep every member from being given up.
+    /// Whether each sector of `node` has another copy on a live member whose copies are complete. A damaged or
+    /// restored copy does not count, since it may need `node` to be refilled.
+    ///
+    /// Keyspaces with fewer copies are checked too, except single-copy ones, which would block every eviction.
     fn is_held_elsewhere(&self, now: Instant, table: &Table, node: NodeId) -> bool {
         let is_live = |holder: NodeId| {
             holder != node
@@ -146,7 +146,7 @@ impl Manager {
     }
 }
 
-/// Members of this standing are given up by the manager itself. One that waits owns nothing.
+/// Whether a member in this state can be evicted automatically. A waiting member owns nothing.
 fn may_be_given_up(state: MemberState) -> bool {
     match state {
         MemberState::Normal | MemberState::Joining | MemberState::Leaving => true,
@@ -154,8 +154,8 @@ fn may_be_given_up(state: MemberState) -> bool {
     }
 }
 
-/// All that have to do with a sector that moves: it may wait for its sources, for its new owner, and for owners
-/// with which a source has to compare its copy first.
+/// All nodes of moving sectors. A move may block on its sources, on its new owner, or on owners with which a
+/// source must first compare its copy.
 fn parties_to_moves(table: &Table) -> BTreeSet<NodeId> {
     let moving = table.sectors.iter().filter(|sector| sector.is_moving());
     moving.flat_map(|sector| sector.nodes(sector.slots.len())).collect()

@@ -1,63 +1,63 @@
-//! What can happen to the manager, and what it can ask for.
+//! The manager's inputs and outputs.
 
 use crate::engine::{DiskEvent, DiskRequest};
 use crate::types::{ConnId, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest};
 use crate::wire::manager::{ManagerToNode, NodeToManager};
 
-/// What can happen to the manager.
+/// An event that the manager handles.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Input {
-    /// A client asks something.
+    /// A request from a client.
     Client {
-        /// Its connection.
+        /// The client's connection.
         conn: ConnId,
-        /// Its name for the request.
+        /// The client's id for the request.
         request: RequestId,
-        /// What it asks.
+        /// The request.
         message: ClientRequest,
     },
-    /// A node says something on its member connection.
+    /// A message from a node, on its member connection.
     Node {
         /// The connection.
         conn: ConnId,
-        /// What it says.
+        /// The message.
         message: NodeToManager,
     },
-    /// A connection, of a client or a node, is gone.
+    /// A client's or node's connection has closed.
     Gone {
         /// The connection.
         conn: ConnId,
     },
-    /// The disk has got on.
+    /// An event from the disk.
     Disk(DiskEvent),
     /// The deadline has passed.
     Tick,
-    /// The operator wants the process to end: finish what is in hand.
+    /// Finish the work in flight, then shut down.
     Stop,
 }
 
-/// What the manager can ask for. Carried out in order.
+/// An effect that the manager requests. Effects are carried out in order.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Output {
-    /// Answer a client.
+    /// Reply to a client.
     Reply {
-        /// Its connection.
+        /// The client's connection.
         conn: ConnId,
-        /// Its name for the request.
+        /// The client's id for the request.
         request: RequestId,
-        /// The answer.
+        /// The reply.
         message: ClientReply,
     },
-    /// Tell a node.
+    /// Send a message to a node.
     Node {
-        /// Its member connection.
+        /// The node's member connection.
         conn: ConnId,
-        /// What is told.
+        /// The message.
         message: ManagerToNode,
     },
-    /// Something for the disk.
+    /// Submit a request to the disk.
     Disk(DiskRequest),
-    /// Everything in hand is finished: the process may end.
+    /// No work is in flight, so the process may exit.
     Stopped,
 }

@@ -1,5 +1,4 @@
-//! Nodes as the manager meets them: who is connected, what each last reported, and the rules of
-//! joining.
+//! The manager's view of nodes: their connections, their latest reports, and the rules for joining.
 
 use super::Manager;
 use super::io::Output;
@@ -12,7 +11,7 @@ use crate::wire::{Vitals, decode_table};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Member connections, and what came over them.
+/// Member connections and the latest report from each.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Members {
     seen: BTreeMap<NodeId, Seen>,
@@ -24,13 +23,13 @@ pub(super) struct Members {
 #[derive(Clone, Debug)]
 pub(super) struct Seen {
     conn: Option<ConnId>,
-    /// The table that it came with, or was last told of on this connection.
+    /// The epoch that the node joined with, or that was last sent on this connection.
     told: Epoch,
     heard: Instant,
-    /// Whether it has said how it stands since it joined.
+    /// Whether the node has sent a report since it joined.
     has_reported: bool,
     pub(super) vitals: Vitals,
-    /// Others that do not answer it.
+    /// Peers that do not answer this node.
     silent: BTreeSet<NodeId>,
     pub(super) incarnation: Incarnation,
     pub(super) starts: u32,
@@ -45,7 +44,7 @@ impl Members {
         self.seen.get(&node)
     }
 
-    /// A member is told the table of an epoch. Returns that of the one it had.
+    /// Records that a member is sent the table of `epoch`. Returns the epoch it had before.
     pub(super) fn note_told(&mut self, conn: ConnId, epoch: Epoch) -> Option<Epoch> {
         let seen = self.by_conn.get(&conn).and_then(|node| self.seen.get_mut(node))?;
         Some(std::mem::replace(&mut seen.told, epoch))
@@ -56,7 +55,7 @@ impl Members {
         self.by_conn.get(&conn).copied()
     }
 
-    /// The node that has the data directory of a join, and is connected in another life, by another connection.
+    /// The node, if any, that uses the data directory of `join` on another connection and in another incarnation.
     pub(super) fn rival(&self, conn: ConnId, join: &Join) -> Option<NodeId> {
         let node = *self.by_disk.get(&join.disk_uuid)?;
         let seen = self.seen.get(&node)?;
@@ -73,7 +72,7 @@ impl Members {
         !self.by_conn.is_empty()
     }
 
-    /// When a member was last heard of; none since this manager started.
+    /// When a member was last heard; `None` if not since this manager started.
     pub(super) fn heard(&self, node: NodeId) -> Option<Instant> {
         self.seen.get(&node).map(|seen| seen.heard)
     }
@@ -85,14 +84,14 @@ impl Members {
             .is_some_and(|seen| seen.conn.is_some() && now.micros_since(seen.heard) < REPORT_STALE_MS * 1000)
     }
 
-    /// Whether a node has said that its copies are whole: none is damaged, and none may lack what others have.
+    /// Whether a node has reported that none of its copies is damaged or may lack writes.
     pub(super) fn is_whole(&self, node: NodeId) -> bool {
         self.seen
             .get(&node)
             .is_some_and(|seen| seen.has_reported && seen.vitals.damaged == 0 && seen.vitals.forgetful == 0)
     }
 
-    /// Whether a node has not said that another one does not answer it.
+    /// Whether `node` has not reported `other` as silent.
     pub(super) fn may_hear(&self, node: NodeId, other: NodeId) -> bool {
         self.seen.get(&node).is_none_or(|seen| !seen.silent.contains(&other))
     }
@@ -127,7 +126,7 @@ impl Manager {
             NodeToManager::Streamed(arrived) => self.note_arrived(conn, &arrived),
             NodeToManager::Leave => self.note_leave(conn),
             NodeToManager::Here { rival } => self.note_here(conn, rival),
-            // While a table is stored it is not told; it will be, and whole if need be.
+            // Send the durable table only. One that is being stored follows later, in full if necessary.
             NodeToManager::WantTable => {
                 let (epoch, bytes) = self.durable.clone();
                 self.members.note_told(conn, epoch);
@@ -138,7 +137,7 @@ impl Manager {
         }
     }
 
-    /// A node is let in with the next table, if it may be a member.
+    /// Queues a join, to be decided with the next table.
     pub(super) fn queue_join(&mut self, now: Instant, conn: ConnId, join: Join, out: &mut Vec<Output>) {
         if let Some(roll_call) = &mut self.roll_call {
             roll_call.note(now, join.disk_uuid);
@@ -156,7 +155,7 @@ impl Manager {
         self.wishes.joins.push((conn, join));
     }
 
-    /// A member's table is newer than ours: this manager was restored from an old copy.
+    /// Adopts a member's newer table, which exists if this manager was restored from an old copy.
     fn adopt(&mut self, now: Now, bytes: Bytes, out: &mut Vec<Output>) {
         let table = match decode_table(bytes) {
             Ok(table) => table,
@@ -168,7 +167,7 @@ impl Manager {
         if self.behind.is_some_and(|(_, epoch)| epoch <= table.epoch) {
             self.behind = None;
         }
-        // What this manager has made before members came is not theirs.
+        // The members' table cannot descend from tables that this manager made before they connected.
         let known = self.roll_call.as_ref().map_or(&self.table, |roll_call| &roll_call.table);
         if let Err(fault) = check_descent(known, &table) {
             return log::error!(
@@ -199,12 +198,12 @@ impl Manager {
             log::info!("node {node} is no longer connected");
         }
         if self.behind.is_some_and(|(holder, _)| holder == conn) {
-            // It may be gone for good; if it is not, it says so again.
+            // The node with the newer table may be gone for good. If it returns, it reports its epoch again.
             self.behind = None;
         }
     }
 
-    /// Lets the waiting nodes in, or says why not. Returns the connections of those let in.
+    /// Admits or rejects the queued joins. Returns the connections of the admitted nodes.
     pub(super) fn grant_joins(&mut self, now: Now, next: &mut Table, tell: &mut Vec<Output>) -> Vec<ConnId> {
         let mut joined = Vec::new();
         for (conn, join) in std::mem::take(&mut self.wishes.joins) {
@@ -227,8 +226,8 @@ impl Manager {
         joined
     }
 
-    /// A node is connected. An earlier process with its directory did not answer (`rivals`), and is to end should it go
-    /// on.
+    /// Registers a node's connection. If an earlier process with the same directory did not answer (see `rivals`),
+    /// returns the message that stops it should it resume.
     fn meet(&mut self, now: Now, conn: ConnId, node: NodeId, join: &Join) -> Option<Output> {
         log::info!("node {node} at {} is connected", join.addr);
         self.members.by_conn.retain(|_, known| *known != node);
@@ -254,7 +253,7 @@ impl Manager {
     }
 }
 
-/// A node that may be a member.
+/// An admitted node.
 struct Admitted {
     node: NodeId,
     new: bool,
@@ -298,7 +297,7 @@ fn admit(next: &mut Table, join: &Join, planted: Planted) -> Result<Admitted, St
     Ok(Admitted { node, new: false })
 }
 
-/// The mistake of knowing a node by its address: an empty disk passes for the one that was there.
+/// Planted bug: identifies a node by its address, so that an empty disk passes for the previous one.
 fn take_for_another(next: &mut Table, join: &Join) -> Option<NodeId> {
     let is_there = |member: &Member| member.addr == join.addr && member.may_own();
     let (&node, member) = next.members.iter_mut().find(|entry| is_there(entry.1))?;

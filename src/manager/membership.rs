@@ -1,13 +1,13 @@
-//! Changes of the membership: an operator's commands, sectors that arrive, members that go.
+//! Membership changes: operator commands, finished moves, and departing members.
 //!
 //! ```text
-//! staged --apply, at the epoch that was looked at--> members in their new standing, slots on their way
-//!   {old, new} --all of the slot's sources say that it has arrived--> {new}       --cancel--> {old}
-//! Joining --nothing moves--> Normal     Leaving --has handed all over--> Left
+//! staged --apply, at the reviewed epoch--> members in their new states, slots moving
+//!   {old, new} --all of the slot's sources report arrival--> {new}       --cancel--> {old}
+//! Joining --nothing moves--> Normal     Leaving --has handed everything over--> Left
 //! Lost --owns nothing--> Removed        Normal --`eviction`--> Lost
 //! ```
-//! A slot is settled only by words that carry the epoch in which it set out: what was streamed before
-//! a move was called off may have been dropped again.
+//! An arrival report counts only if it carries the epoch in which the move began. Data streamed for an earlier,
+//! cancelled move may have been dropped since.
 
 use super::io::Output;
 use super::{Asker, Manager, TOO_LATE};
@@ -20,25 +20,25 @@ use crate::wire::client::{ClientReply, ClusterCommand, SectorLoad};
 use crate::wire::manager::{Arrived, ManagerToNode};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Copies of sectors that have arrived, and from which of their sources.
+/// For each moving copy, the sources that have reported its arrival.
 #[derive(Debug, Default)]
 pub(super) struct Arrivals {
     from: BTreeMap<Arrived, BTreeSet<NodeId>>,
-    /// When slots are to be settled next: something has come, or the table has changed.
+    /// When to next check for finished moves. Set after a new report or a table change.
     pub(super) due: Option<Instant>,
 }
 
-/// What members weighed before the last change that was applied: theirs again if that is called off, for
-/// else the next change would carry it out. Known to this process alone: after its end new weights stay.
+/// Members' weights before the last applied change. A cancel restores them; otherwise the next plan would carry
+/// out the cancelled change. Kept in memory only, so after a manager restart the new weights stay.
 #[derive(Debug, Default)]
 pub(super) struct FormerWeights {
-    /// The epoch in which the change set out.
+    /// The epoch in which the change was applied.
     since: Epoch,
     of: BTreeMap<NodeId, u16>,
 }
 
 impl FormerWeights {
-    /// Of the nodes that are staged to have others.
+    /// The current weights of nodes with a staged weight change.
     fn before(table: &Table) -> Self {
         let weighed = table.staged.iter().filter_map(|change| match *change {
             Change::Weight { node, .. } => Some((node, table.members.get(&node)?.weight)),
@@ -51,7 +51,7 @@ impl FormerWeights {
         Self { since: table.epoch, of: weighed.collect() }
     }
 
-    /// If the change is still under way.
+    /// Restores the weights, if the change's moves are still running.
     fn put_back(&mut self, table: &mut Table) {
         let is_its = |slot: &Slot| matches!(*slot, Slot::Moving { since, .. } if since == self.since);
         if table.sectors.iter().flat_map(|sector| &sector.slots).any(is_its) {
@@ -62,7 +62,7 @@ impl FormerWeights {
     }
 }
 
-/// An operator's command, and whether it was done.
+/// The requester of an operator command, and the command's result.
 pub(super) type CarriedOut = (ConnId, RequestId, Result<(), ChangeError>);
 
 impl Manager {
@@ -70,7 +70,7 @@ impl Manager {
         let Some(source) = self.members.on_connection(conn) else { return };
         let mut is_fresh = false;
         for &copy in arrived {
-            // Repeated with every report; and of no interest once the table has settled it.
+            // Nodes repeat arrivals with every report. Ignore those whose slot is already settled.
             let is_awaited = self.table.sector(copy.sector).slots.iter().any(|slot| is_of(slot, &copy));
             let is_kept = is_awaited || self.planted.is(Mutant::UnboundArrivals);
             is_fresh |= is_kept && self.arrivals.from.entry(self.bound(copy)).or_default().insert(source);
@@ -80,8 +80,8 @@ impl Manager {
         }
     }
 
-    /// Has slots settled with the next table: at once if nothing more is to come, else with what comes
-    /// within the next moments.
+    /// Schedules the table that settles finished moves: at once if all have finished, otherwise after a delay that
+    /// batches further arrivals.
     pub(super) fn settle_soon(&mut self) {
         let is_last = self.table.sectors.iter().enumerate().all(|(at, sector)| {
             let id = SectorId(small(at));
@@ -91,14 +91,14 @@ impl Manager {
         self.arrivals.due = Some(self.epoch_at.after_ms(gap_ms));
     }
 
-    /// Whether all of a slot's sources say that it is at its new owner; one at rest needs no word.
+    /// Whether all of a slot's sources have reported arrival. Always true for a settled slot.
     fn has_arrived(&self, table: &Table, sector: SectorId, slot: Slot) -> bool {
         let Slot::Moving { new: to, since, .. } = slot else { return true };
         let come = self.arrivals.from.get(&self.bound(Arrived { sector, to, since }));
         table.sources(sector, slot).iter().all(|node| come.is_some_and(|come| come.contains(node)))
     }
 
-    /// What the word of an arrival counts for: that one setting out, and no later one.
+    /// The key under which an arrival is recorded. It includes the move's epoch, so it counts for no later move.
     fn bound(&self, copy: Arrived) -> Arrived {
         if self.planted.is(Mutant::UnboundArrivals) { Arrived { since: Epoch(0), ..copy } } else { copy }
     }
@@ -116,14 +116,14 @@ impl Manager {
         }
     }
 
-    /// Lets members go that want to: they hand over what they have. Not if too few would be left.
+    /// Marks members that asked to leave as leaving, unless too few would remain.
     pub(super) fn grant_leaves(&mut self, now: Now, next: &mut Table, tell: &mut Vec<Output>) {
         for (node, conn) in std::mem::take(&mut self.wishes.leaves) {
             let state = next.members.get(&node).map(|member| member.state);
             match state {
                 Some(MemberState::Normal | MemberState::Joining) => {}
                 Some(MemberState::Waiting) => {
-                    // It owns nothing that others would have to take; hints it may keep.
+                    // A waiting member has no sectors to hand over, but it may hold hints.
                     next.members.entry(node).and_modify(|member| member.state = MemberState::Leaving);
                     continue;
                 }
@@ -136,7 +136,7 @@ impl Manager {
                 let text = ChangeError::TooFew { left, needed }.to_string();
                 tell.push(Output::Node { conn, message: ManagerToNode::CannotLeave { text } });
             } else if let Err(error) = self.check_up(now.mono, others(), next.n) {
-                // It asks again with every report, and goes on serving until others are back.
+                // The node asks again with every report, and keeps serving until the others return.
                 log::debug!("node {node} is to leave, and waits: {error}");
             } else if let Some(member) = next.members.get_mut(&node) {
                 log::info!("node {node} is to leave");
@@ -146,8 +146,7 @@ impl Manager {
         }
     }
 
-    /// Sectors that have arrived whole at their new owners are theirs now; and those of which no copy
-    /// is left to come.
+    /// Settles the moving slots whose data has arrived, and those that have no source left.
     pub(super) fn settle_arrived(&mut self, next: &mut Table) {
         self.arrivals.due = None;
         let mut settled = Vec::new();
@@ -167,7 +166,7 @@ impl Manager {
         self.arrivals.from.retain(|copy, _| keeps_all || is_awaited(copy));
     }
 
-    /// Does what operators have asked for. Each is answered once it is known what table comes of it.
+    /// Runs the queued operator commands. Replies are built later, when the resulting table is known.
     pub(super) fn carry_out(&mut self, now: Now, next: &mut Table) -> Vec<CarriedOut> {
         let commands = std::mem::take(&mut self.wishes.commands);
         let mut carry_out = |(asker, command): (Asker, _)| {
@@ -181,7 +180,7 @@ impl Manager {
         commands.into_iter().map(&mut carry_out).collect()
     }
 
-    /// What operators are told when their commands have come to this table.
+    /// The replies to operator commands, given the table that resulted from them.
     pub(super) fn answers(&self, now: Instant, done: Vec<CarriedOut>, table: &Table) -> Vec<Output> {
         let answer = |(conn, request, result): CarriedOut| {
             let message = match result {
@@ -210,7 +209,7 @@ impl Manager {
                 if epoch != self.table.epoch {
                     return Err(ChangeError::MovedOn { epoch: self.table.epoch.0 });
                 }
-                // What came just before, for this same table, was not looked at either.
+                // The operator has not reviewed earlier changes in this same batch either.
                 if (&next.staged, &next.members) != (&self.table.staged, &self.table.members) {
                     return Err(ChangeError::MovedOn { epoch: next.epoch.0 });
                 }
@@ -219,7 +218,8 @@ impl Manager {
                 let away = self.away(now.mono, &enacted);
                 validate(&self.table, &enacted, &away)
                     .map_err(|fault| ChangeError::Other(fault.to_string()))?;
-                // What an operator has placed stays there when others are back, but for those that are to go.
+                // An explicit placement is not replanned when absent members return, unless they must hand over
+                // their sectors.
                 let is_by_hand = |change: &Change| match *change {
                     Change::Move { .. } => true,
                     Change::Balance { load } => load != 0,
@@ -232,7 +232,7 @@ impl Manager {
                 }
                 self.left_out = left_out;
                 if next.is_moving() || !next.is_serving() {
-                    // What could not be planned for yet.
+                    // Part of the change could not be planned yet.
                     self.plan_at = Some(now.mono.after_ms(PLAN_SETTLE_MS));
                 }
                 if !next.is_moving() {
@@ -245,7 +245,7 @@ impl Manager {
                 self.former_weights.put_back(next);
                 self.left_out.clear();
                 cancel(next);
-                // What dead nodes own is rebuilt all the same.
+                // The sectors of evicted nodes are still rebuilt.
                 let is_urgent = next.members.values().any(|member| member.state == MemberState::Lost);
                 self.plan_at = is_urgent.then(|| now.mono.after_ms(PLAN_SETTLE_MS));
             }
@@ -253,7 +253,7 @@ impl Manager {
         Ok(())
     }
 
-    /// Whoever answers is not dead, and whoever does not is given nothing, and hands over nothing.
+    /// Refuses to replace a node that is up, or to move data to or from a node that is away.
     fn check_liveness(&self, now: Instant, change: Change) -> Result<(), ChangeError> {
         let known_at = self.known_at();
         let gets = match change {
@@ -298,8 +298,8 @@ impl Manager {
         }
     }
 
-    /// The table with all that is staged carried out, to follow the one `before`: by the very load, if by any,
-    /// that was measured for it. Also members that got nothing because they are away.
+    /// Applies the staged changes to `table`, as the successor of `before`. A balance by load uses exactly the
+    /// measurement that was staged. Also returns the members that got nothing because they are away.
     pub(super) fn enact(
         &self,
         now: Instant,
@@ -327,7 +327,7 @@ impl Manager {
             self.check_liveness(now, change)?;
         }
         if table.staged.iter().all(|change| matches!(change, Change::Move { .. })) {
-            // Nothing else is planned for: who is away can only be no source.
+            // Explicit moves need no plan. Members that are away are only excluded as sources.
             let away = self.away(now, table);
             return Ok((enact(table, heat, &away)?, away));
         }
@@ -337,7 +337,7 @@ impl Manager {
         let (leaves, is_rebuilt) = (table.staged.iter().any(leaves), table.staged.iter().any(is_rebuilt));
         if next.is_serving() && (leaves || is_rebuilt) {
             match self.check_up(now, next.eligible().map(|(node, _)| node), next.n) {
-                // Where most are dead they are given up one after the other.
+                // If most members are dead, it must be possible to replace them one at a time.
                 Err(ChangeError::MostAway { .. }) if !leaves => {}
                 checked => checked?,
             }
@@ -345,7 +345,7 @@ impl Manager {
         Ok((next, left_out))
     }
 
-    /// Members whose standing has come to its end: joined, left, or given up and owning nothing.
+    /// Completes state transitions: joining to normal, leaving to left, and lost to removed.
     pub(super) fn retire(&mut self, next: &mut Table) {
         let handed_over = std::mem::take(&mut self.wishes.handed_over);
         let owners = next.owners();
@@ -355,7 +355,7 @@ impl Manager {
             member.state = match member.state {
                 MemberState::Leaving if !owns && handed_over.contains(node) => MemberState::Left,
                 MemberState::Lost if !owns => MemberState::Removed,
-                // One that got nothing, as it was away, is yet to join: also for a manager that starts anew.
+                // A member left out of the plan stays joining, so that a restarted manager plans for it too.
                 MemberState::Joining if is_at_rest && !self.left_out.contains(node) => MemberState::Normal,
                 state @ (MemberState::Joining
                 | MemberState::Normal
@@ -366,7 +366,7 @@ impl Manager {
                 | MemberState::Removed) => state,
             };
         }
-        // What is staged of those that are gone could never be applied, nor anything beside it.
+        // A staged change that names a departed node could never be applied, and would block the others.
         let members = &next.members;
         let is_gone = |node: NodeId| {
             let state = members.get(&node).map(|member| member.state);
@@ -376,7 +376,7 @@ impl Manager {
     }
 }
 
-/// Names a measured load. No other is likely to have the name, and none has 0.
+/// A non-zero checksum that identifies a load measurement.
 fn name_of(loads: &[SectorLoad]) -> u32 {
     let sum = loads.iter().fold(0, |sum, load| {
         let sum = crc32c::crc32c_append(sum, &load.sector.0.to_le_bytes());
@@ -411,9 +411,8 @@ fn settle(sector: &mut Sector, arrived: Slot, to: NodeId, epoch: Epoch) {
     }
 }
 
-/// Whatever moves from a node that is not given up stays where it is. Nobody leaves any more, and
-/// whoever was joining and owns nothing yet waits for an operator's word, or it would be planned for
-/// at once again.
+/// Cancels all moves except those from evicted nodes. Leaving members stay. Joining members that own nothing
+/// become waiting; otherwise they would be planned for again at once.
 fn cancel(next: &mut Table) {
     let lost: BTreeSet<NodeId> = next.members.keys().copied().filter(|&node| next.is_lost(node)).collect();
     next.call_off(|old, _| !lost.contains(&old));

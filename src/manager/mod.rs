@@ -1,15 +1,16 @@
-//! The manager: members, their ids, and the table, of which it is the only author.
+//! The manager: it admits members, assigns their ids, and is the only author of the table.
 //!
-//! Off the data path: reads and writes go on while it is down. All of its durable state *is* the
-//! table, changed by one rule:
+//! It is off the data path, so reads and writes continue while it is down. The table is its only durable state,
+//! and changes in one way:
 //!
 //! ```text
-//! wishes (joins, keyspaces, an operator's commands, arrived sectors, a plan that is due)
-//!   --table durable, and some time since the last epoch--> one new table with all of them
-//!   --on disk--> told to everybody, wishes answered
+//! queued changes, or "wishes" (joins, keyspaces, operator commands, finished moves, a plan that is due)
+//!   --previous table durable, minimum interval passed--> one new table with all of them
+//!   --on disk--> table sent to all members, requests answered
 //! ```
-//! A table is never told before it is durable: a manager that forgot an epoch would author
-//! another of the same number. At most five epochs a second, so that tables never flood the cluster.
+//! A table is never published before it is durable: a manager that forgot an epoch would make a different table
+//! with the same number. There are at most five epochs a second, so that tables never flood the cluster. See
+//! `docs/protocol.md`, "Tables and moves".
 
 mod absence;
 mod eviction;
@@ -49,28 +50,28 @@ use roll_call::RollCall;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
-/// How long the making of a keyspace waits for nodes to have heard of it.
+/// How long the reply to a keyspace creation waits for nodes to get the new table, in milliseconds.
 const KEYSPACE_WAIT_MS: u64 = 1000;
 
-/// Why something was not done that the disk could not store for long.
+/// The error for a request that expired while waiting for the disk.
 const TOO_LATE: &str = "the manager could store nothing for a minute, and has not done this: ask again";
 
-/// How a manager is started. What is said of the cluster makes a new one so; an existing one must
-/// be so already, for none of it can change.
+/// The manager's options. Cluster settings define a new cluster. An existing cluster must match them, because they
+/// cannot change.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Copies per sector; [`REPLICAS_DEFAULT`] in a new cluster if unsaid.
+    /// Copies per sector; defaults to [`REPLICAS_DEFAULT`] in a new cluster.
     pub n: Option<u8>,
-    /// Q; [`SECTORS_DEFAULT`] in a new cluster if unsaid.
+    /// Number of sectors (Q); defaults to [`SECTORS_DEFAULT`] in a new cluster.
     pub sectors: Option<u16>,
-    /// Key and value limits; [`Profile::Default`] in a new cluster if unsaid.
+    /// Key and value limits; defaults to [`Profile::Default`] in a new cluster.
     pub profile: Option<Profile>,
-    /// Members there must be before a new cluster serves; at least N.
+    /// Members required before a new cluster serves; at least N.
     pub members_min: Option<u16>,
-    /// Milliseconds for which a member may be away before it is given up, and its sectors are rebuilt
-    /// on the others; none: for an operator to say.
+    /// Milliseconds of silence after which a member is evicted and its sectors are rebuilt on the others. With
+    /// `None`, only an operator evicts.
     pub evict_after_ms: Option<u64>,
-    /// A random number for a new cluster.
+    /// A random id, used if the cluster is new.
     pub fresh_cluster: ClusterId,
     /// A planted bug, for the simulator.
     pub planted: Planted,
@@ -83,60 +84,58 @@ pub struct Manager {
     table: Table,
     bytes: Bytes,
     ages: Ages,
-    /// The latest durable table, as its epoch and bytes: what is told to whoever asks.
+    /// The epoch and encoding of the latest durable table. Requests for the table get this one.
     durable: (Epoch, Bytes),
-    /// The disk request that makes the table durable, until it has.
+    /// The outstanding disk request that stores the table.
     storing: Option<Ticket>,
     next_ticket: Ticket,
-    /// What is to be stored waits for room.
+    /// Whether writes are waiting for disk space.
     is_disk_full: bool,
     members: Members,
     rivals: Vec<Rival>,
     evict_after_ms: Option<u64>,
     silences: Silences,
-    /// Since when whatever members say is heard: the first moment of this life, or of the last time that this
-    /// manager went on after it had stood still.
+    /// Since when the manager has run without a break: its start, or the end of its last stall.
     awake_since: Option<Instant>,
     /// When the last input came.
     awake_at: Instant,
-    /// Until most members have come to a manager that was started.
+    /// Present after a start, until a majority of members has connected.
     roll_call: Option<RollCall>,
     arrivals: Arrivals,
     wishes: Wishes,
-    /// The load by which sectors are to be spread, after the name that is staged.
+    /// The checksum in the staged balance change, and the load per sector that it identifies.
     measured: (u32, Vec<u64>),
     former_weights: FormerWeights,
-    /// Members that were away when sectors were last planned for, and got nothing. They have their share
-    /// once they are back.
+    /// Members that got nothing in the last plan because they were away. Their return triggers a new plan.
     left_out: BTreeSet<NodeId>,
     /// When the next table may be made.
     epoch_at: Instant,
-    /// When members and sectors are next planned for, if something changed.
+    /// When the planner runs next, if something changed.
     plan_at: Option<Instant>,
-    /// A member holds a newer table: nothing is authored before it is seen.
+    /// Set while a member holds a newer table. No table is made until that one has been fetched.
     behind: Option<(ConnId, Epoch)>,
     created: Vec<CreatedWait>,
     clock: HybridClock,
-    /// Contacts given out, and clients told apart for display.
+    /// Contact requests answered. Rotates the contact nodes, and numbers clients for display.
     contacts: u32,
     stopping: bool,
 }
 
-/// What the next table is to bring.
+/// Changes queued for the next table.
 #[derive(Debug, Default)]
 struct Wishes {
     joins: Vec<(ConnId, Join)>,
     keyspaces: Vec<(Asker, String, KeyspaceSettings)>,
     commands: Vec<(Asker, ClusterCommand)>,
-    /// Members that are to leave, and have nothing left.
+    /// Leaving members that have handed everything over.
     handed_over: BTreeSet<NodeId>,
     /// Members that want to leave, and their connections.
     leaves: BTreeMap<NodeId, ConnId>,
-    /// Answers to give once the table being stored is durable.
+    /// Messages to send once the table being stored is durable.
     told_when_durable: Vec<Output>,
 }
 
-/// Who waits for an answer.
+/// A client that waits for a reply.
 #[derive(Clone, Copy, Debug)]
 struct Asker {
     conn: ConnId,
@@ -145,19 +144,19 @@ struct Asker {
 }
 
 impl Asker {
-    /// Whether nobody waits any more, so that it would be a surprise if it were done.
+    /// Whether the client must have timed out, so that carrying out its request would be a surprise.
     fn has_given_up(self, now: Instant) -> bool {
         now.micros_since(self.since) > u64::from(REQUEST_TTL_MS_MAX) * 1000
     }
 }
 
 impl Wishes {
-    /// Whether no more clients can wait.
+    /// Whether the queue of client requests is full.
     fn is_full(&self) -> bool {
         self.keyspaces.len() + self.commands.len() >= WISHES_MAX
     }
 
-    /// Drops what was asked on a connection that is gone.
+    /// Drops the requests of a closed connection.
     fn forget(&mut self, conn: ConnId) {
         self.joins.retain(|waiting| waiting.0 != conn);
         self.keyspaces.retain(|waiting| waiting.0.conn != conn);
@@ -165,7 +164,7 @@ impl Wishes {
     }
 }
 
-/// A keyspace made, and told to its maker once the nodes know it.
+/// A created keyspace whose reply waits until the nodes know about it.
 #[derive(Debug)]
 struct CreatedWait {
     conn: ConnId,
@@ -183,7 +182,7 @@ impl Options {
         Table { profile: self.profile.unwrap_or_default(), members_min, ..table }
     }
 
-    /// What was said of the cluster must be so.
+    /// Checks that the given cluster settings match the existing table.
     fn check(&self, table: &Table) -> Result<(), String> {
         fn same<T: PartialEq + Display>(option: &str, said: Option<T>, is: T) -> Result<(), String> {
             match said.filter(|said| *said != is) {
@@ -203,8 +202,8 @@ impl Options {
     }
 }
 
-/// Whether a manager has such a file. A table alone may have come from a storage node: that is how a
-/// lost manager is made anew.
+/// Whether this file belongs in a manager's directory. The table file may have been copied from a storage node,
+/// which is how a lost manager is recovered.
 fn is_managers(file: FileName) -> bool {
     match file {
         FileName::Table | FileName::TableDraft | FileName::TableDamaged(_) => true,
@@ -224,10 +223,10 @@ fn is_managers(file: FileName) -> bool {
 }
 
 impl Manager {
-    /// Opens a data directory, or begins a new cluster in an empty one.
+    /// Opens a data directory, or creates a cluster in an empty one.
     ///
     /// # Errors
-    /// Why the directory cannot be served from, and what the operator can do, in words.
+    /// A message that says why the directory is unusable and what the operator can do.
     pub fn open(storage: &mut impl Storage, options: Options) -> Result<Self, String> {
         let files = storage.list().map_err(|error| format!("the data directory: {error}"))?;
         if !files.into_iter().all(is_managers) {
@@ -247,12 +246,12 @@ impl Manager {
             None => options.new_cluster(),
         };
         let bytes = encode_table(&table);
-        // What is there need not be written, so that it starts on a full disk, too; but its name may not have
-        // reached the disk before a crash.
+        // An unchanged table is not rewritten, so that the manager starts on a full disk. Its directory entry may
+        // not have been synced before a crash, though.
         let is_there = read.as_ref() == Some(&bytes);
         if is_there { storage.sync_directory() } else { replace(storage, FileName::Table, &bytes) }
             .map_err(|error| format!("the table file cannot be written: {error}"))?;
-        // Sectors that an operator moved, or kept from moving, stay as they are.
+        // Replan only for unfinished changes, so that an operator's moves and cancellations stay in effect.
         let is_unfinished = !table.is_serving()
             || table.members.values().any(|member| match member.state {
                 MemberState::Joining | MemberState::Leaving | MemberState::Lost => true,
@@ -304,7 +303,7 @@ impl Manager {
         &self.table
     }
 
-    /// Makes the next table, if there is something for it to bring and it may be made now.
+    /// Makes the next table, if changes are queued and a new epoch is allowed now.
     fn work(&mut self, now: Now, out: &mut Vec<Output>) {
         if self.storing.is_some() || self.behind.is_some() {
             return;
@@ -329,7 +328,7 @@ impl Manager {
         let same = Table { epoch: self.table.epoch, ..next.clone() } == self.table;
         tell.extend(self.answers(now.mono, done, if same { &self.table } else { &next }));
         if same {
-            // A keyspace that was there already is in the table that there is.
+            // The keyspace already existed, so its reply waits only for the current epoch.
             for wait in self.created.iter_mut().filter(|wait| wait.epoch == next.epoch) {
                 wait.epoch = self.table.epoch;
             }
@@ -338,7 +337,7 @@ impl Manager {
             return;
         }
         if let Err(fault) = validate(&self.table, &next, &self.away(now.mono, &next)) {
-            // Nodes ask once on each connection: they are let in with a later table, and met again then.
+            // A node sends one join per connection, so keep the joins for a later table.
             self.wishes.joins = joins;
             if let Some(members) = members {
                 self.members = members;
@@ -350,8 +349,7 @@ impl Manager {
         self.store(now, next, out);
     }
 
-    /// A table that must not be was planned: nobody is told of it, and clients that asked for something are
-    /// told that it was not done.
+    /// Discards a table that failed validation, and refuses the client requests that went into it.
     fn drop_table(&mut self, now: Now, next: &Table, fault: Fault, tell: Vec<Output>, out: &mut Vec<Output>) {
         log::error!("a table that must not be was planned, and is dropped: {fault}");
         self.epoch_at = now.mono.after_ms(EPOCH_GAP_MS);
@@ -385,7 +383,7 @@ impl Manager {
             || self.plan_at.is_some_and(|at| at <= now.mono)
     }
 
-    /// A table becomes ours: on its way to the disk, to be told when it is there.
+    /// Makes `next` the current table and writes it to disk. It is published once it is durable.
     fn store(&mut self, now: Now, next: Table, out: &mut Vec<Output>) {
         self.bytes = encode_table(&next);
         self.ages = std::mem::take(&mut self.ages).following(&self.table, &next);
@@ -410,7 +408,7 @@ impl Manager {
         self.members.connections().into_iter().for_each(|conn| self.tell_table(conn, out));
     }
 
-    /// Tells a member the table: what has changed since the one that it has, if that is known.
+    /// Sends a member the table, as a delta from the member's epoch if possible.
     fn tell_table(&mut self, conn: ConnId, out: &mut Vec<Output>) {
         let changes = |since| self.ages.changes(&self.table, table_sum(&self.bytes), since);
         let message = match self.members.note_told(conn, self.table.epoch).and_then(changes) {
@@ -459,7 +457,7 @@ impl Manager {
             return;
         }
         if next.is_moving() {
-            // Looked at again when the moves have settled.
+            // Try again until the moves have finished.
             self.plan_at = Some(now.mono.after_ms(PLAN_SETTLE_MS));
             return;
         }
@@ -482,7 +480,7 @@ impl Manager {
             }
             Ok(table)
         };
-        // Those that are away get their part of a new cluster: it serves without them.
+        // The first placement includes members that are away, since the cluster can serve without them.
         let placed = if first {
             place(&BTreeSet::new()).map(|table| (table, BTreeSet::new()))
         } else {
@@ -500,7 +498,8 @@ impl Manager {
         }
     }
 
-    /// Answers the makers of keyspaces that are stored, and that every connected node has heard of.
+    /// Replies to keyspace creations that are durable, once every connected node has the table or the wait has
+    /// expired.
     fn answer_created(&mut self, now: Now, out: &mut Vec<Output>) {
         let known = self.members.lowest_epoch(now.mono);
         let durable = self.durable.0;
@@ -557,7 +556,7 @@ impl Machine for Manager {
         }
         self.settle_rivals(now.mono, out);
         self.work(now, out);
-        // Of nodes that are connected by now.
+        // Again, because `work` may have admitted a node that has rivals.
         self.settle_rivals(now.mono, out);
         self.answer_created(now, out);
         if self.stopping && self.storing.is_none() {

@@ -1,7 +1,6 @@
-//! What is staged, or under way, as operators are shown it: who will hold what, and the bytes that are sent
-//! until then.
+//! The plan shown to operators: what each node will hold after staged or running changes, and the bytes to transfer.
 //!
-//! Changes nothing: all of it follows from the table and from what nodes report.
+//! Read-only: everything is derived from the table and the nodes' reports.
 
 use super::Manager;
 use super::membership::small;
@@ -10,20 +9,20 @@ use crate::types::{Epoch, Instant, NodeId, SectorId};
 use crate::wire::client::{ClusterPlan, PlanRow};
 use std::collections::BTreeMap;
 
-/// Copies that nodes get, and the bytes that are sent for them.
+/// Per node, the number of copies it receives and their bytes.
 type Gets = BTreeMap<NodeId, (usize, u64)>;
 
 impl Manager {
-    /// What is staged in a table would come to this; what stands in its way, if something does.
+    /// The result of applying a table's staged changes, or the obstacle to applying them.
     pub(super) fn plan_from(&self, now: Instant, table: &Table) -> ClusterPlan {
-        // As it will be applied: in the next table.
+        // The changes would be applied in the next epoch.
         let next = Table { epoch: Epoch(table.epoch.0 + 1), ..table.clone() };
         let enacted = self.enact(now, table, &next);
         let obstacle = enacted.as_ref().err().filter(|_| !table.staged.is_empty());
         let obstacle = obstacle.map(ToString::to_string).unwrap_or_default();
         let after = enacted.map_or_else(|_| table.clone(), |(next, _)| next);
         let later = rebuilt_later(&after);
-        // A keyspace of few copies has them in the first slots.
+        // A keyspace with fewer copies uses the first slots.
         let least = after.keyspaces.values().map(|keyspace| usize::from(keyspace.settings.n)).min();
         let is_orphan = |sector: &&Sector| {
             let mut holders = sector.holders(least.unwrap_or(1));
@@ -62,14 +61,14 @@ impl Manager {
         before.present().map(row).collect()
     }
 
-    /// Adds what moves in a table. What is rebuilt for a dead node is sent by all the other owners.
+    /// Adds a table's moves to `gets`. An evicted node's copy is sent by all the other owners.
     fn add_moves(&self, held: &BTreeMap<NodeId, (usize, usize)>, table: &Table, gets: &mut Gets) {
         let bytes_of = |node| self.members.seen(node).map_or(0, |seen| seen.vitals.bytes);
         let holders = held.iter().filter(|entry| entry.1.0 > 0);
         let all = holders.fold((0, 0), |sum, (&node, held)| (sum.0 + bytes_of(node), sum.1 + held.0 as u64));
         let bytes_per_copy = |node: NodeId| match held.get(&node) {
             Some(&(copies @ 1.., _)) => bytes_of(node) / copies as u64,
-            // It is yet to get what it will send.
+            // The source holds nothing yet, so use the cluster's average.
             Some(_) | None => all.0.checked_div(all.1).unwrap_or(0),
         };
         for (id, sector) in (0..).map(SectorId).zip(&table.sectors) {
@@ -83,8 +82,8 @@ impl Manager {
     }
 }
 
-/// What is planned for when the moves of a table are over, because copies of dead nodes are left that
-/// nobody replaces yet; none if there are none.
+/// The follow-up plan for copies of evicted nodes that the table's current moves do not cover; `None` if there are
+/// no such copies.
 fn rebuilt_later(table: &Table) -> Option<Table> {
     let is_left = |slot: &Slot| matches!(*slot, Slot::Settled(node) if table.is_lost(node));
     if !table.sectors.iter().flat_map(|sector| &sector.slots).any(is_left) {
@@ -99,7 +98,7 @@ fn rebuilt_later(table: &Table) -> Option<Table> {
     Some(next)
 }
 
-/// As the table will be when everything has arrived.
+/// The table after all its moves have finished.
 fn settled(table: &Table) -> Table {
     let mut table = table.clone();
     for slot in table.sectors.iter_mut().flat_map(|sector| &mut sector.slots) {

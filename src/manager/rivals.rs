@@ -1,17 +1,18 @@
-//! Processes with a data directory that another process has already, in another life.
+//! Rivals: processes that join with a data directory that another incarnation already uses.
 //!
-//! A node that was started again joins when its old connection has not ended yet. So does a second process with that
-//! directory: a machine was cloned, perhaps before its node had ever joined, or one directory is used from two hosts.
-//! Two would answer for one copy, so the second is turned away while the first answers:
+//! A restarted node may join before its old connection has closed. That looks like a second process with the same
+//! directory: a cloned machine (perhaps cloned before its first join), or a directory shared by two hosts. Two
+//! processes must not answer for one copy, so the rival is rejected while the first process answers:
 //!
 //! ```text
-//! Join with the directory of a node that waits to be let in --> rival, until that one is connected
-//! Join with the directory of a connected node, in another life --> rival, and the first one is asked: Contested(life)
-//!   its connection ends, or it says nothing for REPORT_STALE_MS --> the rival is let in, and the first one ends
-//!   it answers: Here(life)                                      --> the rival is turned away
+//! Join with the directory of a queued join --> rival, waits until the first process is connected
+//! Join with the directory of a connected node, in another incarnation --> rival; the first is sent Contested
+//!   its connection closes, or it is silent for REPORT_STALE_MS --> the rival is admitted, the first is stopped
+//!   it replies Here                                            --> the rival is rejected
 //! ```
-//! Nothing else that it says will do: a process may have ended, and its last words be yet to arrive. Its silence counts
-//! from the question on: before that this manager may have stood still, or had no time to let it report.
+//! Only `Here` proves that the first process is alive, since other messages may have been sent before it died. Its
+//! silence counts from `Contested` on: before that the manager may have been stalled, or too busy to take its
+//! reports.
 
 use super::Manager;
 use super::io::Output;
@@ -20,30 +21,30 @@ use crate::types::{ConnId, DiskUuid, Incarnation, Instant, NodeId};
 use crate::wire::manager::{Join, ManagerToNode};
 use std::collections::BTreeSet;
 
-/// One of them.
+/// A deferred join.
 #[derive(Debug)]
 pub(super) struct Rival {
     conn: ConnId,
     join: Join,
-    /// On which connection the first one was asked, and when.
+    /// The connection on which the first process was sent `Contested`, and when.
     asked: Option<(ConnId, Instant)>,
-    /// It has said that it is there.
+    /// Whether the first process has replied `Here`.
     is_refuted: bool,
 }
 
-/// What becomes of one.
+/// The decision about a rival.
 enum Verdict {
-    /// The first one is yet to be let in.
+    /// The first process has not been admitted yet.
     Waits,
-    /// The first one is this node, and is yet to answer.
+    /// The first process is this node, and has not replied yet.
     Asks(NodeId),
     LetIn,
-    /// The first one is this node, and answers.
+    /// The first process is this node, and has replied.
     TurnedAway(NodeId),
 }
 
 impl Manager {
-    /// Puts a join by if another process has its data directory. Gives it back if there is none.
+    /// Defers a join if another process uses its data directory. Otherwise returns the join.
     pub(super) fn defer_rival(&mut self, conn: ConnId, join: Join) -> Option<Join> {
         self.rivals.retain(|rival| rival.conn != conn);
         let is_first = |(first, waiting): &(ConnId, Join)| {
@@ -56,7 +57,7 @@ impl Manager {
         None
     }
 
-    /// A node that was asked because of a rival says that it is there.
+    /// Records a node's `Here` reply to `Contested`.
     pub(super) fn note_here(&mut self, conn: ConnId, rival: Incarnation) {
         let is_it = |other: &&mut Rival| {
             other.asked.is_some_and(|asked| asked.0 == conn) && other.join.incarnation == rival
@@ -64,7 +65,7 @@ impl Manager {
         self.rivals.iter_mut().filter(is_it).for_each(|rival| rival.is_refuted = true);
     }
 
-    /// Lets rivals in whose first one is gone, and turns those away whose first one answers.
+    /// Admits rivals whose first process is gone, and rejects those whose first process has replied.
     pub(super) fn settle_rivals(&mut self, now: Instant, out: &mut Vec<Output>) {
         if self.rivals.is_empty() {
             return;
@@ -84,7 +85,7 @@ impl Manager {
                     self.rivals.push(rival);
                 }
                 Verdict::LetIn => {
-                    // Of several with one directory the others are rivals of this one now.
+                    // Any further processes with this directory are now rivals of this one.
                     waiting.insert(rival.join.disk_uuid);
                     self.queue_join(now, rival.conn, rival.join, out);
                 }
@@ -103,7 +104,7 @@ impl Manager {
         }
     }
 
-    /// `waiting`: the directories of processes that wait to be let in.
+    /// Decides about a rival. `waiting` holds the directories of queued joins.
     fn judge(&self, now: Instant, rival: &Rival, waiting: &BTreeSet<DiskUuid>) -> Verdict {
         if waiting.contains(&rival.join.disk_uuid) {
             return Verdict::Waits;
@@ -116,7 +117,7 @@ impl Manager {
         }
     }
 
-    /// When the first one will have been silent for too long, if it says nothing more; none before it is asked.
+    /// When the first process times out if it stays silent; `None` before it is sent `Contested`.
     fn silent_at(&self, rival: &Rival) -> Option<Instant> {
         let first = self.members.rival(rival.conn, &rival.join)?;
         let (_, asked_at) = rival.asked?;
@@ -124,12 +125,12 @@ impl Manager {
         Some(since.after_ms(REPORT_STALE_MS))
     }
 
-    /// When the first one of some rival has been silent for too long.
+    /// The earliest time at which a contested process times out.
     pub(super) fn rivals_at(&self) -> Option<Instant> {
         self.rivals.iter().filter_map(|rival| self.silent_at(rival)).min()
     }
 
-    /// A connection is gone, and with it what was asked on it.
+    /// Drops the deferred join of a closed connection.
     pub(super) fn forget_rival(&mut self, conn: ConnId) {
         self.rivals.retain(|rival| rival.conn != conn);
     }

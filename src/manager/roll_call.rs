@@ -1,10 +1,12 @@
-//! The first moments of a manager that finds a cluster in its directory. That may be an old copy, and members
-//! have a later table then: another one of an epoch that they know would be refused, with all that comes of it.
+//! The roll call: a restarted manager waits for its members before it makes a table.
+//!
+//! Its directory may be an old copy, in which case the members have a newer table. They would refuse a different
+//! table for an epoch that they know, and all its successors.
 //!
 //! ```text
-//! started --most members have come, and what they have is adopted--> makes tables
-//!         --some have come, and there was time for the others------> the same: the others may be dead
-//!         --none has come in MEMBERS_AWAITED_MS--------------------> the same
+//! started --a majority has connected, and its newest table is adopted--> makes tables
+//!         --some have connected, and the others have had time----------> makes tables: the others may be dead
+//!         --none has connected within MEMBERS_AWAITED_MS---------------> makes tables
 //! ```
 
 use super::Manager;
@@ -13,29 +15,29 @@ use crate::ring::Table;
 use crate::types::{DiskUuid, Instant};
 use std::collections::BTreeSet;
 
-/// What somebody is told who wants a change before members have come that may know of later ones.
+/// The error for a change requested during the roll call.
 pub(super) const TOO_EARLY: &str = "the manager was just started, and waits for more of its nodes to connect, for \
                                     they may know of later changes; nothing was changed: try again";
 
-/// What there is until most members have come.
+/// The state kept until a majority of members has connected.
 #[derive(Debug)]
 pub(super) struct RollCall {
-    /// What the members' tables must have come of: the one that was read, or one that a member has told.
+    /// The table from which members' tables must descend: the one read at start, or one adopted since.
     pub(super) table: Table,
-    /// The disks of those that have come.
+    /// The disks of the nodes that have connected.
     come: BTreeSet<DiskUuid>,
-    /// When the first one came.
+    /// When the first node connected.
     first_at: Option<Instant>,
 }
 
 impl RollCall {
-    /// None is held where nobody can have a later table.
+    /// Starts a roll call; `None` if there is no member that could have a newer table.
     pub(super) fn of(table: &Table) -> Option<Self> {
         let begin = || Self { table: table.clone(), come: BTreeSet::new(), first_at: None };
         table.eligible().next().is_some().then(begin)
     }
 
-    /// A node has come: a member, perhaps by a later table alone.
+    /// Records a connected node, which may be a member only in a newer table.
     pub(super) fn note(&mut self, now: Instant, disk: DiskUuid) {
         self.first_at.get_or_insert(now);
         if self.come.len() < MEMBERS_MAX {
@@ -43,12 +45,12 @@ impl RollCall {
         }
     }
 
-    /// How many members have come.
+    /// How many members have connected.
     fn count(&self) -> usize {
         self.table.eligible().filter(|(_, member)| self.come.contains(&member.disk_uuid)).count()
     }
 
-    /// Whether most have.
+    /// Whether a majority of members has connected.
     pub(super) fn is_over(&self) -> bool {
         2 * self.count() > self.table.eligible().count()
     }
@@ -66,7 +68,7 @@ impl Manager {
         }
     }
 
-    /// Whether members that live would long have come, and too few have for anything to be changed yet.
+    /// Whether live members have had time to redial, and still too few have connected to allow changes.
     pub(super) fn is_too_early(&self, now: Instant) -> bool {
         let dialled_at = self.awake_since.unwrap_or_default().after_ms(REDIAL_MS.1);
         self.roll_call.is_some() && dialled_at < now && now < self.begins_at()

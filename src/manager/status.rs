@@ -1,4 +1,4 @@
-//! What the manager answers clients: whom to talk to, the table, how things are, new keyspaces.
+//! Client requests to the manager: contact nodes, the table, status, cluster commands and new keyspaces.
 
 use super::io::Output;
 use super::roll_call::TOO_EARLY;
@@ -26,20 +26,21 @@ impl Manager {
             && entry.name == *name
             && entry.settings == *settings
         {
-            // Scripts make it again at every start, perhaps of the whole cluster, and it is there for good.
+            // Scripts repeat the creation at every start, perhaps of the whole cluster. Keyspaces are permanent,
+            // so no new table is needed.
             let (epoch, until) = (self.table.epoch, now.mono.after_ms(KEYSPACE_WAIT_MS));
             return self.created.push(CreatedWait { conn, request, keyspace, epoch, until });
         }
         let message = match message {
             ClientRequest::Data { .. } => ClientReply::Data(DataReply::refused(Reason::NotOnDataPath)),
             ClientRequest::Contact => self.contact(now),
-            // Only a durable table is told: while the next one is stored, the one before it.
+            // Publish only a durable table: the previous one while the next is being stored.
             ClientRequest::Table { known } if self.durable.0 > known => {
                 ClientReply::Table(self.durable.1.clone())
             }
             ClientRequest::Table { known } => ClientReply::TableIsCurrent(known),
             ClientRequest::Status => ClientReply::Status(self.status(now)),
-            // Only what is durable is told: while a table is stored, the answer waits.
+            // Publish only durable state: while a table is being stored, the request is queued.
             ClientRequest::Cluster(ClusterCommand::Plan) if self.storing.is_none() => {
                 ClientReply::Plan(self.plan_from(now.mono, &self.table))
             }
@@ -79,7 +80,7 @@ impl Manager {
         out.push(Output::Reply { conn, request, message });
     }
 
-    /// Round robin over the nodes that are up; over all members if none is, as far as is known.
+    /// Round robin over the nodes that are up, or over all members if none is known to be up.
     fn contact(&mut self, now: Now) -> ClientReply {
         let members: Vec<(NodeId, String)> =
             self.table.present().map(|(id, member)| (id, member.addr.clone())).collect();

@@ -26,7 +26,7 @@ fn told_epoch(manager: &mut Manager, known: Epoch) -> Option<Epoch> {
 
 const NOW: Now = Now { mono: Instant(0), wall: WallMs(0) };
 
-/// Of a cluster with one copy and one sector.
+/// Options for a cluster with one copy and one sector.
 fn options() -> Options {
     Options {
         n: Some(1),
@@ -39,7 +39,7 @@ fn options() -> Options {
     }
 }
 
-/// What a node says that has never been a member.
+/// The join of a node that has never been a member.
 fn newcomer() -> Join {
     Join {
         node: NodeId(0),
@@ -168,7 +168,7 @@ fn while_a_member_holds_a_newer_table_no_other_connection_that_ends_makes_the_ma
     tell(Input::Node { conn: ConnId(2), message: NodeToManager::Join(newcomer) });
     let out = tell(Input::Gone { conn: ConnId(3) });
     assert!(!out.iter().any(|output| matches!(output, Output::Disk(_))), "{out:?}");
-    // The holder itself is gone: perhaps for good.
+    // The node with the newer table disconnects, perhaps for good.
     let out = tell(Input::Gone { conn: ConnId(1) });
     assert!(out.iter().any(|output| matches!(output, Output::Disk(_))), "{out:?}");
 }
@@ -236,7 +236,7 @@ fn a_keyspace_is_not_said_to_be_made_before_it_is_stored_however_long_that_takes
     assert!(matches!(out[..], [Output::Reply { message: ClientReply::KeyspaceCreated(_), .. }]), "{out:?}");
 }
 
-/// A manager that finds a table with three members, and its clock.
+/// A manager restarted with a table of three members.
 struct Restarted {
     manager: Manager,
     table: Table,
@@ -295,7 +295,7 @@ impl Restarted {
         self.tell(at_ms, Input::Node { conn: ConnId(2), message })
     }
 
-    /// The keyspaces that there are, or will be once what was put out is on the disk.
+    /// The keyspaces of the latest table, durable or not.
     fn keyspaces(&self) -> Vec<&str> {
         self.manager.table().keyspaces.values().map(|keyspace| keyspace.name.as_str()).collect()
     }
@@ -321,7 +321,7 @@ fn a_manager_started_from_an_old_copy_makes_nothing_before_it_has_what_most_memb
     restarted.tell(300 + EPOCH_GAP_MS, Input::Tick);
     assert_eq!(restarted.keyspaces(), ["default", "carts", "orders"]);
 
-    // Another one that was started so has not waited.
+    // Another manager, also started from an old copy, did not wait.
     let orders = later(&restarted.table, 90, "orders");
     restarted.tell(600, Input::Disk(DiskEvent::Synced(Ticket(2))));
     restarted.offer(700, &orders);
@@ -360,7 +360,7 @@ fn a_node_that_connects_is_let_in_though_the_table_of_that_moment_is_dropped() {
     let join = |conn| Input::Node { conn: ConnId(conn), message: NodeToManager::Join(newcomer()) };
     tell(&mut manager, 0, join(1));
     tell(&mut manager, 1, Input::Disk(DiskEvent::Synced(Ticket(1))));
-    // The sector cannot be given out in any table that follows this one.
+    // With this epoch, no later table that assigns the sector passes validation.
     manager.table.sectors[0].conf_epoch = Epoch(99);
     assert_eq!(tell(&mut manager, PLAN_SETTLE_MS, join(2)), []);
     let out = tell(&mut manager, PLAN_SETTLE_MS + EPOCH_GAP_MS, Input::Tick);

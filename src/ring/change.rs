@@ -1,8 +1,8 @@
-//! Changes of the membership that an operator stages, looks at, and applies.
+//! Staging and applying an operator's membership changes.
 //!
-//! A staged change is in the table, for that is all the state a manager has. What it would come to
-//! is a pure function of the table: [`enact`] carries out what is staged on a copy, and the planner
-//! says which copies move. Nothing here moves data; the moves are the new table's.
+//! Staged changes are in the table, because that is the manager's only durable state. Their result is a pure
+//! function of the table: [`enact`] applies them to a clone, and the planner chooses which copies move. Nothing
+//! here moves data; nodes do that when they get the new table.
 
 use super::{Member, MemberState, Slot, Table, plan_around};
 use crate::limits::STAGED_MAX;
@@ -10,45 +10,45 @@ use crate::types::{NodeId, SectorId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// One change.
+/// A membership change that an operator can stage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Change {
-    /// A node that waits is to own sectors.
+    /// Give sectors to a waiting node.
     Join(NodeId),
-    /// A node is to hand over all it has, and go.
+    /// Have a node hand over its data and leave.
     Leave(NodeId),
-    /// A dead node's sectors are to be rebuilt from their other owners: on `by`, or on all.
+    /// Evict a dead node, and rebuild its sectors from their other owners.
     Replace {
-        /// The dead node. It is not let in again.
+        /// The dead node. It cannot rejoin.
         dead: NodeId,
-        /// The node that is to own in its place; none: whoever the planner chooses.
+        /// The replacement. With `None` the planner chooses among all members.
         by: Option<NodeId>,
     },
-    /// A node is to own these sectors.
+    /// Give a node a range of sectors.
     Move {
         /// The node.
         to: NodeId,
         /// The first sector.
         first: SectorId,
-        /// The last one.
+        /// The last sector, inclusive.
         last: SectorId,
     },
-    /// A node is to have another share of the data.
+    /// Change a node's share of the data.
     Weight {
         /// The node.
         node: NodeId,
-        /// 100 is the usual; 0: nothing.
+        /// The new weight. The default is 100; with 0 the node owns nothing.
         weight: u16,
     },
-    /// Sectors are to be spread anew, though nobody comes or goes.
+    /// Rebalance the sectors over the current members.
     Balance {
-        /// By load: a checksum that names the one measured. 0: by their number.
+        /// The checksum of the load measurement to balance by, or 0 to balance by sector count.
         load: u32,
     },
 }
 
 impl Change {
-    /// The nodes that it names.
+    /// The nodes that the change names.
     pub fn nodes(self) -> impl Iterator<Item = NodeId> {
         let (first, second) = match self {
             Change::Join(node)
@@ -67,32 +67,32 @@ impl Change {
 pub enum ChangeError {
     /// There is no such member.
     Unknown(NodeId),
-    /// The member's standing does not allow it.
+    /// The member's state does not allow the change.
     Standing(NodeId, MemberState, &'static str),
     /// Fewer members than N could own sectors.
     TooFew {
-        /// Those that could.
+        /// Members that could own sectors.
         left: usize,
         /// N.
         needed: usize,
     },
-    /// Fewer members than N that are up could take over what is to go.
+    /// Fewer than N live members could take over the sectors.
     TooFewUp {
-        /// Those that could.
+        /// Live members that could own sectors.
         up: usize,
         /// N.
         needed: usize,
     },
-    /// Of those that could take over what is to go, no more are up than are away.
+    /// At least half of the members that could take over the sectors are away.
     MostAway {
-        /// Those that are up.
+        /// Members that are up.
         up: usize,
-        /// Those that are away.
+        /// Members that are away.
         away: usize,
     },
     /// There are no such sectors.
     NoSuchSectors {
-        /// How many there are.
+        /// The number of sectors in the table.
         sectors: usize,
     },
     /// Sectors are moving already.
@@ -101,12 +101,12 @@ pub enum ChangeError {
     Full,
     /// Nothing is staged.
     Nothing,
-    /// The table has changed since it was looked at.
+    /// The table has changed since the plan was reviewed.
     MovedOn {
-        /// Its epoch now.
+        /// The current epoch.
         epoch: u64,
     },
-    /// In words.
+    /// Any other reason, as a message.
     Other(String),
 }
 
@@ -168,10 +168,10 @@ impl fmt::Display for Change {
     }
 }
 
-/// Adds a change to what is staged, if all of it can be carried out then.
+/// Stages a change, if it is valid together with those already staged.
 ///
 /// # Errors
-/// Why not; the table is as it was.
+/// Why the change is invalid. The table is then unchanged.
 pub fn stage(table: &mut Table, change: Change) -> Result<(), ChangeError> {
     if table.staged.len() >= STAGED_MAX {
         return Err(ChangeError::Full);
@@ -184,15 +184,14 @@ pub fn stage(table: &mut Table, change: Change) -> Result<(), ChangeError> {
     Ok(())
 }
 
-/// The table with all that is staged carried out: members in their new standing, slots on their way.
+/// The table with all staged changes applied: members in their new states, and slots moving.
 ///
-/// While sectors move, dead nodes alone can be given up: a plan may be waiting for them for ever. What
-/// they own beside the moves is planned for when those are over. `heat` is what is asked of each sector,
-/// if they are to be spread by it; else it is empty. Members that are `away` are given nothing, and keep what
-/// they have.
+/// While sectors move, only dead nodes can be replaced, because the moves might otherwise wait for them forever.
+/// Their remaining sectors are planned after those moves. `heat` is the load per sector when balancing by load,
+/// and otherwise empty. Members that are `away` keep their sectors and get no new ones.
 ///
 /// # Errors
-/// Why it cannot be done.
+/// Why the changes cannot be applied.
 pub fn enact(table: &Table, heat: &[u64], away: &BTreeSet<NodeId>) -> Result<Table, ChangeError> {
     if table.staged.is_empty() {
         return Err(ChangeError::Nothing);
@@ -207,8 +206,8 @@ pub fn enact(table: &Table, heat: &[u64], away: &BTreeSet<NodeId>) -> Result<Tab
         next.staged.clear();
         return Ok(next);
     }
-    // Sectors that were moved by hand alone stay there: the planner would take some back. And none are
-    // given out before as many have joined as there are to be.
+    // Skip the planner if there are only explicit moves, some of which it would undo, or if a new cluster has too
+    // few members.
     let may_place = next.is_serving() || next.eligible().count() >= usize::from(next.members_min);
     if may_place && !table.staged.iter().all(|change| matches!(change, Change::Move { .. })) {
         for (id, slots) in plan_around(&next, heat, away).changes {
@@ -219,11 +218,11 @@ pub fn enact(table: &Table, heat: &[u64], away: &BTreeSet<NodeId>) -> Result<Tab
     Ok(next)
 }
 
-/// A later word on the same node takes the place of an earlier one.
+/// Whether `change` supersedes the `staged` one.
 fn is_undone_by(staged: &Change, change: &Change) -> bool {
     match (staged, change) {
         (Change::Weight { node, .. }, Change::Weight { node: again, .. }) => node == again,
-        // Whoever is given up comes and goes no more.
+        // Replacing a node cancels its other changes.
         (
             Change::Replace { dead: node, .. }
             | Change::Join(node)
@@ -244,7 +243,7 @@ fn set_slots(table: &mut Table, id: SectorId, slots: Vec<Slot>) {
     }
 }
 
-/// Everything but what the planner does.
+/// Applies the staged changes without running the planner.
 fn alter(table: &Table, away: &BTreeSet<NodeId>) -> Result<Table, ChangeError> {
     let mut next = table.clone();
     for &change in &table.staged {
@@ -349,7 +348,7 @@ fn alter_one(next: &mut Table, change: Change) -> Result<(), ChangeError> {
     Ok(())
 }
 
-/// Gives a node up: nothing goes to it any more, and what it owned is rebuilt from others' copies.
+/// Evicts a node: cancels the moves to it and marks it lost, so that its copies are rebuilt from other owners.
 pub fn give_up(table: &mut Table, dead: NodeId) {
     table.call_off(|_, new| new == dead);
     if let Some(member) = table.members.get_mut(&dead) {
@@ -357,7 +356,7 @@ pub fn give_up(table: &mut Table, dead: NodeId) {
     }
 }
 
-/// What a dead node owned goes to one node, but for sectors that it owns a copy of already.
+/// Moves a dead node's slots to `by`, except in sectors where `by` already has a slot.
 fn hand_over(next: &mut Table, dead: NodeId, by: NodeId) {
     let since = next.epoch;
     for sector in &mut next.sectors {

@@ -1,35 +1,35 @@
-//! What has changed in a table since an earlier epoch: all that need travel to whoever has that one.
+//! Table deltas: the changes since an earlier epoch, sent instead of the whole table.
 //!
-//! Sectors carry the epoch of their own last change. When members and keyspaces last changed is known
-//! to whoever has followed the table from one epoch to the next: his [`Ages`].
+//! Each sector carries the epoch of its last change. Members and keyspaces do not, so a process that follows the
+//! table tracks their epochs in [`Ages`].
 
 use super::{Change, Keyspace, Member, Sector, Table};
 use crate::types::{Epoch, KeyspaceId, NodeId, SectorId};
 use std::collections::BTreeMap;
 
-/// What makes one table of another.
+/// The delta between two tables.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Changes {
-    /// They apply to the table of this epoch, and to any between.
+    /// The delta applies to any table from this epoch up to the new one.
     pub since: Epoch,
-    /// The new table's.
+    /// The new table's epoch.
     pub epoch: Epoch,
-    /// The checksum that the new table ends with: what does not come to it was not made of the right one.
+    /// The new table's checksum. A mismatch means that the delta was applied to the wrong table.
     pub sum: u32,
     /// The next node id to give out.
     pub next_node: NodeId,
-    /// Members that are new, or otherwise than they were.
+    /// New or changed members.
     pub members: Vec<(NodeId, Member)>,
-    /// The same of keyspaces.
+    /// New or changed keyspaces.
     pub keyspaces: Vec<(KeyspaceId, Keyspace)>,
     /// Sectors whose owners have changed.
     pub sectors: Vec<(SectorId, Sector)>,
-    /// All that is staged.
+    /// The complete list of staged changes.
     pub staged: Vec<Change>,
 }
 
 impl Changes {
-    /// The new table, made of an earlier one. Whether it was the right one is for the caller to check.
+    /// Applies the delta to an earlier table. The caller must verify the result's checksum.
     #[must_use]
     pub fn onto(&self, table: &Table) -> Table {
         let mut next = table.clone();
@@ -46,23 +46,23 @@ impl Changes {
     }
 }
 
-/// When members and keyspaces last changed, as far as it was seen.
+/// The epochs in which this process last saw each member and keyspace change.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Ages {
-    /// Nothing is known of what was before.
+    /// The first epoch seen. Earlier changes are unknown.
     from: Epoch,
     members: BTreeMap<NodeId, Epoch>,
     keyspaces: BTreeMap<KeyspaceId, Epoch>,
 }
 
 impl Ages {
-    /// Of somebody who has not seen an earlier table.
+    /// Starts tracking at this table.
     #[must_use]
     pub fn new(table: &Table) -> Self {
         Self { from: table.epoch, ..Self::default() }
     }
 
-    /// A later table takes the place of one.
+    /// Records the changes from `old` to `new`.
     #[must_use]
     pub fn following(mut self, old: &Table, new: &Table) -> Self {
         for (&id, member) in &new.members {
@@ -78,8 +78,7 @@ impl Ages {
         self
     }
 
-    /// What has changed in a table, which ends with this checksum, since an epoch. None if that was
-    /// before anything is known.
+    /// The delta from epoch `since` to `table`, whose checksum is `sum`. `None` if tracking began after `since`.
     #[must_use]
     pub fn changes(&self, table: &Table, sum: u32, since: Epoch) -> Option<Changes> {
         if since < self.from {
@@ -120,7 +119,7 @@ mod tests {
         table.members.insert(id, Member { addr, disk_uuid, zone, weight: 100, state });
     }
 
-    /// Tables one after the other: a cluster is made, members come, sectors move and arrive.
+    /// A sequence of tables: a cluster is created, members join, and sectors move.
     fn tables() -> Vec<Table> {
         let mut table = Table::new(ClusterId(1), 2, 32);
         (0..3).for_each(|_| add_member(&mut table));

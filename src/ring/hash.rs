@@ -8,7 +8,7 @@ use crc::{CRC_16_XMODEM, Crc, Table};
 /// Redis Cluster's hash slots: 14 bits.
 pub const HASH_SLOTS: u16 = 16384;
 
-/// Sixteen bytes a step: every request asks for the sector of its key.
+/// Processes sixteen bytes per step, because every request hashes its key.
 static CRC16: Crc<u16, Table<16>> = Crc::<u16, Table<16>>::new(&CRC_16_XMODEM);
 
 /// The part of a key that is hashed: what stands between the first `{` and the next `}`, if that

@@ -1,5 +1,5 @@
-//! Who has a whole copy of some sector: found once for each table, and asked for with every write that an
-//! owner misses.
+//! The choice of fallbacks. Every write that an owner misses needs the set of nodes that hold sectors, so that set
+//! is cached per table.
 
 use super::{Slot, Table};
 use crate::limits::FALLBACKS_MAX;
@@ -7,20 +7,20 @@ use crate::types::{NodeId, SectorId};
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
-/// The nodes that hold sectors of a table, once they were asked for. After that its sectors must not change:
-/// whoever makes another table does so with a clone.
+/// The nodes that hold sectors, computed on first use. The table's sectors must not change after that: make a new
+/// table from a clone.
 #[derive(Debug, Default)]
 pub struct Holders(OnceLock<BTreeSet<NodeId>>);
 
 impl Clone for Holders {
-    /// To be found anew: the clone may be changed.
+    /// Returns an empty cache, because the cloned table may be changed.
     fn clone(&self) -> Self {
         Self::default()
     }
 }
 
 impl PartialEq for Holders {
-    /// They follow from the rest of the table.
+    /// Always equal, because the cache is derived from the rest of the table.
     fn eq(&self, _: &Self) -> bool {
         true
     }
@@ -29,12 +29,12 @@ impl PartialEq for Holders {
 impl Eq for Holders {}
 
 impl Table {
-    /// Who may stand in for a sector's owners, in order: the nodes of the sectors after it, each
-    /// once, that hold no slot of this one. Looks no further than there can be more of them.
+    /// A sector's fallbacks in order: the distinct holders of the following sectors that have no slot in this one.
+    /// The scan stops once all possible fallbacks are found.
     #[must_use]
     pub fn fallbacks(&self, id: SectorId) -> Vec<NodeId> {
         let mut told: BTreeSet<NodeId> = self.sector(id).slots.iter().flat_map(Slot::nodes).collect();
-        // Members that hold nothing are in no sector, and would be looked for in vain.
+        // Count holders, not members: the scan would never find a member that holds nothing.
         let find = || self.sectors.iter().flat_map(|sector| &sector.slots).map(Slot::holder).collect();
         let count = self.holders.0.get_or_init(find).difference(&told).take(FALLBACKS_MAX).count();
         let mut fallbacks = Vec::with_capacity(count);

@@ -1,21 +1,20 @@
-//! Placement: which node should own each replica slot, at the least data moved.
+//! The planner: chooses an owner for each replica slot while moving the least data.
 //!
-//! Pure functions from a table to the slots that should change; the manager shows the difference
-//! and applies it. They never read anything but their arguments, and the same table always gives
-//! the same plan. [`plan`] takes five steps, each over one [`Draft`]:
+//! These are pure, deterministic functions from a table to the slots that should change. The manager shows and
+//! applies the difference. [`plan`] takes five steps over one [`Draft`]:
 //!
-//! 1. *pin*: what cannot change now, and in how many zones each sector can be;
-//! 2. *target*: how many copies each member should hold, by weight, within what zones allow;
-//! 3. *assign*: sectors without owners get some, in step with the targets;
-//! 4. *level*: a min-cost flow brings members to their targets: no other way moves fewer copies;
-//! 5. *order*: who is first in each sector, which moves no data.
+//! 1. *pin*: find the slots that cannot change now, and how many zones each sector can span;
+//! 2. *target*: compute each member's number of copies, by weight and as zones allow;
+//! 3. *assign*: give owners to sectors that have none, in step with the targets;
+//! 4. *level*: bring members to their targets with the fewest moves, by a min-cost flow;
+//! 5. *order*: choose each sector's first owner, which moves no data.
 //!
-//! [`plan_by_load`] puts measured load in the place of counts, [`move_sectors`] does what an
-//! operator asks for by name, and [`plan_around`] gives nothing to members that are away.
+//! [`plan_by_load`] balances measured load instead of counts, [`move_sectors`] makes an operator's explicit moves,
+//! and [`plan_around`] gives nothing to members that are away.
 //!
-//! Who may own: members that are joining or normal and have a weight. Zones: where there are at
-//! least N named ones a sector's owners are in N distinct zones, otherwise in as many as there
-//! are. A member that names no zone is alone in its own, and no sector has to reach it.
+//! A member is *eligible* to own sectors if it is joining or normal and its weight is not 0. A sector's owners
+//! span N named zones, or all of them if there are fewer. A member without a zone counts as a zone of its own,
+//! which no sector has to span.
 
 mod flow;
 mod heat;
@@ -42,28 +41,28 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Plan {
     /// The sectors whose slots change, with their new slots.
     pub changes: Vec<(SectorId, Vec<Slot>)>,
-    /// Copies of a sector that this plan sets moving; those on their way already are not counted.
+    /// Copies that this plan starts to move. Moves already running are not counted.
     pub moved: usize,
 }
 
 impl Plan {
-    /// Whether the table is as it should be, or cannot be made so.
+    /// Whether nothing changes: the table is balanced, or cannot be improved.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty()
     }
 }
 
-/// Plans for a table: first owners for sectors that have none, balance for the others.
+/// Assigns owners to sectors that have none, and balances the others.
 ///
-/// Empty when fewer members than N may own: there is no way to N distinct owners.
+/// The plan is empty if fewer than N members are eligible, since a sector needs N distinct owners.
 #[must_use]
 pub fn plan(table: &Table) -> Plan {
     plan_around(table, &[], &BTreeSet::new())
 }
 
-/// As [`plan_by_load`], but members that are `away` keep what they have, though they be leaving, and get
-/// nothing: what is sent to them would not arrive, and they send nothing.
+/// Like [`plan_by_load`], but members that are `away` can neither send nor receive. They keep their sectors, even
+/// if they are leaving, and get no new ones.
 #[must_use]
 pub fn plan_around(table: &Table, heat: &[u64], away: &BTreeSet<NodeId>) -> Plan {
     let Some(mut draft) = Draft::balanced(table, away) else { return Plan::default() };
@@ -76,18 +75,18 @@ pub fn plan_around(table: &Table, heat: &[u64], away: &BTreeSet<NodeId>) -> Plan
     draft.into_plan(table)
 }
 
-/// A node that may own slots, or owns some and may not.
+/// A node that is eligible, or that is ineligible but still owns slots.
 struct Node {
     id: NodeId,
-    /// Its claim relative to the others; 0 for one that may not own.
+    /// Relative weight; 0 if the node is ineligible.
     weight: u64,
     /// Index of its zone.
     zone: usize,
-    /// It is away, and keeps what it has.
+    /// Whether the node is away, and so keeps its slots.
     is_away: bool,
     /// Slots it owns in the draft.
     held: usize,
-    /// Slots it should own: its share rounded down, and up. Both 0 for one that may not own.
+    /// The target: the node's share of slots, rounded down and up. Both are 0 if it is ineligible.
     min: usize,
     max: usize,
 }
@@ -95,50 +94,50 @@ struct Node {
 /// One replica slot of the draft.
 #[derive(Clone, Copy)]
 struct Place {
-    /// As in the table; none in a sector that had no owners.
+    /// The slot in the table; `None` if the sector had no owners.
     was: Option<Slot>,
-    /// The node it is to belong to, by index.
+    /// The index of the planned owner.
     owner: usize,
-    /// No plan may change its owner: it is on its way, or nobody could take it over.
+    /// Whether the owner is fixed: the slot is moving, or no node could take it over.
     pinned: bool,
 }
 
-/// How a member or a zone gets along while sectors are given out.
+/// The progress of a member or zone during the initial assignment.
 #[derive(Clone, Copy, Default)]
 struct Pace {
-    /// Twice the copies it is to get: the middle of its bounds, in whole numbers.
+    /// Twice the copies still due, so that the midpoint of the target's bounds is an integer.
     owed_twice: usize,
-    /// The copies it has got.
+    /// Copies assigned so far.
     given: usize,
 }
 
-/// The table on its way to becoming a plan.
+/// The planner's working copy of the table.
 struct Draft {
     /// Copies per sector.
     n: usize,
-    /// Those that may own first, in id order; then others that own something.
+    /// Eligible nodes in id order, then ineligible nodes that own slots.
     nodes: Vec<Node>,
-    /// How many of `nodes` may own.
+    /// How many of `nodes` are eligible.
     eligible: usize,
-    /// How many owners of a sector may be in a zone that has another of its owners.
+    /// How many owners of a sector may repeat the zone of another owner.
     repeats_max: usize,
-    /// In a sector that holds data only its first so many slots may trade places: a keyspace of
-    /// fewer copies uses the first of them, and would lose sight of its data.
+    /// How many leading slots may be reordered in a sector that holds data. A keyspace with fewer copies uses only
+    /// the first slots, and would otherwise lose its data.
     span: usize,
-    /// The table's, in which moves set out.
+    /// The table's epoch, in which the planned moves begin.
     epoch: Epoch,
     sectors: Vec<Vec<Place>>,
-    /// As `repeats_max`, sector by sector: more where what is pinned leaves no other way.
+    /// `repeats_max` per sector; higher where pinned slots force it.
     limits: Vec<usize>,
 }
 
 impl Place {
-    /// On its way already: left alone.
+    /// Whether the slot is already moving, and so must be left alone.
     fn is_frozen(&self) -> bool {
         matches!(self.was, Some(Slot::Moving { .. }))
     }
 
-    /// The node that owns it in the table, if that can be returned to.
+    /// The slot's owner in the table, if the slot is settled.
     fn home(&self) -> Option<NodeId> {
         match self.was {
             Some(Slot::Settled(node)) => Some(node),
@@ -153,7 +152,7 @@ impl Pace {
         Self { owed_twice, given: 0 }
     }
 
-    /// Whole copies that it is behind an even pace, at this turn of so many.
+    /// Whole copies behind an even pace, at step `turn` of `turns`.
     fn lag(&self, turn: usize, turns: usize) -> i64 {
         let due = (self.owed_twice * turn) as i64 - (2 * self.given * turns) as i64;
         due.div_euclid(2 * turns as i64)
@@ -161,8 +160,7 @@ impl Pace {
 }
 
 impl Draft {
-    /// The table as it stands, every sector with owners, and targets by weight; `None` when too
-    /// few members may own.
+    /// A draft with targets set and owners for every sector; `None` if too few members are eligible.
     fn balanced(table: &Table, away: &BTreeSet<NodeId>) -> Option<Self> {
         let mut draft = Self::new(table, away);
         if draft.eligible < draft.n {
@@ -174,7 +172,7 @@ impl Draft {
         Some(draft)
     }
 
-    /// The table as it stands.
+    /// A draft equal to the table.
     fn new(table: &Table, away: &BTreeSet<NodeId>) -> Self {
         let n = usize::from(table.n);
         let mut zones = BTreeMap::new();
@@ -182,7 +180,7 @@ impl Draft {
         let may_get = |id: &NodeId, member: &Member| member.may_own() && !away.contains(id);
         for (&id, member) in table.members.iter().filter(|(id, member)| may_get(id, member)) {
             let next = zones.len();
-            // Beyond the named zones, each index stands for one member alone.
+            // A member without a zone gets a unique index beyond the named zones.
             let alone = usize::MAX - nodes.len();
             let zone =
                 if member.zone.is_empty() { alone } else { *zones.entry(&member.zone).or_insert(next) };
@@ -205,7 +203,7 @@ impl Draft {
         draft
     }
 
-    /// Takes in the table's slots. One that moves belongs to where it goes.
+    /// Loads the table's slots. A moving slot counts for its new owner.
     fn read_slots(&mut self, table: &Table, zones: &BTreeMap<&String, usize>, away: &BTreeSet<NodeId>) {
         let mut index: BTreeMap<_, _> =
             self.nodes.iter().enumerate().map(|(at, node)| (node.id, at)).collect();
@@ -219,7 +217,7 @@ impl Draft {
                     let member = table.members.get(&id);
                     let zone = member.and_then(|member| zones.get(&member.zone));
                     let zone = zone.copied().unwrap_or(usize::MAX - self.nodes.len());
-                    // What one had that is given up is rebuilt from others' copies.
+                    // An evicted node's slots can move, because they are rebuilt from other copies.
                     let is_away = away.contains(&id) && !table.is_lost(id);
                     self.nodes.push(Node { id, weight: 0, zone, is_away, held: 0, min: 0, max: 0 });
                     self.nodes.len() - 1
@@ -235,14 +233,13 @@ impl Draft {
         self.sectors[sector].iter().map(|place| place.owner)
     }
 
-    /// A node that may own, by its index.
+    /// The index of an eligible node.
     fn index_of(&self, id: NodeId) -> Option<usize> {
         self.nodes[..self.eligible].binary_search_by_key(&id, |node| node.id).ok()
     }
 
-    /// Gives owners to sectors that have none, keeping each member in step with its share all
-    /// along, so that no run of sectors is left to a few. Among those equally far behind a hash
-    /// chooses, so that nodes meet each other in ever other company.
+    /// Assigns owners to sectors that have none. Each member keeps pace with its share throughout, so that no run
+    /// of sectors falls to a few nodes. A hash breaks ties, so that the combinations of owners vary.
     fn assign(&mut self) {
         let empty: Vec<_> = (0..self.sectors.len()).filter(|&at| self.sectors[at].is_empty()).collect();
         let mut nodes: Vec<_> = self.nodes[..self.eligible].iter().map(Pace::of).collect();
@@ -266,13 +263,13 @@ impl Draft {
         }
     }
 
-    /// Whether a node may be one more owner of a sector that is being given its first.
+    /// Whether a node may be added to a sector's initial owners.
     fn may_join(&self, sector: usize, node: usize) -> bool {
         let owners = || self.owners(sector);
         owners().all(|owner| owner != node) && self.repeats(owners().chain([node])) <= self.repeats_max
     }
 
-    /// How many of these owners are in a zone that an earlier one is in.
+    /// How many of these owners repeat the zone of an earlier one.
     fn repeats(&self, owners: impl Iterator<Item = usize> + Clone) -> usize {
         let zones = owners.map(|owner| self.nodes[owner].zone);
         let repeated = |(at, zone)| zones.clone().take(at).any(|earlier| earlier == zone);
@@ -295,7 +292,7 @@ impl Draft {
         plan
     }
 
-    /// A place as a slot of the table.
+    /// Converts a draft slot to a table slot.
     fn slot(&self, place: Place) -> Slot {
         let new = self.nodes[place.owner].id;
         match place.was {

@@ -1,7 +1,7 @@
 //! The epoch-numbered table: members, keyspaces, and who owns each sector.
 //!
-//! It holds *all* durable state of the manager, its only author. Everybody else holds a copy and
-//! compares epochs. Its byte form is in `wire::table`.
+//! It holds *all* durable state of the manager, its only author. Nodes and clients hold copies and compare epochs.
+//! Its encoding is in `wire::table`.
 
 use super::change::Change;
 use super::hash::sector_of;
@@ -14,19 +14,19 @@ use crate::types::{ClusterId, DiskUuid, Epoch, KeyspaceId, NodeId, SectorId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// One of a sector's N places.
+/// One of a sector's N replica slots.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Slot {
     /// Held by one node.
     Settled(NodeId),
-    /// On its way from `old` to `new`; counts as answered when both have.
+    /// Moving from `old` to `new`. It counts toward a quorum only when both have replied.
     Moving {
         /// The node that has the data.
         old: NodeId,
         /// The node that is getting it.
         new: NodeId,
-        /// The epoch in which it set out: what was streamed for an earlier setting out counts for
-        /// nothing, as the receiver may have dropped it since.
+        /// The epoch in which the move began. Data streamed for an earlier move does not count, since the receiver
+        /// may have dropped it.
         since: Epoch,
     },
 }
@@ -40,7 +40,7 @@ pub struct Sector {
     pub slots: Vec<Slot>,
 }
 
-/// What a member is to the cluster. (Whether it answers is not the table's business.)
+/// A member's state in the cluster. The table does not record liveness.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MemberState {
     /// Known, owns nothing yet or is being given its first sectors.
@@ -53,10 +53,10 @@ pub enum MemberState {
     Left,
     /// Known, and owns nothing until an operator has it join.
     Waiting,
-    /// Dead, by an operator's word or after `--evict-after`: its sectors are rebuilt elsewhere from
-    /// the copies of their other owners, and it is not let in again.
+    /// Evicted, by an operator or after `--evict-after`. Its sectors are rebuilt from their other owners, and it
+    /// cannot rejoin.
     Lost,
-    /// Was given up, and owns nothing any more. Its id is not used again.
+    /// Evicted, and no longer owns anything. Its id is not used again.
     Removed,
 }
 
@@ -67,31 +67,30 @@ pub struct Member {
     pub addr: String,
     /// The one data directory that may carry this id.
     pub disk_uuid: DiskUuid,
-    /// Failure domain; empty when unsaid.
+    /// Failure domain; empty if not set.
     pub zone: String,
-    /// Share of the data relative to other members; 100 is the usual.
+    /// Share of the data relative to other members; 100 by default.
     pub weight: u16,
-    /// Its standing.
+    /// Its membership state.
     pub state: MemberState,
 }
 
-/// What a cluster takes as keys and values. Chosen when it is made, and fixed from then on: nodes
-/// that disagree on it would take and refuse one and the same request.
+/// A cluster's key and value limits. They are fixed at creation, so that all nodes accept the same requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Profile {
-    /// This project's own limits.
+    /// Keys up to 1024 bytes and values up to 1 MiB.
     #[default]
     Default,
-    /// Those of the original assignment.
+    /// Keys up to 20 bytes and values up to 1000 bytes.
     Gtstore,
 }
 
-/// What becomes of concurrent writes.
+/// How concurrent writes are resolved.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Conflict {
-    /// The highest stamp is what readers see.
+    /// Last writer wins: readers see the version with the highest stamp.
     Lww,
-    /// Readers see them all and settle it.
+    /// Readers see all concurrent versions and resolve them.
     Siblings,
 }
 
@@ -107,7 +106,7 @@ pub enum Durability {
 }
 
 impl Durability {
-    /// The same for what need not be waited for: what is stored is not synced for its own sake.
+    /// The durability for a record that nobody waits for: stored in the same way, but without a sync of its own.
     #[must_use]
     pub fn unsynced(self) -> Self {
         match self {
@@ -146,7 +145,7 @@ pub struct Keyspace {
 pub enum NameError {
     /// The name is empty, too long, or has a character outside `a-z A-Z 0-9 _ . -`.
     BadName,
-    /// Some of `1 <= r, w <= n <= N` does not hold; N is given.
+    /// `1 <= r, w <= n <= N` does not hold.
     BadQuorum {
         /// The table's copies per sector.
         n_max: u8,
@@ -158,13 +157,13 @@ pub enum NameError {
 pub struct Table {
     /// Its version.
     pub epoch: Epoch,
-    /// The cluster it is of.
+    /// The cluster that it describes.
     pub cluster_id: ClusterId,
     /// Slots per sector (N): the most copies a keyspace can ask for.
     pub n: u8,
-    /// What it takes as keys and values.
+    /// Key and value limits.
     pub profile: Profile,
-    /// Members there must be before sectors are first placed; at least [`Table::n`].
+    /// Members required before sectors are first placed; at least [`Table::n`].
     pub members_min: u16,
     /// The next node id to give out.
     pub next_node: NodeId,
@@ -176,7 +175,7 @@ pub struct Table {
     pub sectors: Vec<Sector>,
     /// Changes that an operator has staged, in order.
     pub staged: Vec<Change>,
-    /// Who holds sectors, once that was asked for.
+    /// A cache of the nodes that hold sectors.
     pub(crate) holders: Holders,
 }
 
@@ -190,7 +189,7 @@ impl Slot {
         std::iter::once(first).chain(second)
     }
 
-    /// The node whose copy is whole.
+    /// The node whose copy is complete.
     #[must_use]
     pub fn holder(&self) -> NodeId {
         match *self {
@@ -206,12 +205,12 @@ impl Sector {
         self.slots.iter().take(n).flat_map(Slot::nodes)
     }
 
-    /// Nodes with a whole copy, in order of preference: those that may coordinate.
+    /// Nodes with a complete copy, in order of preference. Only these may coordinate.
     pub fn holders(&self, n: usize) -> impl Iterator<Item = NodeId> + '_ {
         self.slots.iter().take(n).map(Slot::holder)
     }
 
-    /// Whether a copy is on its way to this node.
+    /// Whether a copy is moving to this node.
     #[must_use]
     pub fn is_arriving(&self, node: NodeId) -> bool {
         self.slots.iter().any(|slot| matches!(slot, Slot::Moving { new, .. } if *new == node))
@@ -319,7 +318,7 @@ impl Table {
         sector_of(key, self.sectors.len())
     }
 
-    /// A sector's owners. An id beyond the table is answered with none.
+    /// A sector's owners; empty for an id beyond the table.
     #[must_use]
     pub fn sector(&self, id: SectorId) -> &Sector {
         static NONE: Sector = Sector { conf_epoch: Epoch(0), slots: Vec::new() };
@@ -340,7 +339,7 @@ impl Table {
         self.keyspaces.iter().find(|entry| entry.1.name == name).map(|(&id, keyspace)| (id, keyspace))
     }
 
-    /// Whether a member is given up: nothing is asked of it, or kept for it.
+    /// Whether a member is evicted. It is sent no requests, and no hints are kept for it.
     #[must_use]
     pub fn is_lost(&self, node: NodeId) -> bool {
         self.members.get(&node).is_some_and(|member| member.state == MemberState::Lost)
@@ -352,14 +351,13 @@ impl Table {
         self.slots_of_all().flat_map(Slot::nodes).collect()
     }
 
-    /// Copies of sectors that are on their way.
+    /// The number of moving slots.
     #[must_use]
     pub fn moves(&self) -> usize {
         self.slots_of_all().filter(|slot| matches!(slot, Slot::Moving { .. })).count()
     }
 
-    /// Takes back the moves that are meant (by their old and their new node): the slots are their old
-    /// nodes' again.
+    /// Cancels the moves for which `is_meant(old, new)` holds. Their slots return to the old nodes.
     pub fn call_off(&mut self, is_meant: impl Fn(NodeId, NodeId) -> bool) {
         for sector in &mut self.sectors {
             for slot in &mut sector.slots {
@@ -400,9 +398,8 @@ impl Table {
         self.sectors.iter().any(Sector::is_moving)
     }
 
-    /// Whose copies make up what the new node of a moving slot is to have: the old node's; if that is
-    /// given up, those of all the sector's other slots. (From one of them alone it would lack what the
-    /// dead node had in common with another.)
+    /// The nodes that stream a moving slot's data: the old node, or all the sector's other holders if it is
+    /// evicted. A single one could lack writes that only the evicted node and another holder had.
     #[must_use]
     pub fn sources(&self, id: SectorId, slot: Slot) -> Vec<NodeId> {
         let old = slot.holder();

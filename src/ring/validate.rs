@@ -1,9 +1,8 @@
-//! What any new table owes to the one before it, whoever made it.
+//! The rules that every new table must satisfy relative to its predecessor.
 //!
-//! The manager asks before it stores a table, and nodes, which may miss tables, ask for less: whether one can
-//! have come of theirs at all. Written from the rules alone (distinct owners,
-//! distinct zones, moves one step at a time, no copy lost), and sharing with the planner only who
-//! may own: a mistake there must not be one here.
+//! The manager checks them before it stores a table. Nodes may skip epochs, so they check only that a table can
+//! descend from theirs. The checks follow from the rules (distinct owners, distinct zones, one step per move, no
+//! copy lost) and share only eligibility with the planner, so that a planner bug is not repeated here.
 
 #[cfg(test)]
 mod tests;
@@ -16,41 +15,40 @@ use std::fmt;
 /// Why a table must not follow another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
-    /// It is of another cluster, or has other sectors, copies or profile: these never change.
+    /// The cluster id, sector count, N or profile differs. These never change.
     Shape,
-    /// Its epoch is not above that of the one before.
+    /// The epoch did not increase.
     Epoch,
     /// A member is missing: those that left stay in the table, so that no id is used twice.
     MemberMissing(NodeId),
-    /// A keyspace is missing, or another one has its id: they are for good.
+    /// A keyspace is missing or has changed. Keyspaces are permanent.
     KeyspaceMissing(KeyspaceId),
-    /// A sector that had owners, or is to have some, has not one slot for each copy.
+    /// A changed sector does not have N slots.
     Copies(SectorId),
     /// A node is in a sector twice.
     NodeTwice(SectorId, NodeId),
     /// A sector is given to a node that the table does not know, or that may not own.
     MayNotOwn(SectorId, NodeId),
-    /// Data would move to an owner of a sector that has none.
+    /// A sector that had no owners has a moving slot.
     MovesNothing(SectorId),
-    /// The node has a copy, and no slot does as much as settle it elsewhere.
+    /// The node held a copy, and its slot has no successor.
     HolderLost(SectorId, NodeId),
-    /// The slot that this node holds skips a step: a settled one stays or sets out, a moving one
-    /// goes on, arrives, or is called off.
+    /// This node's slot skips a step. A settled slot may stay or start moving; a move may continue, finish or be
+    /// cancelled.
     Skips(SectorId, NodeId),
-    /// What sets out would have the sector in fewer zones than it could be in, and than it is in.
+    /// A new move would leave the sector in fewer zones than both its possible and its current spread.
     Zones(SectorId),
-    /// A keyspace of fewer copies would look for them in other slots.
+    /// A keyspace with fewer copies would look for its data in the wrong slots.
     Span(SectorId, KeyspaceId),
-    /// Messages about the sector could be taken for ones about its former owners, or are refused
-    /// though these have not changed.
+    /// The sector's epoch must rise exactly when its slots change. Otherwise stale messages are accepted, or valid
+    /// ones refused.
     ConfEpoch(SectorId),
 }
 
-/// Checks that a table may follow another: what is wrong with it first.
+/// Checks that `after` may directly follow `before`.
 ///
-/// A slot may arrive and set out again in one step. It may not be called off and set out: who
-/// replaces a node that was to get a copy does it in two tables. No sector has to reach a zone all of whose
-/// members are `away`.
+/// A slot may finish one move and start another in the same table. It may not cancel one and start another, so
+/// replacing a move's target takes two tables. No sector has to span a zone whose members are all `away`.
 ///
 /// # Errors
 /// The first [`Fault`] found.
@@ -63,7 +61,7 @@ pub fn validate(before: &Table, after: &Table, away: &BTreeSet<NodeId>) -> Resul
         return Err(Fault::Epoch);
     }
     check_descent(before, after)?;
-    // A new cluster is given out to all its members.
+    // The first placement includes members that are away.
     let nobody = BTreeSet::new();
     let away = if before.is_serving() { away } else { &nobody };
     let up = after.members.keys().filter(|node| !away.contains(node));
@@ -86,8 +84,8 @@ pub fn validate(before: &Table, after: &Table, away: &BTreeSet<NodeId>) -> Resul
     Ok(())
 }
 
-/// Checks that a table can have come of another, in any number of steps: one that was made from an old copy
-/// lacks what has come since.
+/// Checks that `after` can descend from `before` in any number of steps. A table made from an old copy fails,
+/// because it lacks later changes.
 ///
 /// # Errors
 /// The first [`Fault`] found.
@@ -172,10 +170,10 @@ impl Change<'_> {
         if self.new_slots().iter().all(is_settled) { Ok(()) } else { Err(Fault::MovesNothing(self.id)) }
     }
 
-    /// Every slot goes on somewhere, a step at most, and no keyspace loses sight of it.
+    /// Checks that every slot has a successor at most one step on, and stays within each keyspace's slots.
     fn check_steps(&self) -> Result<(), Fault> {
         for (at, &old) in self.old_slots().iter().enumerate() {
-            // Nodes are in a sector once, so this is the one slot that can have come from it.
+            // A node appears once per sector, so at most one slot can be the successor.
             let follows = |new: &Slot| old.nodes().any(|node| node == new.holder());
             let Some(now_at) = self.new_slots().iter().position(follows) else {
                 return Err(Fault::HolderLost(self.id, old.holder()));
@@ -193,7 +191,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Nodes that were not in the sector may own.
+    /// Checks that nodes new to the sector are eligible.
     fn check_newcomers(&self) -> Result<(), Fault> {
         let was_in = |node: NodeId| self.old_slots().iter().flat_map(Slot::nodes).any(|old| old == node);
         let refused =
@@ -204,10 +202,10 @@ impl Change<'_> {
         }
     }
 
-    /// What sets out leaves the sector in as many zones as it could be in, or would be in without that. What
-    /// arrives or is called off is no choice of this table: one before it let the sector be there.
+    /// Checks that new moves keep the best possible zone spread, or at least the spread without them. Finished and
+    /// cancelled moves are exempt, since an earlier table allowed their result.
     fn check_zones(&self, zones_up: &BTreeSet<&str>, away: &BTreeSet<NodeId>) -> Result<(), Fault> {
-        // Owners that are away stay, and with them the sector's place in their zones.
+        // Owners that are away keep their slots, so their zones still count.
         let kept = self.new_slots().iter().map(|slot| destination(*slot)).filter(|node| away.contains(node));
         let zones_kept = kept.filter_map(|node| zone_to_fill(self.after, node)).collect();
         let possible = zones_up.union(&zones_kept).count().min(usize::from(self.after.n));
@@ -222,7 +220,7 @@ impl Change<'_> {
         if self.zones(self.new_slots()) >= wanted { Ok(()) } else { Err(Fault::Zones(self.id)) }
     }
 
-    /// Distinct zones of where slots go. A node that names none is alone in its own.
+    /// The number of distinct zones after the moves. A node without a zone counts as its own.
     fn zones(&self, slots: &[Slot]) -> usize {
         let zone = |slot: &Slot| {
             let node = destination(*slot);

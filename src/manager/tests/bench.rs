@@ -1,4 +1,4 @@
-//! A manager among nodes that are played by hand, and its clock.
+//! A test harness: a manager, scripted nodes and a clock.
 
 use super::*;
 use crate::ring::{MemberState, Slot};
@@ -18,24 +18,24 @@ pub(super) struct Bench {
     pub(super) up: BTreeSet<u32>,
     /// Nodes that answer the others, whether they report or not.
     pub(super) heard: BTreeSet<u32>,
-    /// Nodes that report this number of damaged copies, and of such as may lack something.
+    /// Per node, the reported numbers of damaged copies and of copies that may lack writes.
     pub(super) incomplete: BTreeMap<u32, (u16, u32)>,
-    /// The zone of each.
+    /// Each node's zone.
     zone: fn(u32) -> &'static str,
 }
 
 impl Bench {
-    /// With `nodes` members, that hold the sectors.
+    /// A cluster whose `nodes` members hold the sectors.
     pub(super) fn new(nodes: u32) -> Self {
         Self::evicting(nodes, None, |_| "")
     }
 
-    /// Its manager gives up members that are away for this long.
+    /// A cluster whose manager evicts members after `evict_after_ms`.
     pub(super) fn evicting(nodes: u32, evict_after_ms: Option<u64>, zone: fn(u32) -> &'static str) -> Self {
         Self::of(Options { evict_after_ms, ..Self::options() }, nodes, zone)
     }
 
-    /// Its manager is started so.
+    /// A cluster whose manager has these options.
     pub(super) fn of(options: Options, nodes: u32, zone: fn(u32) -> &'static str) -> Self {
         let options = Options { members_min: u16::try_from(nodes).ok(), ..options };
         let manager = Manager::open(&mut SimDisk::default(), options).unwrap();
@@ -74,7 +74,7 @@ impl Bench {
         self.pass(10_000);
     }
 
-    /// Tells it something; its disk is quick.
+    /// Feeds the manager one input. Disk writes complete at once.
     pub(super) fn tell(&mut self, input: Input) -> Vec<Output> {
         let (mut inputs, mut said) = (vec![input], Vec::new());
         while let Some(input) = inputs.pop() {
@@ -107,7 +107,7 @@ impl Bench {
         }
     }
 
-    /// A node joins, and says that it has a KiB.
+    /// A node joins and reports 1 KiB of data.
     pub(super) fn join(&mut self, id: u32) {
         self.connect(id);
         self.up.insert(id);
@@ -136,7 +136,7 @@ impl Bench {
         self.tell(Input::Gone { conn: ConnId(id.into()) });
     }
 
-    /// Sources that are up say that what they are to send has arrived.
+    /// Every live source reports that its transfers have arrived.
     pub(super) fn deliver(&mut self) {
         let table = self.manager.table().clone();
         for (sector, slots) in (0..).map(SectorId).zip(&table.sectors) {

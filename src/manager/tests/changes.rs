@@ -1,4 +1,4 @@
-//! Changes of the membership, from the plan that is shown to what comes of it.
+//! Membership changes, from the displayed plan to the result.
 
 use super::bench::{Bench, SECTORS};
 use super::*;
@@ -13,7 +13,7 @@ fn a_plan_for_a_dead_node_has_what_is_rebuilt_when_present_moves_are_over() {
     let mut bench = Bench::new(4);
     let held = bench.manager.table().loads()[&NodeId(2)].0;
     bench.tell(Input::Gone { conn: ConnId(2) });
-    // Its machine comes back with an empty directory, and is given sectors: also from the dead one.
+    // The machine returns with an empty directory and is given sectors, some from the dead node.
     bench.join(5);
     bench.pass(5_000);
     let moving = bench.manager.table().moves();
@@ -101,7 +101,7 @@ fn nobody_leaves_when_too_few_are_up_to_take_over() {
     assert!(plan.obstacle.starts_with("only 1 nodes that are up would be left"), "{plan:?}");
     let epoch = bench.manager.table().epoch;
     assert!(bench.ask(ClusterCommand::Apply { epoch }).is_err());
-    // One that wants to go by itself waits, and goes when others are back.
+    // A node that asks to leave waits until the others return.
     bench.command(ClusterCommand::Revert);
     let leave = || Input::Node { conn: ConnId(3), message: NodeToManager::Leave };
     bench.tell(leave());
@@ -207,7 +207,7 @@ fn a_weight_that_is_called_off_is_not_carried_out_by_the_next_change() {
     assert_eq!(bench.command(ClusterCommand::Stage(change)).moves, 0);
     bench.command(ClusterCommand::Revert);
 
-    // What is called off later is another change: this one was over.
+    // The weight change has finished, so cancelling a later change does not undo it.
     bench.command(ClusterCommand::Stage(Change::Weight { node: NodeId(1), weight: 99 }));
     bench.apply();
     bench.join(5);
@@ -257,7 +257,7 @@ fn a_plan_is_not_applied_with_what_was_staged_since_it_was_looked_at() {
     let mut bench = Bench::new(4);
     let leave = |node| ClusterCommand::Stage(Change::Leave(NodeId(node)));
     let epoch = bench.command(leave(1)).epoch;
-    // Both come while no table may be made yet.
+    // Both commands arrive before the next epoch is allowed.
     for (conn, command) in [(98, leave(2)), (99, ClusterCommand::Apply { epoch })] {
         let message = ClientRequest::Cluster(command);
         bench.tell(Input::Client { conn: ConnId(conn), request: RequestId(1), message });

@@ -1,4 +1,4 @@
-//! Who is given up for dead, and who is not.
+//! Which members are evicted, and which are not.
 
 use super::bench::Bench;
 use super::*;
@@ -12,7 +12,7 @@ fn cluster(copies: u8, nodes: u32) -> Bench {
     Bench::of(Options { n: Some(copies), evict_after_ms, ..Bench::options() }, nodes, |_| "")
 }
 
-/// Time passes, and what is on its way arrives.
+/// Advances time and completes the running moves.
 fn settle(bench: &mut Bench, ms: u64) {
     for _ in 0..ms / 1000 {
         bench.pass(1000);
@@ -29,7 +29,7 @@ fn of_two_that_are_gone_at_once_both_are_given_up_and_all_they_had_is_rebuilt() 
     for is_connected in [false, true] {
         let mut bench = cluster(3, 6);
         if is_connected {
-            // They stand still.
+            // Nodes 5 and 6 stall.
             bench.up = BTreeSet::from([1, 2, 3, 4]);
         } else {
             (5..=6).for_each(|node| bench.die(node));
@@ -125,7 +125,7 @@ fn a_keyspace_of_one_copy_keeps_nobody_from_being_given_up_and_one_of_two_does()
 
 #[test]
 fn time_in_which_the_manager_hears_few_counts_against_nobody() {
-    // It is cut off from all, or from most.
+    // The manager is cut off from all members, or from most.
     for heard in [0, 2] {
         let mut bench = cluster(3, 5);
         bench.up = (1..=heard).collect();
@@ -135,7 +135,7 @@ fn time_in_which_the_manager_hears_few_counts_against_nobody() {
             bench.die(node);
             bench.pass(5000);
         }
-        // Members come back so, too.
+        // Members also return one by one.
         for node in heard + 1..=5 {
             bench.join(node);
             bench.pass(4000);

@@ -1,4 +1,4 @@
-//! Processes with one data directory: which of them is let in.
+//! Which of several processes with one data directory is admitted.
 
 use super::*;
 
@@ -24,7 +24,7 @@ impl Door {
         told(self.tell(Input::Node { conn: ConnId(conn), message }))
     }
 
-    /// A process with the directory of [`newcomer`] joins, on the connection of the number of its life.
+    /// A process with the directory of [`newcomer`] joins. `life` is both its incarnation and its connection id.
     fn join(&mut self, life: u32) -> Vec<(u64, ManagerToNode)> {
         let join = Join { incarnation: Incarnation(life), addr: format!("node{life}"), ..newcomer() };
         self.say(life.into(), NodeToManager::Join(join))
@@ -35,20 +35,20 @@ impl Door {
         told(self.tell(Input::Tick))
     }
 
-    /// The table that is being stored is on the disk.
+    /// Completes the outstanding write of the table.
     fn sync(&mut self) -> Vec<(u64, ManagerToNode)> {
         let Some(ticket) = self.manager.storing else { return Vec::new() };
         told(self.tell(Input::Disk(DiskEvent::Synced(ticket))))
     }
 }
 
-/// By connection, and questions last: they may come before what is told once it is stored.
+/// Sorts by connection with `Contested` last, since it may overtake messages that wait for the disk.
 fn sorted(mut said: Vec<(u64, ManagerToNode)>) -> Vec<(u64, ManagerToNode)> {
     said.sort_by_key(|told| (told.0, matches!(told.1, ManagerToNode::Contested { .. })));
     said
 }
 
-/// What is said to nodes, but for tables.
+/// The messages to nodes, without tables.
 fn told(out: Vec<Output>) -> Vec<(u64, ManagerToNode)> {
     let of = |output| match output {
         Output::Node { message: ManagerToNode::Table(_) | ManagerToNode::Changes(_), .. } => None,
@@ -72,7 +72,7 @@ fn taken(life: u32) -> ManagerToNode {
 
 #[test]
 fn a_copy_of_a_directory_that_had_no_number_yet_is_turned_away_while_the_first_answers() {
-    // The first one is a member, its table is being stored, or it waits for the next one.
+    // Three cases: the first process is a member, its table is being stored, or its join is still queued.
     for passed in 0..3 {
         let mut door = Door::new();
         if passed == 2 {
@@ -114,7 +114,7 @@ fn of_several_copies_one_is_let_in_when_the_first_is_gone() {
 
 #[test]
 fn a_process_that_answers_keeps_its_place_though_it_could_not_be_heard_before() {
-    // Its table takes long to be stored, or the manager stands still: before it asks, or after that.
+    // Three cases: a slow table write, or a manager stall before or after it sends `Contested`.
     for (storing_ms, still_ms, still_after_ms) in [(5000, 0, 0), (0, 5000, 0), (0, 0, 5000)] {
         let mut door = Door::new();
         door.join(11);
@@ -153,7 +153,7 @@ fn a_process_is_told_that_its_place_is_taken_though_the_table_of_that_moment_is_
     door.join(11);
     door.sync();
     door.join(12);
-    // The sector cannot be given out in any table that follows this one, and that is tried as the second one is let in.
+    // Make validation fail for the table that admits the second process and assigns the sector.
     door.manager.table.sectors[0].conf_epoch = Epoch(99);
     door.manager.plan_at = Some(Instant(REPORT_STALE_MS * 1000));
     for _ in 0..REPORT_STALE_MS / 100 {

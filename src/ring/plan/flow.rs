@@ -1,10 +1,9 @@
-//! A flow of least cost, by shortest augmenting paths.
+//! Min-cost flow by shortest augmenting paths.
 //!
-//! The primal-dual method (Ahuja, Magnanti, Orlin, *Network Flows*, section 9.8): every vertex has
-//! a price such that no arc with room costs less than the difference between its ends. Prices rise
-//! to where copies can go on along arcs that cost just that (Dijkstra), and all that can then do
-//! (Dinic). While prices hold no cycle of arcs costs less than nothing, which is to say: no other
-//! placement of what has arrived is cheaper. The tests check the prices at the end.
+//! This is the primal-dual method (Ahuja, Magnanti, Orlin, *Network Flows*, section 9.8). Every vertex has a price
+//! (potential) such that no residual arc has a negative reduced cost. Dijkstra's algorithm raises prices until a
+//! path of zero reduced cost exists, and Dinic's saturates all such paths. Valid prices rule out negative cycles,
+//! so the flow sent so far is optimal. The tests check the final prices.
 
 use super::network::{Arc, Network};
 use std::cmp::Reverse;
@@ -18,27 +17,27 @@ pub(super) struct Flow {
 }
 
 impl Flow {
-    /// A network in which only what costs nothing flows, so that prices of nothing hold.
+    /// Starts with zero prices. They are valid because the network's initial flow uses only zero-cost arcs.
     pub(super) fn new(network: Network) -> Self {
         let prices = vec![0; network.sink() + 1];
         Self { network, prices }
     }
 
-    /// Sends every copy to the sink. (There always is a way: a member takes any number, if at a
-    /// cost, and the limits of each sector can be met.)
+    /// Sends every copy to the sink. This is always feasible: a member takes any number of copies at some cost,
+    /// and each sector's limits can be met.
     pub(super) fn solve(&mut self) {
         while self.raise_prices() {
             while self.augment() {}
         }
     }
 
-    /// What an arc costs beyond the difference of prices.
+    /// An arc's reduced cost.
     fn reduced(&self, from: usize, arc: Arc) -> i64 {
         arc.cost + self.prices[from] - self.prices[arc.to]
     }
 
-    /// Raises prices until some copy can go to the sink along arcs of no reduced cost. `false`
-    /// when there is none left, or no way.
+    /// Raises prices until some copy has a path of zero reduced cost to the sink. Returns `false` if no copy or no
+    /// path is left.
     fn raise_prices(&mut self) -> bool {
         let mut distance = vec![i64::MAX; self.prices.len()];
         let mut heap = BinaryHeap::new();
@@ -69,8 +68,7 @@ impl Flow {
         false
     }
 
-    /// Sends copies along shortest paths of no reduced cost until all paths of that length are
-    /// blocked. `false` when there is no such path of any length.
+    /// Sends a blocking flow along the shortest paths of zero reduced cost. Returns `false` if there is no such path.
     fn augment(&mut self) -> bool {
         let mut levels = self.levels();
         if levels[self.network.sink()] == NEVER {
@@ -85,7 +83,7 @@ impl Flow {
         true
     }
 
-    /// How many arcs each vertex is from where copies wait, along arcs of no reduced cost.
+    /// Each vertex's distance from the sources, in arcs of zero reduced cost.
     fn levels(&self) -> Vec<usize> {
         let mut levels = vec![NEVER; self.prices.len()];
         let mut queue = VecDeque::from(self.network.sources());
@@ -108,8 +106,7 @@ impl Flow {
         levels
     }
 
-    /// A path on which each vertex is one level above the one before. Vertices from which there is
-    /// none lose their level.
+    /// A path to the sink in the level graph. Dead ends are removed from `levels`.
     fn path(&self, source: usize, levels: &mut [usize]) -> Option<Vec<usize>> {
         let mut path = vec![source];
         let mut arcs = Vec::new();
@@ -131,7 +128,7 @@ impl Flow {
         None
     }
 
-    /// Whether all copies have arrived and prices show that it cannot be done for less.
+    /// Whether all copies have reached the sink and the prices prove the flow optimal.
     #[cfg(test)]
     pub(super) fn is_proved(&self) -> bool {
         let mut arcs = Vec::new();

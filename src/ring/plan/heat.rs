@@ -1,9 +1,8 @@
 //! Placement by measured load.
 //!
-//! To bring loads that differ by sector to given shares with the fewest moves is bin packing, which
-//! nobody does fast. This is greedy: the copy whose move relieves the most loaded member best is
-//! handed on, again and again, until that member is near its share, no single move relieves it, or
-//! enough has moved for one plan. The outcome is good, not optimal.
+//! Balancing unequal sectors with the fewest moves is bin packing, so this uses a greedy heuristic. It repeatedly
+//! moves the copy that best relieves the most loaded member. It stops when that member is near its share, no
+//! single move helps, or the plan's move budget is spent.
 
 use super::step::Step;
 use super::{Draft, Plan, mix, plan_around};
@@ -11,13 +10,11 @@ use crate::ring::Table;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-/// A member this close to its share of the load, in percent, is left alone: measured load is not
-/// that steady.
+/// A member with at most this percentage of its share of the load is left alone, because measured load is noisy.
 const NEAR_PERCENT: u128 = 105;
-/// One plan moves at most one copy in so many for the sake of load: it may look different by the
-/// time these have arrived.
+/// A plan moves at most one in this many copies for load, which may have changed by the time they arrive.
 const MOVES_DIVISOR: usize = 8;
-/// How many times a member may own of its share of copies, or of how many it may be left with one.
+/// A member's number of copies stays within this factor of its share, in both directions.
 const COUNT_FACTOR: usize = 2;
 
 /// As [`plan`](super::plan()), but members get load in proportion to their weights, rather than copies.
@@ -38,7 +35,7 @@ struct Load {
 }
 
 impl Load {
-    /// By load for weight.
+    /// Compares load per unit of weight.
     fn cmp(&self, other: &Self) -> Ordering {
         (self.heat * u128::from(other.weight)).cmp(&(other.heat * u128::from(self.weight)))
     }
@@ -53,7 +50,7 @@ impl Load {
 }
 
 impl Draft {
-    /// Brings members to loads, within wide bounds of their numbers of copies.
+    /// Balances load, while keeping each member's number of copies within wide bounds.
     pub(super) fn level_by_load(&mut self, heat: &[u64]) {
         let sectors = self.sectors.len();
         let heat: Vec<u64> = (0..sectors).map(|at| heat.get(at).copied().unwrap_or(0)).collect();
@@ -65,7 +62,7 @@ impl Draft {
         self.cool(&heat);
     }
 
-    /// Relieves the most loaded member until that is enough.
+    /// Moves copies off the most loaded member until it is near its share, or no useful move is left.
     fn cool(&mut self, heat: &[u64]) {
         let mut loads: Vec<_> =
             self.nodes[..self.eligible].iter().map(|node| Load { heat: 0, weight: node.weight }).collect();
@@ -94,8 +91,7 @@ impl Draft {
         }
     }
 
-    /// The move of one of the node's copies after which the more loaded of giver and taker is
-    /// loaded least; `None` when none is better than to leave it.
+    /// The move from this node that minimises the higher of the source's and target's loads; `None` if no move helps.
     fn relief(&self, from: usize, heat: &[u64], loads: &[Load]) -> Option<Step> {
         if self.nodes[from].held <= self.nodes[from].min {
             return None;

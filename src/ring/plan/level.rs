@@ -5,8 +5,7 @@ use super::network::Network;
 use super::{Draft, Place};
 
 impl Draft {
-    /// Brings every node to its target, as far as distinct owners, zones and slots on their way
-    /// allow, and moves the fewest copies that this takes.
+    /// Brings every node to its target with the fewest moves, as far as distinct owners, zones and moving slots allow.
     pub(super) fn level(&mut self) {
         let flow = self.solved();
         for (places, owners) in self.sectors.iter_mut().zip(flow.network.into_owners()) {
@@ -31,7 +30,7 @@ impl Draft {
     }
 }
 
-/// Gives a sector's places to its owners: who had one keeps it, others take what has become free.
+/// Assigns a sector's slots to its owners. Existing owners keep their slots, and new ones take the vacated slots.
 fn reseat(places: &mut [Place], mut owners: Vec<usize>) {
     let mut free = Vec::new();
     for place in places.iter_mut().filter(|place| !place.pinned) {

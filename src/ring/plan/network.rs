@@ -1,4 +1,4 @@
-//! The network that copies flow through, as far as a [`Flow`](super::flow::Flow) may change it.
+//! The residual network on which a [`Flow`](super::flow::Flow) works.
 //!
 //! ```text
 //!            +-> a node alone in its zone ------------+
@@ -6,53 +6,50 @@
 //!            +-> sector's pool -^
 //! ```
 //!
-//! A unit is one copy. A sector sends one to each of its owners, a zone's first straight, those
-//! that repeat a zone through the pool, which lets only so many pass. A new owner costs one, an old
-//! one nothing. From a node to the sink copies up to its target rounded down are free, up to its
-//! target rounded up they cost [`ROOM`], beyond it twice that: off target as little as possible
-//! comes first, moves second.
+//! A unit of flow is one copy. A sector sends one to each owner: directly for the first owner in a zone, and
+//! through the pool for owners that repeat a zone. The pool's capacity limits those repeats. A new owner costs 1
+//! and an existing owner 0. From a node to the sink, copies are free up to its target rounded down, cost [`ROOM`]
+//! up to its target rounded up, and twice that beyond. Meeting targets therefore takes priority over saving moves.
 //!
-//! Nothing of this is stored: the arcs with room left follow from who owns what. That keeps a
-//! table of 16384 sectors in the memory of its owners.
+//! Arcs are not stored but derived from ownership, so 16384 sectors need only the memory for their owner lists.
 
 use super::{Draft, mix};
 use std::collections::BTreeSet;
 
-/// What a copy costs that a node's target does not ask for: more than all copies of the largest
-/// table moved, 7 * 16384.
+/// The cost of a copy above a node's target. It exceeds that of moving all copies of the largest table, 7 * 16384.
 pub(super) const ROOM: i64 = 1 << 20;
 
 /// A sector, as the flow sees it.
 pub(super) struct Site {
-    /// Who owns it and may cease to.
+    /// Owners that the flow may replace.
     owners: Vec<usize>,
-    /// Who owns it and stays.
+    /// Owners that must stay.
     pinned: Vec<usize>,
-    /// Nodes of its slots on the move: no place for them.
+    /// Nodes of the sector's moving slots, which may not take another slot.
     barred: Vec<usize>,
-    /// Who owned it at first.
+    /// The original owners.
     homes: Vec<usize>,
-    /// It holds no data: anybody may have it for nothing.
+    /// Whether the sector holds no data, so that any owner costs 0.
     is_new: bool,
-    /// Owners it lacks.
+    /// How many more owners the sector needs.
     missing: usize,
     repeats_max: usize,
 }
 
-/// A node that may own, as the flow sees it.
+/// An eligible node, as the flow sees it.
 struct Member {
     /// Its zone's index among the shared ones.
     zone: Option<usize>,
-    /// The sectors it owns and may cease to.
+    /// The node's sectors that the flow may reassign.
     sites: BTreeSet<usize>,
     /// How many of these have reached the sink.
     settled: usize,
-    /// Its target, less what is pinned to it.
+    /// The node's target, minus its pinned slots.
     min: usize,
     max: usize,
 }
 
-/// A point of the network.
+/// A vertex of the network.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Vertex {
     Node(usize),
@@ -62,7 +59,7 @@ enum Vertex {
     Sink,
 }
 
-/// An arc that has room.
+/// An arc with residual capacity.
 #[derive(Clone, Copy)]
 pub(super) struct Arc {
     pub(super) to: usize,
@@ -100,8 +97,8 @@ impl Site {
 }
 
 impl Network {
-    /// The draft's network, with only those copies under way that cost nothing: what a member
-    /// holds up to its target rounded down. The rest waits where it is to be sent on.
+    /// The draft's network with the initial zero-cost flow: each member's copies up to its target rounded down.
+    /// The other copies remain as excess.
     pub(super) fn new(draft: &Draft) -> Self {
         let mut sharing = std::collections::BTreeMap::<usize, Vec<usize>>::new();
         for (at, node) in draft.nodes.iter().enumerate() {
@@ -157,7 +154,7 @@ impl Network {
         let free = places.iter().filter(|place| !place.pinned).map(|place| place.owner);
         site.owners.extend(free.clone().filter(|&owner| owner < draft.eligible));
         site.homes.clone_from(&site.owners);
-        // A zone that is there too often gives up one of its copies: the flow finds which is best.
+        // Drop any one copy of an over-represented zone. The flow will find the best one to move.
         while self.repeats(&site) > site.repeats_max {
             let repeated = |&at: &usize| self.repeats_zone(&site, site.owners[at]);
             let Some(at) = (0..site.owners.len()).find(repeated) else { break };
@@ -170,14 +167,14 @@ impl Network {
         self.sites.push(site);
     }
 
-    /// Who owns each sector in the end, those that stay in any case left out.
+    /// Each sector's final owners, without the pinned ones.
     pub(super) fn into_owners(self) -> impl Iterator<Item = Vec<usize>> {
         self.sites.into_iter().map(|site| site.owners)
     }
 
     // Vertices are numbered: nodes, then each sector with its pool and zones, then the sink.
 
-    /// Vertices of one sector.
+    /// The number of vertices per sector.
     fn stride(&self) -> usize {
         if self.zones.is_empty() { 1 } else { 2 + self.zones.len() }
     }
@@ -208,7 +205,7 @@ impl Network {
         }
     }
 
-    /// Where a sector's copies come to a node from.
+    /// The vertex through which a sector's copy reaches a node.
     fn gate(&self, sector: usize, node: usize) -> Vertex {
         self.members[node].zone.map_or(Vertex::Sector(sector), |zone| Vertex::Zone(sector, zone))
     }
@@ -218,7 +215,7 @@ impl Network {
         site.all().filter(|&owner| self.zone_of[owner] == Some(zone)).count()
     }
 
-    /// Owners in a zone that has another before it.
+    /// How many owners repeat the zone of an earlier one.
     fn repeats(&self, site: &Site) -> usize {
         let zones = || site.all().map(|owner| self.zone_of[owner]);
         let repeated = |(at, zone): (usize, Option<usize>)| {
@@ -240,7 +237,7 @@ impl Network {
         }
     }
 
-    /// The vertices with copies to send on: sectors first, then members, the fullest first.
+    /// The vertices with excess: sectors first, then members from the fullest down.
     pub(super) fn sources(&self) -> Vec<usize> {
         let sectors = (0..self.sites.len()).map(|sector| self.number(Vertex::Sector(sector)));
         let mut sources: Vec<_> = sectors.filter(|&at| self.excess(at) > 0).collect();
@@ -253,7 +250,7 @@ impl Network {
         sources
     }
 
-    /// The arcs from a vertex that have room.
+    /// The residual arcs that leave a vertex.
     pub(super) fn arcs(&self, from: usize, arcs: &mut Vec<Arc>) {
         arcs.clear();
         let mut add = |to: Vertex, cost: i64| arcs.push(Arc { to: self.number(to), cost });
@@ -304,8 +301,7 @@ impl Network {
         }
     }
 
-    /// The arcs from the sink back to members: what the last copy of each to arrive has cost. No
-    /// shortest path to the sink uses one; proofs do.
+    /// The reverse arcs from the sink, each refunding a member's last copy. Only the optimality check needs them.
     #[cfg(test)]
     pub(super) fn refunds(&self) -> impl Iterator<Item = Arc> + '_ {
         let arrived = self.members.iter().enumerate().filter(|entry| entry.1.settled > 0);
@@ -315,9 +311,9 @@ impl Network {
         })
     }
 
-    /// Which of several equally cheap arcs is taken first. Sectors that few copies of move come
-    /// before others, so that few lose several owners at once; members that lack most come first;
-    /// then a hash decides, so that new members come into mixed company.
+    /// The tie-break between equally cheap arcs. Sectors with few moves come first, so that few lose several
+    /// owners at once. Members furthest below target come first. Then a hash decides, so that the combinations of
+    /// owners vary.
     pub(super) fn preference(&self, from: usize, to: usize) -> (i64, u64) {
         match (self.vertex(from), self.vertex(to)) {
             (Vertex::Node(node), Vertex::Sector(sector) | Vertex::Zone(sector, _)) => {

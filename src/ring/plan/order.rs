@@ -1,23 +1,22 @@
-//! Ordering: every node is first in its part of the sectors it owns. No data moves.
+//! Ordering: makes every node the first owner in a fair share of its sectors. No data moves.
 //!
-//! A node that owns c copies at or after a position should stand at that position in c / (slots
-//! left) sectors, rounded down or up. Such an order always exists when slots may trade places
-//! freely (each owner taking an equal part of each sector is a fractional one, and flows of whole
-//! capacities have whole solutions), and chains of trades find it.
+//! A node with c copies at or after a position should hold that position in c / (slots left) sectors, rounded down
+//! or up. Such an order exists whenever slots can be swapped freely: equal fractions of each sector are a
+//! fractional solution, and flows with integer capacities have integer solutions. Chains of swaps find it.
 
 use super::{Draft, Place};
 use std::collections::VecDeque;
 
-/// Two places of a sector trade.
+/// A swap of two slots of a sector.
 #[derive(Clone, Copy)]
 struct Trade {
     sector: usize,
     place: usize,
-    /// Who stood at the position before.
+    /// The node that held the position before the swap.
     from: usize,
 }
 
-/// How often a node stands at a position, and how often it should.
+/// In how many sectors a node holds a position, and its target range.
 #[derive(Clone, Copy, Default)]
 struct Count {
     now: usize,
@@ -26,15 +25,15 @@ struct Count {
 }
 
 impl Draft {
-    /// Orders each sector's slots. New sectors are balanced at every position, since a keyspace
-    /// of fewer copies uses only the first ones; in sectors that hold data only who is first.
+    /// Orders each sector's slots. New sectors are balanced at every position, since a keyspace with fewer copies
+    /// uses only the first slots. Sectors with data are balanced at the first position only.
     pub(super) fn order(&mut self) {
         for position in 0..self.n {
             self.balance(position);
         }
     }
 
-    /// The places that may trade with this position.
+    /// The slots that may be swapped with this position.
     fn tradable(&self, sector: usize, position: usize) -> std::ops::Range<usize> {
         let places = &self.sectors[sector];
         let end = if places.iter().all(|place| place.was.is_none()) {
@@ -85,8 +84,7 @@ impl Draft {
         counts
     }
 
-    /// The shortest chain of trades by which a node of the first kind stands at the position
-    /// once less, and one of the second kind once more.
+    /// The shortest chain of swaps that passes the position from a node matching `gives` to one matching `takes`.
     fn trades(
         &self,
         position: usize,
@@ -121,8 +119,8 @@ impl Draft {
     }
 }
 
-/// The trades that led to a node, last first. No two are of one sector: at the position of each
-/// stands another node.
+/// The swaps that led to a node, last first. Their sectors are distinct, since a different node holds the position
+/// in each.
 fn chain_to(mut node: usize, reached: &[Option<Option<Trade>>]) -> Vec<Trade> {
     let mut chain = Vec::new();
     while let Some(Some(Some(trade))) = reached.get(node) {

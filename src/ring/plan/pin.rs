@@ -1,14 +1,14 @@
-//! Pinning: what no plan may change now, and in how many zones each sector can be.
+//! Pinning: finds the slots that no plan may change now, and how many zones each sector can span.
 //!
-//! A slot on its way is left alone. While it is, its old node can take no other slot of the sector,
-//! so that a member that should leave may have to wait for it, and a sector may have to stay in
-//! fewer zones than it should be in. What a member has that is away stays there, for it may be back soon.
+//! A moving slot is left alone, and its old node can take no other slot of the sector. A leaving member may
+//! therefore have to wait, and a sector may have to stay in too few zones. A member that is away keeps its slots,
+//! since it may return soon.
 
 use super::{Draft, Slot};
 use std::collections::BTreeSet;
 
 impl Draft {
-    /// Pins slots on their way, and those of members that must go but cannot yet; sets `limits`.
+    /// Pins moving slots, and slots whose owners are away or cannot be replaced yet. Sets `limits`.
     pub(super) fn pin(&mut self) {
         for sector in 0..self.sectors.len() {
             let places = &mut self.sectors[sector];
@@ -23,8 +23,8 @@ impl Draft {
         }
     }
 
-    /// Lets as many of the sector's members as may not own go as can be replaced without being in
-    /// fewer zones than it should, or is. Returns how many owners may repeat a zone.
+    /// Leaves as many ineligible owners unpinned as can be replaced while the sector keeps its required or current
+    /// zone spread. Returns how many owners may repeat a zone.
     fn pin_with_care(&mut self, sector: usize) -> usize {
         let now = self.repeats(self.owners(sector));
         let repeats_max = self.repeats_max.saturating_sub(self.zones_away(sector));
@@ -45,7 +45,7 @@ impl Draft {
         self.fewest_repeats(sector).unwrap_or(now).max(repeats_max)
     }
 
-    /// In how many zones a sector is through members alone that are away: the others need not share one for
+    /// How many of a sector's zones have only members that are away. The other owners need not repeat a zone for
     /// these.
     fn zones_away(&self, sector: usize) -> usize {
         let is_up = |zone: &usize| self.nodes[..self.eligible].iter().any(|node| node.zone == *zone);
@@ -53,8 +53,8 @@ impl Draft {
         away.map(|node| node.zone).filter(|zone| !is_up(zone)).collect::<BTreeSet<_>>().len()
     }
 
-    /// How many owners must repeat a zone when those that are not pinned may be chosen anew;
-    /// `None` when too few may be chosen.
+    /// The fewest zone repeats possible if all unpinned owners are chosen again; `None` if there are too few
+    /// candidates.
     fn fewest_repeats(&self, sector: usize) -> Option<usize> {
         let places = &self.sectors[sector];
         let pinned = || places.iter().filter(|place| place.pinned).map(|place| place.owner);

@@ -1,13 +1,13 @@
 //! Shares in proportion to weights, within bounds.
 
-/// One that gets a share.
+/// A recipient of a share.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Part {
-    /// Its claim relative to the others.
+    /// Relative weight.
     pub(super) weight: u64,
-    /// The least it may get.
+    /// The smallest allowed share.
     pub(super) min: usize,
-    /// The most it may get.
+    /// The largest allowed share.
     pub(super) max: usize,
 }
 
@@ -20,7 +20,7 @@ pub(super) fn shares(total: usize, parts: &[Part]) -> Vec<(usize, usize)> {
         let free: Vec<_> = (0..parts.len()).filter(|&at| bound[at].is_none()).collect();
         let left = total.saturating_sub(bound.iter().flatten().sum());
         let weight: u64 = free.iter().map(|&at| parts[at].weight).sum();
-        // All times the sum of weights, so as to stay with whole numbers.
+        // Everything is scaled by the sum of weights, to stay in integers.
         let claim = |at: usize| left as u128 * u128::from(parts[at].weight);
         let scaled = |count: usize| count as u128 * u128::from(weight);
         let above = |at: usize| claim(at).saturating_sub(scaled(parts[at].max));
@@ -34,7 +34,7 @@ pub(super) fn shares(total: usize, parts: &[Part]) -> Vec<(usize, usize)> {
             };
             return (0..parts.len()).map(share).collect();
         }
-        // Whichever kind of bound is broken by more binds for certain; the other may yet be met.
+        // Fix the side whose bounds are violated by more. The other side's bounds may still be met.
         for at in free {
             if excess >= lack && above(at) > 0 {
                 bound[at] = Some(parts[at].max);

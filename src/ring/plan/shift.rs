@@ -1,4 +1,4 @@
-//! Explicit moves: what an operator asks for by name.
+//! Explicit moves: an operator names the sectors and their new owner.
 
 use super::step::Step;
 use super::{Draft, Plan};
@@ -12,16 +12,16 @@ use std::fmt;
 pub enum MoveError {
     /// The table knows no such node.
     UnknownNode(NodeId),
-    /// It is leaving, has left, or has no weight.
+    /// The node is leaving, has left, or has no weight.
     MayNotOwn(NodeId),
     /// The range ends before it begins.
     EmptyRange,
-    /// The range ends beyond the table, which has so many sectors.
+    /// The range ends beyond the table.
     BeyondTable {
-        /// Sectors of the table.
+        /// The number of sectors in the table.
         sectors: usize,
     },
-    /// The sector has a slot on its way: one move at a time.
+    /// The sector already has a moving slot.
     AlreadyMoving(SectorId),
     /// The sector has no owners yet.
     Unowned(SectorId),
@@ -29,14 +29,14 @@ pub enum MoveError {
     OwnersAway(SectorId),
 }
 
-/// Gives a node a copy of each sector from `first` to `last`, both included, that it does not own.
+/// Gives a node a copy of each sector in `first..=last` that it does not own.
 ///
-/// Of the owners that could give theirs up with zones spread no worse, one that may not own gives
-/// first, then the one with most copies for its weight; none that is `away`, for it sends nothing. Nothing
-/// else changes. [`super::plan`] knows no wishes: the next one takes back what is above the node's share.
+/// The source is an owner whose replacement does not worsen the zone spread: an ineligible one first, otherwise
+/// the one with the most copies for its weight. Owners that are `away` cannot send. Nothing else changes.
+/// [`super::plan`] does not remember explicit moves, so the next plan takes back any excess over the node's share.
 ///
 /// # Errors
-/// Says what is wrong with the node or the range; then nothing moves.
+/// The node or the range is invalid. Nothing moves then.
 pub fn move_sectors(
     table: &Table,
     to: NodeId,
@@ -55,7 +55,7 @@ pub fn move_sectors(
     if range.end > table.sectors.len() {
         return Err(MoveError::BeyondTable { sectors: table.sectors.len() });
     }
-    // Who is away counts all the same where zones do.
+    // Members that are away still count for the zone spread.
     let mut draft = Draft::new(table, &BTreeSet::new());
     let to = draft.index_of(to).ok_or(MoveError::UnknownNode(to))?;
     for id in (first.0..=last.0).map(SectorId) {
@@ -75,8 +75,8 @@ pub fn move_sectors(
 }
 
 impl Draft {
-    /// Which of a settled sector's places the node should take. There always is one, unless it is of a
-    /// member that is away: that of an owner in its own zone, or any if there is none.
+    /// The slot of a settled sector that the node should take. One always qualifies unless its owner is away: a
+    /// slot in the node's own zone, or any slot if there is none.
     fn giver(&self, sector: usize, to: usize, away: &BTreeSet<NodeId>) -> Option<Step> {
         let owner = |step: Step| &self.nodes[self.sectors[sector][step.place].owner];
         let steps = (0..self.sectors[sector].len()).map(|place| Step { sector, place, to });

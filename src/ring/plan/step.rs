@@ -1,10 +1,10 @@
-//! One copy to another node: whether that is allowed, and the doing of it.
+//! Checking and making a single move.
 //!
-//! For those who choose step by step, by load or by name. [`Draft::level`] has its own network.
+//! Used by placement by load and by explicit moves. [`Draft::level`] uses its flow network instead.
 
 use super::{Draft, Place};
 
-/// One copy handed on: this place of this sector, to this node.
+/// The move of one slot of a sector to another node.
 #[derive(Clone, Copy)]
 pub(super) struct Step {
     pub(super) sector: usize,
@@ -20,7 +20,7 @@ impl Draft {
         self.nodes[step.to].held += 1;
     }
 
-    /// Whether the node may own this place: it is free to, and zones are spread no worse.
+    /// Whether the node is free to take the slot, and the zone spread gets no worse.
     pub(super) fn may_take(&self, step: Step) -> bool {
         if !self.is_free(step) {
             return false;
@@ -29,14 +29,14 @@ impl Draft {
         repeats <= self.limits[step.sector] || repeats <= self.repeats(self.owners(step.sector))
     }
 
-    /// How many of a sector's owners share a zone, once one place has another owner.
+    /// How many of the sector's owners repeat a zone after the move.
     pub(super) fn repeats_with(&self, step: Step) -> usize {
         let owner = |(at, owner)| if at == step.place { step.to } else { owner };
         self.repeats(self.owners(step.sector).enumerate().map(owner))
     }
 
-    /// Whether the node is free to own this place: it is nowhere else in the sector, neither as
-    /// an owner nor as a node of a slot it was in. (Its own former place it may have back.)
+    /// Whether the slot is unpinned and the node has no other slot of the sector, in the draft or in the table. It
+    /// may take back its own former slot.
     fn is_free(&self, step: Step) -> bool {
         let id = self.nodes[step.to].id;
         let place = self.sectors[step.sector][step.place];

@@ -26,8 +26,8 @@ impl Draft {
         }
     }
 
-    /// What each member can get: at least what is pinned to it, at most a copy of each sector but
-    /// those that it is about to give up.
+    /// Each member's bounds: at least its pinned slots, and at most one copy of each sector that is not moving
+    /// away from it.
     fn member_parts(&self) -> Vec<Part> {
         let sectors = self.sectors.len();
         let part = |at: usize| Part { weight: self.nodes[at].weight, min: 0, max: sectors };
@@ -57,8 +57,8 @@ impl Draft {
         let mut zone_parts: Vec<_> = zones.values().map(zone_part).collect();
         let total = self.slots_to_share();
         let first = shares(total, &zone_parts);
-        // Each zone may be twice in a sector, but not all of them at once: those that would be
-        // share among themselves what there is of that, and the rest is for the others.
+        // Any zone may appear twice in a sector, but not all at once. The heavy zones share the allowed repeats,
+        // and the other zones share the rest.
         let heavy: Vec<bool> = first.iter().map(|share| share.0 > sectors).collect();
         let beyond: usize = first.iter().map(|share| share.0.saturating_sub(sectors)).sum();
         if beyond <= self.repeats_max * sectors {
@@ -81,7 +81,7 @@ impl Draft {
         heavy.iter().map(next).map(Option::unwrap_or_default).collect()
     }
 
-    /// All slots but those that stay with, or are on their way to, a node that may not own.
+    /// The number of slots, without those pinned to ineligible nodes.
     fn slots_to_share(&self) -> usize {
         let lost = self.sectors.iter().flatten().filter(|place| place.pinned && place.owner >= self.eligible);
         self.sectors.len() * self.n - lost.count()

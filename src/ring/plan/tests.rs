@@ -47,7 +47,7 @@ fn apply(table: &Table, plan: &Plan) -> Table {
     next
 }
 
-/// Every move done.
+/// The table after all its moves have finished.
 fn settle(table: &Table) -> Table {
     let mut next = table.clone();
     for slot in next.sectors.iter_mut().flat_map(|sector| &mut sector.slots) {
@@ -72,12 +72,12 @@ fn distinct<T: Ord>(items: impl IntoIterator<Item = T>) -> usize {
     items.into_iter().collect::<BTreeSet<_>>().len()
 }
 
-/// What holds of every plan, whatever the cluster.
+/// Checks the invariants of every plan.
 fn check_sound(table: &Table, plan: &Plan) {
     check_sound_around(table, plan, &BTreeSet::new());
 }
 
-/// Also of one without members that are away.
+/// Checks the invariants of a plan that leaves out members that are away.
 fn check_sound_around(table: &Table, plan: &Plan, away: &BTreeSet<NodeId>) {
     let next = apply(table, plan);
     assert_eq!(validate(table, &next, away), Ok(()));
@@ -108,7 +108,7 @@ fn check_sound_around(table: &Table, plan: &Plan, away: &BTreeSet<NodeId>) {
     }
 }
 
-/// Copies and firsts of each member that may own, by where slots go.
+/// Each eligible member's copies and first slots after the moves.
 fn loads(table: &Table) -> BTreeMap<NodeId, (usize, usize)> {
     let owning = |m: &Member| matches!(m.state, MemberState::Joining | MemberState::Normal);
     let mut loads: BTreeMap<_, _> =
@@ -133,9 +133,8 @@ fn check_balanced(table: &Table) {
     assert!(spread(loads.values().map(|load| load.1)) <= 1, "firsts: {loads:?}");
 }
 
-/// Fewest copies that must move to where every member's load is the mean, rounded down or up:
-/// all that the leaving have, all that others have above the mean rounded up, and so much more
-/// as is needed to bring the rest to the mean rounded down.
+/// A lower bound on the moves that bring every member to the mean, rounded down or up: all copies of leaving
+/// members, all copies above the mean rounded up, and any more needed to lift the rest to the mean rounded down.
 fn fewest_moves(table: &Table) -> usize {
     let mut held: BTreeMap<NodeId, usize> = table.present().map(|(id, _)| (id, 0)).collect();
     for sector in &table.sectors {
@@ -177,7 +176,7 @@ fn check_zones(table: &Table) {
     }
 }
 
-/// Throws that are the same in every run.
+/// Deterministic random numbers.
 struct Dice {
     seed: usize,
     throws: usize,

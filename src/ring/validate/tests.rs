@@ -47,7 +47,7 @@ fn next(table: &Table, slots: &[Slot]) -> Table {
     next
 }
 
-/// What is said of a first sector that had these slots, and then those.
+/// Validates a change of the first sector's slots from `before` to `after`.
 fn verdict(before: &[Slot], after: &[Slot]) -> Result<(), Fault> {
     let mut table = table();
     table.sectors[0].slots = before.to_vec();
@@ -98,7 +98,7 @@ fn owners_that_are_not_allowed() {
     before.members.get_mut(&NodeId(4)).expect("member").state = MemberState::Leaving;
     let after = next(&before, &[to(1, 4), at(2), at(3)]);
     assert_eq!(validate(&before, &after, &BTreeSet::new()), Err(Fault::MayNotOwn(SECTOR, NodeId(4))));
-    // One that leaves may be on its way out of a sector, and stay in it until then.
+    // A leaving member may stay in a sector until its slot has moved.
     before.members.get_mut(&NodeId(1)).expect("member").state = MemberState::Leaving;
     assert_eq!(validate(&before, &next(&before, &[at(1), to(2, 5), at(3)]), &BTreeSet::new()), Ok(()));
 }
@@ -126,7 +126,7 @@ fn a_zone_that_is_away_is_not_waited_for_but_kept_where_it_is() {
     assert_eq!(verdict(&before, &rebuilt, &[6]), Ok(()));
     before.sectors[0].slots = vec![at(1), at(2), at(6)];
     assert_eq!(verdict(&before, &[at(1), to(2, 4), at(6)], &[6]), Err(Fault::Zones(SECTOR)));
-    // A new cluster is given out to those that are away, too.
+    // The first placement includes members that are away.
     before.sectors.iter_mut().for_each(|sector| sector.slots.clear());
     assert_eq!(verdict(&before, &[at(1), at(2), at(4)], &[6]), Err(Fault::Zones(SECTOR)));
 }
@@ -137,7 +137,7 @@ fn a_move_to_another_zone_may_be_called_off() {
     assert_eq!(verdict(&[at(1), to(4, 3), at(2)], &narrow), Ok(()));
     let crossing = [to(1, 5), to(2, 4), at(3)];
     assert_eq!(verdict(&crossing, &[at(5), at(2), at(3)]), Ok(()), "one has arrived");
-    // What sets out at the same time has no such excuse.
+    // A move that starts in the same table is not exempt.
     assert_eq!(verdict(&[to(1, 4), at(2), at(3)], &[at(1), at(2), to(3, 5)]), Err(Fault::Zones(SECTOR)));
 }
 

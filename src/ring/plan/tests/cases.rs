@@ -78,7 +78,7 @@ fn a_keyspace_of_fewer_copies_keeps_its_owners() {
     let mut two = table.keyspaces[&KeyspaceId(0)].clone();
     two.settings.n = 2;
     table.keyspaces.insert(KeyspaceId(1), two);
-    // All firsts on one side: a reordering planner would want to trade places.
+    // Skew the first slots, so that the planner wants to reorder.
     for sector in &mut table.sectors {
         sector.slots.sort_by_key(Slot::holder);
     }
@@ -149,7 +149,7 @@ fn thirty_nodes_are_balanced_to_three_parts_in_a_hundred() {
             (3072, loads.values().map(|load| load.0).collect::<Vec<_>>()),
             (1024, loads.values().map(|load| load.1).collect()),
         ] {
-            // A mean of 34.13 firsts in whole ones is at best 34.13 / 35.
+            // With a mean of 34.13 first slots, the best possible ratio is 34.13 / 35.
             let (mean, fullest) = (f64::from(total) / 30.0, *counts.iter().max().expect("nodes") as f64);
             assert!(mean / fullest >= 0.97, "{mean} to {fullest}");
             assert!(spread(counts.iter().copied()) <= 1, "{counts:?}");
@@ -206,7 +206,7 @@ fn heavy_zones_share_the_room_for_repeats() {
     assert_eq!(loads, [48, 48, 48, 48, 32, 32], "three zones in each sector, one of the heavy ones twice");
 }
 
-/// A sector with one copy on its way has the others to stand on.
+/// While one copy of a sector moves, the others should stay in place.
 #[test]
 fn few_sectors_lose_several_owners_at_once() {
     let mut table = settled(&cluster(20, 3, 1024));

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Load of each member for its weight, the most loaded first, in parts of a hundred of the mean.
+/// Each member's load per weight in percent of the mean, highest first.
 fn hundredths(table: &Table, heat: &[u64]) -> Vec<u64> {
     let mut heats: BTreeMap<NodeId, u64> = loads(table).keys().map(|&id| (id, 0)).collect();
     for (sector, heat) in table.sectors.iter().zip(heat) {
@@ -28,7 +28,7 @@ fn skewed(sectors: usize) -> Vec<u64> {
 fn the_most_loaded_member_is_relieved() {
     for (nodes, sectors) in [(5, 256), (12, 1024), (30, 1024)] {
         let table = settled(&cluster(nodes, 3, sectors));
-        // One member is first in all that is asked for.
+        // Node 1 owns all the hottest sectors.
         let mut heat = skewed(table.sectors.len());
         for (heat, sector) in heat.iter_mut().zip(&table.sectors) {
             *heat *= if sector.nodes(3).any(|node| node == NodeId(1)) { 3 } else { 1 };

@@ -1,11 +1,11 @@
-//! The fewest moves there are, found by trying everything.
+//! Compares plans with the optimum found by exhaustive search.
 
 use super::*;
 
-/// How far loads are from targets, and the copies moved: the lesser the better, in this order.
+/// Distance from the targets, then copies moved. Lower is better.
 type Price = (usize, usize);
 
-/// Copies that nodes have more or less of than their targets, by index.
+/// The total number of copies by which nodes miss their targets.
 pub(super) fn off_target(draft: &Draft, held: &[usize]) -> usize {
     let off = |(node, &held): (&Node, &usize)| held.saturating_sub(node.max) + node.min.saturating_sub(held);
     draft.nodes[..draft.eligible].iter().zip(held).map(off).sum()
@@ -45,7 +45,7 @@ fn choices(from: &[usize], count: usize) -> Vec<Vec<usize>> {
     all
 }
 
-/// Every assignment of every sector, those of equal loads taken together: the best price.
+/// The best price over all assignments. Partial assignments with equal loads are merged.
 fn best(draft: &Draft, table: &Table) -> Price {
     let mut reached = BTreeMap::from([(vec![0; draft.eligible], 0)]);
     for (places, (sector, &limit)) in draft.sectors.iter().zip(table.sectors.iter().zip(&draft.limits)) {
@@ -140,7 +140,7 @@ fn nothing_beats_the_plan_in_small_clusters() {
     assert!(tried > 2000 && moved > 2000, "{tried} clusters, {moved} copies");
 }
 
-/// Plans by load and by name give up the optimum, and nothing else.
+/// Plans by load and explicit moves are not optimal, but keep all other invariants.
 #[test]
 fn other_plans_are_as_sound() {
     let mut moved = 0;

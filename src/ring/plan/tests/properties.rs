@@ -1,4 +1,4 @@
-//! What holds of whole families of clusters.
+//! Property tests over families of clusters.
 
 use super::*;
 use proptest::prelude::*;

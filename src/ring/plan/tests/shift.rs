@@ -1,4 +1,4 @@
-//! Moves by name.
+//! Explicit moves.
 
 use super::*;
 

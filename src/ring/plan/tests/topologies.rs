@@ -1,8 +1,7 @@
-//! A thousand clusters of up to a hundred nodes, and that nothing beats their plans.
+//! Checks that plans are optimal for a thousand clusters of up to a hundred nodes.
 //!
-//! A flow costs as little as any when no cycle of its residual network costs less than nothing
-//! (Klein, 1967). The network here is written out arc by arc, and has nothing of the planner's but
-//! the targets; Bellman and Ford look for the cycle.
+//! A flow is optimal if its residual network has no negative cycle (Klein, 1967). The network here is built arc by
+//! arc and shares only the targets with the planner. Bellman-Ford searches for the cycle.
 
 use super::optimum::{destinations, held, off_target};
 use super::*;
@@ -22,7 +21,7 @@ impl Residual {
         self.vertices - 1
     }
 
-    /// An arc of which so much is used.
+    /// Adds the residual arcs for an arc that carries `used` units.
     fn arc(&mut self, from: usize, to: usize, cost: i64, used: usize, capacity: usize) {
         assert!(used <= capacity, "the flow keeps within capacities");
         if used < capacity {
@@ -100,7 +99,7 @@ fn any_cluster(dice: &mut Dice) -> Table {
     let zones = if dice.hits(2) { 0 } else { 1 + dice.throw(8) };
     let (weighted, some_unnamed) = (dice.hits(2), dice.hits(4));
     let mut table = Table::new(ClusterId(1), n as u8, 32 << dice.throw(3));
-    // Few large clusters and many small ones: each size has its own corners.
+    // Few large clusters and many small ones: each size has its own corner cases.
     let nodes = if dice.hits(4) { n + dice.throw(100 - n) } else { n + dice.throw(20) };
     for _ in 0..nodes {
         let is_named = zones > 0 && !(some_unnamed && dice.hits(4));
@@ -135,7 +134,7 @@ fn change(table: &mut Table, dice: &mut Dice) {
     }
 }
 
-/// Of the moves under way some arrive, the others are still on their way.
+/// Finishes a random subset of the running moves.
 fn settle_some(table: &mut Table, dice: &mut Dice) {
     for slot in table.sectors.iter_mut().flat_map(|sector| &mut sector.slots) {
         if let Slot::Moving { new, .. } = *slot
