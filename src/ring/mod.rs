@@ -3,17 +3,16 @@
 pub mod change;
 mod changes;
 mod hash;
-mod holders;
 mod plan;
 mod table;
 mod validate;
 
-pub use change::{Change, ChangeError};
+pub use change::ChangeError;
 pub use changes::{Ages, Changes};
 pub use hash::{HASH_SLOTS, hash_slot, sector_of};
 pub use plan::{MoveError, Plan, move_sectors, plan, plan_around, plan_by_load};
 pub use table::{
-    Conflict, Durability, Keyspace, KeyspaceSettings, Member, MemberState, NameError, Profile, Sector, Slot,
-    Table,
+    Change, Conflict, Durability, Keyspace, KeyspaceSettings, Member, MemberState, NameError, Profile,
+    Sector, Slot, Table,
 };
 pub use validate::{Fault, check_descent, validate};

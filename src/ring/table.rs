@@ -3,14 +3,18 @@
 //! It holds *all* durable state of the manager, its only author. Nodes and clients hold copies and compare epochs.
 //! Its encoding is in `wire::table`.
 
-use super::change::Change;
+mod holders;
+mod staged;
+
+pub use staged::Change;
+
 use super::hash::sector_of;
-use super::holders::Holders;
 use crate::limits::{
     KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, PROFILE_KEY_BYTES_MAX, PROFILE_VALUE_BYTES_MAX, REPLICAS_MAX,
     VALUE_BYTES_MAX,
 };
 use crate::types::{ClusterId, DiskUuid, Epoch, KeyspaceId, NodeId, SectorId};
+use holders::Holders;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
