@@ -4,10 +4,11 @@
 //! function of the table: [`enact`] applies them to a clone, and the planner chooses which copies move. Nothing
 //! here moves data; nodes do that when they get the new table.
 
+use super::MemberState::{Joining, Leaving, Left, Lost, Normal, Removed, Waiting};
 use super::{Change, Member, MemberState, Slot, Table, plan_around};
 use crate::limits::STAGED_MAX;
 use crate::types::{NodeId, SectorId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// Why a change cannot be staged or carried out.
@@ -204,77 +205,88 @@ fn alter(table: &Table, away: &BTreeSet<NodeId>) -> Result<Table, ChangeError> {
     Ok(next)
 }
 
-fn known(members: &mut BTreeMap<NodeId, Member>, node: NodeId) -> Result<&mut Member, ChangeError> {
-    members.get_mut(&node).ok_or(ChangeError::Unknown(node))
+/// Checks one change, and applies its effect on members. New moves are left to the caller.
+fn alter_one(next: &mut Table, change: Change) -> Result<(), ChangeError> {
+    match change {
+        Change::Join(node) => join(next, node),
+        Change::Leave(node) => leave(next, node),
+        Change::Replace { dead, by } => {
+            evict(next, dead)?;
+            by.map_or(Ok(()), |by| join_as_replacement(next, by))
+        }
+        Change::Weight { node, weight } => set_weight(next, node, weight),
+        Change::Move { to, first, last } => check_move(next, to, first, last),
+        Change::Balance { .. } => Ok(()),
+    }
 }
 
-fn alter_one(next: &mut Table, change: Change) -> Result<(), ChangeError> {
-    use MemberState::{Joining, Leaving, Left, Lost, Normal, Removed, Waiting};
-    let sectors = next.sectors.len();
-    let members = &mut next.members;
-    match change {
-        Change::Join(node) => {
-            let member = known(members, node)?;
-            match member.state {
-                Waiting | Leaving => member.state = Joining,
-                // Joining twice is harmless.
-                Joining | Normal => {}
-                state @ (Lost | Removed | Left) => {
-                    return Err(ChangeError::Standing(
-                        node,
-                        state,
-                        "cannot join again; give it an empty directory",
-                    ));
-                }
-            }
+fn known(table: &mut Table, node: NodeId) -> Result<&mut Member, ChangeError> {
+    table.members.get_mut(&node).ok_or(ChangeError::Unknown(node))
+}
+
+fn join(next: &mut Table, node: NodeId) -> Result<(), ChangeError> {
+    let member = known(next, node)?;
+    match member.state {
+        Waiting | Leaving => member.state = Joining,
+        // Joining twice is harmless.
+        Joining | Normal => {}
+        state @ (Lost | Removed | Left) => {
+            return Err(ChangeError::Standing(node, state, "cannot join again; give it an empty directory"));
         }
-        Change::Leave(node) => {
-            let member = known(members, node)?;
-            match member.state {
-                Joining | Normal | Leaving | Waiting => member.state = Leaving,
-                state @ (Lost | Removed | Left) => {
-                    return Err(ChangeError::Standing(node, state, "has nothing to hand over any more"));
-                }
-            }
+    }
+    Ok(())
+}
+
+fn leave(next: &mut Table, node: NodeId) -> Result<(), ChangeError> {
+    let member = known(next, node)?;
+    match member.state {
+        Joining | Normal | Leaving | Waiting => member.state = Leaving,
+        state @ (Lost | Removed | Left) => {
+            return Err(ChangeError::Standing(node, state, "has nothing to hand over any more"));
         }
-        Change::Replace { dead, by } => {
-            let gone = known(members, dead)?;
-            match gone.state {
-                Joining | Normal | Leaving | Waiting | Lost => {}
-                state @ (Left | Removed) => return Err(ChangeError::Standing(dead, state, "owns nothing")),
-            }
-            give_up(next, dead);
-            let members = &mut next.members;
-            if let Some(by) = by {
-                let new = known(members, by)?;
-                match new.state {
-                    Waiting | Joining => new.state = Joining,
-                    Normal => {}
-                    state @ (Leaving | Left | Lost | Removed) => {
-                        return Err(ChangeError::Standing(by, state, "cannot own sectors"));
-                    }
-                }
-            }
+    }
+    Ok(())
+}
+
+fn evict(next: &mut Table, dead: NodeId) -> Result<(), ChangeError> {
+    match known(next, dead)?.state {
+        Joining | Normal | Leaving | Waiting | Lost => give_up(next, dead),
+        state @ (Left | Removed) => return Err(ChangeError::Standing(dead, state, "owns nothing")),
+    }
+    Ok(())
+}
+
+fn join_as_replacement(next: &mut Table, node: NodeId) -> Result<(), ChangeError> {
+    let member = known(next, node)?;
+    match member.state {
+        Waiting | Joining => member.state = Joining,
+        Normal => {}
+        state @ (Leaving | Left | Lost | Removed) => {
+            return Err(ChangeError::Standing(node, state, "cannot own sectors"));
         }
-        Change::Weight { node, weight } => {
-            let member = known(members, node)?;
-            match member.state {
-                Joining | Normal | Waiting => member.weight = weight,
-                state @ (Leaving | Left | Lost | Removed) => {
-                    return Err(ChangeError::Standing(node, state, "gets no sectors"));
-                }
-            }
+    }
+    Ok(())
+}
+
+fn set_weight(next: &mut Table, node: NodeId, weight: u16) -> Result<(), ChangeError> {
+    let member = known(next, node)?;
+    match member.state {
+        Joining | Normal | Waiting => member.weight = weight,
+        state @ (Leaving | Left | Lost | Removed) => {
+            return Err(ChangeError::Standing(node, state, "gets no sectors"));
         }
-        Change::Balance { .. } => {}
-        Change::Move { to, first, last } => {
-            let state = known(members, to)?.state;
-            if !next.members.get(&to).is_some_and(Member::may_own) {
-                return Err(ChangeError::Standing(to, state, "cannot own sectors"));
-            }
-            if first > last || usize::from(last.0) >= sectors {
-                return Err(ChangeError::NoSuchSectors { sectors });
-            }
-        }
+    }
+    Ok(())
+}
+
+fn check_move(table: &Table, to: NodeId, first: SectorId, last: SectorId) -> Result<(), ChangeError> {
+    let member = table.members.get(&to).ok_or(ChangeError::Unknown(to))?;
+    if !member.may_own() {
+        return Err(ChangeError::Standing(to, member.state, "cannot own sectors"));
+    }
+    let sectors = table.sectors.len();
+    if first > last || usize::from(last.0) >= sectors {
+        return Err(ChangeError::NoSuchSectors { sectors });
     }
     Ok(())
 }
@@ -283,7 +295,7 @@ fn alter_one(next: &mut Table, change: Change) -> Result<(), ChangeError> {
 pub fn give_up(table: &mut Table, dead: NodeId) {
     table.call_off(|_, new| new == dead);
     if let Some(member) = table.members.get_mut(&dead) {
-        member.state = MemberState::Lost;
+        member.state = Lost;
     }
 }
 
