@@ -111,7 +111,7 @@ pub const OWED_BYTES_MAX: usize = 16 << 20;
 pub const CLIENT_BYTES_PER_TURN: usize = 4 << 20;
 /// Bytes of unsent replies on a connection at which reading from it stops.
 pub const REPLY_BYTES_HIGH: usize = 4 << 20;
-/// Bytes queued on a link to a peer at which further requests to it fail at once.
+/// Most bytes queued on a link to a peer. Above it the link is closed and redialled, and its requests count as lost.
 pub const LINK_BYTES_MAX: usize = 64 << 20;
 /// How long a new connection may take to say Hello.
 pub const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
