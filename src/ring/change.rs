@@ -1,98 +1,47 @@
-//! Changes of the membership that an operator stages, looks at, and applies.
+//! Staging and applying an operator's membership changes.
 //!
-//! A staged change is in the table, for that is all the state a manager has. What it would come to
-//! is a pure function of the table: [`enact`] carries out what is staged on a copy, and the planner
-//! says which copies move. Nothing here moves data; the moves are the new table's.
+//! Staged changes are in the table, because that is the manager's only durable state. Their result is a pure
+//! function of the table: [`enact`] applies them to a clone, and the planner chooses which copies move. Nothing
+//! here moves data; nodes do that when they get the new table.
 
-use super::{Member, MemberState, Slot, Table, plan_around};
+use super::MemberState::{Joining, Leaving, Left, Lost, Normal, Removed, Waiting};
+use super::{Change, Member, MemberState, Slot, Table, plan_around};
 use crate::limits::STAGED_MAX;
 use crate::types::{NodeId, SectorId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
-
-/// One change.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Change {
-    /// A node that waits is to own sectors.
-    Join(NodeId),
-    /// A node is to hand over all it has, and go.
-    Leave(NodeId),
-    /// A dead node's sectors are to be rebuilt from their other owners: on `by`, or on all.
-    Replace {
-        /// The dead node. It is not let in again.
-        dead: NodeId,
-        /// The node that is to own in its place; none: whoever the planner chooses.
-        by: Option<NodeId>,
-    },
-    /// A node is to own these sectors.
-    Move {
-        /// The node.
-        to: NodeId,
-        /// The first sector.
-        first: SectorId,
-        /// The last one.
-        last: SectorId,
-    },
-    /// A node is to have another share of the data.
-    Weight {
-        /// The node.
-        node: NodeId,
-        /// 100 is the usual; 0: nothing.
-        weight: u16,
-    },
-    /// Sectors are to be spread anew, though nobody comes or goes.
-    Balance {
-        /// By load: a checksum that names the one measured. 0: by their number.
-        load: u32,
-    },
-}
-
-impl Change {
-    /// The nodes that it names.
-    pub fn nodes(self) -> impl Iterator<Item = NodeId> {
-        let (first, second) = match self {
-            Change::Join(node)
-            | Change::Leave(node)
-            | Change::Weight { node, .. }
-            | Change::Move { to: node, .. } => (Some(node), None),
-            Change::Replace { dead, by } => (Some(dead), by),
-            Change::Balance { .. } => (None, None),
-        };
-        first.into_iter().chain(second)
-    }
-}
 
 /// Why a change cannot be staged or carried out.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ChangeError {
     /// There is no such member.
     Unknown(NodeId),
-    /// The member's standing does not allow it.
+    /// The member's state does not allow the change.
     Standing(NodeId, MemberState, &'static str),
     /// Fewer members than N could own sectors.
     TooFew {
-        /// Those that could.
+        /// Members that could own sectors.
         left: usize,
         /// N.
         needed: usize,
     },
-    /// Fewer members than N that are up could take over what is to go.
+    /// Fewer than N live members could take over the sectors.
     TooFewUp {
-        /// Those that could.
+        /// Live members that could own sectors.
         up: usize,
         /// N.
         needed: usize,
     },
-    /// Of those that could take over what is to go, no more are up than are away.
+    /// At least half of the members that could take over the sectors are away.
     MostAway {
-        /// Those that are up.
+        /// Members that are up.
         up: usize,
-        /// Those that are away.
+        /// Members that are away.
         away: usize,
     },
     /// There are no such sectors.
     NoSuchSectors {
-        /// How many there are.
+        /// The number of sectors in the table.
         sectors: usize,
     },
     /// Sectors are moving already.
@@ -101,12 +50,12 @@ pub enum ChangeError {
     Full,
     /// Nothing is staged.
     Nothing,
-    /// The table has changed since it was looked at.
+    /// The table has changed since the plan was reviewed.
     MovedOn {
-        /// Its epoch now.
+        /// The current epoch.
         epoch: u64,
     },
-    /// In words.
+    /// Any other reason, as a message.
     Other(String),
 }
 
@@ -151,27 +100,10 @@ impl fmt::Display for ChangeError {
     }
 }
 
-impl fmt::Display for Change {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Change::Join(node) => write!(f, "node {node} joins"),
-            Change::Leave(node) => write!(f, "node {node} leaves"),
-            Change::Replace { dead, by: Some(by) } => write!(f, "node {by} replaces node {dead}"),
-            Change::Replace { dead, by: None } => {
-                write!(f, "node {dead} is given up, and rebuilt on the others")
-            }
-            Change::Move { to, first, last } => write!(f, "node {to} gets sectors {first} to {last}"),
-            Change::Weight { node, weight } => write!(f, "node {node} weighs {weight}"),
-            Change::Balance { load: 0 } => f.write_str("sectors are spread by their number"),
-            Change::Balance { .. } => f.write_str("sectors are spread by measured load"),
-        }
-    }
-}
-
-/// Adds a change to what is staged, if all of it can be carried out then.
+/// Stages a change, if it is valid together with those already staged.
 ///
 /// # Errors
-/// Why not; the table is as it was.
+/// Why the change is invalid. The table is then unchanged.
 pub fn stage(table: &mut Table, change: Change) -> Result<(), ChangeError> {
     if table.staged.len() >= STAGED_MAX {
         return Err(ChangeError::Full);
@@ -184,15 +116,14 @@ pub fn stage(table: &mut Table, change: Change) -> Result<(), ChangeError> {
     Ok(())
 }
 
-/// The table with all that is staged carried out: members in their new standing, slots on their way.
+/// The table with all staged changes applied: members in their new states, and slots moving.
 ///
-/// While sectors move, dead nodes alone can be given up: a plan may be waiting for them for ever. What
-/// they own beside the moves is planned for when those are over. `heat` is what is asked of each sector,
-/// if they are to be spread by it; else it is empty. Members that are `away` are given nothing, and keep what
-/// they have.
+/// While sectors move, only dead nodes can be replaced, because the moves might otherwise wait for them forever.
+/// Their remaining sectors are planned after those moves. `heat` is the load per sector when balancing by load,
+/// and otherwise empty. Members that are `away` keep their sectors and get no new ones.
 ///
 /// # Errors
-/// Why it cannot be done.
+/// Why the changes cannot be applied.
 pub fn enact(table: &Table, heat: &[u64], away: &BTreeSet<NodeId>) -> Result<Table, ChangeError> {
     if table.staged.is_empty() {
         return Err(ChangeError::Nothing);
@@ -207,8 +138,8 @@ pub fn enact(table: &Table, heat: &[u64], away: &BTreeSet<NodeId>) -> Result<Tab
         next.staged.clear();
         return Ok(next);
     }
-    // Sectors that were moved by hand alone stay there: the planner would take some back. And none are
-    // given out before as many have joined as there are to be.
+    // Skip the planner if there are only explicit moves, some of which it would undo, or if a new cluster has too
+    // few members.
     let may_place = next.is_serving() || next.eligible().count() >= usize::from(next.members_min);
     if may_place && !table.staged.iter().all(|change| matches!(change, Change::Move { .. })) {
         for (id, slots) in plan_around(&next, heat, away).changes {
@@ -219,11 +150,11 @@ pub fn enact(table: &Table, heat: &[u64], away: &BTreeSet<NodeId>) -> Result<Tab
     Ok(next)
 }
 
-/// A later word on the same node takes the place of an earlier one.
+/// Whether `change` supersedes the `staged` one.
 fn is_undone_by(staged: &Change, change: &Change) -> bool {
     match (staged, change) {
         (Change::Weight { node, .. }, Change::Weight { node: again, .. }) => node == again,
-        // Whoever is given up comes and goes no more.
+        // Replacing a node cancels its other changes.
         (
             Change::Replace { dead: node, .. }
             | Change::Join(node)
@@ -244,7 +175,7 @@ fn set_slots(table: &mut Table, id: SectorId, slots: Vec<Slot>) {
     }
 }
 
-/// Everything but what the planner does.
+/// Applies the staged changes without running the planner.
 fn alter(table: &Table, away: &BTreeSet<NodeId>) -> Result<Table, ChangeError> {
     let mut next = table.clone();
     for &change in &table.staged {
@@ -274,90 +205,101 @@ fn alter(table: &Table, away: &BTreeSet<NodeId>) -> Result<Table, ChangeError> {
     Ok(next)
 }
 
-fn known(members: &mut BTreeMap<NodeId, Member>, node: NodeId) -> Result<&mut Member, ChangeError> {
-    members.get_mut(&node).ok_or(ChangeError::Unknown(node))
+/// Checks one change, and applies its effect on members. New moves are left to the caller.
+fn alter_one(next: &mut Table, change: Change) -> Result<(), ChangeError> {
+    match change {
+        Change::Join(node) => join(next, node),
+        Change::Leave(node) => leave(next, node),
+        Change::Replace { dead, by } => {
+            evict(next, dead)?;
+            by.map_or(Ok(()), |by| join_as_replacement(next, by))
+        }
+        Change::Weight { node, weight } => set_weight(next, node, weight),
+        Change::Move { to, first, last } => check_move(next, to, first, last),
+        Change::Balance { .. } => Ok(()),
+    }
 }
 
-fn alter_one(next: &mut Table, change: Change) -> Result<(), ChangeError> {
-    use MemberState::{Joining, Leaving, Left, Lost, Normal, Removed, Waiting};
-    let sectors = next.sectors.len();
-    let members = &mut next.members;
-    match change {
-        Change::Join(node) => {
-            let member = known(members, node)?;
-            match member.state {
-                Waiting | Leaving => member.state = Joining,
-                // Joining twice is harmless.
-                Joining | Normal => {}
-                state @ (Lost | Removed | Left) => {
-                    return Err(ChangeError::Standing(
-                        node,
-                        state,
-                        "cannot join again; give it an empty directory",
-                    ));
-                }
-            }
-        }
-        Change::Leave(node) => {
-            let member = known(members, node)?;
-            match member.state {
-                Joining | Normal | Leaving | Waiting => member.state = Leaving,
-                state @ (Lost | Removed | Left) => {
-                    return Err(ChangeError::Standing(node, state, "has nothing to hand over any more"));
-                }
-            }
-        }
-        Change::Replace { dead, by } => {
-            let gone = known(members, dead)?;
-            match gone.state {
-                Joining | Normal | Leaving | Waiting | Lost => {}
-                state @ (Left | Removed) => return Err(ChangeError::Standing(dead, state, "owns nothing")),
-            }
-            give_up(next, dead);
-            let members = &mut next.members;
-            if let Some(by) = by {
-                let new = known(members, by)?;
-                match new.state {
-                    Waiting | Joining => new.state = Joining,
-                    Normal => {}
-                    state @ (Leaving | Left | Lost | Removed) => {
-                        return Err(ChangeError::Standing(by, state, "cannot own sectors"));
-                    }
-                }
-            }
-        }
-        Change::Weight { node, weight } => {
-            let member = known(members, node)?;
-            match member.state {
-                Joining | Normal | Waiting => member.weight = weight,
-                state @ (Leaving | Left | Lost | Removed) => {
-                    return Err(ChangeError::Standing(node, state, "gets no sectors"));
-                }
-            }
-        }
-        Change::Balance { .. } => {}
-        Change::Move { to, first, last } => {
-            let state = known(members, to)?.state;
-            if !next.members.get(&to).is_some_and(Member::may_own) {
-                return Err(ChangeError::Standing(to, state, "cannot own sectors"));
-            }
-            if first > last || usize::from(last.0) >= sectors {
-                return Err(ChangeError::NoSuchSectors { sectors });
-            }
+fn known(table: &mut Table, node: NodeId) -> Result<&mut Member, ChangeError> {
+    table.members.get_mut(&node).ok_or(ChangeError::Unknown(node))
+}
+
+fn join(next: &mut Table, node: NodeId) -> Result<(), ChangeError> {
+    let member = known(next, node)?;
+    match member.state {
+        Waiting | Leaving => member.state = Joining,
+        // Joining twice is harmless.
+        Joining | Normal => {}
+        state @ (Lost | Removed | Left) => {
+            return Err(ChangeError::Standing(node, state, "cannot join again; give it an empty directory"));
         }
     }
     Ok(())
 }
 
-/// Gives a node up: nothing goes to it any more, and what it owned is rebuilt from others' copies.
+fn leave(next: &mut Table, node: NodeId) -> Result<(), ChangeError> {
+    let member = known(next, node)?;
+    match member.state {
+        Joining | Normal | Leaving | Waiting => member.state = Leaving,
+        state @ (Lost | Removed | Left) => {
+            return Err(ChangeError::Standing(node, state, "has nothing to hand over any more"));
+        }
+    }
+    Ok(())
+}
+
+fn evict(next: &mut Table, dead: NodeId) -> Result<(), ChangeError> {
+    match known(next, dead)?.state {
+        Joining | Normal | Leaving | Waiting | Lost => give_up(next, dead),
+        state @ (Left | Removed) => return Err(ChangeError::Standing(dead, state, "owns nothing")),
+    }
+    Ok(())
+}
+
+fn join_as_replacement(next: &mut Table, node: NodeId) -> Result<(), ChangeError> {
+    let member = known(next, node)?;
+    match member.state {
+        Waiting | Joining => member.state = Joining,
+        Normal => {}
+        state @ (Leaving | Left | Lost | Removed) => {
+            return Err(ChangeError::Standing(node, state, "cannot own sectors"));
+        }
+    }
+    Ok(())
+}
+
+fn set_weight(next: &mut Table, node: NodeId, weight: u16) -> Result<(), ChangeError> {
+    let member = known(next, node)?;
+    match member.state {
+        Joining | Normal | Waiting => member.weight = weight,
+        state @ (Leaving | Left | Lost | Removed) => {
+            return Err(ChangeError::Standing(node, state, "gets no sectors"));
+        }
+    }
+    Ok(())
+}
+
+fn check_move(table: &Table, to: NodeId, first: SectorId, last: SectorId) -> Result<(), ChangeError> {
+    let member = table.members.get(&to).ok_or(ChangeError::Unknown(to))?;
+    if !member.may_own() {
+        return Err(ChangeError::Standing(to, member.state, "cannot own sectors"));
+    }
+    let sectors = table.sectors.len();
+    if first > last || usize::from(last.0) >= sectors {
+        return Err(ChangeError::NoSuchSectors { sectors });
+    }
+    Ok(())
+}
+
+/// Evicts a node: cancels the moves to it and marks it lost, so that its copies are rebuilt from other owners.
 pub fn give_up(table: &mut Table, dead: NodeId) {
     table.call_off(|_, new| new == dead);
     if let Some(member) = table.members.get_mut(&dead) {
-        member.state = MemberState::Lost;
+        member.state = Lost;
     }
 }
 
-/// What a dead node owned goes to one node, but for sectors that it owns a copy of already.
+/// Moves a dead node's slots to `by`, except in sectors where `by` already has a slot.
 fn hand_over(next: &mut Table, dead: NodeId, by: NodeId) {
     let since = next.epoch;
     for sector in &mut next.sectors {
