@@ -1,7 +1,7 @@
 //! What the binaries' command lines have in common: `--help`, `--version`, usage errors, and
 //! values such as addresses and sizes.
 
-#![allow(clippy::print_stdout, clippy::print_stderr)] // Answering the user is the job here.
+#![allow(clippy::print_stdout, clippy::print_stderr)] // Prints help and usage errors.
 
 use getopts::{Matches, Options};
 use std::fmt::Display;
@@ -18,26 +18,25 @@ pub const EXIT_USAGE: u8 = 2;
 pub struct Program {
     /// Its name, as in messages.
     pub name: &'static str,
-    /// What it is, in a line or a few.
+    /// A short description for `--help`.
     pub summary: &'static str,
-    /// Command lines that work as they stand, each with what it does.
+    /// Runnable example command lines, each with its description.
     pub examples: &'static [(&'static str, &'static str)],
     /// Its options; `--help` and `--version` are added to them.
     pub options: Options,
 }
 
 impl Program {
-    /// Reads the arguments that follow the program's name. Positional ones are not taken.
+    /// Parses the arguments after the program's name. Positional arguments are rejected.
     ///
     /// # Errors
-    /// The exit code of a process that has nothing more to do: it has printed its help, its
-    /// version or what is wrong.
+    /// The code to exit with, after help, the version or a usage error has been printed.
     pub fn parse(&mut self, args: &[String]) -> Result<Matches, ExitCode> {
         self.parse_also(args, &[])
     }
 
-    /// As [`parse`](Self::parse), with further options (name, hint) that `--help` leaves out: what
-    /// hardly anybody needs is in `docs/operations.md` alone.
+    /// Like [`parse`](Self::parse), with extra options (name, hint) that `--help` omits. These are rarely needed and
+    /// documented only in `docs/operations.md`.
     ///
     /// # Errors
     /// As for [`parse`](Self::parse).
@@ -50,7 +49,7 @@ impl Program {
         }
         let matches = self.options.parse(args).map_err(|error| self.usage_error(&error))?;
         if matches.opt_present("help") {
-            // Whoever closed the pipe does not want to read it.
+            // A closed pipe is not an error.
             let _ = write!(io::stdout(), "{help}");
             return Err(ExitCode::SUCCESS);
         }
@@ -64,7 +63,7 @@ impl Program {
         Ok(matches)
     }
 
-    /// Says what is wrong with the command line.
+    /// Prints a usage error and returns its exit code.
     pub fn usage_error(&self, what: &dyn Display) -> ExitCode {
         eprintln!("{name}: {what}\nTry '{name} --help'.", name = self.name);
         ExitCode::from(EXIT_USAGE)
@@ -83,8 +82,8 @@ impl Program {
     }
 }
 
-/// The process's arguments after its name. Bytes that are no text become U+FFFD: no command line
-/// may end the process with anything but a usage error.
+/// The arguments after the program's name. Invalid UTF-8 becomes U+FFFD, so that a bad command line causes at worst a
+/// usage error, never a panic.
 #[must_use]
 pub fn of_process() -> Vec<String> {
     std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect()
@@ -93,7 +92,7 @@ pub fn of_process() -> Vec<String> {
 /// The value of an option, or its default; the error names the option.
 ///
 /// # Errors
-/// The value is not one of its kind.
+/// The value does not parse as `T`.
 pub fn value<T: FromStr>(matches: &Matches, option: &str, default: T) -> Result<T, String> {
     Ok(given(matches, option)?.unwrap_or(default))
 }
@@ -101,7 +100,7 @@ pub fn value<T: FromStr>(matches: &Matches, option: &str, default: T) -> Result<
 /// The value of an option, if it was given; the error names the option.
 ///
 /// # Errors
-/// The value is not one of its kind.
+/// The value does not parse as `T`.
 pub fn given<T: FromStr>(matches: &Matches, option: &str) -> Result<Option<T>, String> {
     let text = matches.opt_str(option);
     text.map(|text| text.parse().map_err(|_| format!("--{option} cannot be '{text}'"))).transpose()
@@ -110,7 +109,7 @@ pub fn given<T: FromStr>(matches: &Matches, option: &str) -> Result<Option<T>, S
 /// `HOST:PORT` as an address to listen on. A name is resolved, which may block.
 ///
 /// # Errors
-/// What is wrong with it, in words.
+/// The address is malformed or does not resolve.
 pub fn listen_addr(text: &str) -> Result<SocketAddr, String> {
     if let Ok(addr) = text.parse() {
         return Ok(addr);
@@ -120,18 +119,18 @@ pub fn listen_addr(text: &str) -> Result<SocketAddr, String> {
     found.next().ok_or_else(|| format!("'{text}' has no address"))
 }
 
-/// `HOST:PORT[,HOST:PORT...]`, each with the looks of an address. Nothing is resolved.
+/// Splits `HOST:PORT[,HOST:PORT...]` and checks the syntax of each address. Nothing is resolved.
 ///
 /// # Errors
-/// Which one is no address.
+/// Names the first malformed address.
 pub fn addr_list(text: &str) -> Result<Vec<String>, String> {
     text.split(',').map(|addr| check_addr(addr.trim())).collect()
 }
 
-/// `HOST:PORT` where others are to reach this process.
+/// Checks a `HOST:PORT` that this process advertises.
 ///
 /// # Errors
-/// It is not of that form, or nobody can be reached there.
+/// The address is malformed, is a wildcard, or has port 0.
 pub fn reachable_addr(text: &str) -> Result<String, String> {
     let addr = check_addr(text)?;
     let (host, port) = text.rsplit_once(':').unwrap_or((text, ""));
@@ -145,10 +144,10 @@ pub fn reachable_addr(text: &str) -> Result<String, String> {
     Ok(addr)
 }
 
-/// `HOST:PORT`, as it stands.
+/// Checks the syntax of `HOST:PORT` and returns it unchanged.
 ///
 /// # Errors
-/// It is not of that form.
+/// The address is malformed.
 pub fn check_addr(text: &str) -> Result<String, String> {
     let (host, port) = text.rsplit_once(':').unwrap_or((text, ""));
     let is_strange = |letter: char| letter.is_control() || letter.is_whitespace();
@@ -166,7 +165,7 @@ pub fn check_addr(text: &str) -> Result<String, String> {
 /// A number of bytes: plain, or with `K`, `M` or `G` (also `KiB`, `MiB`, `GiB`) for powers of 1024.
 ///
 /// # Errors
-/// It is not one.
+/// The text is not a size.
 pub fn size(text: &str) -> Result<u64, String> {
     let letters = text.strip_suffix("iB").unwrap_or(text);
     let (digits, shift) = match letters.as_bytes().last() {
@@ -181,10 +180,10 @@ pub fn size(text: &str) -> Result<u64, String> {
         .ok_or_else(|| format!("'{text}' is not a size: use a number of bytes, or 64KiB, 16MiB, 1GiB"))
 }
 
-/// A span of time with its unit, in milliseconds: `1500ms`, `10s`, `5m`, `2h`, `1d`.
+/// Parses a duration into milliseconds: `1500ms`, `10s`, `5m`, `2h`, `1d`.
 ///
 /// # Errors
-/// It is not one, or none at all.
+/// The text is not a duration, or is zero.
 pub fn span_ms(text: &str) -> Result<u64, String> {
     const UNITS: [(&str, u64); 5] =
         [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];

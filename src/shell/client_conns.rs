@@ -1,5 +1,4 @@
-//! The connections of a [`Client`](crate::client::Client): its servers on one side, those of the sockets
-//! on the other.
+//! Maps the servers of a [`Client`](crate::client::Client) to socket connections.
 //!
 //! Decides nothing. Called by the blocking client, which has the sockets to itself, and by `web`, which
 //! shares those of its process.
@@ -12,7 +11,7 @@ use crate::wire::client::ClientReply;
 use crate::wire::hello::{Hello, Role};
 use std::collections::BTreeMap;
 
-/// See the module.
+/// One client's connections, indexed by server and by connection.
 #[derive(Debug)]
 pub(super) struct ClientConns {
     id: ClientId,
@@ -21,12 +20,12 @@ pub(super) struct ClientConns {
 }
 
 impl ClientConns {
-    /// None yet, for the client of this name.
+    /// Creates an empty map for the client `id`.
     pub(super) fn new(id: ClientId) -> Self {
         Self { id, conns: BTreeMap::new(), servers: BTreeMap::new() }
     }
 
-    /// What something on the sockets means to the client; nothing if it is not on one of these.
+    /// Translates a network event into a client input. Returns `None` for other connections.
     pub(super) fn input(&mut self, net: &mut Net, event: NetEvent) -> Option<Input> {
         let server = *self.servers.get(&event.conn()?)?;
         match event {
@@ -51,7 +50,7 @@ impl ClientConns {
         }
     }
 
-    /// Does what the client wants. The outcome of a call is handed back.
+    /// Executes a client output. Returns the outcome if it completes a call.
     pub(super) fn carry_out(&mut self, net: &mut Net, output: Output) -> Option<(CallId, Outcome)> {
         match output {
             Output::Dial { server, addr, cluster_id } => {
@@ -67,7 +66,7 @@ impl ClientConns {
             }
             Output::Send { server, request, message } => {
                 if let Some(&conn) = self.conns.get(&server) {
-                    // One that is gone is told of by the next poll.
+                    // The next poll reports a closed connection.
                     net.send(conn, request, &message);
                 }
             }
@@ -76,7 +75,7 @@ impl ClientConns {
         None
     }
 
-    /// Closes all of them.
+    /// Closes all connections.
     pub(super) fn close(&mut self, net: &mut Net) {
         self.servers.keys().for_each(|&conn| net.close(conn));
     }

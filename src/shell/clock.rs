@@ -1,18 +1,18 @@
-//! The two clocks of a process.
+//! The monotonic clock and the wall clock.
 
 use crate::types::{Instant, Now, WallMs};
 use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
-/// Reads both clocks. Monotonic time refuses to run backwards, whatever the system says: timeouts rest on it.
+/// Reads both clocks. Monotonic time is clamped so that it never runs backwards, because timeouts depend on it.
 #[derive(Debug)]
 pub struct Clock {
     latest: Instant,
 }
 
-/// Monotonic time, for all clocks of this process: since it was first asked for.
+/// Monotonic time since the first call, shared by all clocks of this process.
 ///
-/// It goes on while the machine is suspended, as far as the system can tell. What has waited meanwhile is late.
+/// Where the OS supports it, this includes time spent suspended, so requests that waited through a suspend expire.
 pub fn mono() -> Instant {
     static START: LazyLock<Duration> = LazyLock::new(since_boot);
     Instant(0).after(since_boot().saturating_sub(*START))

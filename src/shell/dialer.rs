@@ -1,4 +1,4 @@
-//! One connection that is to be there always: dialed, and dialed again whenever it breaks.
+//! A persistent outgoing connection, redialed with backoff whenever it breaks.
 //!
 //! ```text
 //! Waiting --due--> Dialing --welcomed--> Up
@@ -16,16 +16,16 @@ use std::fmt::Display;
 /// Keeps one connection up.
 #[derive(Debug)]
 pub(super) struct Dialer {
-    /// Who is dialed, for the log.
+    /// The target's name, for the log.
     whom: String,
-    /// Where; tried in turn.
+    /// The target's addresses, tried in turn.
     addrs: Vec<String>,
     next: usize,
     /// How long to wait after the next failure.
     backoff_ms: u64,
-    /// Whether the failure to reach it has been logged already.
+    /// Whether the current outage has been logged.
     is_told: bool,
-    /// Why it is not connected; empty while it is.
+    /// The last connection error; empty while connected.
     trouble: String,
     state: State,
 }
@@ -38,7 +38,7 @@ enum State {
 }
 
 impl Dialer {
-    /// Dials at once, as soon as it is asked what is due.
+    /// Creates a dialer whose first dial is due immediately.
     pub(super) fn new(whom: String, addrs: Vec<String>, now: Instant) -> Self {
         let state = State::Waiting { until: now };
         let trouble = "not reached yet".to_owned();
@@ -63,7 +63,7 @@ impl Dialer {
         Some(conn)
     }
 
-    /// The connection was welcomed.
+    /// Records a completed handshake.
     pub(super) fn came_up(&mut self, conn: ConnId) {
         log::info!("connected to {} at {}", self.whom, self.addr());
         self.state = State::Up(conn);
@@ -72,7 +72,7 @@ impl Dialer {
         self.trouble.clear();
     }
 
-    /// The connection is gone or never came to be. Says whether it had been up.
+    /// Records a broken connection or failed dial. Returns whether the connection had been up.
     pub(super) fn went_down(&mut self, now: Instant, why: &dyn Display) -> bool {
         if self.is_told {
             log::debug!("{} at {}: {why}", self.whom, self.addr());
@@ -104,7 +104,7 @@ impl Dialer {
         }
     }
 
-    /// Why it is not connected; empty while it is.
+    /// The last connection error; empty while connected.
     pub(super) fn trouble(&self) -> &str {
         &self.trouble
     }

@@ -18,17 +18,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const LOCK_FILE: &str = "lock";
-/// What is stored is nobody else's business.
+/// Only the owner may access stored data.
 const DIRECTORY_MODE: u32 = 0o700;
-/// The largest piece in which a system keeps a file in memory: a huge page. Pieces of that size begin at multiples of
-/// it.
+/// The largest unit of the page cache: a huge page, aligned to its size.
 const CACHED_PIECE_BYTES_MAX: u64 = 2 << 20;
 
-/// Refuses a path that names something other than a directory: what the system would say of it
-/// ("File exists") helps nobody. One that is not there yet is fine.
+/// Rejects a path that is not a directory, because the OS error ("File exists") would mislead. A missing path is fine.
 ///
 /// # Errors
-/// What is wrong with it and what to do, in words.
+/// A message with the problem and its remedy.
 pub(super) fn check_directory(path: &Path) -> Result<(), String> {
     let name = path.display();
     if path.as_os_str().is_empty() {
@@ -42,8 +40,8 @@ pub(super) fn check_directory(path: &Path) -> Result<(), String> {
     }
 }
 
-/// Makes a directory, and those above it that are missing, so that a power loss does not take them away
-/// with all that was synced in them.
+/// Creates a directory and its missing parents durably, so that a power loss cannot remove them along with synced
+/// files.
 fn make_directory(path: &Path) -> io::Result<()> {
     let above = |path: &Path| match path.parent() {
         Some(parent) if parent.as_os_str().is_empty() => Path::new(".").to_owned(),
@@ -62,12 +60,12 @@ pub struct Files {
     path: PathBuf,
     /// The directory itself, to sync it.
     directory: Arc<File>,
-    /// Files that were appended to and not synced since, and the one last appended to. A sync
-    /// goes through the handle that wrote, which is the one that is told of a failed write-back.
+    /// Files with unsynced appends, and the file last appended to. A sync must use the handle that wrote, because the
+    /// kernel reports a failed write-back to that handle.
     appended: Vec<Appended>,
     trash: Trash,
-    /// Held, never read: while it is open no other process can have the directory. The last field, so that it is
-    /// let go last: the files are cut to what they hold before that, and never under another process.
+    /// Keeps other processes out while open. Must be the last field: files are truncated on drop, which has to happen
+    /// before the lock is released.
     lock: Arc<File>,
 }
 
@@ -76,11 +74,11 @@ pub struct Files {
 struct Appended {
     name: FileName,
     file: Arc<File>,
-    /// Where what was written last ends.
+    /// The offset at which the last write ended.
     end: u64,
-    /// The file's length: what is past the end is room.
+    /// The file's length, including preallocated space past `end`.
     length: u64,
-    /// Whether room can be made for it.
+    /// False once preallocation has failed.
     makes_room: bool,
     /// Whether something was appended that no sync has covered.
     dirty: bool,
@@ -101,13 +99,13 @@ impl Appended {
         Ok(())
     }
 
-    /// Has the file reach up to `length`, if that is easily done. A sync of a file that has grown waits for the
-    /// file system's journal, too.
+    /// Preallocates the file up to `length`, best effort. Syncing a file that has grown also waits for the file
+    /// system's journal.
     fn make_room(&mut self, length: u64) {
         let more = length.saturating_sub(self.length);
         match rustix::fs::fallocate(&*self.file, FallocateFlags::empty(), self.length, more) {
             Ok(()) => self.length = length,
-            // The file system knows no such thing, or is full: then what it has found is given back.
+            // Unsupported, or the disk is full: release any partial allocation.
             Err(_) => {
                 self.makes_room = false;
                 let _ = self.file.set_len(self.length);
@@ -123,7 +121,7 @@ impl Appended {
 }
 
 impl Drop for Appended {
-    /// Gives back the room that was not needed. Nothing depends on it but how much the file takes.
+    /// Releases unused preallocated space. Only disk usage depends on this.
     fn drop(&mut self) {
         if self.length > self.end {
             let _ = self.file.set_len(self.end);
@@ -135,7 +133,7 @@ impl Files {
     /// Opens a data directory, making it if need be, and locks it.
     ///
     /// # Errors
-    /// Why it cannot be used and what the operator can do, in words.
+    /// A message with the problem and its remedy.
     pub fn open(path: &Path) -> Result<Self, String> {
         check_directory(path)?;
         let failed = |what: &str, error: io::Error| {
@@ -177,16 +175,16 @@ impl Files {
         }
     }
 
-    /// Has every later read of what is there now ask the disk, not the page cache. Returns the files that the system
-    /// had not written yet and cannot write: what it had in memory of them is given up, too.
+    /// Evicts all files from the page cache, so that later reads come from the disk. Returns the files whose dirty
+    /// pages could not be written; those are evicted too.
     ///
     /// # Errors
-    /// The directory cannot be listed, or a file not be opened.
+    /// The directory cancannot be listed, or a file cannot be opened.
     pub fn forget_cached(&mut self) -> io::Result<Vec<(FileName, io::Error)>> {
         let mut unwritten = Vec::new();
         for file in self.list()? {
             if let Some(open) = self.open_to_read(file)? {
-                // What is still to be written cannot be given up.
+                // Dirty pages cannot be evicted.
                 if let Err(error) = open.sync_data() {
                     unwritten.push((file, error));
                 }
@@ -196,10 +194,10 @@ impl Files {
         Ok(unwritten)
     }
 
-    /// Moves every file of ours into a new directory inside this one. Returns where that is.
+    /// Moves all data files into a new subdirectory and returns its path.
     ///
     /// # Errors
-    /// Whatever the disk says; part of them may have been moved.
+    /// Any I/O error. Some files may already have been moved.
     pub fn put_by(&mut self) -> io::Result<PathBuf> {
         let mut files = self.list()?;
         files.sort_by_key(moved_last);
@@ -217,7 +215,7 @@ impl Files {
     /// Opens a file to read from it; `None` if it does not exist.
     ///
     /// # Errors
-    /// Whatever the disk says.
+    /// Any other I/O error.
     pub fn open_to_read(&self, file: FileName) -> io::Result<Option<File>> {
         match File::open(self.path_of(file)) {
             Ok(open) => Ok(Some(open)),
@@ -226,10 +224,10 @@ impl Files {
         }
     }
 
-    /// Bytes of the file system that the directory is on, used or not.
+    /// Total size of the directory's file system.
     ///
     /// # Errors
-    /// Whatever the disk says.
+    /// Any I/O error.
     pub fn total_bytes(&self) -> io::Result<u64> {
         let found = rustix::fs::fstatvfs(&*self.directory)?;
         Ok(found.f_blocks.saturating_mul(found.f_frsize))
@@ -239,7 +237,7 @@ impl Files {
         self.path.join(file.to_text())
     }
 
-    /// The file, open for appending. Those that need no sync any more are closed.
+    /// Returns the append handle for a file. Opening a new one closes those that need no sync.
     fn handle(&mut self, name: FileName) -> io::Result<&mut Appended> {
         let at = match self.appended.iter().position(|open| open.name == name) {
             Some(at) => at,
@@ -253,15 +251,15 @@ impl Files {
         Ok(&mut self.appended[at])
     }
 
-    /// Lets go of a handle whose name is about to mean something else.
+    /// Closes the handle of a file that is about to be removed or replaced.
     fn forget(&mut self, name: FileName) {
         self.appended.retain(|open| open.name != name);
     }
 }
 
-/// Orders files that are moved out of a copied directory. Should the process end in between, the next start finds by
-/// `identity` and `table` whose copy this is, and moves the rest. With `identity` alone it asks the manager, who turns
-/// it away as long as the other process answers.
+/// Sort key for moving files out of a copied directory. After a crash midway, the next start recognises the copy by
+/// `identity` and `table`, and moves the rest. With only `identity` left it contacts the manager, which rejects it as
+/// long as the original process responds.
 fn moved_last(file: &FileName) -> u8 {
     match file {
         FileName::Identity => 2,
@@ -270,14 +268,13 @@ fn moved_last(file: &FileName) -> u8 {
     }
 }
 
-/// A failed sync must never be taken for a full disk, which may be tried again.
+/// Hides the error's kind: a failed sync must never be mistaken for a full disk, which is retried.
 fn sync_failed(error: io::Error) -> io::Error {
     io::Error::other(format!("a sync failed: {error}"))
 }
 
-/// Has the system give up what it has in memory of a stretch of a file, so that the next read is of the disk; of all
-/// from `offset` on if `length` is 0. What is not written yet stays. So would a piece of which only a part is named:
-/// the stretch is widened to whole ones.
+/// Evicts a byte range from the page cache, so that the next read comes from the disk. A `length` of 0 means up to the
+/// end of the file. The kernel keeps dirty pages and partly covered ones, so the range is widened to whole huge pages.
 pub(super) fn forget_cached(file: &File, offset: u64, length: u64) {
     let end = offset.saturating_add(length).checked_next_multiple_of(CACHED_PIECE_BYTES_MAX);
     let offset = offset - offset % CACHED_PIECE_BYTES_MAX;
@@ -287,7 +284,7 @@ pub(super) fn forget_cached(file: &File, offset: u64, length: u64) {
     }
 }
 
-/// Up to `length` bytes of a file from an offset on: fewer where it ends.
+/// Reads `length` bytes at `offset`, or fewer at the end of the file.
 pub(super) fn read(file: &File, offset: u64, length: usize) -> io::Result<Bytes> {
     // No more is allocated than the file has.
     let there = file.metadata()?.len().saturating_sub(offset);
@@ -382,7 +379,7 @@ impl Storage for Files {
         }
         match OpenOptions::new().write(true).open(self.path_of(file)) {
             Ok(open) => open.set_len(length),
-            // It could not even be made.
+            // The file was never created.
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             Err(error) => Err(error),
         }
@@ -421,7 +418,7 @@ mod tests {
 
     const PAGE: usize = 4096;
 
-    /// Says that a test is left out, and why: the test harness hides what `println!` prints when a test passes.
+    /// Reports a skipped test on stderr: the harness hides the `println!` output of passing tests.
     fn tell_left_out(why: &str) {
         let _ = writeln!(io::stderr(), "left out: {why}");
     }
@@ -538,14 +535,14 @@ mod tests {
 
     #[test]
     fn no_part_of_a_stretch_that_is_to_be_read_from_the_disk_stays_in_memory() {
-        // Beside this program: the system's temporary files may lie in memory alone.
+        // Next to the test binary, because the system's temporary directory may be in memory.
         let program = std::env::current_exe().unwrap();
         let temp = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
         let path = temp.path().join("file");
         fs::write(&path, vec![1; 5 * PAGE]).unwrap();
         let file = File::open(&path).unwrap();
         file.sync_data().unwrap();
-        // One look has the system read ahead: only the first says what there was.
+        // A probe triggers read-ahead, so only the first one is meaningful.
         let is_cached_after = |offset, length, looked_at| {
             fs::read(&path).unwrap();
             forget_cached(&file, offset, length);

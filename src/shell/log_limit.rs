@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 /// Lines let through in each [`WINDOW`].
 const LINES_MAX: u32 = 20;
 const WINDOW: Duration = Duration::from_secs(1);
-/// How often one and the same warning about one machine is shown.
+/// Minimum interval between identical warnings about one host.
 const REPEAT: Duration = Duration::from_secs(60);
-/// Warnings remembered in order not to be repeated.
+/// Maximum number of warnings remembered for deduplication.
 const REPEATS_MAX: usize = 256;
 
-/// Warnings about what others sent: the same about one machine once a minute, and at most
-/// [`LINES_MAX`] each second; the rest is counted.
+/// Rate-limits warnings about bad input: identical ones about a host once a minute, and at most [`LINES_MAX`] a second
+/// in total. Suppressed warnings are counted.
 #[derive(Debug)]
 pub(crate) struct LogLimit {
     window: Option<Instant>,
@@ -26,7 +26,7 @@ pub(crate) struct LogLimit {
 #[derive(Debug)]
 struct Repeat {
     shown: Instant,
-    /// Times it was not shown since.
+    /// Repeats suppressed since then.
     hidden: u32,
 }
 
@@ -37,8 +37,8 @@ impl Default for LogLimit {
 }
 
 impl LogLimit {
-    /// Logs that a connection was closed. Whoever it was mostly comes again, and to the same end:
-    /// the first time is shown, then one a minute with a count.
+    /// Logs a closed connection. The peer usually reconnects and fails again, so repeats are logged once a minute with
+    /// a count.
     pub(crate) fn warn_closed(&mut self, peer: SocketAddr, why: &dyn Display) {
         let why = why.to_string();
         match self.count_repeat(peer.ip(), &why, Instant::now()) {
@@ -50,7 +50,7 @@ impl LogLimit {
         }
     }
 
-    /// Whether to show it, and how often it was not since it was last shown.
+    /// Returns the number of suppressed repeats if the warning should be shown now.
     fn count_repeat(&mut self, from: IpAddr, text: &str, now: Instant) -> Option<u32> {
         let key = (from, text.to_owned());
         let Some(repeat) = self.repeats.get_mut(&key) else {

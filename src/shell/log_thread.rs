@@ -1,17 +1,16 @@
 //! The thread that owns the disk's writes once the process runs, so that no sync stops the loop.
 //!
 //! ```text
-//! submit --> inbox --> pen: written, in order --> Written
-//!                       |   by the log thread; by the loop itself, where that cannot wait for the disk
-//!                       '--> sync plan --> carried out by the log thread, the pen free --> Synced
+//! submit --> inbox --> LogState: written, in order --> Written
+//!                       |   by the log thread, or by the event loop if the write cannot block
+//!                       '--> sync plan --> run by the log thread, outside the lock --> Synced
 //! ```
-//! Group commit: everything that is queued is written, then synced once if somebody waits for it,
-//! then reported; what nobody waits for is synced at least once a second and every 8 MiB. Writing
-//! goes on while a sync runs, so that what is acknowledged when written never waits for one.
+//! Group commit: everything queued is written, synced once if any request needs it, then reported. Other data is synced
+//! at least once a second and every 8 MiB. Writing continues during a sync, so requests that are acknowledged on write
+//! never wait for one.
 //!
-//! A full disk is waited out: the request that did not fit is kept and tried again. Any other
-//! error of a write, and every error of a sync, ends the process: after one nothing that was
-//! written can be relied on, so nothing is retried.
+//! On a full disk the request is kept and retried. Any other write error, and every sync error, ends the process
+//! without a retry, because the written data can no longer be trusted.
 
 mod pen;
 #[cfg(test)]
@@ -30,36 +29,36 @@ use std::sync::{Arc, TryLockError};
 use std::thread::JoinHandle;
 use worker::Worker;
 
-/// Carries a sync plan out, on whatever thread calls it.
+/// Runs a sync plan on the calling thread.
 pub(crate) type SyncJob = Box<dyn FnOnce() -> io::Result<()> + Send>;
-/// Looks at the free bytes of a disk.
+/// Returns the free bytes of a disk.
 pub(crate) type Gauge = Box<dyn Fn() -> io::Result<u64> + Send>;
 
 /// What the log thread needs of a disk beyond [`Storage`].
 pub(crate) trait Disk: Storage + Send + 'static {
-    /// How to sync what the plan names while the storage is written to. It must go through the
-    /// very handles that wrote: another may never hear of a write-back that failed.
+    /// Returns a job that syncs the plan's files concurrently with further writes. The job must use the handles that
+    /// wrote, because another handle may miss a failed write-back.
     ///
     /// # Errors
-    /// Whatever the disk says; as for a failed sync the process must stop.
+    /// Any I/O error. The process must stop, as after a failed sync.
     fn sync_job(&mut self, plan: &SyncPlan) -> io::Result<SyncJob>;
 
-    /// How to see the free bytes while the storage is written to.
+    /// Returns a free-space gauge that can run concurrently with writes.
     fn free_gauge(&self) -> Gauge;
 }
 
-/// The loop's end of the log thread.
+/// The event loop's handle to the log thread.
 #[derive(Debug)]
 pub(crate) struct LogThread<D: Disk = Files> {
     shared: Arc<Shared<D>>,
     events: Receiver<io::Result<DiskEvent>>,
-    /// None once it has been waited for.
+    /// `None` once joined.
     thread: Option<JoinHandle<()>>,
     has_failed: Cell<bool>,
 }
 
 impl<D: Disk> LogThread<D> {
-    /// Hands the disk to a new thread, which wakes the loop whenever it has something to tell.
+    /// Moves the storage to a new thread, which wakes the event loop when it has events.
     pub(crate) fn start(storage: D, waker: Arc<mio::Waker>) -> io::Result<Self> {
         let (news, events) = mpsc::channel();
         let gauge = storage.free_gauge();
@@ -69,14 +68,14 @@ impl<D: Disk> LogThread<D> {
         Ok(Self { shared, events, thread: Some(thread), has_failed: Cell::new(false) })
     }
 
-    /// Queues a request. If nothing waits for its sync, and it can be written without waiting for
-    /// anything, it is written here and now: [`take_events`](Self::take_events) tells.
+    /// Queues a request. One that needs no sync and cannot block is written inline; [`take_events`](Self::take_events)
+    /// reports it.
     ///
     /// # Errors
     /// The disk has failed: the process must end.
     pub(crate) fn submit(&self, request: DiskRequest) -> Result<(), String> {
         if self.thread.as_ref().is_none_or(JoinHandle::is_finished) {
-            // Why was sent before it ended.
+            // The thread sent its error before it exited.
             self.take_events(&mut Vec::new())?;
             return Err("the log thread has ended: nothing can be written".to_owned());
         }
@@ -85,7 +84,7 @@ impl<D: Disk> LogThread<D> {
         if queued > REQUESTS_QUEUED_MAX {
             return Err("the disk has taken nothing for too long: check it, then start again".to_owned());
         }
-        // With a long queue the thread is held up in a sync: the loop writes what waits for the next.
+        // A long queue means the thread is blocked in a sync, so write the next batch for it.
         let is_written = (!awaits_sync || queued > REQUESTS_QUEUED_HIGH) && self.write_here()?;
         if !is_written {
             self.shared.ring();
@@ -93,16 +92,16 @@ impl<D: Disk> LogThread<D> {
         Ok(())
     }
 
-    /// How long syncs took so far.
+    /// Histogram of sync durations.
     pub(crate) fn syncs(&self) -> Histogram {
         self.shared.syncs.lock().map(|syncs| syncs.clone()).unwrap_or_default()
     }
 
-    /// Writes what is queued, unless that has to wait. Whether the thread is not needed for now.
+    /// Writes queued requests that cannot block. Returns true if no work is left for the thread.
     fn write_here(&self) -> Result<bool, String> {
         let mut pen = match self.shared.pen.try_lock() {
             Ok(pen) => pen,
-            // The thread looks at the queue again when it has laid the pen down.
+            // The thread rechecks the queue after it releases the lock.
             Err(TryLockError::WouldBlock) => return Ok(false),
             Err(TryLockError::Poisoned(_)) => return Err("the log thread has ended badly".to_owned()),
         };
@@ -111,7 +110,7 @@ impl<D: Disk> LogThread<D> {
         Ok(!pen.is_sync_due() && !self.shared.has_queued())
     }
 
-    /// Appends what the disk has done since this was last asked.
+    /// Appends the disk events since the last call.
     ///
     /// # Errors
     /// The disk has failed: the process must end.
@@ -122,7 +121,7 @@ impl<D: Disk> LogThread<D> {
         Ok(())
     }
 
-    /// Whether the disk has failed: what was not synced may be gone.
+    /// Whether the disk has failed, so that unsynced data may be lost.
     pub(crate) fn has_failed(&self) -> bool {
         self.has_failed.get()
     }

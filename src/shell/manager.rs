@@ -42,10 +42,10 @@ pub fn main(args: &[String]) -> ExitCode {
     exit(NAME, Process::start(&settings).and_then(Process::run))
 }
 
-/// A machine that is started again is back within it.
+/// Lower bound on the eviction delay, which leaves a machine time to restart.
 const EVICT_AFTER_SECONDS_MIN: u64 = 10;
 
-/// What the command line says.
+/// The parsed command line.
 #[derive(Debug)]
 struct Settings {
     listen: SocketAddr,
@@ -156,13 +156,13 @@ struct Process {
     manager: Manager,
     /// Connections of clients and nodes.
     conns: AHashMap<ConnId, Asker>,
-    /// All other connections.
+    /// The HTTP gateway, which owns all other connections.
     web: Option<Web>,
     outputs: Vec<Output>,
     is_stopped: bool,
 }
 
-/// Who is on a connection.
+/// The kind of peer on an accepted connection.
 #[derive(Clone, Copy)]
 enum Asker {
     Client,
@@ -232,7 +232,7 @@ impl Process {
         self.server.finish()
     }
 
-    /// What something on the sockets means to the machine.
+    /// Translates a network event into an input for the manager.
     fn input(&mut self, now: Now, event: NetEvent) -> Option<Input> {
         match event {
             NetEvent::Opened { conn, hello } => self.opened(conn, hello),
@@ -240,7 +240,7 @@ impl Process {
             NetEvent::Closed { conn, .. } if self.conns.contains_key(&conn) => {
                 self.conns.remove(&conn).map(|_| Input::Gone { conn })
             }
-            // The machine dials nobody: these are the gateway's.
+            // The manager never dials, so these belong to the gateway.
             event @ (NetEvent::Frame { .. }
             | NetEvent::Closed { .. }
             | NetEvent::Connected { .. }
@@ -251,12 +251,12 @@ impl Process {
                 }
                 None
             }
-            // Being woken is about the disk and the signals.
+            // Wakeups come from the disk and signals, which are handled separately.
             NetEvent::Woken => None,
         }
     }
 
-    /// What the gateway asks is asked as any client's questions are.
+    /// Passes the gateway's requests to the manager as client requests.
     fn ask_for_web(&mut self, now: Now) -> Result<(), String> {
         loop {
             let questions: Vec<_> = self.web.iter_mut().flat_map(Web::questions).collect();
@@ -299,7 +299,7 @@ impl Process {
             .or_else(|| self.conns.remove(&conn).map(|_| Input::Gone { conn }))
     }
 
-    /// Gives the machine one input and carries out what it asks for, in order.
+    /// Feeds the manager one input and executes its outputs in order.
     fn handle(&mut self, now: Now, input: Input) -> Result<(), String> {
         if let Input::Client { conn, request, message: ClientRequest::Process } = input {
             let message = ClientReply::Process(Box::new(self.server.figures()));
@@ -311,7 +311,7 @@ impl Process {
         for output in outputs.drain(..) {
             match output {
                 Output::Reply { conn, request, message } => self.reply(now, conn, request, message),
-                // A connection that is gone is no error.
+                // A closed connection is not an error.
                 Output::Node { conn, message } => drop(self.server.net.send(conn, RequestId(0), &message)),
                 Output::Disk(request) => self.server.submit(request)?,
                 Output::Stopped => self.is_stopped = true,
@@ -321,12 +321,12 @@ impl Process {
         Ok(())
     }
 
-    /// Answers a client, or the gateway in here.
+    /// Replies to a client or to the in-process gateway.
     fn reply(&mut self, now: Now, conn: ConnId, request: RequestId, message: ClientReply) {
         let net = &mut self.server.net;
         match &mut self.web {
             Some(web) if conn == gateway::OWN => web.told(net, now, request, message),
-            // A connection that is gone is no error.
+            // A closed connection is not an error.
             Some(_) | None => drop(net.send(conn, request, &message)),
         }
     }

@@ -3,16 +3,16 @@
 use std::fs;
 use std::path::Path;
 
-/// What is taken for granted where nothing can be found out.
+/// Assumed when the OS reports nothing.
 const MEMORY_BYTES_DEFAULT: u64 = 1 << 30;
 const CGROUPS: &str = "/sys/fs/cgroup";
 
-/// Bytes of memory: the machine's, or the limit of the control group that we are in.
+/// The machine's memory or the cgroup's limit, whichever is lower.
 pub(crate) fn memory_bytes() -> u64 {
     let own = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let limit_of =
         |group: &Path| fs::read_to_string(group.join("memory.max")).ok().and_then(|text| limit(&text));
-    // In a container the own group is the root of what can be seen.
+    // In a container, the process's cgroup appears as the root.
     let groups = [Path::new(CGROUPS).to_owned(), Path::new(CGROUPS).join(group_path(&own))];
     let machine = fs::read_to_string("/proc/meminfo").ok().and_then(|text| total(&text));
     let limits = groups.iter().filter_map(|group| limit_of(group));

@@ -1,17 +1,17 @@
-//! The only impure part: sockets, files, clocks, threads, signals. It turns what the system says
-//! into inputs of the machines, and their outputs into system calls. It decides nothing.
+//! The only impure part: sockets, files, clocks, threads, signals. It turns OS events into inputs of the state
+//! machines, and their outputs into system calls. It decides nothing.
 //!
 //! | module | owns |
 //! |---|---|
 //! | [`net`] | sockets and the `mio` poll: whole frames in, whole messages out |
 //! | [`files`] | a data directory; after start its owner is the log thread |
-//! | `trash` | removed files: how their room is given back |
+//! | `trash` | gradual release of the space of removed files |
 //! | `log_thread` | group commit: writes that never wait for a sync, syncs on a thread of their own |
-//! | `read_thread` | reads from the disk: at once where they are in memory, else on threads |
-//! | `server` | what the two servers' loops stand on: poll, disk, clock, signals, one turn's haul |
-//! | `dialer`, `client_conns` | one connection that is to be there always; those of a client |
-//! | `web` | HTTP beside the own protocol: the way to the [gateway](crate::gateway) |
-//! | `process` | what the system says of the process |
+//! | `read_thread` | reads from the disk: inline from the page cache, else on threads |
+//! | `server` | the base of both event loops: poll, disk, clock, signals |
+//! | `dialer`, `client_conns` | a persistent outgoing connection; a client's connections |
+//! | `web` | the HTTP port, and its link to the [gateway](crate::gateway) |
+//! | `process` | process metrics and limits |
 //! | [`storage`], [`manager`] | the two processes: command line, loop |
 //! | [`blocking`] | the client with real sockets: [`Store`](blocking::Store) |
 //! | [`cli`] | the `gtstore` command line, and `gtstore dev` |

@@ -5,17 +5,15 @@
 //! [`Net::poll`], works, then calls [`Net::flush`], and so on; the opening frames, too, leave
 //! with that flush.
 //!
-//! Readiness is edge-triggered: the poll tells it once. A socket that stopped being read for any
-//! other reason than being empty (its share of the turn was used up, or its replies wait) stays
-//! on a ready list of our own until it has been read empty, and while that list holds anything the
-//! poll does not wait.
+//! Readiness is edge-triggered. A socket that was not read until empty (its budget ran out, or its replies are backed
+//! up) stays on a ready list until it is. The poll does not block while that list has entries.
 //!
-//! Clients bring new work, over HTTP too; all others belong to work that has begun. So clients are read last,
-//! and all of them together bring so much in one turn: what is more waits in their sockets, where it costs nothing
-//! and its age can be seen, and not between nodes, where it would hold up what is nearly done.
+//! Clients, native or HTTP, bring new work; all other connections carry work in flight. So clients are read last and
+//! share one budget per turn. Excess requests wait in their sockets, where they cost nothing and their age can be
+//! measured. Between nodes they would delay work that is nearly done.
 //!
-//! A [`ConnId`] is a slab slot and the connection's serial number, so a slot used again is
-//! another id, and a late event or send meant for the old connection finds nothing.
+//! A [`ConnId`] is a slab slot plus a serial number. A reused slot gets a new id, so a late event or send for the old
+//! connection finds nothing.
 
 mod conn;
 mod listener;
@@ -54,65 +52,64 @@ use std::time::{Duration, Instant};
 
 /// Low bits of a [`ConnId`] that hold the slot; the serial number has the others.
 const SLOT_BITS: u32 = 20;
-/// Bytes read at once, into a buffer that all connections share.
+/// Size of the read buffer that all connections share.
 const SCRATCH_BYTES: usize = 64 << 10;
-/// Readiness taken from the system at once.
+/// Maximum readiness events per poll.
 const EVENTS_PER_POLL: usize = 1024;
-/// Woken by another thread, or by a source being watched.
+/// Tokens for wakeups by another thread and by a watched source.
 const WAKE: Token = Token(usize::MAX);
 const WATCHED: Token = Token(usize::MAX - 1);
-/// Listeners count down from here.
+/// Listener tokens count down from here.
 const FIRST_LISTENER: usize = usize::MAX - 2;
 const LISTENERS_MAX: usize = 16;
 
 const _: () = assert!(usize::BITS >= 64, "a mio token must hold a connection's 64-bit id");
 
-/// What happened on the sockets.
+/// An event on the sockets.
 #[derive(Debug)]
 pub enum NetEvent {
-    /// A dialer has said Hello and was welcomed: its requests follow.
+    /// An accepted connection has completed its handshake. Its requests follow.
     Opened {
         /// The connection.
         conn: ConnId,
-        /// What it said.
+        /// The peer's Hello.
         hello: Hello,
     },
-    /// What we dialed has taken the connection (its kernel may have); it is not welcomed yet.
+    /// A dial has connected, perhaps only into the peer's accept queue. The handshake is still to come.
     Connected {
         /// The connection.
         conn: ConnId,
     },
-    /// A listener that we dialed has welcomed us: requests may be sent.
+    /// A dialed connection has completed its handshake. Requests may be sent.
     Welcomed {
         /// The connection.
         conn: ConnId,
-        /// What it said.
+        /// The peer's Welcome.
         welcome: Welcome,
     },
-    /// A whole frame came.
+    /// A complete frame arrived.
     Frame {
         /// The connection.
         conn: ConnId,
         /// The frame, checksums verified.
         frame: Frame,
     },
-    /// A whole HTTP request came, or bytes that are none. It is answered with
-    /// [`respond`](Net::respond), before the connection is read on.
+    /// A complete or invalid HTTP request arrived. The connection is not read again until [`respond`](Net::respond) is
+    /// called.
     Asked {
         /// The connection.
         conn: ConnId,
-        /// The request, or why there is none.
+        /// The request, or why it was rejected.
         request: Result<Request, Fault>,
     },
-    /// A connection that was opened, or that we dialed, is gone, or never came to be. Nothing
-    /// more comes of it.
+    /// An opened or dialed connection has closed, or a dial has failed. This is its last event.
     Closed {
         /// The connection.
         conn: ConnId,
-        /// Why, in words.
+        /// The reason, for display.
         why: String,
     },
-    /// Another thread woke the loop, or a watched source has something.
+    /// Another thread woke the loop, or a watched source is readable.
     Woken,
 }
 
@@ -132,10 +129,10 @@ impl NetEvent {
     }
 }
 
-/// What goes over a process's sockets.
+/// Socket metrics of a process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Traffic {
-    /// Connections of our own protocol that others have opened.
+    /// Accepted connections of the native protocol.
     pub native_connections: usize,
     /// Connections that speak HTTP.
     pub http_connections: usize,
@@ -154,50 +151,50 @@ pub struct Net {
     mio_events: Events,
     waker: Arc<mio::Waker>,
     listeners: Vec<Listener>,
-    /// A slot without a connection is kept for one whose address is being looked up.
+    /// A slot with `None` is reserved for a dial that waits for name resolution.
     conns: Slab<(ConnId, Option<Conn>)>,
     names: Names,
-    /// Dials that wait for the address behind a name.
+    /// Dials that wait for name resolution.
     nameless: Vec<Nameless>,
     /// Connections ever opened: the generation in their ids.
     serial: u64,
-    /// Of connections of our own protocol that others open.
+    /// Limits and counts of accepted native connections.
     places: Places,
     room: Room,
-    /// Connections that speak HTTP; they have no places.
+    /// Number of HTTP connections, which are limited separately.
     webs: usize,
     webs_max: usize,
-    /// Bytes that they hold together.
+    /// Bytes buffered by all HTTP connections.
     web_bytes: usize,
-    /// When they are next looked at for those whose time is up.
+    /// When to next check HTTP connections for timeouts.
     web_sweep_at: Instant,
     received_bytes: u64,
     sent_bytes: u64,
     identity: Option<Identity>,
-    /// Connections that may have something to read, but for those of clients.
+    /// Non-client connections that may be readable.
     ready: Vec<ConnId>,
-    /// Those of clients, in the order in which it is their turn.
+    /// Client connections that may be readable, in round-robin order.
     clients: VecDeque<ConnId>,
-    /// Requests that they may bring in one turn.
+    /// Maximum client requests to read per turn.
     expected: usize,
     /// Connections that have something to write.
     dirty: Vec<ConnId>,
     /// Connections that end with the next flush.
     closing: Vec<ConnId>,
-    /// When openings must be done, soonest first: they all have the same time.
+    /// Handshake deadlines. All have the same timeout, so the earliest is first.
     openings: VecDeque<(Instant, ConnId)>,
     hello_timeout: Duration,
-    /// Happened outside of a poll; given out by the next one.
+    /// Events raised outside a poll, returned by the next one.
     pending: Vec<NetEvent>,
     scratch: Box<[u8]>,
     warnings: LogLimit,
 }
 
 impl Net {
-    /// No sockets yet.
+    /// Creates a poll without sockets.
     ///
     /// # Errors
-    /// The system has no poll to give.
+    /// The OS cannot create a poll.
     pub fn new() -> io::Result<Self> {
         let poll = Poll::new()?;
         let waker = Arc::new(mio::Waker::new(poll.registry(), WAKE)?);
@@ -239,16 +236,16 @@ impl Net {
         Arc::clone(&self.waker)
     }
 
-    /// Gives [`NetEvent::Woken`] whenever this source has something, too.
+    /// Raises [`NetEvent::Woken`] whenever `source` becomes readable.
     ///
     /// # Errors
-    /// The system refuses to watch it.
+    /// The source cannot be registered.
     pub fn watch(&mut self, source: &mut impl Source) -> io::Result<()> {
         self.poll.registry().register(source, WATCHED, Interest::READABLE)
     }
 
-    /// Takes no more connections than leave files enough to be opened: a process that has none left cannot
-    /// write.
+    /// Fits the connection limits to the open-file limit. Some descriptors are held back, because a process without any
+    /// cannot write to disk.
     pub fn fit(&mut self, open_files_max: u64) {
         let free = usize::try_from(open_files_max.saturating_sub(OPEN_FILES_RESERVE)).unwrap_or(usize::MAX);
         self.webs_max = (free / 4).clamp(places::LEAST, HTTP_CONNECTIONS_MAX);
@@ -266,7 +263,7 @@ impl Net {
     /// Listens; port 0 lets the kernel choose. Returns the address bound.
     ///
     /// # Errors
-    /// The address is taken or not ours.
+    /// The address is in use or not local.
     pub fn listen(&mut self, addr: SocketAddr) -> io::Result<SocketAddr> {
         self.listen_for(addr, Speaks::Frames)
     }
@@ -274,7 +271,7 @@ impl Net {
     /// Listens for HTTP; port 0 lets the kernel choose. Returns the address bound.
     ///
     /// # Errors
-    /// The address is taken or not ours.
+    /// The address is in use or not local.
     pub fn listen_http(&mut self, addr: SocketAddr) -> io::Result<SocketAddr> {
         self.listen_for(addr, Speaks::Http)
     }
@@ -296,7 +293,7 @@ impl Net {
         self.send_with(conn, (message.kind(), request), |out| message.encode(out))
     }
 
-    /// The same with a message whose body is there already, for one that has several receivers.
+    /// Like [`send`](Self::send) with an encoded body, for a message with several receivers.
     pub fn send_body(&mut self, conn: ConnId, (kind, request): (u8, RequestId), body: &Writer) -> bool {
         self.send_with(conn, (kind, request), |out| out.append(body))
     }
@@ -316,13 +313,13 @@ impl Net {
         true
     }
 
-    /// Closes a connection after what is queued has been tried once. No event is given for it.
+    /// Closes a connection after one attempt to write its queue. Raises no event.
     pub fn close(&mut self, conn: ConnId) {
         self.pending.retain(|event| event.conn() != Some(conn));
         let Some(found) = lookup(&mut self.conns, conn) else { return drop(self.give_up_name(conn)) };
         if !matches!(found.phase, Phase::Closing) {
             if !found.may_write() || matches!(found.phase, Phase::Web(_)) {
-                // Never connected: what is queued has nowhere to go.
+                // Not connected, or HTTP: drop the queued bytes.
                 self.remove(conn);
                 return;
             }
@@ -333,8 +330,7 @@ impl Net {
         }
     }
 
-    /// Closes a connection whose other side broke the protocol, with one line in the log (unless
-    /// there were many just now, or this goes on and on). No event is given for it.
+    /// Closes a connection for a protocol violation and logs a rate-limited warning. Raises no event.
     pub fn reject(&mut self, conn: ConnId, why: &dyn Display) {
         self.warn_closed(conn, why);
         self.close(conn);
@@ -346,7 +342,7 @@ impl Net {
         }
     }
 
-    /// What goes over the sockets.
+    /// Current socket metrics.
     #[must_use]
     pub fn traffic(&self) -> Traffic {
         Traffic {
@@ -376,8 +372,7 @@ impl Net {
         self.find(conn).map(|found| found.peer)
     }
 
-    /// Waits until something happens or the timeout is over, and appends what happened. May
-    /// return early with nothing.
+    /// Waits for events or the timeout, and appends the events. May return early with none.
     ///
     /// # Errors
     /// The poll itself failed.
@@ -389,8 +384,8 @@ impl Net {
         events.append(&mut self.pending);
         let mut polled = self.poll.poll(&mut self.mio_events, timeout);
         if polled.as_ref().is_err_and(|error| error.kind() == ErrorKind::Interrupted) {
-            // A stopped process that goes on is told so, and not what has come meanwhile: that must be known before
-            // it looks at its deadlines.
+            // A process resumed after SIGSTOP gets EINTR instead of its events. It must see those before it checks its
+            // deadlines.
             polled = self.poll.poll(&mut self.mio_events, Some(Duration::ZERO));
         }
         match polled {
@@ -405,7 +400,7 @@ impl Net {
         for conn in ready.drain(..) {
             self.take_turn(conn, &mut Budget::of_one_turn(), events);
         }
-        // Its memory serves the next turn; what is left to read comes first there.
+        // Reuse the allocation. Connections with unread data come first in the next turn.
         ready.append(&mut self.ready);
         self.ready = ready;
         self.hear_clients(events);
@@ -415,12 +410,12 @@ impl Net {
         Ok(())
     }
 
-    /// Clients may bring so many requests in a turn from now on; with 0 they are not read.
+    /// Sets the maximum client requests to read per turn. With 0, clients are not read.
     pub fn expect(&mut self, requests: usize) {
         self.expected = requests;
     }
 
-    /// Writes what is queued: one write per socket that has something to say.
+    /// Writes queued bytes, with one write per socket.
     pub fn flush(&mut self) {
         let mut dirty = std::mem::take(&mut self.dirty);
         for conn in dirty.drain(..) {
@@ -437,8 +432,8 @@ impl Net {
         }
     }
 
-    /// Writes what is queued on connections that we dialed: questions, on which others can work while this
-    /// process is at its disk. Answers are on other connections, and leave with [`flush`](Self::flush).
+    /// Flushes only dialed connections, which carry requests, so that peers can work while this process writes to disk.
+    /// Replies travel on accepted connections and leave with [`flush`](Self::flush).
     pub fn flush_questions(&mut self) {
         let mut dirty = std::mem::take(&mut self.dirty);
         dirty.retain(|&conn| {
@@ -452,7 +447,7 @@ impl Net {
         self.dirty = dirty;
     }
 
-    /// How soon the poll must come back of itself; `None` if it need not.
+    /// The longest the poll may block; `None` for no limit.
     fn due(&mut self) -> Option<Duration> {
         let is_wanted = self.expected > 0 && !self.clients.is_empty();
         let is_idle = self.ready.is_empty() && !is_wanted && self.pending.is_empty();
@@ -479,7 +474,7 @@ impl Net {
         !self.ready.is_empty() || !self.clients.is_empty()
     }
 
-    /// Notes what the system says is ready.
+    /// Records the poll's readiness events.
     fn take_readiness(&mut self, events: &mut Vec<NetEvent>) {
         let readiness = std::mem::replace(&mut self.mio_events, Events::with_capacity(0));
         let mut woken = false;
@@ -518,8 +513,7 @@ impl Net {
         }
     }
 
-    /// Reads clients' connections, one after the other, as far as they may bring new work in one turn.
-    /// The next turn goes on where this one stops.
+    /// Reads clients round-robin until their shared budget is spent. The next turn resumes where this one stops.
     fn hear_clients(&mut self, events: &mut Vec<NetEvent>) {
         let mut budget = Budget::of_clients(self.expected);
         for _ in 0..self.clients.len() {
@@ -575,7 +569,7 @@ impl Net {
         }
     }
 
-    /// Writes one connection's queue. One that fails is told of with the next poll.
+    /// Writes one connection's queue. A failure is reported by the next poll.
     fn write(&mut self, conn: ConnId) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         if !found.may_write() {
@@ -595,7 +589,7 @@ impl Net {
             self.lose(conn, error.to_string(), &mut events);
             self.pending = events;
         } else if !could_read && self.find(conn).is_some_and(Conn::may_read) {
-            // Its replies have drained: whatever waited in the socket or the decoder goes on.
+            // Its replies have drained: resume with the requests in the socket or decoder.
             self.mark_ready(conn);
         }
         self.weigh_unread(conn, written);
@@ -610,13 +604,13 @@ impl Net {
         self.poll.registry().reregister(&mut found.socket, token(conn), interest)
     }
 
-    /// Removes a connection that broke the protocol: one log line, and an event if it is known.
+    /// Removes a connection for a protocol violation, with a warning, and an event if the caller knows the connection.
     fn reject_and_tell(&mut self, conn: ConnId, why: &dyn Display, events: &mut Vec<NetEvent>) {
         self.warn_closed(conn, why);
         self.lose(conn, why.to_string(), events);
     }
 
-    /// Removes a connection that is gone, and tells of it if its owner knows it.
+    /// Removes a broken connection, with an event if the caller knows the connection.
     fn lose(&mut self, conn: ConnId, why: String, events: &mut Vec<NetEvent>) {
         if let Some(gone) = self.remove(conn)
             && gone.is_known()
@@ -636,7 +630,7 @@ impl Net {
         }
     }
 
-    /// Keeps a slot for a connection.
+    /// Reserves a slab slot for a connection.
     fn reserve(&mut self) -> io::Result<ConnId> {
         let slot = self.conns.vacant_key();
         if slot >> SLOT_BITS != 0 {
@@ -647,10 +641,10 @@ impl Net {
         Ok(id)
     }
 
-    /// Puts a connection into the slot that was kept for it.
+    /// Puts a connection into its reserved slot.
     fn install(&mut self, id: ConnId, mut conn: Conn) -> io::Result<()> {
         socket::tune(&conn.socket, conn.is_dialed);
-        // A dialed socket tells by being writable that it is connected.
+        // A dialed socket becomes writable once connected.
         conn.awaits_writable = conn.is_dialed;
         let interest = conn.interest();
         self.poll.registry().register(&mut conn.socket, token(id), interest)?;
@@ -666,7 +660,7 @@ impl Net {
     fn remove(&mut self, conn: ConnId) -> Option<Conn> {
         let _ = self.find(conn)?;
         let mut gone = self.conns.try_remove(slot(conn))?.1?;
-        // The system forgets a socket when it is closed; asking for it first is only tidy.
+        // Closing a socket deregisters it anyway, so failure is harmless.
         if let Err(error) = self.poll.registry().deregister(&mut gone.socket) {
             log::debug!("connection with {} could not be deregistered: {error}", gone.peer);
         }
@@ -688,7 +682,7 @@ impl Net {
         Some(gone)
     }
 
-    /// A connection that was in this phase will come no further.
+    /// Updates counts and address order for a connection that ends in `phase`.
     fn leave(&mut self, peer: SocketAddr, phase: &Phase) {
         match phase {
             Phase::Serving { role } => self.places.leave(*role),
@@ -736,7 +730,7 @@ impl Net {
     }
 }
 
-/// The connection of this id, and of no other that had or has its slot.
+/// Looks up a connection. A stale id finds nothing, even if its slot was reused.
 fn lookup(conns: &mut Slab<(ConnId, Option<Conn>)>, conn: ConnId) -> Option<&mut Conn> {
     conns.get_mut(slot(conn)).filter(|(id, _)| *id == conn)?.1.as_mut()
 }

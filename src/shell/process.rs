@@ -1,15 +1,14 @@
-//! What the system says of the process itself, for monitoring.
+//! Metrics and limits of this process, from the OS.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Files that a server may have open, if the system lets it: its connections of all kinds, and its
-/// segments.
+/// The open-file limit that a server requests, for its connections and segments.
 const OPEN_FILES_WANTED: u64 = 16_384;
 
-/// What Linux counts the time of processes in, whatever its own clock ticks.
+/// The unit of CPU times in `/proc`, independent of the kernel's tick rate.
 const TICK_US: u64 = 10_000;
 
-/// Time that the process has computed, in microseconds; 0 where the system does not say.
+/// CPU time in microseconds; 0 if unavailable.
 pub(super) fn cpu_us() -> u64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     // Behind the name, which may hold anything, user and system time are the 12th and 13th field.
@@ -17,34 +16,33 @@ pub(super) fn cpu_us() -> u64 {
     fields.skip(11).take(2).filter_map(|ticks| ticks.parse::<u64>().ok()).sum::<u64>() * TICK_US
 }
 
-/// Memory that the process has; 0 where the system does not say.
+/// Resident set size; 0 if unavailable.
 pub(super) fn resident_bytes() -> u64 {
     let kib = status("VmRSS:").and_then(|text| text.strip_suffix("kB")?.trim().parse::<u64>().ok());
     kib.unwrap_or(0) * 1024
 }
 
-/// Whether the process was started so that this signal does nothing to it, as `nohup` does with SIGHUP. To be
-/// asked before the signal is taken over.
+/// Whether the process inherited `signal` as ignored, like SIGHUP under `nohup`. Call this before installing a handler.
 pub(super) fn ignores(signal: i32) -> bool {
     let ignored = status("SigIgn:").and_then(|text| u64::from_str_radix(&text, 16).ok());
     // The lowest bit is signal 1.
     ignored.is_some_and(|signals| (signals << 1) >> signal & 1 == 1)
 }
 
-/// What Linux says of the process under this name.
+/// A field of `/proc/self/status`.
 fn status(name: &str) -> Option<String> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     status.lines().find_map(|line| line.strip_prefix(name)).map(|text| text.trim().to_owned())
 }
 
-/// Files and sockets that are open, and how many may be.
+/// The number of open descriptors, and their limit.
 pub(super) fn open_files() -> (u64, u64) {
     let open = std::fs::read_dir("/proc/self/fd").map_or(0, |entries| entries.count() as u64);
     (open, getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))
 }
 
-/// Many systems let a process have 1024 files open unless it asks for more, which a thousand connections
-/// use up. Returns how many may be open now.
+/// Raises the soft limit on open files, because a thousand connections exhaust the common default of 1024. Returns the
+/// new limit.
 pub(super) fn allow_open_files() -> u64 {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let wanted = maximum.map_or(OPEN_FILES_WANTED, |maximum| maximum.min(OPEN_FILES_WANTED));

@@ -1,10 +1,10 @@
-//! Chance, from the operating system: ids, and the jitter of retries.
+//! Randomness from the operating system: ids, and the jitter of retries.
 
 use std::fs::File;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io::{self, Read};
 
-/// A random 128-bit number, for an id that nobody else has; never 0, which means "not known".
+/// A random 128-bit unique id. Never 0, which means "unknown".
 ///
 /// # Errors
 /// The system has no random source to read.
@@ -14,15 +14,14 @@ pub fn id() -> io::Result<u128> {
     Ok(u128::from_le_bytes(bytes).max(1))
 }
 
-/// A number of milliseconds between half of `ms` and all of it, so that those who failed together
-/// do not try again together.
+/// A random delay between `ms / 2` and `ms`, so that callers that failed together do not retry together.
 #[must_use]
 pub fn jittered(ms: u64) -> u64 {
     let chance = RandomState::new().build_hasher().finish();
     ms - chance % (ms / 2 + 1)
 }
 
-/// The machine's boot as a number: the last half of its id; 0 where the system does not tell it.
+/// The low 64 bits of the kernel's boot id; 0 if unavailable.
 #[must_use]
 pub fn boot_id() -> u64 {
     let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();

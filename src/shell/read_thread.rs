@@ -1,13 +1,13 @@
-//! Reads from the disk, beside the loop and beside the log thread.
+//! Disk reads that block neither the event loop nor the log thread.
 //!
 //! ```text
 //! Value --in the page cache--> answered by the loop itself, without blocking
 //!   '-----else--> value readers ----------------> done, and the loop is woken
 //! Scan, Index --> one background reader, of low priority --^
 //! ```
-//! Values are what requests wait for: work in the background never sits in front of one. What
-//! cannot be read is an answer like any other ([`ReadFault`]); it never ends the process, for it
-//! says nothing about what was written. Reads are not checked here: who asked knows the checksum.
+//! Requests wait for values, so value reads never queue behind background work. A failed read
+//! is an ordinary result ([`ReadFault`]); it never ends the process, because it
+//! says nothing about what was written. Reads are not verified here: the caller knows the checksum.
 
 mod open_files;
 #[cfg(test)]
@@ -26,21 +26,21 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Threads that read values: a disk has several heads, or none and no need to wait for one.
+/// Number of threads that read values. Disks can serve several reads in parallel.
 const VALUE_READERS: usize = 4;
-/// How much the background reader stands back, as `nice` counts.
+/// The `nice` value of the background reader.
 const BACKGROUND_NICE: i32 = 10;
-/// How long a disk that fails to read is left alone.
+/// Delay before retrying a read after an I/O error.
 const SECOND_TRY_AFTER: Duration = Duration::from_millis(100);
 
-/// The loop's end of the readers.
+/// The event loop's handle to the reader threads.
 #[derive(Debug)]
 pub(crate) struct Readers {
     open_files: Arc<OpenFiles>,
     values: Arc<Queue>,
     background: Arc<Queue>,
     done: Receiver<ReadDone>,
-    /// Whether the file system can say what it has in memory.
+    /// Whether the file system supports non-blocking reads (`RWF_NOWAIT`).
     can_read_at_once: bool,
 }
 
@@ -76,7 +76,7 @@ impl Readers {
         let run = move || {
             prepare();
             while let Some(request) = queue.pop() {
-                // A loop that is gone needs no telling.
+                // Fails only if the event loop has exited.
                 let _ = news.send(carry_out(&open_files, &mut files, &request));
                 if let Err(error) = waker.wake() {
                     log::error!("the loop cannot be woken: {error}");
@@ -87,7 +87,7 @@ impl Readers {
         Ok(())
     }
 
-    /// Asks for a read. What needs no waiting is answered here and now.
+    /// Submits a read. Returns the result directly on a page cache hit or a full queue.
     pub(crate) fn submit(&mut self, request: ReadRequest) -> Option<ReadDone> {
         let queue = match &request {
             ReadRequest::Value(stretch) => match self.read_at_once(stretch) {
@@ -96,16 +96,16 @@ impl Readers {
             },
             ReadRequest::Scan(_) | ReadRequest::Scrub(_) | ReadRequest::Index { .. } => &self.background,
         };
-        // Who asks has its own cap, mostly below this one.
+        // Callers have their own caps, usually below the queue's.
         queue.push(request).map(|request| ReadDone { id: id_of(&request), result: Err(ReadFault::Busy) })
     }
 
-    /// Appends what has been read since this was last asked.
+    /// Passes each read completed since the last call to `each`.
     pub(crate) fn take_done(&self, mut each: impl FnMut(ReadDone)) {
         self.done.try_iter().for_each(&mut each);
     }
 
-    /// Lets go of files that are about to be removed: an open one would keep its space.
+    /// Closes files that are about to be removed, because an open file keeps its disk space.
     pub(crate) fn forget(&self, files: &[FileName]) {
         for file in files {
             if let FileName::Segment(segment) = file {
@@ -114,7 +114,7 @@ impl Readers {
         }
     }
 
-    /// All of a stretch, if it is in memory. It never waits for the disk, not even to open a file.
+    /// Reads a range if all of it is in the page cache. Never blocks, not even to open a file.
     fn read_at_once(&mut self, stretch: &Stretch) -> Option<Bytes> {
         let length = usize::try_from(stretch.length).ok()?;
         if !self.can_read_at_once || length > READ_AT_ONCE_BYTES_MAX {
@@ -125,7 +125,7 @@ impl Readers {
         let flags = ReadWriteFlags::NOWAIT;
         match rustix::io::preadv2(&*file, &mut [IoSliceMut::new(&mut bytes)], stretch.offset()?, flags) {
             Ok(count) if count == length => Some(bytes.into()),
-            // Where the file ends, or what it is, is for a reader to find out.
+            // Leave short reads to a reader thread, which finds the cause.
             Ok(_) => None,
             Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => {
                 log::debug!("the file system cannot read without waiting: every read is handed over");
@@ -138,14 +138,14 @@ impl Readers {
 }
 
 impl Drop for Readers {
-    /// The threads end by themselves: one that hangs in a read must not keep the process.
+    /// Does not join the threads: one that hangs in a read must not block exit.
     fn drop(&mut self) {
         self.values.close();
         self.background.close();
     }
 }
 
-/// Makes this thread give way to the others, with the processor and with the disk.
+/// Lowers this thread's CPU and I/O priority.
 fn stand_back() {
     if let Err(error) = rustix::process::nice(BACKGROUND_NICE) {
         log::debug!("the background reader keeps its priority: {error}");
@@ -176,8 +176,7 @@ fn carry_out(open_files: &OpenFiles, files: &mut Files, request: &ReadRequest) -
     ReadDone { id: id_of(request), result }
 }
 
-/// A disk that is being reached by another way fails just like one that has lost something: the second try
-/// tells.
+/// Retries once on EIO, which a path failover causes just as lost data does.
 fn read_twice(file: &File, offset: u64, length: usize) -> io::Result<Bytes> {
     match read(file, offset, length) {
         Err(error) if Errno::from_io_error(&error) == Some(Errno::IO) => {
@@ -188,7 +187,7 @@ fn read_twice(file: &File, offset: u64, length: usize) -> io::Result<Bytes> {
     }
 }
 
-/// What is to be read, in order.
+/// A bounded FIFO queue of reads.
 #[derive(Debug)]
 struct Queue {
     inbox: Mutex<Inbox>,
@@ -207,7 +206,7 @@ impl Queue {
         Self { inbox: Mutex::default(), bell: Condvar::new(), max }
     }
 
-    /// Nobody panics while holding it, and if somebody did it would still be whole.
+    /// Locks the inbox. Poisoning is ignored, because a panic cannot leave the inbox inconsistent.
     fn inbox(&self) -> MutexGuard<'_, Inbox> {
         self.inbox.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -224,7 +223,7 @@ impl Queue {
         None
     }
 
-    /// The next request, waited for; none once the queue is closed.
+    /// Waits for the next request. Returns `None` once the queue is closed.
     fn pop(&self) -> Option<ReadRequest> {
         let idle = |inbox: &mut Inbox| inbox.requests.is_empty() && !inbox.closed;
         let mut inbox = self.bell.wait_while(self.inbox(), idle).unwrap_or_else(PoisonError::into_inner);

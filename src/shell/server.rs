@@ -1,16 +1,16 @@
-//! What the loops of the two servers stand on: the poll, the disk, the clock and the signals.
+//! The base of both servers' event loops: the poll, the disk, the clock and the signals.
 //!
 //! One turn of either loop:
 //! ```text
 //! wait      poll until something happens or a deadline passes; collect it in a `Turn`
-//! handle    inputs of the machine, its outputs carried out in order; questions to other nodes
+//! handle    inputs of the machine, its outputs carried out in order; requests to other nodes
 //!           leave; then the turn's records go to the disk as one request
-//! end_turn  one write per socket that has something to say
+//! end_turn  one write per socket with queued bytes
 //! ```
-//! What the log thread reports wakes the poll, so acknowledgements leave with the turn in which
-//! their sync was heard of.
+//! The log thread's events wake the poll, so acknowledgements leave with the turn in which
+//! their sync was reported.
 
-#![allow(clippy::print_stdout, clippy::print_stderr)] // Ready lines and the last words of a process.
+#![allow(clippy::print_stdout, clippy::print_stderr)] // Prints ready lines and fatal errors.
 
 use super::clock::Clock;
 use super::files::Files;
@@ -28,17 +28,17 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// How long a process that was told to stop may take to finish what is in hand.
+/// Time allowed at shutdown for work in flight.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
-/// How long the last replies of a process may take to leave.
+/// Time allowed at shutdown for sending the last replies.
 const DRAIN_WITHIN: Duration = Duration::from_millis(500);
-/// How often the loop says how it is doing, at debug level.
+/// Interval between the loop's statistics lines, at debug level.
 const METER_EVERY: Duration = Duration::from_secs(10);
-/// A turn that took so long has kept everybody waiting.
+/// A turn longer than this counts as a stall.
 const STALL_US: u64 = 100_000;
-/// By then it has read what had come before, unless that was very much.
+/// Time in which the loop normally reads the backlog of a stall.
 const CATCH_UP: Duration = Duration::from_millis(500);
-/// How often that is said at most.
+/// Minimum interval between stall warnings.
 const STALL_TOLD_EVERY: Duration = Duration::from_secs(1);
 
 /// Poll, disk, clock and signals of one process.
@@ -47,29 +47,30 @@ pub(super) struct Server {
     log: LogThread,
     clock: Clock,
     signals: StopSignals,
-    /// Set by the first signal.
+    /// The shutdown deadline, set by the first signal.
     stop_by: Option<Instant>,
     meter: Meter,
     lag: Lag,
     started: WallMs,
 }
 
-/// What happened in one wait.
+/// The events of one turn.
 #[derive(Default)]
 pub(super) struct Turn {
     pub(super) now: Now,
     pub(super) net: Vec<NetEvent>,
     pub(super) disk: Vec<DiskEvent>,
-    /// So long may what was found have waited for this process, which stood still; 0 if it did not.
+    /// Upper bound, in microseconds, on how long this turn's events waited because the process was stalled; otherwise
+    /// 0.
     pub(super) lag_us: u64,
-    /// The operator has just asked for the end.
+    /// A stop signal has just arrived.
     pub(super) stop: bool,
-    /// The time given for that is over.
+    /// The shutdown deadline has passed.
     pub(super) is_overdue: bool,
 }
 
 impl Server {
-    /// Hands the directory to its thread and takes the signals over.
+    /// Starts the log thread on `files` and installs the signal handlers.
     pub(super) fn start(mut net: Net, files: Files) -> Result<Self, String> {
         let log = LogThread::start(files, net.waker())
             .map_err(|error| format!("cannot start the log thread: {error}"))?;
@@ -87,8 +88,7 @@ impl Server {
         self.clock.now()
     }
 
-    /// Waits until something happens or the deadline passes, and puts it into `turn`. `now` is when
-    /// the turn before ended.
+    /// Waits for events or the deadline, and fills `turn`. `now` is when the previous turn ended.
     pub(super) fn wait(
         &mut self,
         turn: &mut Turn,
@@ -115,7 +115,7 @@ impl Server {
         Ok(())
     }
 
-    /// The end is near: what is in hand is finished, and has so much time for it.
+    /// Starts the shutdown deadline for work in flight.
     pub(super) fn end_soon(&mut self, now: Instant) {
         if self.stop_by.is_none() {
             log::info!("stopping: finishing what is in hand");
@@ -123,7 +123,7 @@ impl Server {
         }
     }
 
-    /// How the process is.
+    /// The process's metrics.
     pub(super) fn figures(&mut self) -> ProcessFigures {
         let (open_files, open_files_max) = process::open_files();
         let traffic = self.net.traffic();
@@ -151,20 +151,19 @@ impl Server {
         self.log.submit(request)
     }
 
-    /// What the disk has done since this was last asked: what was submitted may have been written
-    /// there and then.
+    /// Disk events since the last call. A request just submitted may have been written inline.
     pub(super) fn disk_events(&self) -> Result<Vec<DiskEvent>, String> {
         let mut events = Vec::new();
         self.log.take_events(&mut events)?;
         Ok(events)
     }
 
-    /// Whether the disk has failed: what was not synced may be gone.
+    /// Whether the disk has failed, so that unsynced data may be lost.
     pub(super) fn has_lost_disk(&self) -> bool {
         self.log.has_failed()
     }
 
-    /// Sends out what the turn has produced. Returns when that was done.
+    /// Flushes the sockets. Returns the time at which the turn ended.
     pub(super) fn end_turn(&mut self) -> Instant {
         self.net.flush();
         let now = self.clock.now().mono;
@@ -175,7 +174,7 @@ impl Server {
         now
     }
 
-    /// Lets the last replies leave, and makes everything written durable.
+    /// Sends the last replies and syncs everything written.
     pub(super) fn finish(mut self) -> Result<(), String> {
         let until = self.clock.now().mono.after(DRAIN_WITHIN);
         while self.net.has_queued() && self.clock.now().mono < until {
@@ -187,12 +186,12 @@ impl Server {
     }
 }
 
-/// How long this process stood still, for as long as it may find what has come meanwhile. Most requests tell
-/// when they were sent, by a clock; this is for those that do not.
+/// The length of a recent stall, kept while its backlog may still be unread. It bounds the age of requests that, unlike
+/// most, carry no send time.
 #[derive(Default)]
 struct Lag {
     until: Instant,
-    /// It counts no longer than that, however slowly the loop goes on.
+    /// Upper bound on `until`, however slowly the loop runs.
     at_last: Instant,
     us: u64,
 }
@@ -203,7 +202,7 @@ impl Lag {
             (self.us, self.until) = (us, now.after(CATCH_UP));
             self.at_last = self.until.after(Duration::from_micros(us));
         } else {
-            // That was no time to catch up in.
+            // A further stall does not count as catch-up time.
             self.until = self.until.after(Duration::from_micros(us)).min(self.at_last);
         }
     }
@@ -223,13 +222,13 @@ struct Meter {
     slowest_us: u64,
     /// Turns that took over a millisecond.
     over_1_ms: u64,
-    /// Turns that took over [`STALL_US`], since the start, and how many of them have been told.
+    /// Turns that took over [`STALL_US`], since the start, and how many of them have been logged.
     stalls: u64,
     stalls_told: u64,
     stall_told: Option<Instant>,
-    /// What happened on sockets and on the disk, since the start.
+    /// Socket and disk events since the start.
     events: u64,
-    /// Of all turns since the start.
+    /// Durations of all turns since the start.
     turn_times: Histogram,
 }
 
@@ -266,7 +265,7 @@ impl Meter {
         took_us
     }
 
-    /// One turn took too long. Returns whether that was told.
+    /// Counts a stall. Returns whether it was logged.
     fn stalled(&mut self, now: Instant, took_us: u64) -> bool {
         self.stalls += 1;
         if self.stall_told.is_some_and(|told| now < told.after(STALL_TOLD_EVERY)) {
@@ -285,7 +284,7 @@ impl Meter {
     }
 }
 
-/// A poll that listens, and the address bound.
+/// Creates a [`Net`] that listens on `addr`, and returns it with the bound address.
 pub(super) fn listen(addr: SocketAddr) -> Result<(Net, SocketAddr), String> {
     let mut net = Net::new().map_err(|error| format!("cannot poll sockets: {error}"))?;
     let bound = net.listen(addr).map_err(|error| {
@@ -305,7 +304,7 @@ pub(super) fn init_logging() {
     }
 }
 
-/// Prints a line for whoever started the process. A closed stdout is no reason to stop.
+/// Prints a status line on stdout. A closed stdout is not fatal.
 pub(super) fn announce(line: &dyn Display) {
     let mut out = std::io::stdout().lock();
     if let Err(error) = writeln!(out, "{line}").and_then(|()| out.flush()) {
@@ -313,7 +312,7 @@ pub(super) fn announce(line: &dyn Display) {
     }
 }
 
-/// The exit code of a process, with its last words.
+/// Prints the error, if any, and returns the exit code.
 pub(super) fn exit(name: &str, outcome: Result<(), String>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -354,7 +353,7 @@ mod tests {
             let before = meter.stalls_told;
             meter.end(now);
             told += u64::from(meter.stalls_told > before);
-            // One that is not slow.
+            // A turn just below the stall threshold.
             meter.begin(now);
             meter.end(now.after(Duration::from_millis(99)));
         }

@@ -1,6 +1,6 @@
-//! The operator's wish that the process end: SIGTERM, SIGINT or SIGHUP.
+//! Stop signals: SIGTERM, SIGINT and SIGHUP.
 //!
-//! SIGHUP says that the terminal is gone, and is none to a server that was started with `nohup`.
+//! SIGHUP means that the terminal has closed. A server started with `nohup` ignores it.
 
 use super::net::Net;
 use super::process;
@@ -12,23 +12,23 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 const STOP_SIGNALS: [i32; 3] = [SIGTERM, SIGINT, SIGHUP];
-/// Exit code of a process that was told twice: as a shell reports an interrupt.
+/// Exit code after a second signal, as a shell reports an interrupt.
 const ENDED_AT_ONCE: i32 = 130;
 
-/// Raised by the first signal, and never lowered.
+/// Set by the first signal and never cleared.
 static HAS_COME: OnceLock<Arc<AtomicBool>> = OnceLock::new();
 
 /// Wakes the loop at the first signal. A second one ends the process at once, even if the loop
-/// stands still, unless it is SIGHUP: when a terminal closes, the shell and the system may both send one.
+/// is stalled, unless it is SIGHUP: when a terminal closes, the shell and the system may both send one.
 pub(crate) struct StopSignals {
     signals: Signals,
     has_told: bool,
-    /// One came before these were installed: while a storage node's process was beginning anew.
+    /// A signal arrived before installation, while a storage node was restarting in-process.
     came_before: bool,
 }
 
 impl StopSignals {
-    /// Takes the signals over and wakes this poll with them, also if one has come already.
+    /// Installs handlers that wake `net`'s poll. Wakes it immediately if a signal has already arrived.
     pub(crate) fn install(net: &mut Net) -> io::Result<Self> {
         let is_meant = |signal: &i32| *signal != SIGHUP || !process::ignores(SIGHUP);
         let stop_signals: Vec<i32> = STOP_SIGNALS.into_iter().filter(is_meant).collect();
@@ -48,7 +48,7 @@ impl StopSignals {
         Ok(Self { signals, has_told: false, came_before })
     }
 
-    /// Whether one has come since this was last asked. SIGHUP is never a second one.
+    /// Whether a signal has arrived since the last call. SIGHUP counts only as the first signal.
     pub(crate) fn take(&mut self) -> bool {
         let has_told = self.has_told;
         let is_told = self.signals.pending().any(|signal| signal != SIGHUP || !has_told)
@@ -58,11 +58,11 @@ impl StopSignals {
     }
 }
 
-/// Has the second signal end the process at once. Returns the flag that the first one raises.
+/// Makes a second signal exit immediately. Returns the flag that the first one sets.
 fn watch_for_second(stop_signals: &[i32]) -> io::Result<Arc<AtomicBool>> {
     let has_come = Arc::new(AtomicBool::new(false));
     for &signal in stop_signals {
-        // In this order: the first signal finds the flag down, and raises it.
+        // Order matters: the first signal must test the flag before setting it.
         if signal != SIGHUP {
             flag::register_conditional_shutdown(signal, ENDED_AT_ONCE, Arc::clone(&has_come))?;
         }

@@ -1,9 +1,8 @@
 //! The storage node's process: its loop around [`Node`].
 //!
-//! Events of the sockets and of the disk become inputs; outputs become messages, links and disk
-//! requests, in the order given. What is asked on a connection depends on what it was opened
-//! for: clients and peers ask on connections they dialed, peers and the manager answer on those
-//! that we dialed (`links`).
+//! Socket and disk events become inputs. Outputs become messages, links and disk requests, in order. Accepted
+//! connections carry requests from clients and peers. Dialed connections (`links`) carry replies from peers and
+//! messages from the manager.
 
 mod first;
 mod inspect;
@@ -41,17 +40,16 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// A turn that took no longer has kept nobody waiting.
+/// A turn shorter than this has not delayed any request noticeably.
 const CALM_TURN_US: u64 = 5000;
 
-/// How long threads of a process that begins anew may take to let go of its directory.
+/// How long an in-process restart waits for the old threads to release the directory lock.
 const LET_GO_WITHIN: Duration = Duration::from_secs(5);
 
 /// The program's name, as in its messages and ready lines.
 pub const NAME: &str = "gtstore-storage";
 
-/// Runs a storage node until it is told to stop, or looks at a data directory; `args` are those
-/// after the program's name.
+/// Runs a storage node until it is stopped, or inspects a data directory. `args` excludes the program's name.
 #[must_use]
 pub fn main(args: &[String]) -> ExitCode {
     let settings = match Settings::from_args(args) {
@@ -65,7 +63,7 @@ pub fn main(args: &[String]) -> ExitCode {
     exit(NAME, run(settings))
 }
 
-/// Runs until the process is to end. One that finds its node taken begins anew, at the same addresses.
+/// Runs until shutdown. If another process has this node's identity, restarts in-process at the same addresses.
 fn run(mut settings: Settings) -> Result<(), String> {
     let mut taken = None;
     loop {
@@ -79,41 +77,41 @@ fn run(mut settings: Settings) -> Result<(), String> {
     }
 }
 
-/// Why a process does not go on.
+/// Why the event loop ended.
 enum End {
-    /// It was told to stop, or has left.
+    /// The node was stopped or has left the cluster.
     Stopped,
-    /// Another process is the node that its directory names.
+    /// Another process runs with this directory's node identity.
     Taken(Taken),
 }
 
 /// The running process.
 struct Process {
     server: Server,
-    /// The directory, for a last word should the disk fail.
+    /// The data directory, to record possible loss of unsynced writes if the disk fails.
     files: Files,
     readers: Readers,
     node: Node,
-    /// Where others reach us, and where we listen.
+    /// The advertised address.
     addr: String,
     bound: SocketAddr,
-    /// Whether it has been announced that the node is a member and serves.
+    /// Whether the ready line has been printed.
     is_announced: bool,
     /// Connections that others dialed.
     askers: AHashMap<ConnId, Asker>,
     /// Connections that we dial.
     links: Links,
-    /// All other connections.
+    /// The HTTP gateway, which owns all other connections.
     web: Option<Web>,
-    /// What the node is told next, all from the sockets.
+    /// The next batch of inputs from the sockets.
     group: Vec<Input>,
-    /// What it has not been told yet.
+    /// Other inputs not yet passed to the node.
     inputs: VecDeque<Input>,
     outputs: Vec<Output>,
     end: Option<End>,
 }
 
-/// Who is on a connection that was dialed to us.
+/// The kind of peer on an accepted connection.
 #[derive(Clone, Copy)]
 enum Asker {
     Client,
@@ -121,7 +119,7 @@ enum Asker {
 }
 
 impl Process {
-    /// `taken`: why this process begins anew, if it does.
+    /// `taken` is the identity conflict that caused an in-process restart, if any.
     fn start(settings: &Settings, taken: Option<Taken>) -> Result<Self, String> {
         let (mut net, bound) = listen(settings.listen)?;
         let addr = settings.advertised(bound);
@@ -195,7 +193,7 @@ impl Process {
     fn run(mut self) -> Result<End, String> {
         let served = self.serve();
         let Self { server, mut files, mut node, end, .. } = self;
-        // Where all went well until then, what fails is the last sync, in `finish`.
+        // If serving succeeded, a failure can only come from the final sync in `finish`.
         let may_lack_sync = served.is_ok() || server.has_lost_disk();
         let finished = served.and_then(|()| server.finish());
         if let Err(text) = finished {
@@ -239,12 +237,12 @@ impl Process {
         Ok(())
     }
 
-    /// Tells the node what came on the sockets, in groups that it may look ahead in.
+    /// Passes network events to the node, in batches so that it can prefetch.
     fn hear(&mut self, now: Now, mut events: impl ExactSizeIterator<Item = NetEvent>) -> Result<(), String> {
         let mut group = std::mem::take(&mut self.group);
         while events.len() > 0 {
             for event in events.by_ref().take(GROUP) {
-                // Not by way of an iterator: inputs are large, and each step of one copies them.
+                // No iterator chain: inputs are large, and each adapter would copy them.
                 if let Some(input) = self.input(now, event) {
                     group.push(input);
                 }
@@ -263,9 +261,8 @@ impl Process {
         self.node.deadline().into_iter().chain(self.links.due()).chain(web).min()
     }
 
-    /// Tells the node all that has happened, and that this was all. A deadline counts as passed
-    /// only once everything that had arrived by then was heard: a process that was stopped for a
-    /// while must not take the answers waiting in its sockets for missing ones.
+    /// Passes all queued inputs to the node, then ends its turn. Deadlines are checked only after the inputs, so that a
+    /// process that was paused does not time out replies that are waiting in its sockets.
     fn tell_node(&mut self, now: Now) -> Result<(), String> {
         loop {
             self.take_questions();
@@ -279,8 +276,8 @@ impl Process {
             let took_us = self.server.now().mono.micros_since(now.mono);
             let is_calm = took_us < CALM_TURN_US && !self.server.net.has_unread();
             self.handle(now, Input::TurnEnd { is_calm })?;
-            // Carrying outputs out may have ended a link, written a record or read a value at once,
-            // which is news of this very turn.
+            // Executing outputs may have closed a link or completed a write or read inline. Those inputs belong to this
+            // turn.
             self.take_questions();
             if self.inputs.is_empty() {
                 return Ok(());
@@ -288,14 +285,14 @@ impl Process {
         }
     }
 
-    /// What the gateway asks is asked as any client's questions are.
+    /// Queues the gateway's requests as client requests.
     fn take_questions(&mut self) {
         let questions = self.web.iter_mut().flat_map(Web::questions);
         let input = |(request, message)| Input::Client { conn: gateway::OWN, request, message };
         self.inputs.extend(questions.map(input));
     }
 
-    /// Gives the node one input and carries out what it asks for, in order.
+    /// Feeds the node one input and executes its outputs in order.
     fn handle(&mut self, now: Now, input: Input) -> Result<(), String> {
         if let Input::Client { conn, request, message: ClientRequest::Process } = input {
             let (manager, manager_trouble) = self.links.manager();
@@ -314,22 +311,22 @@ impl Process {
         Ok(())
     }
 
-    /// Answers a client, or the gateway in here.
+    /// Replies to a client or to the in-process gateway.
     fn reply(&mut self, now: Now, conn: ConnId, request: RequestId, message: &ClientReply) {
         let net = &mut self.server.net;
         match &mut self.web {
             Some(web) if conn == gateway::OWN => web.told(net, now, request, message.clone()),
-            // A connection that is gone is no error.
+            // A closed connection is not an error.
             Some(_) | None => drop(net.send(conn, request, message)),
         }
     }
 
-    /// By reference: outputs are large, and most are only to be put into bytes.
+    /// Executes an output. Takes a reference, because outputs are large and most are only encoded.
     fn carry_out(&mut self, now: Now, output: &Output) -> Result<(), String> {
         let (net, links) = (&mut self.server.net, &mut self.links);
         match output {
             Output::Reply { conn, request, message } => self.reply(now, *conn, *request, message),
-            // A connection that is gone is no error.
+            // A closed connection is not an error.
             Output::PeerReply { conn, request, message } => drop(net.send(*conn, *request, message)),
             Output::Peer { to, lane, request, message } => {
                 self.inputs.extend(links.ask(net, now.mono, (*to, *lane), (*request, message)));
@@ -366,7 +363,7 @@ impl Process {
         Ok(())
     }
 
-    /// Answers Hellos as who the node is, once it is a member: before that it has no name to give.
+    /// Starts answering handshakes once the node has joined and has an id.
     fn introduce(&mut self) {
         let us = self.node.identity();
         let node = own_id(us);
@@ -382,7 +379,7 @@ impl Process {
         }
     }
 
-    /// What something on the sockets means to the node.
+    /// Translates a network event into an input for the node.
     fn input(&mut self, now: Now, event: NetEvent) -> Option<Input> {
         let net = &mut self.server.net;
         match event {
@@ -395,7 +392,7 @@ impl Process {
                 self.links.lost(conn, now.mono, &why)
             }
             NetEvent::Closed { conn, .. } if self.askers.remove(&conn).is_some() => None,
-            // The disk and the signals are looked at in every turn.
+            // The disk and the signals are checked in every turn.
             NetEvent::Woken => None,
             event @ (NetEvent::Connected { .. }
             | NetEvent::Welcomed { .. }
@@ -404,8 +401,7 @@ impl Process {
         }
     }
 
-    /// Something on a connection that is neither a link nor a client's or peer's: the gateway's, or one
-    /// that was closed earlier in this turn.
+    /// Passes on an event for an unknown connection: the gateway's, or one closed earlier in this turn.
     fn web_hears(&mut self, now: Now, event: NetEvent) -> Option<Input> {
         if let Some(web) = &mut self.web {
             web.hear(&mut self.server.net, now, event);
@@ -426,7 +422,7 @@ impl Process {
         Some(Input::Opened { conn, sent_us: hello.sent_us })
     }
 
-    /// A frame, by what its connection was opened for. One that makes no sense ends it.
+    /// Decodes a frame according to its connection's role. An invalid frame closes the connection.
     fn frame(&mut self, now: Now, conn: ConnId, frame: Frame) -> Option<Input> {
         let input = match (self.links.line(conn), self.askers.get(&conn)) {
             (Some(line), _) => answer(line, frame),
@@ -444,7 +440,7 @@ impl Process {
     }
 }
 
-/// Opens a directory that this very process has just let go of: threads that read from it may take a moment to end.
+/// Reopens a directory that this process has just closed. Reader threads may hold its lock a moment longer.
 fn open_again(dir: &Path) -> Result<Files, String> {
     let until = std::time::Instant::now() + LET_GO_WITHIN;
     loop {
@@ -455,7 +451,7 @@ fn open_again(dir: &Path) -> Result<Files, String> {
     }
 }
 
-/// Moves what a directory holds into one inside it: another process is the node that it was copied from.
+/// Moves the files of a copied directory into a subdirectory, because the original node runs at `first`.
 fn put_by(files: &mut Files, first: &str) -> Result<(), String> {
     let place =
         files.put_by().map_err(|error| format!("the copy of a node's data cannot be put by: {error}"))?;
@@ -468,13 +464,13 @@ fn put_by(files: &mut Files, first: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The reserve of whoever did not say otherwise.
+/// The default disk reserve in bytes: 1 % of the disk, within limits.
 fn usual_reserve(files: &Files) -> Result<u64, String> {
     let total = files.total_bytes().map_err(|error| format!("cannot see the size of the disk: {error}"))?;
     Ok((total / 100).clamp(DISK_RESERVE_BYTES.0, DISK_RESERVE_BYTES.1))
 }
 
-/// What someone asks, on a connection that they dialed.
+/// Decodes a request from an accepted connection.
 fn question(conn: ConnId, asker: Asker, frame: Frame) -> Result<Input, DecodeError> {
     let request = frame.request;
     Ok(match asker {
@@ -487,7 +483,7 @@ fn question(conn: ConnId, asker: Asker, frame: Frame) -> Result<Input, DecodeErr
     })
 }
 
-/// What someone answers, on a connection that we dialed.
+/// Decodes a message from a dialed connection.
 fn answer(line: Line, frame: Frame) -> Result<Input, DecodeError> {
     let request = frame.request;
     Ok(match line {

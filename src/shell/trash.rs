@@ -1,8 +1,8 @@
-//! Gives the room of large files back a piece at a time.
+//! Frees the disk space of large files gradually.
 //!
-//! A file system that gives back 64 MiB at once has every sync of anybody wait for it: some 40 ms on an ext4 that
-//! tells the disk what is free (`discard`). So a file that is removed loses its name at once, and its bytes by and
-//! by, on a thread of their own. However the process ends, the system gives back the rest then.
+//! Freeing 64 MiB at once stalls every sync on the file system, for about 40 ms on ext4 with `discard`. So a removed
+//! file is unlinked immediately and then truncated step by step on a background thread. If the process exits, the OS
+//! frees the rest.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -12,15 +12,15 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 use std::time::Duration;
 
-/// Given back at once: about a millisecond of the disk's time.
+/// Bytes freed per step: about a millisecond of disk time.
 const PIECE_BYTES: u64 = 1 << 20;
-/// Between two pieces.
+/// Pause between steps.
 const PAUSE: Duration = Duration::from_millis(10);
-/// Files that wait, as many as compaction removes at once. Further ones go at once: room is wanted sooner than
-/// that.
+/// Queue capacity: the number of files that compaction removes at once. Further files are freed immediately, because
+/// their space is needed sooner.
 const WAITING_MAX: usize = 8;
 
-/// Where removed files go. Its thread begins with the first large one.
+/// The queue of removed files. Its thread starts with the first large file.
 #[derive(Debug, Default)]
 pub(super) struct Trash(Option<SyncSender<File>>);
 
@@ -28,12 +28,12 @@ impl Trash {
     /// Removes a file.
     ///
     /// # Errors
-    /// Whatever the disk says; also that there is no such file.
+    /// Any I/O error, including a missing file.
     pub(super) fn remove(&mut self, path: &Path) -> io::Result<()> {
         let is_large = fs::symlink_metadata(path)?.len() > PIECE_BYTES;
         let open = if is_large { OpenOptions::new().write(true).open(path).ok() } else { None };
         fs::remove_file(path)?;
-        // Under another name, such as a backup's, its bytes stay.
+        // Never truncate a file that has another hard link, such as a backup's.
         let is_gone = |file: &File| file.metadata().is_ok_and(|found| found.nlink() == 0);
         if let Some(file) = open.filter(is_gone) {
             self.take(file);
@@ -41,7 +41,7 @@ impl Trash {
         Ok(())
     }
 
-    /// Without a thread, or room for it, the file is closed here, and all of it given back.
+    /// Queues a file. If the thread cannot start or the queue is full, closes the file, which frees it all at once.
     fn take(&mut self, file: File) {
         if self.0.is_none() {
             let (sender, files) = sync_channel(WAITING_MAX);

@@ -1,7 +1,7 @@
-//! HTTP beside a process's own protocol: its port, and the loop's way to the [`Gateway`].
+//! A server's HTTP port, and the link between its event loop and the [`Gateway`].
 //!
-//! What the gateway asks the process's own machine is queued as [`questions`](Web::questions), which the
-//! process hands to it as those of a client; the answers come back by [`told`](Web::told).
+//! The gateway's requests to the local node or manager are queued as [`questions`](Web::questions). The event loop
+//! passes them on as client requests and returns the replies through [`told`](Web::told).
 
 use super::args::{check_addr, listen_addr};
 use super::client_conns::ClientConns;
@@ -16,12 +16,12 @@ use getopts::Matches;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-/// The port for HTTP is so far above that for clients and nodes, if nobody says otherwise.
+/// Default offset of the HTTP port from the native port.
 const PORTS_ABOVE: u16 = 1000;
-/// From here on up the system gives ports to whoever asks for any: what is free now may be promised.
+/// Start of the ephemeral ports. One that is free now may already be meant for another process.
 const SYSTEM_PORTS: u16 = 32_768;
 
-/// What the command line says of HTTP.
+/// The HTTP options of the command line.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Settings {
     at: At,
@@ -30,7 +30,7 @@ pub(super) struct Settings {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum At {
-    /// On loopback, at a port that follows from the other one.
+    /// On loopback, at a port derived from the native port.
     Usual,
     Addr(SocketAddr),
     Off,
@@ -70,7 +70,7 @@ impl Settings {
         Ok(Self { at, hosts })
     }
 
-    /// From now on listens at this address.
+    /// Pins the bound address, so that an in-process restart reuses it.
     pub(super) fn stay_at(&mut self, addr: SocketAddr) {
         self.at = At::Addr(addr);
     }
@@ -83,20 +83,20 @@ pub(super) struct Web {
     conns: ClientConns,
     outputs: Vec<Output>,
     questions: Vec<(RequestId, ClientRequest)>,
-    /// What is heard now may have waited for so long.
+    /// Upper bound on how long this turn's requests waited during a stall.
     lag_us: u64,
-    /// The loop is to come round by then, so that it is seen whether it stands still.
+    /// The loop must wake by then, so that stalls are detected.
     look_at: Instant,
 }
 
-/// How often the loop comes round at least. Requests may wait for little longer unnoticed.
+/// Maximum interval between turns, and so roughly the longest stall that can go undetected.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 impl Web {
-    /// Listens, unless told not to, and says where. `native` is where the process listens for others.
+    /// Listens and announces the address, unless HTTP is off. `native` is the native protocol's address.
     ///
     /// # Errors
-    /// The address that was asked for cannot be had.
+    /// The requested address cannot be bound.
     pub(super) fn start(
         settings: &Settings,
         net: &mut Net,
@@ -135,13 +135,13 @@ impl Web {
         self.bound
     }
 
-    /// A turn of the loop begins. What has come may have waited for so long: HTTP does not say since when.
+    /// Starts a turn. `lag_us` bounds how long its requests have waited, since HTTP carries no send time.
     pub(super) fn begin_turn(&mut self, now: Now, lag_us: u64) {
         self.lag_us = lag_us;
         self.look_at = now.mono.after(LOOK_EVERY);
     }
 
-    /// Something has happened on a connection that is none of the process's own.
+    /// Handles an event on an HTTP connection or on one of the gateway's client connections.
     pub(super) fn hear(&mut self, net: &mut Net, now: Now, event: NetEvent) {
         let input = match event {
             NetEvent::Asked { conn, request } => Input::Asked { conn, request, waited_us: self.lag_us },
@@ -157,12 +157,12 @@ impl Web {
         self.handle(net, now, input);
     }
 
-    /// The process's own machine answers.
+    /// Passes a reply from the local node or manager to the gateway.
     pub(super) fn told(&mut self, net: &mut Net, now: Now, request: RequestId, message: ClientReply) {
         self.handle(net, now, Input::Told { request, message });
     }
 
-    /// What the process's own machine is to be asked, in the name of [`OWN`](crate::gateway::OWN).
+    /// Drains the requests for the local node or manager, to be sent as [`OWN`](crate::gateway::OWN).
     pub(super) fn questions(&mut self) -> impl Iterator<Item = (RequestId, ClientRequest)> {
         self.questions.drain(..)
     }
@@ -171,7 +171,7 @@ impl Web {
         self.gateway.deadline().into_iter().chain([self.look_at]).min()
     }
 
-    /// Looks at the clock.
+    /// Ticks the gateway if its deadline has passed.
     pub(super) fn tick(&mut self, net: &mut Net, now: Now) {
         if self.gateway.deadline().is_some_and(|due| due <= now.mono) {
             self.handle(net, now, Input::Tick);

@@ -1,4 +1,4 @@
-//! The pen: whoever holds it writes, the log thread or the loop, always what was queued first.
+//! State shared by the log thread and the event loop. The holder of the [`LogState`] lock writes, in queue order.
 
 use super::Disk;
 use crate::engine::{DiskEvent, DiskRequest, LogWriter, SyncPlan, Ticket, is_full};
@@ -11,46 +11,45 @@ use std::sync::mpsc::Sender;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// What the loop and the log thread have in common. The pen is taken before the inbox, and the
-/// inbox is only ever held for a moment.
+/// The shared locks. Lock order: `log` before `inbox`. `inbox` is only held briefly.
 pub(super) struct Shared<D> {
     pub(super) pen: Mutex<Pen<D>>,
-    /// How long syncs took.
+    /// Histogram of sync durations.
     pub(super) syncs: Mutex<Histogram>,
     inbox: Mutex<Inbox>,
     bell: Condvar,
 }
 
-/// What is to be written.
+/// Queued requests and wakeup flags.
 #[derive(Debug, Default)]
 struct Inbox {
     queue: VecDeque<DiskRequest>,
-    /// There is something for the thread to do.
+    /// The thread has work to do.
     rung: bool,
     /// The loop has ended.
     closed: bool,
 }
 
-/// The disk, and how far its writing has come.
+/// The storage, and the progress of writes and syncs.
 pub(super) struct Pen<D> {
     storage: D,
     writer: LogWriter,
-    /// The segment last appended to: another one begins with work that waits for the disk.
+    /// The segment last appended to. Starting another one blocks on the disk.
     segment: Option<u64>,
     state: State,
     /// Bytes written since the last sync plan.
     unsynced_bytes: usize,
     /// Bytes written in all.
     written_bytes: u64,
-    /// What the loop was last told of: written, synced.
+    /// The tickets last reported to the event loop: (written, synced).
     told: (Ticket, Ticket),
     news: Sender<io::Result<DiskEvent>>,
 }
 
-/// Whether the disk takes anything.
+/// Whether the disk accepts writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum State {
-    /// It does.
+    /// Writes succeed.
     Open,
     /// It is full: the request at the head of the queue did not fit.
     Full,
@@ -69,12 +68,12 @@ impl<D> Shared<D> {
         Self { pen: Mutex::new(pen), syncs: Mutex::default(), inbox: Mutex::default(), bell: Condvar::new() }
     }
 
-    /// The inbox. Nobody panics while holding it, and if somebody did it would still be whole.
+    /// Locks the inbox. Poisoning is ignored, because a panic cannot leave the inbox inconsistent.
     fn inbox(&self) -> MutexGuard<'_, Inbox> {
         self.inbox.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues a request. Returns how many wait now.
+    /// Queues a request and returns the queue's length.
     pub(super) fn queue(&self, request: DiskRequest) -> usize {
         let mut inbox = self.inbox();
         inbox.queue.push_back(request);
@@ -85,7 +84,7 @@ impl<D> Shared<D> {
         !self.inbox().queue.is_empty()
     }
 
-    /// Tells the thread that there is something to do.
+    /// Wakes the log thread.
     pub(super) fn ring(&self) {
         self.inbox().rung = true;
         self.bell.notify_one();
@@ -97,7 +96,7 @@ impl<D> Shared<D> {
         self.bell.notify_one();
     }
 
-    /// Waits for the bell, or until the time is over. Whether the end is wanted.
+    /// Waits for a wakeup or the timeout. Returns whether the thread should exit.
     pub(super) fn wait(&self, patience: Duration) -> bool {
         let idle = |inbox: &mut Inbox| !inbox.rung && !inbox.closed;
         let waited = self.bell.wait_timeout_while(self.inbox(), patience, idle);
@@ -130,13 +129,13 @@ impl<D: Disk> Pen<D> {
         self.state
     }
 
-    /// Nothing may be written any more.
+    /// Marks the disk as failed, which stops all writing.
     pub(super) fn fail(&mut self) {
         self.state = State::Failed;
     }
 
-    /// Writes what is queued, in order. `at_once`: no more bytes than so many, and nothing that
-    /// waits for the disk; a full one is then left alone.
+    /// Writes queued requests in order. With `at_once`, writes at most that many bytes, stops at a request that could
+    /// block, and does not retry a full disk.
     ///
     /// # Errors
     /// The disk has failed.
@@ -180,7 +179,7 @@ impl<D: Disk> Pen<D> {
         if fits { inbox.queue.pop_front() } else { None }
     }
 
-    /// Whether carrying it out never waits for a sync: it goes on with a segment already begun.
+    /// Whether the request appends to the current segment, and so never waits for a sync.
     fn is_quick(&self, request: &DiskRequest) -> bool {
         match request {
             DiskRequest::Append { segment, .. } => self.segment == Some(*segment),
@@ -200,15 +199,15 @@ impl<D: Disk> Pen<D> {
         }
     }
 
-    /// Whether a sync is due, whatever time it is.
+    /// Whether a sync is due regardless of the timer.
     pub(super) fn is_sync_due(&self) -> bool {
         self.writer.wants_sync() || self.unsynced_bytes >= UNSYNCED_BYTES_MAX
     }
 
-    /// What is to be synced now, and how; none if there is nothing.
+    /// The next sync plan and its job, or `None` if everything is synced.
     ///
     /// # Errors
-    /// As for a failed sync.
+    /// Any I/O error, which counts as a failed sync.
     pub(super) fn sync_plan(&mut self) -> io::Result<Option<(SyncPlan, super::SyncJob)>> {
         let Some(plan) = self.writer.sync_plan() else { return Ok(None) };
         self.unsynced_bytes = 0;
@@ -216,12 +215,12 @@ impl<D: Disk> Pen<D> {
         Ok(Some((plan, job)))
     }
 
-    /// A plan has been carried out.
+    /// Records a completed sync.
     pub(super) fn synced_to(&mut self, plan: &SyncPlan) {
         self.writer.synced_to(plan);
     }
 
-    /// Tells the loop how far the disk has come. Whether that is further than it knew.
+    /// Reports write and sync progress to the event loop. Returns whether there was any.
     pub(super) fn tell(&mut self) -> bool {
         let (written, synced) = (self.writer.written(), self.writer.synced());
         if self.state == State::Failed || (written, synced) == self.told {
@@ -238,7 +237,7 @@ impl<D: Disk> Pen<D> {
     }
 
     fn send(&self, event: DiskEvent) {
-        // A loop that is gone needs no telling.
+        // Fails only if the event loop has exited.
         let _ = self.news.send(Ok(event));
     }
 }

@@ -8,16 +8,16 @@ use std::io::ErrorKind;
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-/// What a storage was asked for, and what became of it.
+/// A storage that records its calls and contents.
 #[derive(Clone, Default)]
 struct Fake(Arc<Inner>);
 
 #[derive(Default)]
 struct Inner {
     calls: Mutex<Vec<&'static str>>,
-    /// Held by a test, syncs hang.
+    /// Syncs block while a test holds this lock.
     sync_gate: Mutex<()>,
-    /// What writes and syncs fail with; a write that fails has written half.
+    /// Errors to inject. A failing write stores half of its bytes.
     write_error: Mutex<Option<ErrorKind>>,
     sync_error: Mutex<Option<ErrorKind>>,
     /// What the segment holds.
@@ -44,7 +44,7 @@ impl Fake {
         self.0.sync_error.lock().unwrap().map_or(Ok(()), |kind| Err(kind.into()))
     }
 
-    /// Holds syncs up, and waits until one hangs.
+    /// Blocks syncs, and waits until one is blocked.
     fn hang_in_sync(&self, log: &LogThread<Fake>, ticket: u64) -> MutexGuard<'_, ()> {
         let gate = self.0.sync_gate.lock().unwrap();
         log.submit(append(ticket, true)).unwrap();
@@ -123,7 +123,7 @@ fn append(ticket: u64, sync: bool) -> DiskRequest {
     DiskRequest::Append { ticket: Ticket(ticket), segment: 0, position, bytes, sync }
 }
 
-/// A log thread over a fake, and everything it has told.
+/// A log thread over a fake storage, and the events it has reported.
 struct Bench {
     net: Net,
     fake: Fake,
@@ -142,7 +142,7 @@ impl Bench {
         bench
     }
 
-    /// Waits in the poll, as the loop does, until this has been told.
+    /// Polls, as the event loop does, until `event` is reported.
     fn wait_for(&mut self, event: DiskEvent) {
         self.wait(|events| events.contains(&event)).unwrap();
     }
@@ -157,7 +157,7 @@ impl Bench {
         Ok(())
     }
 
-    /// What was told just now, without any wait.
+    /// The events available without waiting.
     fn at_once(&mut self) -> Vec<DiskEvent> {
         self.events.clear();
         self.log.take_events(&mut self.events).unwrap();
@@ -189,7 +189,7 @@ fn what_waits_for_no_sync_is_written_by_the_loop_while_one_hangs() {
         bench.log.submit(append(ticket, false)).unwrap();
         assert_eq!(bench.at_once(), [DiskEvent::Written(Ticket(ticket))]);
     }
-    // What waits for a sync is behind none of them, and is not told of before it.
+    // A request that needs a sync is written along with the others, but not reported as synced early.
     bench.log.submit(append(501, true)).unwrap();
     bench.log.submit(append(502, false)).unwrap();
     assert_eq!(bench.at_once(), [DiskEvent::Written(Ticket(502))]);
@@ -219,7 +219,7 @@ fn a_full_disk_is_waited_out_with_nothing_lost_doubled_or_reordered() {
     for ticket in 2..=40 {
         bench.log.submit(append(ticket, ticket % 2 == 0)).unwrap();
     }
-    // It is tried again and again, and told once.
+    // The write is retried repeatedly, but `Full` is reported once.
     while fake.count("truncate") < 3 {
         std::thread::yield_now();
     }
@@ -256,7 +256,7 @@ fn a_failed_sync_is_fatal_whatever_it_failed_with_and_nothing_follows_it() {
         assert!(error.contains("the disk has failed"), "{error}");
         assert_eq!(bench.events, [DiskEvent::Written(Ticket(1))]);
         *fake.0.sync_error.lock().unwrap() = None;
-        // Should the loop go on for a moment, nothing of that reaches the disk.
+        // Requests submitted after the failure never reach the disk.
         let _ = bench.log.submit(append(2, false));
         let _ = bench.log.submit(append(3, true));
         let _ = bench.log.finish();
@@ -305,7 +305,7 @@ fn free_bytes_are_told_when_they_have_changed_by_more_than_a_hundredth() {
     let mut bench = Bench::new();
     *bench.fake.0.free.lock().unwrap() = 995_000;
     bench.log.submit(append(1, false)).unwrap();
-    // The thread looks about as often as it syncs of itself.
+    // The thread checks free space about as often as it does a periodic sync.
     bench.wait_for(DiskEvent::Synced(Ticket(1)));
     bench.log.submit(append(2, false)).unwrap();
     bench.wait_for(DiskEvent::Synced(Ticket(2)));

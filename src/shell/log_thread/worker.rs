@@ -1,4 +1,4 @@
-//! The log thread itself: writes what the loop left to it, and carries out every sync.
+//! The log thread: does the writes that the event loop could not do inline, and every sync.
 
 use super::pen::{Pen, Shared, State};
 use super::{Disk, Gauge, SyncJob};
@@ -8,17 +8,17 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
 
-/// How long written data that nobody waits for may go without a sync.
+/// Maximum time that written data stays unsynced when no request needs a sync.
 const SYNC_EVERY: Duration = Duration::from_secs(1);
-/// How often a request that did not fit is tried again.
+/// Retry interval on a full disk.
 const RETRY_EVERY: Duration = Duration::from_millis(100);
-/// How often the free bytes are looked at, at least.
+/// Maximum interval between checks of free space.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// And whenever this part of them may have been used up: a burst must not run through the reserve
-/// between two looks.
+/// Free space is also checked once 1/N of it has been written, so that a burst cannot exhaust the reserve between
+/// checks.
 const LOOK_PART: u64 = 16;
-/// How often the queue is looked at before a sync: what the loop queued meanwhile must not wait
-/// for the sync, nor the sync for a loop that always queues more.
+/// Maximum passes over the queue before a sync. Newly queued writes should not wait for the sync, but must not starve
+/// it either.
 const ROUNDS_MAX: usize = 8;
 
 /// The thread's own state.
@@ -27,17 +27,17 @@ pub(super) struct Worker<D: Disk> {
     gauge: Gauge,
     news: Sender<io::Result<DiskEvent>>,
     waker: Arc<mio::Waker>,
-    /// When there was last nothing unsynced.
+    /// When everything was last in sync.
     synced_at: Instant,
     looked_at: Option<Instant>,
-    /// Bytes written by then, and by now.
+    /// Total bytes written at the last check of free space.
     looked_bytes: u64,
     written_bytes: u64,
-    /// Free bytes when last looked at.
+    /// Free bytes at the last check.
     free: u64,
-    /// The free bytes that the loop knows of.
+    /// Free bytes last reported to the event loop.
     told_free: Option<u64>,
-    /// The disk was full when the pen was last held.
+    /// Whether the last write found the disk full.
     is_full: bool,
 }
 
@@ -63,13 +63,13 @@ impl<D: Disk> Worker<D> {
         }
     }
 
-    /// Serves until the loop's end is closed or the disk fails.
+    /// Runs until the handle is closed or the disk fails.
     pub(super) fn run(mut self) {
         if let Err(error) = self.serve() {
             if let Ok(mut pen) = self.shared.pen.lock() {
                 pen.fail();
             }
-            // A loop that is gone needs no telling.
+            // Fails only if the event loop has exited.
             let _ = self.news.send(Err(error));
             self.wake();
         }
@@ -83,7 +83,7 @@ impl<D: Disk> Worker<D> {
             let planned = self.write(closing)?;
             let is_time = self.looked_at.is_none_or(|at| at.elapsed() >= LOOK_EVERY)
                 || self.written_bytes - self.looked_bytes >= self.free / LOOK_PART;
-            // Before what was written is acknowledged: more would come at once.
+            // Check before the writes are acknowledged, because more would follow immediately.
             if is_time || self.is_full || was_full {
                 self.look_at_space();
             }
@@ -122,7 +122,7 @@ impl<D: Disk> Worker<D> {
         self.shared.pen.lock().map_err(|_| io::Error::other("the loop has ended badly"))
     }
 
-    /// Writes everything that is queued. Returns what is to be synced, if something is due.
+    /// Writes everything queued. Returns a sync plan if a sync is due.
     fn write(&mut self, closing: bool) -> io::Result<Option<(SyncPlan, SyncJob)>> {
         let is_time = closing || self.synced_at.elapsed() >= SYNC_EVERY;
         let mut planned = None;
@@ -142,7 +142,7 @@ impl<D: Disk> Worker<D> {
             if has_news {
                 self.wake();
             }
-            // What the loop queued when it found the pen taken is for us to write, before any sync.
+            // Before syncing, write the requests that were queued while this thread held the lock.
             if self.is_full || !self.shared.has_queued() {
                 break;
             }
@@ -153,7 +153,7 @@ impl<D: Disk> Worker<D> {
         Ok(planned)
     }
 
-    /// Tells the loop of the free bytes, if they are others than it knows by more than a hundredth.
+    /// Checks free space, and reports it if it has changed by more than 1 %.
     fn look_at_space(&mut self) {
         self.looked_at = Some(Instant::now());
         self.looked_bytes = self.written_bytes;

@@ -1,12 +1,12 @@
-//! One connection: its socket, the bytes that came and the bytes that wait to leave.
+//! One connection: its socket and its receive and send buffers.
 //!
 //! ```text
 //! dialed     Connecting -> AwaitsWelcome -> Asking
 //! accepted   AwaitsHello -> (Held) ------> Serving
-//! web        Web, for life: see `web`
-//! either     ... -> Closing: what is queued is tried once, then the slot is free
+//! web        Web, until closed: see `web`
+//! either     ... -> Closing: one last write, then the slot is free
 //! ```
-//! It moves bytes and cuts frames; what a frame means in which phase is [`Net`](super::Net)'s.
+//! It moves bytes and splits them into frames, which [`Net`](super::Net) interprets.
 
 use super::room::Arriving;
 use super::web::Web;
@@ -32,7 +32,7 @@ use std::time::Instant;
 /// Chunks handed to one vectored write.
 const CHUNKS_PER_WRITE: usize = 64;
 
-/// A connection. The flags are [`Net`](super::Net)'s notes of where it has listed it.
+/// A connection. The flags record which of [`Net`](super::Net)'s lists it is on.
 #[derive(Debug)]
 pub(super) struct Conn {
     pub(super) socket: TcpStream,
@@ -40,15 +40,15 @@ pub(super) struct Conn {
     pub(super) phase: Phase,
     /// The socket may hold bytes: set by the poll, cleared once it has been emptied.
     pub(super) readable: bool,
-    /// The poll has said that the other side sends no more: the end is there to be read.
+    /// The poll reported that the peer has stopped sending, so read until EOF.
     pub(super) is_ending: bool,
     /// It is on the ready list.
     pub(super) is_ready: bool,
-    /// It is on the list of those to flush.
+    /// It is on the flush list.
     pub(super) is_dirty: bool,
-    /// It is on the list of those that wait for room: see `room`.
+    /// It is on the list of connections waiting for buffer memory.
     pub(super) awaits_room: bool,
-    /// The poll is asked to tell when it can be written.
+    /// It is registered for writability.
     pub(super) awaits_writable: bool,
     /// We dialed it.
     pub(super) is_dialed: bool,
@@ -57,79 +57,79 @@ pub(super) struct Conn {
     packer: Packer,
     queue: VecDeque<Bytes>,
     queue_bytes: usize,
-    /// The large frame that is arriving, if there is room for it: see `room`.
+    /// The memory reserved for a large incoming frame.
     pub(super) arriving: Option<Arriving>,
-    /// Bytes of answers that it had left unread when they were last counted.
+    /// Bytes of unread replies at the last count.
     pub(super) unread: usize,
-    /// By when it must have taken so many bytes more of them.
+    /// A deadline, and the reply bytes that the client must read by then.
     pub(super) unread_due: (Instant, usize),
-    /// It is read on once it has taken all of them.
+    /// Reading resumes once all replies have drained.
     pub(super) awaits_drain: bool,
 }
 
-/// How far a connection has come.
+/// The state of a connection.
 #[derive(Debug)]
 pub(super) enum Phase {
-    /// Dialed, not there yet. If this address fails the next one is tried.
+    /// Dialed, not yet connected. If this address fails the next one is tried.
     Connecting { hello: Hello, others: VecDeque<SocketAddr> },
     /// Dialed: our Hello is out.
     AwaitsWelcome { hello: Hello },
     /// Dialed and welcomed.
     Asking { body_cap: usize },
-    /// Accepted: has said nothing yet.
+    /// Accepted: no Hello yet.
     AwaitsHello,
-    /// Accepted: said Hello before we know who we are.
+    /// Accepted: its Hello waits until this process has an identity.
     Held { hello: Hello, request: RequestId },
     /// Accepted and welcomed.
     Serving { role: Role },
     /// Accepted: speaks HTTP.
     Web(Box<Web>),
-    /// On its way out. Nobody hears of it any more.
+    /// About to close. Raises no more events.
     Closing,
 }
 
-/// What is left of one turn's share.
+/// The bytes and frames that may still be read in this turn.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Budget {
     pub(super) bytes: usize,
     pub(super) frames: usize,
 }
 
-/// What reading came to.
+/// The outcome of a read.
 #[derive(Debug)]
 pub(super) enum Step {
     /// A whole frame.
     Frame(Frame),
-    /// A large frame has begun: there must be room for it before it is read on.
+    /// A large frame has begun. Memory must be reserved before reading continues.
     Large,
-    /// Nothing more until the poll says so.
+    /// The socket is empty.
     Idle,
-    /// The turn's share is used up; there may be more.
+    /// The budget is spent; there may be more to read.
     Spent,
-    /// Bytes that are no frame.
+    /// An invalid frame.
     Bad(FrameError),
     /// The connection is gone.
     Gone(String),
 }
 
 impl Budget {
-    /// Of one connection.
+    /// One connection's budget for a turn.
     pub(super) fn of_one_turn() -> Self {
         Self { bytes: READ_BYTES_PER_TURN, frames: REQUESTS_PER_CONNECTION_PER_TURN }
     }
 
-    /// Of all clients together.
+    /// The budget that all clients share in a turn.
     pub(super) fn of_clients(frames: usize) -> Self {
         Self { bytes: CLIENT_BYTES_PER_TURN, frames }
     }
 
-    /// What one of them may use of it.
+    /// The part of this budget that one connection may use.
     pub(super) fn share(&self) -> Self {
         let one = Self::of_one_turn();
         Self { bytes: self.bytes.min(one.bytes), frames: self.frames.min(one.frames) }
     }
 
-    /// One has left so much of its share.
+    /// Deducts what a connection used: `share` minus `left`.
     pub(super) fn spend(&mut self, share: Self, left: Self) {
         self.bytes -= share.bytes - left.bytes;
         self.frames -= share.frames - left.frames;
@@ -140,7 +140,7 @@ impl Budget {
     }
 }
 
-/// Body cap of what a welcomed dialer of this role may send.
+/// Maximum request body, in bytes, from a dialer of this role.
 fn request_cap(role: Role) -> usize {
     match role {
         Role::Client(_) => CLIENT_BODY_BYTES_MAX,
@@ -149,7 +149,7 @@ fn request_cap(role: Role) -> usize {
     }
 }
 
-/// Body cap of what a listener may answer to this role.
+/// Maximum reply body, in bytes, to a dialer of this role.
 pub(super) fn reply_cap(role: Role) -> usize {
     match role {
         Role::Client(_) | Role::Peer(_) | Role::PeerBulk(_) => REPLY_BODY_BYTES_MAX,
@@ -185,8 +185,7 @@ impl Conn {
 
     /// Reads until a frame is whole, the socket is empty or the budget is spent.
     ///
-    /// Frames that are here already go out before more bytes are taken in, so that no more than
-    /// one frame and one read are ever held.
+    /// Buffered frames are returned before more bytes are read, so at most one frame plus one read is buffered.
     pub(super) fn read(&mut self, scratch: &mut [u8], budget: &mut Budget) -> Step {
         loop {
             if budget.frames == 0 {
@@ -218,8 +217,8 @@ impl Conn {
                 Ok(count) => {
                     budget.bytes -= count;
                     self.decoder.extend(space.get(..count).unwrap_or_default());
-                    // Less than there was room for: the socket is empty, and whatever comes now is told
-                    // anew (epoll(7), question 9). Asking it once more would cost as much as the answer.
+                    // A short read means the socket is empty, and new data raises a new event (epoll(7), question 9).
+                    // Another read would cost as much as the reply.
                     self.readable = count == room || self.is_ending;
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => self.readable = false,
@@ -239,27 +238,27 @@ impl Conn {
         self.packer.add(&mut self.writer, (kind, request), write);
     }
 
-    /// Queues a message before those that were queued while nobody was there to read them.
+    /// Queues a message ahead of those queued while connecting.
     pub(super) fn queue_first(&mut self, request: RequestId, message: &impl Message) {
         let early = std::mem::take(&mut self.writer);
         self.queue(request, message);
         self.writer.append(&early);
     }
 
-    /// Both sides have these abilities: what is queued from now on may use them.
+    /// Enables the negotiated capabilities for messages queued from now on.
     pub(super) fn agree_on(&mut self, capabilities: u64) {
         if capabilities & hello::PACKS != 0 {
             self.packer.turn_on();
         }
     }
 
-    /// All that is queued can leave. To be called before [`write`](Self::write), and before what is
-    /// [`queued`](Self::queued) is compared with what is left after it.
+    /// Finishes the open frame. Call this before [`write`](Self::write), and before sampling [`queued`](Self::queued)
+    /// to measure a write.
     pub(super) fn close_frame(&mut self) {
         self.packer.close(&mut self.writer);
     }
 
-    /// Bytes that wait to leave.
+    /// Bytes waiting to be sent.
     pub(super) fn queued(&self) -> usize {
         self.writer.len() + self.queue_bytes
     }
@@ -272,11 +271,11 @@ impl Conn {
         {
             written = match self.socket.write(plain) {
                 Err(error) if [ErrorKind::WouldBlock, ErrorKind::Interrupted].contains(&error.kind()) => 0,
-                // A broken socket says why but once.
+                // A broken socket reports its error only once.
                 outcome => outcome?,
             };
             if written == plain.len() {
-                // As nearly always. The buffer serves what comes next.
+                // The common case. Keep the buffer for reuse.
                 self.writer.clear();
                 return Ok(());
             }
@@ -309,7 +308,7 @@ impl Conn {
         self.socket.write_vectored(slices.get(..count).unwrap_or_default())
     }
 
-    /// Drops bytes that have left from the front of the queue.
+    /// Drops `written` bytes from the front of the queue.
     fn forget(&mut self, mut written: usize) {
         self.queue_bytes = self.queue_bytes.saturating_sub(written);
         while let Some(front) = self.queue.front_mut() {
@@ -322,9 +321,8 @@ impl Conn {
         }
     }
 
-    /// Whether frames are taken from it now. A connection that *serves* is not read while its
-    /// replies wait; answers to our own requests are always read, so that two full sides can
-    /// never wait for each other.
+    /// Whether the connection may be read now. A serving connection is not read while its replies are backed up.
+    /// Replies to our own requests are always read, so two peers with full buffers cannot deadlock.
     pub(super) fn may_read(&self) -> bool {
         match &self.phase {
             Phase::AwaitsHello | Phase::AwaitsWelcome { .. } | Phase::Asking { .. } => true,
@@ -334,22 +332,22 @@ impl Conn {
         }
     }
 
-    /// Bytes of the frame that has begun to arrive.
+    /// Size in bytes of the partly received frame.
     pub(super) fn begun(&self) -> usize {
         self.decoder.begun()
     }
 
-    /// Whether somebody asks here, and is answered.
+    /// Whether this is an accepted native connection past its handshake.
     pub(super) fn is_serving(&self) -> bool {
         matches!(self.phase, Phase::Serving { .. })
     }
 
-    /// Whether a client asks here in our own protocol, and is answered.
+    /// Whether this connection serves a client of the native protocol.
     pub(super) fn serves_client(&self) -> bool {
         matches!(self.phase, Phase::Serving { role: Role::Client(_) })
     }
 
-    /// Whether it brings new work, which can wait: a client's, whatever it speaks.
+    /// Whether this is a client, native or HTTP. Clients bring new work, which can wait.
     pub(super) fn is_client(&self) -> bool {
         matches!(self.phase, Phase::Serving { role: Role::Client(_) } | Phase::Web(_))
     }
@@ -359,12 +357,12 @@ impl Conn {
         !matches!(self.phase, Phase::Connecting { .. })
     }
 
-    /// What the poll is to tell of it.
+    /// The readiness to poll for.
     pub(super) fn interest(&self) -> Interest {
         if self.awaits_writable { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE }
     }
 
-    /// Whether the opening is still under way, and so under its timeout.
+    /// Whether the handshake is in progress, so that its timeout applies.
     pub(super) fn is_opening(&self) -> bool {
         match self.phase {
             Phase::Connecting { .. }
@@ -375,7 +373,7 @@ impl Conn {
         }
     }
 
-    /// Whether the loop's owner knows of it, and so must be told when it is gone.
+    /// Whether the event loop knows this connection and needs an event when it closes.
     pub(super) fn is_known(&self) -> bool {
         match self.phase {
             Phase::Connecting { .. }

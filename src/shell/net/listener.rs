@@ -1,4 +1,4 @@
-//! Taking connections in.
+//! Accepts connections.
 
 use super::Net;
 use super::conn::{Conn, Phase};
@@ -7,10 +7,10 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-/// Connections taken from one listener per turn.
+/// Connections accepted from one listener per turn.
 const ACCEPTS_PER_TURN: usize = 256;
-/// How long to leave a listener alone when the system has no descriptor or memory to give: the
-/// connection that could not be taken stays in the kernel's queue and would be told at once again.
+/// Pause after running out of descriptors or memory. The connection stays in the accept queue, so an immediate retry
+/// would spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A listening socket.
@@ -18,11 +18,11 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct Listener {
     pub(super) socket: TcpListener,
     speaks: Speaks,
-    /// When to accept next, while there may be something to accept.
+    /// When to accept next; `None` if the accept queue is empty.
     pub(super) accept_at: Option<Instant>,
 }
 
-/// What is spoken on its connections.
+/// A listener's protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Speaks {
     Frames,
@@ -35,22 +35,22 @@ impl Listener {
     }
 }
 
-/// What an attempt to accept says about the next one.
+/// The outcome of one `accept`.
 enum Accepted {
     Connection(TcpStream, SocketAddr),
-    /// This one is gone already; there may be others.
+    /// This connection was aborted; others may be waiting.
     Lost,
     Nothing,
-    /// The system is short of something.
+    /// The OS is out of a resource.
     Failed(io::Error),
 }
 
 impl Net {
-    /// Takes in the connections that wait, on every listener that may have some.
+    /// Accepts waiting connections on every ready listener.
     pub(super) fn accept_ready(&mut self) {
         for index in 0..self.listeners.len() {
             let due = self.listeners.get(index).and_then(|listener| listener.accept_at);
-            // The clock is only looked at if somebody may be there.
+            // Read the clock only if a connection may be waiting.
             if let Some((at, now)) = due.map(|at| (at, Instant::now()))
                 && at <= now
             {
@@ -62,7 +62,7 @@ impl Net {
         }
     }
 
-    /// Accepts a turn's share; answers when to go on, if there may be more.
+    /// Accepts one turn's quota. Returns when to continue, if more may be waiting.
     fn accept_some(&mut self, index: usize, now: Instant) -> Option<Instant> {
         for _ in 0..ACCEPTS_PER_TURN {
             let Listener { socket, speaks, .. } = self.listeners.get(index)?;

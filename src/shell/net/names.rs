@@ -1,12 +1,11 @@
-//! Host names, looked up beside the loop: a server of names that is away keeps who asks waiting for many
-//! seconds.
+//! Resolves host names off the event loop, because an unreachable DNS server blocks a lookup for many seconds.
 //!
-//! Numeric addresses need no looking up. A name is asked for whenever it is dialed, for it may mean another
-//! machine by now, but once at a time; whoever was reached by it before is dialed at the address found last
-//! meanwhile. So a node that is down and names that nobody answers for, both at once, hold up nothing.
+//! Numeric addresses need no lookup. A name is resolved on every dial, since its address may have changed, with one
+//! lookup in flight per name. Meanwhile the cached address is dialed. So nothing blocks even if a node and DNS are both
+//! down.
 //!
-//! Of several addresses behind a name the first may swallow all that is sent there. A dial is over before the
-//! second is tried, so it is the next dial that begins with another one.
+//! A name's first address may drop all packets. The dial then times out before trying the second, so the next dial
+//! starts with a different address.
 
 use super::socket::resolve;
 use crate::limits::{LOOKUPS_MAX, NAMES_MAX};
@@ -17,29 +16,29 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 
 type Resolved = io::Result<VecDeque<SocketAddr>>;
-/// A name, and what came of it.
+/// A name and the result of its lookup.
 type Answer = (String, Resolved);
 
-/// What is known of names, and the questions under way.
+/// The address cache and the lookups in flight.
 #[derive(Debug)]
 pub(super) struct Names {
     known: BTreeMap<String, VecDeque<SocketAddr>>,
-    /// Where a dial ended without a welcome, the latest last: of the addresses of a name these are tried last.
+    /// Addresses where a handshake failed, oldest first. These are tried last.
     silent: VecDeque<SocketAddr>,
-    /// Names that are being looked up, or are to be.
+    /// Names with a running or queued lookup.
     asked: BTreeSet<String>,
-    /// Those that wait for their turn.
+    /// Names whose lookup has not started.
     queue: VecDeque<String>,
-    /// For those who ask.
+    /// Cloned into each lookup thread.
     news: Sender<Answer>,
     answers: Receiver<Answer>,
     waker: Arc<mio::Waker>,
-    /// Asks the system.
+    /// The blocking resolver. Tests replace it.
     pub(super) resolve: fn(&str) -> Resolved,
 }
 
 impl Names {
-    /// Nothing is known yet. The waker tells the loop of answers.
+    /// Creates an empty cache. `waker` wakes the event loop when a lookup finishes.
     pub(super) fn new(waker: Arc<mio::Waker>) -> Self {
         let (news, answers) = mpsc::channel();
         Self {
@@ -54,7 +53,7 @@ impl Names {
         }
     }
 
-    /// Where `HOST:PORT` is, as far as that is known now; if it is not, [`answer`](Self::answer) tells later.
+    /// Returns the known addresses of `HOST:PORT`. After `None`, [`answer`](Self::answer) delivers them later.
     pub(super) fn look_up(&mut self, addr: &str) -> Result<Option<VecDeque<SocketAddr>>, String> {
         if let Ok(numeric) = addr.parse() {
             return Ok(Some(VecDeque::from([numeric])));
@@ -78,7 +77,7 @@ impl Names {
         addrs
     }
 
-    /// A dial has ended at this address without a welcome.
+    /// Records that a dial to `addr` ended without a Welcome.
     pub(super) fn note_silence(&mut self, addr: SocketAddr) {
         self.silent.retain(|silent| *silent != addr);
         if self.silent.len() >= NAMES_MAX {
@@ -87,8 +86,8 @@ impl Names {
         self.silent.push_back(addr);
     }
 
-    /// Begins the next lookup, if there are not too many. Each has a thread of its own: one name that hangs
-    /// must not keep the others waiting.
+    /// Starts the next lookup, if below the limit. Each gets its own thread, so that one hanging name does not block
+    /// others.
     fn ask_next(&mut self) {
         if self.asked.len() - self.queue.len() >= LOOKUPS_MAX {
             return;
@@ -98,7 +97,7 @@ impl Names {
         let (news, waker) = (self.news.clone(), Arc::clone(&self.waker));
         let ask = move || {
             let found = resolve(&name);
-            // A loop that is gone needs no telling.
+            // Sending fails only if the event loop has exited.
             if news.send((name, found)).is_ok()
                 && let Err(error) = waker.wake()
             {
@@ -106,12 +105,12 @@ impl Names {
             }
         };
         if let Err(error) = std::thread::Builder::new().name("names".to_owned()).spawn(ask) {
-            // The other end is right here.
+            // Cannot fail: `self` holds the receiver.
             let _ = self.news.send((addr, Err(error)));
         }
     }
 
-    /// The next answer that has come: where a name is, or why that cannot be said.
+    /// The next finished lookup: the name, and its addresses or the error.
     pub(super) fn answer(&mut self) -> Option<(String, Result<VecDeque<SocketAddr>, String>)> {
         if self.asked.is_empty() {
             return None;
@@ -122,7 +121,7 @@ impl Names {
         let found = match found {
             Ok(addrs) => {
                 if self.known.len() >= NAMES_MAX {
-                    // Most are of members that have long left; the others are soon found again.
+                    // Most entries are of former members. The others are soon resolved again.
                     self.known.clear();
                 }
                 let in_turn = self.in_turn(&addrs);

@@ -1,4 +1,4 @@
-//! How connections begin: the dial, the Hello and its answer, and the time allowed for them.
+//! Connection setup: the dial, the Hello and Welcome handshake, and their timeout.
 
 use super::conn::{Conn, Phase, reply_cap};
 use super::{Net, NetEvent, lookup, slot, token};
@@ -14,7 +14,7 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::time::Instant;
 
-/// A dial that waits for the address behind a name.
+/// A dial that waits for name resolution.
 #[derive(Debug)]
 pub(super) struct Nameless {
     conn: ConnId,
@@ -25,8 +25,8 @@ pub(super) struct Nameless {
 impl Net {
     /// Dials and says Hello. Failure comes as [`NetEvent::Closed`].
     ///
-    /// All addresses of a host name are tried in turn; where one says nothing, the next dial begins with
-    /// another. The name is looked up beside the loop, which goes on.
+    /// Names are resolved off the event loop, and their addresses are tried in turn. If one does not respond, the next
+    /// dial starts with another.
     pub fn dial(&mut self, addr: &str, hello: Hello) -> ConnId {
         let begun = match self.names.look_up(addr) {
             Ok(Some(addrs)) => dialed(addrs, hello)
@@ -50,7 +50,7 @@ impl Net {
         }
     }
 
-    /// Dials those whose names have been looked up.
+    /// Continues the dials whose names have been resolved.
     pub(super) fn hear_names(&mut self, events: &mut Vec<NetEvent>) {
         while let Some((addr, found)) = self.names.answer() {
             let waited: Vec<_> = self.nameless.extract_if(.., |waiting| waiting.addr == addr).collect();
@@ -66,14 +66,14 @@ impl Net {
         }
     }
 
-    /// Frees the slot of a connection that waits for the address behind a name, which is returned.
+    /// Cancels a dial that waits for name resolution, and returns the name.
     pub(super) fn give_up_name(&mut self, conn: ConnId) -> Option<String> {
         let at = self.nameless.iter().position(|waiting| waiting.conn == conn)?;
         self.conns.remove(slot(conn));
         Some(self.nameless.swap_remove(at).addr)
     }
 
-    /// Who answers a Hello here. Until it is first set, those who said Hello are kept waiting.
+    /// Sets the identity sent in Welcomes. Incoming handshakes wait until the first call.
     pub fn set_identity(&mut self, identity: Identity) {
         self.identity = Some(identity);
         let held: Vec<_> = self
@@ -97,7 +97,7 @@ impl Net {
         self.pending = events;
     }
 
-    /// A frame that came before the connection was open.
+    /// Handles a frame of the handshake.
     pub(super) fn take_opening(&mut self, conn: ConnId, frame: Frame, events: &mut Vec<NetEvent>) {
         let request = frame.request;
         let opening = match Opening::decode(frame.kind, frame.body) {
@@ -172,7 +172,7 @@ impl Net {
         events.push(NetEvent::Welcomed { conn, welcome });
     }
 
-    /// The system says that a dial has come to an end, or may have.
+    /// Checks the result of a connect after a readiness event, which may be spurious.
     pub(super) fn finish_connect(&mut self, conn: ConnId, events: &mut Vec<NetEvent>) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         let Phase::Connecting { hello, .. } = found.phase else { return };
@@ -198,7 +198,7 @@ impl Net {
         let outcome = outcome.and_then(|(mut socket, peer)| {
             super::socket::tune(&socket, true);
             let interest = Interest::READABLE | Interest::WRITABLE;
-            // The old socket leaves the poll by being closed, as it is replaced.
+            // Replacing the old socket closes it, which deregisters it.
             self.poll
                 .registry()
                 .register(&mut socket, token(conn), interest)
@@ -211,7 +211,7 @@ impl Net {
         }
     }
 
-    /// Ends the openings that have taken too long.
+    /// Closes connections whose handshake has timed out.
     pub(super) fn expire_openings(&mut self, events: &mut Vec<NetEvent>) {
         while let Some((due, conn)) = self.openings.front().copied() {
             if due > Instant::now() && self.is_opening(conn) {
@@ -234,13 +234,13 @@ impl Net {
     }
 }
 
-/// A connection on its way to the first address that the system does not refuse outright.
+/// Creates a connection to the first address that does not fail immediately.
 fn dialed(mut others: VecDeque<SocketAddr>, hello: Hello) -> Result<Conn, String> {
     let (socket, peer) = connect_first(&mut others)?;
     Ok(Conn::new(socket, peer, Phase::Connecting { hello, others }))
 }
 
-/// Starts to connect to the first address that the system does not refuse outright.
+/// Starts connecting to the first address that does not fail immediately.
 pub(super) fn connect_first(addrs: &mut VecDeque<SocketAddr>) -> Result<(TcpStream, SocketAddr), String> {
     let mut failed = "no address is left to try".to_owned();
     while let Some(peer) = addrs.pop_front() {

@@ -1,27 +1,26 @@
-//! Places for the connections that others open, clients and nodes.
+//! Quotas for accepted connections of clients and nodes.
 //!
-//! A client may hold its connection for as long as it likes, and after a restart thousands of them are back
-//! before the first node is. So clients have a number of places and no more, and nodes have some that no client
-//! can take: a node that the others cannot reach is as good as down.
+//! Clients may stay connected indefinitely, and after a restart thousands reconnect before the first node does. So
+//! clients are capped and nodes have a reserve: a node that its peers cannot reach is effectively down.
 
 use crate::limits::{CONNECTIONS_MAX, NODE_CONNECTIONS_MAX};
 use crate::wire::hello::{RefusalCause, Refused, Role};
 
-/// Places of each kind that there are however few files may be open.
+/// Minimum quota of each kind, however low the open-file limit.
 pub(super) const LEAST: usize = 64;
-/// Connections beyond all places that may still say Hello, to be told in words that there is none.
+/// Connections accepted beyond the quotas, so that they can be refused with a reason.
 const REFUSED_AT_ONCE: usize = 64;
 
-/// How many there are, and are taken.
+/// Connection limits and current counts.
 #[derive(Debug)]
 pub(super) struct Places {
     /// Connections that are open, whether or not they have said Hello.
     pub(super) accepted: usize,
-    /// Of those that were welcomed: clients' and nodes'.
+    /// Connections past their handshake, by kind.
     clients: usize,
     nodes: usize,
     pub(super) clients_max: usize,
-    /// Those that clients cannot take. Nodes may take the others, too.
+    /// Connections reserved for nodes. Nodes may also use the clients' quota.
     pub(super) nodes_max: usize,
 }
 
@@ -31,21 +30,22 @@ impl Places {
         Self { accepted: 0, clients: 0, nodes: 0, clients_max, nodes_max }
     }
 
-    /// Makes do with so many open files, of which HTTP may have some. Whether clients have fewer places for it.
+    /// Fits the quotas to `files` descriptors, of which HTTP may use `webs_max`. Returns whether the clients' quota was
+    /// reduced.
     pub(super) fn fit(&mut self, files: usize, webs_max: usize) -> bool {
         self.clients_max = (files / 8 * 3).clamp(LEAST, CONNECTIONS_MAX);
-        // Nodes are dialed from here as often as they dial.
+        // Halved, because each connection from a node is matched by one to it.
         let left = files.saturating_sub(self.clients_max + webs_max + REFUSED_AT_ONCE);
         self.nodes_max = (left / 2).clamp(LEAST, NODE_CONNECTIONS_MAX);
         self.clients_max < CONNECTIONS_MAX
     }
 
-    /// Whether not even a Hello is to be heard: it would say whether a client or a node is there.
+    /// Whether new connections must be dropped even before their Hello shows their role.
     pub(super) fn are_all_taken(&self) -> bool {
         self.accepted >= self.clients_max + self.nodes_max + REFUSED_AT_ONCE
     }
 
-    /// Whether there is one for whoever has said Hello.
+    /// Checks that the quota admits another connection of this role.
     pub(super) fn check(&self, role: Role) -> Result<(), Refused> {
         let (taken, most) = match role {
             Role::Client(_) => (self.clients, self.clients_max),
@@ -60,12 +60,12 @@ impl Places {
         Err(Refused { cause: RefusalCause::Full, text })
     }
 
-    /// Whoever said Hello is welcomed.
+    /// Counts a connection that has completed its handshake.
     pub(super) fn take(&mut self, role: Role) {
         *self.taken(role) += 1;
     }
 
-    /// Its connection is over.
+    /// Releases a closed connection's share of the quota.
     pub(super) fn leave(&mut self, role: Role) {
         *self.taken(role) -= 1;
     }

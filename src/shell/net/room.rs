@@ -1,17 +1,17 @@
-//! Room for what connections hold together: large requests on their way in, answers on their way out.
+//! Caps the buffer memory of all connections together: large incoming requests and unread replies.
 //!
-//! Each connection has caps of its own, and there are thousands: a client may announce a megabyte, send all
-//! of it but the last byte, and wait; one that claims to be a node may announce fifteen.
+//! Per-connection caps are not enough with thousands of connections. A client may announce a megabyte, send all but the
+//! last byte, and wait. A peer that claims to be a node may announce fifteen.
 //!
 //! ```text
-//! header of a large frame --room for all of it--> arriving --whole--> given out
-//!                         '--none--> not read on until there is       '--not in time--> closed
+//! header of a large frame --room for all of it--> arriving --whole--> delivered
+//!                         '--none--> paused until there is room       '--not in time--> closed
 //! ```
-//! Room is taken for a whole frame before its body is read, so that what has begun can always end. Clients
-//! cannot use up that of nodes.
+//! Memory is reserved for a whole frame before its body is read, so that the frame can always complete. Clients
+//! cannot use up the nodes' allowance.
 //!
-//! Where much is on its way to clients no more is read from those who are still taking theirs. Who takes next
-//! to nothing of it loses the connection; and so does whoever has most, if it becomes twice as much.
+//! While unread replies exceed their cap, clients with unread replies are not read from, and those that read almost
+//! nothing are disconnected. Above twice the cap, the client with the largest backlog is disconnected too.
 
 use super::conn::Conn;
 use super::{Net, lookup};
@@ -19,21 +19,21 @@ use crate::limits::{ARRIVING_BYTES_MAX, FRAME_TIMEOUT, UNREAD_BYTES_MAX, UNREAD_
 use crate::types::ConnId;
 use std::time::{Duration, Instant};
 
-/// How often it is looked for frames and answers whose time is up.
+/// Interval between timeout checks of incoming frames and unread replies.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
-/// What is taken of it.
+/// Buffer memory in use, and its limits.
 #[derive(Debug)]
 pub(super) struct Room {
     /// Bytes of large frames that are arriving: of clients, and of nodes.
     clients: usize,
     nodes: usize,
-    /// Connections that may begin theirs when there is room.
+    /// Connections waiting for memory for a large frame.
     waiting: Vec<ConnId>,
-    /// There is more room than there was.
+    /// Memory was released since the waiting connections were last retried.
     has_grown: bool,
     sweep_at: Instant,
-    /// Bytes of answers that clients had not taken when they were last written.
+    /// Total bytes of unread client replies, as of each connection's last write.
     unread: usize,
     unread_sweep_at: Instant,
     pub(super) arriving_max: usize,
@@ -71,27 +71,27 @@ impl Room {
         if is_client { &mut self.clients } else { &mut self.nodes }
     }
 
-    /// When frames are next looked at, if any are arriving.
+    /// When to next check incoming frames for timeouts, if there are any.
     pub(super) fn due(&self) -> Option<Instant> {
         (self.clients + self.nodes > 0).then_some(self.sweep_at)
     }
 
-    /// When answers are, if there are too many.
+    /// When to next check unread replies, if they exceed the cap.
     pub(super) fn unread_due(&self) -> Option<Instant> {
         self.is_crowded().then_some(self.unread_sweep_at)
     }
 
-    /// Whether so much is on its way to clients that those who have not taken theirs are not to ask for more.
+    /// Whether unread replies exceed the cap. Clients that leave theirs unread are then not read from.
     pub(super) fn is_crowded(&self) -> bool {
         self.unread > self.unread_max
     }
 
-    /// Whether connections that wait for room are to be looked at again.
+    /// Whether the connections waiting for memory should be retried.
     pub(super) fn may_go_on(&self) -> bool {
         self.has_grown && !self.waiting.is_empty()
     }
 
-    /// A frame has arrived, or will not.
+    /// Releases the reservation of a completed or abandoned frame.
     pub(super) fn leave(&mut self, arriving: Option<Arriving>) {
         if let Some(Arriving { bytes, is_client, .. }) = arriving {
             *self.taken(is_client) -= bytes;
@@ -99,7 +99,7 @@ impl Room {
         }
     }
 
-    /// A connection is gone.
+    /// Releases the memory of a closed connection.
     pub(super) fn forget(&mut self, gone: &mut Conn) {
         self.leave(gone.arriving.take());
         self.unread -= gone.unread;
@@ -107,13 +107,13 @@ impl Room {
 }
 
 impl Net {
-    /// A connection brings a large frame. False if it is not to be read on for now.
+    /// Reserves memory for a connection's large frame. Returns false if the connection must wait.
     pub(super) fn admit(&mut self, conn: ConnId) -> bool {
         let Some(found) = lookup(&mut self.conns, conn) else { return false };
         let (bytes, is_client) = (found.begun(), found.is_client());
         let (max, due) = (self.room.arriving_max, Instant::now() + self.room.frame_timeout);
         let taken = self.room.taken(is_client);
-        // The largest there may be is let in alone, whatever the limit.
+        // A single frame is always admitted, even above the limit.
         if *taken > 0 && *taken + bytes > max {
             if !std::mem::replace(&mut found.awaits_room, true) {
                 self.room.waiting.push(conn);
@@ -125,7 +125,7 @@ impl Net {
         true
     }
 
-    /// Lets those go on who waited for room, if there is more.
+    /// Retries the waiting connections if memory was released.
     pub(super) fn readmit(&mut self) {
         if std::mem::take(&mut self.room.has_grown) {
             for conn in std::mem::take(&mut self.room.waiting) {
@@ -153,7 +153,7 @@ impl Net {
         }
     }
 
-    /// Counts anew what a client has left unread, after a write of so many bytes.
+    /// Recounts a client's unread replies after a write of `written` bytes.
     pub(super) fn weigh_unread(&mut self, conn: ConnId, written: usize) {
         let Some(found) = lookup(&mut self.conns, conn).filter(|found| found.serves_client()) else { return };
         let queued = found.queued();
@@ -168,15 +168,14 @@ impl Net {
         }
     }
 
-    /// Whether a client is not to ask for more before it has taken what it was answered.
+    /// Pauses a client that must read its replies before sending more. Returns whether it was paused.
     pub(super) fn must_drain(&mut self, conn: ConnId) -> bool {
         let is_crowded = self.room.is_crowded();
         let found = lookup(&mut self.conns, conn).filter(|found| is_crowded && found.unread > 0);
         found.map(|found| (found.is_ready, found.awaits_drain) = (false, true)).is_some()
     }
 
-    /// While answers that are not read take too much, the connection with most of them ends, of those that
-    /// take next to nothing.
+    /// While unread replies exceed the cap, closes stalled clients, largest backlog first.
     pub(super) fn make_room(&mut self) {
         let Some((due, now)) = self.room.unread_due().map(|due| (due, Instant::now())) else { return };
         let is_full = self.room.unread > 2 * self.room.unread_max;

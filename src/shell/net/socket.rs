@@ -1,4 +1,4 @@
-//! Options of a socket, and addresses.
+//! Socket options and address resolution.
 
 use mio::net::TcpStream;
 use socket2::{SockRef, TcpKeepalive};
@@ -7,18 +7,17 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 
-/// How long what was asked may go unacknowledged before the kernel gives the connection up.
+/// `TCP_USER_TIMEOUT` of dialed connections: how long request bytes may stay unacknowledged.
 const UNTAKEN_QUESTION_MAX: Duration = Duration::from_secs(10);
-/// The same for answers. The kernel counts bytes for which a living reader has no room yet, too: it has a
-/// minute for each MiB, and what is left unread for longer is ended by us.
+/// `TCP_USER_TIMEOUT` of accepted connections. It also runs while a live reader's window is full, so it exceeds the
+/// minute per MiB after which we close a slow reader ourselves.
 const UNTAKEN_ANSWER_MAX: Duration = Duration::from_secs(75);
-/// How long a connection may be silent before the kernel asks whether the other side lives.
+/// Idle time before the first TCP keepalive probe.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(10);
-/// How long between two such questions.
+/// Interval between keepalive probes.
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(5);
 
-/// Sets what every connection has: no delay for small writes, and an end for one whose other
-/// side has vanished. Failures are harmless and only noted.
+/// Sets `TCP_NODELAY` and the timeouts that detect a vanished peer. Failures are harmless and only logged.
 pub(super) fn tune(socket: &TcpStream, is_dialed: bool) {
     let untaken_max = if is_dialed { UNTAKEN_QUESTION_MAX } else { UNTAKEN_ANSWER_MAX };
     let socket = SockRef::from(socket);
@@ -31,7 +30,7 @@ pub(super) fn tune(socket: &TcpStream, is_dialed: bool) {
     }
 }
 
-/// The addresses behind `HOST:PORT`. The system is asked, which **blocks**: never on the loop.
+/// Resolves `HOST:PORT`. This **blocks**, so never call it on the event loop.
 pub(super) fn resolve(addr: &str) -> io::Result<VecDeque<SocketAddr>> {
     let found: VecDeque<SocketAddr> = addr.to_socket_addrs()?.collect();
     if found.is_empty() {

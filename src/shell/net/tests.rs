@@ -113,7 +113,7 @@ fn client_hello() -> Hello {
     Hello::new(Role::Client(ClientId(9)), ClusterId(0), Incarnation(0))
 }
 
-/// Turns both sides until the condition holds.
+/// Polls both sides until the condition holds.
 fn until(a: &mut Side, b: &mut Side, what: &str, mut done: impl FnMut(&mut Side, &mut Side) -> bool) {
     let start = Instant::now();
     while !done(a, b) {
@@ -146,7 +146,7 @@ fn what_is_asked_before_the_connection_is_there_comes_behind_the_hello() {
     assert_eq!(server.opened().len(), 1);
 }
 
-/// Turns one side until a plain socket has been closed by it; what the socket read till then.
+/// Polls `side` until it closes `socket`. Returns the bytes that the socket received.
 fn read_to_end(side: &mut Side, socket: &mut Plain) -> Vec<u8> {
     socket.set_nonblocking(true).unwrap();
     let (start, mut read) = (Instant::now(), Vec::new());
@@ -176,7 +176,7 @@ fn opening_in(bytes: &[u8]) -> Opening {
     Opening::decode(frame.kind, frame.body).unwrap()
 }
 
-/// Nothing a stranger did may have reached the loop's owner or be left behind.
+/// Asserts that a rejected connection raised no event and left no state.
 fn assert_untouched(side: &Side) {
     assert!(side.seen.is_empty(), "{:?}", side.seen);
     assert_eq!((side.net.conns.len(), side.net.places.accepted), (0, 0));
@@ -220,7 +220,7 @@ fn a_connection_gives_out_no_more_than_its_share_each_turn_and_forgets_nothing()
     while server.frames().len() < 2000 {
         assert!(start.elapsed() < PATIENCE);
         let before = server.frames().len();
-        // With patience: what was left over must bring the poll back by itself.
+        // A long timeout: leftover requests must make the poll return early.
         server.net.poll(Some(PATIENCE), &mut server.seen).unwrap();
         assert!(server.frames().len() - before <= REQUESTS_PER_TURN);
         turns += 1;
@@ -258,7 +258,7 @@ fn clients_share_a_turn_and_none_waits_for_more_than_a_turn_of_each_other() {
 #[test]
 fn a_client_that_does_not_read_its_replies_is_not_read_until_it_does() {
     let (mut server, mut client, accepted, dialed) = pair();
-    // The client does not turn: its replies fill the socket, then the server's queue.
+    // The client does not poll: its replies fill the socket, then the server's queue.
     while server.net.queued(accepted) <= REPLY_BYTES_HIGH {
         server.net.send(accepted, RequestId(0), &blob(1 << 18));
         server.turn();
@@ -387,7 +387,7 @@ fn who_says_nothing_is_let_go_on_both_sides() {
     let mut client = Side::new();
     client.net.hello_timeout = Duration::from_millis(30);
     let dialed = client.net.dial(&mute.local_addr().unwrap().to_string(), client_hello());
-    // With patience: the poll must come back by itself.
+    // A long timeout: the handshake deadline must make the poll return early.
     while client.closed().is_empty() {
         client.net.poll(Some(PATIENCE), &mut client.seen).unwrap();
     }
@@ -449,7 +449,7 @@ fn many_connections_are_served_and_those_over_the_limit_are_told() {
     assert_eq!((server.net.places.accepted, server.net.conns.len()), (0, 0));
 }
 
-/// Dials, and turns both sides until there is an answer. Whether it is a welcome.
+/// Dials and polls until the handshake ends. Returns whether it succeeded.
 fn is_welcome(server: &mut Side, others: &mut Side, role: Role) -> bool {
     let addr = server.net.listeners[0].socket.local_addr().unwrap();
     let dialed = others.net.dial(&addr.to_string(), Hello::new(role, CLUSTER, Incarnation(1)));
@@ -469,7 +469,7 @@ fn nodes_find_room_where_clients_have_taken_all_of_theirs() {
     let nodes = [Role::Peer(node), Role::PeerBulk(node), Role::Peer(node), Role::Peer(node)];
     let nodes = nodes.map(|role| is_welcome(&mut server, &mut others, role));
     assert_eq!(nodes, [true, true, true, false], "they have a limit, too");
-    // With a connection its place is free again, whichever side closes it.
+    // Closing a connection from either side releases its quota.
     others.net.close(others.opened()[0]);
     server.net.close(server.opened()[1]);
     until(&mut server, &mut others, "both are gone", |server, _| server.net.places.accepted == 3);
@@ -534,7 +534,7 @@ fn a_dial_that_fails_is_told_once_and_another_address_of_the_name_is_tried() {
 
 #[test]
 fn a_name_that_nobody_answers_for_holds_up_nothing_and_is_dialed_where_it_was_last() {
-    /// Held while no server of names answers.
+    /// Lookups hang while this is held.
     static SILENCE: Mutex<()> = Mutex::new(());
     static ADDR: OnceLock<SocketAddr> = OnceLock::new();
     let (mut server, addr) = Side::listener();
@@ -584,7 +584,7 @@ fn a_name_that_is_not_found_in_time_ends_the_dial() {
 fn a_name_is_reached_at_its_last_address_although_the_others_say_nothing() {
     static ADDRS: OnceLock<[SocketAddr; 3]> = OnceLock::new();
     let (mut server, addr) = Side::listener();
-    // Takes one connection; from then on whoever dials it hears nothing at all.
+    // The accept queue holds one connection. Later dials get no response.
     let full = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
     full.bind(&"127.0.0.1:0".parse::<SocketAddr>().unwrap().into()).unwrap();
     full.listen(0).unwrap();
@@ -594,7 +594,7 @@ fn a_name_is_reached_at_its_last_address_although_the_others_say_nothing() {
     ADDRS.set([silent, mute.local_addr().unwrap(), addr]).unwrap();
     let mut client = Side::new();
     client.net.names.resolve = |_| Ok(VecDeque::from(*ADDRS.get().unwrap()));
-    // The second is given up by whoever dialed it.
+    // The first dial times out; the caller abandons the second.
     client.net.hello_timeout = Duration::from_millis(100);
     client.net.dial("n1:7401", client_hello());
     until(&mut server, &mut client, "the first dial ends", |_, client| client.closed().len() == 1);
@@ -633,7 +633,7 @@ fn large_requests_arrive_in_turn_and_one_that_never_ends_makes_room() {
 #[test]
 fn who_takes_nothing_ends_when_answers_fill_the_memory_for_them_and_who_reads_does_not() {
     let (mut server, mut client, accepted, _) = pair();
-    // The system itself takes some megabytes.
+    // The kernel buffers a few megabytes.
     (server.net.room.unread_max, server.net.room.unread_timeout) = (12 << 20, Duration::from_millis(300));
     let answer = |server: &mut Side| {
         let are_sent = (0..23).all(|_| server.net.send(accepted, RequestId(1), &blob(1 << 20)));
@@ -695,7 +695,7 @@ fn who_does_not_read_answers_over_http_gets_no_more_of_them() {
         }
         asked
     };
-    // Whoever is not read any more is quiet: far more turns than there are requests.
+    // No event shows that reading has paused, so run far more turns than there are requests.
     let unread: usize = (0..2 * REQUESTS).map(|_| answer(&mut side)).sum();
     assert!((1..REQUESTS).contains(&unread), "{unread}");
     socket.set_nonblocking(true).unwrap();
@@ -712,7 +712,7 @@ fn who_does_not_read_answers_over_http_gets_no_more_of_them() {
 fn who_finds_no_room_over_http_is_told_once_and_can_read_it() {
     let mut side = Side::new();
     let addr = side.net.listen_http("127.0.0.1:0".parse().unwrap()).unwrap();
-    // Others hold all that may be held.
+    // Other connections have used up the memory.
     side.net.web_bytes = HTTP_BYTES_MAX + 1;
     let mut socket = Plain::connect(addr).unwrap();
     let upload = b"PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2000000\r\n\r\n";
@@ -730,7 +730,7 @@ fn who_finds_no_room_over_http_is_told_once_and_can_read_it() {
     side.seen.clear();
     let refusal = Response { closes: true, ..Response::new(429, "text/plain", "no room") };
     side.net.respond(conn, &refusal);
-    // It goes on for a while, as whoever has not looked yet.
+    // Keep uploading, like a client that has not read the response yet.
     for _ in 0..20 {
         socket.write_all(&[b'v'; 40_000]).unwrap();
         side.turn();

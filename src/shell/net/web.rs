@@ -1,15 +1,15 @@
-//! Connections that speak HTTP: whole requests out, answers in, and an end for those who are slow.
+//! HTTP connections: reads whole requests, writes responses, and times out slow clients.
 //!
 //! ```text
 //! Listens -> Answers -> Listens ...      one request at a time, the next waits
-//!                    -> Streams          an answer without end
-//!                    -> Ends             nothing more is read but to throw it away
+//!                    -> Streams          an endless response
+//!                    -> Ends             further input is discarded
 //! ```
-//! A connection that ends is not closed at once: what the other side was still sending would have the
-//! system throw the answer away with it.
+//! An ending connection lingers. If it closed while the client was still sending, the resulting TCP reset
+//! could discard the response.
 //!
-//! What all of them hold together is counted: each has caps of its own, and there are many. For the same
-//! reason time runs for whoever does not read: nothing that it asks for meanwhile gives it more.
+//! Buffered bytes are capped in total as well as per connection, because there are many connections. For the same
+//! reason a client that does not read times out, and further requests do not extend its deadline.
 
 use super::conn::{Budget, Conn, Phase};
 use super::{Net, NetEvent, lookup};
@@ -24,28 +24,28 @@ use std::io::{ErrorKind, Read};
 use std::net::{Shutdown, SocketAddr};
 use std::time::{Duration, Instant};
 
-/// How often it is looked for connections whose time is up.
+/// Interval between timeout checks.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
-/// What a client hears that asks before it sends a body.
+/// The response to `Expect: 100-continue`.
 const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
 
-/// What a connection has beside its socket.
+/// The HTTP state of a connection.
 #[derive(Debug)]
 pub(super) struct Web {
     decoder: Decoder,
     state: State,
-    /// Bytes of the request that is being worked on.
+    /// Body size of the request in flight.
     asked_bytes: usize,
-    /// Bytes that it held when they were last counted.
+    /// Bytes buffered at the last count.
     pub(super) held: usize,
-    /// When it ends if nothing is heard of it. That stands still while it has answers to read.
+    /// The idle or request deadline. Suspended while responses are unread.
     due: Option<Instant>,
-    /// Since when it could have asked for something, with nothing left to read.
+    /// When the connection became idle, with all responses sent.
     idle_since: Instant,
     unread: Option<Unread>,
 }
 
-/// Answers that the socket does not take: so many bytes of them must leave in time.
+/// A response backlog: `bytes` more must be sent by `due`.
 #[derive(Clone, Copy, Debug)]
 struct Unread {
     bytes: usize,
@@ -54,13 +54,13 @@ struct Unread {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
-    /// For the next request.
+    /// Waiting for the next request.
     Listens,
-    /// A request is being worked on.
+    /// A request is in flight.
     Answers,
-    /// An answer goes on.
+    /// Streaming a response.
     Streams,
-    /// Its last answer is on its way.
+    /// Sending the last response.
     Ends,
 }
 
@@ -78,8 +78,8 @@ impl Web {
         }
     }
 
-    /// Takes in what came. A request's time runs from its first byte on; empty lines before it, which are
-    /// read over, give no time.
+    /// Buffers received bytes. A request's timeout starts at its first byte. Leading empty lines are skipped and do not
+    /// extend the deadline.
     fn take_in(&mut self, now: Instant, bytes: &[u8]) {
         if !self.decoder.has_begun() && !bytes.iter().all(u8::is_ascii_whitespace) {
             self.due = Some(now + HTTP_REQUEST_TIMEOUT);
@@ -87,7 +87,7 @@ impl Web {
         self.decoder.extend(bytes);
     }
 
-    /// So many bytes have left just now, and so many wait.
+    /// Updates the deadlines after a write that sent `written` bytes and left `queued`.
     fn note_written(&mut self, now: Instant, written: usize, queued: usize) {
         let was_unread = self.unread.is_some();
         self.unread = match self.unread {
@@ -106,8 +106,7 @@ impl Web {
         }
     }
 
-    /// Whether bytes are taken from it while so many wait to leave: whoever does not read its answers
-    /// gets no more of them.
+    /// Whether to read with `queued` bytes unsent. A client that does not read its responses gets no more.
     pub(super) fn may_read(&self, queued: usize) -> bool {
         match self.state {
             State::Listens => queued <= REPLY_BYTES_HIGH,
@@ -118,7 +117,7 @@ impl Web {
 }
 
 impl Net {
-    /// Whether there are connections that speak HTTP, and when they are next looked at.
+    /// When to next check for timeouts, if there are HTTP connections.
     pub(super) fn web_due(&self) -> Option<Instant> {
         (self.webs > 0).then_some(self.web_sweep_at)
     }
@@ -134,8 +133,7 @@ impl Net {
         }
     }
 
-    /// Closes the connection that has been between requests for longest, so that nobody keeps others out by
-    /// doing nothing. False if all are at work.
+    /// Closes the longest-idle connection, so that idle clients cannot lock others out. Returns false if none is idle.
     fn close_idlest(&mut self) -> bool {
         let idle = self.open_conns().filter_map(|(id, conn)| {
             let Phase::Web(web) = &conn.phase else { return None };
@@ -180,7 +178,7 @@ impl Net {
                 Err(fault) => Err(fault),
             };
             if request.is_err() {
-                // What is here is never read, and others wait for its room.
+                // The buffered bytes will never be parsed, so free them for other connections.
                 web.decoder = Decoder::default();
             }
             (web.state, web.due) = (State::Answers, None);
@@ -190,7 +188,7 @@ impl Net {
         }
     }
 
-    /// Reads once. False if there is no more to be had of the connection in this turn.
+    /// Reads once. Returns false if the connection is finished for this turn.
     fn read_web(&mut self, conn: ConnId, budget: &mut Budget, events: &mut Vec<NetEvent>) -> bool {
         let Some(found) = lookup(&mut self.conns, conn) else { return false };
         let owes_bytes = found.queued() > 0;
@@ -202,7 +200,7 @@ impl Net {
         }
         let space = self.scratch.get_mut(..room).unwrap_or_default();
         match found.socket.read(space) {
-            // The other side has said all, and still listens.
+            // The client has half-closed and may still be reading.
             Ok(0) if web.state != State::Streams && owes_bytes => {
                 (web.state, found.readable) = (State::Ends, false);
                 return false;
@@ -213,8 +211,8 @@ impl Net {
             }
             Ok(count) => {
                 budget.bytes -= count;
-                // Less than there was room for: the socket is empty, and tells when it no longer
-                // is (epoll(7)). To ask it again would cost each request a turn of the loop.
+                // A short read means the socket is empty, and new data raises a new event (epoll(7)). Another read
+                // would cost each request a turn of the loop.
                 found.readable = count == room || found.is_ending;
                 if web.state == State::Listens {
                     web.take_in(Instant::now(), space.get(..count).unwrap_or_default());
@@ -230,7 +228,7 @@ impl Net {
         true
     }
 
-    /// Counts anew what a connection holds, if it speaks HTTP.
+    /// Recounts the bytes that an HTTP connection buffers.
     pub(super) fn weigh_web(&mut self, conn: ConnId) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         let queued = found.queued();
@@ -239,14 +237,14 @@ impl Net {
         self.web_bytes = self.web_bytes + held - std::mem::replace(&mut web.held, held);
     }
 
-    /// So many bytes more may all connections that speak HTTP hold. Whoever answers keeps to it.
+    /// Bytes that HTTP connections may still buffer in total. The caller must keep responses within this.
     #[must_use]
     pub fn web_room(&self) -> usize {
         HTTP_BYTES_MAX.saturating_sub(self.web_bytes)
     }
 
-    /// Queues the answer to the request that the connection has made; it leaves with the next
-    /// [`flush`](Self::flush). One that is gone is no error.
+    /// Queues the response to the request in flight, for the next [`flush`](Self::flush). A closed connection is
+    /// ignored.
     pub fn respond(&mut self, conn: ConnId, response: &Response) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         let Phase::Web(web) = &mut found.phase else { return };
@@ -273,7 +271,7 @@ impl Net {
         }
     }
 
-    /// Queues more of an answer without end. False if the connection is gone, or its reader asleep.
+    /// Queues more of a streaming response. Returns false if the connection is closed or its reader is too far behind.
     pub fn stream(&mut self, conn: ConnId, bytes: &[u8]) -> bool {
         let Some(found) = lookup(&mut self.conns, conn) else { return false };
         if !matches!(&found.phase, Phase::Web(web) if web.state == State::Streams) {
@@ -289,7 +287,7 @@ impl Net {
         true
     }
 
-    /// What a write of so many bytes has left. Once the last answer is out, the other side is told so.
+    /// Accounts for a write of `written` bytes. Half-closes the socket once the last response is sent.
     pub(super) fn web_written(&mut self, conn: ConnId, written: usize) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         let queued = found.queued();
@@ -298,13 +296,13 @@ impl Net {
         web.note_written(now, written, queued);
         if web.state == State::Ends && queued == 0 {
             web.due = Some(now + HTTP_LINGER);
-            // One that is gone already is found by reading.
+            // The next read detects a broken connection.
             let _ = found.socket.shutdown(Shutdown::Write);
         }
         self.weigh_web(conn);
     }
 
-    /// Ends connections whose time is up. One that was in the middle of a request hears why.
+    /// Closes timed-out connections. One with a partial request gets an error response first.
     pub(super) fn sweep_webs(&mut self, events: &mut Vec<NetEvent>) {
         let now = Instant::now();
         if self.webs == 0 || now < self.web_sweep_at {
@@ -317,7 +315,7 @@ impl Net {
             if due.is_none_or(|due| due > now) {
                 return None;
             }
-            // One that does not read its answers would not read this one either.
+            // A client that does not read its responses would not read the error either.
             let is_slow = web.unread.is_none() && web.state == State::Listens && web.decoder.has_begun();
             if is_slow {
                 (web.state, web.due) = (State::Answers, None);
@@ -349,7 +347,7 @@ mod tests {
             web.note_written(start + second * at, 0, queued + 200);
         }
         assert_eq!(due(&web), Some(start + HTTP_IDLE_TIMEOUT));
-        // A slow reader has that time for each part.
+        // Each minimum amount read restarts the timeout.
         web.note_written(start + second * 50, HTTP_LEAVING_BYTES_MIN, queued);
         assert_eq!(due(&web), Some(start + second * 50 + HTTP_IDLE_TIMEOUT));
         web.note_written(start + second * 100, queued, 0);

@@ -11,8 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 #[derive(Debug)]
 pub(super) struct OpenFiles {
     files: Files,
-    /// By the position at which each begins; the one last used is the last. Held for a moment
-    /// only, never while a file is opened or read.
+    /// Keyed by start position, most recently used last. Never locked while a file is opened or read.
     open: Mutex<Vec<(u64, Arc<File>)>>,
 }
 
@@ -33,7 +32,7 @@ impl OpenFiles {
         list.last().map(|entry| Arc::clone(&entry.1))
     }
 
-    /// A segment; `None` if there is none of that position. May wait for the disk.
+    /// Opens the segment that starts at this position, if it exists. May block.
     pub(super) fn open(&self, segment: u64) -> io::Result<Option<Arc<File>>> {
         if let Some(file) = self.known(segment) {
             return Ok(Some(file));

@@ -1,4 +1,4 @@
-//! Readers over real files. A FIFO in a segment's place is a disk that hangs.
+//! Readers over real files. A FIFO named as a segment simulates a hanging disk.
 
 use super::*;
 use crate::engine::{ReadId, Storage};
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 const TEXT: &[u8] = b"sixteen bytes ok";
-/// In front of a segment's first record.
+/// The segment header.
 const HEADER: &[u8] = &[0; 24];
 
 struct Bench {
@@ -40,7 +40,7 @@ impl Bench {
         self.readers.submit(ReadRequest::Value(stretch))
     }
 
-    /// The next read that a thread has done.
+    /// Waits for a reader thread to complete a read.
     fn wait(&mut self) -> ReadDone {
         let (start, mut found) = (Instant::now(), Vec::new());
         loop {
@@ -54,13 +54,13 @@ impl Bench {
         }
     }
 
-    /// What a value read comes to, by whatever way.
+    /// Reads a value, inline or through a thread.
     fn read(&mut self, segment: u64, from: u64, length: u32) -> Result<Bytes, ReadFault> {
         let done = self.value(segment, from, length);
         done.unwrap_or_else(|| self.wait()).result
     }
 
-    /// A segment in whose place reads hang, until it is opened for writing.
+    /// Creates a segment whose reads hang until it is opened for writing.
     fn hanging_segment(&self, segment: u64) -> std::path::PathBuf {
         let path = self.dir.path().join(FileName::Segment(segment).to_text());
         mkfifoat(CWD, &path, Mode::RUSR | Mode::WUSR).unwrap();
@@ -98,7 +98,7 @@ fn what_cannot_be_read_is_an_answer() {
     assert_eq!(bench.read(5, 0, 1), Err(ReadFault::Missing));
     std::fs::create_dir(bench.dir.path().join(FileName::Segment(6).to_text())).unwrap();
     assert_eq!(bench.read(6, 0, 1), Err(ReadFault::Failed));
-    // A place before the segment's begin.
+    // A position before the start of the segment.
     let stretch = Stretch { id: ReadId(9), segment: 10, position: 9, length: 1 };
     std::fs::write(bench.dir.path().join(FileName::Segment(10).to_text()), HEADER).unwrap();
     assert_eq!(bench.readers.submit(ReadRequest::Value(stretch)), None);
@@ -114,15 +114,15 @@ fn values_overtake_work_in_the_background_and_each_other() {
     let behind = bench.stretch(0, 0, 16);
     assert_eq!(bench.readers.submit(ReadRequest::Scan(behind)), None);
     assert_eq!(bench.readers.submit(ReadRequest::Value(hung)), None);
-    // Behind a scan that hangs, and beside a value that does.
+    // A value read succeeds although a scan and another value read hang.
     assert_eq!(bench.read(0, 0, 7).unwrap(), "sixteen");
-    // More of them than the queue takes are refused, not piled up.
+    // Reads beyond the queue's capacity are refused.
     let mut refused = None;
     for _ in 0..=BACKGROUND_READS_MAX {
         refused = refused.or(bench.readers.submit(ReadRequest::Scan(behind)));
     }
     assert_eq!(refused, Some(ReadDone { id: behind.id, result: Err(ReadFault::Busy) }));
-    // Both that hang have it open now: a FIFO has no places to read from.
+    // Unblock both readers. Their reads fail, because a FIFO is not seekable.
     drop(OpenOptions::new().write(true).open(path).unwrap());
 }
 

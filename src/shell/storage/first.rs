@@ -1,8 +1,8 @@
-//! Whether another process is the node that a data directory says we are.
+//! Detects another process that runs with this data directory's node identity.
 //!
-//! The directory's lock tells that on one machine. It does not reach from one host to another over some network and
-//! FUSE file systems, nor into a copy of the directory on a machine that was cloned. So before anything in it is
-//! touched, the address that the cluster has for this node is asked who answers there.
+//! The directory lock detects this on one machine. It does not work across hosts on some network and FUSE file systems,
+//! nor for a copy on a cloned machine. So before changing the directory, the process probes the node's registered
+//! address.
 
 use crate::engine::FileName;
 use crate::limits::HELLO_BODY_BYTES_MAX;
@@ -20,37 +20,37 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::path::Path;
 use std::time::Duration;
 
-/// How long the process at the node's address has to accept the connection, and then to say who it is. TCP sends a
-/// lost segment again after a second: one loss must not make it look dead.
+/// Timeout for the probe's connect, and again for its handshake. TCP retransmits after a second, and one lost packet
+/// must not make the other process look dead.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
-/// Another process that is the node which a data directory names, as the manager told this one.
+/// The manager's report that another process has this node's identity.
 pub(super) struct Taken {
-    /// Its address.
+    /// The other process's address.
     pub(super) first: String,
-    /// The life that this process had begun in the directory.
+    /// The incarnation that this process started in the directory.
     pub(super) life: Incarnation,
 }
 
 impl Taken {
-    /// Checks that no other process has begun a life in the directory since this one did.
+    /// Checks that no other process has started an incarnation in the directory since this one did.
     ///
     /// # Errors
-    /// One has: the directory is not a copy, but in use.
+    /// Another process uses this same directory, not a copy.
     pub(super) fn check(&self, dir: &Path) -> Result<(), String> {
         let is_ours = read_identity(dir).is_some_and(|identity| identity.incarnation == self.life);
         if is_ours { Ok(()) } else { Err(in_use(dir, &self.first)) }
     }
 }
 
-/// Where another process runs as the node of this directory, on another copy of it.
+/// Returns the address of a process that runs as this node on another copy of the directory, if any.
 ///
 /// # Errors
-/// One is, and works on this very directory.
+/// Such a process uses this same directory.
 pub(super) fn look_for_first(dir: &Path, own: &str) -> Result<Option<String>, String> {
     let table = fs::read(dir.join(FileName::Table.to_text())).ok();
     let table = table.and_then(|bytes| decode_table(bytes.into()).ok());
-    // What is damaged is for the start to complain of.
+    // Normal startup reports damaged files.
     let (Some(identity), Some(table)) = (read_identity(dir), table) else { return Ok(None) };
     let Some(member) = table.members.get(&identity.node).filter(|member| member.addr != own) else {
         return Ok(None);
@@ -59,8 +59,8 @@ pub(super) fn look_for_first(dir: &Path, own: &str) -> Result<Option<String>, St
         welcome.server == Server::Node(identity.node) && welcome.cluster_id == identity.cluster_id
     };
     let Some(first) = ask(&member.addr).filter(is_it) else { return Ok(None) };
-    // Read again: the first process may have begun its life while it was asked. And any of the directory's lives
-    // counts, not the last alone: a second process that was turned away has left its own there.
+    // Reread, because the other process may have started its incarnation during the probe. Any of the directory's
+    // incarnations counts, since a rejected process may have recorded a later one.
     let has_lived = |identity: Identity| identity.has_lived(first.incarnation);
     if read_identity(dir).is_none_or(has_lived) {
         return Err(in_use(dir, &member.addr));
@@ -68,7 +68,7 @@ pub(super) fn look_for_first(dir: &Path, own: &str) -> Result<Option<String>, St
     Ok(Some(member.addr.clone()))
 }
 
-/// Who the directory is, if its identity file is sound.
+/// The directory's identity, if its file is intact.
 fn read_identity(dir: &Path) -> Option<Identity> {
     let bytes = fs::read(dir.join(FileName::Identity.to_text())).ok()?;
     Identity::decode(&bytes.into()).ok()
@@ -82,7 +82,7 @@ fn in_use(dir: &Path, first: &str) -> String {
     )
 }
 
-/// Who answers at an address, if somebody does in time.
+/// Performs a handshake with `addr`. Returns `None` on failure or timeout.
 fn ask(addr: &str) -> Option<Welcome> {
     let addr = addr.to_socket_addrs().ok()?.next()?;
     let mut stream = TcpStream::connect_timeout(&addr, ANSWER_WITHIN).ok()?;

@@ -1,6 +1,6 @@
-//! `--check` and `--dump`: a data directory looked at while no node runs on it.
+//! `--check` and `--dump`: offline inspection of a data directory.
 
-#![allow(clippy::print_stdout, clippy::print_stderr)] // What is found is printed: it is the job here.
+#![allow(clippy::print_stdout, clippy::print_stderr)] // Prints the inspection report.
 
 use super::NAME;
 use crate::engine::inspect::{Report, check, dump, values};
@@ -19,7 +19,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// Exit code when something is damaged, or nothing could be looked at.
+/// Exit code when the directory is damaged or cannot be inspected.
 const EXIT_DAMAGED: u8 = 1;
 
 /// What to do with a data directory instead of running a node on it.
@@ -29,12 +29,12 @@ pub(super) enum Inspection {
     Check(PathBuf),
     /// Print its records.
     Dump(PathBuf),
-    /// Print the values that the keyspace of this name has in it, to be imported.
+    /// Print the named keyspace's values, for import.
     Values(PathBuf, String),
 }
 
 impl Inspection {
-    /// Does it, and says with what exit code the process ends.
+    /// Runs the inspection and returns the exit code.
     pub(super) fn run(&self) -> ExitCode {
         let outcome = match self {
             Inspection::Check(path) => open(path).and_then(|files| print_check(files, path)),
@@ -52,7 +52,7 @@ impl Inspection {
     }
 }
 
-/// Opens and locks a directory that is there.
+/// Opens and locks an existing data directory.
 fn open(path: &Path) -> Result<Files, String> {
     if path.exists() && !path.is_dir() {
         return Err(format!("{} is not a directory: name a storage node's data directory", path.display()));
@@ -78,7 +78,7 @@ fn open(path: &Path) -> Result<Files, String> {
     Files::open(path)
 }
 
-/// Whether nothing is damaged.
+/// Verifies the directory and prints a report. Returns whether it is intact.
 fn print_check(mut files: Files, path: &Path) -> Result<bool, String> {
     let unwritten =
         files.forget_cached().map_err(|error| format!("cannot read {}: {error}", path.display()))?;
@@ -89,7 +89,7 @@ fn print_check(mut files: Files, path: &Path) -> Result<bool, String> {
     finish(written).map(|()| report.is_clean() && unwritten.is_empty())
 }
 
-/// The files beside the log.
+/// Verifies the metadata files outside the log.
 fn check_small_files(files: &mut Files, report: &mut Report) -> Result<(), String> {
     let mut read = |file: FileName| {
         files.read(file).map_err(|error| format!("cannot read the {} file: {error}", file.to_text()))
@@ -109,7 +109,7 @@ fn check_small_files(files: &mut Files, report: &mut Report) -> Result<(), Strin
     Ok(())
 }
 
-/// `unwritten`: files that the system had yet to write, and could not.
+/// `unwritten` lists the files whose dirty pages could not be written back.
 fn write_report(
     out: &mut impl Write,
     report: &Report,
@@ -175,7 +175,7 @@ fn write_report(
     writeln!(out, "{verdict}")
 }
 
-/// Whether nothing is damaged.
+/// Prints every record. Returns whether the log is intact.
 fn print_dump(mut files: Files) -> Result<bool, String> {
     let mut out = BufWriter::new(io::stdout().lock());
     let mut written = Ok(());
@@ -189,7 +189,7 @@ fn print_dump(mut files: Files) -> Result<bool, String> {
     Ok(is_whole(&found))
 }
 
-/// The values of a keyspace as `gtstore import` takes them. Whether nothing is damaged.
+/// Prints a keyspace's values in the format of `gtstore import`. Returns whether the log is intact.
 fn print_values(mut files: Files, name: &str) -> Result<bool, String> {
     let table =
         files.read(FileName::Table).map_err(|error| format!("cannot read the table file: {error}"))?;
@@ -213,13 +213,13 @@ fn print_values(mut files: Files, name: &str) -> Result<bool, String> {
     Ok(is_whole(&found))
 }
 
-/// Whether nothing is damaged; says what is.
+/// Prints any damage. Returns true if there is none.
 fn is_whole(found: &Recovered) -> bool {
     found.damage.iter().for_each(|damage| eprintln!("{NAME}: lost: {damage}"));
     found.damage.is_empty()
 }
 
-/// A reader that has seen enough and closed the pipe is no error.
+/// A closed pipe is not an error.
 fn finish(written: io::Result<()>) -> Result<(), String> {
     match written {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(format!("cannot print: {error}")),

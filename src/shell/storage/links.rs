@@ -30,12 +30,12 @@ pub(super) enum Line {
 pub(super) struct Links {
     lines: BTreeMap<Line, (String, Dialer)>,
     conns: AHashMap<ConnId, Line>,
-    /// A message for several peers, as bytes.
+    /// Buffer for encoding a message to several peers.
     body: Writer,
 }
 
 impl Links {
-    /// The manager alone, which may be at any of these addresses.
+    /// Starts with only the manager's connection, which tries these addresses in turn.
     pub(super) fn new(managers: Vec<String>, now: Instant) -> Self {
         let addr = managers.join(",");
         let dialer = Dialer::new("the manager".to_owned(), managers, now);
@@ -51,18 +51,18 @@ impl Links {
         self.conns.get(&conn).copied()
     }
 
-    /// Where the manager is, and why there is no connection to it; no reason if there is.
+    /// The manager's address and the last connection error, which is empty while connected.
     pub(super) fn manager(&self) -> (String, String) {
         let dialer = self.lines.get(&Line::Manager).map(|line| &line.1);
         dialer.map(|dialer| (dialer.addr().to_owned(), dialer.trouble().to_owned())).unwrap_or_default()
     }
 
-    /// When something is to be dialed next.
+    /// When the next dial is due.
     pub(super) fn due(&self) -> Option<Instant> {
         self.lines.values().filter_map(|(_, dialer)| dialer.due()).min()
     }
 
-    /// Dials what is due, as who we now are.
+    /// Starts the dials that are due, with the node's current identity.
     pub(super) fn dial_due(&mut self, net: &mut Net, now: Instant, us: Identity) {
         for (line, (_, dialer)) in &mut self.lines {
             let hello = Hello::new(role(*line, us), us.cluster_id, us.incarnation);
@@ -72,7 +72,7 @@ impl Links {
         }
     }
 
-    /// A listener has welcomed us. If it is the one we meant, the line is up.
+    /// Handles a Welcome. The link comes up if the expected server sent it.
     pub(super) fn welcomed(
         &mut self,
         net: &mut Net,
@@ -94,14 +94,14 @@ impl Links {
         })
     }
 
-    /// A dialed connection is gone; it will be dialed again. If it was up, the node must know.
+    /// Schedules a redial of a closed connection. Returns an input for the node if the link was up.
     pub(super) fn lost(&mut self, conn: ConnId, now: Instant, why: &dyn Display) -> Option<Input> {
         let line = self.conns.remove(&conn)?;
         let (_, dialer) = self.lines.get_mut(&line)?;
         dialer.went_down(now, why).then(|| down(line))
     }
 
-    /// Keeps links of both lanes to a peer. Whatever link there was to another address of it ends.
+    /// Maintains both lanes to a peer, and closes any links to its previous address.
     pub(super) fn connect(&mut self, net: &mut Net, now: Instant, peer: NodeId, addr: &str) -> Vec<Input> {
         let is_kept = |links: &Self| {
             LANES
@@ -123,7 +123,7 @@ impl Links {
         ended
     }
 
-    /// Ends the links to a peer and dials it no more.
+    /// Closes the links to a peer and stops redialing.
     pub(super) fn disconnect(&mut self, net: &mut Net, peer: NodeId) -> Vec<Input> {
         let mut ended = Vec::new();
         for lane in LANES {
@@ -138,7 +138,7 @@ impl Links {
         ended
     }
 
-    /// Asks a peer, if the link is up. A link that has fallen too far behind ends.
+    /// Sends a request if the link is up. Closes a link whose backlog is too large.
     pub(super) fn ask(
         &mut self,
         net: &mut Net,
@@ -149,7 +149,7 @@ impl Links {
         self.send_by(net, now, Line::Link(peer, lane), |net, conn| net.send(conn, request, message))
     }
 
-    /// Asks several peers the same, those whose foreground link is up. It is put into bytes once.
+    /// Encodes a request once and sends it to each of `peers` whose foreground link is up.
     pub(super) fn ask_all(
         &mut self,
         net: &mut Net,
@@ -171,7 +171,7 @@ impl Links {
         lost
     }
 
-    /// Tells the manager, if it is there.
+    /// Sends a message to the manager, if connected.
     pub(super) fn tell_manager(
         &mut self,
         net: &mut Net,
@@ -221,7 +221,7 @@ fn role(line: Line, us: Identity) -> Role {
     }
 }
 
-/// Whether the one that welcomed us is the one we meant to reach.
+/// Checks that the Welcome comes from the expected server and cluster.
 fn check(line: Line, us: Identity, welcome: &Welcome) -> Result<(), String> {
     let meant = match line {
         Line::Manager => Server::Manager,

@@ -22,10 +22,10 @@ const ZONE_BYTES_MAX: usize = 64;
 /// Options that `--help` leaves out.
 const HIDDEN: &[(&str, &str)] = &[("segment-bytes", "SIZE"), ("scrub-bytes-per-second", "SIZE")];
 
-/// What the command line says.
+/// The parsed command line.
 #[derive(Debug)]
 pub(super) struct Settings {
-    /// Look at a directory instead of running.
+    /// Inspect a directory instead of running a node.
     pub(super) inspection: Option<Inspection>,
     pub(super) managers: Vec<String>,
     pub(super) listen: SocketAddr,
@@ -46,7 +46,7 @@ pub(super) struct Settings {
     /// How long a tombstone stays at least.
     pub(super) reap_after_ms: u64,
     pub(super) allow_fault_injection: bool,
-    /// None: as the file system is.
+    /// `None`: derived from the size of the file system.
     pub(super) disk_reserve_bytes: Option<u64>,
     pub(super) http: web::Settings,
 }
@@ -113,18 +113,18 @@ impl Settings {
         Ok(self)
     }
 
-    /// From now on listens at the addresses that it has got.
+    /// Pins the bound addresses, so that an in-process restart reuses them.
     pub(super) fn stay_at(&mut self, listen: SocketAddr, http: Option<SocketAddr>) {
         self.listen = listen;
         http.into_iter().for_each(|http| self.http.stay_at(http));
     }
 
-    /// What others are told to dial, once the port is known.
+    /// The advertised address, by default the bound one.
     pub(super) fn advertised(&self, bound: SocketAddr) -> String {
         self.advertise.clone().unwrap_or_else(|| bound.to_string())
     }
 
-    /// Where the data is, once the port is known.
+    /// The data directory, by default named after the bound port.
     pub(super) fn data_dir(&self, bound: SocketAddr) -> PathBuf {
         let default = || PathBuf::from(format!("gtstore-data/storage-{}", bound.port()));
         self.data_dir.clone().unwrap_or_else(default)
@@ -150,7 +150,7 @@ fn size_of(matches: &Matches, option: &str) -> Result<Option<u64>, String> {
     given.map_err(|error| format!("--{option}: {error}"))
 }
 
-/// Usually a quarter of the memory: the index, which is not in it, and the page cache need some too.
+/// Defaults to a quarter of the memory, which leaves the rest for the index and the page cache.
 fn cache_bytes(matches: &Matches) -> Result<usize, String> {
     let bytes = size_of(matches, "cache-bytes")?.unwrap_or_else(|| memory_bytes() / 4);
     usize::try_from(bytes).map_err(|_| "--cache-bytes is more than this machine can address".to_owned())
