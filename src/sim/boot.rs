@@ -1,5 +1,4 @@
-//! Starting the machines of simulated processes, as their shells would, and whether the cluster
-//! that they make is whole.
+//! Starts the state machines of simulated processes as the shell would, and checks that the cluster has formed.
 
 use super::process::{ProcId, Process, Running};
 use super::swarm::Tuning;
@@ -13,8 +12,8 @@ use crate::ring::MemberState;
 use crate::types::NodeId;
 use crate::version::new_cluster_id;
 
-/// Opens the manager of a cluster with `n` copies and so many sectors on a process's disk. It gives up members
-/// that are away for too long, if that is said.
+/// Opens a manager on a process's disk, for `n` replicas and `sectors` sectors. `evict_after_ms` enables automatic
+/// eviction.
 pub(super) fn open_manager(
     process: &mut Process,
     (n, sectors): (u8, u16),
@@ -70,7 +69,7 @@ pub(super) fn open_node(
 }
 
 impl World {
-    /// A process begins a life with the machine that was opened for it.
+    /// Starts a new incarnation of a process with the given state machine.
     pub(super) fn begin(&mut self, proc: ProcId, running: Running) {
         let process = &mut self.procs[proc.0];
         process.running = running;
@@ -82,7 +81,7 @@ impl World {
         self.started(proc);
     }
 
-    /// The process that is a node, if it is up.
+    /// The process that runs `node`, if it is up.
     pub(super) fn proc_of(&self, node: NodeId) -> Option<ProcId> {
         (0..self.procs.len()).map(ProcId).find(|&proc| self.node_id(proc) == Some(node))
     }
@@ -95,7 +94,7 @@ impl World {
         })
     }
 
-    /// Whether so many nodes are up, agree on a table that serves, and nothing moves.
+    /// Whether at least `nodes` nodes are up and agree on a serving table, with no sector moving.
     pub(super) fn is_whole(&self, nodes: usize) -> bool {
         let Running::Manager(manager) = &self.procs[MANAGER.0].running else { return false };
         let table = manager.table();

@@ -1,5 +1,4 @@
-//! What must hold of a history. Knows nothing of how the cluster works: it judges by what clients
-//! asked and were told, and by when.
+//! Consistency checks on a history. They use the clients' requests, replies and timing, not the cluster's internals.
 
 use super::clocks::Clocks;
 use super::workload::{Asked, History, Op, Space, Told, key_bytes};
@@ -7,13 +6,12 @@ use super::world::Seen;
 use crate::types::{Dot, Key, KeyspaceId};
 use std::collections::BTreeMap;
 
-/// An attempt at a write is over by then, wherever it was held up on its way.
+/// Upper bound on the lifetime of a write attempt, however it is delayed.
 const ATTEMPT_US: u64 = 10_000_000;
 
-/// Every broken promise, in words.
+/// Returns a description of every violated guarantee.
 ///
-/// `spaces`: the keyspaces, each with its number in the cluster. `skew_ms`: no clock was ever further
-/// from the truth, but for those that were `off` by hours at times.
+/// `spaces` are the keyspaces with their ids. `skew_ms` bounds the clock error, except during the periods in `off`.
 pub(super) fn check(
     history: &History,
     spaces: &[(Space, KeyspaceId)],
@@ -50,7 +48,7 @@ pub(super) fn check(
     broken
 }
 
-/// All that happened to one key.
+/// Checks the operations on one key.
 struct Judge<'a> {
     space: &'a Space,
     id: KeyspaceId,
@@ -74,47 +72,46 @@ impl Judge<'_> {
         })
     }
 
-    /// Whether some copy of an acknowledged write must be left.
+    /// Whether at least one copy of an acknowledged write must have survived.
     fn is_kept(&self, write: &Op) -> bool {
         let lost = self.seen.lost_since(write.start_us, self.space.settings.durability);
         lost < usize::from(write.needed)
     }
 
-    /// Whether some node may know nothing any more of a write that was begun then.
+    /// Whether a node may have lost all trace of a write started at `since_us`.
     fn is_forgotten_since(&self, since_us: u64) -> bool {
         self.seen.is_forgotten_since(since_us, self.space.settings.durability)
     }
 
-    /// When a write was over, wherever it was held up on its way.
+    /// The latest time at which an attempt of this write could be in flight.
     fn done_us(&self, write: &Op) -> u64 {
         let once = write.op.is_none_or(|op| !self.seen.retried.contains(&op));
         let is_done = matches!(write.told, Told::Stored(_)) && once;
         if is_done { write.end_us } else { write.start_us.saturating_add(ATTEMPT_US) }
     }
 
-    /// Whether a clock was hours off when a write was given its end, or when this was read.
+    /// Whether a clock was hours off during the write, which set the expiry, or during the read.
     fn is_end_unsure(&self, write: &Op, read: &Op) -> bool {
         let were_off = |from_us, until_us| self.off.is_some_and(|clocks| clocks.were_off(from_us, until_us));
         were_off(write.start_us, self.done_us(write)) || were_off(read.start_us, read.end_us)
     }
 
-    /// Whether what a write put may be taken for expired by somebody who reads this.
+    /// Whether the read may consider the written value expired.
     fn may_have_expired(&self, write: &Op, read: &Op) -> bool {
         let Some(ttl_ms) = write.ttl_ms else { return false };
         let expires_us = write.start_us.saturating_add(ttl_ms * 1000).saturating_sub(2 * self.skew_us);
         expires_us <= read.end_us || self.is_end_unsure(write, read)
     }
 
-    /// Whether it had expired for everybody before this was read.
+    /// Whether the value had expired on every clock before the read started.
     fn must_have_expired(&self, write: &Op, read: &Op) -> bool {
         let Some(ttl_ms) = write.ttl_ms else { return false };
         let expired_us = self.done_us(write).saturating_add(ttl_ms * 1000 + 2 * self.skew_us + 2000);
         expired_us < read.start_us && !self.is_end_unsure(write, read)
     }
 
-    /// Writes that were acknowledged before a read was asked, and that it must know of: their
-    /// quorums are of owners, and meet, and no copy of them is forgotten. After everything has healed:
-    /// all of which some copy must be left.
+    /// The previously acknowledged writes that a read must reflect: both used overlapping quorums of owners, and no
+    /// copy was forgotten. For the final read after healing, every write with a surviving copy.
     fn known_to(&self, read: &Op) -> impl Iterator<Item = (&Op, Dot)> {
         let by_owners = self.space.quorums_meet() && read.fallbacks == 0;
         let is_last = read.is_last;
@@ -125,8 +122,8 @@ impl Judge<'_> {
             })
     }
 
-    /// When a write can no longer take effect: after its answer, if it was sent but once and all
-    /// who write after it meet it.
+    /// The time after which a write can no longer take effect: its reply, if it was sent once and stored on owners
+    /// only. Otherwise unbounded.
     fn over_us(&self, write: &Op) -> u64 {
         let once = write.op.is_none_or(|op| !self.seen.retried.contains(&op));
         match write.told {
@@ -135,7 +132,7 @@ impl Judge<'_> {
         }
     }
 
-    /// A reader is told of every write acknowledged before it asked.
+    /// A read's context covers every write acknowledged before the read started.
     fn covers_acknowledged(&self, read: &Op, broken: &mut Vec<String>) {
         let Told::Values(values, context) = &read.told else { return };
         for (write, dot) in self.known_to(read) {
@@ -145,9 +142,9 @@ impl Judge<'_> {
                 );
             }
         }
-        // "Not found" is said by enough owners to know of every write that owners acknowledged, whoever else
-        // was asked. One that has lost writes does not vouch for absence, once it knows; a tombstone that it has
-        // got since may be older than they were.
+        // "Not found" needs enough owners to overlap every write that owners acknowledged, whichever other nodes were
+        // asked. An owner that knows it lost writes does not vouch for absence, but a tombstone it received since may
+        // be older than those writes.
         let is_there = |dot: Dot| !self.seen.is_reaped(self.id, &self.key, dot, read.end_us);
         let may_be_older = |write: &Op| !context.is_empty() && self.is_forgotten_since(write.start_us);
         let mut missed = self.acknowledged_before(read).filter(|(write, dot)| {
@@ -183,7 +180,7 @@ impl Judge<'_> {
             if self.seen.is_gone(self.id, &self.key, *dot, read.start_us) {
                 broken.push(self.say(read, &format!("value {value:?} ({dot}) is back from the dead")));
             }
-            // One that was named apart stays where the coordinator had not heard of it.
+            // Only the vector counts: a separately named dot survives if the coordinator had not seen it.
             let replaced = self.known_to(read).find(|(write, _)| write.given.vector.covers(*dot));
             if let Some((write, by)) = replaced {
                 let what =
@@ -199,8 +196,8 @@ impl Judge<'_> {
         }
     }
 
-    /// In an `lww` keyspace a value that somebody saw and replaced is not back under another dot
-    /// either: a write repeated elsewhere keeps its first stamp.
+    /// In an `lww` keyspace, a value that was read and replaced does not return under another dot, because a retried
+    /// write keeps its first timestamp.
     fn stays_replaced(&self, read: &Op, values: &[(Dot, bytes::Bytes)], broken: &mut Vec<String>) {
         for (_, value) in values {
             let replaced = self.known_to(read).find(|(write, _)| {
@@ -218,7 +215,8 @@ impl Judge<'_> {
         }
     }
 
-    /// In a `siblings` keyspace an acknowledged value is there, or somebody who saw it replaced it.
+    /// In a `siblings` keyspace, an acknowledged value is present unless it expired or a writer that saw it replaced
+    /// it.
     fn all_there(&self, read: &Op, values: &[(Dot, bytes::Bytes)], broken: &mut Vec<String>) {
         for (write, dot) in self.known_to(read) {
             let there = values.iter().any(|entry| entry.0 == dot);
@@ -235,10 +233,10 @@ impl Judge<'_> {
         }
     }
 
-    /// In an `lww` keyspace no value is read that was over before an acknowledged write began.
-    /// A write that was repeated elsewhere may lose to an older one, as the documents say.
+    /// In an `lww` keyspace, a read never returns a write that finished before another acknowledged write started. As
+    /// documented, a write retried on another node may lose to an older one.
     fn latest(&self, read: &Op, values: &[(Dot, bytes::Bytes)], broken: &mut Vec<String>) {
-        // The stamp of a write is above that of the one before it only if that was not lost.
+        // A write's timestamp exceeds its predecessor's only if the predecessor was not lost.
         if !self.space.writes_meet() || self.is_forgotten_since(0) {
             return;
         }

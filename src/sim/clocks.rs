@@ -1,51 +1,50 @@
 //! Wall clocks that are hours off for a while: one node's, or all nodes' at once.
 //!
-//! A machine boots with its hardware clock in local time, a time server errs. What has time to live must be there again
-//! once the clocks are right. While they are not, a reader may miss it, and what is written then lives for longer
-//! or shorter than it was to.
+//! This happens when a machine boots with its hardware clock in local time, or a time server is wrong. Unexpired values
+//! must reappear once the clocks are corrected. Until then reads may miss them, and new writes get a longer or shorter
+//! lifetime than requested.
 
 use super::process::ProcId;
 use super::rng::Rng;
 use super::world::{MANAGER, Outside, World};
 
-/// One seed in so many has such clocks.
+/// One in this many seeds has wrong clocks.
 const ONE_IN: u64 = 5;
 const HOUR_MS: u64 = 3_600_000;
-/// Clocks are off by at most so many hours.
+/// Maximum clock error in hours.
 const HOURS_MAX: u64 = 12;
-/// For longer than any process stands still: each sees the right time in between.
+/// Time between errors. Longer than any pause, so that every process sees the correct time in between.
 const RIGHT_US: (u64, u64) = (7_000_000, 12_000_000);
 
-/// See the module.
+/// The schedule and history of clock errors.
 #[derive(Debug)]
 pub(super) struct Clocks {
     rng: Rng,
-    /// Whether a node may lose its copies of what is over by its clock: then one clock is off for as long as that
-    /// takes. That is the one that may have lost some.
+    /// The one node whose clock may stay wrong long enough for it to discard values as expired.
     pub(super) loser: Option<ProcId>,
-    /// After so long a node believes its clock.
+    /// Time after which a node trusts its clock.
     believed_after_us: u64,
-    /// Clocks that are off, and by how much.
+    /// The wrong clocks, with their offsets in milliseconds.
     off: Vec<(ProcId, i64)>,
-    /// From when to when some were.
+    /// Start and end of each period with wrong clocks.
     spans: Vec<(u64, u64)>,
 }
 
 impl Clocks {
-    /// Those of a seed, if it has such.
+    /// Returns `None` unless this seed has wrong clocks.
     pub(super) fn draw(seed: u64, reap_after_ms: u64) -> Option<Self> {
-        // Of a sequence of its own: other seeds keep their course.
+        // A separate random stream, so that other seeds' runs are unchanged.
         let mut rng = Rng::new(seed.rotate_left(13));
         let believed_after_us = reap_after_ms * 1000;
         rng.once_in(ONE_IN).then(|| Self { rng, loser: None, believed_after_us, off: vec![], spans: vec![] })
     }
 
-    /// For how long values are to live where clocks are hours off, in milliseconds.
+    /// The range of TTLs for runs with wrong clocks, in milliseconds.
     pub(super) fn ttl_ms() -> (u64, u64) {
         (HOUR_MS / 2, HOURS_MAX * HOUR_MS)
     }
 
-    /// Sets clocks wrong, or right again, and orders the next time.
+    /// Skews or corrects the clocks, and schedules the next change.
     pub(super) fn change(&mut self, world: &mut World, may_lose: impl Fn(ProcId) -> bool) {
         let after_us = if self.off.is_empty() {
             self.set_wrong(world, may_lose)
@@ -56,7 +55,7 @@ impl Clocks {
         world.order(after_us, Outside::Clocks);
     }
 
-    /// Returns for how long.
+    /// Skews some clocks. Returns the duration in microseconds.
     fn set_wrong(&mut self, world: &mut World, may_lose: impl Fn(ProcId) -> bool) -> u64 {
         let nodes: Vec<ProcId> =
             world.nodes().map(|(proc, _)| proc).filter(|&proc| proc != MANAGER).collect();

@@ -1,17 +1,15 @@
 //! The crash sweep: one engine on one simulated disk, crashed after every operation of the disk.
 //!
-//! A random workload runs on an engine with tiny segments and a tiny cache, so that it rolls,
-//! compacts, indexes and evicts all the time. Before every operation of the disk its state is
-//! kept, with what had been acknowledged by then. Each of these states is then taken through a
-//! crash of the process or a loss of power, and opened again, and once more through a crash in the
-//! middle of that recovery. Then must hold, for every key:
-//! * what is held is a state that the key has had: nothing is invented, nothing half applied;
-//! * it is not older than the last state that was acknowledged;
-//! * every value can be read back, and is what was written;
-//! * all keys are as they were at one and the same moment: what is lost is the log's end.
+//! A random workload runs on an engine with tiny segments and a tiny cache, so that it constantly rolls, compacts,
+//! indexes and evicts. The disk is snapshotted before each operation, along with the acknowledgements so far. Each
+//! snapshot goes through a process crash or a power loss and is reopened, also with a second crash during recovery.
+//! Afterwards:
+//! - every key is in a state that it once had, with nothing invented or half applied;
+//! - that state is no older than the last acknowledged one;
+//! - every value reads back as written;
+//! - all keys are from the same moment, so only the log's tail was lost.
 //!
-//! And each is opened with the newest file of the log deleted: then either the same must hold, or the loss
-//! be noticed.
+//! Each snapshot is also opened with its newest segment deleted. Either these properties hold or the loss is detected.
 
 use super::disk::SimDisk;
 use super::rng::Rng;
@@ -30,26 +28,26 @@ use std::io;
 /// Size of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct CrashSettings {
-    /// Names the run.
+    /// The random seed.
     pub seed: u64,
     /// Turns of the workload.
     pub turns: u32,
-    /// Crash points to try, about, spread over the run; all there are if there are fewer.
+    /// Approximate maximum number of crash points, spread over the run.
     pub points_max: usize,
     /// A planted bug.
     pub planted: Planted,
 }
 
-/// What a run came to.
+/// The result of a crash sweep.
 #[derive(Clone, Debug, Default)]
 pub struct CrashReport {
-    /// Operations of the disk, and crash points tried.
+    /// Disk operations in the run.
     pub operations: usize,
     /// Crashes tried.
     pub points: usize,
     /// Segments that compaction removed.
     pub compacted: usize,
-    /// What did not hold, first of all.
+    /// The first violation.
     pub broken: Option<String>,
 }
 
@@ -57,7 +55,7 @@ type Place = (KeyspaceId, SectorId);
 
 const SEGMENT_BYTES: u64 = 3000;
 const CACHE_BYTES: usize = 16 << 10;
-/// Made at once for a segment, but in every third run.
+/// Bytes preallocated at a time for a segment. Every third seed disables preallocation.
 const ROOM_BYTES: usize = 700;
 const KEYS: u64 = 20;
 const PLACES: [Place; 3] =
@@ -71,9 +69,9 @@ fn durability(place: Place) -> Durability {
 #[derive(Clone, Debug, Default)]
 struct History {
     states: Vec<Option<Object>>,
-    /// The disk request that each waits for.
+    /// The disk request that makes each state durable.
     tickets: Vec<Ticket>,
-    /// When each came about, by the count of all writes.
+    /// When each state began, as a count of all writes.
     moments: Vec<u64>,
 }
 
@@ -89,7 +87,7 @@ impl History {
         self.moments.push(moment);
     }
 
-    /// The times, from and until, at which the key was in this state, of those from `floor` on.
+    /// The intervals during which the key was in state `found`, considering states from index `floor` on.
     fn times(&self, found: Option<&Object>, floor: usize) -> Vec<(u64, u64)> {
         let until = |at: usize| self.moments.get(at + 1).copied().unwrap_or(u64::MAX);
         let states = self.states.iter().zip(&self.moments).enumerate().skip(floor);
@@ -98,10 +96,10 @@ impl History {
     }
 }
 
-/// How far each key was acknowledged: written, synced.
+/// For each key, the index of its last acknowledged state: (written, synced).
 type Acknowledged = BTreeMap<(Place, u64), (usize, usize)>;
 
-/// A disk that keeps what it was before each of its operations.
+/// A disk that snapshots itself before its operations.
 struct Watched {
     disk: SimDisk,
     /// State before an operation, and how many acknowledgements had been given.
@@ -174,13 +172,13 @@ impl Storage for Watched {
     }
 }
 
-/// The run: an engine, its disk, and what is known of every key.
+/// An engine, its disk, and the history of every key.
 struct Run {
     settings: CrashSettings,
     rng: Rng,
     disk: Watched,
     writer: LogWriter,
-    /// What a slow disk has not come to yet.
+    /// Requests that the disk has not executed yet.
     queue: VecDeque<DiskRequest>,
     engine: Engine,
     life: u32,
@@ -189,7 +187,7 @@ struct Run {
     moment: u64,
     clock_us: u64,
     histories: BTreeMap<(Place, u64), History>,
-    /// What had been acknowledged, each time that changed.
+    /// The acknowledged states, with one entry per change.
     acknowledged: Vec<Acknowledged>,
     report: CrashReport,
 }
@@ -224,7 +222,7 @@ fn engine_settings(planted: Planted) -> EngineSettings {
     }
 }
 
-/// A leaf of a sector's hash tree that is not what its keys come to, if there is one.
+/// Finds a leaf of a shard's hash tree that does not match its keys.
 fn untrue_leaf(engine: &Engine, place: Place) -> Option<u8> {
     let leaves = engine.tree_leaves(place);
     let sum = |leaf| engine.tree_leaf(place, leaf).fold(0_u64, |sum, (_, hash)| sum.wrapping_add(hash));
@@ -291,7 +289,7 @@ impl Run {
             }
         }
         if self.rng.once_in(60) {
-            // Where little is free, more is compacted, and sooner.
+            // Low free space makes compaction more aggressive.
             let free = if self.rng.once_in(2) { SEGMENT_BYTES * 3 / 2 } else { u64::MAX };
             self.engine.on_disk(DiskEvent::Free(free));
         }
@@ -301,7 +299,7 @@ impl Run {
         }
     }
 
-    /// A put, a delete, or a copy from elsewhere, of one key.
+    /// Applies a put, a delete or a replica's copy to one key.
     fn write(&mut self) {
         let Some(&place) = self.rng.pick(&PLACES) else { return };
         let key = self.rng.below(KEYS);
@@ -334,7 +332,7 @@ impl Run {
         let merged = self.engine.merge(place, &key_bytes(key), &object, durability(place));
         if merged.changed {
             self.moment += 1;
-            // Merged with itself and more: what it now holds is what was given.
+            // The object descends from the stored one, so the merge result equals it.
             let history = self.histories.entry((place, key)).or_default();
             history.push(Some(object), merged.ticket, self.moment);
         }
@@ -357,7 +355,7 @@ impl Run {
         }
     }
 
-    /// What a key holds is forgotten, unless it is more than was seen.
+    /// Forgets a key, which must succeed only if the given context covers the stored one.
     fn forget(&mut self) {
         let Some(&place) = self.rng.pick(&PLACES) else { return };
         let key = self.rng.below(KEYS);
@@ -389,7 +387,7 @@ impl Run {
         }
     }
 
-    /// The turn's records go to the disk; some of what is under way gets done.
+    /// Submits the turn's records and completes some pending I/O.
     fn end_turn(&mut self) {
         let now = self.now();
         self.engine.work(now);
@@ -412,7 +410,7 @@ impl Run {
         }
     }
 
-    /// The disk does so much of what it was asked.
+    /// Executes up to `requests_max` queued disk requests.
     fn write_queue(&mut self, requests_max: usize) {
         for _ in 0..requests_max {
             let Some(request) = self.queue.pop_front() else { break };
@@ -427,7 +425,7 @@ impl Run {
         self.acknowledge();
     }
 
-    /// Takes note of what may have been acknowledged by now.
+    /// Records which states may have been acknowledged by now.
     fn acknowledge(&mut self) {
         let mut acknowledged = Acknowledged::new();
         for (&(place, key), history) in &self.histories {
@@ -443,7 +441,7 @@ impl Run {
         self.disk.acknowledged = self.acknowledged.len() - 1;
     }
 
-    /// The process ends well, and begins anew on the same disk.
+    /// Shuts down cleanly and reopens the same disk.
     fn restart(&mut self) {
         self.end_turn();
         if self.rng.once_in(2) {
@@ -456,7 +454,7 @@ impl Run {
         }
         self.engine.on_disk(DiskEvent::Synced(self.writer.synced()));
         self.acknowledge();
-        // Tickets begin anew: all that was given is durable.
+        // Tickets restart from zero. All earlier ones are durable.
         for history in self.histories.values_mut() {
             history.tickets.iter_mut().for_each(|ticket| *ticket = Ticket(0));
         }
@@ -488,8 +486,7 @@ impl Run {
         }
     }
 
-    /// Somebody deletes the newest file of the log: that is noticed, or nothing that was acknowledged was
-    /// in it.
+    /// Deletes the newest segment. Recovery must detect that, unless the segment held nothing acknowledged.
     fn lose_newest(&mut self, mut disk: SimDisk, acknowledged: usize, power_lost: bool, what: &str) {
         let is_segment = |file: &FileName| matches!(file, FileName::Segment(_));
         let Some(newest) = disk.list().unwrap_or_default().into_iter().rfind(is_segment) else { return };
@@ -505,7 +502,7 @@ impl Run {
         }
     }
 
-    /// Opens it, once interrupted by another crash, and compares.
+    /// Recovers a crashed disk, also with a second crash during recovery, and checks the result.
     fn recover_and_check(&mut self, disk: SimDisk, acknowledged: usize, power_lost: bool, what: &str) {
         let planted = self.settings.planted;
         let rng = Rng::new(self.rng.any());
@@ -515,8 +512,7 @@ impl Run {
             return self.fail(format!("{what}: cannot be opened: {error}"));
         }
         if let Some((mut disk, _)) = self.rng.pick(&watched.kept).cloned() {
-            // Only what had lost its power before may lose it again: a crashed process alone has
-            // acknowledged what it wrote and never synced.
+            // Lose power only if the first crash did: after a process crash, the check expects unsynced writes too.
             if power_lost && self.rng.once_in(2) {
                 disk.lose_power(&mut self.rng);
             }
@@ -525,7 +521,7 @@ impl Run {
         }
         let mut disk = watched.disk;
         let first = self.open_and_compare(&mut disk, acknowledged, power_lost, what);
-        // What has been served once is there to stay.
+        // Recovered state must be durable.
         disk.lose_power(&mut self.rng);
         let what = format!("{what}, power lost after recovering");
         let second = self.open_and_compare(&mut disk, acknowledged, power_lost, &what);
@@ -534,7 +530,7 @@ impl Run {
         }
     }
 
-    /// What is held of every key, after it was compared with what may be.
+    /// Opens the disk, checks every key against its history, and returns the objects found.
     fn open_and_compare(
         &mut self,
         disk: &mut SimDisk,
@@ -589,7 +585,7 @@ impl Run {
             all_times.push(times);
             all_found.push(found);
         }
-        // Somewhere all of them meet, and if so, also where one of them begins.
+        // All keys' intervals must share a moment. If they do, the start of some interval is one.
         let holds = |moment: u64| {
             all_times.iter().all(|times| times.iter().any(|&(from, until)| (from..until).contains(&moment)))
         };
@@ -644,16 +640,16 @@ fn carry_out(disk: &mut impl Storage, request: &ReadRequest) -> ReadDone {
     }
 }
 
-/// What came of flipping bits.
+/// The result of a bit-flip sweep.
 #[derive(Clone, Debug, Default)]
 pub struct FlipReport {
     /// Bytes in which a bit was flipped, one at a time.
     pub bytes: usize,
-    /// Directories that were refused whole.
+    /// Directories that failed to open.
     pub refused: usize,
-    /// Keys that were not served, of how many.
+    /// Keys not served, and keys checked.
     pub withheld: (usize, usize),
-    /// What did not hold, first of all.
+    /// The first violation.
     pub broken: Option<String>,
 }
 
@@ -668,7 +664,7 @@ pub fn flip_sweep(settings: CrashSettings) -> FlipReport {
     };
     (0..settings.turns).for_each(|_| run.turn());
     run.restart();
-    // Index files of what the restart has sealed.
+    // Build the index files of the segments that the restart sealed.
     (0..20).for_each(|_| run.end_turn());
     if run.report.broken.is_some() {
         return FlipReport { broken: run.report.broken, ..report };

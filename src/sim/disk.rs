@@ -1,9 +1,8 @@
-//! A disk that can lose what was not synced, as real ones do, and fail when it is told to.
+//! A simulated disk that can lose unsynced data and inject errors.
 //!
-//! Files are inodes behind a directory. A process crash keeps everything: it is in the page
-//! cache. A power loss keeps what was synced, and of the rest whatever the disk happened to have
-//! written: of a file, any of its pages, in any order, at any length; of the directory, any of
-//! its changes, as long as none is kept whose forerunner on the same name is lost.
+//! Files are inodes behind a directory. A process crash loses nothing, because the page cache survives. A power loss
+//! keeps synced data and a random part of the rest: any pages of a file, at any length, and any directory changes whose
+//! predecessors on the same name are kept too.
 
 use super::rng::Rng;
 use crate::engine::{FileName, Storage};
@@ -13,8 +12,7 @@ use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// What a disk writes at once, so that it is there whole or not at all. Smaller than that of real
-/// ones: small logs are torn in more places.
+/// The unit of atomic writes. Smaller than on real disks, so that small logs tear in more places.
 const PAGE_BYTES: usize = 64;
 
 /// One simulated data directory. A clone costs little: files are shared until they change.
@@ -25,13 +23,13 @@ pub struct SimDisk {
     durable_directory: BTreeMap<FileName, usize>,
     /// Changes of the directory that are not synced.
     changes: Vec<Change>,
-    /// Bytes that fit on it; all of them unless told otherwise.
+    /// Capacity in bytes; `None` for unlimited.
     capacity: Option<u64>,
-    /// Room that is made at once for a segment to grow into.
+    /// Bytes preallocated at a time for a segment.
     room: usize,
     /// Bytes of files that cannot be read back.
     lost: Vec<(FileName, Range<u64>)>,
-    /// No file can be opened to be written.
+    /// Opening a file for writing fails with EMFILE.
     lacks_files: bool,
     /// The next call of this kind fails.
     failing: Option<(DiskCall, ErrorKind)>,
@@ -43,8 +41,7 @@ pub struct SimDisk {
 pub enum DiskCall {
     /// [`Storage::append`]; half of the bytes are written.
     Append,
-    /// [`Storage::sync`]: what it was to sync is never written, although it can still be read
-    /// and later syncs succeed.
+    /// [`Storage::sync`]; the dirty data never reaches the disk, although it stays readable and later syncs succeed.
     Sync,
     /// [`Storage::sync_directory`].
     SyncDirectory,
@@ -61,13 +58,13 @@ pub enum DiskCall {
 #[derive(Clone, Debug, Default)]
 struct Inode {
     bytes: Vec<u8>,
-    /// So many of them are durable.
+    /// Length of the durable prefix.
     synced: usize,
-    /// Durable bytes that followed those, until a cut that is not synced.
+    /// Durable bytes removed by an unsynced truncation.
     cut: Vec<u8>,
-    /// What a failed sync has left: it will never be written.
+    /// Ranges that will never reach the disk, because their sync failed.
     unwritten: Vec<Range<usize>>,
-    /// Durable bytes that were overwritten since: what they were, and whether a sync has failed to change that.
+    /// Overwritten durable bytes, by offset: the old value, and whether the sync of the new one failed.
     old: BTreeMap<usize, (u8, bool)>,
 }
 
@@ -99,7 +96,7 @@ impl Change {
     }
 }
 
-/// Everything that was done to a disk, so that it can be done again up to any point.
+/// A recording of a disk's operations, for replay up to any point.
 #[derive(Clone, Debug)]
 struct Tape {
     start: Box<SimDisk>,
@@ -109,7 +106,7 @@ struct Tape {
 /// One call that changes something.
 #[derive(Clone, Debug)]
 enum Step {
-    /// At this offset, with so much room after it.
+    /// File, offset, data, and bytes to preallocate after it.
     Write(FileName, u64, Bytes, usize),
     Overwrite(FileName, u64, Bytes),
     Sync(FileName),
@@ -121,7 +118,7 @@ enum Step {
     Rename(FileName, FileName),
 }
 
-/// Takes a disk through what was recorded, step by step.
+/// Replays a recording step by step.
 #[derive(Debug)]
 pub struct Replay {
     disk: SimDisk,
@@ -130,7 +127,7 @@ pub struct Replay {
 }
 
 impl Replay {
-    /// The disk after so many steps, as the process that made them saw it.
+    /// The disk at the current step, as the writing process saw it.
     #[must_use]
     pub fn disk(&self) -> &SimDisk {
         &self.disk
@@ -142,7 +139,7 @@ impl Replay {
         self.at
     }
 
-    /// Takes one step more; false if there is none.
+    /// Replays the next step. Returns false at the end.
     pub fn step(&mut self) -> bool {
         let Some(step) = self.steps.get(self.at) else { return false };
         self.at += 1;
@@ -166,7 +163,7 @@ impl Replay {
 }
 
 impl SimDisk {
-    /// From now on remembers every step, for [`replay`](Self::replay) and
+    /// Starts recording every step, for [`replay`](Self::replay) and
     /// [`crash_at`](Self::crash_at).
     pub fn record(&mut self) {
         self.tape = None;
@@ -179,7 +176,7 @@ impl SimDisk {
         self.tape.as_ref().map_or(0, |tape| tape.steps.len())
     }
 
-    /// What was recorded, from its start.
+    /// A replay from the start of the recording.
     #[must_use]
     pub fn replay(&self) -> Replay {
         let disk = self.tape.as_ref().map_or_else(|| self.clone(), |tape| (*tape.start).clone());
@@ -190,7 +187,7 @@ impl SimDisk {
         }
     }
 
-    /// The disk as it is after a power loss that came after so many of the recorded steps.
+    /// The disk after the first `steps` recorded steps and a power loss.
     #[must_use]
     pub fn crash_at(&self, steps: usize, rng: &mut Rng) -> SimDisk {
         let mut replay = self.replay();
@@ -204,23 +201,23 @@ impl SimDisk {
         self.capacity = bytes;
     }
 
-    /// From now on makes so many bytes of room at once for segments, as real ones do.
+    /// Preallocates segments `bytes` at a time, as the real storage does.
     pub fn make_room(&mut self, bytes: usize) {
         self.room = bytes;
     }
 
-    /// Whether it can be full.
+    /// Whether a capacity is set.
     #[must_use]
     pub fn is_limited(&self) -> bool {
         self.capacity.is_some()
     }
 
-    /// Lets the next call of a kind fail.
+    /// Makes the next call of a kind fail.
     pub fn fail_next(&mut self, call: DiskCall, kind: ErrorKind) {
         self.failing = Some((call, kind));
     }
 
-    /// Nothing fails that has not failed yet.
+    /// Cancels a pending injected failure.
     pub fn fail_no_more(&mut self) {
         self.failing = None;
     }
@@ -232,7 +229,7 @@ impl SimDisk {
         inode.and_then(|inode| inode.bytes.get_mut(at)).map(|held| *held ^= 1 << (bit & 7)).is_some()
     }
 
-    /// Whether the process has so many files open that it can write to none but those.
+    /// Simulates running out of file descriptors.
     pub fn lack_files(&mut self, lacks_files: bool) {
         self.lacks_files = lacks_files;
     }
@@ -241,7 +238,7 @@ impl SimDisk {
         if self.lacks_files { Err(io::Error::from_raw_os_error(24)) } else { Ok(()) }
     }
 
-    /// From now on every read that touches these bytes fails, as it does over a bad part of a disk.
+    /// Makes every read of this byte range fail, like a bad block.
     pub fn wear_out(&mut self, file: FileName, bytes: Range<u64>) {
         self.lost.push((file, bytes));
     }
@@ -265,8 +262,8 @@ impl SimDisk {
         self.lose(manner, rng);
     }
 
-    /// What failed syncs were to write has left the page cache: zeros are in its place, or what was there before.
-    /// Returns whether that changes anything.
+    /// Evicts the data of failed syncs from the page cache, which exposes zeros or the old contents. Returns whether
+    /// anything changed.
     pub fn drop_unwritten(&mut self) -> bool {
         let mut changes = false;
         for inode in &mut self.inodes {
@@ -277,7 +274,7 @@ impl SimDisk {
         changes
     }
 
-    /// As it would be after the worst loss of power there can be: all that is not synced is gone.
+    /// A copy after the worst possible power loss, with all unsynced data gone.
     #[must_use]
     pub fn synced_alone(&self) -> SimDisk {
         let mut disk = self.clone();
@@ -313,7 +310,7 @@ impl SimDisk {
         self.inodes.get_mut(*at).map(Arc::make_mut).ok_or_else(missing)
     }
 
-    /// Notes a step down.
+    /// Records a step, if recording.
     fn note(&mut self, step: impl FnOnce() -> Step) {
         if let Some(tape) = &mut self.tape {
             Arc::make_mut(&mut tape.steps).push(step());
@@ -327,7 +324,7 @@ impl SimDisk {
         }
     }
 
-    /// What was to be synced never will be, although nothing shows it.
+    /// Silently marks the file's dirty data as never to be written.
     fn fail_sync(&mut self, file: FileName) -> io::Result<()> {
         self.note(|| Step::FailedSync(file));
         let inode = self.inode(file)?;
@@ -341,7 +338,7 @@ impl SimDisk {
         self.changes.push(change);
     }
 
-    /// Writes what fits, and makes up to so much room after it.
+    /// Writes as much as fits, and preallocates up to `room` bytes after it.
     fn write_out(&mut self, file: FileName, offset: u64, bytes: &[u8], room: usize) -> io::Result<()> {
         self.open_to_write()?;
         if let Err(error) = self.fails(DiskCall::Append) {
@@ -377,12 +374,12 @@ impl SimDisk {
     }
 }
 
-/// How much of what was not synced a power loss leaves.
+/// How much unsynced data survives a power loss.
 #[derive(Clone, Copy, Debug)]
 enum Manner {
     Nothing,
     Everything,
-    /// So many of a thousand pieces.
+    /// Each piece survives with this probability, per mille.
     Some(u64),
 }
 
@@ -405,7 +402,7 @@ impl Manner {
 }
 
 impl Inode {
-    /// Writes over what is there, and makes room if the file grows.
+    /// Writes at an offset, and preallocates `room` bytes if the file grows.
     fn write(&mut self, at: usize, bytes: &[u8], room: usize) {
         let (over, beyond) = bytes.split_at(self.bytes.len().saturating_sub(at).min(bytes.len()));
         self.overwrite(at, over);
@@ -421,17 +418,17 @@ impl Inode {
         self.old.retain(|_, (_, stays)| *stays);
     }
 
-    /// Whether it has so many bytes there.
+    /// Overwrites existing bytes. Returns false if the range extends past the end.
     fn overwrite(&mut self, at: usize, bytes: &[u8]) -> bool {
         let range = at..at.saturating_add(bytes.len());
         let synced = self.synced;
         let Some(held) = self.bytes.get_mut(range.clone()) else { return false };
         for (at, byte) in range.clone().zip(held.iter()).take_while(|(at, _)| *at < synced) {
-            // What is there no sync has reached, if one has failed.
+            // Keep the oldest saved value: after a failed sync it is still the one on disk.
             self.old.entry(at).or_insert((*byte, false)).1 = false;
         }
         held.copy_from_slice(bytes);
-        // It is to be written once more, whatever became of it before.
+        // The range is dirty again, even if an earlier sync of it failed.
         let around = |lost: &Range<usize>| {
             [lost.start..lost.end.min(range.start), lost.start.max(range.end)..lost.end]
         };
@@ -618,7 +615,7 @@ mod tests {
         disk.read(file).unwrap().map(|bytes| bytes.to_vec())
     }
 
-    /// What becomes of a disk in many power losses.
+    /// The distinct results of `look` over many random power losses.
     fn outcomes<T: Ord>(disk: &SimDisk, look: impl Fn(&mut SimDisk) -> T) -> BTreeSet<T> {
         let lose = |seed| {
             let mut disk = disk.clone();

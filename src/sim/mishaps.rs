@@ -1,5 +1,4 @@
-//! What happens to the disks of machines beside crashes: a directory is put back from a snapshot or copied with its
-//! machine, a sync fails and what it was to write is dropped, and a process is told to stop in good order.
+//! Faults other than crashes: restored snapshots, cloned machines, failed syncs and graceful stops.
 
 use super::disk::SimDisk;
 use super::process::{ProcId, Running};
@@ -12,16 +11,15 @@ use crate::node::io::Input;
 pub(super) struct Snapshot {
     of: ProcId,
     disk: SimDisk,
-    /// It was taken of the whole machine while that ran: it has what was on the disk by then.
+    /// Taken while the machine ran, so it holds only the data that had reached the disk.
     was_running: bool,
 }
 
-/// How long a process is away, in microseconds.
+/// How long a process is down, in microseconds.
 const AWAY_US: (u64, u64) = (50_000, 3_000_000);
 
 impl World {
-    /// Takes a snapshot of a node's directory; the next time, the node is set back to it. Returns whose directory it
-    /// is, if anything was done.
+    /// Alternately snapshots a node's directory and restores it. Returns the affected process, if any.
     pub(super) fn put_back(&mut self, rng: &mut Rng, victim: ProcId) -> Option<ProcId> {
         let Some(snapshot) = self.snapshot.take() else {
             let was_running = rng.once_in(2);
@@ -53,8 +51,8 @@ impl World {
         self.order(rng.range(AWAY_US.0, AWAY_US.1), Outside::Restart(proc));
     }
 
-    /// A machine is made from another one's image: two processes say that they are one node. That may go on from
-    /// either directory, whichever is up when the other is not.
+    /// Clones a machine, so that two processes claim one node identity. The node may continue from either directory,
+    /// depending on which process is up.
     pub(super) fn clone_machine(&mut self, original: ProcId, copy: ProcId) {
         self.note(|| format!("node{} starts from an image of node{}", copy.0, original.0));
         let image = self.procs[original.0].disk.clone();
@@ -64,7 +62,7 @@ impl World {
         self.order(0, Outside::Restart(copy));
     }
 
-    /// A node is turned away, for another process is it: it begins anew in an empty directory.
+    /// Handles a process rejected as a duplicate: it restarts with an empty directory.
     pub(super) fn turned_away(&mut self, proc: ProcId) {
         if !self.images.contains_key(&proc) {
             let name = self.name_of(proc).to_owned();
@@ -73,12 +71,12 @@ impl World {
         let mut rng = Rng::new(self.rng.any());
         self.away(&mut rng, proc);
         self.procs[proc.0].empty_disk();
-        // One of the directory that was put by is of no use to the new node.
+        // A snapshot of the old directory does not apply to the new node.
         self.snapshot.take_if(|snapshot| snapshot.of == proc);
     }
 
-    /// A node's sync has failed: it says so in its directory, as far as the disk takes that, and ends. What the sync
-    /// was to write is gone when it starts again.
+    /// Handles a failed sync: the node tries to record it on disk, and exits. The unsynced data is gone when it
+    /// restarts.
     pub(super) fn sync_failed(&mut self, proc: ProcId) {
         let process = &mut self.procs[proc.0];
         process.sync_fails = false;
@@ -91,12 +89,12 @@ impl World {
         self.away(&mut rng, proc);
     }
 
-    /// A node is told to stop, and is started again a while after it has.
+    /// Stops a node gracefully. It restarts a while later.
     pub(super) fn stop_in_order(&mut self, proc: ProcId) {
         self.tell_node(proc, Input::Stop);
     }
 
-    /// It has stopped.
+    /// Schedules the restart of a node that has stopped.
     pub(super) fn stopped(&mut self, proc: ProcId) {
         let mut rng = Rng::new(self.rng.any());
         self.away(&mut rng, proc);

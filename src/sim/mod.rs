@@ -1,8 +1,8 @@
 //! The simulator: a whole cluster, with its manager and clients, on one virtual clock.
 //!
-//! It runs the very machines that the shell runs, and drives them by a queue of events whose
-//! every choice is drawn from one seed: the same seed gives the same run, event by event. First
-//! *weather* (faults), then *heal*, then it is *demanded* that the cluster answers and converges.
+//! It runs the production state machines from an event queue. Every choice is drawn from one seed, so a seed always
+//! gives the same run. A run injects faults (the *weather*), *heals* them, and then *demands* that the cluster answers
+//! and converges.
 //!
 //! | file | owns |
 //! |---|---|
@@ -11,16 +11,16 @@
 //! | `boot` | how the machines of processes are started |
 //! | `disk` | what a crash does to files |
 //! | `crash` | one engine alone, crashed after every operation of its disk |
-//! | `swarm` | the settings a seed draws, of the nodes and of their use |
+//! | `swarm` | the settings a seed draws, for nodes and workload |
 //! | `weather` | the faults a seed draws, and when |
 //! | `clocks` | wall clocks that are hours off for a while |
-//! | `mishaps` | directories put back, failed syncs, orderly stops |
-//! | `operator` | changes of the membership amid the weather |
-//! | `workload` | what clients ask, and the history of what they were told |
-//! | `checks` | what must hold of a history, apart from the code it judges |
+//! | `mishaps` | restored directories, failed syncs, orderly stops |
+//! | `operator` | membership changes during faults |
+//! | `workload` | client calls and their history |
+//! | `checks` | consistency checks on a history, independent of the code under test |
 //! | `staleness` | how soon reads see a write, measured and computed |
-//! | `overload` | what is done of more than can be done |
-//! | `scale` | clusters of many nodes: what they cost, and changes of them |
+//! | `overload` | goodput under overload |
+//! | `scale` | traffic of large clusters, idle and during membership changes |
 //! | `run` | one seed from start to verdict |
 
 mod boot;

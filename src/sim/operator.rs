@@ -1,10 +1,10 @@
-//! An operator who changes the membership while the weather lasts: nodes leave, are given up for dead,
-//! are moved sectors to, weigh another share, and now and then everything is called off.
+//! A simulated operator that changes the membership during faults: leaves, evictions, sector moves, new weights and
+//! cancellations.
 //!
-//! He does what an operator does with `gtstore cluster`: stages a change, and applies the plan a while
-//! later, if it still can be. A node that has left is killed that very moment, since it says that it is
-//! safe to; one that is to be given up is dead with its disk, and at most one is in a run: that is the
-//! one copy that may be lost. Its machine may come back with an empty disk, under the same address.
+//! Like a user of `gtstore cluster`, it stages a change and applies the plan later, if still valid. A node that has
+//! left is killed immediately, since it reports that this is safe. An evicted node has died with its disk. That happens
+//! at most once per run, because only one copy may be lost. Its machine may return at the same address with an empty
+//! disk.
 
 use super::process::{ProcId, Running};
 use super::rng::Rng;
@@ -14,35 +14,34 @@ use crate::ring::{Change, MemberState, Slot, Table};
 use crate::types::{NodeId, SectorId};
 use crate::wire::client::ClusterCommand;
 
-/// What an operator does next.
+/// An operator's action.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Deed {
     /// Stages a change.
     Stage(Change),
-    /// Applies what is staged, and comes back until nothing is.
+    /// Applies the staged changes, and retries until none is left.
     Apply,
-    /// Gives up a node that is dead, and comes back until the table has it so.
+    /// Evicts a dead node, and retries until the table shows it.
     GiveUp(NodeId),
 }
 
-/// How long he looks at a plan.
+/// Delay between staging and applying a plan.
 const LOOK_US: (u64, u64) = (100_000, 1_500_000);
-/// How long it takes to put an empty disk in the place of a dead one: sometimes the node has not been
-/// given up by then.
+/// Time to replace a dead disk. Sometimes shorter than the eviction takes.
 const NEW_DISK_US: (u64, u64) = (200_000, 5_000_000);
 /// How often sectors go back and forth, and how long they stay.
 const SWINGS: usize = 4;
 const SWING_US: (u64, u64) = (1_500_000, 5_000_000);
-/// How soon he tries again.
+/// The operator's retry interval.
 const AGAIN_US: u64 = 500_000;
 
-/// Thinks of a change, and begins with it. `None` if there is none to make.
+/// Picks a change and starts it. Returns `None` if none is possible.
 pub(super) fn begin(world: &mut World, rng: &mut Rng, may_lose: bool) -> Option<Begun> {
     let Running::Manager(manager) = &world.procs[MANAGER.0].running else { return None };
     let table = manager.table().clone();
     let members: Vec<NodeId> = table.eligible().map(|(node, _)| node).collect();
     let &node = rng.pick(&members)?;
-    // Those that are dead or about to leave are no help to the others.
+    // Dead and leaving members cannot take over sectors.
     let dead = world.gone.values().filter(|gone| members.contains(&gone.node)).count();
     let leaving = table.staged.iter().filter(|change| matches!(change, Change::Leave(_))).count();
     let spare = members.len().saturating_sub(dead + leaving + usize::from(table.n));
@@ -80,7 +79,7 @@ pub(super) fn begin(world: &mut World, rng: &mut Rng, may_lose: bool) -> Option<
     Some(Begun::Change)
 }
 
-/// What was begun.
+/// The kind of action started.
 pub(super) enum Begun {
     Change,
     /// This node is dead, and its disk with it.
@@ -95,8 +94,7 @@ fn draw_move(table: &Table, rng: &mut Rng, to: NodeId) -> Change {
     Change::Move { to, first: sector(first), last: sector(last) }
 }
 
-/// Has sectors go back, and there again, some times over: what was said of an earlier move must not
-/// count for a later one that looks the same.
+/// Moves sectors back and forth several times. Reports about an earlier move must not count for an identical later one.
 fn go_back_and_forth(world: &mut World, rng: &mut Rng, table: &Table, there: Change) {
     let Change::Move { first, last, .. } = there else { return };
     let owners: Vec<NodeId> = table.sector(first).slots.iter().map(Slot::holder).collect();
@@ -109,7 +107,7 @@ fn go_back_and_forth(world: &mut World, rng: &mut Rng, table: &Table, there: Cha
 }
 
 impl World {
-    /// Does what an operator wants done now.
+    /// Executes an operator's action.
     pub(super) fn carry_out_deed(&mut self, deed: Deed) {
         let Running::Manager(manager) = &self.procs[MANAGER.0].running else {
             return self.order(AGAIN_US, Outside::Operator(deed));
@@ -131,8 +129,8 @@ impl World {
                 if matches!(state, Some(MemberState::Lost | MemberState::Removed | MemberState::Left)) {
                     return;
                 }
-                // Whatever else is staged may stand in its way, as a node that leaves does where too few are left:
-                // its leave may have been applied when this one was dead already.
+                // Other changes may block the eviction. For example, a leave applied after this node died may leave too
+                // few members.
                 self.operate(ClusterCommand::Revert);
                 if table.eligible().filter(|(node, _)| *node != dead).count() < usize::from(table.n) {
                     self.operate(ClusterCommand::Cancel);

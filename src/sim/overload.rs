@@ -1,10 +1,10 @@
-//! A cluster that is asked for more than it can do: how much of its work still bears fruit.
+//! Measures a cluster's goodput under overload.
 //!
 //! ```text
 //! form --> as many calls in flight as keep it busy: the peak --> three times that rate, in an open loop
 //! ```
-//! The real machines on a fair network, but here a node takes time for what it does, and what comes
-//! meanwhile waits: clients' requests behind all else, as in the shell's loop. A refusal takes a tenth of
+//! The real machines on a fair network, but here a node takes time for its work, and input that arrives
+//! meanwhile waits: clients' requests last, as in the shell's loop. A refusal takes a tenth of
 //! that time.
 
 use super::boot::{open_manager, open_node};
@@ -22,31 +22,30 @@ use std::collections::BTreeMap;
 const NODES: u8 = 3;
 const SECTORS: u16 = 16;
 const TUNING: Tuning = Tuning { cache_bytes: 1 << 20, ..Tuning::SMALL };
-/// The time in which the cluster forms.
+/// Time limit for the cluster to form.
 const FORM_US: u64 = 60_000_000;
-/// What a node takes for each message that it sends: three of them do some 300 operations a
-/// second.
+/// A node's processing time per message sent. Three nodes then serve about 300 operations a second.
 const WORK_US: u64 = 3000;
 /// Calls in flight while the peak is measured.
 const IN_FLIGHT: u64 = 30;
-/// How long each load lasts, and from when on it is measured: queues take their time to fill.
+/// Duration of each load, and the unmeasured warm-up in which queues fill.
 const LOAD_US: u64 = 8_000_000;
 const SETTLED_US: u64 = 4_000_000;
 const KEYS: u64 = 1000;
 
-/// What came of a load.
+/// The result of one load.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Yield {
-    /// Calls that were made in a second.
+    /// Calls made per second.
     pub asked: u64,
-    /// Calls that were answered in a second: done, and in time.
+    /// Calls that succeeded in time, per second.
     pub done: u64,
-    /// What half of these took at most, in milliseconds.
+    /// Median latency of successful calls, in milliseconds.
     pub median_ms: u64,
 }
 
 impl Yield {
-    /// Whether more than can be done leaves at least four fifths of the peak.
+    /// Whether goodput is at least 80 % of `peak`.
     #[must_use]
     pub fn holds(self, peak: Self) -> bool {
         self.done * 5 >= peak.done * 4
@@ -59,11 +58,11 @@ struct Overload {
     rng: Rng,
     clients: Vec<ProcId>,
     calls: u64,
-    /// When those in flight were made.
+    /// Start times of the calls in flight.
     begun: BTreeMap<CallId, u64>,
 }
 
-/// The peak of a cluster, and what it does when it is asked for three times as much.
+/// Measures peak throughput, then goodput at three times that rate.
 ///
 /// # Errors
 /// The cluster did not form.
@@ -112,7 +111,7 @@ impl Overload {
         Ok(())
     }
 
-    /// Loads the cluster: with a call each `gap_us`, or with a new one for each that has ended.
+    /// Applies load: an open loop with one call every `gap_us`, or a closed loop if `None`.
     fn measure(&mut self, gap_us: Option<u64>) -> Yield {
         let (from_us, until_us) = (self.world.now_us + SETTLED_US, self.world.now_us + LOAD_US);
         let (mut asked, mut took_ms) = (0, Vec::new());
@@ -140,7 +139,7 @@ impl Overload {
         Yield { asked: asked / seconds, done: took_ms.len() as u64 / seconds, median_ms }
     }
 
-    /// Half of them puts, half gets, by each client in turn.
+    /// Makes a put or a get, with equal probability, from the next client.
     fn call(&mut self) {
         self.calls += 1;
         let (call, key) = (CallId(self.calls), self.rng.below(KEYS));

@@ -9,7 +9,7 @@ use crate::node::io::Lane;
 use crate::types::{Instant, NodeId, Now, WallMs};
 use std::collections::{BTreeMap, VecDeque};
 
-/// A process of the run, by its place in the list.
+/// A process, by its index.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct ProcId(pub(super) usize);
 
@@ -22,7 +22,7 @@ pub(super) enum Running {
     Client(Box<Client>),
 }
 
-/// What a process keeps a connection for.
+/// The purpose of a dialed connection.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum LinkKey {
     /// A node's link to a peer.
@@ -33,14 +33,14 @@ pub(super) enum LinkKey {
     Server(u32),
 }
 
-/// A lane, in an order.
+/// A lane that can be used as an ordered key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum LaneKey {
     Foreground,
     Bulk,
 }
 
-/// A connection that a process wants, and the one it has.
+/// A dial target and its current connection.
 #[derive(Clone, Debug)]
 pub(super) struct Link {
     pub(super) addr: String,
@@ -52,9 +52,9 @@ pub(super) struct Link {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Traffic {
     pub(super) messages: u64,
-    /// Headers of frames included.
+    /// Includes frame headers.
     pub(super) bytes: u64,
-    /// Those of them that told tables.
+    /// Bytes of the messages that carried tables.
     pub(super) table_bytes: u64,
 }
 
@@ -70,14 +70,14 @@ impl Traffic {
 #[derive(Debug)]
 pub(super) struct Process {
     pub(super) name: String,
-    /// That of a node, if it names one.
+    /// A node's zone; may be empty.
     pub(super) zone: String,
     pub(super) running: Running,
-    /// Counted up with every start and crash: events of an earlier life find nobody.
+    /// Incremented on every start and crash, so that events for an earlier incarnation are ignored.
     pub(super) life: u64,
-    /// When the present life began.
+    /// When the current incarnation started.
     pub(super) born_us: u64,
-    /// Stopped, as by SIGSTOP: whatever happens to it waits until then.
+    /// Paused, as by SIGSTOP: its events are delayed until this time.
     pub(super) paused_until: u64,
     /// Its monotonic clock's start, and its wall clock's error.
     pub(super) clock_base_us: u64,
@@ -87,27 +87,27 @@ pub(super) struct Process {
     pub(super) disk: SimDisk,
     pub(super) disk_queue: VecDeque<DiskRequest>,
     pub(super) disk_busy: bool,
-    /// The log thread has found no room, and tries again.
+    /// The disk is full and the log thread is retrying.
     pub(super) disk_full: bool,
-    /// The next sync fails, and what it was to write is dropped.
+    /// The next sync fails and its data is dropped.
     pub(super) sync_fails: bool,
-    /// Something that was written is gone since a sync failed, and the process has not been started since.
+    /// A failed sync lost data, and the process has not restarted yet.
     pub(super) has_dropped: bool,
-    /// Syncs take long until then.
+    /// Syncs are slow until this time.
     pub(super) disk_slow_until: u64,
     pub(super) writer: LogWriter,
     pub(super) links: BTreeMap<LinkKey, Link>,
     pub(super) sent: Traffic,
-    /// The machine's boot: a power loss begins a new one.
+    /// Changes with every power loss.
     pub(super) boot_id: u64,
 }
 
-/// Made at once for a segment of the log.
+/// Bytes preallocated at a time for a segment.
 const ROOM_BYTES: usize = 1000;
 /// Wall time at the start of every run.
 const WALL_START_MS: i64 = 1_700_000_000_000;
 
-/// A new one, with room.
+/// An empty disk with preallocation enabled.
 fn empty_disk() -> SimDisk {
     let mut disk = SimDisk::default();
     disk.make_room(ROOM_BYTES);
@@ -141,23 +141,23 @@ impl Process {
         }
     }
 
-    /// Its clocks at a point of the run's time.
+    /// The process's clocks at simulation time `at_us`.
     pub(super) fn now(&self, at_us: u64) -> Now {
         let wall_ms = WALL_START_MS + i64::try_from(at_us / 1000).unwrap_or(0) + self.wall_skew_ms;
         Now { mono: Instant(self.clock_base_us + at_us), wall: WallMs(u64::try_from(wall_ms).unwrap_or(0)) }
     }
 
-    /// The run's time at which one of its instants comes.
+    /// Converts the process's monotonic time to simulation time.
     pub(super) fn at_us(&self, instant: Instant) -> u64 {
         instant.0.saturating_sub(self.clock_base_us)
     }
 
-    /// What was on its disk is put by.
+    /// Replaces the data directory with an empty one.
     pub(super) fn empty_disk(&mut self) {
         self.replace_disk(empty_disk());
     }
 
-    /// Another directory takes the place of the one that it had.
+    /// Replaces the data directory.
     pub(super) fn replace_disk(&mut self, disk: SimDisk) {
         self.disk = disk;
         self.has_dropped = false;
@@ -167,7 +167,7 @@ impl Process {
         !matches!(self.running, Running::Down)
     }
 
-    /// The process is gone. Its disk stays.
+    /// Discards the process's volatile state. Its disk stays.
     pub(super) fn stop(&mut self) {
         self.running = Running::Down;
         self.life += 1;

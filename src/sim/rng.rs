@@ -7,13 +7,13 @@ pub struct Rng {
 }
 
 impl Rng {
-    /// A sequence of its own for each seed.
+    /// Each seed gives a different sequence.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self { state: seed ^ 0x9e37_79b9_7f4a_7c15 }
     }
 
-    /// Any number.
+    /// A uniformly random `u64`.
     pub fn any(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.state;
@@ -27,14 +27,14 @@ impl Rng {
         if end == 0 { 0 } else { self.any() % end }
     }
 
-    /// A number of a closed range.
+    /// A number in `low..=high`.
     pub fn range(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
-    /// A number above 0 and up to 1, evenly distributed.
+    /// A uniformly distributed number above 0 and at most 1.
     pub fn unit(&mut self) -> f64 {
-        // 53 bits are what a float holds.
+        // An `f64` has 53 bits of precision.
         ((self.any() >> 11) + 1) as f64 / (1u64 << 53) as f64
     }
 
@@ -48,7 +48,7 @@ impl Rng {
         self.below(1000) < per_mille
     }
 
-    /// One of a list; `None` if it is empty.
+    /// A random element; `None` if the list is empty.
     pub fn pick<'a, T>(&mut self, list: &'a [T]) -> Option<&'a T> {
         list.get(usize::try_from(self.below(list.len() as u64)).unwrap_or(0))
     }

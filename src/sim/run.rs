@@ -22,7 +22,7 @@ use crate::wire::client::ClientRequest;
 use rebuilds::Quarantines;
 use std::collections::BTreeMap;
 
-/// What a run is asked for.
+/// The parameters of a run.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The seed: everything else is drawn from it.
@@ -31,9 +31,9 @@ pub struct Settings {
     pub ops: usize,
     /// A planted bug.
     pub planted: Planted,
-    /// Faults that are drawn and do not happen.
+    /// Faults to draw but skip.
     pub left_out: LeftOut,
-    /// Whether to note down all that happens.
+    /// Whether to record every event.
     pub journal: bool,
 }
 
@@ -42,17 +42,17 @@ pub struct Settings {
 pub struct Shape {
     /// Nodes at the start, and those that may join.
     pub nodes: (usize, usize),
-    /// Copies.
+    /// Replicas of each key.
     pub n: u8,
     /// Clients.
     pub clients: usize,
     /// Keys of each keyspace.
     pub keys: usize,
-    /// Q.
+    /// Number of sectors (Q in the Dynamo paper).
     pub sectors: u16,
 }
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// The seed.
@@ -63,30 +63,30 @@ pub struct Report {
     pub ops: usize,
     /// Writes acknowledged, reads answered, writes of unknown outcome, calls that failed.
     pub outcomes: (usize, usize, usize, usize),
-    /// What broke, and how often.
+    /// Injected faults, counted by kind.
     pub faults: BTreeMap<Fault, u64>,
-    /// The same in order, each by its place in the sequence that the seed drew; without torn writes.
+    /// Injected faults in order, each with its index in the drawn sequence. Excludes torn writes.
     pub sequence: Vec<(u64, Fault)>,
-    /// How often keys were let go of for good, and contexts trimmed.
+    /// Keys reaped, and contexts trimmed.
     pub reaped: (usize, usize),
-    /// Events on the queue.
+    /// Events processed.
     pub events: u64,
     /// Virtual time.
     pub virtual_ms: u64,
-    /// The run as one number: equal for equal runs.
+    /// A hash of the run's events, equal for identical runs.
     pub trace_hash: u64,
-    /// Broken promises; empty is good.
+    /// Violated guarantees; empty on success.
     pub broken: Vec<String>,
-    /// All that happened, in words, each with its time in microseconds; empty unless it was asked for.
+    /// Every event as text, with its time in microseconds. Empty unless requested.
     pub journal: Vec<String>,
 }
 
 /// The time by which the cluster must have formed.
 const FORM_US: u64 = 20_000_000;
-/// Calls whose writes are looked for whenever something is about to break.
+/// Number of recent calls whose copies are counted before each fault.
 const RECENT: usize = 60;
 
-/// How soon a process is started again whose disk was too full to start on.
+/// Restart delay for a process that failed to start on a full disk.
 const START_AGAIN_US: u64 = 300_000;
 
 /// Runs one seed.
@@ -101,7 +101,7 @@ struct Run {
     world: World,
     weather: Weather,
     clocks: Option<Clocks>,
-    /// The climate of the weather, put away while the cluster forms and heals.
+    /// Conditions during the fault phase. Not in effect while the cluster forms and heals.
     storm: Climate,
     spaces: Vec<Space>,
     tuning: Tuning,
@@ -110,7 +110,7 @@ struct Run {
     history: History,
     broken: Vec<String>,
     quarantines: Quarantines,
-    /// How long members may be away from managers that are started from now on.
+    /// The eviction delay for managers started from now on.
     evict_after_ms: Option<u64>,
     fresh: Rng,
 }
@@ -133,7 +133,7 @@ impl Run {
         if Rng::new(!settings.seed).once_in(2) {
             weather.add(Fault::Change);
         }
-        // Each of a sequence of its own, for the same reason.
+        // Separate random streams, so that seeds without these faults are unchanged.
         let further = [(Fault::PutBack, 11), (Fault::FailedSync, 29), (Fault::Stop, 17), (Fault::Clone, 19)];
         for (fault, turns) in further {
             if Rng::new(settings.seed.rotate_left(turns)).once_in(4) {
@@ -141,7 +141,7 @@ impl Run {
             }
         }
         let mut spaces = draw_spaces(&mut rng, n);
-        // Of a sequence of its own, as the changes are: other seeds keep their course.
+        // A separate random stream, so that other seeds' runs are unchanged.
         thin_out(&mut spaces, &mut Rng::new(settings.seed.rotate_left(32)), n);
         let (tuning, mut mix) = (Tuning::draw(&mut rng), Mix::draw(&mut rng));
         if Rng::new(settings.seed.rotate_left(37)).once_in(4) {
@@ -204,7 +204,7 @@ impl Run {
     fn form(&mut self) {
         self.world.add("manager");
         let (first, spare) = self.shape.nodes;
-        // Of a sequence of its own: seeds without zones keep their course, those that once failed among them.
+        // A separate random stream, so that seeds without zones, including regression seeds, are unchanged.
         let zones = draw_zones(&mut Rng::new(self.settings.seed.rotate_left(57)), first + spare);
         for (node, zone) in (1..).zip(zones) {
             let id = self.world.add(&format!("node{node}"));
@@ -271,7 +271,7 @@ impl Run {
         };
         match opened {
             Ok(running) => self.world.begin(proc, running),
-            // Whoever watches over it tries again.
+            // A supervisor would retry.
             Err(_) if self.world.procs[proc.0].disk.is_limited() => {
                 self.world.order(START_AGAIN_US, Outside::Restart(proc));
             }
@@ -325,7 +325,7 @@ impl Run {
         self.audit_rebuilds();
     }
 
-    /// A copy may be lost to a clock that is wrong for long, on the one node that may lose some.
+    /// Skews or corrects clocks. A long error can lose copies, so it is confined to the one node allowed to lose data.
     fn change_clocks(&mut self) {
         let Some(clocks) = &mut self.clocks else { return };
         let (rotten, has_others) = (self.weather.rotten, self.shape.n > 1);
@@ -359,7 +359,7 @@ impl Run {
         self.world.order(think_us, Outside::Client(proc));
     }
 
-    /// The write that a client's present call put on the wire, if it did.
+    /// The write that a client's current call has sent, if any.
     fn sent_write(&self, proc: ProcId) -> Option<(OpId, crate::version::Context)> {
         let (op, given) = self.world.seen.last_op.get(&ClientId(proc.0 as u128))?;
         let known = self.history.ops.iter().any(|earlier| earlier.op == Some(*op));

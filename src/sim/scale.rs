@@ -1,12 +1,12 @@
-//! Clusters of many nodes: what a change of the membership costs there, and what it costs to be one.
+//! Measures the traffic of large clusters, idle and during membership changes.
 //!
 //! ```text
 //! form --a key for each sector is written--> at rest --> a node joins --> one leaves
-//!   --> one is dead, with its disk, and is given up            (each until all has settled)
+//!   --> one is dead, with its disk, and is evicted             (each until all has settled)
 //! ```
 //! The real machines on a fair network. It has *settled* when the manager's table is in force on every
 //! node, with N owners in each sector who have the sector's key, nothing moves, and every node has heard
-//! from each other, by gossip or by itself, that it is well and has this table too.
+//! by gossip or directly that all others are up and have this table too.
 
 use super::boot::{open_manager, open_node};
 use super::process::{ProcId, Running, Traffic};
@@ -24,18 +24,18 @@ use bytes::Bytes;
 
 /// Copies of each key.
 const N: u8 = 3;
-/// What is held is small: all that is measured is what passes between nodes.
+/// Nodes store little, because only network traffic is measured.
 const TUNING: Tuning = Tuning { cache_bytes: 1 << 20, ..Tuning::SMALL };
-/// The time in which a cluster forms, and each change comes to its end.
+/// Time limit for forming the cluster and for each change.
 const SETTLE_US: u64 = 120_000_000;
-/// For how long the cluster is looked at while nothing happens.
+/// Duration of the idle measurement.
 const REST_US: u64 = 5_000_000;
-/// How often it is looked whether all has settled.
+/// Interval between checks that the cluster has settled.
 const LOOK_US: u64 = 100_000;
 /// Writes that are in flight at once.
 const WRITES_AT_ONCE: usize = 64;
 
-/// What is asked for.
+/// The parameters of a measurement.
 #[derive(Clone, Copy, Debug)]
 pub struct ScaleSettings {
     /// The seed: everything else is drawn from it.
@@ -48,22 +48,22 @@ pub struct ScaleSettings {
     pub planted: Planted,
 }
 
-/// What was sent while something went on.
+/// The traffic of one stage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Stage {
-    /// What went on.
+    /// The stage's name.
     pub name: &'static str,
-    /// Until all had settled, in virtual time.
+    /// Virtual time until the cluster settled.
     pub ms: u64,
     /// Tables that the manager made.
     pub epochs: u64,
-    /// Nodes that were there.
+    /// Nodes up at the end.
     pub nodes: u64,
     /// Messages that all nodes sent.
     pub messages: u64,
     /// Their bytes, headers of frames included.
     pub bytes: u64,
-    /// Those of them that told tables.
+    /// Bytes of the messages that carried tables.
     pub table_bytes: u64,
     /// Bytes that the manager sent.
     pub manager_bytes: u64,
@@ -79,10 +79,10 @@ struct Scale {
     stages: Vec<Stage>,
 }
 
-/// Has a cluster form, change and settle, and says what that took.
+/// Forms a cluster, changes its membership, and returns the cost of each stage.
 ///
 /// # Errors
-/// What did not come to its end, in words.
+/// Names the stage that did not finish.
 pub fn measure(settings: ScaleSettings) -> Result<Vec<Stage>, String> {
     let mut rng = Rng::new(settings.seed);
     let world = World::new(rng.any(), Climate::FAIR);
@@ -123,7 +123,7 @@ impl Scale {
         Ok(self.stages)
     }
 
-    // ---- what happens ----------------------------------------------------------------------
+    // ---- actions ---------------------------------------------------------------------------
 
     fn form(&mut self) -> Result<(), String> {
         self.world.add("manager");
@@ -177,7 +177,7 @@ impl Scale {
         self.until("the copies were not whole", Self::has_settled)
     }
 
-    /// Has an operator make a change.
+    /// Stages and applies a change.
     fn operate(&mut self, change: Change) {
         self.world.tell_operator(ClusterCommand::Stage(change));
         self.pass(LOOK_US * 5);
@@ -185,14 +185,14 @@ impl Scale {
         self.world.tell_operator(ClusterCommand::Apply { epoch });
     }
 
-    /// Any of the nodes that are up.
+    /// A random running node.
     fn any_node(&mut self) -> Result<(ProcId, NodeId), String> {
         let nodes: Vec<ProcId> = self.world.nodes().map(|(proc, _)| proc).collect();
         let found = self.rng.pick(&nodes).and_then(|&proc| Some((proc, self.world.node_id(proc)?)));
         found.ok_or_else(|| "there is no node".to_owned())
     }
 
-    /// Measures something until it is done and all has settled.
+    /// Runs `what` and measures until the cluster has settled.
     fn stage(
         &mut self,
         name: &'static str,
@@ -242,7 +242,7 @@ impl Scale {
         Ok(())
     }
 
-    // ---- what is seen ----------------------------------------------------------------------
+    // ---- observations ----------------------------------------------------------------------
 
     fn table(&self) -> Result<&Table, String> {
         match &self.world.procs[MANAGER.0].running {
@@ -255,7 +255,7 @@ impl Scale {
         self.table().map_or(0, |table| table.present().count())
     }
 
-    /// What nodes and what the manager have sent.
+    /// Total traffic sent by the nodes, and by the manager.
     fn traffic(&self) -> (Traffic, Traffic) {
         let mut sum = Traffic::default();
         let nodes = self.world.procs.iter().filter(|process| process.name.starts_with("node"));
@@ -270,7 +270,7 @@ impl Scale {
             && self.know_each_other(table)
     }
 
-    /// Each sector has N owners, and every one of them its key.
+    /// Whether each sector has N owners that all hold its key.
     fn has_all_copies(&self, table: &Table) -> bool {
         let holds = |node: NodeId, (sector, key): &(SectorId, Bytes)| {
             let found = self.world.proc_of(node).map(|proc| &self.world.procs[proc.0].running);
@@ -283,7 +283,7 @@ impl Scale {
         })
     }
 
-    /// Every node has heard of each other that it is well, and has the present table.
+    /// Whether every node sees every member as up and on the current table.
     fn know_each_other(&self, table: &Table) -> bool {
         let members: Vec<NodeId> = table.present().map(|(node, _)| node).collect();
         let is_known = |(_, node): (ProcId, &crate::node::Node)| {

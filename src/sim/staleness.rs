@@ -1,20 +1,20 @@
 //! How soon after a write's acknowledgement a read sees it: measured on the simulated cluster, and
-//! computed beside it.
+//! computed by a Monte Carlo model.
 //!
 //! A *trial* is one write, and one read of the same key that begins `t` after the write's
-//! acknowledgement has left its coordinator, each with a quorum of its own. It comes out well if the
+//! acknowledgement has left its coordinator, each with a quorum of its own. It succeeds if the
 //! read returns the write. `cluster` counts trials of the real machines; `monte_carlo` draws the same
 //! delays and does the arithmetic, and knows nothing of the code. If they differ, one is wrong.
 //!
 //! # What is measured
 //! - Three nodes, three copies: every node owns every key. Writer and reader talk to a node each,
-//!   drawn for itself from the three; that node coordinates. Clients are on the doorstep of their
-//!   nodes: their way takes no time, and would only help the write.
+//!   drawn independently from the three; that node coordinates. Clients are co-located with their
+//!   nodes: their latency is zero, and any more would only help the write.
 //! - Delays between nodes are those of the [`Model`], drawn anew for each message. Messages of a
 //!   connection may overtake each other, as in the paper; over TCP a slow one holds up the rest.
 //! - Copies are in memory: an acknowledgement waits for no disk. A sync before it gives the write
-//!   that much of a start.
-//! - Nothing fails, no owner is away, and calls have a minute: no fallback, no hint, no retry.
+//!   a head start.
+//! - Nothing fails, no owner is down, and calls have a minute: no fallback, no hint, no retry.
 
 mod cluster;
 mod legs;
@@ -31,17 +31,17 @@ use cluster::Cluster;
 pub const N: u8 = 3;
 /// When reads begin, in milliseconds after the write's acknowledgement.
 pub const TIMES_MS: [u32; 4] = [0, 1, 10, 100];
-/// Trials that are computed for one that is run: they are that much cheaper.
+/// Monte Carlo trials per cluster trial. They are much cheaper.
 const COMPUTED_PER_RUN: u64 = 20;
 
-/// What is tried.
+/// The parameters of a trial.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Trial {
     /// Copies that must answer the read.
     pub r: u8,
     /// Copies that must confirm the write.
     pub w: u8,
-    /// The read begins so many milliseconds after the acknowledgement.
+    /// Milliseconds from the acknowledgement to the start of the read.
     pub t_ms: u32,
 }
 
@@ -53,7 +53,7 @@ impl Trial {
         quorums.flat_map(|(r, w)| TIMES_MS.map(|t_ms| Trial { r, w, t_ms })).collect()
     }
 
-    /// Whether every read quorum meets every write quorum.
+    /// Whether every read quorum overlaps every write quorum.
     #[must_use]
     pub fn quorums_meet(self) -> bool {
         self.r + self.w > N
@@ -64,7 +64,7 @@ impl Trial {
     }
 }
 
-/// Trials that came out well, of all.
+/// The fraction of trials that succeeded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Share {
     /// Reads that saw the write.
@@ -97,28 +97,28 @@ impl Share {
     }
 }
 
-/// What came of one kind of trial under one model.
+/// The results of one kind of trial under one latency model.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Cell {
-    /// Where.
+    /// The latency model.
     pub model: Model,
-    /// What was tried.
+    /// The trial's parameters.
     pub trial: Trial,
     /// The cluster's share.
     pub cluster: Share,
-    /// The Monte Carlo's, of [`Pattern::Ours`].
+    /// The Monte Carlo's share, with [`Pattern::Ours`].
     pub computed: Share,
 }
 
 impl Cell {
-    /// How far the two are apart.
+    /// The absolute difference between the two shares.
     #[must_use]
     pub fn difference(&self) -> f64 {
         (self.cluster.ratio() - self.computed.ratio()).abs()
     }
 }
 
-/// What a measurement is asked for.
+/// The parameters of a measurement.
 #[derive(Clone, Copy, Debug)]
 pub struct StalenessSettings {
     /// The seed: everything else is drawn from it.
@@ -129,14 +129,14 @@ pub struct StalenessSettings {
     pub planted: Planted,
 }
 
-/// What was measured and computed.
+/// Measured and computed results.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Staleness {
     /// Every model, quorum and time.
     pub cells: Vec<Cell>,
-    /// The Monte Carlo of the paper's own pattern: R = W = 1, at once.
+    /// The Monte Carlo of the paper's own pattern: R = W = 1, t = 0.
     pub paper: Vec<(Model, Share)>,
-    /// What must not happen and did; empty is good.
+    /// Failures of the simulated cluster; empty on success.
     pub broken: Vec<String>,
 }
 
@@ -166,7 +166,7 @@ impl Staleness {
         all
     }
 
-    /// Counts another measurement in.
+    /// Merges another measurement into this one.
     pub fn add(&mut self, other: Staleness) {
         for cell in other.cells {
             match self.cells.iter_mut().find(|own| (own.model, own.trial) == (cell.model, cell.trial)) {
@@ -192,9 +192,8 @@ impl Staleness {
         self.cells.iter().max_by(|a, b| a.difference().total_cmp(&b.difference()))
     }
 
-    /// All that is wrong with it: cluster and Monte Carlo differ by more than `tolerance`, quorums
-    /// that meet miss a write, the paper's pattern does not give the paper's figures within
-    /// `of_paper`, or something broke.
+    /// Lists all failures: the cluster and the Monte Carlo differ by more than `tolerance`, overlapping quorums miss a
+    /// write, the paper's results are not reproduced within `of_paper`, or the run failed.
     #[must_use]
     pub fn faults(&self, tolerance: f64, of_paper: f64) -> Vec<String> {
         let mut faults = self.broken.clone();

@@ -1,13 +1,13 @@
-//! What a seed draws about a cluster and its use: swarms of settings find what one setting hides.
+//! Swarm testing: each seed draws its own node and workload settings, which finds bugs that fixed settings hide.
 
 use super::rng::Rng;
 use super::workload::Space;
 use crate::ring::{Conflict, Durability, KeyspaceSettings};
 
-/// How small the nodes of a run are, and how they look after what they hold.
+/// The nodes' size limits and maintenance intervals.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Tuning {
-    /// Values that a node has room for in memory.
+    /// Size of the value cache.
     pub(super) cache_bytes: usize,
     pub(super) segment_bytes: u64,
     pub(super) scrub_bytes_per_second: u64,
@@ -17,7 +17,7 @@ pub(super) struct Tuning {
 }
 
 impl Tuning {
-    /// Small in everything: little fills it.
+    /// Small limits, which little data reaches.
     pub(super) const SMALL: Tuning = Tuning {
         cache_bytes: 64 << 10,
         segment_bytes: 16 << 10,
@@ -27,7 +27,7 @@ impl Tuning {
         drop_every_ms: 1000,
     };
 
-    /// In half of the seeds [`SMALL`](Self::SMALL), else whatever the seed says.
+    /// [`SMALL`](Self::SMALL) for half of the seeds, otherwise random.
     pub(super) fn draw(rng: &mut Rng) -> Self {
         if rng.once_in(2) {
             return Self::SMALL;
@@ -43,21 +43,21 @@ impl Tuning {
     }
 }
 
-/// What clients ask, and how often.
+/// The mix of client calls.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Mix {
-    /// Of a thousand calls; the others are puts.
+    /// Gets and deletes per thousand calls. The rest are puts.
     pub(super) gets_per_mille: u64,
     pub(super) deletes_per_mille: u64,
-    /// Writes in a thousand that say what they have seen.
+    /// Writes per thousand that carry a context.
     pub(super) contexts_per_mille: u64,
-    /// Of those, how many in a thousand say it with a context of another cluster.
+    /// Contexts per thousand that come from another cluster.
     pub(super) foreign_per_mille: u64,
-    /// Calls in a thousand that are about the first key.
+    /// Calls per thousand that go to the first key.
     pub(super) hot_per_mille: u64,
-    /// Puts in a thousand whose value is to be there for a while only.
+    /// Puts per thousand that have a TTL.
     pub(super) fleeting_per_mille: u64,
-    /// That while, in milliseconds.
+    /// The range of TTLs, in milliseconds.
     pub(super) ttl_ms: (u64, u64),
 }
 
@@ -75,8 +75,8 @@ impl Mix {
     }
 }
 
-/// `default`, one with siblings, two whose quorums are drawn, and in some seeds such as promise
-/// less than to keep what was acknowledged over a loss of power or of the process.
+/// Draws the keyspaces: `default`, one with siblings, one with random overlapping quorums, one with R = W = 1, and in
+/// some seeds ones of `os` and `memory` durability.
 pub(super) fn draw_spaces(rng: &mut Rng, n: u8) -> Vec<Space> {
     let space = |name: &str, settings, strict| Space { name: name.to_owned(), settings, strict };
     let (carts, drawn) = (rng.once_in(2), rng.once_in(2));
@@ -100,8 +100,8 @@ pub(super) fn draw_spaces(rng: &mut Rng, n: u8) -> Vec<Space> {
     spaces
 }
 
-/// In some seeds, gives one keyspace fewer copies than the cluster has of others: not all owners of a
-/// sector are owners of its keys there. Two at least, for one copy may be lost.
+/// In some seeds, gives one keyspace fewer replicas than the cluster's N, so that only some of a sector's owners hold
+/// its keys. It keeps at least two, because one copy may be lost.
 pub(super) fn thin_out(spaces: &mut [Space], rng: &mut Rng, n: u8) {
     let Some(space) = spaces.iter_mut().find(|space| space.name == "drawn") else { return };
     if n > 2 && rng.once_in(3) {
@@ -110,7 +110,7 @@ pub(super) fn thin_out(spaces: &mut [Space], rng: &mut Rng, n: u8) {
     }
 }
 
-/// The zones of so many nodes. In most seeds they name none; in the others some may not, and zones be uneven.
+/// Draws a zone for each node. Most seeds have none. In the others, zones may be uneven and some nodes lack one.
 pub(super) fn draw_zones(rng: &mut Rng, nodes: usize) -> Vec<String> {
     let zones = if rng.once_in(4) { rng.range(2, 4) } else { 0 };
     let mut draw = |_| match zones {
@@ -121,7 +121,7 @@ pub(super) fn draw_zones(rng: &mut Rng, nodes: usize) -> Vec<String> {
     (0..nodes).map(&mut draw).collect()
 }
 
-/// Quorums that meet.
+/// Random quorums with R + W = N + 1.
 fn overlapping(rng: &mut Rng, n: u8) -> KeyspaceSettings {
     let w = u8::try_from(rng.range(1, u64::from(n))).unwrap_or(1);
     KeyspaceSettings { w, r: n + 1 - w, ..KeyspaceSettings::majority(n) }

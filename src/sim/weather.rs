@@ -1,4 +1,4 @@
-//! The faults that a seed draws: how the network, the disks and the clocks are, and what breaks.
+//! Fault injection: the background conditions of network, disks and clocks, and discrete faults.
 
 use super::operator::{self, Begun};
 use super::process::{ProcId, Running};
@@ -6,10 +6,10 @@ use super::rng::Rng;
 use super::world::{MANAGER, Outside, Rot, World};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How things are throughout a run.
+/// Background conditions of the network, disks and clocks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Climate {
-    /// One way, in microseconds.
+    /// Range of one-way latency, in microseconds.
     pub(super) latency_us: (u64, u64),
     /// Messages in a thousand that take twenty times as long.
     pub(super) slow_per_mille: u64,
@@ -19,7 +19,7 @@ pub(super) struct Climate {
     pub(super) double_per_mille: u64,
     /// Whether messages of one connection arrive in order.
     pub(super) ordered: bool,
-    /// A sync, in microseconds.
+    /// Range of sync latency, in microseconds.
     pub(super) sync_us: (u64, u64),
     /// Longest turn of a loop.
     pub(super) turn_us_max: u64,
@@ -43,7 +43,7 @@ impl Climate {
         clock_skew_ms: 5,
     };
 
-    /// Whatever the seed says.
+    /// Draws random conditions.
     pub(super) fn draw(rng: &mut Rng) -> Self {
         let low = rng.range(20, 300);
         let some = |rng: &mut Rng, most: u64| if rng.once_in(2) { rng.below(most) } else { 0 };
@@ -61,24 +61,24 @@ impl Climate {
     }
 }
 
-/// What can break.
+/// A kind of fault.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Fault {
-    /// A process is killed; what it had written stays.
+    /// A process is killed. Its written data survives.
     Kill,
     /// A machine loses power: what was not synced is lost or torn.
     PowerLoss,
-    /// The same, just as something is on its way to the disk.
+    /// A machine loses power during a disk write.
     TornWrite,
     /// A process is stopped for a while, as by SIGSTOP.
     Pause,
-    /// A process's loop stands still again and again, for a fraction of a second each time.
+    /// A process stalls repeatedly for fractions of a second, or once for several seconds.
     Stall,
-    /// The nodes fall into two parts that do not hear each other.
+    /// The network splits into two parts.
     Partition,
-    /// Two servers do not hear each other; everybody else hears both.
+    /// Two servers cannot reach each other, but all others reach both.
     Rift,
-    /// One node is heard and does not hear, or the other way round.
+    /// One node can send but not receive, or the reverse.
     OneWay,
     /// A wall clock jumps.
     ClockJump,
@@ -88,23 +88,23 @@ pub enum Fault {
     SlowDisk,
     /// A disk is full for a while.
     FullDisk,
-    /// A bit flips in a value that was written long ago, or in its record and the index file beside
-    /// it, whereupon the process is started again; in one run always on the same node.
+    /// A bit flips in an old value, or in its record and index file followed by a restart. Affects only one node per
+    /// run.
     BitRot,
     /// An operator changes the membership.
     Change,
-    /// A node's directory is put back from a snapshot; in one run always that of the same node.
+    /// A node's directory is restored from a snapshot. Affects only one node per run.
     PutBack,
-    /// A further machine is made from the image of another one, and its node started.
+    /// A machine is cloned, and the clone's node is started.
     Clone,
-    /// A node's sync fails, and what it was to write is dropped.
+    /// A node's sync fails and its data is dropped.
     FailedSync,
-    /// A node is told to stop in good order.
+    /// A node is stopped gracefully.
     Stop,
 }
 
 impl Fault {
-    /// Everything that can break.
+    /// All kinds of fault.
     pub const ALL: [Fault; 18] = [
         Fault::Kill,
         Fault::PowerLoss,
@@ -127,13 +127,13 @@ impl Fault {
     ];
 }
 
-/// Which of the faults that a seed draws are left out, to find out whether it takes them.
+/// Faults to skip, to find out which ones a failure needs.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct LeftOut {
     /// Kinds that never happen.
     pub kinds: BTreeSet<Fault>,
-    /// The only ones that happen, by their places in the sequence drawn; all of them if there is
-    /// none. Torn writes have no place in it: they are left out by their kind alone.
+    /// If set, only the faults at these indices of the drawn sequence happen. Torn writes have no index and can only be
+    /// skipped by kind.
     pub but: Option<BTreeSet<u64>>,
 }
 
@@ -151,13 +151,13 @@ pub(super) struct Weather {
     every_us: (u64, u64),
     rng: Rng,
     left_out: LeftOut,
-    /// The one node whose disk rots, or dies: a copy may be lost so, two at once may not.
+    /// The one node whose disk may be corrupted or die. Losing one copy is tolerated, losing two is not.
     pub(super) rotten: Option<ProcId>,
     /// Nodes that have not been started yet.
     pub(super) spares: Vec<ProcId>,
-    /// What happened, and how often.
+    /// Injected faults, counted by kind.
     pub(super) happened: BTreeMap<Fault, u64>,
-    /// The same in order, each by its place in the sequence drawn.
+    /// Injected faults in order, each with its index in the drawn sequence.
     pub(super) sequence: Vec<(u64, Fault)>,
     /// Faults drawn so far, whether or not they happened.
     drawn: u64,
@@ -166,7 +166,7 @@ pub(super) struct Weather {
 impl Weather {
     /// At least three kinds of fault, drawn from the seed.
     pub(super) fn draw(rng: &mut Rng, left_out: LeftOut) -> Self {
-        // Changes are drawn apart, so that all else is as it would be without them.
+        // These kinds are drawn separately, so that they do not change the other draws.
         let is_drawn = |fault: &Fault| {
             !matches!(
                 fault,
@@ -199,7 +199,7 @@ impl Weather {
         }
     }
 
-    /// Has this happen, too.
+    /// Enables another kind of fault.
     pub(super) fn add(&mut self, fault: Fault) {
         self.kinds.push(fault);
     }
@@ -209,11 +209,11 @@ impl Weather {
         self.rng.range(self.every_us.0, self.every_us.1)
     }
 
-    /// Makes one fault happen and orders the next.
+    /// Injects one fault and schedules the next.
     pub(super) fn strike(&mut self, world: &mut World) {
         let place = self.drawn;
         self.drawn += 1;
-        // Each fault has a sequence of its own: one that is left out changes nothing about the others.
+        // Each fault has its own random stream, so skipping one does not change the others.
         let mut rng = Rng::new(self.rng.any());
         if let Some(&fault) = rng.pick(&self.kinds)
             && !self.left_out.spares(fault, Some(place))
@@ -228,7 +228,7 @@ impl Weather {
         world.order(pause_us, Outside::Fault);
     }
 
-    /// Power is lost just as something is on its way to the disk.
+    /// Cuts the power during a disk write.
     pub(super) fn interrupt(&mut self, world: &mut World, victim: ProcId) {
         if world.procs[victim.0].is_up() && !self.left_out.spares(Fault::TornWrite, None) {
             let mut rng = Rng::new(world.rng.any());
@@ -335,10 +335,10 @@ impl Weather {
     }
 }
 
-/// What a disk that fills up still has room for, at most.
+/// Maximum free bytes left by a full-disk fault.
 const ROOM_BYTES: u64 = 2000;
 
-/// A loop stands still a few times in a few seconds, or once for so long that others go on without it.
+/// Stalls a process a few times briefly, or once for long enough that its peers continue without it.
 fn stall(world: &mut World, rng: &mut Rng, victim: ProcId) {
     if rng.once_in(4) {
         return world.order(0, Outside::Stall(victim, rng.range(1_000_000, 6_000_000)));
@@ -361,7 +361,7 @@ fn lose_power(world: &mut World, rng: &mut Rng, victim: ProcId) {
     world.order(away_us, Outside::Restart(victim));
 }
 
-/// The manager and the nodes that were ever started.
+/// The manager and the running nodes.
 fn servers(world: &World) -> impl Iterator<Item = ProcId> + '_ {
     let is_server = |id: &ProcId| *id == MANAGER || matches!(world.procs[id.0].running, Running::Node(_));
     (0..world.procs.len()).map(ProcId).filter(is_server)

@@ -1,4 +1,4 @@
-//! What clients ask in a run, and the history of what they were told.
+//! Generates the clients' calls and records their history.
 
 use super::process::ProcId;
 use super::rng::Rng;
@@ -20,12 +20,12 @@ pub(super) struct Space {
 }
 
 impl Space {
-    /// Whether every read quorum of owners meets every write quorum of owners.
+    /// Whether every read quorum of owners overlaps every write quorum of owners.
     pub(super) fn quorums_meet(&self) -> bool {
         self.settings.r + self.settings.w > self.settings.n
     }
 
-    /// Whether any two write quorums meet.
+    /// Whether any two write quorums overlap.
     pub(super) fn writes_meet(&self) -> bool {
         2 * self.settings.w > self.settings.n
     }
@@ -35,7 +35,7 @@ impl Space {
     }
 }
 
-/// What was asked.
+/// A call's request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Asked {
     Get,
@@ -43,14 +43,14 @@ pub(super) enum Asked {
     Delete,
 }
 
-/// What was told.
+/// A call's outcome.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Told {
-    /// Nothing yet.
+    /// No reply yet.
     Nothing,
     /// A write is durable; its dot.
     Stored(Dot),
-    /// Values with their dots, and all that the reader was told of; none: "not found".
+    /// The values with their dots, and the read's context. No values means "not found".
     Values(Vec<(Dot, Bytes)>, VersionVector),
     /// Provably not applied; or a read that did not succeed.
     Failed,
@@ -64,25 +64,25 @@ pub(super) struct Op {
     pub(super) space: usize,
     pub(super) key: usize,
     pub(super) asked: Asked,
-    /// How long what is put is to be there.
+    /// A put's TTL.
     pub(super) ttl_ms: Option<u64>,
     /// The context that the write carried.
     pub(super) given: Context,
-    /// That was of another cluster: the write must be refused.
+    /// The context came from another cluster, so the write must be refused.
     pub(super) is_foreign: bool,
     pub(super) start_us: u64,
     pub(super) end_us: u64,
     pub(super) told: Told,
     pub(super) op: Option<OpId>,
-    /// Slots that counted because a fallback stood in.
+    /// Quorum slots filled by fallbacks.
     pub(super) fallbacks: u8,
-    /// Slots that it took.
+    /// The quorum size.
     pub(super) needed: u8,
     /// A read of all owners after everything has healed.
     pub(super) is_last: bool,
 }
 
-/// Everything that clients asked and were told.
+/// All calls of all clients.
 #[derive(Debug, Default)]
 pub(super) struct History {
     pub(super) ops: Vec<Op>,
@@ -95,7 +95,7 @@ pub(super) struct Driver {
     pub(super) left: usize,
     /// The call in flight.
     pub(super) current: Option<usize>,
-    /// What it last learnt of each key.
+    /// The last context received for each key.
     contexts: BTreeMap<(usize, usize), Context>,
     values: u64,
 }
@@ -159,7 +159,7 @@ impl Driver {
         Input::Call { call: CallId(id as u64), request, ttl_ms: 0 }
     }
 
-    /// Notes a read that the run makes itself.
+    /// Records the start of a final verification read.
     pub(super) fn begin_read(&mut self, now_us: u64, space: usize, key: usize, history: &mut History) {
         self.current = Some(history.ops.len());
         history.ops.push(Op {
@@ -233,13 +233,13 @@ pub(super) fn key_bytes(key: usize) -> Bytes {
     Bytes::from(format!("key{key}"))
 }
 
-/// What another cluster marks its contexts of a key with, if it has the same keyspaces.
+/// The mark that another cluster with the same keyspaces would put on this key's contexts.
 fn foreign_mark(space: usize, key: usize) -> u32 {
     let keyspace = KeyspaceId(u16::try_from(space).unwrap_or_default());
     key_mark(new_cluster_id(1 << 100), keyspace, &key_bytes(key))
 }
 
-/// The one write that an answer's context names and the request's did not cover: the new one.
+/// The new write's dot: the one in the reply's context that the request's did not cover.
 fn new_dot(given: &Context, answered: &Context) -> Option<Dot> {
     let dots = answered.vector.entries().iter().map(|&(actor, seq)| Dot { actor, seq });
     answered.own.into_iter().chain(dots.rev()).find(|&dot| !given.covers(dot))

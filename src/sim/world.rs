@@ -1,8 +1,7 @@
 //! The event queue, and the processes that events happen to.
 //!
-//! Every message is encoded and decoded by the real codec on its way. Connections behave as TCP
-//! connections do where a node relies on it (what was asked on a broken one is not answered) and
-//! worse where it must not rely on it (messages may be lost, doubled and reordered).
+//! Every message passes through the real codec. Connections behave like TCP where nodes rely on it: a request on a
+//! broken connection gets no reply. Otherwise they are worse, and may lose, duplicate and reorder messages.
 
 mod audit;
 mod disks;
@@ -38,21 +37,21 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::hash::Hasher;
 use twox_hash::XxHash3_64;
 
-/// The manager's address and place.
+/// The manager is always the first process.
 pub(super) const MANAGER: ProcId = ProcId(0);
 
-/// Something that will happen.
+/// A scheduled event.
 #[derive(Clone, Debug)]
 enum What {
     /// A dial reaches its listener.
     Dialed { conn: u64 },
-    /// The listener's answer reaches the dialer; none is a refusal.
+    /// The handshake's reply reaches the dialer. `None` is a refusal.
     Answered { conn: u64, welcome: Option<Welcome> },
     /// A message reaches one end of a connection.
     Message { conn: u64, to_dialer: bool, kind: u8, request: RequestId, body: Bytes },
     /// An end of a connection learns that it is gone.
     Closed { conn: u64, at_dialer: bool },
-    /// A connection that has stood across a partition for too long breaks.
+    /// A connection across a partition times out.
     Broken { conn: u64 },
     /// A process dials again.
     Redial { proc: ProcId, life: u64, link: LinkKey },
@@ -64,16 +63,16 @@ enum What {
     DiskWrite { proc: ProcId, life: u64 },
     /// The disk has synced what was written.
     DiskDone { proc: ProcId, life: u64 },
-    /// The disk has read something.
+    /// A disk read completes.
     Read { proc: ProcId, life: u64, request: ReadRequest },
     /// Something outside the cluster: a fault, a client's next step.
     Outside(Outside),
 }
 
-/// Events that the run, not the cluster, has ordered.
+/// Events scheduled by the test rather than by the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Outside {
-    /// The next fault of the weather.
+    /// The next fault is due.
     Fault,
     /// A process that was brought down starts again.
     Restart(ProcId),
@@ -83,13 +82,13 @@ pub(super) enum Outside {
     Reunite,
     /// Wall clocks go wrong by hours, or are put right.
     Clocks,
-    /// A process stands still for so many microseconds.
+    /// A process stalls for this many microseconds.
     Stall(ProcId, u64),
     /// A full disk has room again.
     DiskRoom(ProcId),
     /// A client's next call.
     Client(ProcId),
-    /// What an operator does next.
+    /// An operator's action.
     Operator(Deed),
 }
 
@@ -97,7 +96,7 @@ pub(super) enum Outside {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Gone {
     pub(super) node: NodeId,
-    /// It died with its disk; else it has left.
+    /// True if it died with its disk, false if it left.
     pub(super) is_dead: bool,
 }
 
@@ -112,9 +111,9 @@ struct Conn {
     link: LinkKey,
     hello: Hello,
     open: bool,
-    /// Nothing that was sent on it reaches the listener any more. One that the dialer has closed is read to its end.
+    /// The listener receives nothing more. A connection closed by the dialer is still read to its end first.
     is_over: bool,
-    /// Messages arrive in order; for those that rely on it.
+    /// Whether messages arrive in order.
     ordered: bool,
     /// When the last message of each direction arrives (to the dialer, to the listener).
     last: [u64; 2],
@@ -125,26 +124,26 @@ pub(super) struct World {
     pub(super) now_us: u64,
     pub(super) rng: Rng,
     pub(super) climate: Climate,
-    /// Where there is one, it and not the climate says how long reads and writes are on their way.
+    /// If set, overrides the climate's latency for read and write messages.
     pub(super) legs: Option<Model>,
-    /// What a node takes for each message that it sends; 0: none of its work takes any time.
+    /// A node's processing time per message sent; 0 makes work instantaneous.
     pub(super) work_us: u64,
     pub(super) procs: Vec<Process>,
     pub(super) seen: Seen,
     pub(super) written: audit::Written,
-    /// No wall clock was ever further from the truth.
+    /// The largest wall clock error so far.
     pub(super) skew_ms_max: u64,
     /// Pairs (from, to) between which nothing passes.
     pub(super) blocked: BTreeSet<(ProcId, ProcId)>,
-    /// Answers that clients were given and the run has not looked at.
+    /// Completed client calls that the run has not processed yet.
     pub(super) done: Vec<(ProcId, client::CallId, client::Outcome)>,
     /// Processes that ended by themselves, and why.
     pub(super) fatal: Vec<String>,
     /// Nodes that are never started again: they have left, or are dead with their disks.
     pub(super) gone: BTreeMap<ProcId, Gone>,
-    /// A copy of a directory, to which its node may be set back.
+    /// A snapshot of a directory, to be restored later.
     pub(super) snapshot: Option<Snapshot>,
-    /// Processes of which one was started from an image of the other, each with the one that was first.
+    /// Maps each cloned process, and its original, to the original.
     pub(super) images: BTreeMap<ProcId, ProcId>,
     pub(super) events: u64,
     conns: BTreeMap<u64, Conn>,
@@ -153,7 +152,7 @@ pub(super) struct World {
     waiting: BTreeMap<u64, What>,
     serial: u64,
     trace: XxHash3_64,
-    /// What happens, in words, if anybody wants to read it.
+    /// The event journal, if enabled.
     pub(super) journal: Option<Vec<String>>,
 }
 
@@ -186,7 +185,7 @@ impl World {
         }
     }
 
-    /// Notes what happens, for whoever reads the journal.
+    /// Adds a line to the journal, if enabled.
     pub(super) fn note(&mut self, what: impl FnOnce() -> String) {
         if let Some(journal) = &mut self.journal {
             journal.push(format!("{:>12} {}", self.now_us, what()));
@@ -197,7 +196,7 @@ impl World {
         self.procs.get(proc.0).map_or("", |process| &process.name)
     }
 
-    /// The run so far as one number: equal for equal runs.
+    /// A hash of the events so far, equal for identical runs.
     pub(super) fn trace_hash(&self) -> u64 {
         self.trace.finish()
     }
@@ -214,7 +213,7 @@ impl World {
         id
     }
 
-    /// A machine with an empty disk, which has the address of one that is dead, and is in its zone.
+    /// Adds a machine with an empty disk, at a dead one's address and in its zone.
     pub(super) fn add_in_place_of(&mut self, dead: ProcId) -> ProcId {
         let name = self.name_of(dead).to_owned();
         let machine = self.add(&name);
@@ -222,7 +221,7 @@ impl World {
         machine
     }
 
-    /// Two processes do not hear each other any more.
+    /// Blocks traffic between two processes in both directions.
     pub(super) fn part(&mut self, one: ProcId, other: ProcId) {
         self.blocked.extend([(one, other), (other, one)]);
     }
@@ -237,7 +236,7 @@ impl World {
         self.waiting.insert(self.serial, what);
     }
 
-    /// Lets the next thing happen. Returns it if it is for the run to act on.
+    /// Processes the next event. Returns it if the caller must handle it.
     pub(super) fn step(&mut self) -> Option<Outside> {
         let Reverse((time_us, serial)) = self.queue.pop()?;
         let what = self.waiting.remove(&serial)?;
@@ -245,7 +244,7 @@ impl World {
         if let Some(proc) = self.whose(&what) {
             let paused_until = self.procs[proc.0].paused_until;
             if paused_until > self.now_us {
-                // Of a node that is busy, not stopped, clients are heard last, and that they have gone behind that.
+                // A busy node, unlike a paused one, reads client requests last. Disconnects must stay behind them.
                 let is_new_work = matches!(
                     what,
                     What::Message { kind: DATA_REQUEST, .. } | What::Closed { at_dialer: false, .. }
@@ -277,7 +276,7 @@ impl World {
         None
     }
 
-    /// The process that something happens to, which may be stopped.
+    /// The process whose pause would delay this event.
     fn whose(&self, what: &What) -> Option<ProcId> {
         let end = |conn: &u64, dialer: bool| {
             self.conns.get(conn).map(|conn| if dialer { conn.dialer } else { conn.listener })
@@ -298,7 +297,7 @@ impl World {
 
     // ---- processes -------------------------------------------------------------------------
 
-    /// A process begins to run; its machine has been put in place.
+    /// Starts a process whose state machine has been installed.
     pub(super) fn started(&mut self, proc: ProcId) {
         if matches!(self.procs[proc.0].running, Running::Node(_)) {
             self.want_link(proc, LinkKey::Manager, "manager");
@@ -307,7 +306,7 @@ impl World {
         self.after(proc);
     }
 
-    /// A process ends at once. `quietly`: as when a machine loses power, others notice late.
+    /// Kills a process. With `quietly`, as in a power loss, its peers notice late.
     pub(super) fn crash(&mut self, proc: ProcId, quietly: bool) {
         let name = self.name_of(proc).to_owned();
         self.note(|| format!("{name} ends{}", if quietly { ", its power lost" } else { "" }));
@@ -356,7 +355,7 @@ impl World {
         self.after(proc);
     }
 
-    /// What went into an output, by the messages that it is: of a refusal hardly anything.
+    /// The processing time of an output, by its number of messages. A refusal costs a tenth.
     fn work_of(&self, output: &node::io::Output) -> u64 {
         use crate::wire::client::{ClientReply, DataReply, DataResult};
         use node::io::Output::{Peer, PeerReply, Peers, Reply};
@@ -370,7 +369,7 @@ impl World {
         }
     }
 
-    /// A node and its disk are dead for good.
+    /// Permanently kills a node along with its disk.
     pub(super) fn lose_for_good(&mut self, proc: ProcId) {
         self.end_for_good(proc, true);
         self.seen.note_loss(u64::MAX, proc, Durability::Sync);
@@ -387,7 +386,7 @@ impl World {
         self.gone.insert(proc, Gone { node, is_dead });
     }
 
-    /// Whether the manager's table says that a node has left, or is given up.
+    /// Whether the manager's table says that a node has left, or was evicted.
     pub(super) fn is_no_member(&self, proc: ProcId) -> bool {
         let Running::Manager(manager) = &self.procs[MANAGER.0].running else { return false };
         let state =
@@ -395,7 +394,7 @@ impl World {
         matches!(state, Some(MemberState::Left | MemberState::Lost | MemberState::Removed))
     }
 
-    /// The manager is told to do something by somebody who does not wait for the answer.
+    /// Sends the manager an operator's command and ignores the reply.
     pub(super) fn tell_operator(&mut self, message: ClusterCommand) {
         let (conn, request) = (OPERATOR, RequestId(0));
         let message = ClientRequest::Cluster(message);

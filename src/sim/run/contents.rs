@@ -1,4 +1,4 @@
-//! At rest, every copy must say what its writer wrote: not only under the same name, but the same.
+//! Checks that every copy in a quiet cluster has the content that was written, not just the right dot.
 
 use super::Run;
 use crate::engine::{FileName, Kind, Location, Storage, Stretch, read_stretch, value_of};
@@ -37,18 +37,18 @@ impl Run {
         self.broken.extend(broken);
     }
 
-    /// Whether a client asked for just this; under this name, if it was told one.
+    /// Whether a client wrote this content, and under this dot if the dot was acknowledged.
     fn was_asked(&self, space: usize, key: &Key, dot: Dot, held: &Asked) -> bool {
         let ops = || self.history.ops.iter().filter(|op| op.space == space && key_bytes(op.key) == *key);
         match ops().find(|op| op.told == Told::Stored(dot)) {
             Some(op) => op.asked == *held,
-            // It was repeated, or its outcome is unknown.
+            // The write was retried, or its outcome is unknown.
             None => ops().any(|op| op.asked == *held),
         }
     }
 }
 
-/// The value that a record on a disk has for a write; none if it has rotted, which the first reader notices.
+/// Reads a write's value from its record on disk. Returns `None` if it is corrupt, which any read would detect.
 fn value_on(
     disk: &SimDisk,
     location: Location,

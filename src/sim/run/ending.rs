@@ -1,4 +1,4 @@
-//! After the weather: the cluster heals, and it is demanded that it answers and converges.
+//! The end of a run: faults heal, and the cluster must answer and converge.
 
 use super::Run;
 use crate::client::{Call, Item};
@@ -16,7 +16,7 @@ use crate::wire::hello::Server;
 const HEAL_US: u64 = 60_000_000;
 /// After healing: the longest that a request (2 s) or a broken link (3 s and a redial) lives on.
 const QUIET_US: u64 = 6_000_000;
-/// After the last answer: the time by which nothing may be in hand any more.
+/// After the last reply: the time by which no request may be in flight.
 const DRAIN_US: u64 = 3_000_000;
 
 impl Run {
@@ -41,8 +41,8 @@ impl Run {
         self.until(HEAL_US, "the cluster did not become whole again", whole);
         let handed_over = |run: &Self| run.world.nodes().all(|(_, node)| node.hints_kept() == 0);
         self.until(HEAL_US, "hints were not handed over", handed_over);
-        // Attempts at writes that clients have given up live until their deadline, and links that
-        // stood across a partition break late: both must be over before copies can be compared.
+        // Abandoned write attempts live until their deadline, and links across a partition break late. Wait out both
+        // before comparing copies.
         self.pass(QUIET_US);
     }
 
@@ -60,7 +60,7 @@ impl Run {
         copies
     }
 
-    /// Owners' copies must become equal, and whole, of themselves: nobody reads anything.
+    /// The owners' copies must become equal and intact without any client reads.
     pub(super) fn converge(&mut self) {
         let until = self.world.now_us + HEAL_US;
         while self.world.now_us < until && !self.imperfect_copies().is_empty() {
@@ -69,8 +69,8 @@ impl Run {
         self.broken.extend(self.imperfect_copies());
     }
 
-    /// At rest, hints handed over and nothing moving: of every acknowledged write the sector's owners
-    /// have as many copies as it took.
+    /// After handoff and moves have finished, the owners must hold a write quorum's worth of copies of every
+    /// acknowledged write.
     pub(super) fn count_owners(&mut self) {
         let Running::Manager(manager) = &self.world.procs[MANAGER.0].running else { return };
         let table = manager.table().clone();
@@ -85,8 +85,8 @@ impl Run {
         }
     }
 
-    /// Of each of the latest acknowledged writes there are still as many copies as it took, or of
-    /// what has replaced it; whoever is down may have one. True at any time, and at rest of all.
+    /// Each acknowledged write among the `latest` calls must still have a write quorum's worth of copies, of itself or
+    /// a successor. A node that is down counts as having one. This holds at all times.
     pub(super) fn count_copies(&mut self, latest: usize) {
         for op in self.history.ops.iter().rev().take(latest) {
             let Told::Stored(dot) = op.told else { continue };
@@ -100,15 +100,15 @@ impl Run {
         }
     }
 
-    /// How many copies of an acknowledged write there are to be: as many as it took, but for those
-    /// that may be lost with a process or its machine's power.
+    /// The copies that an acknowledged write must have: its quorum, less those that crashes or power losses may have
+    /// destroyed.
     fn copies_needed(&self, op: &Op) -> usize {
         let durability =
             self.spaces.get(op.space).map_or(Durability::Sync, |space| space.settings.durability);
         usize::from(op.needed).saturating_sub(self.world.seen.lost_since(op.start_us, durability))
     }
 
-    /// Reads every key from all of its owners: it must be answered, and leaves all copies equal.
+    /// Reads every key from all its owners. Each read must succeed, and leaves the copies equal.
     pub(super) fn demand(&mut self) {
         let Some(mut driver) = self.drivers.pop() else { return };
         let until = self.world.now_us + HEAL_US;
@@ -142,7 +142,7 @@ impl Run {
         }
     }
 
-    /// The numbers that the cluster gave the keyspaces; they are numbered as they are made.
+    /// The keyspaces' ids, which the cluster assigns in order of creation.
     pub(super) fn space_ids(&self) -> Vec<KeyspaceId> {
         let table = match &self.world.procs[MANAGER.0].running {
             Running::Manager(manager) => Some(manager.table()),
@@ -152,7 +152,7 @@ impl Run {
         self.spaces.iter().zip(0..).map(|(space, at)| id(space).unwrap_or(KeyspaceId(at))).collect()
     }
 
-    /// Nothing may be left in hand, and all copies must be equal.
+    /// No request may be left in flight, and all copies must be equal.
     pub(super) fn drain(&mut self) {
         self.pass(DRAIN_US);
         let left: Vec<String> = self
@@ -169,13 +169,13 @@ impl Run {
             .map(|(id, _)| format!("node{}'s counts of hints do not add up", id.0))
             .collect();
         self.broken.extend(unsound);
-        // A repair that was read behind a fence may have brought a trimmed context back meanwhile,
-        // and the scrub have come upon rot: both pass of themselves.
+        // A repair read behind a fence may have restored a trimmed context, and the scrub may have found corruption.
+        // Both heal on their own.
         self.converge();
         self.compare_contents();
     }
 
-    /// What owners know to be damaged.
+    /// Copies that their owners know to be damaged.
     fn unreadable_copies(&self) -> Vec<String> {
         let Running::Manager(manager) = &self.world.procs[MANAGER.0].running else { return Vec::new() };
         let table = manager.table();
@@ -187,7 +187,7 @@ impl Run {
             );
             for at in node.engine().places(Default::default()) {
                 let n = table.keyspaces.get(&at.0).map_or(0, |keyspace| usize::from(keyspace.settings.n));
-                // Nobody reads what a former owner holds.
+                // A former owner's copy is never read.
                 if !table.sector(at.1).nodes(n).any(|owner| owner == me) {
                     continue;
                 }
@@ -220,8 +220,8 @@ impl Run {
                         Server::Manager => false,
                     })
                     .map(|(_, node)| node.engine().outline((id, sector), &key))
-                    // Where each has it is its own affair, and so is when it empties what is over. What they say
-                    // is compared apart.
+                    // Owners may differ in log positions and in when they empty expired values. Contents are compared
+                    // separately.
                     .map(|held| held.map(|outline| outline.map(kind_of)))
                     .collect();
                 if copies.windows(2).any(|pair| pair[0] != pair[1]) {
@@ -234,7 +234,7 @@ impl Run {
     }
 }
 
-/// What a sibling is; one that expires may have been emptied already, or not.
+/// A sibling's kind for comparison. One with an expiry counts as emptied, since it may or may not be yet.
 fn kind_of(sibling: &Sibling<Stored>) -> Kind {
     if sibling.expiry.is_some() { Kind::Emptied } else { sibling.content.kind }
 }

@@ -1,6 +1,5 @@
-//! After the weather, in some seeds: the manager gives members up by itself. It is cut off first, from most members
-//! and then from one, and must give up nobody; then members die, or stand still, and all that they had must be rebuilt
-//! in time.
+//! Tests automatic eviction after the fault phase, in some seeds. First the manager is cut off from most members, then
+//! from one, and must evict none. Then members die or pause forever, and their data must be rebuilt in time.
 //!
 //! All copies are equal by then, so that nothing may be lost as long as one of a sector's owners lives.
 
@@ -12,24 +11,24 @@ use crate::sim::world::MANAGER;
 use crate::types::NodeId;
 use std::collections::BTreeSet;
 
-/// One seed in so many.
+/// One in this many seeds runs this phase.
 const ONE_IN: u64 = 4;
-/// How long a member may be away.
+/// The eviction delay.
 const EVICT_AFTER_MS: u64 = 12_000;
-/// How long the manager is cut off: for shorter and for longer than that.
+/// How long the manager is cut off. The range spans the eviction delay.
 const CUT_OFF_US: (u64, u64) = (5_000_000, 30_000_000);
-/// How long it takes at most until all members reach it again.
+/// Maximum time for all members to reconnect to the manager.
 const RETURN_US: u64 = 6_000_000;
-/// The time between two deaths: at once, and with one being rebuilt.
+/// Maximum time between two deaths, so that the second can fall within a rebuild.
 const APART_US: u64 = 20_000_000;
 /// After the last death: the time by which every sector has all its copies again.
 const REBUILD_US: u64 = 60_000_000;
-/// How long a member stands still that is to be given up: until all is over.
+/// A pause that outlasts the run.
 const STILL_US: u64 = 3_600_000_000;
 
 impl Run {
     pub(super) fn evict(&mut self) {
-        // Of a sequence of its own: other seeds keep their course.
+        // A separate random stream, so that other seeds' runs are unchanged.
         let mut rng = Rng::new(self.settings.seed.rotate_left(23));
         if !rng.once_in(ONE_IN) {
             return;
@@ -55,8 +54,8 @@ impl Run {
         self.demand();
     }
 
-    /// The manager hears few members or none for a while, and then one after the other again. In some seeds the network
-    /// fails as a whole, and no member hears those that the manager does not hear.
+    /// Cuts the manager off from most or all members, then reconnects them one by one. In some seeds those members are
+    /// cut off from all other members too.
     fn cut_manager_off(&mut self, rng: &mut Rng, members: &[NodeId]) {
         let heard = usize::try_from(rng.below(members.len().div_ceil(2) as u64)).unwrap_or(0);
         let mut silent: Vec<ProcId> = members.iter().filter_map(|&node| self.world.proc_of(node)).collect();
@@ -82,7 +81,7 @@ impl Run {
         self.pass(RETURN_US);
     }
 
-    /// One member does not reach the manager, for longer than it may be away, and serves all the others.
+    /// Cuts one member off from only the manager, for longer than the eviction delay.
     fn cut_one_off(&mut self, rng: &mut Rng, members: &[NodeId]) {
         let Some(node) = self.world.proc_of(members[index(rng, members.len())]) else { return };
         self.world.note(|| format!("the manager is cut off from {node:?} alone"));
@@ -92,7 +91,7 @@ impl Run {
         self.pass(RETURN_US);
     }
 
-    /// As many members as can be spared die, or stand still for good.
+    /// Kills or permanently pauses as many members as the cluster can lose.
     fn let_die(&mut self, rng: &mut Rng, table: &Table, mut members: Vec<NodeId>) -> BTreeSet<NodeId> {
         let copies = table.keyspaces.values().map(|keyspace| usize::from(keyspace.settings.n));
         let spare_copies = copies.min().unwrap_or(1) - 1;
@@ -114,7 +113,7 @@ impl Run {
         victims
     }
 
-    /// Whether these are given up, and all sectors at rest on others.
+    /// Whether the `dead` nodes are evicted and their sectors have finished moving.
     fn is_rebuilt(&self, dead: &BTreeSet<NodeId>) -> bool {
         self.manager_table().is_some_and(|table| {
             let is_gone = |node| table.members.get(node).is_some_and(|one| one.state == MemberState::Removed);
@@ -122,7 +121,7 @@ impl Run {
         })
     }
 
-    /// Members that the manager has given up.
+    /// Members that the manager has evicted.
     fn given_up(&self) -> BTreeSet<NodeId> {
         let members = self.manager_table().into_iter().flat_map(|table| &table.members);
         let is_given_up = |state| matches!(state, MemberState::Lost | MemberState::Removed);

@@ -1,7 +1,6 @@
 //! At the very end, in some seeds: a node leaves while clients write without a pause.
 //!
-//! A move that waited for a moment of rest would never come to its end. The weather cannot tell: it
-//! has an end itself.
+//! This catches a move that waits for writes to pause. The fault phase cannot, because its workload ends.
 
 use super::Run;
 use crate::client::{self, Call, CallId, Item};
@@ -15,19 +14,19 @@ use crate::types::NodeId;
 use crate::wire::client::ClusterCommand;
 use bytes::Bytes;
 
-/// One seed in so many.
+/// One in this many seeds runs this phase.
 const ONE_IN: u64 = 4;
 /// Puts that each client has in flight all the time.
 const WRITES_AT_ONCE: u64 = 3;
-/// Messages take long, so that few writes are enough for one to be on its way at any time.
+/// High latency, so that a few writes keep a message in flight at all times.
 const SLOW_US: (u64, u64) = (10_000, 40_000);
 /// The time by which the node must have left.
 const LEAVE_US: u64 = 30_000_000;
-/// How soon the operator tries again if something stands in his way.
+/// The operator's retry interval.
 const AGAIN_US: u64 = 1_000_000;
 
 impl Run {
-    /// The first owner of a key leaves while the key is written, and must come to the end of it.
+    /// A key's first owner leaves while the key is being written. The leave must complete.
     pub(super) fn leave_under_writes(&mut self) {
         let key = key_bytes(0);
         let Some(table) = self.manager_table() else { return };
@@ -68,7 +67,7 @@ impl Run {
         self.world.tell_client(proc, client::Input::Call { call, request, ttl_ms: 0 });
     }
 
-    /// One step further: whatever else is staged may stand in the way.
+    /// Stages or applies the leave. Reverts other staged changes, which could block it.
     fn have_leave(&mut self, node: NodeId) {
         let Some(table) = self.manager_table() else { return };
         let (epoch, is_staged) = (table.epoch, table.staged == [Change::Leave(node)]);

@@ -1,4 +1,4 @@
-//! Copies that leave quarantine: each is looked at just then, before anybody reads it.
+//! Audits each shard at the moment it leaves quarantine, before any read.
 
 use super::Run;
 use crate::ring::Durability;
@@ -7,16 +7,16 @@ use crate::sim::workload::Told;
 use crate::types::Shard;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What was in quarantine when this was last looked at, by process and its life.
+/// The quarantined shards at the last check, by process and incarnation.
 pub(super) type Quarantines = BTreeMap<(ProcId, u64), BTreeSet<Shard>>;
 
 impl Run {
-    /// A copy that is whole again must know of every write that was acknowledged before its node's
-    /// present life, if more than one owner had it: one of the others has it yet, and was compared with.
+    /// A rebuilt shard must cover every write that more than one owner acknowledged before the node's current
+    /// incarnation. Another owner still has such a write, and the rebuild compared with it.
     pub(super) fn audit_rebuilds(&mut self) {
         let mut now = Quarantines::new();
         for (proc, node) in self.world.nodes() {
-            // It is lifted under this very table: by the next one the node may be an owner again, and empty.
+            // Check under the table that lifts the quarantine: under the next, the node may be a new, empty owner.
             let places: BTreeSet<Shard> = node.engine().rebuilding().collect();
             if !places.is_empty() || self.quarantines.contains_key(&(proc, self.world.procs[proc.0].life)) {
                 now.insert((proc, self.world.procs[proc.0].life), places);

@@ -4,10 +4,10 @@
 //! form (fair weather) --> every key is written to all three --> the model's delays from here on
 //!    each 2 ms: the next key is written --acknowledged--> t later it is read --answered--> counted
 //! ```
-//! A trial has a key of its own, which holds an older value everywhere: what an owner lacks, and says
-//! so, would be asked of others as well. Trials overlap, and so share what nodes think of each
-//! other's speed: how long a read waits for an owner, and which it asks first, may follow from it, but
-//! who wrote the key does not.
+//! A trial has a key of its own, which holds an older value everywhere: an owner that lacked the key
+//! would cause further owners to be asked. Trials overlap, and so share the nodes' estimates of each
+//! other's latency. These may affect a read's hedge delay and its first choice of owner, but
+//! are independent of which node wrote the key.
 
 use super::legs::Model;
 use super::{N, Share, Trial};
@@ -30,22 +30,22 @@ const KEYSPACE: &str = "trials";
 const OLD: Bytes = Bytes::from_static(b"old");
 const NEW: Bytes = Bytes::from_static(b"new");
 const SECTORS: u16 = 64;
-/// Room for all values: nothing is on a disk.
+/// A cache large enough for all values, since none is on disk.
 const TUNING: Tuning = Tuning { cache_bytes: 64 << 20, ..Tuning::SMALL };
-/// The time by which the cluster must have formed, and keys must have been written first.
+/// Time limit for forming the cluster, and for the initial writes.
 const FORM_US: u64 = 60_000_000;
-/// After the keys are written: longer than a row waits for stragglers.
+/// Pause after the initial writes: longer than a coordinator waits for stragglers.
 const SETTLE_US: u64 = 2_000_000;
-/// Between the beginnings of two trials.
+/// Interval between the starts of trials.
 const GAP_US: u64 = 2_000;
-/// After the last one has begun: all that a call may take.
+/// Time limit after the last trial starts.
 const LAST_US: u64 = 2 * REQUEST_TTL_MS_MAX as u64 * 1000;
 
-/// Nothing takes any time.
+/// Zero latency everywhere.
 const STILL: Climate =
     Climate { latency_us: (0, 0), sync_us: (0, 1), turn_us_max: 0, clock_skew_ms: 0, ..Climate::FAIR };
 
-/// What is to be done at a time.
+/// A scheduled call, with its trial's number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Step {
     Write(u64),
@@ -65,14 +65,14 @@ impl Step {
     }
 }
 
-/// A cluster to try things on.
+/// The cluster under test.
 pub(super) struct Cluster {
     model: Model,
     world: World,
     rng: Rng,
     planted: Planted,
-    /// One client of each node to write, and one to read. A client that has waited long for an
-    /// answer goes on with another node, which those that read never do.
+    /// Each node has a writing and a reading client. They are separate because a client that waits long fails over to
+    /// another node, which readers never do.
     writers: Vec<ProcId>,
     readers: Vec<ProcId>,
     agenda: BTreeSet<(u64, Step)>,
@@ -98,10 +98,10 @@ impl Cluster {
         }
     }
 
-    /// Runs so many trials of each kind.
+    /// Runs `trials` trials of each kind.
     ///
     /// # Errors
-    /// What went wrong, in words: the cluster did not form, or something was not answered.
+    /// The cluster did not form, or a call was not answered.
     pub(super) fn run(mut self, trials: u64) -> Result<Vec<(Trial, Share)>, String> {
         self.form()?;
         let all = trials * self.counted.len() as u64;
@@ -196,7 +196,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until so many calls are answered.
+    /// Waits until `calls` calls are answered.
     fn wait_for(&mut self, calls: u64) -> Result<(), String> {
         let until_us = self.world.now_us + FORM_US;
         let mut answered = 0;
@@ -251,7 +251,7 @@ impl Cluster {
     fn answered(&mut self, step: Step, outcome: Outcome) -> Result<(), String> {
         match (step, outcome.map_err(|error| format!("a call failed: {error}"))?) {
             (Step::Write(trial), Answer::Stored { .. }) => {
-                // The client stands at the coordinator's door: now is when it was acknowledged.
+                // Client latency is zero, so this is the moment of acknowledgement.
                 let t_us = self.kind(trial).0.t_us();
                 self.plan(self.world.now_us + t_us, Step::Read(trial));
                 Ok(())
@@ -266,7 +266,7 @@ impl Cluster {
         }
     }
 
-    /// Trials take turns in being of each kind.
+    /// A trial's kind and tally. Kinds are assigned round-robin.
     fn kind(&mut self, trial: u64) -> &mut (Trial, Share) {
         let at = usize::try_from(trial).unwrap_or(0) % self.counted.len();
         &mut self.counted[at]

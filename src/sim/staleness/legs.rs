@@ -8,7 +8,7 @@
 use crate::sim::rng::Rng;
 use crate::wire::peer::{ABSENT, HELD, READ, SAME, STORE, STORED};
 
-/// A way between two nodes that a request takes: W, A, R and S of the paper.
+/// One hop of a request between two nodes: W, A, R or S in the paper.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Leg {
     /// A write, from its coordinator to a replica.
@@ -22,7 +22,7 @@ pub enum Leg {
 }
 
 impl Leg {
-    /// The leg that a message of the wire travels on; none for what no request waits for.
+    /// The leg of a message kind; `None` for messages that no request waits for.
     pub(in crate::sim) fn of_kind(kind: u8) -> Option<Self> {
         match kind {
             STORE => Some(Leg::Write),
@@ -39,7 +39,7 @@ impl Leg {
 pub enum Model {
     /// LinkedIn, one data centre, solid state disks.
     LnkdSsd,
-    /// The same with spinning disks: writes are slower.
+    /// LinkedIn with spinning disks, so writes are slower.
     LnkdDisk,
     /// Yammer, one data centre, with a long tail of slow writes.
     Ymmr,
@@ -69,7 +69,7 @@ impl Mixture {
 }
 
 impl Model {
-    /// All of them.
+    /// All models.
     pub const ALL: [Model; 3] = [Model::LnkdSsd, Model::LnkdDisk, Model::Ymmr];
 
     /// Its name in the paper.
@@ -103,7 +103,7 @@ impl Model {
 
     /// How long one message takes, in whole microseconds, as the simulator counts.
     pub fn draw_us(self, leg: Leg, rng: &mut Rng) -> u64 {
-        // A float becomes the nearest integer there is: nothing wraps.
+        // The cast saturates, so it cannot wrap.
         (self.mixture(leg).draw_ms(rng) * 1000.0).round() as u64
     }
 }
@@ -116,7 +116,7 @@ mod tests {
     const DRAWS: usize = 200_000;
 
     impl Mixture {
-        /// The probability of at most so long.
+        /// The probability of a delay of at most `ms`.
         fn within(&self, ms: f64) -> f64 {
             let body = if ms < self.scale_ms { 0.0 } else { 1.0 - (self.scale_ms / ms).powf(self.shape) };
             self.body * body + (1.0 - self.body) * (1.0 - (-self.rate_per_ms * ms).exp())
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn means_are_those_of_the_fits() {
-        // Not that of the disk's writes: Pareto with a shape below 2 has no variance to judge it by.
+        // Omits `DISK_WRITE`: a Pareto distribution with a shape below 2 has infinite variance.
         for (mixture, mean_ms) in [(SSD, 0.291), (YMMR_WRITE, 25.8), (YMMR, 2.83)] {
             assert!((mixture.mean_ms() - mean_ms).abs() < 0.01 * mean_ms, "{}", mixture.mean_ms());
             let drawn = draws(mixture, 2);

@@ -1,17 +1,17 @@
 //! The message pattern of a write and a read as arithmetic on drawn delays: it knows nothing of the
 //! code that it is compared with.
 //!
-//! All times are in microseconds from the start of the write, whole ones, as the simulator counts:
-//! `arrives[i]` is when replica i has it, and the read `begins` t after W were counted.
+//! Times are whole microseconds from the start of the write, as in the simulator. `arrives[i]` is when replica i
+//! receives the write, and the read `begins` t after the Wth acknowledgement.
 
 use super::legs::{Leg, Model};
 use super::{Share, Trial};
 use crate::limits::HEDGE_DELAY_US;
 use crate::sim::rng::Rng;
 
-/// Copies.
+/// Replicas of each key.
 const N: usize = 3;
-/// Answers from which a node has learnt how long one takes.
+/// Samples used to estimate the reply latency.
 const LEARNT_FROM: u64 = 10_000;
 
 /// Which messages are sent.
@@ -20,15 +20,13 @@ pub enum Pattern {
     /// The paper's "WARS": the coordinator is no replica. A write goes to all N and is acknowledged
     /// by the W fastest; a read goes to all N, and the R fastest answers count.
     Paper,
-    /// What this cluster does. Two coordinators, of the write and of the read, are drawn from the
-    /// N owners, each for itself (one time in N it is the same one). The write's has its own copy
-    /// at once and counts it; it sends to the other N - 1. The read's takes what it has when the
-    /// read begins and asks R - 1 of the others, in any order. If one is late it asks the next as
-    /// well, its *hedge*.
+    /// GTStore's pattern. The write and read coordinators are drawn independently from the N owners. The write
+    /// coordinator counts its own copy immediately and sends to the other N - 1. The read coordinator uses its own copy
+    /// as of the start of the read and asks R - 1 random others. If one is late, it *hedges* by asking the next too.
     ///
-    /// Late is what takes longer than the mean and four mean deviations of the model's answers,
-    /// within the limits. That is where a node's estimate tends to; that the estimate wanders, and
-    /// that a budget bounds hedges (one read in ten: more than are late here), is left out.
+    /// A reply is late after the model's mean plus four mean deviations, clamped to the limits. A node's estimate
+    /// converges to that. Not modelled: noise in the estimate, and the hedge budget (one read in ten, more than are
+    /// late here).
     Ours,
 }
 
@@ -41,7 +39,7 @@ pub struct MonteCarlo {
 }
 
 impl MonteCarlo {
-    /// Learns how long answers take, as far as the pattern wants to know.
+    /// Estimates the hedge delay by sampling the model.
     pub fn new(pattern: Pattern, model: Model, rng: &mut Rng) -> Self {
         let mut one = || model.draw_us(Leg::Read, rng) + model.draw_us(Leg::Answer, rng);
         let learnt: Vec<u64> = (0..LEARNT_FROM).map(|_| one()).collect();
@@ -51,7 +49,7 @@ impl MonteCarlo {
         Self { pattern, model, hedge_us }
     }
 
-    /// The share of reads that see the write, by so many draws.
+    /// The share of reads that see the write, over `times` draws.
     #[must_use]
     pub fn share(&self, trial: Trial, times: u64, rng: &mut Rng) -> Share {
         let mut share = Share::default();
@@ -88,8 +86,8 @@ fn sees_in_ours(with: &MonteCarlo, (r, w): (usize, usize), t_us: u64, rng: &mut 
     let begins = counted(acks, w) + t_us;
     let first = 1 + any(rng, N - 1);
     let others = [(reader + first) % N, (reader + N - first) % N];
-    // R - 1 of them are asked at once. One asked later, as a hedge, counts only if it is faster all
-    // the same: whether it would have been asked at all need not be known.
+    // R - 1 replicas are asked immediately. A hedge counts only if it still replies first, so it can be modelled as
+    // always sent.
     let answers: [Answered; N - 1] = std::array::from_fn(|at| {
         let sent = if at + 1 < r { begins } else { begins + hedge_us };
         answer(model, sent, arrives[others[at]], rng)
@@ -97,25 +95,25 @@ fn sees_in_ours(with: &MonteCarlo, (r, w): (usize, usize), t_us: u64, rng: &mut 
     arrives[reader] <= begins || is_among_first(answers, r.saturating_sub(1))
 }
 
-/// One of the first `end` numbers.
+/// A random index below `end`.
 fn any(rng: &mut Rng, end: usize) -> usize {
     usize::try_from(rng.below(end as u64)).unwrap_or(0)
 }
 
-/// When the coordinator of a write has so many acknowledgements, of at least one.
+/// When the coordinator has `w` acknowledgements (at least one).
 fn counted(mut acks: [u64; N], w: usize) -> u64 {
     acks.sort_unstable();
     acks[w.clamp(1, N) - 1]
 }
 
-/// The answer of a replica that is asked at `sent`, and that the write reaches at `arrives`. What
-/// comes in the same microsecond comes in the order of sending.
+/// The reply of a replica that is asked at `sent` and receives the write at `arrives`. Ties go to the message sent
+/// first.
 fn answer(model: Model, sent: u64, arrives: u64, rng: &mut Rng) -> Answered {
     let asked = sent + model.draw_us(Leg::Read, rng);
     (asked + model.draw_us(Leg::Answer, rng), arrives <= asked)
 }
 
-/// Whether one of the first so many answers has the write.
+/// Whether one of the first `count` answers has the write.
 fn is_among_first<const ASKED: usize>(mut answers: [Answered; ASKED], count: usize) -> bool {
     answers.sort_by_key(|answer| answer.0);
     answers.iter().take(count).any(|answer| answer.1)

@@ -1,7 +1,7 @@
-//! The auditor: whether what a client is told is on as many disks as it was promised.
+//! The auditor: checks that an acknowledged write is on as many disks as promised.
 //!
-//! It looks into every node at the very moment an acknowledgement leaves its coordinator, which no
-//! client can do, and so needs no crash to find out that one came too early.
+//! It inspects every node at the moment the acknowledgement leaves the coordinator, so it finds an early
+//! acknowledgement without needing a crash.
 
 use super::World;
 use crate::engine::{Engine, EngineSettings};
@@ -14,14 +14,14 @@ use crate::wire::client::{DataReply, DataResult};
 use crate::wire::peer::PeerRequest;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One acknowledgement in so many is compared with the disks.
+/// One in this many acknowledgements is audited.
 const ONE_IN: u64 = 4;
 
-/// Where each write belongs, and when it was first seen on the wire.
+/// Each write's shard and key, and when it was first sent.
 pub(in crate::sim) type Written = BTreeMap<Dot, (KeyspaceId, SectorId, Key, u64)>;
 
 impl World {
-    /// Takes note of where a write belongs.
+    /// Records a write's shard and key.
     pub(super) fn note_write(&mut self, message: &PeerRequest) {
         if let PeerRequest::Store { place, key, write: Some((_, dot)), .. } = message {
             let now_us = self.now_us;
@@ -34,14 +34,14 @@ impl World {
     pub(super) fn audit(&mut self, proc: ProcId, reply: &DataReply) {
         let DataResult::Stored { context } = &reply.result else { return };
         if self.node_id(proc) != Some(reply.by.coordinator) {
-            // A forwarder passes it on.
+            // This node only forwards the reply.
             return;
         }
         let named = context.vector.entries().iter().rev().map(|&(actor, seq)| Dot { actor, seq });
         let is_its = |dot: &Dot| dot.actor.node == reply.by.coordinator;
         let Some(dot) = context.own.into_iter().chain(named).find(is_its) else { return };
-        // It takes as long as all else that happens for a write together. What staleness is
-        // measured with is not meant to be on a disk.
+        // Sampled, because an audit costs as much as simulating the rest of the write. Staleness runs keep no data on
+        // disk.
         if self.legs.is_some() || !dot.seq.is_multiple_of(ONE_IN) {
             return;
         }
@@ -50,7 +50,8 @@ impl World {
         let Some((keyspace, .., begun_us)) = self.written.get(&dot) else { return };
         let keyspace = node.table().and_then(|table| table.keyspaces.get(keyspace));
         let Some(durability) = keyspace.map(|keyspace| keyspace.settings.durability) else { return };
-        // One that said so, and has lost it since to what it was not to survive, or to rot, had it.
+        // Also count nodes that have since lost data to corruption, or to a fault that this durability need not
+        // survive.
         let had_it: BTreeSet<ProcId> = self.seen.losers_since(*begun_us, durability);
         let has_all = |id| !had_it.contains(&ProcId(id));
         let rest = needed.saturating_sub(had_it.len());
@@ -63,8 +64,8 @@ impl World {
         }
     }
 
-    /// What a node would know of a keyspace of this durability after the worst that it is to survive:
-    /// the end of its machine's power, or of the process alone. None if it need survive neither.
+    /// Reopens a node's engine after the worst fault that `durability` must survive: a power loss or a process crash.
+    /// Returns `None` for `memory`.
     pub(super) fn engine_after_loss(&self, id: usize, durability: Durability) -> Option<Engine> {
         let settings = EngineSettings {
             garbage_bytes: 0,
@@ -91,8 +92,7 @@ impl World {
         self.copies_of(dot, usize::MAX, |_| true, |_| None)
     }
 
-    /// How many of its present owners account for a write: what others still have counts for
-    /// nothing, nobody asks them.
+    /// How many current owners account for a write. Copies elsewhere do not count, because they are never read.
     pub(in crate::sim) fn copies_of_owners(&self, dot: Dot, table: &Table) -> Option<usize> {
         let (keyspace, sector, ..) = self.written.get(&dot)?;
         let n = usize::from(table.keyspaces.get(keyspace)?.settings.n);
@@ -101,8 +101,8 @@ impl World {
         self.copies_of(dot, usize::MAX, is_owner, |_| None)
     }
 
-    /// How many of those nodes account for a write, or `enough`, with what `engine` gives in the place of
-    /// their own; one that is down may. None if it is not known where the write belongs.
+    /// Counts the selected nodes that account for a write, up to `enough`. If `engine` returns an engine for a node,
+    /// that must hold the write too. A node that is down is assumed to. Returns `None` for an unknown or reaped write.
     fn copies_of(
         &self,
         dot: Dot,
@@ -117,13 +117,13 @@ impl World {
         let place = (*keyspace, *sector);
         let counts = |id: usize| match &self.procs[id].running {
             Running::Node(node) => {
-                // What is not even in memory is on no disk.
+                // Check the live engine first: a write that it lacks is not on disk either.
                 Node::is_accounted_for(node.engine(), place, key, dot)
                     && engine(id).is_none_or(|engine| Node::is_accounted_for(&engine, place, key, dot))
             }
             Running::Down => {
                 let was_node = self.procs[id].name.starts_with("node") && self.procs[id].life > 0;
-                // What was acknowledged by one that has died since is on its disk, if on any.
+                // A dead node counts only if the write is on its disk.
                 let had_it =
                     || engine(id).is_some_and(|engine| Node::is_accounted_for(&engine, place, key, dot));
                 was_node && self.gone.get(&ProcId(id)).is_none_or(|gone| gone.is_dead && had_it())

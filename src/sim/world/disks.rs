@@ -1,4 +1,4 @@
-//! The log threads of simulated processes: what they write, when it is synced, what goes wrong.
+//! Simulated log threads: writes, syncs and their failures.
 
 use super::{Outside, What, World};
 use crate::engine::{DiskEvent, DiskRequest, is_full};
@@ -8,14 +8,14 @@ use crate::sim::disk::DiskCall;
 use crate::sim::process::{ProcId, Running};
 use std::io::ErrorKind;
 
-/// How often a log thread that has found no room tries again: as in the shell.
+/// Retry interval on a full disk, as in the shell.
 const RETRY_US: u64 = 100_000;
-/// A sync of a disk that is slow for a while.
+/// Sync latency during a slow-disk fault.
 const SLOW_SYNC_US: (u64, u64) = (50_000, 500_000);
 
 impl World {
     pub(super) fn queue_disk(&mut self, proc: ProcId, request: DiskRequest) {
-        // The worst moments to lose power are those in which something is on its way to the disk.
+        // Power losses are most dangerous while a write is in flight.
         let replaces = matches!(request, DiskRequest::Replace { .. });
         let chances = self.climate.crash_per_mille * if replaces { 10 } else { 1 };
         if self.rng.chance(chances) {
@@ -26,7 +26,7 @@ impl World {
         self.disk_begin(proc);
     }
 
-    /// The log thread wakes up: a moment later it takes all that is queued by then.
+    /// Wakes the log thread, which takes the whole queue after a short delay.
     fn disk_begin(&mut self, proc: ProcId) {
         let wait_us = self.rng.below(self.climate.sync_us.1 / 2);
         let process = &mut self.procs[proc.0];
@@ -39,7 +39,7 @@ impl World {
         self.at(self.now_us + wait_us, What::DiskWrite { proc, life });
     }
 
-    /// Everything queued is written, as far as there is room; it is synced after a while.
+    /// Writes queued requests until the disk is full, and schedules the sync.
     pub(super) fn disk_write(&mut self, proc: ProcId, life: u64) {
         let is_slow = self.procs[proc.0].disk_slow_until > self.now_us;
         let latency = if is_slow { SLOW_SYNC_US } else { self.climate.sync_us };

@@ -1,4 +1,4 @@
-//! Connections between processes: dialing, Hello, messages on their way, and what breaks them.
+//! Simulated connections: dialing, handshakes, message delivery and failures.
 
 use super::{Conn, What, World};
 use crate::client;
@@ -16,7 +16,7 @@ use crate::wire::peer::{FORWARD_REQUEST, PeerReply, PeerRequest};
 use crate::wire::{Message, tells_table};
 use bytes::Bytes;
 
-/// How late a copy of a message may be that arrives long after the first.
+/// Extra delay of a very late duplicate.
 const LATE_US: (u64, u64) = (100_000, 12_000_000);
 
 impl World {
@@ -154,7 +154,7 @@ impl World {
         }
     }
 
-    /// Both ends learn that a connection is gone, the one sooner than the other.
+    /// Breaks a connection. Its two ends notice at different times.
     pub(super) fn break_conn(&mut self, id: u64, notice_us: u64) {
         let Some(conn) = self.conns.get_mut(&id) else { return };
         conn.open = false;
@@ -163,13 +163,13 @@ impl World {
         self.at(self.now_us + notice_us + later, What::Closed { conn: id, at_dialer: false });
     }
 
-    /// One end closes; only the other is told.
+    /// One end closes; only the other is notified.
     fn hang_up(&mut self, id: u64, by_dialer: bool) {
         let notice_us = self.latency();
         let Some(conn) = self.conns.get_mut(&id) else { return };
         conn.open = false;
         conn.is_over |= !by_dialer;
-        // Behind what was sent before.
+        // The close arrives after the messages already sent.
         let told_us = if by_dialer { conn.last[1] } else { 0 }.max(self.now_us + notice_us);
         self.at(told_us, What::Closed { conn: id, at_dialer: !by_dialer });
     }
@@ -208,7 +208,7 @@ impl World {
         self.at(self.now_us + backoff_us, What::Redial { proc, life, link });
     }
 
-    /// Puts a message on its way, through the real codec and the weather.
+    /// Sends a message through the real codec, subject to network faults.
     pub(super) fn send(&mut self, id: u64, to_dialer: bool, request: RequestId, message: &impl Message) {
         let Some(conn) = self.conns.get(&id).filter(|conn| conn.open) else { return };
         let (from, to) = if to_dialer { (conn.listener, conn.dialer) } else { (conn.dialer, conn.listener) };
@@ -232,15 +232,15 @@ impl World {
         let bytes = (HEADER_BYTES + body.len()) as u64;
         let table_bytes = if tells_table(kind) { bytes } else { 0 };
         self.procs[from.0].sent.add(Traffic { messages: 1, bytes, table_bytes });
-        // A connection gives a request to its server once; whoever asks again says so, by a
-        // further attempt. Everything else must bear being told twice.
+        // Client requests and forwards are never duplicated, because a real retry carries a new attempt number. All
+        // other messages must tolerate duplicates.
         let is_request = matches!(message.kind(), DATA_REQUEST | FORWARD_REQUEST);
         let doubled = !reliable && !is_request && self.rng.chance(self.climate.double_per_mille);
         let copies = if doubled { 2 } else { 1 };
         for copy in 0..copies {
             let mut arrives = self.now_us + self.latency_of(kind);
             if !ordered && copy > 0 && self.rng.once_in(4) {
-                // Long after whatever it was about.
+                // Deliver the duplicate long after its request has finished.
                 arrives += self.rng.range(LATE_US.0, LATE_US.1);
             }
             if ordered && let Some(conn) = self.conns.get_mut(&id) {

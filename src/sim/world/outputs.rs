@@ -1,4 +1,4 @@
-//! What machines ask for, carried out: messages put on their way, links dialed, disks written.
+//! Executes the state machines' outputs: messages, dials and disk requests.
 
 use super::{OPERATOR, World};
 use crate::client;
@@ -68,15 +68,15 @@ impl World {
             Output::Left => self.let_go(proc),
             Output::Stopped => self.stopped(proc),
             Output::Taken(_) => self.turned_away(proc),
-            // The image is one of a running machine: the operator is told so, and gives it an empty directory. Or it
-            // was silent while the other one took its place, and is started again.
+            // A clone of a running machine exits, and the operator gives it an empty directory. A process that its
+            // clone displaced while it was silent is restarted.
             Output::Fatal(text) if self.images.contains_key(&proc) && text.contains("--data-dir") => {
                 self.turned_away(proc);
             }
             Output::Fatal(text) if self.images.contains_key(&proc) && text.contains("another process") => {
                 self.stopped(proc);
             }
-            // It was away when it left, or when it was given up, and is told so.
+            // The node has just learned that it left or was evicted while unreachable.
             Output::Fatal(_) if self.is_no_member(proc) => self.let_go(proc),
             Output::Fatal(text) => {
                 self.fatal.push(format!("{}: {text}", self.procs[proc.0].name));

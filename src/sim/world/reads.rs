@@ -1,11 +1,11 @@
-//! What nodes read from their disks: in any order, beside the writes, each after a while.
+//! Simulated disk reads: randomly delayed, unordered, and concurrent with writes.
 
 use super::{ProcId, What, World};
 use crate::engine::{ReadDone, ReadFault, ReadRequest, index_file, read_stretch};
 use crate::node;
 use bytes::Bytes;
 
-/// How long a read takes, in microseconds: from memory, or from a slow disk behind others.
+/// Read latency in microseconds, from a page cache hit to a queued read on a slow disk.
 const READ_US: (u64, u64) = (10, 20_000);
 
 impl World {

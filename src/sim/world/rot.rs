@@ -7,15 +7,15 @@ use crate::sim::process::{ProcId, Running};
 use crate::sim::rng::Rng;
 use crate::types::{Key, KeyspaceId, SectorId, Shard};
 
-/// Values that are looked at before it is left be.
+/// Candidate values to try before skipping the fault.
 const TRIES: usize = 4;
 
-/// What has rotted, by when it is found.
+/// The kind of corruption.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in crate::sim) enum Rot {
-    /// A value: when it is read.
+    /// In a value. Detected when the value is read.
     Value,
-    /// Anything in a segment, and its index file: when the log is read back.
+    /// Anywhere in a segment, and in its index file. Detected during recovery.
     Log,
 }
 
@@ -24,8 +24,7 @@ struct Found {
     place: Shard,
     key: Key,
     segment: u64,
-    /// Where its record begins, where it does, where both end, and where the segment does: in the
-    /// segment's file.
+    /// Offsets in the segment file: start of the record, start of the value, end of both, end of the segment.
     record: u64,
     value: u64,
     end: u64,
@@ -33,15 +32,14 @@ struct Found {
 }
 
 impl World {
-    /// Flips a bit of a value that lies in a sealed segment of a node's disk, if another owner of its
-    /// key has it safe; or of anything in its record or its segment, and one in the index file, whereupon
-    /// all of the node's copies count as lost.
+    /// Flips a bit of a value in a sealed segment, provided that another owner has the key durably. Alternatively flips
+    /// a bit anywhere in the record or segment and one in the index file, after which all the node's copies count as
+    /// lost.
     ///
-    /// The manifest must speak of the segment: what was bad before anything said that it had ever been
-    /// good is taken for a torn tail.
+    /// The manifest must list the segment, or recovery would treat the damage as a torn tail.
     ///
-    /// Nothing rots where a keyspace has but one copy of its keys: a bad stretch of the log may be
-    /// anybody's, so that it takes all that the node holds, and nobody could fill that again.
+    /// Skipped if any keyspace has a single replica. A damaged log range could belong to any shard, so all are
+    /// affected, and that keyspace could not be rebuilt.
     pub(in crate::sim) fn rot(&mut self, rng: &mut Rng, victim: ProcId) -> Option<Rot> {
         if self.has_single_copies(victim) {
             return None;
@@ -77,7 +75,7 @@ impl World {
         node.table().is_some_and(|table| table.keyspaces.values().any(|keyspace| keyspace.settings.n == 1))
     }
 
-    /// Values in sealed segments of which the manifest speaks.
+    /// Values in the sealed segments that the manifest lists.
     fn readable_values(&self, proc: ProcId) -> Vec<Found> {
         let Running::Node(node) = &self.procs[proc.0].running else { return Vec::new() };
         let Some(table) = node.table() else { return Vec::new() };
@@ -110,14 +108,14 @@ impl World {
         found
     }
 
-    /// Whether an owner in another slot would have the same of a key after a power loss.
+    /// Whether an owner in another slot would hold the same version of the key after a power loss.
     fn is_whole_elsewhere(&self, proc: ProcId, place: Shard, key: &Key) -> bool {
         let Running::Node(node) = &self.procs[proc.0].running else { return false };
         let (Some(table), Some(held)) = (node.table(), node.engine().outline(place, key)) else {
             return false;
         };
         let Some(keyspace) = table.keyspaces.get(&place.0) else { return false };
-        // In another slot: of the two nodes of one that moves, one will soon have nothing.
+        // It must be another slot: one of a moving slot's two nodes will soon drop its copy.
         let me = self.node_id(proc);
         let slots = table.slots(place.1, keyspace.settings.n).iter();
         let others = slots.filter(|slot| slot.nodes().all(|node| Some(node) != me));

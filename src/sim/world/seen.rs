@@ -1,4 +1,4 @@
-//! What passes over the wire that checkers want to know: dots, tables, attempts.
+//! Observes the cluster for the checkers: dots, tables, retries, losses and reaping.
 
 use super::World;
 use crate::engine::{DiskRequest, FileName};
@@ -12,40 +12,40 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use twox_hash::XxHash3_64;
 
-/// What passed over the wire that checkers want to know.
+/// The observations of one run.
 #[derive(Debug, Default)]
 pub(in crate::sim) struct Seen {
-    /// Each dot's write, by a hash: a dot names one write for good.
+    /// A hash of each dot's content. A dot must never name two writes.
     pub(in crate::sim) dots: BTreeMap<(u16, Bytes, Dot), u64>,
-    /// Dots that were given to two writes.
+    /// Violations found during the run, such as a dot given to two writes.
     pub(in crate::sim) twice: Vec<String>,
-    /// Writes of which a further attempt was made.
+    /// Writes that were retried.
     pub(in crate::sim) retried: BTreeSet<OpId>,
-    /// Writes that a process has handed on. If it stores one itself, that is a further attempt, too.
+    /// Writes that a process has forwarded. Storing one itself afterwards counts as a retry.
     forwarded: BTreeSet<(OpId, ProcId)>,
     /// Each client's latest write, and the context it carried.
     pub(in crate::sim) last_op: BTreeMap<ClientId, (OpId, Context)>,
     /// Each epoch's table, by a hash.
     pub(in crate::sim) tables: BTreeMap<u64, u64>,
-    /// What machines and processes have lost, and when.
+    /// Data losses so far.
     losses: Vec<Loss>,
-    /// What has been let go of, by keyspace and key.
+    /// Reap events, by keyspace and key.
     reaped: BTreeMap<(KeyspaceId, Key), Vec<Reaped>>,
 }
 
-/// A node has lost what was no safer than this.
+/// A node has lost data of durability `of` or weaker.
 #[derive(Debug)]
 struct Loss {
     at_us: u64,
     node: ProcId,
     of: Durability,
-    /// Its directory was put back to an earlier state: it does not know what it has lost.
+    /// Its directory was restored from a snapshot, so it is unaware of the loss.
     is_put_back: bool,
-    /// When another node told it that.
+    /// When a peer told it about the restore.
     told_us: u64,
 }
 
-/// A key that was let go of, or its context trimmed.
+/// A key that was reaped, or whose context was trimmed.
 #[derive(Debug)]
 struct Reaped {
     at_us: u64,
@@ -63,7 +63,7 @@ impl Seen {
         left: Vec<Dot>,
     ) {
         let known = self.reaped.entry(of).or_default();
-        // Every owner does it; the first counts.
+        // Every owner reaps. Record only the first.
         if !known.iter().any(|reaped| reaped.context == context && reaped.left == left) {
             known.push(Reaped { at_us, context, left });
         }
@@ -73,35 +73,36 @@ impl Seen {
         self.losses.push(Loss { at_us, node, of, is_put_back: false, told_us: u64::MAX });
     }
 
-    /// A node's directory was put back to an earlier state.
+    /// Records that a node's directory was restored from a snapshot.
     pub(in crate::sim) fn note_put_back(&mut self, at_us: u64, node: ProcId) {
         self.losses.push(Loss { at_us, node, of: Durability::Sync, is_put_back: true, told_us: u64::MAX });
     }
 
-    /// A node is told that its directory was put back.
+    /// Records that a node has learned of its restore.
     pub(in crate::sim) fn note_told(&mut self, at_us: u64, node: ProcId) {
         let is_its = |loss: &&mut Loss| loss.node == node && loss.is_put_back;
         self.losses.iter_mut().filter(is_its).for_each(|loss| loss.told_us = loss.told_us.min(at_us));
     }
 
-    /// Whether a node may have been read from then that did not know yet that it had lost a write begun then.
+    /// Whether a node was restored after `write_us` and was still unaware of it at `read_us`.
     pub(in crate::sim) fn was_unaware(&self, write_us: u64, read_us: u64) -> bool {
         self.losses.iter().any(|loss| loss.is_put_back && loss.at_us >= write_us && loss.told_us >= read_us)
     }
 
-    /// Of what a node's disk holds not all can be read any more.
+    /// Records that part of a node's disk is unreadable.
     pub(in crate::sim) fn note_rot(&mut self, node: ProcId) {
         self.note_loss(u64::MAX, node, Durability::Sync);
     }
 
-    /// How many nodes may have lost a copy of a write that was begun then, by no fault of theirs.
+    /// How many nodes may have lost a write started at `since_us` to an injected fault.
     pub(in crate::sim) fn lost_since(&self, since_us: u64, durability: Durability) -> usize {
         self.losers_since(since_us, durability).len()
     }
 
-    /// Those nodes.
+    /// The nodes that may have lost a write started at `since_us`.
     pub(super) fn losers_since(&self, since_us: u64, durability: Durability) -> BTreeSet<ProcId> {
-        // One that was put back gives up once more what other owners lack, whenever it meets one that knew better.
+        // A restored node always counts: whenever another peer reveals the restore, it again drops data that other
+        // owners lack.
         let is_lost = |loss: &&Loss| {
             (loss.at_us >= since_us || loss.is_put_back)
                 && match durability {
@@ -113,12 +114,12 @@ impl Seen {
         self.losses.iter().filter(is_lost).map(|loss| loss.node).collect()
     }
 
-    /// Whether one of them may know nothing of what it has lost; of what has rotted it does.
+    /// Whether a node may have lost such a write without a trace. Corruption does not count, because it is detected.
     pub(in crate::sim) fn is_forgotten_since(&self, since_us: u64, durability: Durability) -> bool {
         self.forgetful_since(since_us, durability).next().is_some()
     }
 
-    /// Those that may, some of them more than once.
+    /// The nodes that may have lost a write without a trace, with duplicates.
     fn forgetful_since(&self, since_us: u64, durability: Durability) -> impl Iterator<Item = ProcId> {
         let of_this = move |of: Durability| match durability {
             Durability::Sync => false,
@@ -135,17 +136,17 @@ impl Seen {
         all.filter(move |reaped| reaped.context.covers(dot) && !reaped.left.contains(&dot))
     }
 
-    /// Whether a write had been let go of by then: nobody needs to know of it any more.
+    /// Whether a write was reaped by `by_us`, so that no node needs to remember it.
     pub(in crate::sim) fn is_reaped(&self, keyspace: KeyspaceId, key: &Key, dot: Dot, by_us: u64) -> bool {
         self.reaped_of(keyspace, key, dot).any(|reaped| reaped.at_us <= by_us)
     }
 
-    /// Whether it had, and nothing of its key was left.
+    /// Whether a write was reaped by `by_us` along with its whole key.
     pub(in crate::sim) fn is_gone(&self, keyspace: KeyspaceId, key: &Key, dot: Dot, by_us: u64) -> bool {
         self.reaped_of(keyspace, key, dot).any(|reaped| reaped.left.is_empty() && reaped.at_us <= by_us)
     }
 
-    /// How often keys were let go of, and contexts trimmed.
+    /// The numbers of keys reaped and of contexts trimmed.
     pub(in crate::sim) fn reaped(&self) -> (usize, usize) {
         let all = || self.reaped.values().flatten();
         let gone = all().filter(|reaped| reaped.left.is_empty()).count();
@@ -199,8 +200,8 @@ impl World {
         }
     }
 
-    /// A table that a node takes for its own: told whole, or made of what had changed. (A manager's own may
-    /// be lost before anybody is told of it, and another have its epoch.)
+    /// Checks that nodes store only one table per epoch, whether received whole or as a delta. The manager is exempt:
+    /// it may lose an unpublished table and reuse the epoch.
     pub(super) fn notice_table(&mut self, request: &DiskRequest) {
         let DiskRequest::Replace { file: FileName::Table, bytes, .. } = request else { return };
         let Ok(table) = crate::wire::decode_table(bytes.clone()) else { return };
@@ -214,10 +215,10 @@ impl World {
     pub(super) fn notice_object(&mut self, keyspace: u16, key: &Bytes, object: &Object) {
         for sibling in object.siblings() {
             if sibling.expiry.is_some() && sibling.content == Content::Tombstone {
-                // Emptied when its time was over: what it was is known to others.
+                // Emptied on expiry, so its content legitimately differs from other copies.
                 continue;
             }
-            // Its stamp may be raised.
+            // Hash only the content, because the timestamp may be raised.
             let hash = XxHash3_64::oneshot(format!("{:?}", sibling.content).as_bytes());
             let known = *self.seen.dots.entry((keyspace, key.clone(), sibling.dot)).or_insert(hash);
             if known != hash {
