@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What comparing copies in the background costs: throughput with it on, and off, in turn.
+# Measures the cost of anti-entropy: throughput with it on and off, alternating.
 #
 #   bench/anti-entropy-cost.sh [--rounds 5] [--seconds 10] [--keys 100000]
 #
@@ -22,7 +22,7 @@ while [ $# -gt 0 ]; do
   shift
 done
 
-# cluster NAME SECONDS: starts one whose nodes compare so often.
+# cluster NAME SECONDS: starts a cluster with this anti-entropy interval.
 cluster() {
   local first=$((${#started[@]} + 1))
   start_manager "$1" --rep 3

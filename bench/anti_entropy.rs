@@ -1,8 +1,7 @@
-//! What it costs two owners to find out what differs, and to make it equal: bytes on the wire, and CPU
-//! time, by how much differs.
+//! Measures the network bytes and CPU time of anti-entropy between two owners, by the number of differing keys.
 //!
 //! `cargo bench --bench anti_entropy [-- --keys 1000000]`. Two nodes own everything, hold the same keys
-//! of 16 bytes with values of 100, and one of them then misses so many overwrites. Their machines are
+//! of 16 bytes with values of 100, and one of them then misses some overwrites. Their machines are
 //! the real ones; messages are encoded, counted, and decoded; the clock is virtual, and memory is the
 //! only disk.
 
@@ -37,7 +36,7 @@ const SECTORS: usize = 1024;
 const VALUE_BYTES: usize = 100;
 const KEY_BYTES: usize = 16;
 const CLUSTER: ClusterId = ClusterId(1);
-/// Keys in one message that fills a node.
+/// Keys per message when loading a node.
 const CHUNK: usize = 256;
 
 fn main() {
@@ -73,7 +72,7 @@ fn main() {
     }
 }
 
-/// What an exchange took.
+/// The cost of one synchronisation.
 struct Spent {
     bytes: u64,
     cpu: f64,
@@ -85,7 +84,7 @@ struct Pair {
     disks: [(SimDisk, LogWriter); 2],
     now_us: u64,
     table: Table,
-    /// To whom, and what happens to it.
+    /// Pending inputs, each with its node's index.
     queue: VecDeque<(usize, Input)>,
     bytes: u64,
     by_kind: BTreeMap<u8, u64>,
@@ -109,7 +108,7 @@ fn table() -> Table {
     table.keyspaces.get_mut(&KeyspaceId(0)).unwrap().settings = settings;
     for (at, sector) in table.sectors.iter_mut().enumerate() {
         sector.conf_epoch = Epoch(1);
-        // Each leads half of them.
+        // Each node is the first owner of half the sectors.
         let order = if at % 2 == 0 { [1, 2] } else { [2, 1] };
         sector.slots = order.map(|node| Slot::Settled(NodeId(node))).to_vec();
     }
@@ -167,7 +166,7 @@ impl Pair {
         pair
     }
 
-    /// These keys get a new value, on these nodes.
+    /// Writes a new value for `keys` on `nodes`.
     fn fill(&mut self, keys: impl Iterator<Item = u64>, round: u64, nodes: &[usize]) {
         let mut chunks: BTreeMap<SectorId, Vec<(Key, Object)>> = BTreeMap::new();
         let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
@@ -213,7 +212,7 @@ impl Pair {
         }
     }
 
-    /// Does what a disk is asked for; what is in memory alone is acknowledged behind the table's write.
+    /// Executes disk requests. Even in-memory writes are acknowledged only after the table is stored.
     fn write(&mut self, at: usize, out: &mut Vec<Output>) {
         let (disk, writer) = &mut self.disks[at];
         let mut is_written = false;
@@ -256,12 +255,12 @@ impl Pair {
         }
     }
 
-    /// A message on its way: its body, counted with a frame's head.
+    /// Encodes a message and counts its bytes, including the frame header.
     fn count(&mut self, message: &impl Message) -> Bytes {
         let mut out = Writer::default();
         message.encode(&mut out);
         let body = out.into_bytes();
-        // Probes and gossip are there whether copies differ or not.
+        // Exclude probes and gossip, which are sent whether or not copies differ.
         let of_comparing = matches!(message.kind(), 0x44 | 0x4a..=0x4c | 0x62 | 0x6f..=0x71);
         if of_comparing {
             self.bytes += body.len() as u64 + 20;
@@ -284,7 +283,7 @@ impl Pair {
         })
     }
 
-    /// Both compare until they are equal, and once round when they are.
+    /// Runs anti-entropy until the copies are equal, and for at least one full round.
     fn settle(&mut self) -> Spent {
         let began = cpu();
         let mut rounds_left = 12_000;

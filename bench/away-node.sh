@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
-# One of five nodes is away for minutes under full write load: hints, their cap, and the way back.
+# One of five nodes is down for minutes under full write load. Measures hints, their cap, and recovery.
 #
 #   bench/away-node.sh [--seconds 600] [--conns 50] [--hint-bytes 64MiB] [--keys 400000] [--value-bytes 1000]
 #
-# A node is killed; puts go on as fast as they are taken; it is started again under the same load,
-# which then ends. Prints throughput and errors of clients; the most bytes of hints that any node
-# kept, and the most that it had on disk; how long after the return hints were handed over and every
-# copy was equal (a repair that finds nothing to send); whether each holder's counters add up: missed
-# = kept + delivered + dropped; and every verdict of the nodes on each other (the one away aside they
-# are false alarms). R = W = 2 of 3 copies. Needs a release build and python3.
+# A node is killed while puts run at full speed. It restarts under the same load, which then ends. Prints:
+# - client throughput and errors;
+# - the peak hint bytes and disk usage of any node;
+# - the time from the restart until hints were delivered and all copies were equal (a repair sends nothing);
+# - whether each node's hint counters add up: missed = kept + delivered + dropped;
+# - every failure detector verdict (those not about the killed node are false alarms).
+# N = 3, R = W = 2. Needs a release build and python3.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . bench/common.sh

@@ -13,7 +13,7 @@ rounds=${2:-3}
 dir=$(mktemp -d)
 redis_pid=''
 dev=''
-# `dev` ends its node and its manager when it is told to end.
+# `dev` stops its node and manager on SIGTERM.
 trap 'for pid in $redis_pid $dev; do kill "$pid" 2>/dev/null || true; done; wait; rm -rf "$dir"' EXIT
 cargo build --release --quiet --bins
 cargo bench --bench engine --no-run --quiet

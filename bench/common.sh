@@ -12,11 +12,11 @@ top=$(mktemp -d)
 dir=$top/1
 mkdir "$dir"
 started=()
-# What the servers are started with, such as `taskset -c 0`.
+# A command prefix for the servers, such as `taskset -c 0`.
 servers_with=()
 
-# Ends them; what is started next gets a new $dir. Old files stay until the end: to remove them holds up what
-# others write, on some file systems for many seconds.
+# Stops all servers and switches to a new $dir. Old files stay until exit, because removing them can stall other writes
+# for many seconds on some file systems.
 stop_all() {
   for pid in "${started[@]}"; do kill "$pid" 2>/dev/null || true; done
   [ "${#started[@]}" = 0 ] || wait "${started[@]}" 2>/dev/null || true
@@ -38,10 +38,10 @@ number() {
   echo "$2"
 }
 
-# Where the server listens that writes to this file, once it does.
+# address FILE: the listening address in a server's output, once it is printed.
 address() { sed -n 's/.*listening on \([0-9.:]*\)$/\1/p' "$1" 2>/dev/null | grep -m1 .; }
 
-# start_manager NAME ARGS: its files are called NAME.*; everything below asks it.
+# start_manager NAME ARGS: its files are called NAME.*; later commands use this manager.
 start_manager() {
   "${servers_with[@]}" "$bin/gtstore-manager" --listen 127.0.0.1:0 --data-dir "$dir/$1" "${@:2}" \
     >"$dir/$1.out" 2>"$dir/$1.log" &
@@ -51,18 +51,18 @@ start_manager() {
   export GTSTORE_MANAGER
 }
 
-# start_node NAME ARGS: its files are called NAME.*; its process id is the last of `started`. `listen` says
-# where, if not on any port.
+# start_node NAME ARGS: its files are called NAME.*, and its pid is appended to `started`. Listens on $listen if set,
+# otherwise on a free port.
 start_node() {
   "${servers_with[@]}" "$bin/gtstore-storage" --listen "${listen:-127.0.0.1:0}" --data-dir "$dir/$1" "${@:2}" \
     --manager "$GTSTORE_MANAGER" >"$dir/$1.out" 2>>"$dir/$1.log" &
   started+=($!)
 }
 
-# How many nodes there are, and how many sectors are on their way.
+# Prints the number of nodes and of moving sectors.
 members() { "$bin/gtstore" status -o json 2>/dev/null | python3 -c 'import json,sys; s=json.load(sys.stdin); print(len(s["nodes"]), s["moving"])'; }
 
-# await_nodes COUNT: until so many serve, and nothing moves.
+# await_nodes COUNT: waits until COUNT nodes serve and no sector is moving.
 await_nodes() { until [ "$(members)" = "$1 0" ] && "$bin/gtstore" health >/dev/null 2>&1; do sleep 0.2; done; }
 
 # CPU time of processes so far, in microseconds.

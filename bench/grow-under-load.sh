@@ -1,15 +1,16 @@
 #!/usr/bin/env bash
-# A cluster grows from 3 to 6 nodes in one change, under an even load: what that costs clients.
+# Measures the effect on clients of growing from 3 to 6 nodes in one change, under a steady load.
 #
 #   bench/grow-under-load.sh [--keys 430000] [--value-bytes 1000] [--rate 1000] [--seconds 20]
 #                            [--throttle 6MiB]
 #
-# Twice, each time with a new cluster of 3 copies: first as fast as clients leave room for, then with
-# --transfer-bytes-per-second of --throttle. Keys are drawn at random, as many writes as there are keys, so
-# that 63 of 100 have a value. Prints, beside its goal: requests that failed; p99 of gets and puts while
-# sectors moved, as multiples of the same load before and after it (--seconds each); what the givers sent in
-# a second, as a share of the throttle; the time that `cluster transfers` said was left when a quarter had
-# come, beside what it took; and whether new owners have the versions of some keys that the others have.
+# Runs twice, each time on a new cluster with 3 replicas: unthrottled, then with --transfer-bytes-per-second set to
+# --throttle. It writes random keys, as many times as there are keys, so 63 % have a value. Prints, with goals:
+# - failed requests;
+# - p99 of gets and puts during the move, relative to the same load before and after (--seconds each);
+# - the sources' transfer rate, as a share of the throttle;
+# - the time left that `cluster transfers` estimated after a quarter, and the actual time;
+# - whether new and old owners agree on the versions of sampled keys.
 # Needs a release build and python3.
 set -euo pipefail
 cd "$(dirname "$0")/.."

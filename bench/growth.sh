@@ -1,15 +1,14 @@
 #!/usr/bin/env bash
-# What an operation costs as a cluster grows: by nodes, and by keys.
+# Measures the cost of an operation as the number of nodes and of keys grows.
 #
 #   bench/growth.sh [--keys 1000,1000000,10000000] [--nodes 3,5,7,9] [--rounds 5] [--seconds 5]
 #
-# Prints the CPU time that all nodes together take for an operation, half of them gets, half puts, as medians
-# of --rounds; three copies of each key, values of 100 bytes, 50 connections with 16 requests in flight on
-# each. First with 100,000 keys and each number of nodes; then with three nodes and each number of keys, all
-# of them written before, beside what a key takes of memory and disk. All clusters of a table are there at
-# once and take turns, so that other work on the machine weighs on all of them alike. Ten million keys take
-# 6 GB of memory for the index and the values in the nodes' caches, and 5 GB of disk, in $TMPDIR, else /tmp;
-# --keys '' or --nodes '' leaves a table out. Needs a release build and python3.
+# Prints the nodes' total CPU time per operation, as medians of --rounds. The load is half gets and half puts, with 3
+# replicas, 100-byte values, and 50 connections with 16 requests in flight each. The first table varies the nodes at
+# 100,000 keys. The second varies the preloaded keys on three nodes, and adds memory and disk per key. A table's
+# clusters all run at once and are loaded alternately, so that other work affects them equally. Ten million keys need 6
+# GB of memory for indexes and caches, and 5 GB of disk in $TMPDIR or /tmp.
+# --keys '' or --nodes '' omits a table. Needs a release build and python3.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . bench/common.sh
@@ -26,7 +25,7 @@ while [ $# -gt 0 ]; do
   shift
 done
 
-# cluster NAME NODES KEYS: starts one and writes every key. Its manager and process ids are in NAME.manager
+# cluster NAME NODES KEYS: starts a cluster and writes every key. Its manager and process ids are in NAME.manager
 # and NAME.pids.
 cluster() {
   local first=$((${#started[@]} + 1))
@@ -49,7 +48,7 @@ measure() {
   python3 -c "import json; print(round(($(cpu_us "${pids[@]}") - $before) / json.load(open('$dir/load'))['operations'], 2))"
 }
 
-# take_turns NAME:KEYS...: all rounds; the figures of each are in NAME.us.
+# take_turns NAME:KEYS...: runs all rounds, and writes each cluster's results to NAME.us.
 take_turns() {
   for _ in $(seq "$rounds"); do
     for one in "$@"; do measure "${one%:*}" "${one#*:}" >>"$dir/${one%:*}.us"; done

@@ -1,9 +1,9 @@
-//! The gateway's parser: its speed, and whether any bytes are too much for it.
+//! Benchmarks and fuzzes the gateway's HTTP parser.
 //!
 //! `cargo bench --bench http` measures. `cargo bench --bench http -- --inputs 10000000 [--seed 7]` sends it
-//! so many random and damaged requests instead, cut at random; a panic ends it, with the input.
+//! that many random and damaged requests instead, cut at random; a panic ends it, with the input.
 //! `... -- --node HOST:PORT --http HOST:PORT --pid PID` reads one key of a running node again and again, by
-//! our own protocol and over HTTP in turn, and tells what each read costs the node's processor.
+//! our own protocol and over HTTP in turn, and reports the node's CPU time per read.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr)]
 
@@ -18,7 +18,7 @@ use std::net::TcpStream;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time;
 
-/// Whole requests, to be damaged.
+/// Valid requests to mutate.
 const WHOLE: &[&[u8]] = &[
     b"GET /v1/kv/greeting HTTP/1.1\r\nHost: localhost:8401\r\nUser-Agent: curl/8\r\nAccept: */*\r\n\r\n",
     b"PUT /v1/kv/a%20b?w=2&ttl=5 HTTP/1.1\r\nHost: [::1]\r\nContent-Length: 5\r\n\r\nhello",
@@ -30,7 +30,7 @@ const WHOLE: &[&[u8]] = &[
     b"DELETE /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nX-GTStore-Context: 00ff\r\nIf-Match: \"1\"\r\n\r\n",
     b"GET /v1/cluster/load?since=1 HTTP/1.0\r\nHost: localhost\r\nConnection: close\r\n\r\n",
 ];
-/// What damage is made of, beside any byte.
+/// Fragments that mutations use in addition to random bytes.
 const PIECES: &[&[u8]] = &[
     b"\r\n",
     b"\n",
@@ -91,7 +91,8 @@ fn input(random: &mut Random) -> Vec<u8> {
     bytes
 }
 
-/// Everything that comes of an input: requests go through the whole gateway, beside a machine that refuses.
+/// Feeds `bytes`, split at `cut`, through the gateway, with a node that refuses everything. Returns the number of
+/// requests parsed.
 fn feed(gateway: &mut Gateway, now: Now, bytes: &[u8], cut: usize) -> usize {
     let (mut decoder, mut requests) = (Decoder::default(), 0);
     for piece in [&bytes[..cut], &bytes[cut..]] {
@@ -156,7 +157,7 @@ fn measure() {
     }
 }
 
-/// Time that a process has computed, in microseconds.
+/// A process's CPU time, in microseconds.
 fn cpu_us(pid: &str) -> u64 {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
     let fields = stat.rsplit_once(')').unwrap().1.split_whitespace();

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # One storage node whose data is several times its cache: loaded, half of it overwritten so that
-# compaction has work, then read at random. Tells its resident memory, the size of its log beside
-# what of it is live, and how long requests took. Needs a release build and python3.
+# compaction has work, then read at random. Prints its resident memory, the size of its log and
+# of its live data, and request latency. Needs a release build and python3.
 #
 #   bench/larger-than-memory.sh [TIMES] [CACHE_MIB] [SECONDS]
 #
@@ -33,7 +33,7 @@ tell() {
     echo "   resident $(mib "$(memory VmRSS)"), peak $(mib "$(memory VmHWM)"); $(figure keys) keys," \
         "$(mib "$live") of keys and values; log $(mib "$log"), $((log * 100 / (live + 1))) % of that"
 }
-# Requests, and how long they took.
+# load LABEL ARGS: runs a load and prints its latency.
 load() {
     local what=$1 told kind row
     shift
@@ -57,7 +57,7 @@ echo "== the node is empty"
 tell
 load "loading" --ratio 0 --ops $((keys * 3))
 load "overwriting" --ratio 0 --ops "$keys"
-# Out of the page cache with it, so that the first reads are the disk's.
+# Evict the log from the page cache, so that the first reads hit the disk.
 sync "$dir"/node-1/log-*
 for file in "$dir"/node-1/log-*; do
     dd if="$file" iflag=nocache count=0 status=none || true

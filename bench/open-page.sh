@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# What an open page costs: the processor time of the node that serves it, and of the eight others, without a
-# page and with one in chromium, in turns, under a steady load. 9 nodes, 1024 sectors, 3 copies.
+# Measures the CPU cost of an open web page on the serving node and the eight others. Alternates between no page and one
+# in chromium, under a steady load. 9 nodes, 1024 sectors, 3 replicas.
 #
 #   bench/open-page.sh [--tab ring] [--rate 500] [--rounds 3] [--seconds 10]
 #

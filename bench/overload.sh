@@ -1,15 +1,18 @@
 #!/usr/bin/env bash
-# A load far beyond what a cluster can do: how much of its work still bears fruit.
+# Measures goodput under a load far beyond the cluster's capacity.
 #
 #   bench/overload.sh [--seconds 30] [--rate-times 3] [--flight-times 10]
 #
-# Three nodes and three copies, all on one core, the generator on another; half gets, half puts. The peak
-# is measured first, with 50 connections and 16 requests in flight on each. Then comes --rate-times that
-# rate, whatever becomes of the requests (an open loop), and --flight-times as many requests in flight (a
-# closed one), each for --seconds, and after each the first load again. Prints, beside its goal: requests
-# answered in time, as a share of the peak, also by the CPU time that the servers had (other work on the
-# machine changes that least); p99 of those; the memory of the nodes; how soon all was as before; and what
-# `gtstore health` said meanwhile. Data is in $TMPDIR, else /tmp. Needs two cores, a release build and python3.
+# Three nodes with 3 replicas share one core, and the generator has another. The load is half gets and half puts. First
+# measures the peak, with 50 connections and 16 requests in flight each. Then runs an open loop at --rate-times that
+# rate, and a closed loop with --flight-times as many requests in flight. Each lasts --seconds and is followed by the
+# first load again. Prints, with goals:
+# - goodput as a share of the peak, also per server CPU second, which other work affects least;
+# - p99 of successful requests;
+# - the nodes' memory;
+# - the recovery time;
+# - the output of `gtstore health` during the overload.
+# Data is in $TMPDIR or /tmp. Needs two cores, a release build and python3.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . bench/common.sh
@@ -32,7 +35,7 @@ for node in 1 2 3; do start_node "$node" --cache-bytes 16MiB; done
 await_nodes 3
 nodes=("${started[@]:1}")
 
-# load NAME ARGS: what came of it in $dir/NAME, the servers' CPU time in $dir/NAME.cpu.
+# load NAME ARGS: saves the result in $dir/NAME, the servers' CPU time in $dir/NAME.cpu.
 load() {
   local before
   before=$(cpu_us "${nodes[@]}")
@@ -40,8 +43,8 @@ load() {
     >"$dir/$1" 2>"$dir/$1.log" || true
   echo $(($(cpu_us "${nodes[@]}") - before)) >"$dir/$1.cpu"
 }
-# overload NAME ARGS: the same, with the nodes' memory in each second and what `health` says; then the usual
-# load again.
+# overload NAME ARGS: like load, and records the nodes' memory every second and their health. Then runs the normal load
+# again.
 overload() {
   load "$1" --duration "$seconds" "${@:2}" &
   local loading=$!

@@ -1,4 +1,4 @@
-//! How long the manager thinks about a change of members.
+//! Measures the time to plan a membership change.
 //!
 //! `cargo bench --bench planner`. Each figure is the best of five runs; the planner is one thread.
 
@@ -50,7 +50,7 @@ const CHANGES: [Change; 5] = [
     ("owners at random", |table, _| {
         let nodes = table.members.len() as u32;
         for (at, sector) in (0u32..).zip(&mut table.sectors) {
-            // Three different ones, some nodes far more often than others.
+            // Three distinct owners, with a skewed distribution.
             let first = at * at % nodes;
             let owner = |step: u32| Slot::Settled(NodeId(1 + (first + step) % nodes));
             sector.slots = vec![owner(0), owner(1 + at % 7), owner(8 + at % 11)];
@@ -91,7 +91,7 @@ fn next(table: &Table, plan: &gtstore::ring::Plan) -> Table {
     next
 }
 
-/// The same once every copy has arrived.
+/// The table after planning, once every move has finished.
 fn settled(table: &Table) -> Table {
     let mut next = next(table, &plan(table));
     for slot in next.sectors.iter_mut().flat_map(|sector| &mut sector.slots) {

@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
-# What it saves to ask an owner of a key, and not any node, which has to hand the request on.
+# Compares direct routing to a key's owner with forwarding through any node.
 #
 #   bench/routing.sh [--nodes 6] [--rounds 5] [--seconds 3]
 #
-# Three copies of each key; 50 connections, half gets, half puts, of 100,000 keys with values of 100 bytes. First as
-# many requests as are answered, with 1 and with 16 in flight on each connection; then a quarter of that, the same
-# number for both ways: only so can their times be compared. Prints medians of --rounds, in which the two take
-# turns: the CPU time that all nodes together take for an operation, and how long one takes. Needs a release build
-# and python3.
+# 3 replicas, 50 connections, half gets and half puts, 100,000 keys with 100-byte values. First runs closed loops with 1
+# and 16 requests in flight per connection. Then runs both routings at a quarter of that throughput, because latencies
+# are comparable only at equal rates. Prints the nodes' total CPU time per operation and the latency, as medians of
+# --rounds alternating rounds. Needs a release build and python3.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . bench/common.sh

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# One of five nodes stands still (SIGSTOP) for a while under load: what that costs.
+# Measures the effect of pausing one of five nodes (SIGSTOP) under load.
 #
 #   bench/stopped-node.sh [--seconds 60] [--percent 30]
 #
 # Prints throughput, p50 and p99 of gets and puts, and errors: with all nodes, and with one of five
-# stopped from the second second on; and the most memory that a node that went on had. R = W = 2 of
+# stopped after one second; and the peak memory of any running node. R = W = 2 of
 # 3 copies. The peak is measured first (50 connections, 8 requests in flight on each); the load is
-# that share of it, offered at an even rate, and times count from when each request was to begin.
+# --percent of it, offered at an even rate, and times count from when each request was due.
 # Needs a release build and python3.
 set -euo pipefail
 cd "$(dirname "$0")/.."

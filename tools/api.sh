@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Asks a cluster of its own all that the OpenAPI file promises, and much that it does not, with schemathesis
-# (`pip install schemathesis`; what it has to be told is in schemathesis.toml). Fails if an answer is not as
-# the file says. Arguments are for `st run`, as --seed 1 or --max-examples 1000.
+# Starts a cluster and tests its HTTP API with valid and invalid requests from schemathesis
+# (`pip install schemathesis`; configured in schemathesis.toml). Fails if a response does not match the OpenAPI file.
+# Arguments go to `st run`, such as --seed 1 or --max-examples 1000.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -15,5 +15,5 @@ page=$(sed 's/.*"page":"\([^"]*\)".*/\1/' <<<"$ready")
 
 ask() { st --config-file tools/schemathesis.toml run "${page}v1/openapi.json" --url "$page" "$@"; }
 ask --exclude-path /v1/cluster/faults "$@"
-# Last and alone: it cuts nodes off from each other.
+# Run last and separately, because this route partitions the cluster.
 ask --include-path /v1/cluster/faults "$@"

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Builds the programs for use: guided by a profile of what they do most, they take a quarter to a third less
-# processor time for an operation than those of `cargo build --release`. Some ten minutes on two cores.
+# Builds the programs with profile-guided optimisation. They use a quarter to a third less CPU time per operation than
+# those of `cargo build --release`. Takes about ten minutes on two cores.
 #
-#   tools/release.sh [DIR]      puts them there, or into target/optimized
+#   tools/release.sh [DIR]      installs them in DIR, by default target/optimized
 #
-# The profile is taken here and now, of a cluster under load on this machine. That needs llvm-profdata of the
-# compiler's own version, which rustup is asked for if it is not there (component llvm-tools). RUSTFLAGS are heeded:
-# -Ctarget-cpu=native for this machine alone.
+# The profile comes from a cluster under load on this machine. This needs the compiler's own llvm-profdata, which is
+# installed through rustup if missing (component llvm-tools). RUSTFLAGS is honoured, for example -Ctarget-cpu=native to
+# build for this machine only.
 set -euo pipefail
 
 case "${1-}" in -*) sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$0"; exit 2 ;; esac
@@ -58,19 +58,19 @@ export GTSTORE_MANAGER
 for keyspace in os default; do
   for pipeline in 1 16; do
     for routing in forwarder direct; do
-      # Some late answers do a profile no harm.
+      # A few timeouts do not harm the profile.
       "$bin/gtstore-load" --keyspace "$keyspace" --pipeline "$pipeline" --routing "$routing" --duration 3 \
         >"$work/load" 2>&1 || tail -n 5 "$work/load" >&2
     done
   done
 done
-# Far more than they can do: refusing must not take the time that the rest needs.
+# Profile overload too: refusing requests must be cheap.
 "$bin/gtstore-load" --keyspace os --rate 400000 --duration 3 >"$work/load" 2>&1 || true
 stop
 "$profdata" merge -o "$work/merged" "$work/counts"
 
 echo "3 of 3: the programs" >&2
-# Cargo does not see that the profile is another one.
+# Cargo does not notice that the profile has changed.
 rm -rf target/guided
 build guided "-Cprofile-use=$work/merged"
 mkdir -p "$out"

@@ -1,5 +1,4 @@
-//! A cluster of real processes, started by `gtstore dev`, and what is asked of it. The programs are
-//! those that lie beside this one.
+//! Starts and queries a cluster of real processes through `gtstore dev`. Uses the programs in this binary's directory.
 
 use serde_json::Value;
 use std::io::{BufRead, BufReader};
@@ -12,17 +11,17 @@ const REPORT_WITHIN: Duration = Duration::from_secs(30);
 /// Ticks of the system's CPU clock in a second, as `/proc` counts them on Linux.
 const TICKS: f64 = 100.0;
 
-/// What one load came to.
+/// The result of one load.
 pub struct Run {
     /// Operations a second.
     pub ops_per_second: f64,
-    /// Operations that came to no right answer.
+    /// Failed operations.
     pub errors: f64,
-    /// CPU time of all nodes for each of them, in microseconds.
+    /// CPU time of all nodes per operation, in microseconds.
     pub cpu_us_per_op: f64,
-    /// Median of the gets, and what one in a hundred exceeded, in microseconds.
+    /// Get latency (p50, p99), in microseconds.
     pub get_us: (f64, f64),
-    /// The same of the puts.
+    /// Put latency (p50, p99), in microseconds.
     pub put_us: (f64, f64),
 }
 
@@ -35,19 +34,19 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts one, and waits until it serves.
+    /// Starts a cluster and waits until it serves.
     pub fn start(nodes: usize, copies: usize) -> Result<Self, String> {
         let (nodes, copies) = (nodes.to_string(), copies.to_string());
         let args = ["dev", "--any-ports", "--no-shell", "-o", "json", "--nodes", &nodes, "--rep", &copies];
         let mut command = Command::new(beside("gtstore")?);
-        // What it logs while it starts and stops is of no interest here.
+        // Discard its startup and shutdown logs.
         command.args(args).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut dev = command.spawn().map_err(|error| format!("cannot start gtstore: {error}"))?;
         let mut line = String::new();
         if let Some(told) = dev.stdout.take() {
             BufReader::new(told).read_line(&mut line).map_err(|error| format!("gtstore dev: {error}"))?;
         }
-        // From here on it is stopped whatever comes.
+        // From here on, `Drop` stops the cluster on any error.
         let mut cluster = Self { dev, manager: String::new(), nodes: Vec::new() };
         let told: Value =
             serde_json::from_str(&line).map_err(|_| "no cluster: try `gtstore dev`".to_owned())?;
@@ -57,7 +56,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Puts every key once: how many of the puts were acknowledged.
+    /// Puts every key once. Returns the number acknowledged.
     pub fn fill(&self, keys: u64) -> Result<u64, String> {
         let (keys, sequence) = (keys.to_string(), ["--ratio", "0", "--distribution", "sequential"]);
         let told =
@@ -65,7 +64,7 @@ impl Cluster {
         Ok(told["operations"].as_u64().unwrap_or(0))
     }
 
-    /// Puts it under load, half gets and half puts.
+    /// Runs a load of half gets and half puts.
     pub fn run(&self, keys: u64, ops: u64, conns: u64, pipeline: u64) -> Result<Run, String> {
         let [keys_arg, ops_arg, conns, pipeline] =
             [keys, ops, conns, pipeline].map(|count| count.to_string());
@@ -86,7 +85,7 @@ impl Cluster {
         })
     }
 
-    /// How many keys each node holds, once all have reported at least what was acknowledged.
+    /// Each node's key count, once the reported counts add up to at least `keys`.
     pub fn keys_by_node(&self, keys: u64) -> Result<Vec<(u64, u64)>, String> {
         let began = Instant::now();
         loop {
@@ -106,16 +105,16 @@ impl Cluster {
     }
 
     fn load(&self, args: &[&str]) -> Result<Value, String> {
-        // Patient: on a busy machine a request may stand in line, and that is to be measured too.
+        // A long timeout, so that queueing on a busy machine is measured as latency.
         self.ask("gtstore-load", &[args, &["--timeout-ms", "10000"]].concat())
     }
 
-    /// Runs a program against this cluster: what it tells as JSON.
+    /// Runs a program against this cluster and returns its JSON output.
     fn ask(&self, program: &str, args: &[&str]) -> Result<Value, String> {
         let mut command = Command::new(beside(program)?);
         command.args(["--manager", &self.manager, "-o", "json"]).args(args);
         let output = command.output().map_err(|error| format!("cannot run {program}: {error}"))?;
-        // A load with errors ends with a failure, and tells how many there were.
+        // Ignore the exit code: a load with errors fails, but still reports them.
         serde_json::from_slice(&output.stdout)
             .map_err(|_| format!("{program}: {}", String::from_utf8_lossy(&output.stderr)))
     }
@@ -137,14 +136,14 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // `dev` stops its processes when it is told to end; killed, it could not.
+        // SIGTERM lets `dev` stop its processes. SIGKILL would not.
         let pid = self.dev.id().to_string();
         let _ = Command::new("kill").arg(pid).status();
         let _ = self.dev.wait();
     }
 }
 
-/// A program of the build in `$GTSTORE_BIN`, or else of this one.
+/// The path of a program: in `$GTSTORE_BIN` if set, otherwise next to this binary.
 fn beside(program: &str) -> Result<PathBuf, String> {
     let own = std::env::current_exe().map_err(|error| format!("where is this program? {error}"))?;
     let path = std::env::var_os("GTSTORE_BIN")

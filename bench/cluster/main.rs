@@ -1,10 +1,10 @@
-//! The experiment that GTStore was first made for: 200,000 operations, half of them gets, on 7 nodes
-//! with 1, 3 and 5 copies of each key; and how 100,000 keys spread over the 7.
+//! Measures 200,000 operations, half of them gets, on 7 nodes with 1, 3 and 5 replicas, and the distribution of 100,000
+//! keys over the nodes.
 //!
-//! `bench/cluster.sh` builds and runs it. It starts clusters of its own with `gtstore dev`, on free
-//! ports, puts them under load with `gtstore-load`, and stops them. All of it shares one machine, so
-//! beside operations a second it tells the CPU time that an operation takes on all nodes together,
-//! which other work on the machine changes less. Copies take turns; of several rounds the median counts.
+//! `bench/cluster.sh` builds and runs it. It starts clusters with `gtstore dev` on free ports, loads them with
+//! `gtstore-load`, and stops them. Everything shares one machine, so it also reports the nodes' total CPU time per
+//! operation, which is less sensitive to other work than throughput. Replica counts alternate, and the median round is
+//! reported.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a bench tells how it went")]
 
@@ -26,7 +26,7 @@ const KEYS: u64 = 100_000;
 /// experiment.
 const COPIES: [(usize, f64); 3] = [(1, 2561.0), (3, 1643.0), (5, 1199.0)];
 
-/// What the command line asks for.
+/// The parsed command line.
 struct Asked {
     ops: u64,
     conns: u64,
@@ -107,7 +107,7 @@ fn experiment(asked: &Asked) -> Result<(), String> {
     save(folder, "keys.svg", &spread_chart(&spread))
 }
 
-/// The run in the middle, by operations a second.
+/// The run with the median throughput.
 fn median(mut runs: Vec<Run>) -> Run {
     runs.sort_by(|a, b| a.ops_per_second.total_cmp(&b.ops_per_second));
     runs.swap_remove(runs.len() / 2)
@@ -151,7 +151,7 @@ fn spread_table(spread: &[(u64, u64)]) -> Table {
     table
 }
 
-/// As Markdown has it, for `docs/measuring.md`.
+/// A table in Markdown style, for `docs/measuring.md`.
 fn table(heads: Vec<&str>) -> Table {
     let mut table = Table::new();
     table.load_style(presets::ASCII_MARKDOWN);

@@ -1,6 +1,6 @@
 //! The client of every server but GTStore's: a closed loop over many connections.
 //!
-//! A protocol says how a request is written and where an answer ends; the loop is the same for all.
+//! A [`Protocol`] encodes requests and delimits replies. The loop is the same for all servers.
 
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
@@ -12,19 +12,19 @@ use std::time::{Duration, Instant};
 const SCRATCH_BYTES: usize = 256 << 10;
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// How one connection speaks. Its answers come in the order of its requests, or count as if they did:
-/// then single times are mixed up, and their quantiles hardly.
+/// One connection's protocol. Replies are assumed to arrive in request order. If they do not, individual latencies are
+/// mismatched but the quantiles barely change.
 pub trait Protocol {
-    /// Appends what opens the connection.
+    /// Appends the connection's preamble.
     fn open(&mut self, _out: &mut Vec<u8>) {}
-    /// Appends a request for a key of 16 bytes; a put has this value.
+    /// Appends a request for a 16-byte key: a put if there is a value, otherwise a get.
     fn ask(&mut self, key: &[u8], value: Option<&[u8]>, out: &mut Vec<u8>);
-    /// Reads the front of `input`: how many bytes are done with, and how many requests they answer. An
-    /// answer that is no success is an error. It may have something to say to that.
+    /// Parses replies from `input`. Returns the bytes consumed and the requests answered, or an error for a failed
+    /// request. May append control messages to `out`.
     fn hear(&mut self, input: &[u8], out: &mut Vec<u8>) -> Result<(usize, usize), String>;
 }
 
-/// What is asked, and for how long.
+/// The parameters of a load.
 #[derive(Clone, Copy, Debug)]
 pub struct Load {
     pub is_put: bool,
@@ -34,7 +34,7 @@ pub struct Load {
     pub duration: Duration,
 }
 
-/// How it went.
+/// The result of a load.
 #[derive(Clone, Copy, Debug)]
 pub struct Outcome {
     pub operations: u64,
@@ -51,7 +51,8 @@ struct Conn {
     asked: VecDeque<Instant>,
 }
 
-/// Keeps so many requests in flight on each connection, spread over the servers, until the time is over.
+/// Keeps `load.pipeline` requests in flight on each connection for `load.duration`. Connections are spread over the
+/// servers.
 pub fn drive(
     servers: &[SocketAddr],
     protocol: impl Fn() -> Box<dyn Protocol>,
@@ -121,7 +122,7 @@ impl Conn {
         }
     }
 
-    /// How many requests have been answered.
+    /// Reads replies and returns their number.
     fn hear(&mut self, scratch: &mut [u8], now: Instant, took_us: &mut Vec<u32>) -> Result<usize, String> {
         while let Ok(count) = self.socket.read(scratch) {
             self.input.extend_from_slice(&scratch[..count]);

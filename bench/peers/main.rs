@@ -1,9 +1,8 @@
-//! GTStore beside its peers, and beside the floor: the bytes alone ([`floor`]).
+//! Compares GTStore with other stores, and with the bare messages of a quorum ([`floor`]).
 //!
-//! `cargo bench --bench peers [-- --help]`. Everything runs on loopback, on this machine, in one run:
-//! all servers are up, and are put under load one after the other, in every round anew, so that what
-//! else the machine does strikes all alike. What counts is the ratio of the processor time that an
-//! operation takes all servers of a kind together; absolute figures are of this machine and this hour.
+//! `cargo bench --bench peers [-- --help]`. All servers run at once on loopback and are loaded in turn in every round,
+//! so that other work on the machine affects them equally. The meaningful result is the ratio of total server CPU time
+//! per operation. Absolute numbers depend on the machine and its load.
 //!
 //! The peers' clients are [`driver`] with [`protocols`], GTStore's is `gtstore-load`.
 
@@ -42,17 +41,17 @@ enum Kind {
     Etcd,
 }
 
-/// Who speaks to it.
+/// The client that loads a server.
 #[derive(Clone, Copy, Debug)]
 enum Client {
     Own(fn() -> Box<dyn Protocol>),
-    /// `gtstore-load`, in this keyspace: over all connections to all nodes, which hand requests on.
+    /// `gtstore-load` on this keyspace, with connections spread over all nodes, which forward requests.
     GtStore(&'static str),
-    /// The same by a client that knows the table: over one connection to each node, straight to an owner.
+    /// `gtstore-load` with direct routing: one connection per node, and requests sent straight to an owner.
     Direct(&'static str),
 }
 
-/// What is compared with each other: the same work with the same promise, more or less.
+/// Comparable configurations: the same work with roughly the same guarantee.
 struct Group {
     title: &'static str,
     is_put: bool,
@@ -68,7 +67,7 @@ const REDIS_ALONE: Kind = Kind::Redis { replicas: 0, fsync: false };
 const REDIS_OF_THREE: Kind = Kind::Redis { replicas: 2, fsync: false };
 const REDIS_SYNCED: Kind = Kind::Redis { replicas: 2, fsync: true };
 
-/// GTStore comes first: the others are told as ratios to it.
+/// GTStore comes first: the others are reported as ratios to it.
 const GROUPS: [Group; 3] = [
     Group {
         title: "put, in the page cache of two of three",
@@ -134,7 +133,7 @@ fn main() -> ExitCode {
             Err(error) => fail(&error.to_string()),
         };
     }
-    // Cargo says so to every bench.
+    // Cargo passes this flag to every bench.
     args.retain(|arg| arg != "--bench");
     let mut program = program();
     let settings = match program.parse(&args).map(|matches| Settings::new(&matches)) {
@@ -225,7 +224,7 @@ fn run(settings: &Settings) -> Result<(), String> {
             let mut samples = vec![Vec::new(); rows.len()];
             for round in 0..settings.rounds {
                 for at in 0..rows.len() {
-                    // Nobody always comes after the same neighbour.
+                    // Reverse every other round, so that no row always follows the same one.
                     let at = if round % 2 == 0 { at } else { rows.len() - 1 - at };
                     samples[at].push(measure(rows[at].1, rows[at].2, &load)?);
                 }
@@ -243,7 +242,7 @@ fn run(settings: &Settings) -> Result<(), String> {
         .map_err(|error| format!("{}: {error}", settings.out.display()))
 }
 
-/// A program of GTStore: of the build in `$GTSTORE_BIN`, or else of this one.
+/// The path of a GTStore program: in `$GTSTORE_BIN` if set, otherwise from this build.
 fn own(name: &str) -> PathBuf {
     let built = match name {
         "gtstore" => env!("CARGO_BIN_EXE_gtstore"),
@@ -293,8 +292,7 @@ fn drive_gtstore(servers: &Servers, keyspace: &str, routing: &str, load: &Load) 
     })
 }
 
-/// Medians, and how many times a row's processor time the first row takes, by the median of the rounds'
-/// ratios.
+/// Formats each row's medians, and the median ratio of the first row's CPU time to that row's.
 fn table(title: &str, load: &Load, names: &[&str], samples: &[Vec<Sample>]) -> String {
     let mut text = format!(
         "{title}: {} connections x {}, {} keys of {} bytes, values of {}\n\n",

@@ -1,9 +1,9 @@
-//! What each server's clients say.
+//! Minimal client protocols for the compared servers.
 
 use super::driver::Protocol;
 use super::floor::{self, read_message, write_message};
 
-/// The floor's own.
+/// The floor's protocol.
 pub struct Bare;
 
 impl Protocol for Bare {
@@ -59,7 +59,7 @@ impl Protocol for Redis {
                 break;
             }
             done += bytes;
-            // Of SET and WAIT the second answer, a number, is the one that counts.
+            // With WAIT, count only its integer reply and not the reply to SET.
             answered += usize::from(!self.wait || line.first() == Some(&b':'));
         }
         Ok((done, answered))
@@ -104,7 +104,7 @@ impl Protocol for Memcached {
     fn hear(&mut self, input: &[u8], _out: &mut Vec<u8>) -> Result<(usize, usize), String> {
         let (mut done, mut answered) = (0, 0);
         while let Some(line) = line(&input[done..]) {
-            // Values here hold no line of their own: each line is a head, a value, or an answer's end.
+            // These values contain no line breaks, so each line is a header, a value or the end of a reply.
             match line {
                 b"END" | b"STORED" => answered += 1,
                 line if line.ends_with(b"ERROR") => return Err(String::from_utf8_lossy(line).into_owned()),
@@ -116,14 +116,14 @@ impl Protocol for Memcached {
     }
 }
 
-/// etcd: gRPC over HTTP/2, as little of it as a client can do with. An answer is known by the end of its
-/// stream; one without a message is an error.
+/// etcd: a minimal gRPC client over HTTP/2. A reply is complete when its stream ends. A stream without a message is an
+/// error.
 #[derive(Default)]
 pub struct Etcd {
     stream: u32,
     /// Streams whose message has begun.
     told: Vec<u32>,
-    /// Bytes taken since the server was last given leave to send more.
+    /// Bytes received since the last WINDOW_UPDATE.
     taken: u32,
 }
 
@@ -137,7 +137,7 @@ const ACK: u8 = 1;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 const FRAME_HEAD_BYTES: usize = 9;
-/// A connection begins with leave for 64 KiB.
+/// Bytes between WINDOW_UPDATEs. The initial flow control window is 64 KiB.
 const WINDOW_STEP: u32 = 16 << 10;
 
 impl Protocol for Etcd {

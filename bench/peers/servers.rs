@@ -1,5 +1,5 @@
-//! Servers: started on free ports of loopback with their data in one new directory, measured by what
-//! the kernel has counted for their processes, and ended by pid.
+//! Starts servers on free loopback ports with data in a new directory, reads their CPU time from `/proc`, and stops
+//! them by pid.
 
 use serde_json::Value;
 use std::fs;
@@ -16,23 +16,23 @@ const TICK_US: u64 = 10_000;
 
 /// One store, or several that replicate.
 pub struct Servers {
-    /// Where clients connect: of Redis with replicas the primary alone.
+    /// Client addresses. For replicated Redis, only the primary's.
     pub contacts: Vec<SocketAddr>,
-    /// Where operators do, if it is elsewhere.
+    /// The manager's address, if there is one.
     pub manager: String,
     /// The processes that do the work.
     pids: Vec<u32>,
-    /// Those that were started here.
+    /// Child processes, stopped on drop.
     _started: Vec<Started>,
 }
 
-/// A process that ends when nobody has it any more, however that comes.
+/// A child process that is terminated on drop.
 struct Started(Child);
 
 impl Drop for Started {
     fn drop(&mut self) {
         if let Some(pid) = rustix::process::Pid::from_raw(self.0.id() as i32) {
-            // One that has ended already needs no telling.
+            // It may have exited already.
             let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
         }
         let _ = self.0.wait();
@@ -96,7 +96,7 @@ impl Servers {
         Ok(servers)
     }
 
-    /// Redis with so many replicas; `fsync`: each of them syncs before it answers.
+    /// Redis with `replicas` replicas. With `fsync`, each server syncs before it replies.
     pub fn redis(dir: &Path, replicas: usize, fsync: bool) -> Result<Self, String> {
         let ports = free_ports(1 + replicas)?;
         let mut children = Vec::new();
@@ -127,7 +127,7 @@ impl Servers {
     pub fn memcached() -> Result<Self, String> {
         let port = free_ports(1)?[0];
         let mut command = Command::new("memcached");
-        // One thread, as all others here have; root is told whom to become.
+        // One thread, like the other servers. `-u` is required when run as root.
         command.args(["-l", "127.0.0.1", "-U", "0", "-t", "1", "-m", "1024", "-u", "nobody", "-p"]);
         let servers =
             Self::of(vec![start(command.arg(port.to_string()).stdout(Stdio::null()))?], vec![local(port)]);
@@ -165,7 +165,7 @@ impl Servers {
         Self { contacts, manager: String::new(), pids, _started: started }
     }
 
-    /// Processor time that the processes have taken so far, their own and the kernel's for them.
+    /// The processes' user and system CPU time so far, in microseconds.
     pub fn cpu_us(&self) -> u64 {
         let ticks = |pid: &u32| {
             let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
@@ -186,7 +186,7 @@ fn local(port: u16) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, port).into()
 }
 
-/// Ports that were free just now: of those who cannot choose one themselves.
+/// Finds currently free ports, for servers that cannot pick their own.
 fn free_ports(count: usize) -> Result<Vec<u16>, String> {
     let held: Result<Vec<_>, _> = (0..count).map(|_| TcpListener::bind(local(0))).collect();
     let held = held.map_err(|error| format!("no free port: {error}"))?;
@@ -194,14 +194,14 @@ fn free_ports(count: usize) -> Result<Vec<u16>, String> {
     ports.map_err(|error: std::io::Error| error.to_string())
 }
 
-/// One question and the beginning of its answer.
+/// Sends a request and returns the start of the reply.
 fn ask(server: SocketAddr, question: &[u8]) -> Option<String> {
     let mut socket = TcpStream::connect(server).ok()?;
     socket.set_read_timeout(Some(Duration::from_secs(1))).ok()?;
     socket.write_all(question).ok()?;
     let mut answer = vec![0; 4096];
     let mut length = 0;
-    // Its head and its body may come one after the other.
+    // An HTTP header and body may arrive separately.
     while let Ok(count @ 1..) = socket.read(&mut answer[length..]) {
         length += count;
         if !question.starts_with(b"GET") {

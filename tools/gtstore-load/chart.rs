@@ -1,5 +1,4 @@
-//! Charts as SVG that stands alone: no script, no font, no file beside it. Its colours follow the
-//! reader's choice of light or dark, and its text what lies behind it.
+//! Self-contained SVG charts, without scripts, fonts or other files. Colours follow the viewer's light or dark theme.
 //!
 //! Used by the report of `gtstore-load` and by `bench/cluster`.
 
@@ -9,15 +8,15 @@ use std::fmt::Write;
 
 const WIDTH: f64 = 640.0;
 const HEIGHT: f64 = 280.0;
-/// Room around the plot for what stands at its axes.
+/// Margins for the axis labels.
 const LEFT: f64 = 62.0;
 const RIGHT: f64 = 24.0;
 const TOP: f64 = 30.0;
 const BOTTOM: f64 = 42.0;
 const BAR_PITCH: f64 = 26.0;
-/// Width that a letter takes, about.
+/// Approximate width of a character.
 const LETTER: f64 = 6.6;
-/// Points up to which each is marked, and tells its values when pointed at.
+/// Lines with at most this many points get markers with tooltips.
 const MARKS_MAX: usize = 40;
 
 const STYLE: &str = "<style>\
@@ -27,17 +26,17 @@ const STYLE: &str = "<style>\
     .chart polyline,.chart circle{stroke:var(--c)}.chart circle,.chart rect{fill:var(--c)}\
     @media(prefers-color-scheme:dark){.chart text{fill:#c3c2b7}\
     .chart .s0{--c:#5598e7}.chart .s1{--c:#ee8a57}.chart .s2{--c:#2fb984}.chart .s3{--c:#ab8ae6}}</style>";
-/// Series with a colour of their own.
+/// Number of distinct series colours.
 const COLOURS: usize = 4;
 
 /// One axis of a chart of lines.
 #[derive(Clone, Copy, Debug)]
 pub struct Axis {
-    /// What it shows, with its unit.
+    /// The quantity and its unit.
     pub title: &'static str,
-    /// Equal steps multiply; else they add, from 0.
+    /// Logarithmic scale; otherwise linear from 0.
     pub is_log: bool,
-    /// How a value on it is written.
+    /// Formats a tick label.
     pub label: fn(f64) -> String,
 }
 
@@ -47,17 +46,17 @@ pub type Line = (String, Vec<(f64, f64)>);
 /// One bar.
 #[derive(Clone, Debug)]
 pub struct Bar {
-    /// What it stands for.
+    /// The text before the bar.
     pub name: String,
     /// Its length.
     pub value: f64,
-    /// What is written behind it.
+    /// The text after the bar.
     pub label: String,
     /// Which of the series it belongs to.
     pub series: usize,
 }
 
-/// Values along an axis, brought to 0..1.
+/// Maps an axis's values to 0..1.
 struct Range {
     axis: Axis,
     low: f64,
@@ -68,7 +67,7 @@ impl Range {
     fn over(axis: Axis, values: impl Iterator<Item = f64> + Clone) -> Self {
         let high = values.clone().fold(f64::MIN_POSITIVE, f64::max);
         let low = if axis.is_log { values.fold(high, f64::min).max(high / 1e9) } else { 0.0 };
-        // A line needs some room even where all values are one.
+        // Keep a minimum range even if all values are equal.
         let low = if axis.is_log && high / low < 2.0 { high / 2.0 } else { low };
         Self { axis, low, high }
     }
@@ -96,7 +95,7 @@ impl Range {
     }
 }
 
-/// The next of 1, 2 and 5 times a power of ten.
+/// Rounds up to 1, 2 or 5 times a power of ten.
 fn round_up(value: f64) -> f64 {
     let power = 10_f64.powf(value.log10().floor());
     let step = [1.0, 2.0, 5.0].into_iter().find(|step| step * power >= value * 0.999).unwrap_or(10.0);
@@ -141,8 +140,7 @@ pub fn lines(x: Axis, y: Axis, lines: &[Line]) -> String {
     svg + "</svg>"
 }
 
-/// A chart of bars from the left, each with its name before it and its label behind it. With more
-/// than one series, `series` names them.
+/// A horizontal bar chart. `series` names the series for the legend.
 pub fn bars(title: &str, series: &[&str], bars: &[Bar]) -> String {
     let height = TOP + BAR_PITCH * bars.len() as f64 + 4.0;
     let widest = |text: fn(&Bar) -> &str| {
@@ -155,7 +153,7 @@ pub fn bars(title: &str, series: &[&str], bars: &[Bar]) -> String {
     legend(&mut svg, series);
     for (at, bar) in bars.iter().enumerate() {
         let top = TOP + BAR_PITCH * at as f64;
-        // What is there is seen, however small.
+        // At least one pixel, so that small values stay visible.
         let length = (bar.value / most * (WIDTH - names - labels)).max(1.0);
         text(&mut svg, names - 8.0, top + 15.0, "end", &bar.name);
         let colour = bar.series % COLOURS;
@@ -197,11 +195,11 @@ fn text(svg: &mut String, x: f64, y: f64, anchor: &str, text: &str) {
 }
 
 fn push(svg: &mut String, part: std::fmt::Arguments<'_>) {
-    // Text grows as it must.
+    // Writing to a `String` cannot fail.
     let _ = svg.write_fmt(part);
 }
 
-/// Text that is no markup.
+/// Escapes text for HTML and SVG.
 pub fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace(['\'', '"'], "&#39;")
 }

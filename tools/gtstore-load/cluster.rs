@@ -1,4 +1,4 @@
-//! Who is there: asked once, before the load begins, of the manager or of any node.
+//! Cluster discovery: asks the manager or any node once, before the load starts.
 
 use crate::Failure;
 use crate::options::{Routing, Settings};
@@ -22,7 +22,7 @@ const TABLE: RequestId = RequestId(2);
 /// What the load needs to know of a cluster.
 #[derive(Debug)]
 pub struct Cluster {
-    /// Nodes that a client may turn to, with their addresses.
+    /// Nodes that a client may connect to, with their addresses.
     pub contacts: Vec<(NodeId, String)>,
     /// Owners of keys.
     pub table: Table,
@@ -94,7 +94,7 @@ fn ask(net: &mut Net, addr: &str) -> Result<Cluster, String> {
     outcome
 }
 
-/// Asks for contacts and the table on a connection that is being opened, until there are both.
+/// Requests the contacts and the table on a new connection, and retries until both are available.
 fn ask_on(net: &mut Net, conn: ConnId) -> Result<Cluster, String> {
     let (began, mut events) = (Instant::now(), Vec::new());
     let (mut contacts, mut table) = (Vec::new(), None);
@@ -115,7 +115,7 @@ fn ask_on(net: &mut Net, conn: ConnId) -> Result<Cluster, String> {
                         table = Some(told);
                         ask_again(net, conn);
                     }
-                    // A manager that is just storing its table has none to tell yet.
+                    // The manager has no table to send while it is still storing it.
                     ClientReply::TableIsCurrent(_) => ask_again(net, conn),
                     ClientReply::Error(text) => return Err(text),
                     ClientReply::Data(_)
@@ -146,7 +146,7 @@ fn ask_on(net: &mut Net, conn: ConnId) -> Result<Cluster, String> {
     table.map(|table| Cluster { contacts, table }).ok_or_else(late)
 }
 
-/// Asks both questions; they are answered in this order.
+/// Requests the contacts and the table. Replies arrive in this order.
 fn ask_both(net: &mut Net, conn: ConnId) {
     net.send(conn, CONTACT, &ClientRequest::Contact);
     net.send(conn, TABLE, &ClientRequest::Table { known: Epoch(0) });

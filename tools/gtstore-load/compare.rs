@@ -26,7 +26,7 @@ pub fn run(files: &[String]) -> ExitCode {
     let results: Result<Vec<_>, _> = files.iter().map(|file| read(file)).collect();
     match results {
         Ok(results) => {
-            // Whoever closed the pipe does not want to read it.
+            // A closed pipe is not an error.
             let _ = writeln!(io::stdout(), "{}", compare(files, &results).trim_end());
             ExitCode::SUCCESS
         }
@@ -47,8 +47,7 @@ fn read(file: &str) -> Result<Value, String> {
     Ok(told)
 }
 
-/// A table of the figures, each beside its ratio to that of the first file; then the settings that
-/// differ, for they may be why.
+/// Formats the metrics with their ratios to the first file's, then the settings that differ and may explain them.
 fn compare(files: &[String], results: &[Value]) -> String {
     let mut heads = vec![String::new()];
     for (at, file) in files.iter().enumerate() {
@@ -84,12 +83,12 @@ fn compare(files: &[String], results: &[Value]) -> String {
     text
 }
 
-/// In milliseconds; of what was never done there is none.
+/// Formats a latency in milliseconds, or `-` if nothing was measured.
 fn time(us: f64) -> String {
     if us > 0.0 { format!("{:.3}", us / 1e3) } else { "-".to_owned() }
 }
 
-/// The runs of a sweep, each with its rate; or the one run that there was, with 0.
+/// The runs of a sweep with their rates, or a single run with rate 0.
 fn runs(result: &Value) -> Vec<(u64, &Value)> {
     match result.get("runs").and_then(Value::as_array) {
         Some(runs) => runs.iter().map(|run| (run["rate"].as_u64().unwrap_or(0), run)).collect(),
@@ -101,7 +100,7 @@ fn prefix(rate: u64) -> String {
     if rate == 0 { String::new() } else { format!("at {rate}: ") }
 }
 
-/// None where there is nothing to compare: no file has anything but 0.
+/// Formats one metric's row. Returns `None` if it is zero or missing in every file.
 fn row(name: String, values: &[Option<f64>], shown: fn(f64) -> String) -> Option<Vec<String>> {
     values.iter().flatten().find(|value| **value > 0.0)?;
     let mut row = vec![name];
@@ -115,7 +114,7 @@ fn row(name: String, values: &[Option<f64>], shown: fn(f64) -> String) -> Option
     Some(row)
 }
 
-/// Names of settings in which the results are not all alike. Every run has its own seed.
+/// Names of the settings that differ, except the seed, which every run draws anew.
 fn differing(results: &[Value]) -> BTreeSet<&str> {
     let settings = results.iter().filter_map(|result| result["settings"].as_object());
     let names = settings.flat_map(|settings| settings.keys()).map(String::as_str);

@@ -1,6 +1,6 @@
-//! Keys and values as bytes, and whether a value read is one that a load can have written.
+//! Generates keys and values, and verifies the values read.
 //!
-//! A key is a prefix and a number. A value vouches for itself:
+//! A key is a prefix and a number. A value carries its own checksum:
 //! ```text
 //!  0                    8             16
 //!  +--------------------+-------------+------------------------+
@@ -8,11 +8,11 @@
 //!  | all that follows   | the write   | all values of a length |
 //!  +--------------------+-------------+------------------------+
 //! ```
-//! cut off where it is to be shorter; then the checksum is of the key and what is left. So a
-//! value of another key, a torn one, or one that nobody wrote is found out, whichever run wrote
+//! Short values truncate this layout, and the checksum covers the key and the remainder. So a
+//! value of another key, a torn one, or one that nobody wrote is detected, whichever run wrote
 //! it and however long it is.
 //!
-//! Bytes are laid into one buffer that is used again as soon as they have been sent.
+//! All bytes come from one buffer, which is reused once they have been sent.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use std::fmt::Write;
@@ -20,22 +20,22 @@ use twox_hash::XxHash3_64;
 
 const SUM_BYTES: usize = 8;
 const NUMBER_BYTES: usize = 8;
-/// The size from which on a value tells which write it is of.
+/// The smallest value that holds its write's number.
 pub const HEAD_BYTES: usize = SUM_BYTES + NUMBER_BYTES;
-/// Room for many keys and values before the buffer is used again from its start.
+/// Size of the buffer, which holds many keys and values before it is reused.
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Lays out keys and values.
+/// A generator of keys and values.
 #[derive(Debug)]
 pub struct Data {
     prefix: String,
-    /// Of the longest value.
+    /// Filler for the longest value.
     filler: Bytes,
     buffer: BytesMut,
 }
 
 impl Data {
-    /// Of keys with this prefix and values up to this size.
+    /// Creates a generator for keys with this prefix and values up to this size.
     pub fn new(prefix: &str, value_bytes_max: usize) -> Self {
         let letters = (b'a'..=b'z').cycle();
         Self {
@@ -48,7 +48,7 @@ impl Data {
     /// The key of this number.
     pub fn key(&mut self, number: u64) -> Bytes {
         self.buffer.put_slice(self.prefix.as_bytes());
-        // A buffer that grows takes every number.
+        // Writing to a growable buffer cannot fail.
         let _ = write!(self.buffer, "{number}");
         self.buffer.split().freeze()
     }
@@ -67,7 +67,7 @@ impl Data {
         value.freeze()
     }
 
-    /// Whether some load can have written this value of the key of this number.
+    /// Whether `value` has a valid checksum for key `number`.
     pub fn is_right(&mut self, number: u64, value: &[u8]) -> bool {
         let key = self.key(number);
         let (sum, rest) = value.split_at(value.len().min(SUM_BYTES));
@@ -75,7 +75,7 @@ impl Data {
     }
 }
 
-/// The number of the write that a value is of; none if it is too short to tell.
+/// The write number in a value; `None` if the value is too short.
 pub fn write_of(value: &[u8]) -> Option<u64> {
     value.get(SUM_BYTES..HEAD_BYTES)?.try_into().ok().map(u64::from_le_bytes)
 }

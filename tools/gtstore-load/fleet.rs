@@ -1,4 +1,4 @@
-//! The connections: which node each is to, and dialing again when one is gone.
+//! The connection pool: assigns connections to nodes and redials broken ones.
 //!
 //! ```text
 //! Waiting --due--> Dialing --welcomed--> Up
@@ -20,21 +20,21 @@ pub struct Fleet {
     links: Vec<Link>,
     targets: Vec<(NodeId, String)>,
     routing: Routing,
-    /// Where the search for a node's next connection begins.
+    /// The round-robin cursor.
     turn: usize,
 }
 
-/// One connection, over all its lives.
+/// One connection, across redials.
 #[derive(Debug)]
 struct Link {
-    /// Which target it is to.
+    /// Index into `targets`.
     target: usize,
-    /// Names its writes.
+    /// The client id in its writes' operation ids.
     client: ClientId,
     /// Writes so far.
     writes: u64,
     state: State,
-    /// When something last came on it.
+    /// When it last received a reply.
     heard: Instant,
     /// How long to wait after the next failure.
     backoff_ms: u64,
@@ -48,7 +48,7 @@ enum State {
 }
 
 impl Fleet {
-    /// So many connections, spread over the targets; there is at least one target.
+    /// Spreads `conns` connections over `targets`, which must not be empty.
     ///
     /// # Errors
     /// The system has no random source for the clients' ids.
@@ -67,7 +67,7 @@ impl Fleet {
         Ok(Self { links, targets, routing, turn: 0 })
     }
 
-    /// Dials what is due.
+    /// Starts the dials that are due.
     pub fn dial_due(&mut self, net: &mut Net, now: Instant) {
         for link in &mut self.links {
             if matches!(link.state, State::Waiting { until } if until <= now)
@@ -88,19 +88,19 @@ impl Fleet {
         }
     }
 
-    /// Something has come on a connection.
+    /// Records that a connection received a reply.
     pub fn heard(&mut self, link: usize, now: Instant) {
         if let Some(link) = self.links.get_mut(link) {
             link.heard = now;
         }
     }
 
-    /// Whether anything has come on a connection since then.
+    /// Whether a connection has received a reply after `since`.
     pub fn is_heard_since(&self, link: usize, since: Instant) -> bool {
         self.links.get(link).is_some_and(|link| link.heard > since)
     }
 
-    /// A connection is given up for its silence: the next node is dialed, where any node will do.
+    /// Abandons a silent connection. With forwarder routing, the next node is dialed.
     pub fn leave(&mut self, conn: ConnId, now: Instant) {
         let Some(link) = self.links.iter_mut().find(|link| link.state == State::Up(conn)) else { return };
         if self.routing == Routing::Forwarder {
@@ -109,8 +109,8 @@ impl Fleet {
         link.state = State::Waiting { until: now };
     }
 
-    /// A connection is gone or never came to be. It is dialed again after a while: first to the
-    /// same node, then, where any node will do, to the next one.
+    /// Schedules a redial after a broken connection or failed dial. With forwarder routing, a failed dial moves on to
+    /// the next node.
     pub fn closed(&mut self, conn: ConnId, now: Instant) {
         let is_it = |link: &&mut Link| matches!(link.state, State::Dialing(c) | State::Up(c) if c == conn);
         let Some(link) = self.links.iter_mut().find(is_it) else { return };
@@ -138,13 +138,13 @@ impl Fleet {
         self.links.iter().any(Link::is_up)
     }
 
-    /// An open connection to this node, another one each time.
+    /// An open connection to `node`, round-robin.
     pub fn link_to(&mut self, node: NodeId) -> Option<usize> {
         let at = self.targets.iter().position(|target| target.0 == node)?;
         self.next_where(|link| link.target == at)
     }
 
-    /// An open connection to whomever, another one each time.
+    /// An open connection to any node, round-robin.
     pub fn link_to_any(&mut self) -> Option<usize> {
         self.next_where(|_| true)
     }
@@ -158,14 +158,14 @@ impl Fleet {
         Some(found)
     }
 
-    /// A name for the next write on this connection.
+    /// An operation id for the next write on this connection.
     pub fn name_write(&mut self, link: usize) -> OpId {
         let Some(link) = self.links.get_mut(link) else { return OpId::default() };
         link.writes += 1;
         OpId { client: link.client, seq: link.writes }
     }
 
-    /// How many connections are open, and how many there are to be.
+    /// The numbers of open and of configured connections.
     pub fn up(&self) -> (usize, usize) {
         let up = self.links.iter().filter(|link| link.is_up()).count();
         (up, self.links.len())

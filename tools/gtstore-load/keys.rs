@@ -1,24 +1,24 @@
-//! Which key is next, by number: chance, and the ways in which it falls on keys.
+//! Random numbers and key distributions.
 
 /// Exponent of the zipfian choice, as YCSB has it: the key of rank k is asked in proportion to
 /// 1 / k^0.99.
 const EXPONENT: f64 = 0.99;
 
-/// How operations fall on keys.
+/// A key distribution.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Spread {
-    /// On each as often as on any other.
+    /// All keys are equally likely.
     Uniform,
-    /// Mostly on a few, which lie anywhere.
+    /// A few hot keys, scattered over the range.
     Zipfian,
-    /// Mostly on those inserted last.
+    /// Mostly the recently inserted keys.
     Latest,
-    /// On one after the other, from the first.
+    /// Each key in order.
     Sequential,
 }
 
 impl Spread {
-    /// All of them, each with its name.
+    /// All distributions, with their names.
     pub const ALL: [(Spread, &'static str); 4] = [
         (Spread::Uniform, "uniform"),
         (Spread::Zipfian, "zipfian"),
@@ -43,12 +43,12 @@ impl Chance {
         mixed(self.0)
     }
 
-    /// 0 to 1, the end left out.
+    /// A number in `0.0..1.0`.
     pub fn fraction(&mut self) -> f64 {
         (self.next() >> 11) as f64 / (1_u64 << 53) as f64
     }
 
-    /// 0 to `end`, the end left out.
+    /// A number in `0..end`.
     pub fn below(&mut self, end: u64) -> u64 {
         scaled(self.next(), end)
     }
@@ -60,7 +60,7 @@ fn mixed(number: u64) -> u64 {
     mixed ^ mixed >> 31
 }
 
-/// A number from the whole range brought below `end`: even but for a share of `end` in 2^64.
+/// Scales a `u64` to `0..end`, with a bias of at most `end` / 2^64.
 fn scaled(number: u64, end: u64) -> u64 {
     ((u128::from(number) * u128::from(end)) >> 64) as u64
 }
@@ -75,17 +75,17 @@ pub struct Chooser {
 }
 
 impl Chooser {
-    /// Of `keys` keys to begin with; there is at least one.
+    /// Starts with `keys` keys, which must be at least one.
     pub fn new(spread: Spread, keys: u64) -> Self {
         Self { spread, ranks: Ranks::new(keys), turn: 0 }
     }
 
-    /// The next key of 0..keys. There may be more of them than before.
+    /// The next key in `0..keys`. `keys` may grow between calls.
     pub fn next(&mut self, chance: &mut Chance, keys: u64) -> u64 {
         match self.spread {
             Spread::Uniform => chance.below(keys),
-            // Ranks are scattered by a hash, as YCSB does it: two of them may fall on one key. They are
-            // of the first keys alone, or each insert would move them all.
+            // Ranks are scattered by a hash, as in YCSB, so two may map to one key. They cover only the initial keys,
+            // or every insert would move them all.
             Spread::Zipfian => scaled(mixed(self.ranks.next(chance)), self.ranks.count),
             Spread::Latest => {
                 if keys != self.ranks.count {
@@ -108,8 +108,7 @@ impl Chooser {
 #[derive(Debug)]
 struct Ranks {
     count: u64,
-    /// The area under the curve that a random number is drawn from, and where a rank can be taken
-    /// without a closer look.
+    /// The range of the integral to sample from. `sure` is the threshold for accepting a rank without the full test.
     area: (f64, f64),
     sure: f64,
 }
@@ -137,7 +136,7 @@ fn weight(rank: f64) -> f64 {
     rank.powf(-EXPONENT)
 }
 
-/// Of `weight`, and its inverse.
+/// The integral of `weight`.
 fn integral(rank: f64) -> f64 {
     (rank.powf(1.0 - EXPONENT) - 1.0) / (1.0 - EXPONENT)
 }

@@ -1,13 +1,12 @@
-//! What this load has written, so that it can be told in the end whether all of it is there.
+//! Tracks this load's writes, so that they can be verified at the end.
 //!
-//! Of each key there is one number: a value that was written under a smaller one has been replaced.
-//! The number of a write is its stamp. Writes of one key that were in flight together may end in
-//! either order, so an acknowledged write replaces only those that had ended before it was begun: all
-//! below the *horizon*, the smallest number that was in flight then.
+//! Writes are numbered by their timestamps, and each key has a lower bound on the number of its value. Concurrent
+//! writes to a key may finish in either order, so an acknowledged write replaces only those that finished before it
+//! started. These are all below the *horizon*: the smallest number in flight at that time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What is known of the writes.
+/// The outcomes of the writes so far.
 #[derive(Debug, Default)]
 pub struct Ledger {
     /// By key: the smallest number that its value can have.
@@ -17,7 +16,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// A write that was begun when this was the horizon is acknowledged.
+    /// Records an acknowledged write, with the horizon at its start.
     pub fn stored(&mut self, key: u64, horizon: u64) {
         let least = self.least.entry(key).or_default();
         *least = horizon.max(*least);
@@ -28,7 +27,7 @@ impl Ledger {
         self.unsure.insert(number);
     }
 
-    /// Whether a key may hold the value of this write; none: whether it may hold nothing.
+    /// Whether a key may hold the value of write `number`, or for `None`, be absent.
     pub fn may_hold(&self, key: u64, number: Option<u64>) -> bool {
         let Some(&least) = self.least.get(&key) else { return true };
         number.is_some_and(|number| number >= least || self.unsure.contains(&number))

@@ -3,23 +3,22 @@
 //! ```text
 //! Opening --all connected, or long enough--> Loading --enough asked, or told to stop--> Draining
 //! ```
-//! A *stretch* of the load goes this way once: filling, one rate of a sweep, reading back. Connections
+//! A *stretch* of the load passes through these phases once: filling, one rate of a sweep, reading back. Connections
 //! stay open from one to the next.
 //!
-//! A *worker* is the right to have one operation in flight: it asks, waits for its answer, asks
-//! again. Its place and its generation are in the request's id, so a late answer finds nobody. With
-//! forwarder routing each worker keeps to its connection; with direct routing it takes whichever
-//! leads to an owner of the key.
+//! A *worker* is a slot for one operation in flight. Request ids hold its index and generation, so late replies are
+//! ignored. With forwarder routing each worker stays on one connection. With direct routing it uses any connection to
+//! an owner of the key.
 //!
-//! A connection that breaks, or on which nothing comes for a second (longer with large values) while an answer is
-//! due, is dialed anew, to the next node. What was asked on it is asked once more, as the client library
-//! would: a write under its old name, as a further attempt. Its time goes on counting from the first.
+//! A connection that breaks, or owes a reply and is silent for a second (longer with large values), is redialed to the
+//! next node. Its requests are retried once, as in the client library, and writes keep their operation ids. Latency
+//! counts from the first attempt.
 //!
 //! With a rate the loop is open: operations begin when they are due, as long as there are idle workers,
 //! and their times count from when they were due.
 //!
-//! One turn: hear what came (`hearing`), look at the clock's errands at each tick (`errands`), put idle
-//! workers to work (`asking`), write once to each socket.
+//! Each turn handles replies (`hearing`), runs timers (`errands`), starts operations on idle workers (`asking`), and
+//! writes once to each socket.
 
 mod asking;
 mod errands;
@@ -46,31 +45,31 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-/// How often timeouts, redials and the end are looked at, in milliseconds.
+/// Interval between checks for timeouts, redials and completion, in milliseconds.
 const TICK_MS: u64 = 10;
-/// Bytes that a node takes in each millisecond, at least. What is asked of it together must have come before it can
-/// be answered.
+/// Assumed minimum receive rate of a node. It extends the silence timeout, since a batch of requests must arrive before
+/// it is answered.
 const NODE_BYTES_PER_MS: usize = 20_000;
 
-/// What is to be done next, and for how long.
+/// One stage of the load.
 #[derive(Debug)]
 pub struct Stretch {
-    /// What is asked.
+    /// The operations to run.
     pub work: Work,
     /// When to stop, if the work does not end before.
     pub until: Until,
-    /// Operations to begin in each second; none: as many as there are idle workers for.
+    /// Operations to start per second; `None` for a closed loop.
     pub rate: Option<u64>,
 }
 
-/// How a stretch came to its end.
+/// How a stretch ended.
 #[derive(Debug)]
 pub enum Ending {
-    /// As asked for.
+    /// It ran to completion.
     Complete,
-    /// The user wished it.
+    /// A signal stopped it.
     Stopped,
-    /// There was nobody left to ask; why, and what to do.
+    /// No node was reachable. Holds the error message.
     GaveUp(String),
 }
 
@@ -88,19 +87,19 @@ pub struct Load {
     timeout_ms: u32,
     /// How long a connection may be silent while it owes an answer.
     hop_ms: u32,
-    /// Whether what was asked on a lost connection is asked again.
+    /// Whether to retry the requests of a lost connection.
     retries: bool,
     fleet: Fleet,
     table: Table,
     table_asked: Option<Instant>,
-    /// Copies of the keyspace.
+    /// The keyspace's replica count.
     n: u8,
     workload: Workload,
     /// Whether the workload has come to its end.
     is_exhausted: bool,
     data: Data,
     messages: Messages,
-    /// What was written, if it is to be read back.
+    /// The record of writes, with `--verify`.
     ledger: Option<Ledger>,
     /// The ledger's horizon, as of the last tick.
     horizon: u64,
@@ -108,17 +107,17 @@ pub struct Load {
     /// Keys read back that did not hold what was written.
     lost_keys: u64,
     workers: Vec<Worker>,
-    /// Those with nothing in flight.
+    /// Workers with nothing in flight.
     idle: Vec<usize>,
-    /// Those whose request is to be asked again.
+    /// Workers whose request is waiting to be resent.
     lost: Vec<usize>,
     /// Operations begun in this stretch.
     asked: u64,
     phase: Phase,
     tick_at: Instant,
-    /// When there last was a connection.
+    /// When any connection was last open.
     connected: Instant,
-    /// When the next live line is due.
+    /// When the next progress line is due.
     line_at: Instant,
     stats: Stats,
 }
@@ -134,7 +133,7 @@ enum Phase {
 struct Worker {
     generation: u32,
     in_flight: Option<InFlight>,
-    /// What the read of a read-modify-write has seen, for its write.
+    /// The context from the read of a read-modify-write.
     seen: Option<Context>,
 }
 
@@ -142,23 +141,23 @@ struct Worker {
 #[derive(Clone, Copy, Debug)]
 struct InFlight {
     op: Op,
-    /// Where it was asked; none while it waits to be asked, or asked again.
+    /// The connection it was sent on; `None` while waiting to be sent or resent.
     conn: Option<ConnId>,
     link: usize,
-    /// When it was to begin; without a rate that is when it was first asked.
+    /// The scheduled start. In a closed loop this equals `sent`.
     due: Instant,
-    /// When it was first asked.
+    /// When it was first sent.
     sent: Instant,
-    /// When it was last asked.
+    /// When it was last sent.
     tried: Instant,
-    /// Answers that are still to come.
+    /// Outstanding replies.
     awaited: u32,
-    /// Its write, from when that is first sent.
+    /// Set when its write is first sent.
     write: Option<NamedWrite>,
     attempt: u8,
 }
 
-/// What a write keeps in every attempt.
+/// A write's identity, which retries keep.
 #[derive(Clone, Copy, Debug)]
 struct NamedWrite {
     name: OpId,
@@ -168,7 +167,7 @@ struct NamedWrite {
 }
 
 impl Load {
-    /// Ready to begin.
+    /// Creates a load that has not connected yet.
     ///
     /// # Errors
     /// The system lacks randomness, or memory for histograms.
@@ -211,7 +210,7 @@ impl Load {
             is_reading_back: false,
             lost_keys: 0,
             workers: vec![Worker::default(); settings.in_flight()],
-            // One of each connection after the other, or the first would have to bear a whole rate.
+            // Interleave the connections, or the first would carry all of a low rate.
             idle: (0..settings.pipeline)
                 .flat_map(|place| (0..settings.conns).map(move |conn| conn * settings.pipeline + place))
                 .collect(),
@@ -225,12 +224,12 @@ impl Load {
         })
     }
 
-    /// Keys with acknowledged writes of this load, if it was to take note of them.
+    /// Keys with acknowledged writes. Empty without `--verify`.
     pub fn written(&self) -> Vec<u64> {
         self.ledger.as_ref().map(Ledger::keys).unwrap_or_default()
     }
 
-    /// Runs one stretch to its end, and tells how it came to that.
+    /// Runs one stretch, sets `ending`, and returns the statistics.
     ///
     /// # Errors
     /// Sockets cannot be polled.
@@ -276,7 +275,7 @@ impl Load {
     }
 }
 
-/// CPU time of this process, which has one thread; 0 where the system does not tell it.
+/// CPU time of this single-threaded process; 0 if unavailable.
 fn own_cpu_us() -> u64 {
     let text = std::fs::read_to_string("/proc/self/schedstat").unwrap_or_default();
     let ran_ns = text.split_whitespace().next().and_then(|text| text.parse::<u64>().ok());

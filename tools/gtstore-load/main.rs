@@ -1,9 +1,9 @@
-//! `gtstore-load`: puts load on a cluster and says how it bore it.
+//! `gtstore-load`: a load generator that reports throughput, latency and errors.
 //!
-//! One thread, one loop. Reading order: [`options`], [`workload`] and [`keys`] (what is asked next),
-//! [`data`] (keys, and values that can be checked), [`cluster`] (who is there), [`fleet`]
-//! (connections), [`load`] (the loop), [`ledger`] (what must be there in the end), [`stats`] (what is
-//! counted), [`report`] and [`chart`] (how it is told), [`compare`] (two results side by side).
+//! One thread, one loop. Reading order: [`options`], [`workload`] and [`keys`] (the next operation),
+//! [`data`] (keys, and values that can be checked), [`cluster`] (discovery), [`fleet`]
+//! (connections), [`load`] (the loop), [`ledger`] (verification), [`stats`] (counters and
+//! histograms), [`report`] and [`chart`] (output), [`compare`] (two results side by side).
 
 mod chart;
 mod cluster;
@@ -61,7 +61,7 @@ fn main() -> ExitCode {
 /// Why there is no result.
 #[derive(Debug)]
 pub enum Failure {
-    /// The command line asks for what this cluster does not have.
+    /// The options do not fit this cluster.
     Usage(String),
     /// Anything else.
     Other(String),
@@ -73,7 +73,7 @@ impl From<String> for Failure {
     }
 }
 
-/// Whether the load went through without an error.
+/// Runs the load. Returns whether it had no errors.
 fn run(settings: &Settings) -> Result<bool, Failure> {
     report::check(&settings.files)?;
     let mut net = Net::new().map_err(|error| format!("cannot poll sockets: {error}"))?;
@@ -93,7 +93,7 @@ fn run(settings: &Settings) -> Result<bool, Failure> {
     };
     let printed = writeln!(io::stdout(), "{text}");
     report::save(settings, &outcome)?;
-    // Whoever closed the pipe does not want to read it.
+    // A closed pipe is not an error.
     if let Err(error) = printed
         && error.kind() != ErrorKind::BrokenPipe
     {
@@ -105,13 +105,12 @@ fn run(settings: &Settings) -> Result<bool, Failure> {
     }
 }
 
-/// Says how it goes. Whoever closed the pipe does not want to read it.
+/// Prints progress on stderr, ignoring a closed pipe.
 fn say(line: &dyn Display) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
-/// Fills, loads at each rate, and reads back, as far as that is asked for. A load that the user ends
-/// early is still read back.
+/// Runs the requested stages: fill, a load at each rate, and verification. An interrupted load is still verified.
 fn stretches(settings: &Settings, load: &mut Load, outcome: &mut Outcome) -> Result<Ending, String> {
     let mut ending = Ending::Complete;
     if settings.fill {
@@ -142,11 +141,11 @@ fn stretches(settings: &Settings, load: &mut Load, outcome: &mut Outcome) -> Res
     Ok(ending)
 }
 
-/// Raised by the first SIGINT or SIGTERM; a second one ends the process at once.
+/// A flag set by the first SIGINT or SIGTERM; a second one ends the process at once.
 fn stop_flag() -> io::Result<Arc<AtomicBool>> {
     let stop = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
-        // In this order: the first signal finds the flag down, and raises it.
+        // Order matters: the first signal must test the flag before setting it.
         flag::register_conditional_shutdown(signal, ENDED_AT_ONCE, Arc::clone(&stop))?;
         flag::register(signal, Arc::clone(&stop))?;
     }

@@ -1,4 +1,4 @@
-//! The command line, as settings that make sense together.
+//! Parses and validates the command line.
 
 mod program;
 #[cfg(test)]
@@ -25,44 +25,43 @@ pub const NAME: &str = "gtstore-load";
 const MANAGER_DEFAULT: &str = "127.0.0.1:7400";
 const MANAGER_ENV: &str = "GTSTORE_MANAGER";
 const DURATION_DEFAULT_S: f64 = 10.0;
-/// One in a microsecond: the finest that the clock tells apart.
+/// One operation per microsecond, the clock's resolution.
 const RATE_MAX: u64 = 1_000_000;
 /// Digits of the largest key number.
 const NUMBER_BYTES_MAX: usize = 20;
-/// Rates between the ends of a sweep, both included.
+/// Number of rates in a `LOW-HIGH` sweep, including both ends.
 const SWEEP_STEPS: u64 = 10;
-/// Rates of a sweep: each has its histograms.
+/// Maximum rates in a sweep, since each needs its own histograms.
 const SWEEP_MAX: usize = 100;
 
-/// What the command line says.
+/// The parsed command line.
 #[derive(Debug)]
 pub struct Settings {
-    /// Whom to ask for nodes and the table, in turn.
+    /// Addresses to try in turn for discovery.
     pub managers: Vec<String>,
     /// Connections.
     pub conns: usize,
-    /// Requests in flight on each.
+    /// Requests in flight per connection.
     pub pipeline: usize,
     /// When to stop.
     pub until: Until,
-    /// Operations to begin in each second, whatever becomes of those before (an open loop), one run for
-    /// each rate; none: one run, of as many as are answered.
+    /// Open-loop rates in operations per second, with one run each. Empty for a single closed-loop run.
     pub rates: Vec<u64>,
-    /// Of which operations the load consists.
+    /// The mix of operations.
     pub mix: Mix,
-    /// How they fall on keys.
+    /// The key distribution.
     pub spread: Spread,
     /// Bytes of the smallest and of the largest value.
     pub value_bytes: (usize, usize),
     /// Keys are numbered 0..keys.
     pub keys: u64,
-    /// Stands before each key's number.
+    /// The text before each key's number.
     pub key_prefix: String,
     /// Keyspace by name; empty for `default`.
     pub keyspace: String,
-    /// Of the sequence of operations.
+    /// Seeds the sequence of operations.
     pub seed: u64,
-    /// Who is asked.
+    /// How requests are routed.
     pub routing: Routing,
     /// R of each get; 0 for the keyspace's.
     pub r: u8,
@@ -72,11 +71,11 @@ pub struct Settings {
     pub strict: bool,
     /// Whether every key is put once before the load.
     pub fill: bool,
-    /// Whether what was written is read back after it.
+    /// Whether written keys are read back after the load.
     pub verify: bool,
-    /// How long each request is waited for.
+    /// The timeout of each request.
     pub timeout_ms: u32,
-    /// Whether what was asked on a lost connection is asked once more.
+    /// Whether to retry the requests of a lost connection once.
     pub retries: bool,
     /// Form of the result on stdout.
     pub output: Output,
@@ -97,16 +96,16 @@ pub struct Files {
     pub html: Option<PathBuf>,
 }
 
-/// When a load ends of itself.
+/// When a load ends.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Until {
-    /// After so many operations.
+    /// After this many operations.
     Ops(u64),
-    /// After so long.
+    /// After this duration.
     Elapsed(Duration),
 }
 
-/// Who is asked for a key.
+/// Which node receives a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Routing {
     /// Whichever node the connection is to.
@@ -128,7 +127,7 @@ impl Settings {
     /// Reads the command line, and `GTSTORE_MANAGER`.
     ///
     /// # Errors
-    /// The exit code of a process that has nothing more to do.
+    /// The code to exit with, after help, the version or a usage error has been printed.
     pub fn from_args(args: &[String]) -> Result<Self, ExitCode> {
         let mut program = program();
         let matches = program.parse(args)?;
@@ -190,7 +189,7 @@ impl Settings {
         within("conns", self.conns as u64, 1, CONNECTIONS_MAX as u64)?;
         within("pipeline", self.pipeline as u64, 1, (WORKERS_MAX / self.conns) as u64)?;
         within("value-bytes", self.value_bytes.1 as u64, 0, VALUE_BYTES_MAX as u64)?;
-        // Inserts have numbers above those.
+        // Leave key numbers for inserts.
         within("keys", self.keys, 1, u64::MAX / 2)?;
         within("timeout-ms", self.timeout_ms.into(), 1, REQUEST_TTL_MS_MAX.into())?;
         if self.verify && self.value_bytes.0 < HEAD_BYTES {
@@ -215,7 +214,7 @@ impl Settings {
     }
 }
 
-/// R or W; 0 if it is not given, which is not the same as 0.
+/// Parses R or W. Returns 0 if the option is absent; an explicit 0 is an error.
 fn replicas(matches: &Matches, option: &str) -> Result<u8, String> {
     let count = value(matches, option, 0)?;
     if matches.opt_present(option) && !(1..=REPLICAS_MAX).contains(&usize::from(count)) {
@@ -224,7 +223,7 @@ fn replicas(matches: &Matches, option: &str) -> Result<u8, String> {
     Ok(count)
 }
 
-/// Operations, and the keys that they are of.
+/// Parses the operation mix and the key distribution.
 fn mix(matches: &Matches) -> Result<(Mix, Spread), String> {
     let (mix, usual) = match matches.opt_str("workload") {
         Some(_) if matches.opt_present("ratio") => {
@@ -310,7 +309,7 @@ fn until(matches: &Matches) -> Result<Until, String> {
     }
 }
 
-/// Says what is wrong with the command line; the exit code.
+/// Prints a usage error and returns its exit code.
 pub fn usage_error(what: &str) -> ExitCode {
     program().usage_error(&what)
 }

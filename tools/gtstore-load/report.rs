@@ -1,7 +1,7 @@
-//! How a load is told: what it is, how it goes each second, how it went.
+//! Reports a load: its settings, its progress and its result.
 //!
-//! Here as text; `saved` has the forms for programs, `page` the one with charts. What stands in rows
-//! is a [`Grid`] first, whatever it is written as.
+//! This file renders text, `saved` the machine-readable formats, and `page` HTML with charts. Tables are built as a
+//! [`Grid`] first.
 
 mod page;
 mod saved;
@@ -23,23 +23,23 @@ pub const QUANTILES: [(&str, &str, f64); 6] = [
     ("p99.99 ms", "p9999_us", 0.9999),
     ("max ms", "max_us", 1.0),
 ];
-/// A generator that is busy for more of its time may itself be what was measured.
+/// Above this CPU utilisation, the generator itself may be the bottleneck.
 const BUSY_MAX: f64 = 0.9;
 
-/// All that a load came to.
+/// The results of all stages.
 #[derive(Debug)]
 pub struct Outcome {
-    /// What was done, as [`head`] tells it.
+    /// The description from [`head`].
     pub head: String,
-    /// Putting each key once.
+    /// Statistics of the fill.
     pub fill: Option<Stats>,
     /// The load itself: once, or for each rate.
     pub runs: Vec<Stats>,
-    /// Reading back what was written.
+    /// Statistics of the verification.
     pub read_back: Option<Stats>,
-    /// Keys that were to be read back.
+    /// Number of keys to verify.
     pub written: u64,
-    /// The user has ended it before its time.
+    /// Whether a signal ended the load early.
     pub is_cut: bool,
 }
 
@@ -50,7 +50,7 @@ impl Outcome {
     }
 }
 
-/// What is about to be done, in one line that says how to do it again.
+/// Describes the load in one line, with the settings needed to repeat it.
 pub fn head(settings: &Settings, cluster: &Cluster, keyspace: &KeyspaceSettings) -> String {
     let KeyspaceSettings { n, r, w, durability, .. } = keyspace;
     let or = |asked: u8, usual: u8| if asked == 0 { usual } else { asked };
@@ -81,7 +81,7 @@ pub fn head(settings: &Settings, cluster: &Cluster, keyspace: &KeyspaceSettings)
     )
 }
 
-/// The live line: how the last second went.
+/// The progress line for the last second.
 pub fn line(second: &Second, (up, all): (usize, usize)) -> String {
     let time = |us| if second.ops_per_second > 0.0 { ms(us) } else { "-".to_owned() };
     format!(
@@ -94,7 +94,7 @@ pub fn line(second: &Second, (up, all): (usize, usize)) -> String {
     )
 }
 
-/// How it went, for people.
+/// The result as human-readable text.
 pub fn text(outcome: &Outcome) -> String {
     let mut parts = Vec::new();
     if outcome.is_cut {
@@ -117,7 +117,7 @@ pub fn text(outcome: &Outcome) -> String {
     }
     if let Some(read_back) = &outcome.read_back {
         let (right, lost) = (read_back.right(), read_back.losses());
-        // With nobody there not even an error comes of one.
+        // Not taken from the error count: with no node reachable, reads are never started.
         let unread = match outcome.written.saturating_sub(right + lost) {
             0 => String::new(),
             unread => format!(", {unread} could not be read"),
@@ -134,7 +134,7 @@ fn summary(stats: &Stats) -> String {
     format!("{per_second:.0} ops/s: {ops} operations in {seconds:.1} s, {errors} errors\n")
 }
 
-/// What is to be known beside the figures.
+/// Notes that help to interpret the results.
 fn notes(stats: &Stats) -> Vec<String> {
     let mut notes = Vec::new();
     let mut note = |count: u64, what: &str| {
@@ -165,7 +165,7 @@ fn too_busy(busy: f64) -> Option<String> {
     (busy > BUSY_MAX).then(|| text.to_owned())
 }
 
-/// A row for each kind of operation, and with a rate one for its service.
+/// A row for each kind of operation, plus one for its service time in an open loop.
 fn operations(stats: &Stats) -> Grid {
     let heads = ["operation", "count", "ops/s", "errors"].into_iter().chain(QUANTILES.map(|column| column.0));
     let mut grid = Grid::new(heads);
@@ -195,7 +195,7 @@ fn sweep(runs: &[Stats]) -> Grid {
     grid
 }
 
-/// A row for each kind of trouble, if there was any.
+/// A row for each kind of error, if there was any.
 fn errors(stats: &Stats) -> Option<Grid> {
     let kinds: Vec<_> = stats.kinds().enumerate().filter(|(_, kind)| kind.errors > 0).collect();
     let names = kinds.iter().map(|(_, kind)| kind.name);
@@ -230,21 +230,21 @@ fn ms(us: u64) -> String {
     format!("{:.3}", us as f64 / 1e3)
 }
 
-/// Rows under heads: names at the left, then numbers.
+/// A table with names in the first column and numbers in the others.
 #[derive(Debug)]
 pub struct Grid {
     heads: Vec<String>,
-    /// As many cells each as there are heads.
+    /// Each row has one cell per heading.
     pub rows: Vec<Vec<String>>,
 }
 
 impl Grid {
-    /// Without rows.
+    /// An empty table with these headings.
     pub fn new(heads: impl IntoIterator<Item: Into<String>>) -> Self {
         Self { heads: heads.into_iter().map(Into::into).collect(), rows: Vec::new() }
     }
 
-    /// As a table without lines, its numbers to the right.
+    /// Renders the table without borders, with numbers right-aligned.
     pub fn text(&self) -> String {
         let mut table = Table::new();
         table.load_style(comfy_table::presets::NOTHING);

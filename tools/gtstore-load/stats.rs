@@ -1,16 +1,16 @@
-//! What is counted while the load runs: operations, how long they took, and what went wrong when.
+//! Statistics of a load: operation counts, latencies and errors.
 
 use crate::workload::OpKind;
 use gtstore::types::Instant;
 use gtstore::wire::client::Reason;
 use hdrhistogram::Histogram;
 
-/// Longest time told apart, in microseconds: above the longest timeout there is.
+/// The histograms' upper bound in microseconds, above the longest timeout.
 const TOOK_US_MAX: u64 = 120_000_000;
 const DIGITS: u8 = 3;
 const KINDS: usize = OpKind::ALL.len();
 
-/// Why an operation did not come to a right answer.
+/// Why an operation failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Trouble {
     /// Too few owners could be reached: nothing was written.
@@ -18,11 +18,11 @@ pub enum Trouble {
     /// A write that may or may not have been applied: too few confirmed it in time, or its
     /// connection was closed before its answer came.
     Unknown,
-    /// No answer in time. Of a write, nothing is known.
+    /// No reply in time. A write's outcome is unknown.
     Timeout,
-    /// The node had too much work in hand.
+    /// The node had too much work in flight.
     Overloaded,
-    /// Every connection was busy for half of the operation's time: it was not sent.
+    /// Not sent, because every connection was busy for half of the operation's timeout.
     NotSent,
     /// A read whose connection was closed before its answer came. It says nothing about the data.
     NoAnswer,
@@ -32,24 +32,24 @@ pub enum Trouble {
     NotOwner,
     /// The node is stopping.
     Stopping,
-    /// Too few owners could be reached, and those that stand in for them have no room for more hints.
+    /// Too few owners could be reached, and their fallbacks have no room for more hints.
     HintsFull,
     /// No owner has room on its disk.
     DiskFull,
-    /// Copies that cannot be read, and too few others.
+    /// Too few copies are readable.
     Unreadable,
-    /// As many concurrent values as a key may have.
+    /// The key has the maximum number of siblings.
     Conflict,
-    /// The request is not one that can be granted: a limit, a quorum, a keyspace.
+    /// The request is invalid: it exceeds a limit, or has a bad quorum or keyspace.
     Rejected,
-    /// An answer that cannot be right: a value that nobody wrote, or no answer to the question.
+    /// An incorrect reply: a value that was never written, or a reply of the wrong kind.
     Wrong,
-    /// Read back, a key has nothing, or a value that an acknowledged write had replaced.
+    /// Verification found a key missing, or holding a value that an acknowledged write had replaced.
     Lost,
 }
 
 impl Trouble {
-    /// All of them, in the order in which they are told, each with its name.
+    /// All errors with their names, in reporting order.
     pub const ALL: [(Trouble, &'static str); 16] = [
         (Trouble::Wrong, "wrong"),
         (Trouble::Lost, "lost"),
@@ -69,12 +69,12 @@ impl Trouble {
         (Trouble::Rejected, "rejected"),
     ];
 
-    /// Whether the data is not what it should be.
+    /// Whether this error means lost or corrupt data.
     pub fn is_loss(self) -> bool {
         matches!(self, Trouble::Wrong | Trouble::Lost)
     }
 
-    /// What a refusal means for an operation of this kind.
+    /// Classifies a refusal of an operation of this kind.
     pub fn of(kind: OpKind, reason: Reason) -> Self {
         match (reason, kind) {
             (Reason::NoQuorum, _) => Trouble::NoQuorum,
@@ -103,25 +103,25 @@ impl Trouble {
     }
 }
 
-/// What an operation came to.
+/// The outcome of an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Done {
-    /// A right answer.
+    /// Success.
     Right,
-    /// A right answer to a read: there is nothing.
+    /// A successful read that found nothing.
     Missing,
-    /// None.
+    /// Failure.
     Failed(Trouble),
 }
 
-/// One kind of trouble, counted.
+/// The occurrences of one kind of error.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Count {
-    /// Operations that came to it, by their place in [`OpKind::ALL`].
+    /// Failed operations, indexed like [`OpKind::ALL`].
     pub ops: [u64; KINDS],
-    /// When it was first and last met, in microseconds from the load's beginning.
+    /// The first occurrence, in microseconds since the load started.
     pub first_us: u64,
-    /// See `first_us`.
+    /// The last occurrence, in microseconds since the load started.
     pub last_us: u64,
 }
 
@@ -132,16 +132,16 @@ impl Count {
     }
 }
 
-/// One stretch of time between two live lines.
+/// The interval between two progress lines.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Second {
-    /// Seconds from the beginning to its end.
+    /// The interval's end, in seconds since the load started.
     pub at: f64,
-    /// Right answers a second.
+    /// Successful operations per second.
     pub ops_per_second: f64,
-    /// Median of what they took, in microseconds.
+    /// Median latency, in microseconds.
     pub p50_us: u64,
-    /// The same that one in a hundred exceeded.
+    /// 99th percentile of latency, in microseconds.
     pub p99_us: u64,
     /// Errors since the beginning.
     pub errors: u64,
@@ -150,63 +150,63 @@ pub struct Second {
 /// How long the operations of one kind took, in microseconds.
 #[derive(Debug)]
 pub struct Times {
-    /// From when each was to begin. Without a rate that is when it was sent.
+    /// Measured from the scheduled start, which in a closed loop is the send time.
     pub response: Histogram<u64>,
-    /// From when each was sent. Empty without a rate.
+    /// Measured from the send time. Empty in a closed loop.
     pub service: Histogram<u64>,
 }
 
-/// What is known of one kind of operation.
+/// Statistics of one kind of operation.
 #[derive(Clone, Copy, Debug)]
 pub struct Kind<'a> {
     /// Its name.
     pub name: &'static str,
-    /// How long the right answers took.
+    /// Latency of successful operations.
     pub times: &'a Times,
-    /// How many came to none.
+    /// Number of failed operations.
     pub errors: u64,
 }
 
 impl Kind<'_> {
-    /// Whether there were any of the kind.
+    /// Whether any operation of this kind ran.
     pub fn is_met(&self) -> bool {
         self.errors > 0 || !self.times.response.is_empty()
     }
 }
 
-/// All that is counted in one stretch of the load.
+/// Statistics of one stretch of the load.
 #[derive(Debug)]
 pub struct Stats {
-    /// Operations that were to begin in each second, if there was a rate.
+    /// The target operations per second of an open loop.
     pub rate: Option<u64>,
     began: Instant,
-    /// When the time was over, or the last right answer came.
+    /// The end of the duration or the last success, whichever is later.
     ended: Instant,
-    /// By their place in [`OpKind::ALL`].
+    /// Indexed like [`OpKind::ALL`].
     times: Vec<Times>,
-    /// What operations of all kinds took; those since the last live line are still in `lately`.
+    /// Latency of all kinds of operation. Samples since the last progress line are still in `lately`.
     pub all: Histogram<u64>,
     lately: Histogram<u64>,
-    /// When the last live line was.
+    /// When the last progress line was printed.
     told: Instant,
-    /// How it went from second to second.
+    /// The per-second timeline.
     pub seconds: Vec<Second>,
-    /// Reads that rightly found nothing.
+    /// Successful reads that found nothing.
     pub missing: u64,
-    /// Requests that were asked once more because their connection was lost.
+    /// Requests that were retried because their connection was lost.
     pub asked_again: u64,
-    /// Operations that were due but not begun when the time was over.
+    /// Operations that were due but had not started when the duration ended.
     pub not_begun: u64,
     /// CPU time that this process took, in microseconds.
     pub cpu_us: u64,
-    /// The whole time, whatever came of it, in microseconds.
+    /// Total elapsed time, in microseconds.
     took_us: u64,
-    /// By the position of the trouble in [`Trouble::ALL`].
+    /// Indexed like [`Trouble::ALL`].
     troubles: [Count; Trouble::ALL.len()],
 }
 
 impl Stats {
-    /// Nothing yet, from now on.
+    /// Empty statistics that start at `now`.
     ///
     /// # Errors
     /// A histogram of these bounds cannot be made.
@@ -235,12 +235,12 @@ impl Stats {
         (self.began, self.ended, self.told) = (now, now, now);
     }
 
-    /// The time that was asked for is over: it counts to its end, however little was answered.
+    /// Marks the end of the requested duration. All of it counts toward throughput, even if replies stopped earlier.
     pub fn load_ended(&mut self, now: Instant) {
         self.ended = self.ended.max(now);
     }
 
-    /// An operation that was due at one time and sent at another has come to its end.
+    /// Records a finished operation that was scheduled at `due` and sent at `sent`.
     pub fn record(&mut self, now: Instant, kind: OpKind, (due, sent): (Instant, Instant), done: Done) {
         match done {
             Done::Right | Done::Missing => {
@@ -271,7 +271,7 @@ impl Stats {
         }
     }
 
-    /// Ends a stretch of time: how the load went since the last call.
+    /// Closes the current interval and returns its statistics.
     pub fn end_second(&mut self, now: Instant) -> Second {
         let second = Second {
             at: self.elapsed_us(now) as f64 / 1e6,
@@ -286,8 +286,8 @@ impl Stats {
         second
     }
 
-    /// The load is over, and took this process so much CPU time. What is left of a second is none of
-    /// its own, unless there was no other.
+    /// Finishes the statistics and records the generator's CPU time. A final partial second enters the timeline only if
+    /// that is empty.
     pub fn end(&mut self, now: Instant, cpu_us: u64) {
         if self.seconds.is_empty() && self.right() > 0 {
             self.end_second(now);
@@ -302,13 +302,13 @@ impl Stats {
         self.lately.reset();
     }
 
-    /// The troubles that were met, by name.
+    /// The errors that occurred, by name.
     pub fn troubles(&self) -> impl Iterator<Item = (&'static str, Count)> + '_ {
         let named = Trouble::ALL.iter().zip(&self.troubles).map(|((_, name), count)| (*name, *count));
         named.filter(|(_, count)| count.all() > 0)
     }
 
-    /// What is known of each kind of operation, in the order of [`OpKind::ALL`].
+    /// Statistics of each kind of operation, in the order of [`OpKind::ALL`].
     pub fn kinds(&self) -> impl Iterator<Item = Kind<'_>> {
         let all = OpKind::ALL.iter().zip(&self.times);
         all.map(|(&(kind, name), times)| Kind { name, times, errors: self.errors_of(kind) })
@@ -318,18 +318,18 @@ impl Stats {
         self.troubles.iter().filter_map(|count| count.ops.get(kind as usize)).sum()
     }
 
-    /// Operations that came to no right answer.
+    /// Number of failed operations.
     pub fn errors(&self) -> u64 {
         self.troubles.iter().map(Count::all).sum()
     }
 
-    /// Those of them that say that data is not what it should be.
+    /// Number of failures that mean lost or corrupt data.
     pub fn losses(&self) -> u64 {
         let known = Trouble::ALL.iter().zip(&self.troubles);
         known.filter(|((trouble, _), _)| trouble.is_loss()).map(|(_, count)| count.all()).sum()
     }
 
-    /// Operations that were answered rightly.
+    /// Number of successful operations.
     pub fn right(&self) -> u64 {
         self.times.iter().map(|times| times.response.len()).sum()
     }
@@ -339,12 +339,12 @@ impl Stats {
         now.micros_since(self.began)
     }
 
-    /// Seconds from the beginning to the end of the time, or to the last right answer.
+    /// Seconds from the start to the end of the duration or the last success.
     pub fn seconds(&self) -> f64 {
         self.elapsed_us(self.ended) as f64 / 1e6
     }
 
-    /// So many of them a second.
+    /// Converts a count to a rate per second.
     pub fn per_second(&self, count: u64) -> f64 {
         if count == 0 { 0.0 } else { count as f64 / self.seconds().max(1e-6) }
     }

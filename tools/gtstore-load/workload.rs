@@ -1,5 +1,5 @@
-//! What is asked next: which operation, of which key. A function of the seed, and of which inserts
-//! have been answered, so that the same seed asks the same things in the same order.
+//! Generates operations and their keys. The sequence depends only on the seed and on which inserts have finished, so a
+//! seed repeats its workload.
 //!
 //! YCSB's workloads (Cooper et al., "Benchmarking cloud serving systems with YCSB", 2010):
 //!
@@ -26,22 +26,22 @@ const SCAN_KEYS_MAX: u64 = 100;
 /// One operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Op {
-    /// What is done.
+    /// The kind of operation.
     pub kind: OpKind,
     /// The key's number.
     pub key: u64,
-    /// How many keys are read from there on: 1, unless it is a scan.
+    /// Number of consecutive keys: 1, except for a scan.
     pub keys: u32,
     /// Size of the value, if one is written.
     pub value_bytes: usize,
 }
 
-/// What is done to a key.
+/// A kind of operation.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum OpKind {
     /// Read.
     Get,
-    /// Write, whatever is there.
+    /// Write without a context.
     Put,
     /// Write a new key.
     Insert,
@@ -52,7 +52,7 @@ pub enum OpKind {
 }
 
 impl OpKind {
-    /// All of them in order, each with its name.
+    /// All kinds in order, with their names.
     pub const ALL: [(OpKind, &'static str); 5] = [
         (OpKind::Get, "get"),
         (OpKind::Put, "put"),
@@ -66,7 +66,7 @@ impl OpKind {
         Self::ALL.iter().find(|entry| entry.0 == self).map_or("", |entry| entry.1)
     }
 
-    /// Whether it leaves something written.
+    /// Whether the operation writes.
     pub fn writes(self) -> bool {
         match self {
             OpKind::Put | OpKind::Insert | OpKind::Modify => true,
@@ -75,7 +75,7 @@ impl OpKind {
     }
 }
 
-/// Of which operations a load consists: each kind, and its share of them, 0 to 1.
+/// Each kind of operation in a load, with its share from 0 to 1.
 pub type Mix = Vec<(OpKind, f64)>;
 
 /// The mix and the keys of a YCSB workload, by its letter.
@@ -92,12 +92,12 @@ pub fn ycsb(letter: &str) -> Option<(Mix, Spread)> {
     }
 }
 
-/// What a stretch of the load is for.
+/// The operations of one stretch.
 #[derive(Debug)]
 pub enum Work {
     /// Put every key once, in order.
     Fill,
-    /// The mix, for as long as it is asked.
+    /// Draw from the mix until stopped.
     Mix,
     /// Read these keys.
     ReadBack(vec::IntoIter<u64>),
@@ -112,16 +112,16 @@ pub struct Workload {
     chooser: Chooser,
     /// Smallest and largest size of a value.
     value_bytes: (usize, usize),
-    /// Keys below this number are there to be read.
+    /// Keys below this number exist and may be read.
     keys: u64,
     /// The number of the next key to be inserted.
     next_key: u64,
-    /// Inserts that have ended before one with a smaller number has.
+    /// Inserts that finished ahead of an earlier one.
     ended: BTreeSet<u64>,
 }
 
 impl Workload {
-    /// From the beginning.
+    /// Starts a sequence over `keys` existing keys.
     pub fn new(settings: &Settings) -> Self {
         Self {
             work: Work::Mix,
@@ -135,7 +135,7 @@ impl Workload {
         }
     }
 
-    /// What is asked from now on. The sequence goes on where it was.
+    /// Switches to other work. The random sequence continues.
     pub fn turn_to(&mut self, work: Work) {
         if let Work::Fill = work {
             self.next_key = 0;
@@ -177,12 +177,11 @@ impl Workload {
             }
             at -= share;
         }
-        // Shares are rounded: what is left of 1 belongs to the last.
+        // Any rounding remainder goes to the last kind.
         self.mix.last().map_or(OpKind::Get, |entry| entry.0)
     }
 
-    /// An insert has ended, one way or the other: its key is read from now on, as soon as all keys
-    /// before it are.
+    /// Records a finished insert, successful or not. Its key may be read once all earlier inserts have finished.
     pub fn inserted(&mut self, key: u64) {
         self.ended.insert(key);
         while self.ended.remove(&self.keys) {

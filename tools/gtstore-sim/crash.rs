@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// Turns of each seed's workload: some 1,500 operations of the disk.
 const TURNS: u32 = 400;
 
-/// Sweeps the seeds, and says what went wrong, if anything did.
+/// Runs the seeds and prints any failures.
 pub(crate) fn sweep(asked: &Asked) -> ExitCode {
     let (points, compacted) = (AtomicUsize::new(0), AtomicUsize::new(0));
     let swept = over_seeds(asked, |seed| {

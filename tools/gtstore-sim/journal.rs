@@ -1,11 +1,11 @@
-//! The event log of a run: written to a file, or what of it is about one thing printed.
+//! Writes a run's event log to a file, or prints its matching lines.
 
 use crate::Asked;
 use gtstore::sim::Report;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-/// Prints what is followed, and writes the log if it was asked for.
+/// Handles `--follow` and `--log`.
 pub(crate) fn tell(asked: &Asked, report: &Report) {
     if let Some(text) = &asked.follow {
         follow(report, text);
@@ -15,11 +15,11 @@ pub(crate) fn tell(asked: &Asked, report: &Report) {
     }
 }
 
-/// Prints the lines that have a text in them, each with what became of its message.
+/// Prints the lines that contain `text`, each with its message's fate.
 fn follow(report: &Report, text: &str) {
     let mut is_of_it = false;
     for line in &report.journal {
-        // What is indented behind the time says what became of the message above it.
+        // An indented line gives the fate of the preceding message.
         let is_more = line.get(12..).is_some_and(|rest| rest.starts_with("     "));
         is_of_it = if is_more { is_of_it } else { line.contains(text) };
         if is_of_it {

@@ -26,7 +26,7 @@ use sweep::over_seeds;
 
 const OPS: usize = 1000;
 
-/// What the command line asks for.
+/// The parsed command line.
 struct Asked {
     seeds: Range<u64>,
     ops: usize,
@@ -38,7 +38,7 @@ struct Asked {
     keep_going: bool,
     /// Look for fewer faults with which a seed still fails.
     shrinks: bool,
-    /// What the lines of the event log are to have in them that are printed.
+    /// Print the event log's lines that contain this text.
     follow: Option<String>,
     /// Where the event log goes.
     log: Option<PathBuf>,
@@ -50,12 +50,11 @@ impl Asked {
     }
 }
 
-/// What shells tell of programs that died of SIGPIPE.
+/// The exit code that shells report for SIGPIPE.
 const NO_READER: i32 = 141;
 
 fn main() -> ExitCode {
-    // Whoever reads the output may have had enough, as `head` has: an end without words, not a panic in the
-    // middle of a line.
+    // Exit silently instead of panicking when a reader such as `head` closes the pipe.
     let always = Arc::new(AtomicBool::new(true));
     if let Err(error) = signal_hook::flag::register_conditional_shutdown(SIGPIPE, NO_READER, always) {
         eprintln!("gtstore-sim: signals cannot be handled: {error}");
@@ -126,7 +125,7 @@ fn asked(matches: &Matches) -> Result<Asked, String> {
         Some(text) => text.parse::<u64>().map_err(|_| format!("--{name} takes a number, not {text:?}")),
         None => Ok(usual),
     };
-    // Nothing at all would pass every check.
+    // Reject zero, because an empty run would pass every check.
     let some = |name: &str, usual: u64| match number(name, usual)? {
         0 => Err(format!("--{name} takes a number from 1 on")),
         count => Ok(count),
@@ -195,7 +194,7 @@ fn sweep(asked: &Asked) -> ExitCode {
     });
     let failed = swept.failed.len();
     for (report, at) in swept.failed.into_iter().zip(0..) {
-        // One is enough to begin with.
+        // Shrink only the first failure.
         print_failure(report, asked, asked.shrinks && at == 0);
     }
     println!(
@@ -247,12 +246,12 @@ fn print_failure(report: Report, asked: &Asked, shrinks: bool) {
         left_out = fewer;
     }
     if !was_told {
-        // Once more, for the log.
+        // Rerun with the journal enabled.
         journal::write(asked, &run(Settings { left_out, ..asked.settings(seed, true) }));
     }
 }
 
-/// The line that runs a seed again.
+/// The command line that replays a seed.
 fn replay(report: &Report, asked: &Asked, left_out: &LeftOut) -> String {
     let mutant = asked.mutant.as_ref().map_or(String::new(), |name| format!(" --mutant {name}"));
     format!("gtstore-sim --seed {} --ops {}{mutant}{}", report.seed, asked.ops, shrink::options(left_out))

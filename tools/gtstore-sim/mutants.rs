@@ -7,18 +7,18 @@ use gtstore::sim::overload::overload;
 use gtstore::sim::{CrashSettings, crash_sweep, flip_sweep, run};
 use std::process::ExitCode;
 
-/// What a planted bug has to outlive.
+/// The test that should catch a planted bug.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Hunt {
-    /// A cluster in all weathers.
+    /// A cluster under random faults.
     Cluster,
     /// One engine, crashed at every operation of its disk.
     Crashes,
     /// One engine, with every bit of its files flipped.
     FlippedBits,
-    /// A cluster that is asked for three times what it can do.
+    /// A cluster loaded at three times its capacity.
     Overload,
-    /// Nothing: it costs room on the disk, and no more.
+    /// No test: the bug only wastes disk space.
     None,
 }
 
@@ -50,7 +50,7 @@ impl Hunt {
         }
     }
 
-    /// Whether the bug that is planted shows in this seed.
+    /// Whether this seed catches the planted bug.
     fn catches(self, asked: &Asked, seed: u64) -> bool {
         let engine = |turns| CrashSettings { seed, turns, points_max: 400, planted: asked.planted };
         match self {
@@ -63,17 +63,16 @@ impl Hunt {
     }
 }
 
-/// Their names alone.
+/// Prints the names of the planted bugs.
 pub(crate) fn list() -> ExitCode {
     Mutant::ALL.iter().for_each(|(name, _)| println!("{name}"));
     ExitCode::SUCCESS
 }
 
-/// Plants each, or the one that is asked for, and runs seeds until one of them shows it. Fails if one is
-/// not caught.
+/// Plants each bug, or the selected one, and runs seeds until one catches it. Fails if any bug escapes.
 pub(crate) fn hunt(mut asked: Asked) -> Result<ExitCode, String> {
     let only = asked.mutant.take();
-    // It has a line of its own for each bug.
+    // Suppress progress lines, since each bug gets a line here.
     (asked.verbose, asked.keep_going) = (true, false);
     let mut escaped = 0;
     println!("{:<28} {:<12} {:>10} {:>8}", "planted bug", "hunted by", "first seed", "seconds");

@@ -1,14 +1,14 @@
-//! `gtstore-sim --scale`: what clusters of many nodes send at rest, and for changes of the membership.
+//! `gtstore-sim --scale`: the traffic of large clusters, idle and during membership changes.
 
 use super::Asked;
 use getopts::Matches;
 use gtstore::sim::scale::{ScaleSettings, Stage, measure};
 use std::process::ExitCode;
 
-/// Sectors, as a cluster has them that nobody asked for others.
+/// The default number of sectors.
 const SECTORS: u16 = 1024;
 
-/// The sizes that are asked for.
+/// Parses the cluster sizes.
 pub(crate) fn sizes(matches: &Matches) -> Result<Vec<usize>, String> {
     let text = matches.opt_str("scale").unwrap_or_default();
     let size = |part: &str| part.parse().ok().filter(|nodes| (5..=1000).contains(nodes));
@@ -16,7 +16,7 @@ pub(crate) fn sizes(matches: &Matches) -> Result<Vec<usize>, String> {
     sizes.ok_or_else(|| format!("--scale takes numbers from 5 to 1000, as 30,300, not {text:?}"))
 }
 
-/// Measures each, and prints a row for each thing that went on.
+/// Measures each size and prints a row per stage.
 pub(crate) fn run(asked: &Asked, sizes: &[usize]) -> ExitCode {
     println!(
         "A node's part: messages, and KiB with their headers; of which tables. {SECTORS} sectors, 3 copies.\n"

@@ -1,4 +1,4 @@
-//! Leaving faults out of a failing seed for as long as it fails, until few are left to be read about.
+//! Shrinks a failing seed by removing faults for as long as it still fails.
 
 use super::Asked;
 use getopts::Matches;
@@ -6,10 +6,10 @@ use gtstore::sim::{Fault, LeftOut, Report, Settings, run};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// How long smaller lists are looked for.
+/// Time limit for shrinking.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What the command line leaves out.
+/// Parses `--without` and `--faults`.
 pub(crate) fn left_out(matches: &Matches) -> Result<LeftOut, String> {
     let kinds = matches.opt_str("without").unwrap_or_default();
     let kinds = kinds.split(',').filter(|name| !name.is_empty()).map(kind).collect::<Result<_, _>>()?;
@@ -30,7 +30,7 @@ fn kind(name: &str) -> Result<Fault, String> {
     found.ok_or_else(|| format!("--without knows no fault {name:?}, but {}", known().join(", ")))
 }
 
-/// The options that leave it out again.
+/// Formats the options that reproduce `left_out`.
 pub(crate) fn options(left_out: &LeftOut) -> String {
     let mut text = String::new();
     if !left_out.kinds.is_empty() {
@@ -49,13 +49,13 @@ pub(crate) fn options(left_out: &LeftOut) -> String {
 struct Shrinking<'a> {
     asked: &'a Asked,
     until: Instant,
-    /// What is left out by now, and the run that failed so.
+    /// The faults removed so far. `report` is the failing run without them.
     left_out: LeftOut,
     report: Report,
 }
 
-/// Leaves out kinds of fault, then single ones, while the seed still fails. What was left out, and
-/// the last run that failed.
+/// Removes kinds of fault, then single faults, while the seed still fails. Returns the removed faults and the last
+/// failing run.
 pub(crate) fn shrink(asked: &Asked, report: Report) -> (LeftOut, Report) {
     let left_out = asked.left_out.clone();
     let mut search = Shrinking { asked, until: Instant::now() + PATIENCE, left_out, report };
@@ -74,24 +74,24 @@ pub(crate) fn shrink(asked: &Asked, report: Report) -> (LeftOut, Report) {
 }
 
 impl Shrinking<'_> {
-    /// Leaves out so many neighbours at a time wherever that can be done.
+    /// Tries removing each group of `size` consecutive faults.
     fn leave_out_pieces(&mut self, size: usize) {
-        // From the end: what came late matters to nothing that came before.
+        // Work backwards, because later faults cannot affect earlier ones.
         let mut end = self.report.sequence.len();
         while end > 0 {
             let from = end.saturating_sub(size);
             let places = self.report.sequence.iter().map(|entry| entry.0).enumerate();
             let but = places.filter(|(at, _)| !(from..end).contains(at)).map(|(_, place)| place).collect();
-            // What is in no list needs no kind: but for torn writes, which have no place.
+            // The list replaces exclusions by kind, except for torn writes, which have no index.
             let mut kinds = self.left_out.kinds.clone();
             kinds.retain(|&kind| kind == Fault::TornWrite);
             self.fails_with(LeftOut { kinds, but: Some(but) });
-            // A shorter run may have had fewer of them anyway.
+            // The shrunk run may have had fewer faults.
             end = from.min(self.report.sequence.len());
         }
     }
 
-    /// Tries it, and stays with it if the seed still fails.
+    /// Runs the seed without these faults, and keeps the result if it still fails.
     fn fails_with(&mut self, left_out: LeftOut) {
         if Instant::now() > self.until {
             return;

@@ -11,7 +11,7 @@ use std::sync::{Mutex, PoisonError};
 
 /// Trials of each kind that one seed makes.
 const TRIALS: u64 = 250;
-/// Seeds unless others are asked for: 10,000 trials of each kind, so that the worst standard
+/// The default seeds: 10,000 trials of each kind, so that the worst standard
 /// deviation is a quarter of [`TOLERANCE`].
 pub(crate) const SEEDS: Range<u64> = 0..40;
 /// How far cluster and Monte Carlo may be apart.
@@ -19,9 +19,9 @@ const TOLERANCE: f64 = 0.02;
 /// How far the paper's pattern may be from the paper's figures, which have two or three digits.
 const OF_PAPER: f64 = 0.01;
 
-/// Measures, prints the tables, and says what is wrong with them.
+/// Measures, then prints the tables and any failures.
 pub(crate) fn sweep(asked: &Asked) -> ExitCode {
-    // By seed: the sum is the same in whatever order they end.
+    // Keyed by seed, so that the total does not depend on completion order.
     let measured = Mutex::new(BTreeMap::new());
     let swept = over_seeds(asked, |seed| {
         let settings = StalenessSettings { seed, trials: TRIALS, planted: asked.planted };
@@ -83,7 +83,7 @@ fn pair(cell: &Cell) -> String {
     format!("   {:>7} {:>7}", text(cell.cluster), text(cell.computed))
 }
 
-/// Four digits; 1 is said of nothing less.
+/// Formats a share with four decimals. A plain "1" means that no read was stale.
 fn text(share: Share) -> String {
     if share.is_whole() { "1".to_owned() } else { format!("{:.4}", share.ratio()) }
 }

@@ -1,4 +1,4 @@
-//! Many seeds side by side, with a line of progress each second, until one of them fails.
+//! Runs seeds in parallel, with a line of progress each second, until one of them fails.
 
 use super::Asked;
 use std::process::ExitCode;
@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// What a sweep came to.
+/// The result of a sweep.
 pub(crate) struct Swept<F> {
     /// Seeds that were run.
     pub(crate) done: u64,
-    /// What those that failed have to say.
+    /// The reports of the failed seeds.
     pub(crate) failed: Vec<F>,
     pub(crate) seconds: f64,
 }
@@ -21,7 +21,7 @@ impl<F> Swept<F> {
     }
 }
 
-/// Runs `one` for every seed that is asked for; it gives something back if the seed fails.
+/// Runs `one` for every requested seed. It returns `Some` on failure.
 pub(crate) fn over_seeds<F: Send>(asked: &Asked, one: impl Fn(u64) -> Option<F> + Sync) -> Swept<F> {
     let (next, done) = (AtomicU64::new(asked.seeds.start), AtomicU64::new(0));
     let (stop, failed) = (AtomicBool::new(false), Mutex::new(Vec::new()));
@@ -36,7 +36,7 @@ pub(crate) fn over_seeds<F: Send>(asked: &Asked, one: impl Fn(u64) -> Option<F> 
             done.fetch_add(1, Ordering::Relaxed);
             if let Some(failure) = failure {
                 if asked.keep_going {
-                    // All is told at the end, which may be hours away.
+                    // The full report comes at the end, which may be hours away.
                     eprintln!("seed {seed} failed");
                 }
                 failed.lock().unwrap_or_else(PoisonError::into_inner).push(failure);

@@ -1,6 +1,6 @@
-# Alerts for Prometheus, on what each GTStore process tells at /metrics.
-# Scrape every process: storage nodes 8401 on, the manager 8400 (see docs/http.md). Under a name that is neither
-# localhost nor that of --advertise, a process answers when it was started with --http-host NAME.
+# Prometheus alerts on the /metrics of GTStore processes.
+# Scrape every process: the manager on 8400, storage nodes from 8401 up (see docs/http.md). To scrape under a name other
+# than localhost or that of --advertise, start the process with --http-host NAME.
 groups:
   - name: gtstore
     rules:

@@ -1,4 +1,4 @@
-//! Putting workers to work: what is due next, on which connection, under which name.
+//! Sends requests: scheduling, choice of connection, and request ids.
 
 use super::messages::Writing;
 use super::{InFlight, Load, NamedWrite, Phase};
@@ -8,28 +8,26 @@ use crate::workload::OpKind;
 use gtstore::types::{Instant, Now, RequestId, Stamp};
 use gtstore::wire::peer::TimeLeft;
 
-/// Where a request's id has what: from the lowest bit a worker's place, the place of a key within a
-/// scan, and the worker's generation.
+/// Layout of a request id, from the lowest bit: worker index, key index within a scan, worker generation.
 const PART_SHIFT: u32 = 20;
 const GENERATION_SHIFT: u32 = 32;
 
-/// Workers there can be: their places fit into a request's id.
+/// Maximum number of workers, limited by the bits for their index in a request id.
 pub const WORKERS_MAX: usize = 1 << PART_SHIFT;
 
-/// Reads in flight when all is read back. That is no load: what a cluster refuses because it has too much to do
-/// tells nothing of its data.
+/// Reads in flight during verification. Kept low, because an overload refusal says nothing about the data.
 const READ_BACK_TOGETHER: usize = 200;
 
-/// The wait before a key is read back once more.
+/// Delay before retrying a verification read.
 const READ_AGAIN_MS: u64 = 100;
 
-/// The id of a request for the key of this place within its operation.
+/// The request id for key `part` of a worker's operation.
 fn request_id(generation: u32, worker: usize, part: u32) -> RequestId {
     let part = u64::from(part) << PART_SHIFT;
     RequestId(u64::from(generation) << GENERATION_SHIFT | part | worker as u64)
 }
 
-/// Generation, worker and place of the key, from a request's id.
+/// Splits a request id into generation, worker and key index.
 pub(super) fn parts_of(request: RequestId) -> (u32, usize, u64) {
     let low = request.0 & u64::from(u32::MAX);
     let worker = low as usize & (WORKERS_MAX - 1);
@@ -37,8 +35,7 @@ pub(super) fn parts_of(request: RequestId) -> (u32, usize, u64) {
 }
 
 impl Load {
-    /// Gives every idle worker an operation, as far as there are connections for it, after what is to
-    /// be asked again.
+    /// Sends pending retries, then starts an operation on each idle worker that has a connection.
     pub(super) fn put_to_work(&mut self, now: Now) {
         let mut lost = std::mem::take(&mut self.lost);
         lost.retain(|&worker| !self.ask_again(now, worker));
@@ -49,8 +46,8 @@ impl Load {
         self.idle = idle;
     }
 
-    /// When the next operation is to begin, if there is a rate: then it counts from that time, even if
-    /// no worker is idle (else a slow answer would hide how long those behind it had to wait).
+    /// The next operation's scheduled start in an open loop. Latency counts from then even if no worker is idle, which
+    /// avoids coordinated omission.
     pub(super) fn next_due(&self) -> Option<Instant> {
         let (Some(rate), Phase::Loading { since }) = (self.rate, self.phase) else { return None };
         Some(since.after_us(self.asked.saturating_mul(1_000_000) / rate))
@@ -66,7 +63,7 @@ impl Load {
             Until::Elapsed(_) => u64::MAX,
         };
         let (due, op) = loop {
-            // Those that come too late count, too.
+            // Operations skipped as too late count toward the limit.
             if self.asked >= ops_max {
                 return false;
             }
@@ -79,8 +76,8 @@ impl Load {
                 return false;
             };
             self.asked += 1;
-            // Sent with no time left it would fail, and so would all behind it, however many could have been
-            // done.
+            // Skip an operation that has used half its timeout. Sent with no time left it would fail, and so would all
+            // those queued behind it.
             if now.mono.micros_since(due) < u64::from(self.timeout_ms) * 500 {
                 break (due, op);
             }
@@ -117,10 +114,10 @@ impl Load {
         }
     }
 
-    /// Sends a worker's operation that was lost or kept. False if there is no connection for it.
+    /// Resends a worker's waiting operation. Returns false if it must keep waiting.
     fn ask_again(&mut self, now: Now, worker: usize) -> bool {
         let request = self.workers.get(worker).and_then(|row| row.in_flight);
-        // Its time may have passed meanwhile.
+        // It may have timed out meanwhile.
         let Some(request) = request.filter(|request| request.conn.is_none()) else { return true };
         if self.is_reading_back && request.attempt > 0 && now.mono < request.tried.after_ms(READ_AGAIN_MS) {
             return false;
@@ -173,7 +170,7 @@ impl Load {
         if !self.net.send(conn, request_id(row.generation, worker, 0), message) {
             return false;
         }
-        // The rest of a scan goes the same way: whoever does not own a key forwards.
+        // The rest of a scan uses the same connection. The node forwards keys that it does not own.
         for part in 1..new.op.keys {
             let key = self.data.key(new.op.key + u64::from(part));
             let message = self.messages.fill(time_left, key, false, None);
@@ -184,8 +181,8 @@ impl Load {
         true
     }
 
-    /// The connection for a key: to the first of its owners that there is one to; else to
-    /// anybody, who then has to forward.
+    /// Picks a connection to the key's first connected owner, or else to any node, which forwards. The flag is true for
+    /// an owner.
     fn way_to(&mut self, key: &[u8]) -> (usize, bool) {
         let sector = self.table.sector(self.table.sector_of(key));
         let owner = sector.holders(self.n.into()).find_map(|node| self.fleet.link_to(node));

@@ -1,5 +1,4 @@
-//! What the load looks at each tick: requests that take too long, connections that are gone or
-//! silent, whether the stretch is over, and the live line.
+//! Periodic work: request timeouts, lost and silent connections, the end of a stretch, and the progress line.
 
 use super::{Ending, InFlight, Load, Phase, TICK_MS};
 use crate::options::Until;
@@ -11,13 +10,13 @@ use std::sync::atomic::Ordering;
 
 /// How long connections may take to open before the load begins without the rest.
 const OPEN_WITHIN_MS: u64 = 2000;
-/// How long there may be no connection at all before the load is given up.
+/// How long there may be no connection at all before the load is aborted.
 const ALONE_MS_MAX: u64 = 10_000;
-/// How often the live line is told.
+/// Interval between progress lines.
 const LINE_MS: u64 = 1000;
 
 impl Load {
-    /// The clock's errands. Gives the ending once there is nothing more to wait for.
+    /// Runs the periodic checks. Returns the ending once the stretch has finished.
     pub(super) fn on_tick(&mut self, now: Instant) -> Option<Ending> {
         let timeout_us = u64::from(self.timeout_ms) * 1000;
         self.fail_where(now, |request| now.micros_since(request.due) >= timeout_us, |_| Trouble::Timeout);
@@ -33,7 +32,7 @@ impl Load {
                 ALONE_MS_MAX / 1000
             )));
         }
-        // Who ends a load early may still want to know what became of it; a second signal ends this too.
+        // An interrupted load is still verified. A second signal ends the verification too.
         let is_stopped = !self.is_reading_back && self.stop.load(Ordering::Relaxed);
         self.phase = match self.phase {
             Phase::Opening { .. } if is_stopped => Phase::Draining,
@@ -56,13 +55,13 @@ impl Load {
         is_done.then_some(if is_stopped { Ending::Stopped } else { Ending::Complete })
     }
 
-    /// The live line, each second.
+    /// Prints the progress line once a second.
     fn tell(&mut self, now: Instant, up: usize) {
         let is_begun = !matches!(self.phase, Phase::Opening { .. });
         if is_begun && now >= self.line_at {
             let second = self.stats.end_second(now);
             crate::say(&report::line(&second, (up, self.fleet.up().1)));
-            // On the second, unless the machine stood still for that long.
+            // Stay on whole seconds, unless the process stalled past the next one.
             self.line_at = self.line_at.after_ms(LINE_MS).max(now);
         }
     }
@@ -75,15 +74,14 @@ impl Load {
         is_over || self.is_exhausted
     }
 
-    /// Operations that were due a tick ago and are not begun: with no worker idle they are late, and at
-    /// the end of the time they never begin.
+    /// Counts operations that were due a tick ago but have not started, because no worker was idle.
     fn overdue(&self, now: Instant, since: Instant) -> u64 {
         let (Some(rate), Until::Elapsed(_)) = (self.rate, self.until) else { return 0 };
         let due_us = now.micros_since(since).saturating_sub(TICK_MS * 1000);
         (due_us.saturating_mul(rate) / 1_000_000).saturating_sub(self.asked)
     }
 
-    /// Looks up the smallest number of a write in flight: all below have ended.
+    /// Advances the horizon to the smallest write number in flight. All lower ones have finished.
     fn move_horizon(&mut self) {
         if self.ledger.is_some() {
             let writes = self.workers.iter().filter_map(|row| row.in_flight?.write);
@@ -92,8 +90,8 @@ impl Load {
         }
     }
 
-    /// What was asked on connections that are gone is to be asked again, or has failed. They are sorted: there
-    /// may be as many as there are, each with many requests.
+    /// Retries or fails the requests on lost connections. `conns` must be sorted for binary search: all connections may
+    /// fail at once, each with many requests.
     pub(super) fn lose(&mut self, now: Instant, conns: &[ConnId]) {
         let is_lost =
             |request: &InFlight| request.conn.is_some_and(|conn| conns.binary_search(&conn).is_ok());
@@ -104,7 +102,7 @@ impl Load {
                 {
                     request.conn = None;
                     request.attempt = 1;
-                    // An answer to the first question finds nobody.
+                    // Ignore any reply to the first attempt.
                     row.generation = row.generation.wrapping_add(1);
                     self.lost.push(worker);
                 }
@@ -114,7 +112,7 @@ impl Load {
         self.fail_where(now, is_lost, trouble);
     }
 
-    /// Gives up connections that owe an answer and have been silent for too long.
+    /// Closes connections that owe an answer and have been silent for too long.
     fn leave_silent(&mut self, now: Instant) {
         let hop_us = u64::from(self.hop_ms) * 1000;
         let due = self.workers.iter().filter_map(|row| row.in_flight);

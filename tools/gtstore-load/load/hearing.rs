@@ -1,5 +1,4 @@
-//! What comes from the cluster: answers, judged and counted; newer tables; connections that open and
-//! close.
+//! Handles network events: verifies and counts replies, and tracks tables and connections.
 
 use super::asking::parts_of;
 use super::{InFlight, Load};
@@ -14,13 +13,13 @@ use gtstore::wire::client::{ClientReply, ClientRequest, DataReply, DataResult, R
 use gtstore::wire::decode_table;
 use gtstore::wire::frame::Frame;
 
-/// Least time between two questions for a newer table.
+/// Minimum interval between table requests.
 const TABLE_GAP_MS: u64 = 200;
-/// How often a key is read back that could not be read.
+/// Maximum retries of a verification read.
 const READS_MAX: u8 = 10;
-/// Keys that are named which do not hold what was written.
+/// Maximum number of lost keys to print.
 const NAMED_MAX: u64 = 10;
-/// The request id of that question; no worker has it.
+/// The id of table requests. No worker uses it.
 const TABLE: RequestId = RequestId(u64::MAX);
 
 impl Load {
@@ -41,7 +40,7 @@ impl Load {
         }
     }
 
-    /// An answer to a worker's request, or a late one.
+    /// Handles a reply to a worker's request. Late replies are ignored.
     fn on_answer(&mut self, now: Now, conn: ConnId, frame: Frame) {
         let (generation, worker, part) = parts_of(frame.request);
         let Some(row) = self.workers.get_mut(worker).filter(|row| row.generation == generation) else {
@@ -76,7 +75,7 @@ impl Load {
         }
     }
 
-    /// Writes what was read, anew.
+    /// Starts the write of a read-modify-write.
     fn go_on(&mut self, now: Now, worker: usize, request: InFlight, seen: Option<Context>) {
         let Some(row) = self.workers.get_mut(worker) else { return };
         row.generation = row.generation.wrapping_add(1);
@@ -84,7 +83,7 @@ impl Load {
         self.send_or_keep(now, worker, InFlight { attempt: 0, ..request });
     }
 
-    /// What an answer comes to; and the context of what was read.
+    /// Classifies a reply. For a read, also returns its context.
     fn judge(
         &mut self,
         now: Instant,
@@ -120,8 +119,7 @@ impl Load {
         }
     }
 
-    /// When all is read back: whether what a key holds is what was last written. It can be told of
-    /// right answers alone.
+    /// During verification, checks a successful read against the ledger.
     fn check(&self, key: u64, values: &[Version], done: Done) -> Done {
         let Some(ledger) = self.ledger.as_ref().filter(|_| self.is_reading_back) else { return done };
         let newest = values.iter().filter_map(|version| write_of(&version.value)).max();
@@ -131,7 +129,7 @@ impl Load {
         }
     }
 
-    /// The worker's operation has ended, and the worker is idle.
+    /// Records a finished operation and makes its worker idle.
     pub(super) fn finish(&mut self, now: Instant, worker: usize, done: Done) {
         let Some(row) = self.workers.get_mut(worker) else { return };
         let Some(request) = row.in_flight.take() else { return };
@@ -156,7 +154,7 @@ impl Load {
         }
     }
 
-    /// Asks for a newer table, unless that was asked just now.
+    /// Requests a newer table, with a rate limit.
     fn ask_table(&mut self, now: Instant, conn: ConnId) {
         if self.table_asked.is_none_or(|asked| now >= asked.after_ms(TABLE_GAP_MS)) {
             self.table_asked = Some(now);

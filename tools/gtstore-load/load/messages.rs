@@ -1,4 +1,4 @@
-//! One message of each kind, filled in anew for each operation, so that nothing is allocated for it.
+//! One reusable message of each kind, so that operations do not allocate.
 
 use crate::options::Settings;
 use bytes::Bytes;
@@ -13,25 +13,25 @@ use gtstore::wire::peer::TimeLeft;
 pub struct Messages {
     get: ClientRequest,
     put: ClientRequest,
-    /// R of usual reads, and of those that are to see every acknowledged write.
+    /// R for normal reads and for verification reads.
     r: (u8, u8),
 }
 
-/// What is to be written.
+/// The fields of one write.
 #[derive(Debug)]
 pub struct Writing {
     /// The value.
     pub value: Bytes,
-    /// What it replaces.
+    /// The context that it replaces.
     pub context: Option<Context>,
-    /// Its name, and how often it was asked before.
+    /// Its operation id and attempt number.
     pub op: (OpId, u8),
     /// Its stamp.
     pub stamp: Stamp,
 }
 
 impl Messages {
-    /// On the terms of these settings.
+    /// Creates the messages for these settings.
     pub fn new(settings: &Settings, keyspace: &KeyspaceSettings) -> Self {
         let terms = |quorum| Terms {
             keyspace: settings.keyspace.clone(),
@@ -57,7 +57,7 @@ impl Messages {
         }
     }
 
-    /// Whether reads are to ask as many copies as it takes to meet every acknowledged write.
+    /// Switches reads to or from a quorum that overlaps every acknowledged write.
     pub fn read_back(&mut self, is_reading_back: bool) {
         if let ClientRequest::Data { request, .. } = &mut self.get {
             request.terms_mut().quorum = if is_reading_back { self.r.1 } else { self.r.0 };

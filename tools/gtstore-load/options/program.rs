@@ -1,4 +1,4 @@
-//! What `gtstore-load --help` says.
+//! The options and help text of `gtstore-load`.
 
 use super::NAME;
 use getopts::Options;

@@ -1,4 +1,4 @@
-//! Command lines, understood and refused.
+//! Valid and invalid command lines.
 
 use super::*;
 

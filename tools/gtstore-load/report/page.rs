@@ -18,7 +18,7 @@ const STYLE: &str = "<style>\
 const SECONDS: Axis = Axis { title: "seconds", is_log: false, label: |value| format!("{value:.0}") };
 const RATE: Axis = Axis { title: "operations a second", is_log: false, label: grouped };
 const MS: Axis = Axis { title: "ms", is_log: true, label: |us| format!("{}", us / 1e3) };
-/// The share of operations that took longer, as HdrHistogram draws it: each step adds a nine.
+/// A percentile axis in HdrHistogram's style: each step adds a nine.
 const PERCENTILE: Axis = Axis { title: "percentile", is_log: true, label: percent };
 
 fn percent(one_in: f64) -> String {
@@ -90,7 +90,7 @@ fn distribution(took: &Histogram<u64>) -> Vec<(f64, f64)> {
     known.map(|one_in| (one_in, took.value_at_quantile(1.0 - 1.0 / one_in) as f64)).collect()
 }
 
-/// Latency by the rate that was reached.
+/// Latency against achieved throughput.
 fn curve(runs: &[Stats]) -> Vec<Line> {
     let line = |(name, quantile): (&str, f64)| {
         let points = runs.iter().filter(|run| run.right() > 0);

@@ -1,5 +1,5 @@
-//! The result for programs: JSON, CSV, and percentiles as HdrHistogram's tools read them. Times are in
-//! microseconds, in the last in milliseconds.
+//! Machine-readable results: JSON and CSV with times in microseconds, and HdrHistogram percentile files in
+//! milliseconds.
 
 use super::{Outcome, QUANTILES, name_of, page, routing};
 use crate::options::{Files, Settings};
@@ -10,13 +10,13 @@ use std::fmt::Write;
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 
-/// Steps of a percentile file on the way halfway to 100 %, as HdrHistogram's own tools have it.
+/// Percentile ticks per half distance to 100 %, as in HdrHistogram's tools.
 const HDR_TICKS: u32 = 5;
 
 /// Writes the files asked for.
 ///
 /// # Errors
-/// Which one cannot be written.
+/// Names the file that cannot be written.
 pub fn save(settings: &Settings, outcome: &Outcome) -> Result<(), String> {
     let Files { json: json_file, csv: csv_file, hdr, html } = &settings.files;
     let write = |path: &Path, text: String| {
@@ -43,17 +43,17 @@ pub fn save(settings: &Settings, outcome: &Outcome) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether the files that were asked for can be written: before there is a result to lose.
+/// Checks before the run that the output files are writable, so that no result is lost.
 ///
 /// # Errors
-/// Which one cannot.
+/// Names the file that cannot be written.
 pub fn check(files: &Files) -> Result<(), String> {
     let Files { json, csv, hdr, html } = files;
     for path in [json, csv, html].into_iter().flatten() {
         let outcome = OpenOptions::new().append(true).create(true).open(path);
         outcome.map_err(|error| format!("cannot write '{}': {error}", path.display()))?;
     }
-    // Its name is only the beginning of the files' names.
+    // The `hdr` path is only a prefix, so check its directory.
     let dir = hdr.as_ref().and_then(|prefix| prefix.parent()).filter(|dir| !dir.as_os_str().is_empty());
     match dir.filter(|dir| !dir.is_dir()) {
         Some(dir) => Err(format!("cannot write to '{}': there is no such directory", dir.display())),
@@ -61,7 +61,7 @@ pub fn check(files: &Files) -> Result<(), String> {
     }
 }
 
-/// All of it as one object. A single run's figures stand at its top, those of a sweep in `runs`.
+/// The result as one object. A single run's metrics are at the top level, and a sweep's are in `runs`.
 pub fn json(settings: &Settings, outcome: &Outcome) -> Value {
     let mut told = match outcome.runs.as_slice() {
         [run] => run_json(run),
@@ -73,7 +73,7 @@ pub fn json(settings: &Settings, outcome: &Outcome) -> Value {
             told.insert(name.to_owned(), Value::Object(run_json(stats)));
         }
     }
-    // A share of 0.05 is made by taking 0.95 away from 1, which leaves a little more.
+    // Round off floating-point error: 1 - 0.95 is slightly more than 0.05.
     let share = |share: f64| json!((share * 1e6).round() / 1e6);
     let mix = settings.mix.iter().map(|(kind, part)| (kind.name().to_owned(), share(*part)));
     let value_bytes = match settings.value_bytes {
@@ -111,7 +111,7 @@ fn run_json(stats: &Stats) -> Map<String, Value> {
     tell("errors", errors(stats));
     tell("all", Value::Object(times(&stats.all)));
     for (at, kind) in stats.kinds().enumerate() {
-        // Whoever reads this need not ask whether there were gets and puts.
+        // Always include gets and puts, so that consumers need not test for them.
         if at < 2 || kind.is_met() {
             tell(kind.name, operation(stats, &kind));
         }
@@ -176,7 +176,7 @@ fn csv(runs: &[Stats]) -> String {
                 let quantiles =
                     QUANTILES.map(|column| took.value_at_quantile(column.2).to_string()).join(",");
                 let (count, late) = (took.len(), run.not_begun);
-                // Text grows as it must.
+                // Writing to a `String` cannot fail.
                 let _ = writeln!(
                     text,
                     "{rate},{name},{time},{count},{per_second:.0},{errors},{quantiles},{late}"
