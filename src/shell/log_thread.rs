@@ -12,7 +12,7 @@
 //! On a full disk the request is kept and retried. Any other write error, and every sync error, ends the process
 //! without a retry, because the written data can no longer be trusted.
 
-mod pen;
+mod state;
 #[cfg(test)]
 mod tests;
 mod worker;
@@ -21,7 +21,7 @@ use super::files::Files;
 use crate::engine::{DiskEvent, DiskRequest, Storage, SyncPlan};
 use crate::histogram::Histogram;
 use crate::limits::{LOOP_WRITE_BYTES_MAX, REQUESTS_QUEUED_HIGH, REQUESTS_QUEUED_MAX};
-use pen::{Pen, Shared};
+use state::{LogState, Shared};
 use std::cell::Cell;
 use std::io;
 use std::sync::mpsc::{self, Receiver};
@@ -62,7 +62,7 @@ impl<D: Disk> LogThread<D> {
     pub(crate) fn start(storage: D, waker: Arc<mio::Waker>) -> io::Result<Self> {
         let (news, events) = mpsc::channel();
         let gauge = storage.free_gauge();
-        let shared = Arc::new(Shared::new(Pen::new(storage, news.clone())));
+        let shared = Arc::new(Shared::new(LogState::new(storage, news.clone())));
         let worker = Worker::new(Arc::clone(&shared), gauge, news, waker);
         let thread = std::thread::Builder::new().name("log".to_owned()).spawn(move || worker.run())?;
         Ok(Self { shared, events, thread: Some(thread), has_failed: Cell::new(false) })
@@ -99,15 +99,15 @@ impl<D: Disk> LogThread<D> {
 
     /// Writes queued requests that cannot block. Returns true if no work is left for the thread.
     fn write_here(&self) -> Result<bool, String> {
-        let mut pen = match self.shared.pen.try_lock() {
-            Ok(pen) => pen,
+        let mut log = match self.shared.log.try_lock() {
+            Ok(log) => log,
             // The thread rechecks the queue after it releases the lock.
             Err(TryLockError::WouldBlock) => return Ok(false),
             Err(TryLockError::Poisoned(_)) => return Err("the log thread has ended badly".to_owned()),
         };
-        pen.write_queued(&self.shared, Some(LOOP_WRITE_BYTES_MAX)).map_err(|error| self.fail(&error))?;
-        pen.tell();
-        Ok(!pen.is_sync_due() && !self.shared.has_queued())
+        log.write_queued(&self.shared, Some(LOOP_WRITE_BYTES_MAX)).map_err(|error| self.fail(&error))?;
+        log.tell();
+        Ok(!log.is_sync_due() && !self.shared.has_queued())
     }
 
     /// Appends the disk events since the last call.

@@ -1,6 +1,6 @@
 //! The log thread: does the writes that the event loop could not do inline, and every sync.
 
-use super::pen::{Pen, Shared, State};
+use super::state::{DiskState, LogState, Shared};
 use super::{Disk, Gauge, SyncJob};
 use crate::engine::{DiskEvent, SyncPlan};
 use std::io::{self, ErrorKind};
@@ -66,8 +66,8 @@ impl<D: Disk> Worker<D> {
     /// Runs until the handle is closed or the disk fails.
     pub(super) fn run(mut self) {
         if let Err(error) = self.serve() {
-            if let Ok(mut pen) = self.shared.pen.lock() {
-                pen.fail();
+            if let Ok(mut log) = self.shared.log.lock() {
+                log.fail();
             }
             // Fails only if the event loop has exited.
             let _ = self.news.send(Err(error));
@@ -96,10 +96,10 @@ impl<D: Disk> Worker<D> {
                     if let Ok(mut syncs) = self.shared.syncs.lock() {
                         syncs.note(u64::try_from(took_us).unwrap_or(u64::MAX));
                     }
-                    let mut pen = self.pen()?;
-                    pen.synced_to(&plan);
-                    let has_news = pen.tell();
-                    drop(pen);
+                    let mut log = self.log()?;
+                    log.synced_to(&plan);
+                    let has_news = log.tell();
+                    drop(log);
                     if has_news {
                         self.wake();
                     }
@@ -118,8 +118,8 @@ impl<D: Disk> Worker<D> {
         if self.is_full { RETRY_EVERY } else { SYNC_EVERY.saturating_sub(self.synced_at.elapsed()) }
     }
 
-    fn pen(&self) -> io::Result<MutexGuard<'_, Pen<D>>> {
-        self.shared.pen.lock().map_err(|_| io::Error::other("the loop has ended badly"))
+    fn log(&self) -> io::Result<MutexGuard<'_, LogState<D>>> {
+        self.shared.log.lock().map_err(|_| io::Error::other("the loop has ended badly"))
     }
 
     /// Writes everything queued. Returns a sync plan if a sync is due.
@@ -127,18 +127,18 @@ impl<D: Disk> Worker<D> {
         let is_time = closing || self.synced_at.elapsed() >= SYNC_EVERY;
         let mut planned = None;
         for _ in 0..ROUNDS_MAX {
-            let mut pen = self.pen()?;
-            let before = pen.state();
-            pen.write_queued(&self.shared, None)?;
-            let after = pen.state();
-            let written_bytes = pen.written_bytes();
-            let has_news = pen.tell() || before != after;
-            if planned.is_none() && (is_time || pen.is_sync_due()) {
-                planned = pen.sync_plan()?;
+            let mut log = self.log()?;
+            let before = log.state();
+            log.write_queued(&self.shared, None)?;
+            let after = log.state();
+            let written_bytes = log.written_bytes();
+            let has_news = log.tell() || before != after;
+            if planned.is_none() && (is_time || log.is_sync_due()) {
+                planned = log.sync_plan()?;
             }
-            drop(pen);
+            drop(log);
             self.written_bytes = written_bytes;
-            self.is_full = after == State::Full;
+            self.is_full = after == DiskState::Full;
             if has_news {
                 self.wake();
             }

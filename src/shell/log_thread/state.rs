@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// The shared locks. Lock order: `log` before `inbox`. `inbox` is only held briefly.
 pub(super) struct Shared<D> {
-    pub(super) pen: Mutex<Pen<D>>,
+    pub(super) log: Mutex<LogState<D>>,
     /// Histogram of sync durations.
     pub(super) syncs: Mutex<Histogram>,
     inbox: Mutex<Inbox>,
@@ -31,12 +31,12 @@ struct Inbox {
 }
 
 /// The storage, and the progress of writes and syncs.
-pub(super) struct Pen<D> {
+pub(super) struct LogState<D> {
     storage: D,
     writer: LogWriter,
     /// The segment last appended to. Starting another one blocks on the disk.
     segment: Option<u64>,
-    state: State,
+    state: DiskState,
     /// Bytes written since the last sync plan.
     unsynced_bytes: usize,
     /// Bytes written in all.
@@ -48,7 +48,7 @@ pub(super) struct Pen<D> {
 
 /// Whether the disk accepts writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum State {
+pub(super) enum DiskState {
     /// Writes succeed.
     Open,
     /// It is full: the request at the head of the queue did not fit.
@@ -64,8 +64,8 @@ impl<D> fmt::Debug for Shared<D> {
 }
 
 impl<D> Shared<D> {
-    pub(super) fn new(pen: Pen<D>) -> Self {
-        Self { pen: Mutex::new(pen), syncs: Mutex::default(), inbox: Mutex::default(), bell: Condvar::new() }
+    pub(super) fn new(log: LogState<D>) -> Self {
+        Self { log: Mutex::new(log), syncs: Mutex::default(), inbox: Mutex::default(), bell: Condvar::new() }
     }
 
     /// Locks the inbox. Poisoning is ignored, because a panic cannot leave the inbox inconsistent.
@@ -106,13 +106,13 @@ impl<D> Shared<D> {
     }
 }
 
-impl<D: Disk> Pen<D> {
+impl<D: Disk> LogState<D> {
     pub(super) fn new(storage: D, news: Sender<io::Result<DiskEvent>>) -> Self {
         Self {
             storage,
             writer: LogWriter::default(),
             segment: None,
-            state: State::Open,
+            state: DiskState::Open,
             unsynced_bytes: 0,
             written_bytes: 0,
             told: (Ticket::default(), Ticket::default()),
@@ -125,13 +125,13 @@ impl<D: Disk> Pen<D> {
         self.written_bytes
     }
 
-    pub(super) fn state(&self) -> State {
+    pub(super) fn state(&self) -> DiskState {
         self.state
     }
 
     /// Marks the disk as failed, which stops all writing.
     pub(super) fn fail(&mut self) {
-        self.state = State::Failed;
+        self.state = DiskState::Failed;
     }
 
     /// Writes queued requests in order. With `at_once`, writes at most that many bytes, stops at a request that could
@@ -146,7 +146,7 @@ impl<D: Disk> Pen<D> {
                 Ok(()) => self.written(&request),
                 Err(error) if is_full(&error) => {
                     shared.inbox().queue.push_front(request);
-                    if std::mem::replace(&mut self.state, State::Full) == State::Open {
+                    if std::mem::replace(&mut self.state, DiskState::Full) == DiskState::Open {
                         log::warn!(
                             "the disk is full, or no file can be opened: {error}; what is to be written waits"
                         );
@@ -168,9 +168,9 @@ impl<D: Disk> Pen<D> {
     fn next(&self, shared: &Shared<D>, at_once: Option<usize>) -> Option<DiskRequest> {
         let may_wait = at_once.is_none();
         let is_held_up = match self.state {
-            State::Open => false,
-            State::Full => !may_wait,
-            State::Failed => true,
+            DiskState::Open => false,
+            DiskState::Full => !may_wait,
+            DiskState::Failed => true,
         };
         let mut inbox = shared.inbox();
         let first = inbox.queue.front().filter(|_| !is_held_up)?;
@@ -193,7 +193,7 @@ impl<D: Disk> Pen<D> {
         }
         self.unsynced_bytes += request_bytes(request);
         self.written_bytes += request_bytes(request) as u64;
-        if std::mem::replace(&mut self.state, State::Open) == State::Full {
+        if std::mem::replace(&mut self.state, DiskState::Open) == DiskState::Full {
             log::info!("the disk has room again");
             self.send(DiskEvent::Room);
         }
@@ -223,7 +223,7 @@ impl<D: Disk> Pen<D> {
     /// Reports write and sync progress to the event loop. Returns whether there was any.
     pub(super) fn tell(&mut self) -> bool {
         let (written, synced) = (self.writer.written(), self.writer.synced());
-        if self.state == State::Failed || (written, synced) == self.told {
+        if self.state == DiskState::Failed || (written, synced) == self.told {
             return false;
         }
         if written > self.told.0 {
