@@ -11,17 +11,14 @@ mod settings;
 
 use super::files::Files;
 use super::net::NetEvent;
-use super::random;
 use super::read_thread::Readers;
 use super::server::{Server, Turn, announce, exit, init_logging, listen};
 use super::web::Web;
 use crate::engine::DiskRequest;
 use crate::gateway;
-use crate::limits::{DISK_RESERVE_BYTES, GARBAGE_SEGMENTS, LEFTOVERS_EVERY_MS};
 use crate::machine::Machine;
-use crate::mutant::Planted;
 use crate::node::io::{Input, Output};
-use crate::node::{GROUP, Node, Options};
+use crate::node::{GROUP, Node};
 use crate::types::{ConnId, Instant, NodeId, Now, RequestId};
 use crate::wire::Message;
 use crate::wire::client::{ClientReply, ClientRequest, ProcessFigures};
@@ -139,30 +136,7 @@ impl Process {
         if let Some(first) = first {
             put_by(&mut files, &first)?;
         }
-        let options = Options {
-            addr: addr.clone(),
-            zone: settings.zone.clone(),
-            weight: settings.weight,
-            manual: settings.manual,
-            leave_on_stop: settings.leave_on_stop,
-            transfer_bytes_per_second: settings.transfer_bytes_per_second,
-            cache_bytes: settings.cache_bytes,
-            segment_bytes: settings.segment_bytes,
-            scrub_bytes_per_second: settings.scrub_bytes_per_second,
-            hint_bytes_max: settings.hint_bytes_max,
-            compare_every_ms: settings.compare_every_ms,
-            reap_after_ms: settings.reap_after_ms,
-            drop_every_ms: LEFTOVERS_EVERY_MS,
-            allow_fault_injection: settings.allow_fault_injection,
-            garbage_bytes: GARBAGE_SEGMENTS * settings.segment_bytes,
-            disk_reserve_bytes: match settings.disk_reserve_bytes {
-                Some(bytes) => bytes,
-                None => usual_reserve(&files)?,
-            },
-            chance: random::id().map_err(|error| format!("no random numbers: {error}"))?,
-            boot_id: random::boot_id(),
-            planted: Planted::default(),
-        };
+        let options = settings.node_options(bound, &files)?;
         let node = Node::open(&mut files, options)?;
         let readers = Readers::start(&files, &net.waker())
             .map_err(|error| format!("cannot start the threads that read: {error}"))?;
@@ -462,12 +436,6 @@ fn put_by(files: &mut Files, first: &str) -> Result<(), String> {
         place.display()
     );
     Ok(())
-}
-
-/// The default disk reserve in bytes: 1 % of the disk, within limits.
-fn usual_reserve(files: &Files) -> Result<u64, String> {
-    let total = files.total_bytes().map_err(|error| format!("cannot see the size of the disk: {error}"))?;
-    Ok((total / 100).clamp(DISK_RESERVE_BYTES.0, DISK_RESERVE_BYTES.1))
 }
 
 /// Decodes a request from an accepted connection.

@@ -3,12 +3,15 @@
 use super::NAME;
 use super::inspect::Inspection;
 use crate::limits::{
-    COMPARE_EVERY_MS, HINT_BYTES_MAX, REAP_AFTER_MS, SCRUB_BYTES_PER_SECOND, SEGMENT_BYTES,
-    SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
+    COMPARE_EVERY_MS, DISK_RESERVE_BYTES, GARBAGE_SEGMENTS, HINT_BYTES_MAX, LEFTOVERS_EVERY_MS,
+    REAP_AFTER_MS, SCRUB_BYTES_PER_SECOND, SEGMENT_BYTES, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
 };
+use crate::mutant::Planted;
+use crate::node;
 use crate::shell::args::{Program, addr_list, listen_addr, reachable_addr, size, value};
+use crate::shell::files::Files;
 use crate::shell::memory::memory_bytes;
-use crate::shell::web;
+use crate::shell::{random, web};
 use getopts::{Matches, Options};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -31,23 +34,10 @@ pub(super) struct Settings {
     pub(super) listen: SocketAddr,
     advertise: Option<String>,
     data_dir: Option<PathBuf>,
-    pub(super) zone: String,
-    pub(super) weight: u16,
-    pub(super) manual: bool,
-    pub(super) leave_on_stop: bool,
-    /// 0: as many as clients leave room for.
-    pub(super) transfer_bytes_per_second: u64,
-    pub(super) cache_bytes: usize,
-    pub(super) segment_bytes: u64,
-    pub(super) scrub_bytes_per_second: u64,
-    pub(super) hint_bytes_max: u64,
-    /// How long owners wait before they compare their copies again.
-    pub(super) compare_every_ms: u64,
-    /// How long a tombstone stays at least.
-    pub(super) reap_after_ms: u64,
-    pub(super) allow_fault_injection: bool,
+    /// Completed at each start by [`node_options`](Self::node_options).
+    node: node::Options,
     /// `None`: derived from the size of the file system.
-    pub(super) disk_reserve_bytes: Option<u64>,
+    disk_reserve_bytes: Option<u64>,
     pub(super) http: web::Settings,
 }
 
@@ -70,20 +60,7 @@ impl Settings {
             listen: listen_addr(&listen).map_err(|error| format!("--listen: {error}"))?,
             advertise: advertise.map_err(|error| format!("--advertise: {error}"))?,
             data_dir: matches.opt_str("data-dir").map(PathBuf::from),
-            zone: matches.opt_str("zone").unwrap_or_default(),
-            weight: value(matches, "weight", WEIGHT_DEFAULT)?,
-            manual: matches.opt_present("manual"),
-            leave_on_stop: matches.opt_present("leave-on-stop"),
-            transfer_bytes_per_second: size_of(matches, "transfer-bytes-per-second")?.unwrap_or(0),
-            cache_bytes: cache_bytes(matches)?,
-            segment_bytes: size_of(matches, "segment-bytes")?.unwrap_or(SEGMENT_BYTES),
-            scrub_bytes_per_second: size_of(matches, "scrub-bytes-per-second")?
-                .unwrap_or(SCRUB_BYTES_PER_SECOND),
-            hint_bytes_max: size_of(matches, "hint-bytes")?.unwrap_or(HINT_BYTES_MAX),
-            compare_every_ms: value::<u64>(matches, "compare-every", COMPARE_EVERY_MS / 1000)?
-                .saturating_mul(1000),
-            reap_after_ms: value::<u64>(matches, "reap-after", REAP_AFTER_MS / 1000)?.saturating_mul(1000),
-            allow_fault_injection: matches.opt_present("allow-fault-injection"),
+            node: parse_node_options(matches)?,
             disk_reserve_bytes: size_of(matches, "disk-reserve-bytes")?,
             http: web::Settings::from_matches(matches)?,
         };
@@ -91,16 +68,16 @@ impl Settings {
     }
 
     fn validate(self) -> Result<Self, String> {
-        if self.weight == 0 {
+        if self.node.weight == 0 {
             return Err("--weight is 1 or more; 100 is the usual".to_owned());
         }
-        if self.zone.len() > ZONE_BYTES_MAX {
+        if self.node.zone.len() > ZONE_BYTES_MAX {
             return Err(format!("--zone has at most {ZONE_BYTES_MAX} bytes"));
         }
-        if self.zone.contains(char::is_control) {
+        if self.node.zone.contains(char::is_control) {
             return Err("--zone is a name without tabs, newlines and other control characters".to_owned());
         }
-        if !(SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&self.segment_bytes) {
+        if !(SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&self.node.segment_bytes) {
             return Err("--segment-bytes is 64KiB to 1GiB".to_owned());
         }
         if self.listen.ip().is_unspecified() && self.advertise.is_none() {
@@ -124,11 +101,54 @@ impl Settings {
         self.advertise.clone().unwrap_or_else(|| bound.to_string())
     }
 
+    /// The node's options for one start, once its port is bound and its directory is open.
+    pub(super) fn node_options(&self, bound: SocketAddr, files: &Files) -> Result<node::Options, String> {
+        Ok(node::Options {
+            addr: self.advertised(bound),
+            disk_reserve_bytes: self.disk_reserve_bytes.map_or_else(|| usual_reserve(files), Ok)?,
+            chance: random::id().map_err(|error| format!("no random numbers: {error}"))?,
+            ..self.node.clone()
+        })
+    }
+
     /// The data directory, by default named after the bound port.
     pub(super) fn data_dir(&self, bound: SocketAddr) -> PathBuf {
         let default = || PathBuf::from(format!("gtstore-data/storage-{}", bound.port()));
         self.data_dir.clone().unwrap_or_else(default)
     }
+}
+
+fn parse_node_options(matches: &Matches) -> Result<node::Options, String> {
+    let segment_bytes = size_of(matches, "segment-bytes")?.unwrap_or(SEGMENT_BYTES);
+    Ok(node::Options {
+        zone: matches.opt_str("zone").unwrap_or_default(),
+        weight: value(matches, "weight", WEIGHT_DEFAULT)?,
+        manual: matches.opt_present("manual"),
+        leave_on_stop: matches.opt_present("leave-on-stop"),
+        transfer_bytes_per_second: size_of(matches, "transfer-bytes-per-second")?.unwrap_or(0),
+        cache_bytes: cache_bytes(matches)?,
+        segment_bytes,
+        scrub_bytes_per_second: size_of(matches, "scrub-bytes-per-second")?.unwrap_or(SCRUB_BYTES_PER_SECOND),
+        hint_bytes_max: size_of(matches, "hint-bytes")?.unwrap_or(HINT_BYTES_MAX),
+        compare_every_ms: value::<u64>(matches, "compare-every", COMPARE_EVERY_MS / 1000)?
+            .saturating_mul(1000),
+        reap_after_ms: value::<u64>(matches, "reap-after", REAP_AFTER_MS / 1000)?.saturating_mul(1000),
+        allow_fault_injection: matches.opt_present("allow-fault-injection"),
+        drop_every_ms: LEFTOVERS_EVERY_MS,
+        garbage_bytes: segment_bytes.saturating_mul(GARBAGE_SEGMENTS),
+        boot_id: random::boot_id(),
+        planted: Planted::default(),
+        // `Settings::node_options` fills in these three.
+        addr: String::new(),
+        disk_reserve_bytes: 0,
+        chance: 0,
+    })
+}
+
+/// The default disk reserve in bytes: 1 % of the disk, within limits.
+fn usual_reserve(files: &Files) -> Result<u64, String> {
+    let total = files.total_bytes().map_err(|error| format!("cannot see the size of the disk: {error}"))?;
+    Ok((total / 100).clamp(DISK_RESERVE_BYTES.0, DISK_RESERVE_BYTES.1))
 }
 
 /// What to do with a directory instead of running on it, if anything.
@@ -267,6 +287,7 @@ mod tests {
             (&["--disk-reserve-bytes", "1.5G"], "--disk-reserve-bytes"),
             (&["--segment-bytes", "63K"], "--segment-bytes"),
             (&["--segment-bytes", "2G"], "--segment-bytes"),
+            (&["--segment-bytes", "18446744073709551615"], "--segment-bytes"),
             (&["--zone", &"z".repeat(65)], "--zone"),
             (&["--zone", "a\tb"], "--zone"),
             (&["--zone", "a\n"], "--zone"),
@@ -279,12 +300,12 @@ mod tests {
     #[test]
     fn sizes_have_defaults_and_one_that_few_need_is_not_in_the_help() {
         let usual = settings(&[], None).unwrap();
-        assert_eq!((usual.segment_bytes, usual.disk_reserve_bytes), (64 << 20, None));
-        assert!(usual.cache_bytes > 0);
+        assert_eq!((usual.node.segment_bytes, usual.disk_reserve_bytes), (64 << 20, None));
+        assert!(usual.node.cache_bytes > 0);
         let args = ["--cache-bytes", "0", "--segment-bytes", "64KiB", "--disk-reserve-bytes", "1GiB"];
         let said = settings(&args, None).unwrap();
         assert_eq!(
-            (said.cache_bytes, said.segment_bytes, said.disk_reserve_bytes),
+            (said.node.cache_bytes, said.node.segment_bytes, said.disk_reserve_bytes),
             (0, 64 << 10, Some(1 << 30))
         );
         let help = program().help();
