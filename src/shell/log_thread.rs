@@ -17,7 +17,6 @@ mod state;
 mod tests;
 mod worker;
 
-use super::files::Files;
 use crate::engine::{DiskEvent, DiskRequest, Storage, SyncPlan};
 use crate::histogram::Histogram;
 use crate::limits::{LOOP_WRITE_BYTES_MAX, REQUESTS_QUEUED_HIGH, REQUESTS_QUEUED_MAX};
@@ -49,7 +48,7 @@ pub(crate) trait Disk: Storage + Send + 'static {
 
 /// The event loop's handle to the log thread.
 #[derive(Debug)]
-pub(crate) struct LogThread<D: Disk = Files> {
+pub(crate) struct LogThread<D: Disk> {
     shared: Arc<Shared<D>>,
     events: Receiver<io::Result<DiskEvent>>,
     /// `None` once joined.

@@ -25,6 +25,7 @@ mod socket;
 #[cfg(test)]
 mod tests;
 mod web;
+mod web_state;
 
 use super::log_limit::LogLimit;
 use crate::gateway::http::{Fault, Request};

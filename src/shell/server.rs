@@ -44,7 +44,7 @@ const STALL_TOLD_EVERY: Duration = Duration::from_secs(1);
 /// Poll, disk, clock and signals of one process.
 pub(super) struct Server {
     pub(super) net: Net,
-    log: LogThread,
+    log: LogThread<Files>,
     clock: Clock,
     signals: StopSignals,
     /// The shutdown deadline, set by the first signal.

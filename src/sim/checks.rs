@@ -1,7 +1,8 @@
 //! Consistency checks on a history. They use the clients' requests, replies and timing, not the cluster's internals.
 
 use super::clocks::Clocks;
-use super::workload::{Asked, History, Op, Space, Told, key_bytes};
+use super::swarm::Space;
+use super::workload::{Asked, History, Op, Told, key_bytes};
 use super::world::Seen;
 use crate::types::{Dot, Key, KeyspaceId};
 use std::collections::BTreeMap;

@@ -1,19 +1,9 @@
 //! Faults other than crashes: restored snapshots, cloned machines, failed syncs and graceful stops.
 
-use super::disk::SimDisk;
 use super::process::{ProcId, Running};
 use super::rng::Rng;
-use super::world::{Outside, World};
+use super::world::{Outside, Snapshot, World};
 use crate::node::io::Input;
-
-/// A copy of a node's directory.
-#[derive(Debug)]
-pub(super) struct Snapshot {
-    of: ProcId,
-    disk: SimDisk,
-    /// Taken while the machine ran, so it holds only the data that had reached the disk.
-    was_running: bool,
-}
 
 /// How long a process is down, in microseconds.
 const AWAY_US: (u64, u64) = (50_000, 3_000_000);

@@ -12,6 +12,7 @@
 //! | `disk` | what a crash does to files |
 //! | `crash` | one engine alone, crashed after every operation of its disk |
 //! | `swarm` | the settings a seed draws, for nodes and workload |
+//! | `climate` | background latency, message loss and clock skew |
 //! | `weather` | the faults a seed draws, and when |
 //! | `clocks` | wall clocks that are hours off for a while |
 //! | `mishaps` | restored directories, failed syncs, orderly stops |
@@ -25,6 +26,7 @@
 
 mod boot;
 mod checks;
+mod climate;
 mod clocks;
 mod crash;
 mod disk;

@@ -8,22 +8,11 @@
 
 use super::process::{ProcId, Running};
 use super::rng::Rng;
-use super::world::{MANAGER, Outside, World};
+use super::world::{Deed, MANAGER, Outside, World};
 use crate::limits::REPORT_STALE_MS;
 use crate::ring::{Change, MemberState, Slot, Table};
 use crate::types::{NodeId, SectorId};
 use crate::wire::client::ClusterCommand;
-
-/// An operator's action.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Deed {
-    /// Stages a change.
-    Stage(Change),
-    /// Applies the staged changes, and retries until none is left.
-    Apply,
-    /// Evicts a dead node, and retries until the table shows it.
-    GiveUp(NodeId),
-}
 
 /// Delay between staging and applying a plan.
 const LOOK_US: (u64, u64) = (100_000, 1_500_000);

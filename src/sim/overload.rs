@@ -8,10 +8,10 @@
 //! that time.
 
 use super::boot::{open_manager, open_node};
+use super::climate::Climate;
 use super::process::{ProcId, Running};
 use super::rng::Rng;
 use super::swarm::Tuning;
-use super::weather::Climate;
 use super::world::{MANAGER, Outside, World};
 use crate::client::{self, Call, CallId, Client, Item, Routing};
 use crate::mutant::Planted;

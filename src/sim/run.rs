@@ -8,12 +8,13 @@ mod rebuilds;
 
 use super::boot::{open_manager, open_node};
 use super::checks::check;
+use super::climate::Climate;
 use super::clocks::Clocks;
 use super::process::{ProcId, Running};
 use super::rng::Rng;
-use super::swarm::{Mix, Tuning, draw_spaces, draw_zones, thin_out};
-use super::weather::{Climate, Fault, LeftOut, Weather};
-use super::workload::{Driver, History, Space, Told};
+use super::swarm::{Mix, Space, Tuning, draw_spaces, draw_zones, thin_out};
+use super::weather::{Fault, LeftOut, Weather};
+use super::workload::{Driver, History, Told};
 use super::world::{MANAGER, Outside, World};
 use crate::client::{self, Call, CallId, Client, Routing, Target};
 use crate::mutant::Planted;

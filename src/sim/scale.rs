@@ -9,10 +9,10 @@
 //! by gossip or directly that all others are up and have this table too.
 
 use super::boot::{open_manager, open_node};
+use super::climate::Climate;
 use super::process::{ProcId, Running, Traffic};
 use super::rng::Rng;
 use super::swarm::Tuning;
-use super::weather::Climate;
 use super::world::{MANAGER, Outside, World};
 use crate::client::{self, Call, CallId, Client, Item, Routing};
 use crate::limits::REPORT_STALE_MS;

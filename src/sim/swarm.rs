@@ -1,7 +1,6 @@
 //! Swarm testing: each seed draws its own node and workload settings, which finds bugs that fixed settings hide.
 
 use super::rng::Rng;
-use super::workload::Space;
 use crate::ring::{Conflict, Durability, KeyspaceSettings};
 
 /// The nodes' size limits and maintenance intervals.
@@ -72,6 +71,31 @@ impl Mix {
             fleeting_per_mille: one_of(rng, &[0, 0, 50, 400]),
             ttl_ms: one_of(rng, &[(50, 1000), (500, 8000)]),
         }
+    }
+}
+
+/// A keyspace of the run.
+#[derive(Clone, Debug)]
+pub(super) struct Space {
+    pub(super) name: String,
+    pub(super) settings: KeyspaceSettings,
+    /// Whether its requests count owners alone.
+    pub(super) strict: bool,
+}
+
+impl Space {
+    /// Whether every read quorum of owners overlaps every write quorum of owners.
+    pub(super) fn quorums_meet(&self) -> bool {
+        self.settings.r + self.settings.w > self.settings.n
+    }
+
+    /// Whether any two write quorums overlap.
+    pub(super) fn writes_meet(&self) -> bool {
+        2 * self.settings.w > self.settings.n
+    }
+
+    pub(super) fn is_lww(&self) -> bool {
+        self.settings.conflict == Conflict::Lww
     }
 }
 

@@ -2,38 +2,12 @@
 
 use super::process::ProcId;
 use super::rng::Rng;
-use super::swarm::Mix;
+use super::swarm::{Mix, Space};
 use crate::client::{Answer, Call, CallId, ErrorKind, Input, Item, Outcome};
-use crate::ring::{Conflict, KeyspaceSettings};
 use crate::types::{Dot, KeyspaceId, OpId};
 use crate::version::{Context, VersionVector, key_mark, new_cluster_id};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-
-/// A keyspace of the run.
-#[derive(Clone, Debug)]
-pub(super) struct Space {
-    pub(super) name: String,
-    pub(super) settings: KeyspaceSettings,
-    /// Whether its requests count owners alone.
-    pub(super) strict: bool,
-}
-
-impl Space {
-    /// Whether every read quorum of owners overlaps every write quorum of owners.
-    pub(super) fn quorums_meet(&self) -> bool {
-        self.settings.r + self.settings.w > self.settings.n
-    }
-
-    /// Whether any two write quorums overlap.
-    pub(super) fn writes_meet(&self) -> bool {
-        2 * self.settings.w > self.settings.n
-    }
-
-    pub(super) fn is_lww(&self) -> bool {
-        self.settings.conflict == Conflict::Lww
-    }
-}
 
 /// A call's request.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -14,18 +14,17 @@ mod seen;
 pub(super) use rot::Rot;
 pub(super) use seen::Seen;
 
-use super::mishaps::Snapshot;
-use super::operator::Deed;
+use super::climate::Climate;
+use super::disk::SimDisk;
 use super::process::{LinkKey, ProcId, Process, Running};
 use super::rng::Rng;
 use super::staleness::Model;
-use super::weather::Climate;
 use crate::client;
 use crate::engine::ReadRequest;
 use crate::machine::Machine;
 use crate::manager;
 use crate::node;
-use crate::ring::{Durability, MemberState};
+use crate::ring::{Change, Durability, MemberState};
 use crate::types::{ConnId, NodeId, RequestId};
 use crate::wire::client::{ClientRequest, ClusterCommand, DATA_REQUEST};
 use crate::wire::hello::{Hello, Welcome};
@@ -90,6 +89,26 @@ pub(super) enum Outside {
     Client(ProcId),
     /// An operator's action.
     Operator(Deed),
+}
+
+/// An operator's action.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Deed {
+    /// Stages a change.
+    Stage(Change),
+    /// Applies the staged changes, and retries until none is left.
+    Apply,
+    /// Evicts a dead node, and retries until the table shows it.
+    GiveUp(NodeId),
+}
+
+/// A copy of a node's directory.
+#[derive(Debug)]
+pub(super) struct Snapshot {
+    pub(super) of: ProcId,
+    pub(super) disk: SimDisk,
+    /// Taken while the machine ran, so it holds only the data that had reached the disk.
+    pub(super) was_running: bool,
 }
 
 /// A node that is never started again.

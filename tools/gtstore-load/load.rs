@@ -32,7 +32,6 @@ use crate::ledger::Ledger;
 use crate::options::{Routing, Settings, Until};
 use crate::stats::Stats;
 use crate::workload::{Op, Work, Workload};
-pub use asking::WORKERS_MAX;
 use gtstore::clock::HybridClock;
 use gtstore::limits::CLIENT_HOP_MS;
 use gtstore::ring::{KeyspaceSettings, Table};
@@ -201,7 +200,13 @@ impl Load {
             table: cluster.table,
             table_asked: None,
             n: keyspace.n,
-            workload: Workload::new(settings),
+            workload: Workload::new(
+                settings.seed,
+                settings.mix.clone(),
+                settings.spread,
+                settings.keys,
+                settings.value_bytes,
+            ),
             is_exhausted: false,
             data: Data::new(&settings.key_prefix, settings.value_bytes.1),
             messages: Messages::new(settings, &keyspace),

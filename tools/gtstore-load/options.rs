@@ -6,7 +6,6 @@ mod tests;
 
 use crate::data::HEAD_BYTES;
 use crate::keys::Spread;
-use crate::load::WORKERS_MAX;
 use crate::workload::{Mix, OpKind, ycsb};
 use getopts::Matches;
 use gtstore::limits::{
@@ -25,6 +24,8 @@ pub const NAME: &str = "gtstore-load";
 const MANAGER_DEFAULT: &str = "127.0.0.1:7400";
 const MANAGER_ENV: &str = "GTSTORE_MANAGER";
 const DURATION_DEFAULT_S: f64 = 10.0;
+/// Maximum operations in flight. A power of two, because the low bits of a request id hold the worker's index.
+pub const WORKERS_MAX: usize = 1 << 20;
 /// One operation per microsecond, the clock's resolution.
 const RATE_MAX: u64 = 1_000_000;
 /// Digits of the largest key number.

@@ -16,7 +16,6 @@
 //! keys whose numbers follow each other, all at once, each with its own quorum.
 
 use crate::keys::{Chance, Chooser, Spread};
-use crate::options::Settings;
 use std::collections::BTreeSet;
 use std::vec;
 
@@ -122,15 +121,15 @@ pub struct Workload {
 
 impl Workload {
     /// Starts a sequence over `keys` existing keys.
-    pub fn new(settings: &Settings) -> Self {
+    pub fn new(seed: u64, mix: Mix, spread: Spread, keys: u64, value_bytes: (usize, usize)) -> Self {
         Self {
             work: Work::Mix,
-            chance: Chance(settings.seed),
-            mix: settings.mix.clone(),
-            chooser: Chooser::new(settings.spread, settings.keys),
-            value_bytes: settings.value_bytes,
-            keys: settings.keys,
-            next_key: settings.keys,
+            chance: Chance(seed),
+            mix,
+            chooser: Chooser::new(spread, keys),
+            value_bytes,
+            keys,
+            next_key: keys,
             ended: BTreeSet::new(),
         }
     }
@@ -195,16 +194,7 @@ mod tests {
     use super::*;
 
     fn workload(seed: u64, mix: Mix, spread: Spread, keys: u64) -> Workload {
-        Workload {
-            work: Work::Mix,
-            chance: Chance(seed),
-            mix,
-            chooser: Chooser::new(spread, keys),
-            value_bytes: (10, 20),
-            keys,
-            next_key: keys,
-            ended: BTreeSet::new(),
-        }
+        Workload::new(seed, mix, spread, keys, (10, 20))
     }
 
     fn ops(seed: u64, letter: &str, count: usize) -> Vec<Op> {

@@ -8,8 +8,7 @@
 //! ```
 //! It moves bytes and splits them into frames, which [`Net`](super::Net) interprets.
 
-use super::room::Arriving;
-use super::web::Web;
+use super::web_state::Web;
 use crate::limits::{
     CLIENT_BODY_BYTES_MAX, CLIENT_BYTES_PER_TURN, FRAME_BYTES_FREE, HELLO_BODY_BYTES_MAX,
     MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX, READ_BYTES_PER_TURN, REPLY_BODY_BYTES_MAX, REPLY_BYTES_HIGH,
@@ -65,6 +64,14 @@ pub(super) struct Conn {
     pub(super) unread_due: (Instant, usize),
     /// Reading resumes once all replies have drained.
     pub(super) awaits_drain: bool,
+}
+
+/// A large frame that is arriving.
+#[derive(Debug)]
+pub(super) struct Arriving {
+    pub(super) bytes: usize,
+    pub(super) is_client: bool,
+    pub(super) due: Instant,
 }
 
 /// The state of a connection.

@@ -13,7 +13,7 @@
 //! While unread replies exceed their cap, clients with unread replies are not read from, and those that read almost
 //! nothing are disconnected. Above twice the cap, the client with the largest backlog is disconnected too.
 
-use super::conn::Conn;
+use super::conn::{Arriving, Conn};
 use super::{Net, lookup};
 use crate::limits::{ARRIVING_BYTES_MAX, FRAME_TIMEOUT, UNREAD_BYTES_MAX, UNREAD_BYTES_MIN, UNREAD_TIMEOUT};
 use crate::types::ConnId;
@@ -40,14 +40,6 @@ pub(super) struct Room {
     pub(super) frame_timeout: Duration,
     pub(super) unread_max: usize,
     pub(super) unread_timeout: Duration,
-}
-
-/// A large frame that is arriving.
-#[derive(Debug)]
-pub(super) struct Arriving {
-    bytes: usize,
-    is_client: bool,
-    due: Instant,
 }
 
 impl Room {

@@ -12,12 +12,10 @@
 //! reason a client that does not read times out, and further requests do not extend its deadline.
 
 use super::conn::{Budget, Conn, Phase};
+use super::web_state::{State, Web};
 use super::{Net, NetEvent, lookup};
 use crate::gateway::http::{Decoder, Fault, Part, Request, Response};
-use crate::limits::{
-    HTTP_BYTES_MAX, HTTP_HEAD_BYTES_MAX, HTTP_IDLE_TIMEOUT, HTTP_LEAVING_BYTES_MIN, HTTP_LINGER,
-    HTTP_REQUEST_TIMEOUT, HTTP_STREAM_BYTES_MAX, REPLY_BYTES_HIGH,
-};
+use crate::limits::{HTTP_BYTES_MAX, HTTP_HEAD_BYTES_MAX, HTTP_LINGER, HTTP_STREAM_BYTES_MAX};
 use crate::types::ConnId;
 use mio::net::TcpStream;
 use std::io::{ErrorKind, Read};
@@ -28,93 +26,6 @@ use std::time::{Duration, Instant};
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 /// The response to `Expect: 100-continue`.
 const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
-
-/// The HTTP state of a connection.
-#[derive(Debug)]
-pub(super) struct Web {
-    decoder: Decoder,
-    state: State,
-    /// Body size of the request in flight.
-    asked_bytes: usize,
-    /// Bytes buffered at the last count.
-    pub(super) held: usize,
-    /// The idle or request deadline. Suspended while responses are unread.
-    due: Option<Instant>,
-    /// When the connection became idle, with all responses sent.
-    idle_since: Instant,
-    unread: Option<Unread>,
-}
-
-/// A response backlog: `bytes` more must be sent by `due`.
-#[derive(Clone, Copy, Debug)]
-struct Unread {
-    bytes: usize,
-    due: Instant,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
-    /// Waiting for the next request.
-    Listens,
-    /// A request is in flight.
-    Answers,
-    /// Streaming a response.
-    Streams,
-    /// Sending the last response.
-    Ends,
-}
-
-impl Web {
-    fn new() -> Self {
-        let now = Instant::now();
-        Self {
-            decoder: Decoder::default(),
-            state: State::Listens,
-            asked_bytes: 0,
-            held: 0,
-            due: Some(now + HTTP_REQUEST_TIMEOUT),
-            idle_since: now,
-            unread: None,
-        }
-    }
-
-    /// Buffers received bytes. A request's timeout starts at its first byte. Leading empty lines are skipped and do not
-    /// extend the deadline.
-    fn take_in(&mut self, now: Instant, bytes: &[u8]) {
-        if !self.decoder.has_begun() && !bytes.iter().all(u8::is_ascii_whitespace) {
-            self.due = Some(now + HTTP_REQUEST_TIMEOUT);
-        }
-        self.decoder.extend(bytes);
-    }
-
-    /// Updates the deadlines after a write that sent `written` bytes and left `queued`.
-    fn note_written(&mut self, now: Instant, written: usize, queued: usize) {
-        let was_unread = self.unread.is_some();
-        self.unread = match self.unread {
-            _ if queued == 0 => None,
-            Some(unread) if written < unread.bytes => {
-                Some(Unread { bytes: unread.bytes - written, ..unread })
-            }
-            Some(_) | None => {
-                let bytes = queued.min(HTTP_LEAVING_BYTES_MIN);
-                Some(Unread { bytes, due: now + HTTP_IDLE_TIMEOUT })
-            }
-        };
-        if self.state == State::Listens && queued == 0 && (was_unread || self.due.is_none()) {
-            let limit = if self.decoder.has_begun() { HTTP_REQUEST_TIMEOUT } else { HTTP_IDLE_TIMEOUT };
-            (self.due, self.idle_since) = (Some(now + limit), now);
-        }
-    }
-
-    /// Whether to read with `queued` bytes unsent. A client that does not read its responses gets no more.
-    pub(super) fn may_read(&self, queued: usize) -> bool {
-        match self.state {
-            State::Listens => queued <= REPLY_BYTES_HIGH,
-            State::Streams | State::Ends => true,
-            State::Answers => false,
-        }
-    }
-}
 
 impl Net {
     /// When to next check for timeouts, if there are HTTP connections.
@@ -329,41 +240,5 @@ impl Net {
                 None => events.push(NetEvent::Asked { conn, request: Err(Fault::TOO_SLOW) }),
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn who_reads_nothing_gets_no_more_time_by_asking_for_more() {
-        let (start, second) = (Instant::now(), Duration::from_secs(1));
-        let mut web = Web::new();
-        let due = |web: &Web| web.unread.map(|unread| unread.due);
-        let queued = 4 << 20;
-        web.note_written(start, 100, queued);
-        for at in 1..60 {
-            web.note_written(start + second * at, 0, queued + 200);
-        }
-        assert_eq!(due(&web), Some(start + HTTP_IDLE_TIMEOUT));
-        // Each minimum amount read restarts the timeout.
-        web.note_written(start + second * 50, HTTP_LEAVING_BYTES_MIN, queued);
-        assert_eq!(due(&web), Some(start + second * 50 + HTTP_IDLE_TIMEOUT));
-        web.note_written(start + second * 100, queued, 0);
-        assert_eq!((due(&web), web.due), (None, Some(start + second * 100 + HTTP_IDLE_TIMEOUT)));
-    }
-
-    #[test]
-    fn empty_lines_give_no_time() {
-        let start = Instant::now();
-        let mut web = Web::new();
-        let due = web.due;
-        for _ in 0..3 {
-            web.take_in(start + HTTP_REQUEST_TIMEOUT, b"\r\n");
-            assert_eq!((web.decoder.next_part(), web.due), (Ok(None), due));
-        }
-        web.take_in(start + HTTP_REQUEST_TIMEOUT, b"GET");
-        assert_eq!(web.due, Some(start + 2 * HTTP_REQUEST_TIMEOUT));
     }
 }

@@ -5,9 +5,9 @@
 use super::Run;
 use crate::client::{self, Call, CallId, Item};
 use crate::ring::{Change, MemberState, Table};
+use crate::sim::climate::Climate;
 use crate::sim::process::{ProcId, Running};
 use crate::sim::rng::Rng;
-use crate::sim::weather::Climate;
 use crate::sim::workload::key_bytes;
 use crate::sim::world::{MANAGER, Outside};
 use crate::types::NodeId;

@@ -2,18 +2,15 @@
 
 use super::messages::Writing;
 use super::{InFlight, Load, NamedWrite, Phase};
-use crate::options::{Routing, Until};
+use crate::options::{Routing, Until, WORKERS_MAX};
 use crate::stats::{Done, Trouble};
 use crate::workload::OpKind;
 use gtstore::types::{Instant, Now, RequestId, Stamp};
 use gtstore::wire::peer::TimeLeft;
 
 /// Layout of a request id, from the lowest bit: worker index, key index within a scan, worker generation.
-const PART_SHIFT: u32 = 20;
+const PART_SHIFT: u32 = WORKERS_MAX.ilog2();
 const GENERATION_SHIFT: u32 = 32;
-
-/// Maximum number of workers, limited by the bits for their index in a request id.
-pub const WORKERS_MAX: usize = 1 << PART_SHIFT;
 
 /// Reads in flight during verification. Kept low, because an overload refusal says nothing about the data.
 const READ_BACK_TOGETHER: usize = 200;
