@@ -478,3 +478,6 @@ pub const CLIENT_EXPLORE_ONE_IN: u64 = 32;
 /// them escaped to six in JSON, and some room. What is longer is not such a file, and may never end.
 pub const IMPORT_LINE_BYTES_MAX: usize = 8 << 20;
 const _: () = assert!(IMPORT_LINE_BYTES_MAX >= (KEY_BYTES_MAX + VALUE_BYTES_MAX) * 6 + 1024);
+
+/// Longest zone name in bytes. Every member's zone is part of the table.
+pub const ZONE_BYTES_MAX: usize = 64;

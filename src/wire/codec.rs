@@ -62,36 +62,43 @@ impl Writer {
     }
 
     /// One byte.
+    #[inline]
     pub fn u8(&mut self, value: u8) {
         self.plain.push(value);
     }
 
     /// A flag, as 0 or 1.
+    #[inline]
     pub fn bool(&mut self, value: bool) {
         self.plain.push(u8::from(value));
     }
 
     /// Two bytes.
+    #[inline]
     pub fn u16(&mut self, value: u16) {
         self.raw(&value.to_le_bytes());
     }
 
     /// Four bytes.
+    #[inline]
     pub fn u32(&mut self, value: u32) {
         self.raw(&value.to_le_bytes());
     }
 
     /// Eight bytes.
+    #[inline]
     pub fn u64(&mut self, value: u64) {
         self.raw(&value.to_le_bytes());
     }
 
     /// Sixteen bytes.
+    #[inline]
     pub fn u128(&mut self, value: u128) {
         self.raw(&value.to_le_bytes());
     }
 
     /// A count of what follows. Caps on everything counted are far below 2^32.
+    #[inline]
     pub fn count(&mut self, count: usize) {
         self.u32(u32::try_from(count).unwrap_or(u32::MAX));
     }
@@ -262,6 +269,7 @@ impl Reader {
     }
 
     /// So many bytes as they are.
+    #[inline]
     pub(crate) fn fixed<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let rest = self.body.get(self.at..).unwrap_or_default();
         let taken = *rest.first_chunk().ok_or(DecodeError::Truncated)?;
@@ -273,11 +281,13 @@ impl Reader {
     ///
     /// # Errors
     /// [`DecodeError::Truncated`], as for all fields.
+    #[inline]
     pub fn u8(&mut self) -> Result<u8, DecodeError> {
         self.fixed().map(u8::from_le_bytes)
     }
 
     /// A flag; only 0 and 1 are flags.
+    #[inline]
     pub fn bool(&mut self, field: &'static str) -> Result<bool, DecodeError> {
         match self.u8()? {
             0 => Ok(false),
@@ -287,27 +297,32 @@ impl Reader {
     }
 
     /// Two bytes.
+    #[inline]
     pub fn u16(&mut self) -> Result<u16, DecodeError> {
         self.fixed().map(u16::from_le_bytes)
     }
 
     /// Four bytes.
+    #[inline]
     pub fn u32(&mut self) -> Result<u32, DecodeError> {
         self.fixed().map(u32::from_le_bytes)
     }
 
     /// Eight bytes.
+    #[inline]
     pub fn u64(&mut self) -> Result<u64, DecodeError> {
         self.fixed().map(u64::from_le_bytes)
     }
 
     /// Sixteen bytes.
+    #[inline]
     pub fn u128(&mut self) -> Result<u128, DecodeError> {
         self.fixed().map(u128::from_le_bytes)
     }
 
     /// A count of things that take at least `each_min` bytes: over `max`, or more than the bytes
     /// left could hold, is an error before anything is allocated.
+    #[inline]
     pub fn count(&mut self, field: &'static str, max: usize, each_min: usize) -> Result<usize, DecodeError> {
         let count = usize::try_from(self.u32()?).map_err(|_| DecodeError::TooLong(field))?;
         if count > max {
@@ -334,6 +349,7 @@ impl Reader {
     }
 
     /// The message must end here.
+    #[inline]
     pub fn finish(self) -> Result<(), DecodeError> {
         if self.left() == 0 { Ok(()) } else { Err(DecodeError::Trailing) }
     }

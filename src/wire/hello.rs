@@ -7,11 +7,11 @@
 //! ```
 //! `nonce` and `auth` are room for authentication: this version sends zeros and refuses others.
 
-use super::Message;
 use super::codec::{DecodeError, Reader, Writer};
+use super::field::{Clipped, Field};
+use super::layout::{enums, messages, structs};
 use crate::limits::TEXT_BYTES_MAX;
 use crate::types::{ClientId, ClusterId, Incarnation, NodeId};
-use bytes::Bytes;
 use std::fmt;
 
 /// `GTS1`, the first bytes of the body of a Hello.
@@ -230,123 +230,87 @@ impl fmt::Display for Refused {
     }
 }
 
-const HELLO: u8 = 0x01;
-const WELCOME: u8 = 0x02;
-const REFUSED: u8 = 0x03;
+messages! {
+    Opening {
+        0x01 => Hello(hello: AfterMagic),
+        0x02 => Welcome(welcome),
+        0x03 => Refused(refused),
+    }
+}
 
-impl Message for Opening {
-    fn kind(&self) -> u8 {
-        match self {
-            Opening::Hello(_) => HELLO,
-            Opening::Welcome(_) => WELCOME,
-            Opening::Refused(_) => REFUSED,
-        }
+structs! {
+    Hello { versions, cluster_id, role, incarnation, capabilities, nonce, auth, sent_us }
+    Welcome { version, cluster_id, server, incarnation, capabilities, nonce }
+    Refused { cause, text: Clipped<TEXT_BYTES_MAX> }
+}
+
+enums! {
+    RefusalCause, "refusal cause" { 1 => Version, 2 => Cluster, 3 => Auth, 4 => Role, 5 => Full }
+}
+
+/// The form of a Hello in its frame: [`MAGIC`], then the fields.
+struct AfterMagic;
+
+impl Field<AfterMagic> for Hello {
+    const BYTES_MIN: usize = 4 + <Self as Field>::BYTES_MIN;
+
+    fn write(&self, out: &mut Writer) {
+        out.u32(MAGIC);
+        <Self as Field>::write(self, out);
     }
 
-    fn encode(&self, out: &mut Writer) {
-        match self {
-            Opening::Hello(hello) => encode_hello(hello, out),
-            Opening::Welcome(welcome) => encode_welcome(welcome, out),
-            Opening::Refused(refused) => {
-                out.u8(match refused.cause {
-                    RefusalCause::Version => 1,
-                    RefusalCause::Cluster => 2,
-                    RefusalCause::Auth => 3,
-                    RefusalCause::Role => 4,
-                    RefusalCause::Full => 5,
-                });
-                out.short_text(&refused.text, TEXT_BYTES_MAX);
-            }
+    fn read(reader: &mut Reader, name: &'static str) -> Result<Self, DecodeError> {
+        if reader.u32()? != MAGIC {
+            return Err(DecodeError::Invalid("magic"));
         }
+        <Self as Field>::read(reader, name)
     }
+}
 
-    fn decode(kind: u8, body: Bytes) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(body);
-        let opening = match kind {
-            HELLO => Opening::Hello(decode_hello(&mut reader)?),
-            WELCOME => Opening::Welcome(decode_welcome(&mut reader)?),
-            REFUSED => Opening::Refused(decode_refused(&mut reader)?),
-            other => return Err(DecodeError::UnknownKind(other)),
+/// A tag and an id, which takes 16 bytes for nodes as well as clients.
+impl Field for Role {
+    const BYTES_MIN: usize = 1 + 16;
+
+    fn write(&self, out: &mut Writer) {
+        let (role, id) = match *self {
+            Role::Client(client) => (1, client.0),
+            Role::Peer(node) => (2, u128::from(node.0)),
+            Role::PeerBulk(node) => (3, u128::from(node.0)),
+            Role::Member(node) => (4, u128::from(node.0)),
         };
-        reader.finish()?;
-        Ok(opening)
+        out.u8(role);
+        out.u128(id);
+    }
+
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        let role = reader.u8()?;
+        let id = reader.u128()?;
+        let node = || u32::try_from(id).map(NodeId).map_err(|_| DecodeError::Invalid("node id"));
+        Ok(match role {
+            1 => Role::Client(ClientId(id)),
+            2 => Role::Peer(node()?),
+            3 => Role::PeerBulk(node()?),
+            4 => Role::Member(node()?),
+            _ => return Err(DecodeError::Invalid("role")),
+        })
     }
 }
 
-fn encode_hello(hello: &Hello, out: &mut Writer) {
-    out.u32(MAGIC);
-    out.u16(hello.versions.0);
-    out.u16(hello.versions.1);
-    out.u128(hello.cluster_id.0);
-    let (role, id) = match hello.role {
-        Role::Client(client) => (1, client.0),
-        Role::Peer(node) => (2, u128::from(node.0)),
-        Role::PeerBulk(node) => (3, u128::from(node.0)),
-        Role::Member(node) => (4, u128::from(node.0)),
-    };
-    out.u8(role);
-    out.u128(id);
-    out.u32(hello.incarnation.0);
-    out.u64(hello.capabilities);
-    out.u128(hello.nonce);
-    out.u8(hello.auth);
-    out.u64(hello.sent_us);
-}
+/// A node id, or 0 for the manager.
+impl Field for Server {
+    const BYTES_MIN: usize = 4;
 
-fn decode_hello(reader: &mut Reader) -> Result<Hello, DecodeError> {
-    if reader.u32()? != MAGIC {
-        return Err(DecodeError::Invalid("magic"));
+    fn write(&self, out: &mut Writer) {
+        out.u32(match self {
+            Server::Manager => 0,
+            Server::Node(node) => node.0,
+        });
     }
-    let versions = (reader.u16()?, reader.u16()?);
-    let cluster_id = ClusterId(reader.u128()?);
-    let role = reader.u8()?;
-    let id = reader.u128()?;
-    let node = || u32::try_from(id).map(NodeId).map_err(|_| DecodeError::Invalid("node id"));
-    let role = match role {
-        1 => Role::Client(ClientId(id)),
-        2 => Role::Peer(node()?),
-        3 => Role::PeerBulk(node()?),
-        4 => Role::Member(node()?),
-        _ => return Err(DecodeError::Invalid("role")),
-    };
-    let incarnation = Incarnation(reader.u32()?);
-    let (capabilities, nonce, auth) = (reader.u64()?, reader.u128()?, reader.u8()?);
-    let sent_us = reader.u64()?;
-    Ok(Hello { versions, cluster_id, role, incarnation, capabilities, nonce, auth, sent_us })
-}
 
-fn encode_welcome(welcome: &Welcome, out: &mut Writer) {
-    out.u16(welcome.version);
-    out.u128(welcome.cluster_id.0);
-    out.u32(match welcome.server {
-        Server::Manager => 0,
-        Server::Node(node) => node.0,
-    });
-    out.u32(welcome.incarnation.0);
-    out.u64(welcome.capabilities);
-    out.u128(welcome.nonce);
-}
-
-fn decode_welcome(reader: &mut Reader) -> Result<Welcome, DecodeError> {
-    let version = reader.u16()?;
-    let cluster_id = ClusterId(reader.u128()?);
-    let server = match reader.u32()? {
-        0 => Server::Manager,
-        node => Server::Node(NodeId(node)),
-    };
-    let incarnation = Incarnation(reader.u32()?);
-    let (capabilities, nonce) = (reader.u64()?, reader.u128()?);
-    Ok(Welcome { version, cluster_id, server, incarnation, capabilities, nonce })
-}
-
-fn decode_refused(reader: &mut Reader) -> Result<Refused, DecodeError> {
-    let cause = match reader.u8()? {
-        1 => RefusalCause::Version,
-        2 => RefusalCause::Cluster,
-        3 => RefusalCause::Auth,
-        4 => RefusalCause::Role,
-        5 => RefusalCause::Full,
-        _ => return Err(DecodeError::Invalid("refusal cause")),
-    };
-    Ok(Refused { cause, text: reader.text("refusal text", TEXT_BYTES_MAX)? })
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        Ok(match reader.u32()? {
+            0 => Server::Manager,
+            node => Server::Node(NodeId(node)),
+        })
+    }
 }

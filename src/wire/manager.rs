@@ -3,11 +3,13 @@
 //! Neither side waits for an answer on the wire: a node repeats what it has to say in its next
 //! report, and the manager tells the table whenever it changes. Frames carry request id 0.
 
-use super::Message;
-use super::changes::{decode_changes, encode_changes};
 use super::codec::{DecodeError, Reader, Writer};
-use super::vitals::{Vitals, decode_vitals, encode_vitals};
-use crate::limits::{ADDR_BYTES_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX, TEXT_BYTES_MAX};
+use super::field::{Clipped, Field, List, Shared};
+use super::layout::{messages, structs};
+use super::vitals::Vitals;
+use crate::limits::{
+    ADDR_BYTES_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX, TEXT_BYTES_MAX, ZONE_BYTES_MAX,
+};
 use crate::ring::Changes;
 use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, NodeId, SectorId};
 use bytes::Bytes;
@@ -118,186 +120,96 @@ pub enum ManagerToNode {
     OfferTable,
 }
 
-const JOIN: u8 = 0x81;
-const REPORT: u8 = 0x82;
-const STREAMED: u8 = 0x83;
-const NODE_TABLE: u8 = 0x84;
-const HANDED_OVER: u8 = 0x85;
-const LEAVE: u8 = 0x86;
-const WANT_TABLE: u8 = 0x87;
-const HERE: u8 = 0x88;
-const REPORT_SILENT: u8 = 0x89;
-const JOINED: u8 = 0x91;
-const REJECTED: u8 = 0x92;
-const TABLE: u8 = 0x93;
-const OFFER_TABLE: u8 = 0x94;
-const CANNOT_LEAVE: u8 = 0x95;
-const CHANGES: u8 = 0x96;
-const TAKEN: u8 = 0x97;
-const CONTESTED: u8 = 0x98;
+messages! {
+    NodeToManager {
+        0x81 => Join(join),
+        0x82 => Report { vitals, silent: NoNodes } if silent.is_empty(),
+        0x83 => Streamed(sectors: List<SECTORS_MAX>),
+        0x84 as NODE_TABLE => Table(table: Shared<MANAGER_BODY_BYTES_MAX>),
+        0x85 => HandedOver,
+        0x86 => Leave,
+        0x87 => WantTable,
+        0x88 => Here { rival },
+        0x89 => Report { vitals, silent: SomeNodes },
+    }
+    ManagerToNode {
+        0x91 => Joined { node, cluster_id },
+        0x92 => Rejected { text: Clipped<TEXT_BYTES_MAX> },
+        0x93 as TABLE => Table(table: Shared<MANAGER_BODY_BYTES_MAX>),
+        0x94 => OfferTable,
+        0x95 => CannotLeave { text: Clipped<TEXT_BYTES_MAX> },
+        0x96 as CHANGES => Changes(changes),
+        0x97 => Taken { first: Address, life },
+        0x98 => Contested { rival },
+    }
+}
 
-/// Kinds of messages that tell tables.
+structs! {
+    Join { node, disk_uuid, incarnation, starts, addr: Address, zone: Zone, weight, epoch, manual }
+    Arrived { sector, to, since }
+}
+
+/// The kinds of messages that carry a table or changes to one.
 pub(super) const TABLE_KINDS: [u8; 3] = [NODE_TABLE, TABLE, CHANGES];
 
-const ZONE_BYTES_MAX: usize = 64;
+/// The form of a node's address: printable text.
+struct Address;
+/// The form of a zone's name: printable text.
+struct Zone;
+/// The form of an empty list of nodes: no bytes.
+struct NoNodes;
+/// The form of a list of at least one node. Rejecting an empty list leaves each report one encoding.
+struct SomeNodes;
 
-/// A text that stands in tables and lines later on: nothing in it may end a field or a line.
-fn plain(text: String, what: &'static str) -> Result<String, DecodeError> {
-    if text.contains(char::is_control) { Err(DecodeError::Invalid(what)) } else { Ok(text) }
+/// Reads a text without control characters, which would break the columns and lines it is later printed in.
+fn printable(reader: &mut Reader, name: &'static str, max: usize) -> Result<String, DecodeError> {
+    let text = reader.text(name, max)?;
+    if text.contains(char::is_control) { Err(DecodeError::Invalid(name)) } else { Ok(text) }
 }
 
-fn decode_silent(reader: &mut Reader) -> Result<Vec<NodeId>, DecodeError> {
-    match reader.count("silent nodes", MEMBERS_MAX, 4)? {
-        0 => Err(DecodeError::Invalid("silent nodes")),
-        count => (0..count).map(|_| reader.u32().map(NodeId)).collect(),
-    }
-}
+impl Field<Address> for String {
+    const BYTES_MIN: usize = 4;
 
-impl Message for NodeToManager {
-    fn kind(&self) -> u8 {
-        match self {
-            NodeToManager::Join(_) => JOIN,
-            NodeToManager::Report { silent, .. } if silent.is_empty() => REPORT,
-            NodeToManager::Report { .. } => REPORT_SILENT,
-            NodeToManager::Streamed(_) => STREAMED,
-            NodeToManager::Table(_) => NODE_TABLE,
-            NodeToManager::HandedOver => HANDED_OVER,
-            NodeToManager::Leave => LEAVE,
-            NodeToManager::Here { .. } => HERE,
-            NodeToManager::WantTable => WANT_TABLE,
-        }
+    fn write(&self, out: &mut Writer) {
+        out.text(self);
     }
 
-    fn encode(&self, out: &mut Writer) {
-        match self {
-            NodeToManager::Join(join) => {
-                out.u32(join.node.0);
-                out.u128(join.disk_uuid.0);
-                out.u32(join.incarnation.0);
-                out.u32(join.starts);
-                out.text(&join.addr);
-                out.text(&join.zone);
-                out.u16(join.weight);
-                out.u64(join.epoch.0);
-                out.bool(join.manual);
-            }
-            NodeToManager::Report { vitals, silent } => {
-                encode_vitals(vitals, out);
-                if !silent.is_empty() {
-                    out.count(silent.len());
-                    silent.iter().for_each(|node| out.u32(node.0));
-                }
-            }
-            NodeToManager::Streamed(sectors) => {
-                out.count(sectors.len());
-                for Arrived { sector, to, since } in sectors {
-                    out.u16(sector.0);
-                    out.u32(to.0);
-                    out.u64(since.0);
-                }
-            }
-            NodeToManager::Here { rival } => out.u32(rival.0),
-            NodeToManager::Table(bytes) => out.value(bytes),
-            NodeToManager::HandedOver | NodeToManager::Leave | NodeToManager::WantTable => {}
-        }
-    }
-
-    fn decode(kind: u8, body: Bytes) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(body);
-        let message = match kind {
-            JOIN => NodeToManager::Join(Join {
-                node: NodeId(reader.u32()?),
-                disk_uuid: DiskUuid(reader.u128()?),
-                incarnation: Incarnation(reader.u32()?),
-                starts: reader.u32()?,
-                addr: plain(reader.text("address", ADDR_BYTES_MAX)?, "address")?,
-                zone: plain(reader.text("zone", ZONE_BYTES_MAX)?, "zone")?,
-                weight: reader.u16()?,
-                epoch: Epoch(reader.u64()?),
-                manual: reader.bool("manual")?,
-            }),
-            REPORT => NodeToManager::Report { vitals: decode_vitals(&mut reader)?, silent: Vec::new() },
-            REPORT_SILENT => NodeToManager::Report {
-                vitals: decode_vitals(&mut reader)?,
-                silent: decode_silent(&mut reader)?,
-            },
-            STREAMED => {
-                let count = reader.count("streamed sectors", SECTORS_MAX, 14)?;
-                let mut sectors = Vec::with_capacity(count);
-                for _ in 0..count {
-                    sectors.push(Arrived {
-                        sector: SectorId(reader.u16()?),
-                        to: NodeId(reader.u32()?),
-                        since: Epoch(reader.u64()?),
-                    });
-                }
-                NodeToManager::Streamed(sectors)
-            }
-            HANDED_OVER => NodeToManager::HandedOver,
-            LEAVE => NodeToManager::Leave,
-            HERE => NodeToManager::Here { rival: Incarnation(reader.u32()?) },
-            WANT_TABLE => NodeToManager::WantTable,
-            NODE_TABLE => NodeToManager::Table(reader.bytes("table", MANAGER_BODY_BYTES_MAX)?),
-            other => return Err(DecodeError::UnknownKind(other)),
-        };
-        reader.finish()?;
-        Ok(message)
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        printable(reader, "address", ADDR_BYTES_MAX)
     }
 }
 
-impl Message for ManagerToNode {
-    fn kind(&self) -> u8 {
-        match self {
-            ManagerToNode::Joined { .. } => JOINED,
-            ManagerToNode::Rejected { .. } => REJECTED,
-            ManagerToNode::CannotLeave { .. } => CANNOT_LEAVE,
-            ManagerToNode::Contested { .. } => CONTESTED,
-            ManagerToNode::Taken { .. } => TAKEN,
-            ManagerToNode::Table(_) => TABLE,
-            ManagerToNode::Changes(_) => CHANGES,
-            ManagerToNode::OfferTable => OFFER_TABLE,
-        }
+impl Field<Zone> for String {
+    const BYTES_MIN: usize = 4;
+
+    fn write(&self, out: &mut Writer) {
+        out.text(self);
     }
 
-    fn encode(&self, out: &mut Writer) {
-        match self {
-            ManagerToNode::Joined { node, cluster_id } => {
-                out.u32(node.0);
-                out.u128(cluster_id.0);
-            }
-            ManagerToNode::Rejected { text } | ManagerToNode::CannotLeave { text } => {
-                out.short_text(text, TEXT_BYTES_MAX);
-            }
-            ManagerToNode::Contested { rival } => out.u32(rival.0),
-            ManagerToNode::Taken { first, life } => {
-                out.text(first);
-                out.u32(life.0);
-            }
-            ManagerToNode::Table(bytes) => out.value(bytes),
-            ManagerToNode::Changes(changes) => encode_changes(changes, out),
-            ManagerToNode::OfferTable => {}
-        }
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        printable(reader, "zone", ZONE_BYTES_MAX)
+    }
+}
+
+impl Field<NoNodes> for Vec<NodeId> {
+    const BYTES_MIN: usize = 0;
+
+    fn write(&self, _: &mut Writer) {}
+
+    fn read(_: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        Ok(Vec::new())
+    }
+}
+
+impl Field<SomeNodes> for Vec<NodeId> {
+    const BYTES_MIN: usize = 4 + 4;
+
+    fn write(&self, out: &mut Writer) {
+        Field::<List<MEMBERS_MAX>>::write(self, out);
     }
 
-    fn decode(kind: u8, body: Bytes) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(body);
-        let message = match kind {
-            JOINED => {
-                ManagerToNode::Joined { node: NodeId(reader.u32()?), cluster_id: ClusterId(reader.u128()?) }
-            }
-            CANNOT_LEAVE => ManagerToNode::CannotLeave { text: reader.text("text", TEXT_BYTES_MAX)? },
-            CONTESTED => ManagerToNode::Contested { rival: Incarnation(reader.u32()?) },
-            TAKEN => ManagerToNode::Taken {
-                first: plain(reader.text("address", ADDR_BYTES_MAX)?, "address")?,
-                life: Incarnation(reader.u32()?),
-            },
-            REJECTED => ManagerToNode::Rejected { text: reader.text("text", TEXT_BYTES_MAX)? },
-            TABLE => ManagerToNode::Table(reader.bytes("table", MANAGER_BODY_BYTES_MAX)?),
-            OFFER_TABLE => ManagerToNode::OfferTable,
-            CHANGES => ManagerToNode::Changes(decode_changes(&mut reader)?),
-            other => return Err(DecodeError::UnknownKind(other)),
-        };
-        reader.finish()?;
-        Ok(message)
+    fn read(reader: &mut Reader, name: &'static str) -> Result<Self, DecodeError> {
+        let nodes: Self = Field::<List<MEMBERS_MAX>>::read(reader, name)?;
+        if nodes.is_empty() { Err(DecodeError::Invalid(name)) } else { Ok(nodes) }
     }
 }

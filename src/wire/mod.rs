@@ -12,8 +12,10 @@
 mod changes;
 pub mod client;
 pub mod codec;
+mod field;
 pub mod frame;
 pub mod hello;
+mod layout;
 pub mod manager;
 mod object;
 pub mod pack;

@@ -1,6 +1,7 @@
 //! Objects and contexts as bytes: the same on the wire and in the log.
 
 use super::codec::{DecodeError, Reader, Writer};
+use super::field::Field;
 use crate::limits::{ACTORS_MAX, SIBLINGS_DECODED_MAX, VALUE_BYTES_MAX};
 use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp, WallMs};
 use crate::version::{Content, Context, Few, Object, Sibling, VersionVector};
@@ -181,4 +182,60 @@ pub fn object_bytes(object: &Object) -> usize {
     8 + object.context().entries().len() * ENTRY_BYTES
         + object.siblings().len() * (SIBLING_BYTES_MIN + 12)
         + object.value_bytes()
+}
+
+impl Field for Dot {
+    const BYTES_MIN: usize = ENTRY_BYTES;
+
+    #[inline]
+    fn write(&self, out: &mut Writer) {
+        encode_dot(*self, out);
+    }
+
+    #[inline]
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        decode_dot(reader)
+    }
+}
+
+impl Field for VersionVector {
+    const BYTES_MIN: usize = 4;
+
+    #[inline]
+    fn write(&self, out: &mut Writer) {
+        encode_vector(self, out);
+    }
+
+    #[inline]
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        decode_vector(reader)
+    }
+}
+
+impl Field for Context {
+    const BYTES_MIN: usize = 4 + 8 + 4 + 1;
+
+    #[inline]
+    fn write(&self, out: &mut Writer) {
+        encode_context(self, out);
+    }
+
+    #[inline]
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        decode_context(reader)
+    }
+}
+
+impl Field for Object {
+    const BYTES_MIN: usize = 4 + 4;
+
+    #[inline]
+    fn write(&self, out: &mut Writer) {
+        encode_object(self, out);
+    }
+
+    #[inline]
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        decode_object(reader)
+    }
 }

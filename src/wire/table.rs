@@ -10,15 +10,17 @@
 //! order (one form for one table).
 
 use super::codec::{DecodeError, Reader, Writer};
+use super::field::{Field, Max, NoneIsZero};
+use super::layout::{enums, structs};
 use crate::limits::{
     ADDR_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, REPLICAS_MAX, SECTORS_MAX,
-    STAGED_MAX,
+    STAGED_MAX, ZONE_BYTES_MAX,
 };
 use crate::ring::{
     Change, Conflict, Durability, Keyspace, KeyspaceSettings, Member, MemberState, Profile, Sector, Slot,
     Table,
 };
-use crate::types::{ClusterId, DiskUuid, Epoch, KeyspaceId, NodeId, SectorId};
+use crate::types::{ClusterId, Epoch, KeyspaceId, NodeId};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -29,7 +31,6 @@ const FORMAT_3: u16 = 3;
 const FORMAT_2: u16 = 2;
 /// Without the profile, too.
 const FORMAT_1: u16 = 1;
-const ZONE_BYTES_MAX: usize = 64;
 
 /// The table as bytes.
 #[must_use]
@@ -39,16 +40,13 @@ pub fn encode_table(table: &Table) -> Bytes {
     out.u64(table.epoch.0);
     out.u128(table.cluster_id.0);
     out.u8(table.n);
-    out.u8(match table.profile {
-        Profile::Default => 1,
-        Profile::Gtstore => 2,
-    });
+    table.profile.write(&mut out);
     out.u16(table.members_min);
     out.u32(table.next_node.0);
     out.count(table.members.len());
     for (id, member) in &table.members {
         out.u32(id.0);
-        encode_member(member, &mut out);
+        member.write(&mut out);
     }
     out.count(table.keyspaces.len());
     for (id, keyspace) in &table.keyspaces {
@@ -60,7 +58,7 @@ pub fn encode_table(table: &Table) -> Bytes {
     }
     out.count(table.staged.len());
     for change in &table.staged {
-        encode_change(change, &mut out);
+        change.write(&mut out);
     }
     let fields = out.into_bytes();
     let mut out = Writer::default();
@@ -87,7 +85,7 @@ pub fn decode_table(bytes: Bytes) -> Result<Table, DecodeError> {
     if n == 0 || usize::from(n) > REPLICAS_MAX {
         return Err(DecodeError::Invalid("copies"));
     }
-    let profile = if format == FORMAT_1 { Profile::Default } else { decode_profile(&mut reader)? };
+    let profile = if format == FORMAT_1 { Profile::Default } else { Profile::read(&mut reader, "profile")? };
     let members_min = if format == FORMAT { reader.u16()? } else { u16::from(n) };
     let next_node = NodeId(reader.u32()?);
     let mut members = BTreeMap::new();
@@ -96,7 +94,7 @@ pub fn decode_table(bytes: Bytes) -> Result<Table, DecodeError> {
         if id == NodeId(0) || members.last_key_value().is_some_and(|(&last, _)| id <= last) {
             return Err(DecodeError::Invalid("member order"));
         }
-        members.insert(id, decode_member(&mut reader)?);
+        members.insert(id, Member::read(&mut reader, "member")?);
     }
     let mut keyspaces = BTreeMap::new();
     for _ in 0..reader.count("keyspaces", KEYSPACES_MAX, 11)? {
@@ -124,7 +122,7 @@ pub fn decode_table(bytes: Bytes) -> Result<Table, DecodeError> {
     let mut staged = Vec::new();
     if format == FORMAT {
         for _ in 0..reader.count("staged changes", STAGED_MAX, 5)? {
-            staged.push(decode_change(&mut reader)?);
+            staged.push(Change::read(&mut reader, "change")?);
         }
     }
     reader.finish()?;
@@ -152,14 +150,6 @@ fn checked(bytes: &Bytes) -> Result<Bytes, DecodeError> {
     if sum == crc32c::crc32c(&fields) { Ok(fields) } else { Err(DecodeError::Invalid("table checksum")) }
 }
 
-fn decode_profile(reader: &mut Reader) -> Result<Profile, DecodeError> {
-    match reader.u8()? {
-        1 => Ok(Profile::Default),
-        2 => Ok(Profile::Gtstore),
-        _ => Err(DecodeError::Invalid("profile")),
-    }
-}
-
 /// Whether a node stands in two places of a sector, old and new ones alike: its one answer would
 /// count for two slots.
 fn has_repeats(sector: &Sector) -> bool {
@@ -170,141 +160,37 @@ fn has_repeats(sector: &Sector) -> bool {
 pub(super) fn encode_keyspace(id: KeyspaceId, keyspace: &Keyspace, out: &mut Writer) {
     out.u16(id.0);
     out.text(&keyspace.name);
-    encode_settings(&keyspace.settings, out);
+    keyspace.settings.write(out);
 }
 
 pub(super) fn decode_keyspace(reader: &mut Reader, n: u8) -> Result<(KeyspaceId, Keyspace), DecodeError> {
     let id = KeyspaceId(reader.u16()?);
     let name = reader.text("keyspace name", KEYSPACE_NAME_BYTES_MAX)?;
-    let settings = decode_settings(reader)?;
+    let settings = KeyspaceSettings::read(reader, "settings")?;
     Keyspace::check(&name, &settings, n).map_err(|_| DecodeError::Invalid("keyspace"))?;
     Ok((id, Keyspace { name, settings }))
 }
 
-pub(super) fn encode_member(member: &Member, out: &mut Writer) {
-    out.text(&member.addr);
-    out.u128(member.disk_uuid.0);
-    out.text(&member.zone);
-    out.u16(member.weight);
-    out.u8(member_state_byte(member.state));
+structs! {
+    Member { addr: Max<ADDR_BYTES_MAX>, disk_uuid, zone: Max<ZONE_BYTES_MAX>, weight, state }
+    KeyspaceSettings { n, r, w, conflict, durability }
 }
 
-pub(super) fn decode_member(reader: &mut Reader) -> Result<Member, DecodeError> {
-    Ok(Member {
-        addr: reader.text("address", ADDR_BYTES_MAX)?,
-        disk_uuid: DiskUuid(reader.u128()?),
-        zone: reader.text("zone", ZONE_BYTES_MAX)?,
-        weight: reader.u16()?,
-        state: member_state(reader.u8()?)?,
-    })
-}
-
-pub(crate) fn member_state_byte(state: MemberState) -> u8 {
-    match state {
-        MemberState::Joining => 1,
-        MemberState::Normal => 2,
-        MemberState::Leaving => 3,
-        MemberState::Left => 4,
-        MemberState::Waiting => 5,
-        MemberState::Lost => 6,
-        MemberState::Removed => 7,
+enums! {
+    Profile, "profile" { 1 => Default, 2 => Gtstore }
+    MemberState, "member state" {
+        1 => Joining, 2 => Normal, 3 => Leaving, 4 => Left, 5 => Waiting, 6 => Lost, 7 => Removed,
     }
-}
-
-pub(crate) fn member_state(byte: u8) -> Result<MemberState, DecodeError> {
-    match byte {
-        1 => Ok(MemberState::Joining),
-        2 => Ok(MemberState::Normal),
-        3 => Ok(MemberState::Leaving),
-        4 => Ok(MemberState::Left),
-        5 => Ok(MemberState::Waiting),
-        6 => Ok(MemberState::Lost),
-        7 => Ok(MemberState::Removed),
-        _ => Err(DecodeError::Invalid("member state")),
+    Conflict, "conflict policy" { 1 => Lww, 2 => Siblings }
+    Durability, "durability" { 1 => Sync, 2 => Os, 3 => Memory }
+    Change, "change" {
+        1 => Join(node),
+        2 => Leave(node),
+        3 => Replace { dead, by: NoneIsZero },
+        4 => Move { to, first, last },
+        5 => Weight { node, weight },
+        6 => Balance { load },
     }
-}
-
-pub(crate) fn encode_settings(settings: &KeyspaceSettings, out: &mut Writer) {
-    out.u8(settings.n);
-    out.u8(settings.r);
-    out.u8(settings.w);
-    out.u8(match settings.conflict {
-        Conflict::Lww => 1,
-        Conflict::Siblings => 2,
-    });
-    out.u8(match settings.durability {
-        Durability::Sync => 1,
-        Durability::Os => 2,
-        Durability::Memory => 3,
-    });
-}
-
-pub(crate) fn decode_settings(reader: &mut Reader) -> Result<KeyspaceSettings, DecodeError> {
-    let (n, r, w) = (reader.u8()?, reader.u8()?, reader.u8()?);
-    let conflict = match reader.u8()? {
-        1 => Conflict::Lww,
-        2 => Conflict::Siblings,
-        _ => return Err(DecodeError::Invalid("conflict policy")),
-    };
-    let durability = match reader.u8()? {
-        1 => Durability::Sync,
-        2 => Durability::Os,
-        3 => Durability::Memory,
-        _ => return Err(DecodeError::Invalid("durability")),
-    };
-    Ok(KeyspaceSettings { n, r, w, conflict, durability })
-}
-
-pub(crate) fn encode_change(change: &Change, out: &mut Writer) {
-    match *change {
-        Change::Join(node) => {
-            out.u8(1);
-            out.u32(node.0);
-        }
-        Change::Leave(node) => {
-            out.u8(2);
-            out.u32(node.0);
-        }
-        Change::Replace { dead, by } => {
-            out.u8(3);
-            out.u32(dead.0);
-            out.u32(by.map_or(0, |by| by.0));
-        }
-        Change::Move { to, first, last } => {
-            out.u8(4);
-            out.u32(to.0);
-            out.u16(first.0);
-            out.u16(last.0);
-        }
-        Change::Weight { node, weight } => {
-            out.u8(5);
-            out.u32(node.0);
-            out.u16(weight);
-        }
-        Change::Balance { load } => {
-            out.u8(6);
-            out.u32(load);
-        }
-    }
-}
-
-pub(crate) fn decode_change(reader: &mut Reader) -> Result<Change, DecodeError> {
-    Ok(match reader.u8()? {
-        1 => Change::Join(NodeId(reader.u32()?)),
-        2 => Change::Leave(NodeId(reader.u32()?)),
-        3 => {
-            let (dead, by) = (NodeId(reader.u32()?), NodeId(reader.u32()?));
-            Change::Replace { dead, by: Some(by).filter(|&by| by != NodeId(0)) }
-        }
-        4 => Change::Move {
-            to: NodeId(reader.u32()?),
-            first: SectorId(reader.u16()?),
-            last: SectorId(reader.u16()?),
-        },
-        5 => Change::Weight { node: NodeId(reader.u32()?), weight: reader.u16()? },
-        6 => Change::Balance { load: reader.u32()? },
-        _ => return Err(DecodeError::Invalid("change")),
-    })
 }
 
 pub(super) fn encode_sector(sector: &Sector, out: &mut Writer) {

@@ -1,6 +1,8 @@
 //! What a node says of itself, wherever it says so: to other nodes, to the manager, to clients.
 
 use super::codec::{DecodeError, Reader, Writer};
+use super::field::Field;
+use super::layout::structs;
 use crate::types::{Epoch, Room};
 
 /// How a node stands, in its own words.
@@ -30,33 +32,18 @@ pub struct Vitals {
     pub refused: u32,
 }
 
-/// Bytes that they take.
-pub(super) const VITALS_BYTES: usize = 51;
-
-pub(super) fn encode_vitals(vitals: &Vitals, out: &mut Writer) {
-    out.u64(vitals.epoch.0);
-    out.u64(vitals.keys);
-    out.u64(vitals.bytes);
-    out.u32(vitals.pending);
-    out.u16(vitals.damaged);
-    out.u32(vitals.forgetful);
-    out.u32(vitals.repairs);
-    out.u64(vitals.hint_bytes);
-    out.u8(vitals.room.to_byte());
-    out.u32(vitals.refused);
+structs! {
+    Vitals { epoch, keys, bytes, pending, damaged, forgetful, repairs, hint_bytes, room, refused }
 }
 
-pub(super) fn decode_vitals(reader: &mut Reader) -> Result<Vitals, DecodeError> {
-    Ok(Vitals {
-        epoch: Epoch(reader.u64()?),
-        keys: reader.u64()?,
-        bytes: reader.u64()?,
-        pending: reader.u32()?,
-        damaged: reader.u16()?,
-        forgetful: reader.u32()?,
-        repairs: reader.u32()?,
-        hint_bytes: reader.u64()?,
-        room: Room::from_byte(reader.u8()?).ok_or(DecodeError::Invalid("room"))?,
-        refused: reader.u32()?,
-    })
+impl Field for Room {
+    const BYTES_MIN: usize = 1;
+
+    fn write(&self, out: &mut Writer) {
+        out.u8(self.to_byte());
+    }
+
+    fn read(reader: &mut Reader, name: &'static str) -> Result<Self, DecodeError> {
+        Room::from_byte(reader.u8()?).ok_or(DecodeError::Invalid(name))
+    }
 }

@@ -4,6 +4,8 @@ use crate::histogram::{BUCKETS, Histogram};
 use crate::limits::{FIGURE_STEPS_MAX, MEMBERS_MAX};
 use crate::types::{NodeId, WallMs};
 use crate::wire::codec::{DecodeError, Reader, Writer};
+use crate::wire::field::{Field, List};
+use crate::wire::layout::structs;
 
 /// What a node has done since its start.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -49,67 +51,35 @@ impl Work {
     }
 }
 
-pub(super) fn encode_figures(figures: &Figures, out: &mut Writer) {
-    encode_work(&figures.work, out);
-    encode_histogram(&figures.copies, out);
-    out.count(figures.steps.len());
-    for step in &figures.steps {
-        out.u64(step.end.0);
-        encode_work(&step.work, out);
-    }
-    out.count(figures.heard.len());
-    for (node, ms_ago) in &figures.heard {
-        out.u32(node.0);
-        out.u32(*ms_ago);
-    }
-    out.u64(figures.started.0);
+structs! {
+    Figures { work, copies, steps: List<FIGURE_STEPS_MAX>, heard: List<MEMBERS_MAX>, started }
+    FigureStep { end, work }
+    Work { reads, writes, failed }
 }
 
-pub(super) fn decode_figures(reader: &mut Reader) -> Result<Figures, DecodeError> {
-    let (work, copies) = (decode_work(reader)?, decode_histogram(reader)?);
-    let count = reader.count("steps", FIGURE_STEPS_MAX, 34)?;
-    let mut steps = Vec::with_capacity(count);
-    for _ in 0..count {
-        steps.push(FigureStep { end: WallMs(reader.u64()?), work: decode_work(reader)? });
-    }
-    let count = reader.count("nodes", MEMBERS_MAX, 8)?;
-    let mut heard = Vec::with_capacity(count);
-    for _ in 0..count {
-        heard.push((NodeId(reader.u32()?), reader.u32()?));
-    }
-    Ok(Figures { work, copies, steps, heard, started: WallMs(reader.u64()?) })
-}
+/// Most buckets are empty, so only the others are written, each with its index.
+impl Field for Histogram {
+    const BYTES_MIN: usize = 1 + 8;
 
-fn encode_work(work: &Work, out: &mut Writer) {
-    encode_histogram(&work.reads, out);
-    encode_histogram(&work.writes, out);
-    out.u64(work.failed);
-}
-
-fn decode_work(reader: &mut Reader) -> Result<Work, DecodeError> {
-    let (reads, writes) = (decode_histogram(reader)?, decode_histogram(reader)?);
-    Ok(Work { reads, writes, failed: reader.u64()? })
-}
-
-/// Only buckets in which there is something: few of them are used.
-pub(super) fn encode_histogram(histogram: &Histogram, out: &mut Writer) {
-    let used = || (0u8..).zip(histogram.counts()).filter(|entry| *entry.1 > 0);
-    out.u8(u8::try_from(used().count()).unwrap_or(u8::MAX));
-    for (bucket, &count) in used() {
-        out.u8(bucket);
-        out.u64(count);
+    fn write(&self, out: &mut Writer) {
+        let used = || (0u8..).zip(self.counts()).filter(|entry| *entry.1 > 0);
+        out.u8(u8::try_from(used().count()).unwrap_or(u8::MAX));
+        for (bucket, &count) in used() {
+            out.u8(bucket);
+            out.u64(count);
+        }
+        out.u64(self.sum_us());
     }
-    out.u64(histogram.sum_us());
-}
 
-pub(super) fn decode_histogram(reader: &mut Reader) -> Result<Histogram, DecodeError> {
-    let mut counts = [0; BUCKETS];
-    let mut least = 0;
-    for _ in 0..reader.u8()? {
-        let bucket = usize::from(reader.u8()?);
-        let count = counts.get_mut(bucket).filter(|_| bucket >= least);
-        *count.ok_or(DecodeError::Invalid("bucket"))? = reader.u64()?;
-        least = bucket + 1;
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        let mut counts = [0; BUCKETS];
+        let mut least = 0;
+        for _ in 0..reader.u8()? {
+            let bucket = usize::from(reader.u8()?);
+            let count = counts.get_mut(bucket).filter(|_| bucket >= least);
+            *count.ok_or(DecodeError::Invalid("bucket"))? = reader.u64()?;
+            least = bucket + 1;
+        }
+        Ok(Histogram::from_parts(counts, reader.u64()?))
     }
-    Ok(Histogram::from_parts(counts, reader.u64()?))
 }

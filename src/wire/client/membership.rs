@@ -1,11 +1,11 @@
 //! What operators say of the membership, and what they are told: staged changes, what they would come
 //! to, and how far sectors have come that move.
 
-use crate::limits::{MEMBERS_MAX, SECTORS_MAX, STAGED_MAX, TEXT_BYTES_MAX, TRANSFERS_TOLD_MAX};
+use crate::limits::{MEMBERS_MAX, SECTORS_MAX, STAGED_MAX, TEXT_BYTES_MAX};
 use crate::ring::{Change, MemberState};
 use crate::types::{Epoch, NodeId, SectorId};
-use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::table::{decode_change, encode_change, member_state, member_state_byte};
+use crate::wire::field::{Clipped, List};
+use crate::wire::layout::{enums, structs};
 
 /// What an operator wants of the membership. For the manager.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -91,118 +91,22 @@ pub struct TransferStatus {
     pub done: bool,
 }
 
-pub(super) fn encode_command(command: &ClusterCommand, out: &mut Writer) {
-    match command {
-        ClusterCommand::Plan => out.u8(1),
-        ClusterCommand::Stage(change) => {
-            out.u8(2);
-            encode_change(change, out);
-        }
-        ClusterCommand::Revert => out.u8(3),
-        ClusterCommand::Apply { epoch } => {
-            out.u8(4);
-            out.u64(epoch.0);
-        }
-        ClusterCommand::Cancel => out.u8(5),
-        ClusterCommand::Balance { loads } => {
-            out.u8(6);
-            encode_loads(loads, out);
-        }
+enums! {
+    ClusterCommand, "command" {
+        1 => Plan,
+        2 => Stage(change),
+        3 => Revert,
+        4 => Apply { epoch },
+        5 => Cancel,
+        6 => Balance { loads: List<SECTORS_MAX> },
     }
 }
 
-pub(super) fn decode_command(reader: &mut Reader) -> Result<ClusterCommand, DecodeError> {
-    Ok(match reader.u8()? {
-        1 => ClusterCommand::Plan,
-        2 => ClusterCommand::Stage(decode_change(reader)?),
-        3 => ClusterCommand::Revert,
-        4 => ClusterCommand::Apply { epoch: Epoch(reader.u64()?) },
-        5 => ClusterCommand::Cancel,
-        6 => ClusterCommand::Balance { loads: decode_loads(reader)? },
-        _ => return Err(DecodeError::Invalid("command")),
-    })
-}
-
-pub(super) fn encode_loads(loads: &[SectorLoad], out: &mut Writer) {
-    out.count(loads.len());
-    for load in loads {
-        out.u16(load.sector.0);
-        out.u32(load.operations);
+structs! {
+    SectorLoad { sector, operations }
+    ClusterPlan {
+        epoch, moves, orphans, obstacle: Clipped<TEXT_BYTES_MAX>, staged: List<STAGED_MAX>, rows: List<MEMBERS_MAX>,
     }
-}
-
-pub(super) fn decode_loads(reader: &mut Reader) -> Result<Vec<SectorLoad>, DecodeError> {
-    let count = reader.count("sectors", SECTORS_MAX, 6)?;
-    let mut loads = Vec::with_capacity(count);
-    for _ in 0..count {
-        loads.push(SectorLoad { sector: SectorId(reader.u16()?), operations: reader.u32()? });
-    }
-    Ok(loads)
-}
-
-pub(super) fn encode_plan(plan: &ClusterPlan, out: &mut Writer) {
-    out.u64(plan.epoch.0);
-    out.u32(plan.moves);
-    out.u16(plan.orphans);
-    out.short_text(&plan.obstacle, TEXT_BYTES_MAX);
-    out.count(plan.staged.len());
-    for change in &plan.staged {
-        encode_change(change, out);
-    }
-    out.count(plan.rows.len());
-    for row in &plan.rows {
-        out.u32(row.node.0);
-        out.u8(member_state_byte(row.state.0));
-        out.u8(member_state_byte(row.state.1));
-        [row.sectors.0, row.sectors.1, row.first.0, row.first.1, row.gets]
-            .into_iter()
-            .for_each(|count| out.u16(count));
-        out.u64(row.bytes);
-    }
-}
-
-pub(super) fn decode_plan(reader: &mut Reader) -> Result<ClusterPlan, DecodeError> {
-    let (epoch, moves, orphans) = (Epoch(reader.u64()?), reader.u32()?, reader.u16()?);
-    let obstacle = reader.text("obstacle", TEXT_BYTES_MAX)?;
-    let count = reader.count("staged changes", STAGED_MAX, 5)?;
-    let staged = (0..count).map(|_| decode_change(reader)).collect::<Result<_, _>>()?;
-    let count = reader.count("plan rows", MEMBERS_MAX, 24)?;
-    let mut rows = Vec::with_capacity(count);
-    for _ in 0..count {
-        rows.push(PlanRow {
-            node: NodeId(reader.u32()?),
-            state: (member_state(reader.u8()?)?, member_state(reader.u8()?)?),
-            sectors: (reader.u16()?, reader.u16()?),
-            first: (reader.u16()?, reader.u16()?),
-            gets: reader.u16()?,
-            bytes: reader.u64()?,
-        });
-    }
-    Ok(ClusterPlan { epoch, staged, rows, moves, orphans, obstacle })
-}
-
-pub(super) fn encode_transfers(rows: &[TransferStatus], out: &mut Writer) {
-    out.count(rows.len());
-    for row in rows {
-        out.u16(row.sector.0);
-        out.u32(row.to.0);
-        [row.keys, row.keys_total, row.bytes].into_iter().for_each(|count| out.u64(count));
-        out.bool(row.done);
-    }
-}
-
-pub(super) fn decode_transfers(reader: &mut Reader) -> Result<Vec<TransferStatus>, DecodeError> {
-    let count = reader.count("transfers", TRANSFERS_TOLD_MAX, 31)?;
-    let mut rows = Vec::with_capacity(count);
-    for _ in 0..count {
-        rows.push(TransferStatus {
-            sector: SectorId(reader.u16()?),
-            to: NodeId(reader.u32()?),
-            keys: reader.u64()?,
-            keys_total: reader.u64()?,
-            bytes: reader.u64()?,
-            done: reader.bool("done")?,
-        });
-    }
-    Ok(rows)
+    PlanRow { node, state, sectors, first, gets, bytes }
+    TransferStatus { sector, to, keys, keys_total, bytes, done }
 }

@@ -1,10 +1,10 @@
 //! How a process is: its loop, its disk, and what the system gives it.
 
-use super::figures::{decode_histogram, encode_histogram};
 use crate::histogram::Histogram;
 use crate::limits::TEXT_BYTES_MAX;
 use crate::types::WallMs;
-use crate::wire::codec::{DecodeError, Reader, Writer};
+use crate::wire::field::Clipped;
+use crate::wire::layout::structs;
 
 /// What a process's loop knows, and no machine in it. Counts are since its start.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -43,45 +43,10 @@ pub struct ProcessFigures {
     pub manager_trouble: String,
 }
 
-pub(super) fn encode_process(process: &ProcessFigures, out: &mut Writer) {
-    let counts = [
-        process.started.0,
-        process.cpu_us,
-        process.resident_bytes,
-        process.open_files,
-        process.open_files_max,
-        process.native_connections,
-        process.http_connections,
-        process.events,
-        process.stalls,
-        process.received_bytes,
-        process.sent_bytes,
-        process.queued_bytes,
-    ];
-    counts.into_iter().for_each(|count| out.u64(count));
-    encode_histogram(&process.turns, out);
-    encode_histogram(&process.syncs, out);
-    out.short_text(&process.manager, TEXT_BYTES_MAX);
-    out.short_text(&process.manager_trouble, TEXT_BYTES_MAX);
-}
-
-pub(super) fn decode_process(reader: &mut Reader) -> Result<ProcessFigures, DecodeError> {
-    Ok(ProcessFigures {
-        started: WallMs(reader.u64()?),
-        cpu_us: reader.u64()?,
-        resident_bytes: reader.u64()?,
-        open_files: reader.u64()?,
-        open_files_max: reader.u64()?,
-        native_connections: reader.u64()?,
-        http_connections: reader.u64()?,
-        events: reader.u64()?,
-        stalls: reader.u64()?,
-        received_bytes: reader.u64()?,
-        sent_bytes: reader.u64()?,
-        queued_bytes: reader.u64()?,
-        turns: decode_histogram(reader)?,
-        syncs: decode_histogram(reader)?,
-        manager: reader.text("manager", TEXT_BYTES_MAX)?,
-        manager_trouble: reader.text("manager trouble", TEXT_BYTES_MAX)?,
-    })
+structs! {
+    ProcessFigures {
+        started, cpu_us, resident_bytes, open_files, open_files_max, native_connections, http_connections,
+        events, stalls, received_bytes, sent_bytes, queued_bytes, turns, syncs,
+        manager: Clipped<TEXT_BYTES_MAX>, manager_trouble: Clipped<TEXT_BYTES_MAX>,
+    }
 }

@@ -16,11 +16,11 @@ use crate::types::{
 };
 use crate::version::Object;
 use crate::wire::Message;
-use crate::wire::changes::{decode_changes, encode_changes};
 use crate::wire::client::{DataReply, DataRequest};
 use crate::wire::codec::{DecodeError, Reader, Writer};
+use crate::wire::field::Field;
 use crate::wire::object::{decode_object, decode_vector, encode_object, encode_vector};
-use crate::wire::vitals::{VITALS_BYTES, decode_vitals, encode_vitals};
+use crate::wire::vitals::Vitals;
 use bytes::Bytes;
 
 pub(crate) const FORWARD_REQUEST: u8 = 0x41;
@@ -99,16 +99,16 @@ fn encode_saying(said: &Heartbeat, out: &mut Writer) {
     out.u32(said.starts);
     out.u32(said.beat);
     encode_lived(said.lived, out);
-    encode_vitals(&said.vitals, out);
+    said.vitals.write(out);
 }
 
 fn decode_saying(reader: &mut Reader) -> Result<Heartbeat, DecodeError> {
     let (starts, beat, lived) = (reader.u32()?, reader.u32()?, decode_lived(reader)?);
-    Ok(Heartbeat { starts, beat, lived, vitals: decode_vitals(reader)? })
+    Ok(Heartbeat { starts, beat, lived, vitals: Vitals::read(reader, "vitals")? })
 }
 
 /// Bytes of a node's id and its saying.
-const RUMOR_BYTES: usize = 12 + LIVED_BYTES + VITALS_BYTES;
+const RUMOR_BYTES: usize = 12 + LIVED_BYTES + Vitals::BYTES_MIN;
 
 fn encode_rumors(rumors: &[(NodeId, Heartbeat)], out: &mut Writer) {
     out.count(rumors.len());
@@ -157,7 +157,7 @@ impl Message for PeerRequest {
             PeerRequest::Forward { time_left, begin_ms, request } => {
                 encode_worth(*time_left, out);
                 out.u32(*begin_ms);
-                request.encode_tagged(out);
+                request.write(out);
             }
             PeerRequest::Store { time_left, place, fence, key, object, write, owed_to } => {
                 encode_worth(*time_left, out);
@@ -222,7 +222,7 @@ impl Message for PeerRequest {
             PeerRequest::FetchTable => {}
             PeerRequest::PushTable(bytes) => out.value(bytes),
             PeerRequest::FetchChanges { since } => out.u64(since.0),
-            PeerRequest::PushChanges(changes) => encode_changes(changes, out),
+            PeerRequest::PushChanges(changes) => changes.write(out),
             PeerRequest::AskAfter { node } => out.u32(node.0),
             PeerRequest::Gossip { rumors } => encode_rumors(rumors, out),
         }
@@ -235,7 +235,7 @@ impl Message for PeerRequest {
             FORWARD_REQUEST => PeerRequest::Forward {
                 time_left: decode_worth(&mut reader)?,
                 begin_ms: reader.u32()?,
-                request: DataRequest::decode_tagged(&mut reader)?,
+                request: DataRequest::read(&mut reader, "request")?,
             },
             STORE => {
                 let (time_left, place) = (decode_worth(&mut reader)?, decode_place(&mut reader)?);
@@ -285,7 +285,7 @@ impl Message for PeerRequest {
             FETCH_TABLE => PeerRequest::FetchTable,
             PUSH_TABLE => PeerRequest::PushTable(reader.bytes("table", MANAGER_BODY_BYTES_MAX)?),
             FETCH_CHANGES => PeerRequest::FetchChanges { since: Epoch(reader.u64()?) },
-            PUSH_CHANGES => PeerRequest::PushChanges(decode_changes(&mut reader)?),
+            PUSH_CHANGES => PeerRequest::PushChanges(Field::read(&mut reader, "changes")?),
             ASK_AFTER => PeerRequest::AskAfter { node: NodeId(reader.u32()?) },
             GOSSIP => PeerRequest::Gossip { rumors: decode_rumors(&mut reader)? },
             other => return Err(DecodeError::UnknownKind(other)),
@@ -496,7 +496,7 @@ impl Message for PeerReply {
                 out.bool(missed.is_some());
                 missed.iter().for_each(|&lived| encode_lived(lived, out));
             }
-            PeerReply::Forwarded(reply) => reply.encode_tagged(out),
+            PeerReply::Forwarded(reply) => reply.write(out),
             PeerReply::Stored { standing } => out.u64(match standing {
                 Standing::Highest => 0,
                 Standing::Below(stamp) => stamp.0,
@@ -508,7 +508,7 @@ impl Message for PeerReply {
             PeerReply::Stale(epoch) | PeerReply::Behind(epoch) => out.u64(epoch.0),
             PeerReply::Alive(said) => encode_saying(said, out),
             PeerReply::Table(bytes) => out.value(bytes),
-            PeerReply::Changes(changes) => encode_changes(changes, out),
+            PeerReply::Changes(changes) => changes.write(out),
             PeerReply::Heard { node, ms_ago } => {
                 out.u32(node.0);
                 out.bool(ms_ago.is_some());
@@ -564,7 +564,7 @@ impl Message for PeerReply {
                 is_sound: reader.bool("sound")?,
                 missed: if reader.bool("missed")? { Some(decode_lived(&mut reader)?) } else { None },
             },
-            FORWARDED => PeerReply::Forwarded(DataReply::decode_tagged(&mut reader)?),
+            FORWARDED => PeerReply::Forwarded(DataReply::read(&mut reader, "reply")?),
             STORED => {
                 let standing = match reader.u64()? {
                     0 => Standing::Highest,
@@ -580,7 +580,7 @@ impl Message for PeerReply {
             BEHIND => PeerReply::Behind(Epoch(reader.u64()?)),
             ALIVE => PeerReply::Alive(decode_saying(&mut reader)?),
             PEER_TABLE => PeerReply::Table(reader.bytes("table", MANAGER_BODY_BYTES_MAX)?),
-            PEER_CHANGES => PeerReply::Changes(decode_changes(&mut reader)?),
+            PEER_CHANGES => PeerReply::Changes(Field::read(&mut reader, "changes")?),
             OVERLOADED => PeerReply::Overloaded,
             UNREADABLE => PeerReply::Unreadable,
             FULL => PeerReply::Full,
