@@ -1,4 +1,4 @@
-//! What a server's reply means for the row that waits for it.
+//! Handles replies from servers: completes the waiting row, or retries it.
 
 use super::error::{CHECK_ADDRESS, Error, ErrorKind};
 use super::io::{Answer, Outcome, Output, ServerId};
@@ -11,7 +11,8 @@ use crate::wire::client::{ClientReply, ContactInfo, DataReply, DataResult, Prove
 use crate::wire::decode_table;
 
 impl Client {
-    /// A late answer, or one to a probe, finds no row; that the server answers is still news.
+    /// Handles a reply. A late reply, or the reply to a probe, has no row but still shows that the server is
+    /// alive.
     pub(super) fn reply(
         &mut self,
         now: Now,
@@ -38,7 +39,7 @@ impl Client {
         if let (Job::Ask { tried, .. }, ClientReply::Contact(info)) = (&mut row.job, &message)
             && info.nodes.is_empty()
         {
-            // A manager that has nobody: perhaps one that was started with an empty directory by mistake.
+            // A manager without nodes, perhaps started with an empty directory by mistake.
             tried.push(server);
             if let Some(peer) = self.servers.peer_mut(server) {
                 peer.suspect(now, "it knows of no storage nodes");
@@ -54,7 +55,7 @@ impl Client {
             }
             (Job::Ask { .. }, message) => {
                 if let ClientReply::Contact(info) = &message {
-                    // Whoever asked: it is news for all.
+                    // Update the contacts even if it was the user who asked for them.
                     self.meet(now, info);
                     let theirs = self.servers.peer(server).map(|peer| peer.cluster_id);
                     if let Some(theirs) = theirs.filter(|_| !info.nodes.is_empty()) {
@@ -127,7 +128,7 @@ impl Client {
         self.clock.observe(context.stamp, now.wall);
     }
 
-    /// The second half of a delete: there is something, so a tombstone replaces it.
+    /// The second step of a delete: the read found a value, so write a tombstone over it.
     #[allow(clippy::too_many_arguments, reason = "the two halves of one step")]
     fn delete_what_was_read(
         &mut self,
@@ -147,7 +148,7 @@ impl Client {
         self.place(now, id, row, out);
     }
 
-    /// Not done. Perhaps another node, or a little later.
+    /// Handles a refusal: retries on another node or after a pause, or fails the call.
     #[allow(clippy::too_many_arguments, reason = "a reply and the row it is for")]
     fn refused(
         &mut self,
@@ -170,7 +171,7 @@ impl Client {
         match reason {
             Reason::NotOwner(epoch) => return self.not_owner(now, id, row, epoch, out),
             Reason::Stopping if row.retries < CLIENT_RETRIES_MAX => {
-                // As good as a lost connection, but for knowing that nothing was done.
+                // Treated as a lost connection, except that the request is known not to have been applied.
                 if let Some(peer) = self.servers.peer_mut(server) {
                     peer.suspect(now, "it is stopping");
                 }
@@ -202,7 +203,7 @@ impl Client {
             | Reason::NotOnDataPath => {}
         }
         let again = now.mono.after_ms(self.jitter.delay_ms(row.retries));
-        // A retry that cannot be answered in time would make a clear outcome an unknown one.
+        // A retry that times out would turn a known outcome into an unknown one.
         let in_time = row.deadline.ms_left(again) >= CLIENT_RETRY_WORTH_MS;
         if row.retries >= CLIENT_RETRIES_MAX || !in_time || !self.budget.spend() {
             return self.finish(now, &row, Err(error), out);
@@ -213,8 +214,8 @@ impl Client {
         self.park(id, row);
     }
 
-    /// An attempt that was left for another server comes back refused. If the one that is out now
-    /// may still do better it is waited for, and this is what is told if it does not.
+    /// Handles the refusal of an earlier attempt, after the call has moved to another server. If the current
+    /// attempt may still succeed, the call waits for it and keeps this refusal to report otherwise.
     fn left_refused(
         &mut self,
         now: Now,
@@ -233,8 +234,8 @@ impl Client {
         self.finish(now, &row, Err(error), out);
     }
 
-    /// Our table is older than the node's, or the other way about. The number of times is
-    /// bounded: after a few the row goes by way of a forwarder.
+    /// Handles a node whose table differs from ours, fetching the table if ours is older. After a few such
+    /// refusals the row goes through a forwarder.
     fn not_owner(&mut self, now: Now, id: RowId, mut row: Row, epoch: Epoch, out: &mut Vec<Output>) {
         row.not_owner = row.not_owner.saturating_add(1);
         row.phase = Phase::Placing;
@@ -242,14 +243,14 @@ impl Client {
         if epoch <= ours {
             return self.place(now, id, row, out);
         }
-        // With the new table nobody needs to be avoided.
+        // The new table will name the right owners, so no server needs to be avoided.
         row.avoid = None;
         row.wake = row.deadline;
         self.park(id, row);
         self.ask_table(now, out);
     }
 
-    /// Takes note of whom to talk to.
+    /// Records a list of contacts.
     fn meet(&mut self, now: Now, info: &ContactInfo) {
         self.clock.observe(info.stamp, now.wall);
         self.number = info.client_number;
@@ -258,7 +259,7 @@ impl Client {
         self.forget_unnamed();
     }
 
-    /// What came of asking for contacts.
+    /// Handles the outcome of the client's own request for contacts.
     pub(super) fn contacts_told(&mut self, now: Now, outcome: Outcome, out: &mut Vec<Output>) {
         self.route.asking_contacts = false;
         match outcome {
@@ -275,7 +276,7 @@ impl Client {
         }
     }
 
-    /// What came of asking for a table.
+    /// Handles the outcome of the client's own request for a table.
     pub(super) fn table_told(&mut self, now: Now, outcome: Outcome, out: &mut Vec<Output>) {
         self.route.asking_table = false;
         let table = match outcome {
@@ -299,8 +300,8 @@ impl Client {
 }
 
 impl Row {
-    /// A refusal of the attempt that is out. If its outcome is `Failed` the attempt was not
-    /// applied; an earlier one may still have been: then `attempt` is above 0.
+    /// Records a refusal of the current attempt. The write is known not to be applied only if the reason says
+    /// so and no earlier attempt is in doubt, that is, `attempt` is 0.
     fn attempt_failed(&mut self, reason: Reason) {
         let nothing_done = match reason.outcome() {
             crate::wire::client::Outcome::Failed | crate::wire::client::Outcome::Conflict => true,

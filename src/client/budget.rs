@@ -1,4 +1,4 @@
-//! Retries: how many, how soon. One layer retries, at most a tenth of requests, jittered.
+//! The retry budget and backoff. Only one layer retries, for at most a tenth of requests, with jitter.
 
 use crate::limits::{CLIENT_RETRY_BURST, CLIENT_RETRY_MS};
 
@@ -16,12 +16,12 @@ impl Default for Budget {
 }
 
 impl Budget {
-    /// A new request was made.
+    /// Credits a new request.
     pub(crate) fn earn(&mut self) {
         self.tenths = (self.tenths + 1).min(CLIENT_RETRY_BURST * 10);
     }
 
-    /// Whether one may be retried; counts it if so.
+    /// Takes the token for one retry. Returns `false` if there is none.
     pub(crate) fn spend(&mut self) -> bool {
         match self.tenths.checked_sub(10) {
             Some(left) => {
@@ -43,7 +43,7 @@ impl Jitter {
         Self(seed)
     }
 
-    /// A number in `0..bound`; 0 if the bound is.
+    /// A number in `0..bound`; 0 if `bound` is 0.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut mixed = self.0;

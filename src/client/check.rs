@@ -1,7 +1,7 @@
-//! What is wrong with a call, whatever the servers' own limits are.
+//! Rejects calls that no server could accept, before they are sent.
 //!
-//! What is over a cap of the wire is not answered: its connection is closed. To a client that is
-//! a failing server, and the calls beside it are lost with it. So it is refused before it is sent.
+//! A server closes the connection on a message over a cap of the protocol. The client would take that for a
+//! server failure, and lose the other calls on that connection too.
 
 use super::error::{Error, ErrorKind, Intent};
 use super::io::{Call, Item};
@@ -11,7 +11,7 @@ use crate::wire::client::{ClientRequest, Provenance, Reason};
 /// Refuses a call that no server could take.
 ///
 /// # Errors
-/// The same as a server would give, if it could.
+/// The error that a server's refusal would have caused.
 pub(super) fn check(call: &Call) -> Result<(), Error> {
     let (intent, broken) = match call {
         Call::Get { item } => (Intent::Read, over_limit(item, 0)),

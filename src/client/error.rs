@@ -1,63 +1,64 @@
-//! What a call can fail with: an enum that says what is known of the write, and words that say
-//! what failed, how many answered, and what to do next.
+//! The error of a call: a kind that says whether a write was applied, and a message that says what failed, how
+//! many replicas replied, and what to do next.
 
 use crate::wire::client::{Outcome, Provenance, Reason, TraceStep};
 use std::fmt;
 
-/// What is known of a call that failed.
+/// How a call failed, and whether a write may have been applied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ErrorKind {
-    /// Not done, and provably nothing was written: too few owners, or nobody could be asked.
+    /// The cluster was unavailable and nothing was written: for example, too few owners or no server could be
+    /// reached.
     Failed,
-    /// Not done: whoever was asked said why, in words.
+    /// The request was rejected; [`Error::text`] says why.
     Refused,
     /// A write that may or may not have been applied. Read the key before repeating it.
     Unknown,
-    /// Not applied, because of what is there already.
+    /// The write was not applied because the key has too many siblings. Read it and write with its context.
     Conflict,
     /// A read that was not answered in time.
     Timeout,
-    /// The call itself is wrong: a limit, a name, a quorum. It will never succeed as it is.
+    /// The call is invalid: over a limit, or with a bad keyspace, quorum or context. Repeating it cannot help.
     Usage,
 }
 
-/// What to do when nobody could be reached.
+/// The advice appended to an error when no server could be reached.
 pub(crate) const CHECK_ADDRESS: &str = "; check that it runs and that the address is right";
 
 /// A failed call.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Error {
-    /// What is known of it.
+    /// How the call failed.
     pub kind: ErrorKind,
-    /// The server's last reason, if it came to one.
+    /// The reason of the last refusal, if there was one.
     pub reason: Option<Reason>,
-    /// Replica slots that answered, as far as the server told.
+    /// How many replicas replied, as reported by the server.
     pub answered: u8,
-    /// Of these, slots of owners that are away, in whose place a fallback answered.
+    /// How many of those replies came from fallbacks, in place of unreachable owners.
     pub fallbacks: u8,
-    /// Replica slots needed; 0 if no coordinator counted.
+    /// The quorum, R or W; 0 if no coordinator reported it.
     pub needed: u8,
-    /// Replica slots there are; 0 if no coordinator counted.
+    /// The number of replicas, N; 0 if no coordinator reported it.
     pub slots: u8,
-    /// What each node did as far as the server told, if that was asked for.
+    /// What each node did, if a trace was requested and the server sent one.
     pub trace: Vec<TraceStep>,
-    /// What failed, in words, and what to do about it.
+    /// A message for people: what failed and what to do about it.
     pub text: String,
 }
 
-/// What kind of call failed: the same refusal means different things to each.
+/// The state of the call that failed. The same refusal means a different error in each.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Intent {
-    /// It writes nothing.
+    /// A call that writes no key.
     Read,
-    /// It writes, and no attempt can have been applied.
+    /// A write of which no attempt can have been applied.
     WriteUnapplied,
-    /// It writes, and some attempt may have been applied.
+    /// A write of which some attempt may have been applied.
     WriteMaybeApplied,
 }
 
 impl Error {
-    /// An error that no coordinator counted for.
+    /// Creates an error without a reason, replica counts or trace.
     #[must_use]
     pub fn new(kind: ErrorKind, text: impl Into<String>) -> Self {
         Self {
@@ -72,7 +73,7 @@ impl Error {
         }
     }
 
-    /// From a server's refusal.
+    /// The error for a server's refusal.
     pub(crate) fn refused(intent: Intent, reason: Reason, by: &Provenance) -> Self {
         let kind = match (intent, reason.outcome()) {
             (Intent::WriteMaybeApplied, _) | (Intent::WriteUnapplied, Outcome::Unknown) => ErrorKind::Unknown,
@@ -103,7 +104,7 @@ impl Error {
         Self { kind, reason: Some(reason), answered, fallbacks, needed, slots, trace, text }
     }
 
-    /// Whether the same call may do better a little later, as far as the answer says.
+    /// Whether the same call may succeed a little later.
     pub(crate) fn may_pass(&self) -> bool {
         match (self.kind, self.reason) {
             (ErrorKind::Refused | ErrorKind::Usage | ErrorKind::Conflict, _) => false,
@@ -114,7 +115,7 @@ impl Error {
         }
     }
 
-    /// There is nobody to be asked; `why` says who was tried.
+    /// The error when no server can be reached; `why` lists the servers tried.
     pub(crate) fn nobody_there(intent: Intent, why: &str) -> Self {
         let (kind, what) = match intent {
             Intent::Read => (ErrorKind::Failed, ""),
@@ -128,7 +129,7 @@ impl Error {
         Self::new(kind, format!("{why}{what}{CHECK_ADDRESS}"))
     }
 
-    /// From a deadline that passed; `last` is what went wrong before, in words.
+    /// The error for a missed deadline; `last` describes the last failure before it.
     pub(crate) fn deadline(intent: Intent, last: Option<&str>) -> Self {
         let (kind, what) = match intent {
             Intent::Read => (ErrorKind::Timeout, "no answer in time"),
@@ -142,7 +143,7 @@ impl Error {
             ),
         };
         let text = match last {
-            // That time is up is said by the kind.
+            // The kind already says that the call timed out.
             Some(last) if intent == Intent::Read => {
                 format!("{last}; see `gtstore health`, or allow more time")
             }

@@ -1,4 +1,4 @@
-//! What can happen to a client, and what it can ask for.
+//! Calls and their answers, and the inputs and outputs of the client's state machine.
 
 use super::error::Error;
 use crate::types::{ClusterId, Key, RequestId};
@@ -7,200 +7,199 @@ use crate::wire::client::{ClientReply, ClientRequest, Provenance, Version};
 use crate::wire::hello::Server;
 use bytes::Bytes;
 
-/// A call, named by whoever makes it; it comes back with the outcome.
+/// Identifies a call, so that its outcome can be matched to it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct CallId(pub u64);
 
-/// An address the client talks to, and the one connection it keeps there. Never used twice.
+/// Identifies a server address and the client's one connection to it. Never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct ServerId(pub u32);
 
-/// What can happen to a client.
+/// An event for the client's state machine.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Input {
-    /// The user wants something. Answered by exactly one [`Output::Done`].
+    /// Starts a call, which ends in exactly one [`Output::Done`].
     Call {
-        /// The user's name for it.
+        /// An id that the caller chooses.
         call: CallId,
-        /// What is wanted.
+        /// The operation.
         request: Call,
-        /// Milliseconds it is worth waiting; 0 for the client's default.
+        /// The timeout in milliseconds; 0 for the client's default.
         ttl_ms: u32,
     },
-    /// A dialed server's machine has taken the connection. The server itself may hang: it has
-    /// answered only once it welcomes us.
+    /// The TCP connection is established. The server may still hang: only its Welcome shows that it runs.
     Connected {
         /// The server.
         server: ServerId,
     },
-    /// A dialed server has welcomed us: requests may be sent.
+    /// A dialed server has sent its Welcome, so requests may be sent.
     Welcomed {
         /// The server.
         server: ServerId,
-        /// What its Welcome says it is.
+        /// Whether it is the manager or a node, according to the Welcome.
         by: Server,
         /// Its cluster; 0 if it does not know one yet.
         cluster_id: ClusterId,
     },
-    /// A server answers.
+    /// A reply has arrived.
     Reply {
         /// The server.
         server: ServerId,
-        /// Our name for the request.
+        /// The id from [`Output::Send`].
         request: RequestId,
-        /// Its answer.
+        /// The reply.
         message: ClientReply,
     },
-    /// A connection is gone, or a dial failed. Not told of one that was hung up.
+    /// A connection closed, or a dial failed. Do not report this after [`Output::Hangup`].
     Closed {
         /// The server.
         server: ServerId,
-        /// Why, in words.
+        /// The cause, for error messages.
         why: String,
     },
     /// The deadline has passed.
     Tick,
 }
 
-/// What a client can ask for. Carried out in order.
+/// An action that the client's state machine asks for. Carry these out in order.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Output {
-    /// Connect to this address and say Hello. Ends in `Welcomed` or `Closed`.
+    /// Connect to this address and send a Hello. Report the result as [`Input::Welcomed`] or [`Input::Closed`].
     Dial {
         /// The server.
         server: ServerId,
         /// Its `HOST:PORT`.
         addr: String,
-        /// The cluster that is meant, to be named in the Hello; 0 as long as any will do.
+        /// The cluster id for the Hello; 0 while any cluster is acceptable.
         cluster_id: ClusterId,
     },
-    /// Close the connection, or give up dialing. Nothing more may be told of it.
+    /// Close the connection or stop dialing. Report no further events of this connection.
     Hangup {
         /// The server.
         server: ServerId,
     },
-    /// Ask a server that has welcomed us.
+    /// Send a request to a server that has sent its Welcome.
     Send {
         /// The server.
         server: ServerId,
-        /// Our name for the request: never used twice.
+        /// The request id for the frame. Never reused.
         request: RequestId,
-        /// What is asked.
+        /// The request.
         message: ClientRequest,
     },
-    /// A call is answered.
+    /// A call has finished.
     Done {
-        /// The user's name for it.
+        /// The id from [`Input::Call`].
         call: CallId,
-        /// What came of it.
+        /// The result.
         outcome: Outcome,
     },
 }
 
-/// A key, and on what terms it is read or written.
+/// A key, with the options for reading or writing it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Item {
-    /// Keyspace by name; empty for `default`.
+    /// The keyspace's name; empty for `default`.
     pub keyspace: String,
     /// The key.
     pub key: Key,
-    /// R or W for this call; 0 for the keyspace's.
+    /// R or W for this call; 0 for the keyspace's setting.
     pub quorum: u8,
-    /// Owners alone count toward R or W, no fallbacks.
+    /// Count only owners toward R or W, not fallbacks.
     pub strict: bool,
-    /// How long what is put is to be visible, in milliseconds; none for good.
+    /// The time to live of a written value in milliseconds; `None` if it never expires.
     pub ttl_ms: Option<u64>,
-    /// Tell what each node did.
+    /// Ask for a trace of what each node did, in [`Provenance::trace`].
     pub trace: bool,
 }
 
-/// What a user wants.
+/// An operation on the cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Call {
     /// Read a key.
     Get {
-        /// The key and its terms.
+        /// The key and options.
         item: Item,
     },
     /// Write a value.
     Put {
-        /// The key and its terms.
+        /// The key and options.
         item: Item,
         /// The value.
         value: Bytes,
-        /// What the user saw and means to replace.
+        /// The context of an earlier read or write: the versions that this write replaces.
         context: Option<Context>,
     },
-    /// Delete a key. Without a context it is read first: a key that is not there is answered
-    /// with [`Answer::Missing`], and nothing is written.
+    /// Delete a key. Without a context the key is read first; if it does not exist, the answer is
+    /// [`Answer::Missing`] and nothing is written.
     Delete {
-        /// The key and its terms.
+        /// The key and options.
         item: Item,
-        /// What the user saw and means to delete.
+        /// The context of an earlier read or write: the versions to delete.
         context: Option<Context>,
     },
-    /// Ask something that is not about one key: anything but [`ClientRequest::Data`].
+    /// Send a status or administration request: any but [`ClientRequest::Data`].
     Ask {
-        /// Whom.
+        /// The server to ask.
         to: Target,
-        /// What.
+        /// The request.
         request: ClientRequest,
     },
 }
 
-/// Whom to ask.
+/// The server that gets a [`Call::Ask`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Target {
-    /// The first seed that answers, in the order given; then any node heard of.
+    /// The first seed address that replies, in the order given; then any known node.
     Any,
-    /// The seed that is the manager.
+    /// The manager, which must be among the seed addresses.
     Manager,
     /// This address and no other.
     Addr(String),
 }
 
-/// What came of a call.
+/// The result of a call.
 pub type Outcome = Result<Answer, Error>;
 
-/// A good end of a call. Not finding a key is one.
+/// The result of a successful call. A missing key counts as success.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Answer {
-    /// The write is durable at W slots.
+    /// W replicas have stored the write, with the keyspace's durability.
     Stored {
-        /// For the next write of this key.
+        /// The context for the next write of this key.
         context: Context,
-        /// Who did it.
+        /// The coordinator and the replica counts.
         by: Provenance,
     },
-    /// Values: one, or several concurrent ones in a `siblings` keyspace.
+    /// The key has one value, or several concurrent ones in a `siblings` keyspace.
     Found {
         /// The values.
         values: Vec<Version>,
-        /// For the next write of this key.
+        /// The context for the next write of this key.
         context: Context,
-        /// Who found them.
+        /// The coordinator and the replica counts.
         by: Provenance,
     },
-    /// Nothing there, or deleted.
+    /// The key does not exist or was deleted.
     Missing {
-        /// For the next write of this key; empty if nothing is known of it.
+        /// The context for the next write of this key; empty if the key has no history.
         context: Context,
-        /// Who looked.
+        /// The coordinator and the replica counts.
         by: Provenance,
     },
-    /// The answer to an [`Call::Ask`]; never [`ClientReply::Error`], which is an error.
+    /// The reply to a [`Call::Ask`]. Never [`ClientReply::Error`], which becomes an [`Error`].
     Told(ClientReply),
 }
 
-/// How requests find their way.
+/// Where the client sends reads and writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Routing {
-    /// To one contact node, which finds a coordinator and relays. Needs no table.
+    /// To one contact node, which forwards them to a coordinator. Needs no table.
     #[default]
     Forwarder,
-    /// To the first owner of the key's sector, by the client's own copy of the table.
+    /// To the key's first owner, found in the client's copy of the table. Saves a hop.
     Direct,
-    /// To the owner that has lately answered fastest, by the client's own copy of the table.
+    /// To the owner with the lowest recent latency, found in the client's copy of the table.
     Fastest,
 }
 
@@ -217,7 +216,7 @@ impl std::str::FromStr for Routing {
 }
 
 impl Item {
-    /// A key in a keyspace (empty for `default`), on the keyspace's own terms.
+    /// A key in a keyspace (empty for `default`), with the keyspace's quorum and no expiry.
     #[must_use]
     pub fn new(keyspace: &str, key: impl Into<Key>) -> Self {
         Self {
@@ -232,7 +231,7 @@ impl Item {
 }
 
 impl Call {
-    /// Bytes of key and value, which the client holds until the call is answered.
+    /// The size of key and value in bytes. The client holds them until the call finishes.
     #[must_use]
     pub fn payload_bytes(&self) -> usize {
         match self {

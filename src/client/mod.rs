@@ -1,26 +1,16 @@
-//! The client: a sans-IO machine that finds the cluster, routes, retries and tells the outcome
-//! honestly. The blocking [`Store`] on top of it is what most programs use.
+//! The client's state machine: finds the cluster, routes calls, retries them and reports their outcome.
 //!
-//! [`Client`] owns everything about calls in progress. It must never send a write twice under two
-//! names, answer a call twice, or call an outcome known that is not. It is driven by
-//! `shell::blocking`, and by the simulator.
+//! [`Client`] owns all state of calls in flight. It must never send one write under two operation ids, complete
+//! a call twice, or report an unknown outcome as known. The shell and the simulator drive it.
 //!
-//! Reading order: `io` (what goes in and out), `check` (what is never sent), `row` (a call in
-//! progress), this file (inputs), `place` (where a row goes next), `answer` (what a reply means),
-//! `route` and `servers` (whom to ask), `budget` (retries), `time` (what counts as a call's time), `error`.
+//! Reading order: `check` (calls rejected locally), `row` (a call in flight), this file (inputs), `place`
+//! (choosing a server and sending), `answer` (replies), `route` and `servers` (what is known about the
+//! cluster), `budget` (retries), `time` (the clock for deadlines).
 //!
-//! # How a call goes
-//! - In `forwarder` mode the client asks a seed for contacts once, and keeps to the first of them
-//!   until it fails; in `direct` and `fastest` mode it fetches the table and asks an owner.
-//! - A write is given its name and its stamp when it is first sent, and keeps both, and its
-//!   context, in every attempt. `attempt` counts up whenever an earlier one may have been applied.
-//! - A request lost with its connection is sent again elsewhere. One that was refused with nothing
-//!   done may be retried a little later, inside a budget of a tenth of all requests. A write whose
-//!   answer may still come is never repeated.
-//! - When time is up, a read has timed out; a write has `Failed` if no attempt can have been
-//!   applied, and is `Unknown` otherwise. Time in which the client itself stood still does not count.
-//! - Import and export insist: their calls are retried for ten seconds when nodes are away or overloaded, a write
-//!   under its first name. Nobody waits for one of these calls alone.
+//! Import and export *insist*: their calls are retried for ten seconds while nodes are down or overloaded, a write
+//! under its original operation id. No user is waiting for any single one of those calls.
+//!
+//! [`crate::client`] states the rules for all other retries.
 
 mod answer;
 mod budget;
@@ -56,22 +46,25 @@ use servers::{Dial, Link, Peer, Servers};
 use std::collections::{BTreeMap, BTreeSet};
 use time::CallTime;
 
-/// How a client is made.
+/// The settings of a [`Client`].
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Its identity: 128 random bits, never used by another client.
+    /// The client's identity: 128 random bits, never used by another client.
     pub id: ClientId,
-    /// Addresses to begin with, `HOST:PORT`: managers, nodes, or both. Tried in this order.
+    /// The first addresses to contact, as `HOST:PORT`: managers, nodes, or both. Tried in this order.
     pub seeds: Vec<String>,
-    /// How requests find their way.
+    /// How the client chooses a node for each request.
     pub routing: Routing,
-    /// Milliseconds a call is worth unless it says otherwise; 0 for [`REQUEST_TTL_MS`].
+    /// The default timeout of a call in milliseconds; 0 means 2 seconds.
     pub ttl_ms: u32,
-    /// Any number, for jitter: different in each client.
+    /// Seeds the random jitter of retries. Use a different number for each client.
     pub seed: u64,
 }
 
-/// A client.
+/// The client as a state machine without I/O, for programs that run their own event loop.
+///
+/// Pass each [`Input`] to [`Machine::handle`] and carry out the [`Output`]s in order. Pass [`Input::Tick`] when
+/// [`Machine::deadline`] is reached.
 #[derive(Debug)]
 pub struct Client {
     options: Options,
@@ -79,15 +72,15 @@ pub struct Client {
     time: CallTime,
     jitter: Jitter,
     budget: Budget,
-    /// The client's for good, once it is known: two are never mixed. See [`Client::belong_to`].
+    /// Fixed once known, so that two clusters are never mixed. See [`Client::belong_to`].
     cluster_id: ClusterId,
     seeds: Vec<ServerId>,
     servers: Servers,
     route: Route,
     rows: BTreeMap<RowId, Row>,
-    /// Requests that are out, by the name they carry.
+    /// The row of each request in flight.
     sent: BTreeMap<RequestId, RowId>,
-    /// When rows are to be looked at.
+    /// When each row wakes next.
     timers: BTreeSet<(Instant, RowId)>,
     bytes: usize,
     last_row: u64,
@@ -97,14 +90,14 @@ pub struct Client {
     insists: bool,
 }
 
-/// How long after its start a call of a client that insists is retried, in milliseconds. By then the cluster knows
-/// which nodes are away, and others stand in for them.
+/// How long an insisting client retries a call, in milliseconds from its start. By then the cluster has
+/// detected which nodes are down and uses fallbacks for them.
 const INSIST_MS: u64 = 10_000;
-/// How long such a call rests before each retry at least, in milliseconds; twice that at most.
+/// The shortest pause before such a retry, in milliseconds. Jitter adds up to as much again.
 const INSIST_REST_MS: u64 = 500;
 
 impl Client {
-    /// A client that knows its seeds and has asked nothing yet.
+    /// Creates a client. It contacts no server before the first call.
     #[must_use]
     pub fn new(options: Options) -> Self {
         let ttl_ms = if options.ttl_ms == 0 { REQUEST_TTL_MS } else { options.ttl_ms };
@@ -132,13 +125,13 @@ impl Client {
         }
     }
 
-    /// Calls, and questions of the client's own, that are not answered yet.
+    /// The number of unfinished calls, including the client's own requests for contacts or a table.
     #[must_use]
     pub fn pending(&self) -> usize {
         self.rows.len()
     }
 
-    /// The short display number it was given; 0 before its first contact.
+    /// The short display number that the cluster gave this client; 0 before the first contact.
     #[must_use]
     pub fn number(&self) -> u32 {
         self.number
@@ -150,13 +143,13 @@ impl Client {
         self.managers().next().is_some()
     }
 
-    /// Whether calls made from now on are retried for [`INSIST_MS`] when nodes are away or overloaded: lines of a
-    /// file can wait longer than a person does.
+    /// Sets whether new calls are retried for [`INSIST_MS`] while nodes are down or overloaded. For import and
+    /// export, which can wait longer than an interactive user.
     pub(crate) fn insist(&mut self, insists: bool) {
         self.insists = insists;
     }
 
-    /// Whether the server at this address has taken our connection, and has not welcomed us on it.
+    /// Whether the server at this address has accepted our connection but sent no Welcome.
     pub(crate) fn hangs(&self, addr: &str) -> bool {
         self.servers.at(addr).is_some_and(Peer::hangs)
     }
@@ -184,7 +177,7 @@ impl Client {
         self.begin(now, Owner::Caller(call), job, ttl_ms, bytes, out);
     }
 
-    /// Makes a row and places it.
+    /// Creates the row of a call and looks for a server.
     fn begin(&mut self, now: Now, owner: Owner, job: Job, ttl_ms: u32, bytes: usize, out: &mut Vec<Output>) {
         let ttl_ms = match (ttl_ms, self.options.ttl_ms) {
             (0, 0) => REQUEST_TTL_MS,
@@ -212,11 +205,11 @@ impl Client {
         self.place(now, RowId(self.last_row), row, out);
     }
 
-    /// This is our cluster from now on; whoever is connected and of another one is let go.
+    /// Binds the client to this cluster, unless it has one, and disconnects from servers of other clusters.
     ///
-    /// It is that of the first node to welcome us, or of the first manager that names nodes. A manager that
-    /// has nobody does not count: it may have been started with an empty directory by mistake, and the nodes
-    /// named beside it would not have us as a client of its cluster.
+    /// The cluster is that of the first node to welcome us, or of the first manager that lists nodes. A manager
+    /// without nodes does not count: it may have been started with an empty directory by mistake, and the other
+    /// seeds would refuse a client of its cluster.
     fn belong_to(&mut self, now: Now, cluster_id: ClusterId, out: &mut Vec<Output>) {
         if self.cluster_id != ClusterId(0) {
             return;
@@ -235,7 +228,7 @@ impl Client {
         out: &mut Vec<Output>,
     ) {
         if !clusters_meet(cluster_id, self.cluster_id) {
-            // Dialed before it was known which one is ours.
+            // The server was dialed before the client knew its cluster.
             let why = format!("it is of cluster {cluster_id}, not {}", self.cluster_id);
             return self.hang_up(now, server, &why, out);
         }
@@ -261,7 +254,7 @@ impl Client {
                 self.send(now, id, row, server, direct, out);
             }
         }
-        // Whoever waits for a slower one may find this one better.
+        // Rows that wait for a slower server may switch to this one.
         for id in self.rows_where(|row| matches!(row.phase, Phase::Waiting { .. })) {
             if let Some(row) = self.take(id) {
                 self.place_beside(now, id, row, out);
@@ -277,7 +270,7 @@ impl Client {
         }
     }
 
-    /// A connection is gone that its server, or nobody, has ended.
+    /// Handles a failed dial, or a connection that the client did not close itself.
     fn closed(&mut self, now: Now, server: ServerId, why: &str, out: &mut Vec<Output>) {
         if let Some(peer) = self.servers.peer_mut(server)
             && matches!(peer.link, Link::Dialing { .. })
@@ -287,8 +280,7 @@ impl Client {
         self.lost(now, server, why, out);
     }
 
-    /// A server's connection is gone, or it has kept silent for too long. Whatever was asked of
-    /// it is asked elsewhere.
+    /// Marks a disconnected or silent server as failed, and moves its requests to other servers.
     fn lost(&mut self, now: Now, server: ServerId, why: &str, out: &mut Vec<Output>) {
         let Some(peer) = self.servers.peer_mut(server) else { return };
         peer.failed(now, why.to_owned());
@@ -303,7 +295,7 @@ impl Client {
             self.ask_contacts(now, out);
         }
         if self.route.uses_table() && self.route.table().is_some() {
-            // It may have left the cluster.
+            // The server may have left the cluster.
             self.ask_table(now, out);
         }
         for id in affected {
@@ -323,7 +315,7 @@ impl Client {
         }
     }
 
-    /// Looks at every row whose time has come.
+    /// Wakes every row that is due.
     fn tick(&mut self, now: Now, out: &mut Vec<Output>) {
         while let Some(&(at, id)) = self.timers.first() {
             if at > now.mono {
@@ -364,7 +356,7 @@ impl Client {
                 match patience {
                     Patience::Fresh => {
                         row.phase = Phase::Sent { server, request, at, patience: Patience::Probed };
-                        // From now, not from the sending: this process may have been the one that slept.
+                        // Counted from now, not from the send: this process may have been the one that stalled.
                         row.wake = now.mono.after_ms(CLIENT_HOP_MS / 2).min(row.deadline);
                         self.park(id, row);
                         if silent {
@@ -387,11 +379,12 @@ impl Client {
         self.lost(now, server, why, out);
     }
 
-    /// The server answers others but not this one. New requests go elsewhere for a while, and so
-    /// does this one if repeating it can do no harm; the first answer of the two counts. (With too
-    /// few owners in reach a coordinator knows only at the end that it is so, and then it is the one
-    /// that knows.) A write whose answer may still come is not repeated: the repeat would be a
-    /// concurrent write.
+    /// Handles a server that replies to other requests but not to this one.
+    ///
+    /// New requests go elsewhere for a while. So does this one if it is safe to repeat, and the first of the
+    /// two replies counts. The first attempt stays open because a coordinator that reaches too few owners can
+    /// report that only at its deadline. A write is not repeated while its reply may still come: the repeat
+    /// would be a concurrent write.
     fn doubt(&mut self, now: Now, id: RowId, mut row: Row, out: &mut Vec<Output>) {
         let Phase::Sent { server, request, at, .. } = row.phase else { return self.park(id, row) };
         if let Some(peer) = self.servers.peer_mut(server) {
@@ -417,7 +410,7 @@ impl Client {
     }
 
     fn deadline_error(&self, now: Now, row: &Row) -> Error {
-        // Of a server that had no time to answer yet there is nothing to say.
+        // Do not blame a server that has not had time to reply yet.
         let no_welcome = match row.phase {
             Phase::Waiting { server, .. } if self.servers.is_slow(server, now) => self.servers.peer(server),
             Phase::Waiting { .. } => None,
@@ -441,14 +434,14 @@ impl Client {
         }
     }
 
-    /// Whether a write may have been applied so long ago that nodes no longer know its name: to repeat it would
-    /// be to write twice.
+    /// Whether a write may have been applied so long ago that nodes have forgotten its operation id. Repeating
+    /// it could then apply it twice.
     fn is_forgotten(&self, now: Now, row: &Row) -> bool {
         let age_us = self.time.to_true(now.mono).micros_since(row.began);
         row.intent() == Intent::WriteMaybeApplied && age_us > u64::from(REQUEST_TTL_MS_MAX) * 1000
     }
 
-    /// Answers a row that has been taken out, or retries it if the client insists.
+    /// Completes a row that was taken out of `rows`, or retries it if the client insists.
     fn finish(&mut self, now: Now, row: &Row, outcome: Outcome, out: &mut Vec<Output>) {
         if let Err(error) = &outcome
             && now.mono < row.insists_until
@@ -463,7 +456,7 @@ impl Client {
         self.end(now, row, outcome, out);
     }
 
-    /// Answers a row that is over.
+    /// Completes a row without any further retry.
     fn end(&mut self, now: Now, row: &Row, outcome: Outcome, out: &mut Vec<Output>) {
         self.forget_requests(row);
         self.bytes -= row.bytes;
@@ -474,7 +467,7 @@ impl Client {
         }
     }
 
-    /// Whatever a row's requests are answered with finds nothing from now on.
+    /// Forgets a row's requests, so that late replies to them are ignored.
     fn forget_requests(&mut self, row: &Row) {
         if let Phase::Sent { request, .. } = row.phase {
             self.sent.remove(&request);
@@ -484,20 +477,20 @@ impl Client {
         }
     }
 
-    /// Puts a row back, to be looked at at its `wake`.
+    /// Stores a row and sets its timer to `row.wake`.
     fn park(&mut self, id: RowId, row: Row) {
         self.timers.insert((row.wake, id));
         self.rows.insert(id, row);
     }
 
-    /// Takes a row out, and its timer with it.
+    /// Removes a row and its timer.
     fn take(&mut self, id: RowId) -> Option<Row> {
         let row = self.rows.remove(&id)?;
         self.timers.remove(&(row.wake, id));
         Some(row)
     }
 
-    /// Rows of a kind, in the order of their calls.
+    /// The rows that match, in the order of their calls.
     fn rows_where(&self, kind: impl Fn(&Row) -> bool) -> Vec<RowId> {
         self.rows.iter().filter(|(_, row)| kind(row)).map(|(&id, _)| id).collect()
     }
@@ -527,7 +520,7 @@ impl Machine for Client {
     }
 }
 
-/// What a call comes to. A write is given its name and stamp when it is first sent.
+/// Checks a call and turns it into a job. A write gets its operation id and stamp later, when it is first sent.
 fn job_of(request: Call) -> Result<Job, Error> {
     check::check(&request)?;
     let terms = |item: Item| Terms {

@@ -1,4 +1,5 @@
-//! Where a row goes next: to a server, to one that is being dialed, or nowhere for a while.
+//! Chooses a server for a row and sends its request, or makes the row wait for a connection, contacts or a
+//! table.
 
 use super::Client;
 use super::error::{CHECK_ADDRESS, Error, ErrorKind};
@@ -32,8 +33,8 @@ impl Client {
         }
     }
 
-    /// Nobody is known, or all have just failed. If they all refuse, they are dialed once more after
-    /// a moment; if that is no better, it is over.
+    /// Parks a row because no contact is known or all have just failed. If all refuse connections, they are
+    /// dialed once more after a pause; if they refuse again, the call fails.
     fn wait_for_contacts(
         &mut self,
         now: Now,
@@ -43,7 +44,7 @@ impl Client {
         out: &mut Vec<Output>,
     ) {
         let refused = row.left.is_none() && self.servers.all_refuse(self.route.contacts());
-        // Whoever names the same ones again at once is not asked again at once.
+        // Rate limit: a server asked again at once would list the same contacts.
         let ask_at = self.route.asked.map_or(now.mono, |at| at.after_ms(CLIENT_ASK_AGAIN_MS));
         row.wake = match (refused, row.last_round) {
             (true, Some(at)) if at <= now.mono => return self.give_up(now, &row, out),
@@ -65,7 +66,7 @@ impl Client {
         now.mono.after_ms(CLIENT_ASK_AGAIN_MS + self.jitter.below(CLIENT_ASK_AGAIN_MS / 2))
     }
 
-    /// When those that refuse are all dialed once more: one time for all rows that wait for it.
+    /// When to redial the servers that refused connections. All waiting rows share one such round.
     fn round_at(&mut self, now: Now) -> Instant {
         let under_way = self.route.round.filter(|&at| at > now.mono);
         let at = under_way.unwrap_or_else(|| self.ask_again_at(now));
@@ -73,7 +74,7 @@ impl Client {
         at
     }
 
-    /// Every address that is known refuses, and did so twice.
+    /// Fails a call after every known address has refused the connection twice.
     fn give_up(&mut self, now: Now, row: &Row, out: &mut Vec<Output>) {
         let why = match self.route.contacts() {
             [] => self.seeds_refused(),
@@ -89,7 +90,7 @@ impl Client {
         format!("no manager or storage node could be reached ({})", self.troubles(&self.seeds))
     }
 
-    /// What went wrong with each of these, in words.
+    /// The last failure of each of these servers, as text.
     fn troubles(&self, servers: &[ServerId]) -> String {
         let mut troubles: Vec<String> = Vec::new();
         for peer in servers.iter().filter_map(|&id| self.servers.peer(id)) {
@@ -101,8 +102,8 @@ impl Client {
         troubles.join("; ")
     }
 
-    /// Finds a server for a row that waits for the welcome of one: another one if that is slow and
-    /// there is one, else the same.
+    /// Chooses again for a row that waits for a Welcome, if its server is slow. Without an alternative the row
+    /// keeps its server.
     pub(super) fn place_beside(&mut self, now: Now, id: RowId, mut row: Row, out: &mut Vec<Output>) {
         match row.phase {
             Phase::Waiting { server, .. } if self.servers.is_slow(server, now) => {
@@ -115,8 +116,8 @@ impl Client {
         }
     }
 
-    /// Finds a server for a question that is not about a key: the first candidate that has not
-    /// failed it. There being none is an answer, unless one that is only slow with it has it in hand.
+    /// Finds a server for a request that is not about a key: the first candidate that has not failed it. If
+    /// none is left the call fails, unless an earlier attempt is still in flight on a slow server.
     fn place_ask(&mut self, now: Now, id: RowId, mut row: Row, out: &mut Vec<Output>) {
         let Job::Ask { to, tried, .. } = &row.job else { return self.park(id, row) };
         let candidates: Vec<ServerId> = match to {
@@ -125,7 +126,7 @@ impl Client {
             Target::Addr(addr) => vec![self.servers.id_of(addr)],
         };
         let untried = candidates.iter().copied().filter(|id| !tried.contains(id));
-        // One that has just failed others, or is slow to welcome us, is asked last.
+        // Servers that are slow or have just failed come last.
         let servers = &self.servers;
         let next = untried.min_by_key(|&id| {
             (servers.is_slow(id, now), !servers.is_usable(id, now), servers.is_doubted(id, now))
@@ -133,7 +134,7 @@ impl Client {
         match (next, row.left) {
             (Some(server), _) => self.go(now, id, row, server, false, out),
             (None, Some(Left { server, request })) => {
-                // It may be doing what it was asked: to say now that nobody could be reached would be wrong.
+                // The slow server may be carrying out the request, so "unreachable" would be wrong.
                 row.left = None;
                 row.phase = Phase::Sent { server, request, at: now.mono, patience: Patience::ToTheEnd };
                 row.wake = row.deadline;
@@ -146,7 +147,7 @@ impl Client {
         }
     }
 
-    /// The addresses given that are not known to be nodes'.
+    /// The seeds that may be managers: those not known to be nodes.
     pub(super) fn managers(&self) -> impl Iterator<Item = ServerId> + '_ {
         let is_node = |id: &ServerId| {
             let kind = self.servers.peer(*id).and_then(|peer| peer.kind);
@@ -155,7 +156,7 @@ impl Client {
         self.seeds.iter().copied().filter(move |id| !is_node(id))
     }
 
-    /// Every candidate has failed.
+    /// The error after every candidate has failed.
     fn nobody(&self, to: &Target, candidates: &[ServerId]) -> Error {
         if candidates.is_empty() {
             let seeds = self.options.seeds.join(", ");
@@ -176,7 +177,7 @@ impl Client {
         };
         let advice = match (hangs, to) {
             (Some(peer), Target::Any) => format!("; {}", self.hang_advice(peer)),
-            // Nobody can answer in its place.
+            // No other server can take this request.
             (Some(_), Target::Manager | Target::Addr(_)) => "; it hangs: restart it".to_owned(),
             (None, _) => CHECK_ADDRESS.to_owned(),
         };
@@ -184,7 +185,7 @@ impl Client {
         Error::new(ErrorKind::Failed, text)
     }
 
-    /// What can be done about a server that hangs.
+    /// Advice for the user about a server that hangs.
     pub(super) fn hang_advice(&self, peer: &Peer) -> String {
         match &self.options.seeds[..] {
             [only] if *only == peer.addr => {
@@ -195,7 +196,7 @@ impl Client {
         }
     }
 
-    /// Takes a row to a server: sends if it is connected, else waits for its welcome.
+    /// Sends a row's request if the server is connected. Otherwise dials it and waits for its Welcome.
     fn go(
         &mut self,
         now: Now,
@@ -233,7 +234,7 @@ impl Client {
         out: &mut Vec<Output>,
     ) {
         if let Some(left) = row.left.take_if(|left| left.server == server) {
-            // It has the request in hand already.
+            // An earlier attempt is still in flight on this server.
             row.phase =
                 Phase::Sent { server, request: left.request, at: now.mono, patience: Patience::Fresh };
             row.wake = now.mono.after_ms(CLIENT_HOP_MS / 2).min(row.deadline);
@@ -246,7 +247,7 @@ impl Client {
         self.name_write(now, &mut row);
         row.last_round = None;
         let left_ms = row.deadline.ms_left(now.mono);
-        // A little less than we wait ourselves, or a server's last word would come too late.
+        // The server gets a little less time than we wait, so that a reply at its deadline still reaches us.
         let ttl_ms = left_ms - (left_ms / 10).min(CLIENT_GRACE_MS);
         let time_left = TimeLeft { ttl_ms, sent_us: self.time.to_true(now.mono).0 };
         let message = match &mut row.job {
@@ -270,7 +271,7 @@ impl Client {
         out.push(Output::Send { server, request, message });
     }
 
-    /// A write that goes out for the first time gets its name and stamp, for good.
+    /// Marks a write as sent. The first time, assigns the operation id and stamp that all attempts keep.
     fn name_write(&mut self, now: Now, row: &mut Row) {
         let floor = row.context().map(|context| context.stamp).unwrap_or_default();
         let Job::Write { write, applied, .. } = &mut row.job else { return };
@@ -282,7 +283,7 @@ impl Client {
         *applied = Applied::Maybe;
     }
 
-    /// Asks a server whether it is there. Whatever it answers finds no row, but is an answer.
+    /// Checks whether a server is alive. The probe has no row: any reply will do.
     pub(super) fn probe(&mut self, now: Now, server: ServerId, out: &mut Vec<Output>) {
         let Some(peer) = self.servers.peer_mut(server) else { return };
         if now.mono >= peer.probed.after_ms(CLIENT_HOP_MS / 4) {
@@ -293,7 +294,7 @@ impl Client {
         }
     }
 
-    /// Asks whom to talk to, unless that is being asked already.
+    /// Requests contacts, unless such a request is in flight.
     pub(super) fn ask_contacts(&mut self, now: Now, out: &mut Vec<Output>) {
         if !self.route.asking_contacts {
             self.route.asking_contacts = true;
@@ -303,7 +304,7 @@ impl Client {
         }
     }
 
-    /// Asks for a newer table, unless that is being asked already.
+    /// Requests a newer table, unless such a request is in flight.
     pub(super) fn ask_table(&mut self, now: Now, out: &mut Vec<Output>) {
         if !self.route.asking_table {
             self.route.asking_table = true;
@@ -323,11 +324,10 @@ impl Client {
         }
     }
 
-    /// Nothing came of asking for contacts or a table: those that wait for it try again a little
-    /// later, and remember why.
+    /// Handles a failed request for contacts: the waiting rows record why and try again a little later.
     pub(super) fn wait_and_see(&mut self, now: Now, why: &str, out: &mut Vec<Output>) {
         let again = self.ask_again_at(now);
-        // With contacts known, it is they who decide when it is over.
+        // If contacts are known, their failures decide when to give up, not those of the seeds.
         let refused = self.route.contacts().is_empty() && self.servers.all_refuse(&self.seeds);
         for id in self.rows_where(|row| row.phase == Phase::Placing) {
             let Some(mut row) = self.take(id) else { continue };
@@ -347,5 +347,5 @@ impl Client {
     }
 }
 
-/// Times a node may say that it is no owner before a row goes by way of a forwarder.
+/// How many `NotOwner` refusals a row takes before it goes through a forwarder.
 const NOT_OWNER_MAX: u8 = 3;

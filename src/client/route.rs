@@ -1,4 +1,4 @@
-//! Where a request goes: the contact node, or an owner by the table.
+//! Picks the server for a read or write: the contact node, or an owner from the table.
 
 use super::budget::Jitter;
 use super::io::{Routing, ServerId};
@@ -13,41 +13,41 @@ use std::collections::BTreeMap;
 #[derive(Debug)]
 pub(crate) struct Route {
     mode: Routing,
-    /// Nodes to talk to, in the order they were named.
+    /// Contact nodes, in the order the cluster listed them.
     contacts: Vec<ServerId>,
-    /// The one kept to.
+    /// The index of the current contact.
     at: usize,
-    /// Whether contacts are being asked for.
+    /// Whether a request for contacts is in flight.
     pub(crate) asking_contacts: bool,
-    /// When they were last asked for.
+    /// When contacts were last requested.
     pub(crate) asked: Option<Instant>,
-    /// When contacts that all refuse are dialed once more.
+    /// When to redial the contacts, after all of them refused connections.
     pub(crate) round: Option<Instant>,
     table: Option<Table>,
-    /// The table's nodes as servers.
+    /// The server id of each node in the table.
     owners: BTreeMap<NodeId, ServerId>,
-    /// Whether the table is being asked for.
+    /// Whether a request for the table is in flight.
     pub(crate) asking_table: bool,
-    /// No table is to be had: until then, owners are found through the contact.
+    /// After a failure to fetch the table, requests go through the contact until this time.
     tableless_until: Instant,
 }
 
-/// A choice.
+/// The routing decision for one request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Pick {
-    /// Send it there; `direct` says that we think it an owner.
+    /// Send the request.
     Server {
-        /// Where.
+        /// The chosen server.
         server: ServerId,
-        /// Whether it is told that we go by a table.
+        /// Whether the server was chosen from the table, as an owner of the key.
         direct: bool,
     },
-    /// Nobody is known, or all have just failed: ask for contacts and look again then.
+    /// No contact is known, or all have just failed: request contacts, then pick again.
     AskContacts {
-        /// When one of those that failed may be tried again.
+        /// When the first failed contact may be tried again.
         or_at: Option<Instant>,
     },
-    /// Ask for the table and look again when it is there.
+    /// Request the table, then pick again.
     AskTable,
 }
 
@@ -67,7 +67,7 @@ impl Route {
         }
     }
 
-    /// Takes a new list of contacts. An empty one is no news.
+    /// Replaces the contacts. An empty list is ignored.
     pub(crate) fn set_contacts(&mut self, contacts: Vec<ServerId>) {
         if !contacts.is_empty() {
             self.contacts = contacts;
@@ -75,7 +75,7 @@ impl Route {
         }
     }
 
-    /// Takes a table, unless a newer one is held.
+    /// Replaces the table if this one is newer.
     pub(crate) fn set_table(&mut self, table: Table, servers: &mut Servers) {
         if self.table.as_ref().is_some_and(|held| held.epoch >= table.epoch) {
             return;
@@ -84,12 +84,12 @@ impl Route {
         self.table = Some(table);
     }
 
-    /// Nobody gave a table.
+    /// Records that no table could be fetched.
     pub(crate) fn go_without_table(&mut self, now: Now) {
         self.tableless_until = now.mono.after_ms(PEER_SUSPECT_MS);
     }
 
-    /// The table held.
+    /// The client's copy of the table.
     pub(crate) fn table(&self) -> Option<&Table> {
         self.table.as_ref()
     }
@@ -99,18 +99,18 @@ impl Route {
         self.mode != Routing::Forwarder
     }
 
-    /// Nodes to talk to, as they were last named.
+    /// The latest list of contacts.
     pub(crate) fn contacts(&self) -> &[ServerId] {
         &self.contacts
     }
 
-    /// Every node heard of, contacts first.
+    /// Every known node, contacts first.
     pub(crate) fn known(&self) -> impl Iterator<Item = ServerId> + '_ {
         self.contacts.iter().chain(self.owners.values()).copied()
     }
 
-    /// Chooses for a request. `avoid` has just refused or lost it; without `by_table` it goes to
-    /// a contact.
+    /// Picks a server. `avoid` has just refused or lost this request. Unless `by_table` is set, the pick is a
+    /// contact.
     pub(crate) fn pick(
         &mut self,
         terms: &Terms,
@@ -131,7 +131,7 @@ impl Route {
         self.pick_contact(avoid, servers, now)
     }
 
-    /// An owner that has not just failed; none if there is none.
+    /// An owner of the key that is neither slow nor in backoff, if there is one.
     fn pick_owner(
         &self,
         terms: &Terms,
@@ -152,7 +152,7 @@ impl Route {
         match self.mode {
             Routing::Forwarder | Routing::Direct => owners.first().copied(),
             Routing::Fastest => {
-                // Now and then another one, or a slow hour would be held against it for ever.
+                // Sometimes pick at random, or an owner that was once slow would never be measured again.
                 if jitter.below(CLIENT_EXPLORE_ONE_IN) == 0 {
                     let at = jitter.below(owners.len() as u64);
                     return usize::try_from(at).ok().and_then(|at| owners.get(at).copied());
@@ -162,13 +162,12 @@ impl Route {
         }
     }
 
-    /// The contact kept to, or the next one that has not just failed; one that is slow to welcome us
-    /// or to answer only if there is no other.
+    /// The current contact, or the next one that is not in backoff. A slow contact is the last resort.
     fn pick_contact(&mut self, avoid: Option<ServerId>, servers: &Servers, now: Now) -> Pick {
         let count = self.contacts.len();
         let order = (0..count).map(|step| (self.at + step) % count);
         let usable = order.filter(|&at| servers.is_usable(self.contacts[at], now));
-        // The one to be avoided is better than none, or than one that hangs.
+        // Even `avoid` is better than no server, or one that hangs.
         let rank =
             |&id: &ServerId| (servers.is_slow(id, now), servers.is_doubted(id, now), Some(id) == avoid);
         match usable.map(|at| self.contacts[at]).min_by_key(rank) {
@@ -180,8 +179,8 @@ impl Route {
         }
     }
 
-    /// A server has failed. If it is the contact, the next one becomes it. Returns whether the
-    /// list is used up, so that another should be asked for.
+    /// Switches to the next contact if `failed` is the current one. Returns whether the list is exhausted, in
+    /// which case the caller should request a new one.
     pub(crate) fn move_on(&mut self, failed: ServerId) -> bool {
         if self.contacts.get(self.at) != Some(&failed) {
             return false;

@@ -1,4 +1,4 @@
-//! A call in progress.
+//! A row: the state of one call in flight.
 //!
 //! ```text
 //!            pick                 Welcomed               Reply
@@ -15,46 +15,46 @@ use crate::types::{Instant, RequestId};
 use crate::version::Context;
 use crate::wire::client::{ClientRequest, Provenance, Reason, Terms, Write};
 
-/// A row's key: counted up, so that rows are gone through in the order of their calls.
+/// A row's key. Ids increase, so rows are visited in the order of their calls.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct RowId(pub(crate) u64);
 
-/// Who wants it.
+/// Who gets a row's outcome.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Owner {
     /// The user.
     Caller(CallId),
-    /// The client itself: whom can it talk to?
+    /// The client itself, which asked for contacts.
     Contacts,
-    /// The client itself: the table.
+    /// The client itself, which asked for the table.
     Table,
 }
 
-/// What is to be done.
+/// The operation that a row carries out.
 #[derive(Clone, Debug)]
 pub(crate) enum Job {
     /// Read a key.
     Read { terms: Terms },
     /// Write a key.
     Write { terms: Terms, write: Write, applied: Applied },
-    /// Read a key in order to delete what is there; then it becomes a write of quorum `w`.
+    /// Read a key to get the context for deleting it. The job then becomes a write with quorum `w`.
     ReadToDelete { terms: Terms, w: u8 },
-    /// Anything else. `tried` are the servers that have failed it.
+    /// Any other request. `tried` lists the servers that have failed it.
     Ask { to: Target, request: ClientRequest, tried: Vec<ServerId> },
 }
 
-/// What is known of a write's attempts so far.
+/// Whether any attempt of a write was applied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Applied {
-    /// None was sent: it has neither name nor stamp yet.
+    /// No attempt was sent, so the write has no operation id or stamp yet.
     Unsent,
-    /// Each was refused with nothing done.
+    /// Every attempt was refused without effect.
     No,
-    /// The one out now, or one that went unanswered, may have been.
+    /// The attempt in flight, or an earlier one without a reply, may have been applied.
     Maybe,
 }
 
-/// Where a row stands.
+/// What a row is waiting for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Phase {
     /// Without a server: looks for one when it wakes, or when contacts or a table come.
@@ -67,18 +67,18 @@ pub(crate) enum Phase {
     Sent { server: ServerId, request: RequestId, at: Instant, patience: Patience },
 }
 
-/// How long an answer has been awaited.
+/// How long a request has waited for its reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Patience {
-    /// Not long.
+    /// Less than half of the hop timeout.
     Fresh,
-    /// So long that the server, silent since, was asked whether it is there.
+    /// More than half of it. The server was probed if it had been silent since the send.
     Probed,
-    /// Longer; it was decided to wait to the end.
+    /// Longer still. The row now waits until its deadline.
     ToTheEnd,
 }
 
-/// Why a row has not been answered yet: told if it never is.
+/// A row's last failure, reported if the call times out.
 #[derive(Clone, Debug)]
 pub(crate) enum Trouble {
     /// Nothing has gone wrong.
@@ -89,8 +89,8 @@ pub(crate) enum Trouble {
     Refused(Reason, Provenance),
 }
 
-/// An attempt that was left for another server, because its own is slow with it: that one answers
-/// others, and may still answer this.
+/// An attempt left in flight on a slow server when the row moved to another. The slow server is alive and may
+/// still reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Left {
     pub(crate) server: ServerId,
@@ -103,33 +103,33 @@ pub(crate) struct Row {
     pub(crate) owner: Owner,
     pub(crate) job: Job,
     pub(crate) deadline: Instant,
-    /// Milliseconds that each try has.
+    /// The timeout in milliseconds. It starts again with each retry of an insisting client.
     pub(crate) ttl_ms: u32,
-    /// Until then a failure that may pass leads to a retry.
+    /// Until this time, a transient failure restarts the call.
     pub(crate) insists_until: Instant,
-    /// When the call was made, by the true time.
+    /// When the call was made, in true monotonic time.
     pub(crate) began: Instant,
     pub(crate) phase: Phase,
-    /// When it is next looked at; in the timers under this instant.
+    /// When the row wakes next. Also its key in the client's timers.
     pub(crate) wake: Instant,
     /// Retries after refusals.
     pub(crate) retries: u8,
-    /// Times a node said that it is no owner.
+    /// The number of `NotOwner` refusals.
     pub(crate) not_owner: u8,
     /// The last thing that went wrong.
     pub(crate) trouble: Trouble,
     /// The server that last refused or lost it: others are preferred.
     pub(crate) avoid: Option<ServerId>,
-    /// Every server was found to refuse; they are all dialed once more then, and then it is over.
+    /// Set when every server has refused connections: the time of the last redial before the call fails.
     pub(crate) last_round: Option<Instant>,
     /// A read's earlier attempt that may still be answered.
     pub(crate) left: Option<Left>,
-    /// Bytes counted for it.
+    /// The bytes it counts toward the client's cap.
     pub(crate) bytes: usize,
 }
 
 impl Row {
-    /// What a failure of it means.
+    /// Whether the call is a write, and whether that may have been applied.
     pub(crate) fn intent(&self) -> Intent {
         match &self.job {
             Job::Read { .. } | Job::Ask { .. } => Intent::Read,
@@ -141,7 +141,7 @@ impl Row {
         }
     }
 
-    /// Its key's terms, unless it is about no key.
+    /// The key and options of a read or write.
     pub(crate) fn terms(&self) -> Option<&Terms> {
         match &self.job {
             Job::Read { terms } | Job::ReadToDelete { terms, .. } | Job::Write { terms, .. } => Some(terms),
@@ -149,7 +149,7 @@ impl Row {
         }
     }
 
-    /// The same call, to begin again at `wake`. A write keeps its name.
+    /// A copy of the call that restarts at `wake`. A write keeps its operation id.
     pub(crate) fn anew(&self, wake: Instant) -> Self {
         let mut row = Self {
             deadline: wake.after_ms(u64::from(self.ttl_ms)),
@@ -169,7 +169,7 @@ impl Row {
         row
     }
 
-    /// Whether asking a second time can do no harm.
+    /// Whether the request is safe to send twice.
     pub(crate) fn is_repeatable(&self) -> bool {
         match &self.job {
             Job::Read { .. } | Job::ReadToDelete { .. } | Job::Ask { .. } => true,
@@ -185,15 +185,15 @@ impl Row {
         }
     }
 
-    /// The attempt that is out went unanswered: the next one says that there was one.
+    /// Counts an attempt that may have been applied, so that the next one is marked as a repeat.
     pub(crate) fn count_attempt(&mut self) {
         if let Job::Write { write, applied: Applied::Maybe, .. } = &mut self.job {
             write.attempt = write.attempt.saturating_add(1);
         }
     }
 
-    /// A server could not be reached or did not answer. For a read, that says less than a count of
-    /// the copies that answered.
+    /// Records that a server was unreachable or silent. A read keeps an earlier refusal with replica counts
+    /// instead, because that is more informative.
     pub(crate) fn note_lost(&mut self, why: String) {
         let counted = matches!(&self.trouble, Trouble::Refused(_, by) if by.slots > 0);
         if !(counted && self.intent() == Intent::Read) {

@@ -1,4 +1,4 @@
-//! The addresses a client talks to, and how each of them is doing.
+//! The servers that a client knows, with the connection state, failures and latency of each.
 
 use super::io::ServerId;
 use crate::limits::{CLIENT_HEDGE_MS, CLIENT_HOP_MS, PEER_SUSPECT_MS, REDIAL_MS};
@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 /// The one connection to a server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Link {
-    /// None.
+    /// Not connected.
     Down,
     /// Dialed, not yet welcomed.
     Dialing {
         /// When it was dialed.
         since: Instant,
-        /// Whether its machine has taken the connection.
+        /// Whether the TCP connection is established.
         connected: bool,
     },
     /// Welcomed: requests may be sent.
@@ -25,49 +25,49 @@ pub(crate) enum Link {
 /// How a dial ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Dial {
-    /// In a welcome; or there was none yet.
+    /// The server sent a Welcome, or was never dialed.
     Well,
-    /// It failed: there is nobody.
+    /// The connection was refused or failed.
     Refused,
-    /// The connection was taken, and never welcomed.
+    /// The connection was accepted, but no Welcome came.
     Hangs,
-    /// In nothing at all.
+    /// The attempt to connect timed out.
     Nothing,
 }
 
-/// One address.
+/// One server.
 #[derive(Clone, Debug)]
 pub(crate) struct Peer {
     /// `HOST:PORT`.
     pub(crate) addr: String,
     /// Its connection.
     pub(crate) link: Link,
-    /// What it said it is, when it was last welcomed.
+    /// Manager or node, according to its last Welcome.
     pub(crate) kind: Option<Server>,
-    /// Its cluster, as it said then; 0 if it did not know one.
+    /// The cluster in its last Welcome; 0 if it knew none.
     pub(crate) cluster_id: ClusterId,
     /// When it last answered anything.
     pub(crate) heard: Instant,
-    /// When it was last asked whether it is there.
+    /// When it was last probed.
     pub(crate) probed: Instant,
-    /// Why it was last given up, in words.
+    /// Its last failure, for error messages.
     pub(crate) why: String,
     /// How the last dial ended.
     pub(crate) dial: Dial,
-    /// It is passed over until then.
+    /// It is not chosen before this time.
     rests_until: Instant,
-    /// Others are preferred until then.
+    /// Other servers are preferred until this time.
     doubted_until: Instant,
     /// Failures since it last answered.
     failures: u32,
-    /// Smoothed time of its answers in microseconds; 0 until there was one.
+    /// Smoothed reply latency in microseconds; 0 before the first reply.
     latency_us: u64,
 }
 
-/// All addresses, by id and by name.
+/// All known servers, by id and by address.
 #[derive(Debug)]
 pub(crate) struct Servers {
-    /// How long the welcome of one is waited for before another is tried beside it.
+    /// How long to wait for a Welcome before dialing another server too, in milliseconds.
     hedge_ms: u64,
     peers: BTreeMap<ServerId, Peer>,
     by_addr: BTreeMap<String, ServerId>,
@@ -75,19 +75,19 @@ pub(crate) struct Servers {
 }
 
 impl Servers {
-    /// None yet, for calls that are worth so many milliseconds. Where these are few, others are tried sooner:
-    /// a first that hangs must leave time for a second.
+    /// An empty set, for calls with a timeout of `ttl_ms`. A short timeout shortens the hedge delay, so that a
+    /// hanging server leaves time to try a second one.
     pub(crate) fn new(ttl_ms: u32) -> Self {
         let hedge_ms = u64::from(ttl_ms / 3).clamp(1, CLIENT_HEDGE_MS);
         Self { hedge_ms, peers: BTreeMap::new(), by_addr: BTreeMap::new(), last: 0 }
     }
 
-    /// When another server is to be tried beside one that was dialed then.
+    /// When to try another server, if the one dialed at `since` has sent no Welcome.
     pub(crate) fn hedge_at(&self, since: Instant) -> Instant {
         since.after_ms(self.hedge_ms)
     }
 
-    /// The id of an address, given out at first sight.
+    /// The id of an address, assigned on first use.
     pub(crate) fn id_of(&mut self, addr: &str) -> ServerId {
         if let Some(&id) = self.by_addr.get(addr) {
             return id;
@@ -126,14 +126,14 @@ impl Servers {
         self.peers.get_mut(&id)
     }
 
-    /// Who is connected and of another cluster than this one, and of which.
+    /// The connected servers that belong to another cluster, each with its cluster id.
     pub(crate) fn strangers(&self, cluster_id: ClusterId) -> Vec<(ServerId, ClusterId)> {
         let is_stranger = |peer: &Peer| peer.link == Link::Up && !clusters_meet(peer.cluster_id, cluster_id);
         let strangers = self.peers.iter().filter(|(_, peer)| is_stranger(peer));
         strangers.map(|(&id, peer)| (id, peer.cluster_id)).collect()
     }
 
-    /// Whether the server is worth choosing: it has not just failed.
+    /// Whether the server may be chosen: it is not in backoff after a failure.
     pub(crate) fn is_usable(&self, id: ServerId, now: Now) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.rests_until <= now.mono)
     }
@@ -161,7 +161,7 @@ impl Servers {
             })
     }
 
-    /// Lets those that refused be dialed again at once.
+    /// Ends the backoff of servers that refused connections.
     pub(crate) fn dial_again(&mut self, now: Now) {
         for peer in self.peers.values_mut().filter(|peer| peer.dial == Dial::Refused) {
             peer.rests_until = peer.rests_until.min(now.mono);
@@ -173,12 +173,12 @@ impl Servers {
         self.peers.get(&id).map_or(Instant(u64::MAX), |peer| peer.rests_until)
     }
 
-    /// Smoothed time of its answers in microseconds; 0 until there was one.
+    /// Smoothed reply latency in microseconds; 0 before the first reply.
     pub(crate) fn latency_us(&self, id: ServerId) -> u64 {
         self.peers.get(&id).map_or(u64::MAX, |peer| peer.latency_us)
     }
 
-    /// Forgets addresses nobody names any more, unless they are connected.
+    /// Forgets servers that are neither `named` nor connected.
     pub(crate) fn keep_only(&mut self, named: impl Fn(ServerId) -> bool) {
         self.peers.retain(|&id, peer| peer.link != Link::Down || named(id));
         let peers = &self.peers;
@@ -187,7 +187,7 @@ impl Servers {
 }
 
 impl Peer {
-    /// Its connection is gone or never came to be. It rests, longer each time in a row.
+    /// Records a lost connection or failed dial. The backoff doubles with each consecutive failure.
     pub(crate) fn failed(&mut self, now: Now, why: String) {
         let (first, most) = REDIAL_MS;
         let rest_ms = (first << self.failures.min(16)).min(most);
@@ -197,7 +197,7 @@ impl Peer {
         self.rests_until = self.rests_until.max(now.mono.after_ms(rest_ms));
     }
 
-    /// Whether it has had as long to welcome us as anybody gets.
+    /// Whether the wait for its Welcome has timed out.
     pub(crate) fn is_overdue(&self, now: Now) -> bool {
         match self.link {
             Link::Dialing { since, .. } => since.after_ms(CLIENT_HOP_MS) <= now.mono,
@@ -205,12 +205,12 @@ impl Peer {
         }
     }
 
-    /// Whether its machine has taken our connection and it has not welcomed us.
+    /// Whether it has accepted the TCP connection but sent no Welcome.
     pub(crate) fn hangs(&self) -> bool {
         matches!(self.link, Link::Dialing { connected: true, .. })
     }
 
-    /// What is to be said of it if it is given up now, before it has welcomed us.
+    /// The error text for giving up on its Welcome now.
     pub(crate) fn no_welcome(&self) -> String {
         match self.link {
             Link::Dialing { connected: true, .. } => {
@@ -222,31 +222,31 @@ impl Peer {
         }
     }
 
-    /// Which server, and why it was last given up.
+    /// Its address and last failure, as text.
     pub(crate) fn trouble(&self) -> String {
         if self.why.contains(&self.addr) { self.why.clone() } else { format!("{}: {}", self.addr, self.why) }
     }
 
-    /// It is connected and of no use, as when it is stopping: it rests.
+    /// Backs off from a server that is connected but cannot serve, for example because it is stopping.
     pub(crate) fn suspect(&mut self, now: Now, why: &str) {
         why.clone_into(&mut self.why);
         self.rests_until = self.rests_until.max(now.mono.after_ms(PEER_SUSPECT_MS));
     }
 
-    /// It is connected but slow to answer: others are preferred. Where there are none, or all are as slow, it
-    /// is asked all the same: what is held back waits for longer still.
+    /// Marks a connected server as slow, so that others are preferred. It is still used if there is no better
+    /// one, since holding requests back would only delay them further.
     pub(crate) fn doubt(&mut self, now: Now, why: &str) {
         why.clone_into(&mut self.why);
         self.doubted_until = now.mono.after_ms(PEER_SUSPECT_MS);
     }
 
-    /// It has answered something.
+    /// Records that a reply arrived.
     pub(crate) fn heard(&mut self, now: Now) {
         self.heard = now.mono;
         self.failures = 0;
     }
 
-    /// It has answered a request of `sent`.
+    /// Updates the latency with the reply to a request sent at `sent`.
     pub(crate) fn measure(&mut self, now: Now, sent: Instant) {
         let took_us = now.mono.micros_since(sent).max(1);
         self.latency_us = if self.latency_us == 0 { took_us } else { (self.latency_us * 7 + took_us) / 8 };

@@ -1,4 +1,4 @@
-//! The client driven by hand: inputs are told, the clock jumps, outputs are looked at.
+//! Tests that feed inputs to the client, advance its clock and check its outputs.
 
 use super::*;
 use crate::ring::{Member, MemberState, Sector, Slot, Table};
@@ -10,21 +10,21 @@ mod slow;
 
 const SECOND: u64 = 1_000_000;
 
-/// A client and the world around it, with every address reachable until it is said not to be.
+/// A client and its mock servers. Every address is reachable unless a test says otherwise.
 struct World {
     client: Client,
     now: Now,
     addrs: BTreeMap<ServerId, String>,
-    /// How often each address was dialed, and anybody asked for contacts.
+    /// How often each address was dialed.
     dials: BTreeMap<String, usize>,
     contacts_asked: usize,
-    /// Sends not yet looked at: address, request, message.
+    /// Sends that the test has not checked yet: address, request id, message.
     sends: Vec<(String, RequestId, ClientRequest)>,
     done: Vec<(CallId, Outcome)>,
     hung_up: Vec<String>,
     unreachable: Vec<String>,
     mute: Vec<String>,
-    /// Managers of clusters that have nobody.
+    /// Managers of clusters without nodes.
     deserted: Vec<String>,
     table: Option<Table>,
     contacts: Vec<(NodeId, String)>,
@@ -108,7 +108,7 @@ impl World {
         }
     }
 
-    /// A manager that has nobody has a cluster to itself.
+    /// A manager without nodes is in a cluster of its own.
     fn cluster_of(&self, addr: &String) -> ClusterId {
         if self.deserted.contains(addr) { ClusterId(2) } else { ClusterId(1) }
     }
@@ -129,7 +129,7 @@ impl World {
         self.tell(Input::Closed { server, why: "connection reset".to_owned() });
     }
 
-    /// Lets this much time pass, tick by tick.
+    /// Advances the clock by `ms`, tick by tick.
     fn pass_ms(&mut self, ms: u64) {
         let end = self.now.mono.after_ms(ms);
         while let Some(at) = self.client.deadline().filter(|&at| at <= end) {
@@ -139,7 +139,7 @@ impl World {
         self.now.mono = end;
     }
 
-    /// The one request out that has not been looked at.
+    /// Takes the only unchecked request.
     fn sent(&mut self) -> (String, RequestId, DataRequest) {
         let mut data: Vec<_> = self.sends.drain(..).collect();
         assert_eq!(data.len(), 1, "{data:?}");
@@ -190,7 +190,7 @@ fn seen() -> Context {
     context
 }
 
-/// Three nodes, `first` first in every sector.
+/// A table of three nodes, with `first` as the first owner of every sector.
 fn table(epoch: u64, first: u32) -> Table {
     let mut table = Table::new(ClusterId(1), 3, 16);
     table.epoch = Epoch(epoch);
@@ -364,7 +364,7 @@ fn with_everybody_refusing_each_is_dialed_once_more_and_then_it_is_over() {
     assert!(error.text.contains("manager: connection refused"), "{error}");
     assert_eq!(world.dials["manager"], 2);
 
-    // So it is when the manager is there and every node it names refuses.
+    // The call also fails early if the manager is up and every node it lists refuses connections.
     for routing in [Routing::Forwarder, Routing::Direct] {
         let mut world = World::new(routing);
         world.table = Some(table(5, 1));
@@ -380,7 +380,7 @@ fn with_everybody_refusing_each_is_dialed_once_more_and_then_it_is_over() {
         assert_eq!(world.client.pending(), 0);
         assert_eq!((world.dials["n1"], world.dials["n2"], world.dials["n3"]), (2, 2, 2));
         assert_eq!(world.dials["manager"], 1);
-        // Later calls hope again, and take no longer.
+        // Later calls dial again, and fail just as quickly.
         world.call(get("k"));
         world.pass_ms(200);
         assert!(world.outcome().is_err());
@@ -695,7 +695,7 @@ fn a_manager_that_has_nobody_does_not_hide_the_nodes_that_are_named_beside_it() 
     world.call(Call::Get { item: Item::new("default", "k") });
     assert!(matches!(&world.sends[..], [(addr, _, ClientRequest::Data { .. })] if addr.starts_with('n')));
 
-    // Its cluster is not ours, and we do not come back to it.
+    // The manager is of another cluster, so the client does not use it again.
     assert_eq!(world.hung_up, ["manager"]);
     let (addr, request, _) = world.sent();
     world.answer(&addr, request, DataResult::Missing { context: Context::default() });

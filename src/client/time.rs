@@ -1,27 +1,28 @@
-//! The time of calls: monotonic time, less what went by while the client stood still.
+//! Call time, the clock for deadlines: monotonic time minus the time for which the client was paused.
 //!
-//! A process is stopped (Ctrl-Z, a suspended machine), or its caller is busy with something else. Answers come
-//! meanwhile and nobody reads them. That is no fault of the servers, so no call loses time by it: each has as much
-//! left as when the client was last due. What is told to servers is the true time, which they compare from one
-//! request to the next.
+//! The client is paused while its process is stopped (Ctrl-Z, a suspended machine) or its caller does other
+//! work. Replies then wait unread, which is not the servers' fault, so each call keeps the time it had left
+//! when the client was last due. Requests carry true monotonic time, because servers compare it between
+//! requests.
 
 use crate::types::Instant;
 
-/// A client that is looked at so much later than it has asked for has stood still. Loops are late by a few
-/// milliseconds, under load by some tens.
+/// A client that runs more than this many microseconds after its deadline was paused. An event loop is normally
+/// a few milliseconds late, and tens of milliseconds under load.
 const OVERSLEPT_US: u64 = 100_000;
 
-/// See the module.
+/// Converts between true monotonic time and call time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct CallTime {
-    /// When the client was last looked at, by the true time.
+    /// When the client last ran, in true time.
     seen: Instant,
-    /// Microseconds for which it has stood still.
+    /// The total length of all pauses, in microseconds.
     stood_still_us: u64,
 }
 
 impl CallTime {
-    /// The client is looked at, and was due at `due` by the time of calls. Returns that time.
+    /// Records that the client runs at true time `now` and was due at call time `due`. Returns `now` in call
+    /// time.
     pub(crate) fn look(&mut self, now: Instant, due: Option<Instant>) -> Instant {
         let late_us = due.map_or(0, |due| now.micros_since(self.to_true(due).max(self.seen)));
         if late_us > OVERSLEPT_US {
@@ -31,7 +32,7 @@ impl CallTime {
         Instant(now.0.saturating_sub(self.stood_still_us))
     }
 
-    /// An instant of the time of calls, by the true time.
+    /// Converts call time to true time.
     pub(crate) fn to_true(self, at: Instant) -> Instant {
         at.after_us(self.stood_still_us)
     }

@@ -1,8 +1,7 @@
 //! The blocking client: one call at a time, or many at once over the same connections.
 //!
-//! [`Store`] drives the [`Client`] machine with real sockets, on the caller's own thread: nothing
-//! happens between calls, and no thread is kept. It decides nothing; see [`crate::client`] for
-//! how requests are routed and retried.
+//! [`Store`] drives the [`Client`] state machine with real sockets on the caller's thread. All decisions about
+//! routing and retries are the state machine's.
 //!
 //! # Example
 //! ```no_run
@@ -37,40 +36,39 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Calls that [`Store::get_many`] and [`Store::put_many`] keep in flight: enough to fill a
-/// node's turn, few enough to be fair to others.
+/// How many calls [`Store::get_many`] and [`Store::put_many`] keep in flight: enough to fill one turn of a
+/// node's event loop, few enough to be fair to other clients.
 pub const IN_FLIGHT: usize = 256;
-/// Bytes of keys and values they keep in flight. Each call has but its own time, however many share a link:
-/// so many bytes get through one of 20 Mbit/s within [`REQUEST_TTL_MS`].
+/// How many bytes of keys and values they keep in flight. A call's timeout does not grow when calls share a
+/// link, and this amount crosses a 20 Mbit/s link within [`REQUEST_TTL_MS`].
 pub const IN_FLIGHT_BYTES: usize = 4 << 20;
 const _: () = assert!(IN_FLIGHT_BYTES as u64 * 8 * 1000 < 20_000_000 * REQUEST_TTL_MS as u64);
 
-/// How a [`Store`] is opened.
+/// The settings of a [`Store`], for [`Store::open`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StoreOptions {
-    /// Addresses to begin with, `HOST:PORT`: managers, storage nodes, or both.
+    /// The seed addresses to contact first, as `HOST:PORT`: managers, storage nodes, or both.
     pub addrs: Vec<String>,
-    /// How requests find their way.
+    /// How the client chooses a node for each request.
     pub routing: Routing,
-    /// Milliseconds a call is worth; 0 for [`REQUEST_TTL_MS`].
+    /// The timeout of each call in milliseconds; 0 means 2 seconds.
     pub timeout_ms: u32,
-    /// Keyspace by name; empty for `default`.
+    /// The keyspace's name; empty for `default`.
     pub keyspace: String,
-    /// Answers a read needs; 0 for the keyspace's.
+    /// How many replicas must reply to a read; 0 for the keyspace's setting.
     pub r: u8,
-    /// Acknowledgements a write needs; 0 for the keyspace's.
+    /// How many replicas must acknowledge a write; 0 for the keyspace's setting.
     pub w: u8,
-    /// Owners alone count toward R and W, no fallbacks that stand in for those that are away.
+    /// Count only owners toward R and W, not the fallbacks for unreachable owners.
     pub strict: bool,
-    /// How long what is put is to be visible, in milliseconds; none for good.
+    /// The time to live of written values in milliseconds; `None` if they never expire.
     pub ttl_ms: Option<u64>,
 }
 
-/// A connection to a cluster.
+/// A blocking client of one cluster. It works on the caller's thread and does nothing between calls.
 ///
-/// Keys are anything with bytes to look at (`"text"`, `&String`, `&[u8]`) and are copied: they are
-/// small. Values become [`Bytes`]: a `Vec<u8>`, `String` or `Bytes` is taken over as it is, however
-/// large.
+/// A key is any `AsRef<[u8]>`, such as `&str` or `&[u8]`, and is copied. A value is any `Into<Bytes>`: a
+/// `Vec<u8>`, `String` or [`Bytes`] is moved without a copy.
 #[derive(Debug)]
 pub struct Store {
     options: StoreOptions,
@@ -78,43 +76,43 @@ pub struct Store {
     net: Net,
     clock: Clock,
     conns: ClientConns,
-    /// Milliseconds the next calls are worth; 0 for the options'.
+    /// The timeout of the next calls in milliseconds; 0 for the one in `options`.
     ttl_ms: u32,
     last_call: u64,
-    /// Calls that begin with the next turn, each with its time in milliseconds: it counts from when somebody waits.
+    /// Calls that start in the next turn, each with its timeout in milliseconds, which runs from then.
     submitted: Vec<(CallId, Call, u32)>,
-    /// Calls whose outcome is not there yet.
+    /// The number of unfinished calls.
     in_flight: usize,
     done: VecDeque<(CallId, Outcome)>,
     events: Vec<NetEvent>,
     outputs: Vec<Output>,
 }
 
-/// What is read of a key.
+/// The result of a read.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Entry {
-    /// None: there is no such key. One: its value. Several: concurrent ones, in a `siblings`
-    /// keyspace, in the order of their stamps; write with the context to settle them.
+    /// The key's values; empty if the key does not exist. A `siblings` keyspace can return several concurrent
+    /// values, ordered by stamp. Write with the context to replace them all.
     pub values: Vec<Version>,
-    /// For the next write of this key.
+    /// The context for the next write of this key.
     pub context: Context,
-    /// Who answered, and how many replicas stood behind it.
+    /// The coordinator, and how many replicas replied.
     pub by: Provenance,
 }
 
-/// What came of a write.
+/// The result of a successful write or delete.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Written {
-    /// Whether something was written; false for the delete of a key that was not there.
+    /// Whether anything was written: `false` only when deleting a key that did not exist.
     pub written: bool,
-    /// For the next write of this key.
+    /// The context for the next write of this key.
     pub context: Context,
-    /// Who answered, and how many replicas stood behind it.
+    /// The coordinator, and how many replicas replied.
     pub by: Provenance,
 }
 
 impl StoreOptions {
-    /// The usual options, for `HOST:PORT[,HOST:PORT...]`.
+    /// Default options for the addresses in `HOST:PORT[,HOST:PORT...]`.
     #[must_use]
     pub fn new(addrs: &str) -> Self {
         let addrs = addrs.split(',').map(str::trim).filter(|addr| !addr.is_empty());
@@ -123,7 +121,7 @@ impl StoreOptions {
 }
 
 impl Entry {
-    /// The value; of several concurrent ones the one written last, as far as clocks can tell.
+    /// The value, or `None` if the key does not exist. Among concurrent values, the one with the latest stamp.
     #[must_use]
     pub fn value(&self) -> Option<&Bytes> {
         self.values.last().map(|version| &version.value)
@@ -131,20 +129,20 @@ impl Entry {
 }
 
 impl Store {
-    /// Finds a cluster by `HOST:PORT[,HOST:PORT...]`, of managers, storage nodes, or both.
+    /// Connects with default options. `addrs` is `HOST:PORT[,HOST:PORT...]`: managers, storage nodes, or both.
     ///
     /// # Errors
-    /// None of them answers.
+    /// No server replies at any of the addresses, or [`open`](Self::open) fails.
     pub fn connect(addrs: &str) -> Result<Self, Error> {
         let mut store = Self::open(StoreOptions::new(addrs))?;
         store.contact()?;
         Ok(store)
     }
 
-    /// Makes a store without talking to anybody yet: the first call does.
+    /// Creates a store without connecting. The first call connects.
     ///
     /// # Errors
-    /// No address was given, or the system has no poll or random source to give.
+    /// No address was given, or the operating system could not provide a poller or random bytes.
     pub fn open(options: StoreOptions) -> Result<Self, Error> {
         if options.addrs.is_empty() {
             let text = "no address given: name a manager or storage node as HOST:PORT";
@@ -177,27 +175,27 @@ impl Store {
         })
     }
 
-    /// Reads a key. One that is not there has no values; that is no error.
+    /// Reads a key. A missing key is not an error: its [`Entry`] has no values.
     ///
     /// # Errors
-    /// Too few owners answered, or none in time.
+    /// Too few replicas replied in time, or the key or options are invalid.
     pub fn get(&mut self, key: impl AsRef<[u8]>) -> Result<Entry, Error> {
         let request = Call::Get { item: self.item(key, self.options.r) };
         self.call(request).and_then(entry)
     }
 
-    /// Writes a value. In an `lww` keyspace it replaces what is there; in a `siblings` keyspace
-    /// it stands beside what is there.
+    /// Writes a value. In an `lww` (last write wins) keyspace it replaces the current value. In a `siblings`
+    /// keyspace it is added as a sibling; use [`put_with`](Self::put_with) to replace values there.
     ///
     /// # Errors
-    /// [`ErrorKind`] says whether it was provably not applied or may have been.
+    /// [`ErrorKind::Unknown`] means that the write may have been applied. With any other kind it was not.
     pub fn put(&mut self, key: impl AsRef<[u8]>, value: impl Into<Bytes>) -> Result<Written, Error> {
         let request = Call::Put { item: self.item(key, self.options.w), value: value.into(), context: None };
         self.call(request).and_then(written)
     }
 
-    /// Writes a value that replaces just what was seen: the context is an [`Entry`]'s, or that of
-    /// an earlier write.
+    /// Writes a value that replaces the versions covered by `context`, which comes from an [`Entry`] or a
+    /// [`Written`] of the same key. In a `siblings` keyspace, versions written since then are kept.
     ///
     /// # Errors
     /// As for [`put`](Self::put).
@@ -212,7 +210,7 @@ impl Store {
         self.call(request).and_then(written)
     }
 
-    /// Deletes a key, after reading it: `written` says whether there was anything to delete.
+    /// Reads a key and deletes what it finds. [`Written::written`] says whether the key existed.
     ///
     /// # Errors
     /// As for [`put`](Self::put).
@@ -221,7 +219,7 @@ impl Store {
         self.call(request).and_then(written)
     }
 
-    /// Deletes just what was seen.
+    /// Deletes the versions covered by `context`, without reading first.
     ///
     /// # Errors
     /// As for [`put`](Self::put).
@@ -230,8 +228,10 @@ impl Store {
         self.call(request).and_then(written)
     }
 
-    /// Reads many keys at once; the results are in their order. All are in memory in the end, and how large
-    /// they are is not known before: of values of a MiB ask for a few at a time.
+    /// Reads many keys, pipelined. The results are in the order of the keys.
+    ///
+    /// All results are held in memory, and their size is not known in advance. If values are around 1 MiB, ask
+    /// for a few at a time.
     pub fn get_many<K: AsRef<[u8]>>(
         &mut self,
         keys: impl IntoIterator<Item = K>,
@@ -240,8 +240,8 @@ impl Store {
         self.many(keys, |store, key| Call::Get { item: store.item(key, r) }, entry)
     }
 
-    /// Writes many pairs at once; the results are in their order. Of two writes of one key in one
-    /// batch either may be the later one.
+    /// Writes many key-value pairs, pipelined. The results are in the order of the pairs. Two writes of the
+    /// same key in one batch may be applied in either order.
     pub fn put_many<K: AsRef<[u8]>, V: Into<Bytes>>(
         &mut self,
         pairs: impl IntoIterator<Item = (K, V)>,
@@ -258,7 +258,7 @@ impl Store {
     /// Waits for calls still in flight, then closes all connections.
     ///
     /// # Errors
-    /// A submitted call that nobody has waited for failed; the first such error.
+    /// The first error among the submitted calls whose outcome had not been collected.
     pub fn close(mut self) -> Result<(), Error> {
         let mut first = Ok(());
         while let Some((_, outcome)) = self.next_done()? {
@@ -271,10 +271,10 @@ impl Store {
         first
     }
 
-    /// The nodes that the cluster names as contacts, the preferred one first.
+    /// Asks the cluster for its contact nodes, the preferred one first.
     ///
     /// # Errors
-    /// Nobody answers.
+    /// No server replies.
     pub fn contact(&mut self) -> Result<ContactInfo, Error> {
         match self.ask(Target::Any, ClientRequest::Contact)? {
             ClientReply::Contact(info) => Ok(info),
@@ -282,10 +282,10 @@ impl Store {
         }
     }
 
-    /// Asks something that is not about one key.
+    /// Sends a status or administration request and waits for the reply.
     ///
     /// # Errors
-    /// Nobody answers, or it cannot be done.
+    /// The server does not reply, or rejects the request.
     pub fn ask(&mut self, to: Target, request: ClientRequest) -> Result<ClientReply, Error> {
         match self.call(Call::Ask { to, request })? {
             Answer::Told(reply) => Ok(reply),
@@ -295,15 +295,15 @@ impl Store {
         }
     }
 
-    /// A key in the store's keyspace and on its terms, for [`call`](Self::call), where they can be
-    /// changed; `quorum` is R or W, 0 for the keyspace's.
+    /// Builds an [`Item`] from the store's options, to adjust and pass to [`call`](Self::call). `quorum` is R
+    /// or W; 0 for the keyspace's setting.
     pub fn item(&self, key: impl AsRef<[u8]>, quorum: u8) -> Item {
         let StoreOptions { strict, ttl_ms, .. } = self.options;
         let key = Key::copy_from_slice(key.as_ref());
         Item { quorum, strict, ttl_ms, ..Item::new(&self.options.keyspace, key) }
     }
 
-    /// Makes what `work` calls worth this many milliseconds each, instead of the options' time.
+    /// Runs `work` with a timeout of `ms` milliseconds for each call, instead of the configured one.
     pub(crate) fn within_ms<T>(&mut self, ms: u32, work: impl FnOnce(&mut Self) -> T) -> T {
         let before = std::mem::replace(&mut self.ttl_ms, ms.max(1));
         let done = work(self);
@@ -311,8 +311,8 @@ impl Store {
         done
     }
 
-    /// Calls that `work` makes are retried for some seconds where other calls fail: a file's keys are not to be lost
-    /// to a moment's trouble.
+    /// Runs `work` with transient failures retried for several seconds, so that a brief outage does not make an
+    /// import or export skip keys.
     pub(crate) fn insisting<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
         self.client.insist(true);
         let done = work(self);
@@ -320,26 +320,27 @@ impl Store {
         done
     }
 
-    /// How the store was opened.
+    /// The options that the store was opened with.
     #[must_use]
     pub fn options(&self) -> &StoreOptions {
         &self.options
     }
 
-    /// Whether one of the addresses given may be a manager's: not all have turned out to be nodes'.
+    /// Whether one of the seeds may be a manager: not all have turned out to be nodes.
     pub(crate) fn has_manager(&self) -> bool {
         self.client.has_manager()
     }
 
-    /// Whether what listens at this address takes connections, and does not answer on them.
+    /// Whether the server at this address accepts connections but does not reply.
     pub(crate) fn hangs(&self, addr: &str) -> bool {
         self.client.hangs(addr)
     }
 
-    /// Makes a call and waits for its outcome, whatever else is in flight.
+    /// Makes a call and waits for its outcome. Outcomes of submitted calls that finish meanwhile are kept for
+    /// [`next_done`](Self::next_done).
     ///
     /// # Errors
-    /// The call's own.
+    /// The call failed, or polling the sockets did.
     pub fn call(&mut self, request: Call) -> Outcome {
         let call = self.submit(request);
         loop {
@@ -352,9 +353,9 @@ impl Store {
         }
     }
 
-    /// Makes a call without waiting for it. Ask for its outcome with [`next_done`](Self::next_done): the call
-    /// is sent then, or with any other that is waited for. What your program does in between costs a call none
-    /// of its time.
+    /// Queues a call without waiting. Collect its outcome with [`next_done`](Self::next_done).
+    ///
+    /// The call is sent the next time the store waits for any call. Its timeout starts then.
     pub fn submit(&mut self, request: Call) -> CallId {
         self.last_call += 1;
         self.in_flight += 1;
@@ -366,7 +367,7 @@ impl Store {
     /// Waits for the next outcome of a submitted call; `None` when none is in flight.
     ///
     /// # Errors
-    /// The sockets themselves failed.
+    /// Polling the sockets failed. The error of a call is in its [`Outcome`].
     pub fn next_done(&mut self) -> Result<Option<(CallId, Outcome)>, Error> {
         while self.done.is_empty() {
             if self.in_flight == 0 {
@@ -378,7 +379,7 @@ impl Store {
     }
 
     /// Waits for the next outcome of a submitted call, or until another thread uses the [`waker`](Self::waker).
-    /// `None` if there is no outcome yet: look what you were woken for, and wait again.
+    /// Returns `None` if there is no outcome yet; the caller should check for other work and call again.
     pub(crate) fn next_done_or_woken(&mut self) -> Result<Option<(CallId, Outcome)>, Error> {
         if self.done.is_empty() {
             self.turn()?;
@@ -386,12 +387,12 @@ impl Store {
         Ok(self.done.pop_front())
     }
 
-    /// Ends [`next_done_or_woken`](Self::next_done_or_woken) from another thread: the wait under way, or the next.
+    /// Lets another thread end the current or next wait in [`next_done_or_woken`](Self::next_done_or_woken).
     pub(crate) fn waker(&self) -> Arc<mio::Waker> {
         self.net.waker()
     }
 
-    /// Makes many calls, some of them at a time.
+    /// Makes many calls, with a bounded number in flight.
     fn many<T, R>(
         &mut self,
         things: impl IntoIterator<Item = T>,
@@ -439,7 +440,7 @@ impl Store {
         }
     }
 
-    /// One turn of the loop: begin calls, send, wait, hear, and tick if it is time.
+    /// One turn of the event loop: start calls, send, wait, receive, and tick if the deadline has passed.
     fn turn(&mut self) -> Result<(), Error> {
         for (call, request, ttl_ms) in std::mem::take(&mut self.submitted) {
             self.tell(Input::Call { call, request, ttl_ms });
@@ -447,9 +448,9 @@ impl Store {
         self.net.flush();
         let now = self.clock.now().mono;
         let due = self.client.deadline().map(|at| Duration::from_micros(at.micros_since(now)));
-        // Some calls are answered before they are sent.
+        // Do not block if a call has already finished without being sent.
         self.hear(if self.done.is_empty() { due } else { Some(Duration::ZERO) })?;
-        // A process that was stopped finds its time over and its answers in the sockets: they come first.
+        // After a pause, deadlines have passed while replies wait in the sockets. Read the replies first.
         while self.is_due() {
             self.hear(Some(Duration::ZERO))?;
             if !self.net.has_unread() {
@@ -467,7 +468,7 @@ impl Store {
         self.client.deadline().is_some_and(|at| at <= now)
     }
 
-    /// Waits for something on the sockets, and tells the client.
+    /// Polls the sockets and passes their events to the client.
     fn hear(&mut self, wait: Option<Duration>) -> Result<(), Error> {
         let mut events = std::mem::take(&mut self.events);
         self.net.poll(wait, &mut events).map_err(|error| {
@@ -495,7 +496,7 @@ impl Store {
     }
 }
 
-/// What a read's answer says. Values are copied out of the receive buffer, which they would pin.
+/// Converts the answer to a read. Values are copied so that they do not keep the receive buffer alive.
 pub(crate) fn entry(answer: Answer) -> Result<Entry, Error> {
     match answer {
         Answer::Found { mut values, context, by } => {
@@ -512,7 +513,7 @@ pub(crate) fn entry(answer: Answer) -> Result<Entry, Error> {
     }
 }
 
-/// What a write's answer says.
+/// Converts the answer to a write or delete.
 pub(crate) fn written(answer: Answer) -> Result<Written, Error> {
     match answer {
         Answer::Stored { context, by } => Ok(Written { written: true, context, by }),
@@ -523,7 +524,7 @@ pub(crate) fn written(answer: Answer) -> Result<Written, Error> {
     }
 }
 
-/// The error of an answer to another question.
+/// The error for a reply that does not match its request.
 pub(crate) fn unexpected(reply: &ClientReply) -> Error {
     let what = match reply {
         ClientReply::Data(_) => "data",

@@ -1,4 +1,4 @@
-//! Changes of a table as bytes, and the table that comes of them.
+//! Encodes the changes between two tables, and applies them.
 
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Field, List};
@@ -8,7 +8,8 @@ use crate::ring::{Changes, Table};
 use crate::types::{Epoch, NodeId, SectorId};
 use bytes::Bytes;
 
-/// The bytes of the table that changes make of an earlier one. None if that was not the right one.
+/// Applies `changes` to `table` and encodes the result. Returns `None` if the epochs or the checksum show that
+/// the changes were not made for this table.
 #[must_use]
 pub fn changed_table(table: &Table, changes: &Changes) -> Option<Bytes> {
     if table.epoch < changes.since || table.epoch > changes.epoch {
@@ -49,7 +50,8 @@ impl Field for Changes {
         let (since, epoch, sum) = (Epoch(reader.u64()?), Epoch(reader.u64()?), reader.u32()?);
         let next_node = NodeId(reader.u32()?);
         let members = Field::<List<MEMBERS_MAX>>::read(reader, "members")?;
-        // Whether they are too many for the cluster is seen with the table that this is applied to.
+        // The cluster's N is unknown here. Replica counts are checked against it when the resulting table is
+        // decoded.
         let n = u8::try_from(REPLICAS_MAX).unwrap_or(u8::MAX);
         let count = reader.count("keyspaces", KEYSPACES_MAX, 11)?;
         let keyspaces = (0..count).map(|_| decode_keyspace(reader, n)).collect::<Result<_, _>>()?;

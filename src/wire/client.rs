@@ -1,8 +1,7 @@
-//! Between a client and a node, or a client and the manager.
+//! Messages between a client and a node or the manager. Their byte layout is in `encoding`.
 //!
-//! Data requests are the ones a node may hand on to a coordinator, so they stand in an enum of
-//! their own ([`DataRequest`]); everything else is answered by whoever is asked. The messages are
-//! here, their bytes in `encoding`.
+//! Reads and writes have their own enum, [`DataRequest`], because a node may forward them to a coordinator.
+//! Every other request is answered by the server that receives it.
 
 mod encoding;
 mod figures;
@@ -24,65 +23,66 @@ use crate::version::{Content, Context};
 use bytes::Bytes;
 use std::fmt;
 
-/// What a client asks.
+/// A request from a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClientRequest {
     /// Read or write a key. Nodes only.
     Data {
-        /// How long it is worth.
+        /// The time left until the request's deadline.
         time_left: TimeLeft,
-        /// What is asked.
+        /// The read or write.
         request: DataRequest,
     },
-    /// Which node should I talk to? The manager names them in turn; a node names itself.
+    /// Get nodes to send requests to. The manager rotates through the nodes; a node names itself.
     Contact,
-    /// Your table, if newer than this epoch.
+    /// Get the table that maps sectors to nodes, if the server has a newer one.
     Table {
-        /// The epoch held; 0 for none.
+        /// The epoch of the client's table; 0 if it has none.
         known: Epoch,
     },
-    /// How is the cluster, as you see it?
+    /// Get the server's view of the cluster.
     Status,
-    /// What do you hold? Nodes only; a page at a time.
+    /// List one page of the keys that a node stores. Nodes only.
     Dump {
         /// The keyspace.
         keyspace: String,
-        /// Only keys that begin so.
+        /// List only keys with this prefix.
         prefix: Bytes,
-        /// Sector and key after which to go on; none to begin.
+        /// Continue after this sector and key; `None` for the first page.
         after: Option<(SectorId, Key)>,
     },
-    /// What do you keep for nodes that are away? Nodes only.
+    /// Get statistics of the hints that a node holds for unreachable nodes. Nodes only.
     Hints,
-    /// Compare your copies with the other owners at once, or say how far that has come. Nodes only.
+    /// Start a repair, which compares the node's copies with the other owners', or get its progress. Nodes
+    /// only.
     Repair {
-        /// Begin now; one that is under way begins anew.
+        /// Start now. A repair in progress starts over.
         begin: bool,
-        /// Of this sector alone.
+        /// Repair only this sector.
         sector: Option<SectorId>,
     },
-    /// Change who the members are and what they own. The manager only.
+    /// Change the membership or the ownership of sectors. Manager only.
     Cluster(ClusterCommand),
-    /// Which copies of sectors are on their way from you? Nodes only.
+    /// List a node's outgoing sector transfers. Nodes only.
     Transfers,
-    /// How much has lately been asked of each sector? A node tells what it coordinated.
+    /// Get the recent load on each sector. A node counts the requests that it coordinated.
     Heat,
-    /// What have you done? Nodes only.
+    /// Get request statistics. Nodes only.
     Figures {
-        /// Of its steps, those that end after this.
+        /// Include only intervals that end after this time.
         since: WallMs,
     },
-    /// Drop every message from and to these nodes, and no others, until told otherwise. For
-    /// demonstrations; nodes that were not allowed to refuse it.
+    /// Drop all messages to and from these nodes until further notice, to demonstrate a partition. A node
+    /// refuses this unless it was started with fault injection allowed.
     Faults {
         /// Replaces the earlier list; empty to drop nothing.
         drop_from: Vec<NodeId>,
     },
-    /// From and to whom do you drop messages? Nodes that were allowed to.
+    /// List the nodes whose messages are being dropped. Only nodes that allow fault injection.
     Dropped,
-    /// How is your process? The loop around the machine answers.
+    /// Get the metrics of the server's process. Its event loop replies, not its state machine.
     Process,
-    /// Make a keyspace. The manager only. Repeating it with equal settings is harmless.
+    /// Create a keyspace. Manager only. Repeating the request with equal settings is harmless.
     CreateKeyspace {
         /// Its name.
         name: String,
@@ -96,32 +96,32 @@ pub enum ClientRequest {
 pub enum DataRequest {
     /// Read.
     Get {
-        /// Key and terms.
+        /// The key and options.
         terms: Terms,
     },
     /// Write a value, or delete.
     Put {
-        /// Key and terms.
+        /// The key and options.
         terms: Terms,
         /// The write.
         write: Write,
     },
 }
 
-/// Whose key, and on what terms.
+/// The key of a request, and its options.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Terms {
-    /// Keyspace by name; empty for `default`.
+    /// The keyspace's name; empty for `default`.
     pub keyspace: String,
     /// The key.
     pub key: Key,
-    /// R or W for this request; 0 for the keyspace's.
+    /// R or W for this request; 0 for the keyspace's setting.
     pub quorum: u8,
-    /// The asker holds a table and wants to be told if this node is no owner.
+    /// The client routes by its own table: a node that does not own the key refuses instead of forwarding.
     pub direct: bool,
-    /// Owners alone count toward the quorum, no fallbacks.
+    /// Count only owners toward the quorum, not fallbacks.
     pub strict: bool,
-    /// Tell what each node did.
+    /// Ask for a trace of what each node did.
     pub trace: bool,
 }
 
@@ -130,105 +130,103 @@ pub struct Terms {
 pub struct Write {
     /// The value, or a tombstone to delete.
     pub content: Content,
-    /// What the client saw and means to replace. Kept by every attempt.
+    /// The versions that this write replaces. Equal in all attempts.
     pub context: Option<Context>,
-    /// The write's name. Kept by every attempt.
+    /// The operation id, by which nodes recognise a repeat. Equal in all attempts.
     pub op: OpId,
-    /// 0 the first time; counted up whenever an earlier attempt may have been applied.
+    /// 0 at first; incremented whenever an earlier attempt may have been applied.
     pub attempt: u8,
-    /// The client's hybrid clock when it first asked. Kept by every attempt.
+    /// The client's hybrid logical clock at the first attempt. Equal in all attempts.
     pub stamp: Stamp,
-    /// How long the value is to be visible, in milliseconds; none for good. Counted from the
-    /// coordinator's wall time.
+    /// The value's time to live in milliseconds, from the coordinator's wall time; `None` if it never expires.
     pub ttl_ms: Option<u64>,
 }
 
-/// The answer to a data request.
+/// The reply to a read or write.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DataReply {
-    /// Who answered, and on whose word.
+    /// The coordinator and the replica counts.
     pub by: Provenance,
-    /// What came of it.
+    /// The result.
     pub result: DataResult,
 }
 
-/// What came of a data request.
+/// The result of a read or write.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DataResult {
-    /// The write is durable at W slots. The context is the request's own and the new write, unless
-    /// that would cover a sibling which the client has not seen.
+    /// W replicas have stored the write. The returned context is the request's plus the new write, unless that
+    /// would cover a sibling that the client has not seen.
     Stored {
         /// For the client's next write of this key.
         context: Context,
     },
-    /// Values: one, or several concurrent ones in a `siblings` keyspace.
+    /// The key has one value, or several concurrent ones in a `siblings` keyspace.
     Found {
         /// The values.
         values: Vec<Version>,
         /// For the client's next write of this key.
         context: Context,
     },
-    /// Nothing there, or deleted.
+    /// The key does not exist or was deleted.
     Missing {
-        /// What is known of the key, tombstones included; empty if nothing.
+        /// The key's history, tombstones included; empty if it has none.
         context: Context,
     },
-    /// Not done, or not known to be.
+    /// The request failed, or its outcome is unknown.
     Refused(Reason),
 }
 
 /// One value of a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Version {
-    /// The write that made it.
+    /// The unique id of the write that stored it.
     pub dot: Dot,
-    /// Its stamp.
+    /// The write's hybrid logical timestamp.
     pub stamp: Stamp,
-    /// When it ceases to be visible, by the wall time of its coordinator; none for never.
+    /// When the value expires, by its coordinator's wall clock; `None` if it never does.
     pub expiry: Option<WallMs>,
     /// The value.
     pub value: Bytes,
 }
 
-/// Who answered, and how many replica slots stood behind it.
+/// Which node coordinated a request, and how many replicas replied.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Provenance {
-    /// The coordinator; 0 if it never came to one.
+    /// The coordinator; 0 if the request reached none.
     pub coordinator: NodeId,
-    /// Slots that answered in time.
+    /// How many replica slots replied in time.
     pub answered: u8,
-    /// Of these, slots of owners that are away, in whose place a fallback answered.
+    /// How many of those replies came from fallbacks, in place of unreachable owners.
     pub fallbacks: u8,
-    /// Slots needed.
+    /// The quorum, R or W.
     pub needed: u8,
-    /// Slots there are.
+    /// The number of replica slots, N.
     pub slots: u8,
-    /// What each node did, if that was asked for.
+    /// What each node did, if a trace was requested.
     pub trace: Vec<TraceStep>,
 }
 
-/// Why a data request was not answered with data.
+/// Why a read or write was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reason {
-    /// The cluster has fewer members than copies to make.
+    /// The cluster has too few members to serve requests.
     NotServing {
-        /// Members there are.
+        /// The current number of members.
         members: u16,
-        /// Members needed.
+        /// The number required.
         needed: u16,
     },
     /// Too few owners could be reached: nothing was written.
     NoQuorum,
-    /// Too few owners could be reached, and the nodes that stand in for them have no room for more hints:
-    /// nothing was written.
+    /// Too few owners could be reached, and the fallbacks have no space for more hints: nothing was written.
     HintsFull,
-    /// The write was sent out, but too few owners confirmed it: in time, or at all.
+    /// The request was sent to the owners, but too few confirmed it in time. A write may have been applied.
     Unconfirmed,
-    /// Too much work in hand: nothing was begun.
+    /// The node has too many requests in flight and did not start this one.
     Overloaded,
-    /// The request was past its deadline before it was begun.
+    /// The request's deadline passed before it was started.
     Expired,
-    /// Keys have at least one byte.
+    /// The key is empty. Keys have at least one byte.
     EmptyKey,
     /// The key is over the limit.
     KeyTooLong {
@@ -240,15 +238,15 @@ pub enum Reason {
         /// The limit in bytes.
         max: u32,
     },
-    /// The key has as many concurrent siblings as it may: read, settle, and write with the context.
+    /// The key is at its limit of siblings. Read it, merge the values, and write with the context.
     TooManySiblings {
         /// The limit.
         max: u16,
     },
-    /// The context that came with the write is none that a node can have given.
+    /// The write's context cannot have come from this cluster for this key.
     ForeignContext,
-    /// The key's context names as many lives of nodes as it may. It is trimmed by itself once all
-    /// members are there and the key was let alone for a moment.
+    /// The key's version vector is at its limit of node incarnations. It is trimmed automatically once all
+    /// members are up and the key has not been written for a moment.
     HistoryFull {
         /// The limit.
         max: u16,
@@ -260,7 +258,7 @@ pub enum Reason {
         /// N of the keyspace.
         n: u8,
     },
-    /// This node does not own the key: your table is old. Its own epoch is given.
+    /// The node does not own the key in its table, which has this epoch. The client's table may be stale.
     NotOwner(Epoch),
     /// The manager is not on the data path: ask a node.
     NotOnDataPath,
@@ -268,25 +266,24 @@ pub enum Reason {
     Stopping,
     /// An owner's disk has no room for more values, and no other owner took the write.
     DiskFull {
-        /// Whose disk.
+        /// The node whose disk is full.
         node: NodeId,
     },
-    /// Nodes were reached that cannot read their copy, and the others are too few: nothing was
-    /// written.
+    /// Some replicas cannot read their copy, and the others are too few for a quorum: nothing was written.
     Unreadable {
         /// How many copies cannot be read.
         copies: u8,
     },
 }
 
-/// The four outcomes of a write (CONSISTENCY.md, section 1), of which `Ok` is not a refusal.
+/// What became of a refused write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
     /// Provably not applied.
     Failed,
     /// May or may not have been applied.
     Unknown,
-    /// Not applied, because of what is there already.
+    /// Not applied, because of the key's existing values.
     Conflict,
 }
 
@@ -295,11 +292,11 @@ pub enum Outcome {
 pub struct TraceStep {
     /// The node.
     pub node: NodeId,
-    /// In which role.
+    /// Its role.
     pub role: TraceRole,
-    /// When it was asked, in microseconds from its asker's start.
+    /// When the request was sent to it, in microseconds since the sender started on the request.
     pub asked_us: u32,
-    /// When its answer was there, on the same clock; none if it did not answer in time.
+    /// When its reply arrived, on the same clock; `None` if it did not reply in time.
     pub answered_us: Option<u32>,
     /// The dots it stored or held.
     pub dots: Vec<Dot>,
@@ -314,66 +311,65 @@ pub enum TraceRole {
     Coordinator,
     /// Stored or held one copy.
     Replica,
-    /// Stood in for an owner that is away.
+    /// Took the place of an unreachable owner.
     Fallback,
 }
 
-/// What is answered to a client.
+/// A server's reply to a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClientReply {
-    /// To a data request.
+    /// The reply to a read or write.
     Data(DataReply),
-    /// Nodes to talk to, the preferred one first.
+    /// Nodes to send requests to.
     Contact(ContactInfo),
-    /// A table, newer than the one known.
+    /// An encoded table that is newer than the client's.
     Table(Bytes),
-    /// The table known is the latest.
+    /// The server has no newer table than the client.
     TableIsCurrent(Epoch),
-    /// The cluster.
+    /// The server's view of the cluster.
     Status(ClusterStatus),
-    /// A page of what a node holds; perhaps an empty one that is not the last.
+    /// One page of a node's keys. An empty page need not be the last.
     Dump {
-        /// The entries by sector, then by the hash that orders a sector's keys
-        /// ([`tag_of`](crate::engine::tag_of)), then by key.
+        /// The entries, ordered by sector, then by a hash of the key, then by key.
         entries: Vec<DumpEntry>,
-        /// Where to go on; none at the end.
+        /// The `after` of the next page; `None` on the last page.
         next: Option<(SectorId, Key)>,
     },
-    /// What is kept for nodes that are away.
+    /// Hint statistics for each target node.
     Hints(Vec<HintStatus>),
-    /// How far the latest repair has come.
+    /// The progress of the latest repair.
     Repair(RepairStatus),
-    /// What is staged, and what it would come to.
+    /// The staged changes and their effect.
     Plan(ClusterPlan),
-    /// Copies of sectors on their way.
+    /// The node's outgoing sector transfers.
     Transfers(Vec<TransferStatus>),
-    /// What was lately asked of sectors, through this node.
+    /// The recent load on sectors, as counted by this node.
     Heat {
-        /// In so many milliseconds.
+        /// The length of the measured period in milliseconds.
         over_ms: u32,
-        /// Sectors of which anything was, in rising order.
+        /// The sectors that had requests, in ascending order.
         sectors: Vec<SectorLoad>,
     },
-    /// What a node has done.
+    /// The node's request statistics.
     Figures(Box<Figures>),
-    /// Messages are dropped as was asked.
+    /// The node now drops messages as requested.
     FaultsSet,
     /// Messages from and to these nodes are dropped.
     Dropped(Vec<NodeId>),
-    /// How the process is.
+    /// The metrics of the server's process.
     Process(Box<ProcessFigures>),
     /// The keyspace exists, durably.
     KeyspaceCreated(KeyspaceId),
-    /// It could not be done; why, and what to do.
+    /// The request failed. The text says why, and what to do.
     Error(String),
 }
 
-/// Where a client can go.
+/// The nodes that a client can send requests to.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ContactInfo {
-    /// A short number for display, counted up by whoever answers.
+    /// A short number for display. Each server counts its own.
     pub client_number: u32,
-    /// The answerer's clock, for the client to follow.
+    /// The server's hybrid logical clock, which the client merges into its own.
     pub stamp: Stamp,
     /// Nodes and their addresses, the preferred one first.
     pub nodes: Vec<(NodeId, String)>,
@@ -382,21 +378,21 @@ pub struct ContactInfo {
 /// The cluster as one process sees it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ClusterStatus {
-    /// Who says so: a node, or 0 for the manager.
+    /// The node whose view this is, or 0 for the manager.
     pub observer: NodeId,
     /// The cluster.
     pub cluster_id: ClusterId,
-    /// The observer's table.
+    /// The epoch of the observer's table.
     pub epoch: Epoch,
     /// Copies per sector.
     pub n: u8,
-    /// Q.
+    /// The number of sectors, Q.
     pub sectors: u16,
     /// Whether sectors have owners.
     pub serving: bool,
     /// Sectors that are moving.
     pub moving: u16,
-    /// The manager's disk is full: no change is made before it has room.
+    /// Whether changes are blocked because the manager's disk is full.
     pub held_up: bool,
     /// A row per member that has not left.
     pub nodes: Vec<NodeStatus>,
@@ -411,54 +407,55 @@ pub struct NodeStatus {
     pub addr: String,
     /// Failure domain.
     pub zone: String,
-    /// Its standing in the table.
+    /// Its membership state in the table.
     pub state: MemberState,
-    /// How it is to the observer. To the manager it is up or down: it asks no others.
+    /// Its health as the observer sees it. The manager consults no other node, so it reports only up or down.
     pub health: Health,
-    /// Sectors it holds, and those it is first in.
+    /// How many sectors it holds, and of how many it is the first owner.
     pub sectors: (u16, u16),
-    /// Its life.
+    /// Its current incarnation.
     pub incarnation: Incarnation,
-    /// How it stands, by the last that the observer heard of it.
+    /// The latest vitals that the observer has received from it.
     pub vitals: Vitals,
 }
 
-/// What a node keeps for another that is away, or was since this one's start.
+/// Statistics of the hints that one node holds for another, which is unreachable or has been since the holder
+/// started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct HintStatus {
-    /// Whom it is owed to.
+    /// The node that the hints are for.
     pub owed_to: NodeId,
-    /// Writes kept.
+    /// The number of hints held now.
     pub hints: u64,
     /// Their bytes, as counted against the cap.
     pub bytes: u64,
-    /// Keys of which it was to keep hints since the holder's start, and those it found then:
-    /// `hints + delivered + dropped`.
+    /// Keys that needed a hint since the holder started, plus the hints it found at startup: `hints + delivered
+    /// + dropped`.
     pub missed: u64,
-    /// Hints handed over since the holder's start.
+    /// Hints delivered since the holder started.
     pub delivered: u64,
-    /// Hints that there was no room for, or that could not be read any more, since then;
-    /// anti-entropy brings what they were of.
+    /// Hints dropped since then, because there was no space or they had become unreadable. Anti-entropy repairs
+    /// those keys.
     pub dropped: u64,
-    /// Copies of sectors that lack what was dropped, as far as the holder knows: one of each sector of a
-    /// keyspace that it owns itself, until it has compared its own copy with that one.
+    /// How many shards of the target lack dropped writes, as far as the holder knows. The holder counts only
+    /// shards that it owns too, each until it has compared the two copies.
     pub lacking: u32,
 }
 
-/// How far a node has come with the repair that it was last asked for, since that was begun.
+/// The progress of the repair that was last requested from a node.
 ///
-/// A place is a sector of a keyspace, shared with one other owner.
+/// A shard is one keyspace's keys in one sector. Each counts once for every other owner it is compared with.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RepairStatus {
-    /// Places compared, and made equal where they differed.
+    /// Shards compared, and repaired where they differed.
     pub compared: u64,
-    /// Keys that another owner was sent, as it had another copy or none.
+    /// Keys sent to another owner whose copy differed or was missing.
     pub sent: u64,
     /// Keys that were fetched from another owner.
     pub fetched: u64,
-    /// Places that could not be compared: the other owner is away, or cannot do it.
+    /// Shards skipped because the other owner was unreachable or could not compare.
     pub missed: u64,
-    /// Places still to be compared; 0 when it is done.
+    /// Shards still to compare; 0 when the repair is done.
     pub left: u64,
 }
 
@@ -469,12 +466,12 @@ pub struct DumpEntry {
     pub sector: SectorId,
     /// The key.
     pub key: Key,
-    /// Its siblings: dot, stamp, and the value's length; none for a tombstone.
+    /// Each sibling's dot, stamp and value length in bytes. A tombstone has no length.
     pub siblings: Vec<(Dot, Stamp, Option<u32>)>,
 }
 
 impl DataRequest {
-    /// Key and terms.
+    /// The key and options.
     #[must_use]
     pub fn terms(&self) -> &Terms {
         match self {
@@ -482,14 +479,14 @@ impl DataRequest {
         }
     }
 
-    /// Key and terms, to change.
+    /// The key and options, mutably.
     pub fn terms_mut(&mut self) -> &mut Terms {
         match self {
             DataRequest::Get { terms } | DataRequest::Put { terms, .. } => terms,
         }
     }
 
-    /// Copies key and value into allocations of their own, out of the receive buffer.
+    /// Copies the key and value, so that they do not keep the receive buffer alive.
     pub fn detach(&mut self) {
         let terms = self.terms_mut();
         terms.key = Bytes::copy_from_slice(&terms.key);
@@ -510,7 +507,7 @@ impl DataRequest {
 }
 
 impl DataReply {
-    /// A refusal by a node that never came to coordinate.
+    /// A refusal of a request that reached no coordinator.
     #[must_use]
     pub fn refused(reason: Reason) -> Self {
         Self { by: Provenance::default(), result: DataResult::Refused(reason) }

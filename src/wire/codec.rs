@@ -7,21 +7,21 @@ use std::fmt;
 /// outgoing buffer: below it, a copy costs less than one more entry in the vectored write.
 pub const SHARED_BYTES_MIN: usize = 4096;
 
-/// Memory that a [`Writer`] keeps for what comes next, at most: there is one for each connection.
+/// The most capacity that a [`Writer`] keeps for reuse, in bytes. Every connection has a writer.
 const KEPT_BYTES_MAX: usize = 128 << 10;
 
-/// Why bytes are not a message.
+/// Why a message could not be decoded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DecodeError {
-    /// They end before the message does.
+    /// The body ends before the message does.
     Truncated,
-    /// They go on after the message.
+    /// The body continues after the message.
     Trailing,
-    /// No message of this family has this ordinal.
+    /// No message of this family has this kind.
     UnknownKind(u8),
-    /// A field holds what it may not; its name.
+    /// The named field has an invalid value.
     Invalid(&'static str),
-    /// A length or count is over its cap; its name.
+    /// The named length or count is over its cap.
     TooLong(&'static str),
 }
 
@@ -103,13 +103,13 @@ impl Writer {
         self.u32(u32::try_from(count).unwrap_or(u32::MAX));
     }
 
-    /// A length and so many bytes, copied.
+    /// A length, then a copy of the bytes.
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.count(bytes.len());
         self.raw(bytes);
     }
 
-    /// A length and so many bytes, shared when they are many.
+    /// A length, then the bytes: by reference if there are at least [`SHARED_BYTES_MIN`].
     pub fn value(&mut self, value: &Bytes) {
         self.count(value.len());
         self.shared(value);
@@ -133,7 +133,7 @@ impl Writer {
         self.plain.extend_from_slice(bytes);
     }
 
-    /// Raw bytes without a length, shared when they are many.
+    /// Raw bytes without a length: by reference if there are at least [`SHARED_BYTES_MIN`].
     pub fn shared(&mut self, bytes: &Bytes) {
         if bytes.len() < SHARED_BYTES_MIN {
             self.raw(bytes);
@@ -143,7 +143,7 @@ impl Writer {
         }
     }
 
-    /// All that another has, large values shared again.
+    /// Appends the contents of `other`. Its shared values stay shared.
     pub(crate) fn append(&mut self, other: &Self) {
         let before = self.plain.len();
         self.raw(&other.plain);
@@ -151,7 +151,7 @@ impl Writer {
         self.shared_bytes += other.shared_bytes;
     }
 
-    /// Takes away all that was written since a mark.
+    /// Removes and returns everything written since `mark`.
     pub(crate) fn cut(&mut self, mark: Mark) -> Self {
         let (plain, mut shared) = (self.plain.split_off(mark.plain), self.shared.split_off(mark.shared));
         shared.iter_mut().for_each(|(offset, _)| *offset -= mark.plain);
@@ -160,7 +160,7 @@ impl Writer {
         Self { plain, shared, shared_bytes }
     }
 
-    /// Forgets everything written, and keeps the memory unless it is much.
+    /// Discards the contents. Keeps the buffer for reuse unless it is large.
     pub fn clear(&mut self) {
         if self.plain.capacity() > KEPT_BYTES_MAX {
             self.plain = Vec::new();
@@ -193,7 +193,7 @@ impl Writer {
         visit(self.plain.get(at..).unwrap_or_default());
     }
 
-    /// Everything written, if it is in one piece that nobody else holds.
+    /// The contents as one slice; `None` if they include shared values.
     #[must_use]
     pub fn plain(&self) -> Option<&[u8]> {
         self.shared.is_empty().then_some(&self.plain)
@@ -222,7 +222,7 @@ impl Writer {
         if self.shared.is_empty() { self.plain.into() } else { self.take_bytes() }
     }
 
-    /// Takes everything written, in one piece. As much is expected to be written next.
+    /// Takes the contents in one piece, and reserves a buffer of similar size for the next use.
     pub(crate) fn take_bytes(&mut self) -> Bytes {
         if self.shared.is_empty() {
             return self.take_plain();
@@ -251,7 +251,7 @@ pub(crate) struct Mark {
 #[derive(Clone, Debug)]
 pub struct Reader {
     body: Bytes,
-    /// Bytes of it that were read.
+    /// The offset of the next byte to read.
     at: usize,
 }
 
@@ -268,7 +268,7 @@ impl Reader {
         self.body.len().saturating_sub(self.at)
     }
 
-    /// So many bytes as they are.
+    /// The next `N` bytes.
     #[inline]
     pub(crate) fn fixed<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let rest = self.body.get(self.at..).unwrap_or_default();
@@ -320,8 +320,8 @@ impl Reader {
         self.fixed().map(u128::from_le_bytes)
     }
 
-    /// A count of things that take at least `each_min` bytes: over `max`, or more than the bytes
-    /// left could hold, is an error before anything is allocated.
+    /// A count of items that take at least `each_min` bytes each. Fails if it is over `max` or the remaining
+    /// bytes could not hold that many, so the caller can safely allocate for it.
     #[inline]
     pub fn count(&mut self, field: &'static str, max: usize, each_min: usize) -> Result<usize, DecodeError> {
         let count = usize::try_from(self.u32()?).map_err(|_| DecodeError::TooLong(field))?;
@@ -334,7 +334,7 @@ impl Reader {
         Ok(count)
     }
 
-    /// A length of at most `max` and so many bytes, as a slice of the body.
+    /// A length of at most `max`, then that many bytes as a slice of the body.
     pub fn bytes(&mut self, field: &'static str, max: usize) -> Result<Bytes, DecodeError> {
         let length = self.count(field, max, 1)?;
         let start = self.at;
@@ -348,7 +348,7 @@ impl Reader {
         std::str::from_utf8(&bytes).map(str::to_owned).map_err(|_| DecodeError::Invalid(field))
     }
 
-    /// The message must end here.
+    /// Checks that no bytes are left.
     #[inline]
     pub fn finish(self) -> Result<(), DecodeError> {
         if self.left() == 0 { Ok(()) } else { Err(DecodeError::Trailing) }

@@ -22,22 +22,22 @@ use std::fmt;
 pub const HEADER_BYTES: usize = 24;
 const CHECKED_BYTES: usize = 16;
 const SUMS_BYTES: usize = HEADER_BYTES - CHECKED_BYTES;
-/// Where flags and reserved bytes are, and how many: zero in this version.
+/// The offset of the flags and reserved bytes. All [`ZEROS`] of them are zero in this version.
 const FLAGS_AT: usize = 5;
 const ZEROS: usize = 3;
 
 /// One whole frame, its checksums verified.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Frame {
-    /// The message's ordinal.
+    /// The message's kind number.
     pub kind: u8,
-    /// The sender's name for the request; an answer repeats it.
+    /// The request id that the sender chose. The reply repeats it.
     pub request: RequestId,
     /// The message's fields.
     pub body: Bytes,
 }
 
-/// Why bytes are not a frame. The connection cannot be read further after one.
+/// Why a frame is invalid. The connection cannot be read any further.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FrameError {
     /// The header's checksum does not match: not this protocol, or damaged.
@@ -53,7 +53,7 @@ pub enum FrameError {
     },
     /// The body's checksum does not match.
     BodyChecksum,
-    /// A pack's messages are not what its end says.
+    /// A pack's trailer does not match its messages.
     Pack,
 }
 
@@ -80,14 +80,14 @@ pub fn write_frame(out: &mut Writer, request: RequestId, message: &impl Message)
     end_frame(out, start, message.kind(), request);
 }
 
-/// Leaves room for a header. Its frame's body comes next, then [`end_frame`].
+/// Reserves space for a header. Write the body next, then call [`end_frame`].
 pub(super) fn begin_frame(out: &mut Writer) -> Mark {
     let start = out.mark();
     out.raw(&[0; HEADER_BYTES]);
     start
 }
 
-/// Puts the header before all that was written since a frame began.
+/// Fills in the header of the frame that began at `start`.
 pub(super) fn end_frame(out: &mut Writer, start: Mark, kind: u8, request: RequestId) {
     let length = u32::try_from(out.len() - start.total - HEADER_BYTES).unwrap_or(u32::MAX);
     let mut body_crc = 0;
@@ -106,8 +106,8 @@ fn header(length: u32, kind: u8, request: RequestId, body_crc: u32) -> [u8; HEAD
     bytes
 }
 
-/// The CRC-32C of a header's fields. They are put where the processor can take eight bytes at a time, for as
-/// they come in a buffer it mostly has to go byte by byte.
+/// The CRC-32C of a header's fields. They are copied to aligned memory so that the processor can take eight
+/// bytes at a time; at an arbitrary offset in a buffer it would mostly go byte by byte.
 pub(crate) fn sum_of_header(fields: [u8; CHECKED_BYTES]) -> u32 {
     #[repr(align(8))]
     struct Aligned([u8; CHECKED_BYTES]);
@@ -115,36 +115,36 @@ pub(crate) fn sum_of_header(fields: [u8; CHECKED_BYTES]) -> u32 {
     crc32c::crc32c(fields)
 }
 
-/// Collects received bytes and gives out whole frames.
+/// Buffers received bytes and splits them into frames.
 #[derive(Debug, Default)]
 pub struct Decoder {
     buffer: BytesMut,
-    /// The messages of a pack, which come before what is in the buffer.
+    /// The remaining messages of a pack. They precede the contents of `buffer`.
     pack: Unpacker,
 }
 
 impl Decoder {
-    /// Takes in bytes as they came.
+    /// Appends received bytes.
     pub fn extend(&mut self, bytes: &[u8]) {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// Bytes received and not yet given out.
+    /// Bytes received and not yet returned in a frame.
     #[must_use]
     pub fn buffered(&self) -> usize {
         self.buffer.len() + self.pack.left()
     }
 
-    /// Bytes of the frame that has begun, by its header: 0 until that is here. Only good once
-    /// [`next_frame`](Self::next_frame) has found nothing wrong with it.
+    /// The body length of the partly received frame; 0 until its header is complete. Trust it only after
+    /// [`next_frame`](Self::next_frame) has accepted that header.
     #[must_use]
     pub fn begun(&self) -> usize {
         let length = self.buffer.get(..HEADER_BYTES).map_or(0, |mut head| head.get_u32_le());
         usize::try_from(length).unwrap_or(usize::MAX)
     }
 
-    /// The next whole frame with a body of at most `cap` bytes, or `None` until more has come. Of a pack the
-    /// messages are given out one by one, as if each had been a frame.
+    /// The next complete frame with a body of at most `cap` bytes, or `None` if more bytes are needed. The
+    /// messages of a pack are returned one by one, as if each were a frame.
     ///
     /// # Errors
     /// After any error the stream has no frame boundaries left; close the connection.
@@ -190,8 +190,8 @@ impl Decoder {
         Ok(Some(Frame { kind, request, body }))
     }
 
-    /// Of a header that is not whole: whether it can become one. Who speaks another protocol may
-    /// say less than a header, and wait for an answer.
+    /// Rejects a partial header that cannot become valid. A client of another protocol may send fewer bytes
+    /// than a header and then wait for a reply.
     fn start_of_header(&self, cap: usize) -> Result<Option<Frame>, FrameError> {
         let Some(mut length) = self.buffer.get(..4) else { return Ok(None) };
         let is_over = usize::try_from(length.get_u32_le()).map_or(true, |length| length > cap);

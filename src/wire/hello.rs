@@ -1,11 +1,11 @@
-//! The Hello that opens every connection, and the rule by which versions and clusters meet.
+//! The handshake that opens every connection: it negotiates the version and checks cluster and role.
 //!
 //! ```text
 //! dialer                            listener
 //!   | ---- Hello (versions, role) --> |   its first frame, at most 1 KiB
 //!   | <--- Welcome (version, who) --- |   or Refused (reason), and the connection closes
 //! ```
-//! `nonce` and `auth` are room for authentication: this version sends zeros and refuses others.
+//! `nonce` and `auth` are reserved for authentication. This version sends zeros, and refuses any other `auth`.
 
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Clipped, Field};
@@ -18,11 +18,11 @@ use std::fmt;
 const MAGIC: u32 = u32::from_le_bytes(*b"GTS1");
 /// The oldest and newest protocol version spoken with clients.
 pub const VERSIONS: (u16, u16) = (1, 1);
-/// Those spoken between servers.
+/// The oldest and newest protocol version spoken between servers.
 const SERVER_VERSIONS: (u16, u16) = (2, 2);
-/// The ability to read [packs](super::pack), a bit of `capabilities`.
+/// The bit of `capabilities` for reading [packs](super::pack).
 pub const PACKS: u64 = 1;
-/// All abilities there are here.
+/// All capabilities of this build.
 const CAPABILITIES: u64 = PACKS;
 
 /// What a connection is for. Requests go one way only: from the dialer to the listener.
@@ -30,7 +30,7 @@ const CAPABILITIES: u64 = PACKS;
 pub enum Role {
     /// A client of a node or of the manager.
     Client(ClientId),
-    /// A node's link to a peer for requests people wait for.
+    /// A node's link to a peer for latency-sensitive requests.
     Peer(NodeId),
     /// A node's link to a peer for transfer and repair.
     PeerBulk(NodeId),
@@ -38,7 +38,7 @@ pub enum Role {
     Member(NodeId),
 }
 
-/// What answers on the listening side.
+/// The kind of server that accepted a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Server {
     /// The manager.
@@ -47,7 +47,7 @@ pub enum Server {
     Node(NodeId),
 }
 
-/// A dialer's opening.
+/// The dialer's first message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Hello {
     /// Oldest and newest version it speaks.
@@ -56,79 +56,79 @@ pub struct Hello {
     pub cluster_id: ClusterId,
     /// What the connection is for.
     pub role: Role,
-    /// A node's life; 0 for clients.
+    /// A node's incarnation; 0 for clients.
     pub incarnation: Incarnation,
-    /// Optional abilities, a bit each; unknown bits are ignored.
+    /// Optional capabilities, one bit each. Unknown bits are ignored.
     pub capabilities: u64,
-    /// Room for authentication.
+    /// Reserved for authentication.
     pub nonce: u128,
     /// Method of authentication; 0 is none.
     pub auth: u8,
-    /// The dialer's monotonic clock at sending, in microseconds: by that the listener can tell how long the
+    /// The dialer's monotonic clock at sending, in microseconds. The listener uses it to estimate how long the
     /// first request has waited.
     pub sent_us: u64,
 }
 
-/// A listener's consent.
+/// The listener's reply when it accepts a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Welcome {
     /// The version both will speak.
     pub version: u16,
     /// The listener's cluster; 0 when it does not know one yet.
     pub cluster_id: ClusterId,
-    /// Who it is.
+    /// Whether it is the manager or a node.
     pub server: Server,
-    /// Its life; 0 for the manager.
+    /// Its incarnation; 0 for the manager.
     pub incarnation: Incarnation,
-    /// Abilities of both sides.
+    /// The capabilities that both sides have.
     pub capabilities: u64,
-    /// Room for authentication.
+    /// Reserved for authentication.
     pub nonce: u128,
 }
 
-/// Why a connection is not wanted.
+/// Why a listener refuses a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RefusalCause {
     /// No protocol version in common.
     Version,
-    /// The two are of different clusters.
+    /// The two sides belong to different clusters.
     Cluster,
-    /// An authentication method that is not spoken here.
+    /// The authentication method is not supported.
     Auth,
-    /// The role makes no sense here (a peer link to the manager).
+    /// The listener does not serve this role, such as a peer link to the manager.
     Role,
-    /// No room for another connection.
+    /// The listener is at its connection limit.
     Full,
 }
 
-/// A listener's refusal, in words for the dialer's log.
+/// The listener's reply when it refuses a connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refused {
     /// The cause.
     pub cause: RefusalCause,
-    /// What was asked and what is had.
+    /// For the dialer's log: what it asked for, and what the listener supports.
     pub text: String,
 }
 
-/// The frames of the opening.
+/// The messages of the handshake.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Opening {
     /// From the dialer.
     Hello(Hello),
-    /// From the listener: go on.
+    /// From the listener: the connection is accepted.
     Welcome(Welcome),
-    /// From the listener: goodbye.
+    /// From the listener, before it closes the connection.
     Refused(Refused),
 }
 
-/// What a listener knows of itself when a Hello comes.
+/// A listener's identity, against which it checks each Hello.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Identity {
     /// Its cluster; 0 when not known yet.
     pub cluster_id: ClusterId,
-    /// Who it is.
+    /// Whether it is the manager or a node.
     pub server: Server,
-    /// Its life; 0 for the manager.
+    /// Its incarnation; 0 for the manager.
     pub incarnation: Incarnation,
 }
 
@@ -143,7 +143,7 @@ impl Role {
 }
 
 impl Hello {
-    /// An opening in this build's versions.
+    /// A Hello with this build's versions and capabilities.
     #[must_use]
     pub fn new(role: Role, cluster_id: ClusterId, incarnation: Incarnation) -> Self {
         let capabilities = CAPABILITIES;
@@ -198,7 +198,7 @@ impl Identity {
     }
 }
 
-/// Whether two sides may be of one cluster: equal, or one does not know yet.
+/// Whether two cluster ids are compatible: equal, or one is still unknown (0).
 #[must_use]
 pub fn clusters_meet(a: ClusterId, b: ClusterId) -> bool {
     a == b || a.0 == 0 || b.0 == 0

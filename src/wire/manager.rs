@@ -1,7 +1,7 @@
-//! Between a node and the manager, on one connection that the node dials and keeps.
+//! Messages between a node and the manager, on one connection that the node dials and keeps open.
 //!
-//! Neither side waits for an answer on the wire: a node repeats what it has to say in its next
-//! report, and the manager tells the table whenever it changes. Frames carry request id 0.
+//! Neither side waits for a reply: a node repeats its requests with each report, and the manager sends the
+//! table whenever it changes. Frames carry request id 0.
 
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Clipped, Field, List, Shared};
@@ -14,35 +14,35 @@ use crate::ring::Changes;
 use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, NodeId, SectorId};
 use bytes::Bytes;
 
-/// What a node tells the manager.
+/// A message from a node to the manager.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum NodeToManager {
-    /// First on each connection: who it is and where it listens.
+    /// The first message on each connection: the node's identity and address.
     Join(Join),
-    /// Each [`REPORT_MS`](crate::limits::REPORT_MS): that it lives, and how it stands; the epoch is that of
-    /// its *durable* table.
+    /// The node's heartbeat, sent every [`REPORT_MS`](crate::limits::REPORT_MS).
     Report {
-        /// How it stands.
+        /// The node's vitals. The epoch is that of its *durable* table.
         vitals: Vitals,
-        /// Other nodes that do not answer it. Mostly there are none: a report that names some is of a kind of its own.
+        /// Peers that do not reply to this node. Usually empty; a report that lists some has its own frame
+        /// kind.
         silent: Vec<NodeId>,
     },
     /// These copies of sectors have been streamed to their new owners, whole and durable. Repeated with
     /// each report until the table says so too.
     Streamed(Vec<Arrived>),
-    /// The node is to leave, and has nothing left that others lack: no sector, no hint, no request.
-    /// Repeated with each report until the table says that it has left.
+    /// The leaving node has no sector, hint or request left to hand over. Repeated with each report until the
+    /// table says that it has left.
     HandedOver,
-    /// The node wants to leave for good. Repeated until the table says that it is leaving.
+    /// The node asks to leave permanently. Repeated until the table says that it is leaving.
     Leave,
-    /// Answer to a `Contested`, with the life that it named.
+    /// The reply to `Contested`: this process is still alive.
     Here {
-        /// The other process's.
+        /// The other process's incarnation, as given in `Contested`.
         rival: Incarnation,
     },
-    /// The changes that were told fit no table here: the whole one is wanted.
+    /// The changes do not apply to the node's table, so it asks for the whole table.
     WantTable,
-    /// The node's table, asked for by an `OfferTable` answer.
+    /// The node's table, in reply to `OfferTable`.
     Table(Bytes),
 }
 
@@ -53,7 +53,7 @@ pub struct Arrived {
     pub sector: SectorId,
     /// The new owner.
     pub to: NodeId,
-    /// The epoch in which the slot set out.
+    /// The epoch in which the move began.
     pub since: Epoch,
 }
 
@@ -62,59 +62,59 @@ pub struct Arrived {
 pub struct Join {
     /// Its id; 0 when it has none yet.
     pub node: NodeId,
-    /// Its data directory.
+    /// The id of its data directory.
     pub disk_uuid: DiskUuid,
-    /// Its life.
+    /// Its current incarnation.
     pub incarnation: Incarnation,
     /// How often it has been started.
     pub starts: u32,
     /// Where peers and clients reach it.
     pub addr: String,
-    /// Failure domain; empty when unsaid.
+    /// Its failure domain; empty if none is set.
     pub zone: String,
     /// Share of the data relative to other members.
     pub weight: u16,
     /// Epoch of its table; 0 when it has none.
     pub epoch: Epoch,
-    /// As a new node it waits for an operator's word before it owns anything.
+    /// If the node is new, it owns no sectors until an operator admits it.
     pub manual: bool,
 }
 
-/// What the manager tells a node.
+/// A message from the manager to a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ManagerToNode {
-    /// Answer to a join: the node's id for good. A table follows.
+    /// The reply to `Join`, with the node's permanent id. A table follows.
     Joined {
         /// The id.
         node: NodeId,
         /// The cluster.
         cluster_id: ClusterId,
     },
-    /// The node may not be a member; it stops with this text.
+    /// The node is not allowed to be a member. It stops with this message.
     Rejected {
         /// Why, and what the operator can do.
         text: String,
     },
-    /// Another process says that it is this node: is this one there?
+    /// Another process claims this node's id. The node replies with `Here` to show that it is alive.
     Contested {
-        /// The other process's life.
+        /// The other process's incarnation.
         rival: Incarnation,
     },
-    /// Another process is this node, and answers: this one is not to be it.
+    /// Another live process already has this node's id, so the receiver must not use it.
     Taken {
-        /// Where the first one is.
+        /// That process's address.
         first: String,
-        /// Its life.
+        /// That process's incarnation.
         life: Incarnation,
     },
-    /// Answer to a wish to leave that cannot be granted.
+    /// Refuses a `Leave`.
     CannotLeave {
-        /// Why.
+        /// The reason.
         text: String,
     },
     /// The table, durable at the manager.
     Table(Bytes),
-    /// What has changed in it since the one that the node was last told of.
+    /// The changes since the last table that was sent to this node.
     Changes(Changes),
     /// The node's table is newer than the manager's: send it.
     OfferTable,

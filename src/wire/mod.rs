@@ -1,11 +1,14 @@
 //! The wire: frames, the opening Hello, and each kind of message as bytes.
 //!
-//! One binary protocol, three message families, each with its own enums: [`client`] (a client
-//! and a node, or a client and the manager), [`peer`] (between nodes) and [`manager`] (a node and
-//! the manager). Integers are little-endian. Ordinals are never reused.
+//! One binary protocol with three message families, each with its own enums: [`client`] (a client and a node or
+//! the manager), [`peer`] (between nodes) and [`manager`] (a node and the manager). Integers are little-endian.
+//! Kind numbers and tags are never reused.
 //!
-//! Nothing here decides anything. Bytes from outside never panic here and never allocate before
-//! their length has been checked against a cap.
+//! To add a message, add a variant to its enum and a row to that enum's `messages!` table. `layout` explains
+//! the tables, and `field` the encodings of their fields.
+//!
+//! This module only translates. No input may cause a panic, and every length is checked against a cap before
+//! anything is allocated for it.
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
@@ -26,7 +29,7 @@ mod vitals;
 use bytes::Bytes;
 use codec::{DecodeError, Writer};
 
-/// A message family: one enum whose variants each have an ordinal and a body.
+/// A message family: an enum whose variants each have a kind number and a body.
 pub trait Message: Sized + std::fmt::Debug {
     /// The frame kind: unique over all families, never reused.
     fn kind(&self) -> u8;
@@ -41,7 +44,7 @@ pub trait Message: Sized + std::fmt::Debug {
     fn decode(kind: u8, body: Bytes) -> Result<Self, DecodeError>;
 }
 
-/// Whether messages of this kind tell tables, or parts of them, from one server to another.
+/// Whether messages of this kind carry a table, or changes to one, between servers.
 #[must_use]
 pub(crate) fn tells_table(kind: u8) -> bool {
     peer::TABLE_KINDS.contains(&kind) || manager::TABLE_KINDS.contains(&kind)

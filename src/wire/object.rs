@@ -10,7 +10,7 @@ use bytes::{Buf, BufMut};
 const ENTRY_BYTES: usize = 16;
 const SIBLING_BYTES_MIN: usize = 16 + 8 + 1;
 
-/// Highest sequence taken from outside: a dot above any claimed one can still be made.
+/// The highest sequence accepted from outside. It leaves room to issue a dot above any accepted one.
 const SEQ_MAX: u64 = u64::MAX / 2;
 
 const HAS_VALUE: u8 = 1;
@@ -50,11 +50,11 @@ pub(crate) fn decode_vector(reader: &mut Reader) -> Result<VersionVector, Decode
     let mut vector = VersionVector::default();
     for _ in 0..count {
         let dot = decode_dot(reader)?;
-        // Sequences begin at 1: a digest sets context and siblings apart by a dot of 0.
+        // Sequences start at 1, because digests use a zero dot to separate the context from the siblings.
         if !(1..=SEQ_MAX).contains(&dot.seq) {
             return Err(DecodeError::Invalid("version vector entry"));
         }
-        // Strictly rising, as written: one form for one vector.
+        // Entries must be strictly ascending, so that each vector has one encoding.
         if !vector.push(dot) {
             return Err(DecodeError::Invalid("version vector order"));
         }
@@ -91,7 +91,7 @@ pub(crate) fn encode_sibling(sibling: &Sibling, out: &mut Writer) {
         Content::Tombstone => None,
     };
     let expiry = if sibling.expiry.is_some() { HAS_EXPIRY } else { 0 };
-    // Together: a sibling is written with every put.
+    // One append for the whole head, because every put writes a sibling.
     let mut head = [0; SIBLING_BYTES_MIN];
     let mut fields = head.as_mut_slice();
     fields.put_slice(&dot_bytes(sibling.dot));

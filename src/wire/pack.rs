@@ -1,4 +1,4 @@
-//! Packs: small messages that leave together, as one frame.
+//! Packs: several small messages in one frame.
 //!
 //! ```text
 //!  +--------+------+------+-----+--------------------------------------+-------+--------+
@@ -6,10 +6,10 @@
 //!  | PACK   | of each message   | of each message                     |       | u16    |
 //!  +--------+------+------+-----+--------------------------------------+-------+--------+
 //! ```
-//! A header and two checksums, made on one side and looked at on the other, cost more than an
-//! acknowledgement is worth. So what is added to a connection between two writes goes as one frame. A message
-//! that has no company is a frame of its own kind. Only who has said that it knows packs is sent any
-//! ([`PACKS`](super::hello::PACKS)).
+//! Computing and verifying a header and two checksums is too costly for a message as small as an
+//! acknowledgement. So the messages queued on a connection between two socket writes share one frame. A single
+//! message is sent as an ordinary frame. Packs are sent only if the other side has announced the
+//! [`PACKS`](crate::wire::hello::PACKS) capability.
 
 use super::codec::{Mark, Writer};
 use super::frame::{Frame, FrameError, begin_frame, end_frame};
@@ -20,18 +20,18 @@ use bytes::{Buf, BufMut, Bytes};
 /// The kind of a frame that is a pack.
 pub const PACK: u8 = 0x04;
 
-/// A longer message goes alone: none must wait until one has come that takes its time.
+/// A longer message gets its own frame, so that small ones need not wait for all of it to arrive.
 const PACKED_BYTES_MAX: usize = 4 << 10;
-/// A pack that has so many bytes is closed: as soon as it has come it can be worked on.
+/// A pack is closed once it exceeds this size, because the receiver can start on it only when it is complete.
 const PACK_BYTES_MAX: usize = 32 << 10;
-/// What the end of a pack says of each message.
+/// The size of one message's entry in the trailer.
 const ENTRY_BYTES: usize = 11;
-/// Body cap of a pack. No more than that is held of one that is given out by and by.
+/// The cap on a pack's body. It bounds the memory held while a pack is consumed message by message.
 pub(super) const BODY_BYTES_MAX: usize = PACK_BYTES_MAX + PACKED_BYTES_MAX + 2 * ENTRY_BYTES;
 
 const _: () = assert!(PACKED_BYTES_MAX <= u16::MAX as usize);
 const _: () = assert!(BODY_BYTES_MAX <= FRAME_BYTES_FREE);
-// Even messages without a body are too few to be counted wrong.
+// The count fits its `u16` even if every message is empty.
 const _: () = assert!(PACK_BYTES_MAX / ENTRY_BYTES <= u16::MAX as usize);
 
 /// One message of a pack.
@@ -45,21 +45,21 @@ struct Entry {
 /// Puts the messages of one connection into frames.
 #[derive(Debug, Default)]
 pub struct Packer {
-    /// Whether the other side knows packs.
+    /// Whether the other side can read packs.
     is_on: bool,
-    /// Where the frame begins that is still open, if it has messages.
+    /// The start of the open frame; meaningful only while `entries` is not empty.
     start: Mark,
     entries: Vec<Entry>,
 }
 
 impl Packer {
-    /// From now on there may be packs.
+    /// Allows packs from now on.
     pub fn turn_on(&mut self) {
         self.is_on = true;
     }
 
-    /// Appends a message, whose body is what `write` writes. [`close`](Self::close) must come before anything
-    /// else is written, or sent.
+    /// Appends a message whose body `write` produces. Call [`close`](Self::close) before sending `out` or
+    /// writing anything else to it.
     pub fn add(
         &mut self,
         out: &mut Writer,
@@ -113,17 +113,17 @@ impl Packer {
     }
 }
 
-/// What is left of a pack that has come.
+/// The unread messages of a received pack.
 #[derive(Debug, Default)]
 pub(super) struct Unpacker {
     pack: Bytes,
-    /// Where the next message's body is, and what is said of it.
+    /// The offsets of the next message's body and of its entry in the trailer.
     body_at: usize,
     entry_at: usize,
 }
 
 impl Unpacker {
-    /// Of a frame's body.
+    /// Checks that the trailer of a pack matches its messages.
     pub(super) fn new(pack: Bytes) -> Result<Self, FrameError> {
         let (rest, count) = pack.split_last_chunk().ok_or(FrameError::Pack)?;
         let entries_bytes = usize::from(u16::from_le_bytes(*count)) * ENTRY_BYTES;
@@ -136,7 +136,7 @@ impl Unpacker {
         Ok(Self { pack, body_at: 0, entry_at })
     }
 
-    /// Bytes not yet given out.
+    /// The bytes from the next message to the end of the pack.
     pub(super) fn left(&self) -> usize {
         self.pack.len() - self.body_at
     }
@@ -151,7 +151,7 @@ impl Iterator for Unpacker {
         let body = self.pack.slice(self.body_at..body_end);
         (self.body_at, self.entry_at) = (body_end, self.entry_at + ENTRY_BYTES);
         if self.pack.len() - self.entry_at < ENTRY_BYTES {
-            // That was the last: the buffer is not needed any more.
+            // That was the last message: release the buffer.
             *self = Self::default();
         }
         Some(Frame { kind: entry.kind, request: entry.request, body })

@@ -1,13 +1,13 @@
 //! The table as bytes: on the wire and in the files of manager and nodes.
 //!
-//! Begins with a format number, and ends with the crc32c of all before: one owner's number that is
-//! not what it was would be a table like any other. Format 2 added the profile, format 3 the checksum,
-//! format 4 what moves of an operator's need. Older ones are read with the defaults; any is written as
+//! It begins with a format number and ends with a CRC-32C of everything before, because a table with a
+//! corrupted owner id could otherwise look valid. Format 2 added the profile, format 3 the checksum, and format
+//! 4 the fields for operators' changes. Older formats are read with defaults; tables are always written in
 //! format 4.
 //!
-//! A decoded table keeps every invariant the rest of the code relies on: a power of two of sectors,
-//! at most N slots each, slots that name known members, no node twice in a sector, ids in rising
-//! order (one form for one table).
+//! Decoding checks every invariant that the rest of the code relies on: the sector count is a power of two, a
+//! sector has at most N slots, slots name known members, no node appears twice in a sector, and ids ascend, so
+//! that each table has one encoding.
 
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Field, Max, NoneIsZero};
@@ -25,11 +25,11 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 
 pub(super) const FORMAT: u16 = 4;
-/// Without the members there must be, the epochs in which slots set out, and staged changes.
+/// Lacks the minimum member count, the epoch in which each move began, and the staged changes.
 const FORMAT_3: u16 = 3;
-/// Without the checksum, too.
+/// Also lacks the checksum.
 const FORMAT_2: u16 = 2;
-/// Without the profile, too.
+/// Also lacks the profile.
 const FORMAT_1: u16 = 1;
 
 /// The table as bytes.
@@ -142,7 +142,7 @@ pub fn decode_table(bytes: Bytes) -> Result<Table, DecodeError> {
     })
 }
 
-/// What is before the checksum, if it is what was written.
+/// Verifies the trailing checksum and returns the bytes before it.
 fn checked(bytes: &Bytes) -> Result<Bytes, DecodeError> {
     let length = bytes.len().checked_sub(4).ok_or(DecodeError::Truncated)?;
     let sum = Reader::new(bytes.slice(length..)).u32()?;
@@ -150,8 +150,7 @@ fn checked(bytes: &Bytes) -> Result<Bytes, DecodeError> {
     if sum == crc32c::crc32c(&fields) { Ok(fields) } else { Err(DecodeError::Invalid("table checksum")) }
 }
 
-/// Whether a node stands in two places of a sector, old and new ones alike: its one answer would
-/// count for two slots.
+/// Whether a node appears twice in a sector, as old or new owner. Its one reply would then count for two slots.
 fn has_repeats(sector: &Sector) -> bool {
     let nodes = || sector.nodes(REPLICAS_MAX).enumerate();
     nodes().any(|(at, node)| nodes().any(|(earlier, other)| earlier < at && other == node))

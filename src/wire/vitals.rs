@@ -1,32 +1,32 @@
-//! What a node says of itself, wherever it says so: to other nodes, to the manager, to clients.
+//! The summary of its state that a node reports to peers, the manager and clients.
 
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::Field;
 use super::layout::structs;
 use crate::types::{Epoch, Room};
 
-/// How a node stands, in its own words.
+/// A node's own summary of its state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Vitals {
-    /// Epoch of its table; 0 as long as nothing has been heard of it.
+    /// The epoch of its table; 0 if nothing has been heard from the node.
     pub epoch: Epoch,
     /// Keys held, tombstones not counted.
     pub keys: u64,
     /// Bytes of keys and values held.
     pub bytes: u64,
-    /// Requests it is working on.
+    /// Requests in flight.
     pub pending: u32,
-    /// Sectors of which its copy is damaged, and not served.
+    /// Sectors whose copy on this node is damaged and is not served.
     pub damaged: u16,
-    /// Copies of sectors that may lack something, until they have been compared with those of other owners: what
-    /// an earlier life had in memory alone, or what was written while this node was apart from others.
+    /// Sector copies that may lack writes until they are compared with other owners': writes that an earlier
+    /// incarnation held only in memory, or that were made while this node was cut off.
     pub forgetful: u32,
-    /// Copies of sectors that are known to differ from another owner's, or that are yet to be compared
-    /// in a repair that was asked for.
+    /// Sector copies that are known to differ from another owner's, or that a requested repair has yet to
+    /// compare.
     pub repairs: u32,
-    /// Bytes of writes that it keeps for nodes that are away.
+    /// Bytes of hints held for unreachable nodes.
     pub hint_bytes: u64,
-    /// Whether its disk has room.
+    /// Whether its disk has free space.
     pub room: Room,
     /// Clients' requests that it refused in the last five to ten seconds because it could not keep up.
     pub refused: u32,

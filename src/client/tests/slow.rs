@@ -1,4 +1,4 @@
-//! Servers that answer, and late.
+//! Tests with servers that reply late.
 
 use super::*;
 
@@ -38,8 +38,8 @@ fn where_all_servers_are_slow_calls_are_not_held_back() {
     }
 }
 
-/// A read that its living contact is so slow with that it has gone to another one, which does not
-/// even welcome us. Returns the first attempt.
+/// Starts a read on a live but slow contact, and lets it move to another that sends no Welcome. Returns the id
+/// of the first attempt.
 fn read_left_with_a_slow_contact(world: &mut World) -> RequestId {
     world.mute = vec![node_addr(2), node_addr(3)];
     world.call(get("k"));

@@ -1,4 +1,4 @@
-//! What a node has done, in figures: for charts and for monitoring.
+//! A node's request statistics, for charts and monitoring.
 
 use crate::histogram::{BUCKETS, Histogram};
 use crate::limits::{FIGURE_STEPS_MAX, MEMBERS_MAX};
@@ -7,43 +7,43 @@ use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::{Field, List};
 use crate::wire::layout::structs;
 
-/// What a node has done since its start.
+/// A node's request statistics since it started.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Figures {
-    /// Clients' requests that were answered and failed.
+    /// Totals of client requests.
     pub work: Work,
-    /// How long other owners took to answer for their copies.
+    /// The latency of requests to other replicas.
     pub copies: Histogram,
-    /// Its latest steps, the oldest first.
+    /// The most recent intervals, oldest first.
     pub steps: Vec<FigureStep>,
-    /// How long ago it heard other nodes, in milliseconds.
+    /// For each other node, the milliseconds since it was last heard from.
     pub heard: Vec<(NodeId, u32)>,
-    /// When it was started: there are no steps of the time before.
+    /// When the node started. There are no earlier intervals.
     pub started: WallMs,
 }
 
-/// A stretch of time.
+/// The statistics of one interval.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct FigureStep {
-    /// When it ended, or will.
+    /// The end of the interval, which may be in the future.
     pub end: WallMs,
-    /// What was done in it.
+    /// The client requests in the interval.
     pub work: Work,
 }
 
-/// Clients' requests, each taken from its arrival to its answer.
+/// Counts and latencies of client requests, measured from arrival to reply.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Work {
     /// Reads that were answered.
     pub reads: Histogram,
     /// Writes that were acknowledged.
     pub writes: Histogram,
-    /// Requests that the cluster could not do, or not in time; callers' mistakes are none.
+    /// Requests that failed or timed out through the cluster's fault. Callers' mistakes are not counted.
     pub failed: u64,
 }
 
 impl Work {
-    /// Adds what was done elsewhere.
+    /// Adds the counts of `other`.
     pub fn add(&mut self, other: &Self) {
         self.reads.add(&other.reads);
         self.writes.add(&other.writes);

@@ -1,5 +1,4 @@
-//! What operators say of the membership, and what they are told: staged changes, what they would come
-//! to, and how far sectors have come that move.
+//! Membership commands and their replies: staged changes, their effect, and the progress of sector transfers.
 
 use crate::limits::{MEMBERS_MAX, SECTORS_MAX, STAGED_MAX, TEXT_BYTES_MAX};
 use crate::ring::{Change, MemberState};
@@ -7,31 +6,30 @@ use crate::types::{Epoch, NodeId, SectorId};
 use crate::wire::field::{Clipped, List};
 use crate::wire::layout::{enums, structs};
 
-/// What an operator wants of the membership. For the manager.
+/// An operator's membership command, sent to the manager.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClusterCommand {
-    /// Tell what is staged, and what it would come to.
+    /// Show the staged changes and their effect.
     Plan,
-    /// Stage one change more.
+    /// Stage another change.
     Stage(Change),
-    /// Stage that sectors are spread by load, this one: what was lately asked of each, in any unit. A
-    /// sector that is not in it has none.
+    /// Stage a rebalance of sectors by their recent load.
     Balance {
-        /// In rising order of sectors.
+        /// The loads, in any unit, in ascending order of sectors. A sector that is not listed has no load.
         loads: Vec<SectorLoad>,
     },
-    /// Forget what is staged.
+    /// Discard the staged changes.
     Revert,
-    /// Carry out what is staged, if the table is still of this epoch.
+    /// Apply the staged changes, if the table still has this epoch.
     Apply {
-        /// The epoch of the plan that was looked at.
+        /// The epoch of the plan that the operator reviewed.
         epoch: Epoch,
     },
-    /// Call off the moves that are under way. What is rebuilt for dead nodes goes on.
+    /// Cancel the moves in progress. Rebuilding the copies of dead nodes continues.
     Cancel,
 }
 
-/// How much was asked of a sector.
+/// The load on one sector.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SectorLoad {
     /// The sector.
@@ -40,54 +38,54 @@ pub struct SectorLoad {
     pub operations: u32,
 }
 
-/// What is staged, and what it would come to; or, once applied, what is under way.
+/// The staged changes and their effect or, once they are applied, the moves in progress.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ClusterPlan {
     /// The table's epoch.
     pub epoch: Epoch,
-    /// What is staged.
+    /// The staged changes.
     pub staged: Vec<Change>,
     /// A row per member that has not left.
     pub rows: Vec<PlanRow>,
-    /// Copies of sectors that move, or would.
+    /// How many sector copies are moving, or would move.
     pub moves: u32,
-    /// Sectors of which every copy is on dead nodes: their data is lost.
+    /// How many sectors have all their copies on dead nodes. Their data is lost.
     pub orphans: u16,
-    /// Why what is staged cannot be applied now; empty if it can, or nothing is staged.
+    /// Why the staged changes cannot be applied now; empty if they can, or if there are none.
     pub obstacle: String,
 }
 
-/// A member in a plan. Pairs: now, and after it.
+/// One member in a plan. Each pair holds the value before and after the plan.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PlanRow {
     /// The member.
     pub node: NodeId,
-    /// Its standing.
+    /// Its membership state.
     pub state: (MemberState, MemberState),
-    /// Sectors that it has a copy of.
+    /// How many sectors it has a copy of.
     pub sectors: (u16, u16),
-    /// Sectors that it is first in.
+    /// How many sectors it is the first owner of.
     pub first: (u16, u16),
-    /// Copies that it gets.
+    /// How many sector copies it receives.
     pub gets: u16,
-    /// Their bytes, as far as it is known how many their givers hold.
+    /// Their size in bytes, as far as the sizes at their sources are known.
     pub bytes: u64,
 }
 
-/// A copy of a sector on its way, as its giver sees it.
+/// The transfer of one sector copy, as its source sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TransferStatus {
     /// The sector.
     pub sector: SectorId,
-    /// Who gets it.
+    /// The receiving node.
     pub to: NodeId,
-    /// Keys that have arrived, durably.
+    /// Keys that the receiver has stored durably.
     pub keys: u64,
-    /// Keys that there were when it set out.
+    /// The number of keys when the transfer started.
     pub keys_total: u64,
-    /// Bytes that were sent for it.
+    /// Bytes sent so far.
     pub bytes: u64,
-    /// Whether all of it has arrived; the manager has yet to say so.
+    /// Whether the transfer is complete and waits only for the manager to update the table.
     pub done: bool,
 }
 

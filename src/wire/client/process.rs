@@ -1,4 +1,4 @@
-//! How a process is: its loop, its disk, and what the system gives it.
+//! Metrics of a server process: its event loop, its disk and its use of system resources.
 
 use crate::histogram::Histogram;
 use crate::limits::TEXT_BYTES_MAX;
@@ -6,40 +6,40 @@ use crate::types::WallMs;
 use crate::wire::field::Clipped;
 use crate::wire::layout::structs;
 
-/// What a process's loop knows, and no machine in it. Counts are since its start.
+/// The metrics that a server's event loop collects. Counters run from the start of the process.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ProcessFigures {
-    /// When it began.
+    /// When the process started.
     pub started: WallMs,
-    /// Time that it has computed, in microseconds.
+    /// CPU time used, in microseconds.
     pub cpu_us: u64,
-    /// Memory that it has.
+    /// Resident memory in bytes.
     pub resident_bytes: u64,
     /// Files and sockets that are open.
     pub open_files: u64,
-    /// As many as may be.
+    /// The limit on open files and sockets.
     pub open_files_max: u64,
-    /// Connections of clients, nodes and members.
+    /// Connections that use the binary protocol: of clients, peers and members.
     pub native_connections: u64,
     /// Connections that speak HTTP.
     pub http_connections: u64,
-    /// Frames, requests and news of connections and of the disk that the loop has handled.
+    /// Frames, requests, connection events and disk events that the loop has handled.
     pub events: u64,
-    /// Turns of the loop that kept everybody waiting.
+    /// Turns of the loop that were long enough to count as stalls.
     pub stalls: u64,
-    /// Bytes that came on sockets.
+    /// Bytes received on sockets.
     pub received_bytes: u64,
-    /// Bytes that left on them.
+    /// Bytes sent on sockets.
     pub sent_bytes: u64,
-    /// Bytes that wait to leave, on all connections.
+    /// Bytes queued for sending, on all connections.
     pub queued_bytes: u64,
-    /// How long the turns of its loop took.
+    /// The durations of the loop's turns.
     pub turns: Histogram,
-    /// How long the disk took for its syncs.
+    /// The durations of disk syncs.
     pub syncs: Histogram,
-    /// Where a storage node has its manager, or looks for it; empty for the manager itself.
+    /// The manager address that a storage node is connected to or dialing; empty on the manager.
     pub manager: String,
-    /// Why it has no connection to it; empty if it has one.
+    /// Why the node is not connected to the manager; empty if it is.
     pub manager_trouble: String,
 }
 
