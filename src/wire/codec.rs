@@ -1,5 +1,6 @@
 //! Writing and reading primitive fields. Reading checks every length before it takes anything.
 
+use byteorder::{ByteOrder, LittleEndian};
 use bytes::Bytes;
 use std::fmt;
 
@@ -76,25 +77,33 @@ impl Writer {
     /// Two bytes.
     #[inline]
     pub fn u16(&mut self, value: u16) {
-        self.raw(&value.to_le_bytes());
+        self.fixed::<2>(|bytes| LittleEndian::write_u16(bytes, value));
     }
 
     /// Four bytes.
     #[inline]
     pub fn u32(&mut self, value: u32) {
-        self.raw(&value.to_le_bytes());
+        self.fixed::<4>(|bytes| LittleEndian::write_u32(bytes, value));
     }
 
     /// Eight bytes.
     #[inline]
     pub fn u64(&mut self, value: u64) {
-        self.raw(&value.to_le_bytes());
+        self.fixed::<8>(|bytes| LittleEndian::write_u64(bytes, value));
     }
 
     /// Sixteen bytes.
     #[inline]
     pub fn u128(&mut self, value: u128) {
-        self.raw(&value.to_le_bytes());
+        self.fixed::<16>(|bytes| LittleEndian::write_u128(bytes, value));
+    }
+
+    /// `N` bytes that `fill` sets, in one append.
+    #[inline]
+    pub(crate) fn fixed<const N: usize>(&mut self, fill: impl FnOnce(&mut [u8; N])) {
+        let mut bytes = [0; N];
+        fill(&mut bytes);
+        self.raw(&bytes);
     }
 
     /// A count of what follows. Caps on everything counted are far below 2^32.
@@ -283,7 +292,7 @@ impl Reader {
     /// [`DecodeError::Truncated`], as for all fields.
     #[inline]
     pub fn u8(&mut self) -> Result<u8, DecodeError> {
-        self.fixed().map(u8::from_le_bytes)
+        self.fixed().map(|[byte]| byte)
     }
 
     /// A flag; only 0 and 1 are flags.
@@ -299,25 +308,25 @@ impl Reader {
     /// Two bytes.
     #[inline]
     pub fn u16(&mut self) -> Result<u16, DecodeError> {
-        self.fixed().map(u16::from_le_bytes)
+        self.fixed::<2>().map(|bytes| LittleEndian::read_u16(&bytes))
     }
 
     /// Four bytes.
     #[inline]
     pub fn u32(&mut self) -> Result<u32, DecodeError> {
-        self.fixed().map(u32::from_le_bytes)
+        self.fixed::<4>().map(|bytes| LittleEndian::read_u32(&bytes))
     }
 
     /// Eight bytes.
     #[inline]
     pub fn u64(&mut self) -> Result<u64, DecodeError> {
-        self.fixed().map(u64::from_le_bytes)
+        self.fixed::<8>().map(|bytes| LittleEndian::read_u64(&bytes))
     }
 
     /// Sixteen bytes.
     #[inline]
     pub fn u128(&mut self) -> Result<u128, DecodeError> {
-        self.fixed().map(u128::from_le_bytes)
+        self.fixed::<16>().map(|bytes| LittleEndian::read_u128(&bytes))
     }
 
     /// A count of items that take at least `each_min` bytes each. Fails if it is over `max` or the remaining

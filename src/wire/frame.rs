@@ -15,16 +15,22 @@ use super::Message;
 use super::codec::{Mark, Writer};
 use super::pack::{self, PACK, Unpacker};
 use crate::types::RequestId;
+use byteorder::{ByteOrder, LittleEndian};
 use bytes::{Buf, Bytes, BytesMut};
 use std::fmt;
 
 /// Bytes of a frame's header.
 pub const HEADER_BYTES: usize = 24;
 const CHECKED_BYTES: usize = 16;
-const SUMS_BYTES: usize = HEADER_BYTES - CHECKED_BYTES;
-/// The offset of the flags and reserved bytes. All [`ZEROS`] of them are zero in this version.
+
+// The offsets of the header's fields after the length.
+const KIND_AT: usize = 4;
 const FLAGS_AT: usize = 5;
-const ZEROS: usize = 3;
+const REQUEST_AT: usize = 8;
+const HEADER_CRC_AT: usize = CHECKED_BYTES;
+const BODY_CRC_AT: usize = 20;
+/// The size of the flags and reserved bytes, which are all zero in this version.
+const ZEROS: usize = REQUEST_AT - FLAGS_AT;
 
 /// One whole frame, its checksums verified.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -97,13 +103,19 @@ pub(super) fn end_frame(out: &mut Writer, start: Mark, kind: u8, request: Reques
 
 fn header(length: u32, kind: u8, request: RequestId, body_crc: u32) -> [u8; HEADER_BYTES] {
     let mut bytes = [0; HEADER_BYTES];
-    let (checked, sums) = bytes.split_at_mut(CHECKED_BYTES);
-    let fields = u128::from(length) | u128::from(kind) << 32 | u128::from(request.0) << 64;
-    checked.copy_from_slice(&fields.to_le_bytes());
-    let (header_sum, body_sum) = sums.split_at_mut(4);
-    header_sum.copy_from_slice(&sum_of_header(fields.to_le_bytes()).to_le_bytes());
-    body_sum.copy_from_slice(&body_crc.to_le_bytes());
+    LittleEndian::write_u32(&mut bytes[..KIND_AT], length);
+    bytes[KIND_AT] = kind;
+    LittleEndian::write_u64(&mut bytes[REQUEST_AT..HEADER_CRC_AT], request.0);
+    let crc = header_crc(&bytes);
+    LittleEndian::write_u32(&mut bytes[HEADER_CRC_AT..BODY_CRC_AT], crc);
+    LittleEndian::write_u32(&mut bytes[BODY_CRC_AT..], body_crc);
     bytes
+}
+
+fn header_crc(header: &[u8; HEADER_BYTES]) -> u32 {
+    let mut fields = [0; CHECKED_BYTES];
+    fields.copy_from_slice(&header[..CHECKED_BYTES]);
+    sum_of_header(fields)
 }
 
 /// The CRC-32C of a header's fields. They are copied to aligned memory so that the processor can take eight
@@ -139,7 +151,7 @@ impl Decoder {
     /// [`next_frame`](Self::next_frame) has accepted that header.
     #[must_use]
     pub fn begun(&self) -> usize {
-        let length = self.buffer.get(..HEADER_BYTES).map_or(0, |mut head| head.get_u32_le());
+        let length = self.buffer.get(..HEADER_BYTES).map_or(0, LittleEndian::read_u32);
         usize::try_from(length).unwrap_or(usize::MAX)
     }
 
@@ -152,24 +164,19 @@ impl Decoder {
         if let Some(frame) = self.pack.next() {
             return Ok(Some(frame));
         }
-        let Some((fields, mut sums)) =
-            self.buffer.split_first_chunk().filter(|(_, rest)| rest.len() >= SUMS_BYTES)
-        else {
+        let Some(header) = self.buffer.first_chunk::<HEADER_BYTES>() else {
             return self.start_of_header(cap);
         };
-        let (header_crc, mut checked) = (sum_of_header(*fields), fields.as_slice());
-        let length = checked.get_u32_le();
-        let kind = checked.get_u8();
-        let flags = checked.get_u8();
-        let reserved = checked.get_u16_le();
-        let request = RequestId(checked.get_u64_le());
-        if sums.get_u32_le() != header_crc {
+        if LittleEndian::read_u32(&header[HEADER_CRC_AT..BODY_CRC_AT]) != header_crc(header) {
             return Err(FrameError::HeaderChecksum);
         }
-        let body_crc = sums.get_u32_le();
-        if flags != 0 || reserved != 0 {
+        if header[FLAGS_AT..REQUEST_AT] != [0; ZEROS] {
             return Err(FrameError::Flags);
         }
+        let length = LittleEndian::read_u32(&header[..KIND_AT]);
+        let kind = header[KIND_AT];
+        let request = RequestId(LittleEndian::read_u64(&header[REQUEST_AT..HEADER_CRC_AT]));
+        let body_crc = LittleEndian::read_u32(&header[BODY_CRC_AT..]);
         let body_bytes = usize::try_from(length).unwrap_or(usize::MAX);
         let cap = if kind == PACK { cap.min(pack::BODY_BYTES_MAX) } else { cap };
         if body_bytes > cap {
@@ -193,8 +200,8 @@ impl Decoder {
     /// Rejects a partial header that cannot become valid. A client of another protocol may send fewer bytes
     /// than a header and then wait for a reply.
     fn start_of_header(&self, cap: usize) -> Result<Option<Frame>, FrameError> {
-        let Some(mut length) = self.buffer.get(..4) else { return Ok(None) };
-        let is_over = usize::try_from(length.get_u32_le()).map_or(true, |length| length > cap);
+        let Some(length) = self.buffer.get(..KIND_AT).map(LittleEndian::read_u32) else { return Ok(None) };
+        let is_over = usize::try_from(length).map_or(true, |length| length > cap);
         let rest = self.buffer.iter().skip(FLAGS_AT).take(ZEROS);
         if is_over || rest.copied().any(|byte| byte != 0) {
             return Err(FrameError::HeaderChecksum);

@@ -15,7 +15,8 @@ use super::codec::{Mark, Writer};
 use super::frame::{Frame, FrameError, begin_frame, end_frame};
 use crate::limits::FRAME_BYTES_FREE;
 use crate::types::RequestId;
-use bytes::{Buf, BufMut, Bytes};
+use byteorder::{ByteOrder, LittleEndian};
+use bytes::Bytes;
 
 /// The kind of a frame that is a pack.
 pub const PACK: u8 = 0x04;
@@ -98,12 +99,7 @@ impl Packer {
             &[Entry { request, kind, .. }] => end_frame(out, self.start, kind, request),
             entries => {
                 for entry in entries {
-                    let mut bytes = [0; ENTRY_BYTES];
-                    let mut fields = bytes.as_mut_slice();
-                    fields.put_u64_le(entry.request.0);
-                    fields.put_u16_le(entry.length);
-                    fields.put_u8(entry.kind);
-                    out.raw(&bytes);
+                    out.fixed(|bytes| entry.write(bytes));
                 }
                 out.u16(u16::try_from(entries.len()).unwrap_or(u16::MAX));
                 end_frame(out, self.start, PACK, RequestId(0));
@@ -125,8 +121,8 @@ pub(super) struct Unpacker {
 impl Unpacker {
     /// Checks that the trailer of a pack matches its messages.
     pub(super) fn new(pack: Bytes) -> Result<Self, FrameError> {
-        let (rest, count) = pack.split_last_chunk().ok_or(FrameError::Pack)?;
-        let entries_bytes = usize::from(u16::from_le_bytes(*count)) * ENTRY_BYTES;
+        let (rest, count) = pack.split_last_chunk::<2>().ok_or(FrameError::Pack)?;
+        let entries_bytes = usize::from(LittleEndian::read_u16(count)) * ENTRY_BYTES;
         let entry_at = rest.len().checked_sub(entries_bytes).ok_or(FrameError::Pack)?;
         let (entries, _) = rest.get(entry_at..).unwrap_or_default().as_chunks();
         let bodies_bytes: usize = entries.iter().map(|entry| usize::from(Entry::read(entry).length)).sum();
@@ -159,8 +155,14 @@ impl Iterator for Unpacker {
 }
 
 impl Entry {
+    fn write(self, bytes: &mut [u8; ENTRY_BYTES]) {
+        LittleEndian::write_u64(&mut bytes[..8], self.request.0);
+        LittleEndian::write_u16(&mut bytes[8..10], self.length);
+        bytes[10] = self.kind;
+    }
+
     fn read(bytes: &[u8; ENTRY_BYTES]) -> Self {
-        let mut fields = bytes.as_slice();
-        Self { request: RequestId(fields.get_u64_le()), length: fields.get_u16_le(), kind: fields.get_u8() }
+        let request = RequestId(LittleEndian::read_u64(&bytes[..8]));
+        Self { request, length: LittleEndian::read_u16(&bytes[8..10]), kind: bytes[10] }
     }
 }
