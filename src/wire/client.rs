@@ -7,11 +7,13 @@ mod encoding;
 mod figures;
 mod membership;
 mod process;
+mod reason;
 
 pub(crate) use encoding::DATA_REQUEST;
 pub use figures::{FigureStep, Figures, Work};
 pub use membership::{ClusterCommand, ClusterPlan, PlanRow, SectorLoad, TransferStatus};
 pub use process::ProcessFigures;
+pub use reason::{Outcome, Reason};
 
 use super::Vitals;
 use super::peer::TimeLeft;
@@ -21,7 +23,6 @@ use crate::types::{
 };
 use crate::version::{Content, Context};
 use bytes::Bytes;
-use std::fmt;
 
 /// A request from a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -204,87 +205,6 @@ pub struct Provenance {
     pub slots: u8,
     /// What each node did, if a trace was requested.
     pub trace: Vec<TraceStep>,
-}
-
-/// Why a read or write was refused.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Reason {
-    /// The cluster has too few members to serve requests.
-    NotServing {
-        /// The current number of members.
-        members: u16,
-        /// The number required.
-        needed: u16,
-    },
-    /// Too few owners could be reached: nothing was written.
-    NoQuorum,
-    /// Too few owners could be reached, and the fallbacks have no space for more hints: nothing was written.
-    HintsFull,
-    /// The request was sent to the owners, but too few confirmed it in time. A write may have been applied.
-    Unconfirmed,
-    /// The node has too many requests in flight and did not start this one.
-    Overloaded,
-    /// The request's deadline passed before it was started.
-    Expired,
-    /// The key is empty. Keys have at least one byte.
-    EmptyKey,
-    /// The key is over the limit.
-    KeyTooLong {
-        /// The limit in bytes.
-        max: u32,
-    },
-    /// The value is over the limit.
-    ValueTooLarge {
-        /// The limit in bytes.
-        max: u32,
-    },
-    /// The key is at its limit of siblings. Read it, merge the values, and write with the context.
-    TooManySiblings {
-        /// The limit.
-        max: u16,
-    },
-    /// The write's context cannot have come from this cluster for this key.
-    ForeignContext,
-    /// The key's version vector is at its limit of node incarnations. It is trimmed automatically once all
-    /// members are up and the key has not been written for a moment.
-    HistoryFull {
-        /// The limit.
-        max: u16,
-    },
-    /// No keyspace of this name.
-    UnknownKeyspace,
-    /// R or W of the request is not between 1 and N.
-    BadQuorum {
-        /// N of the keyspace.
-        n: u8,
-    },
-    /// The node does not own the key in its table, which has this epoch. The client's table may be stale.
-    NotOwner(Epoch),
-    /// The manager is not on the data path: ask a node.
-    NotOnDataPath,
-    /// The process is stopping.
-    Stopping,
-    /// An owner's disk has no room for more values, and no other owner took the write.
-    DiskFull {
-        /// The node whose disk is full.
-        node: NodeId,
-    },
-    /// Some replicas cannot read their copy, and the others are too few for a quorum: nothing was written.
-    Unreadable {
-        /// How many copies cannot be read.
-        copies: u8,
-    },
-}
-
-/// What became of a refused write.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Outcome {
-    /// Provably not applied.
-    Failed,
-    /// May or may not have been applied.
-    Unknown,
-    /// Not applied, because of the key's existing values.
-    Conflict,
 }
 
 /// One node's part in a traced request.
@@ -511,127 +431,5 @@ impl DataReply {
     #[must_use]
     pub fn refused(reason: Reason) -> Self {
         Self { by: Provenance::default(), result: DataResult::Refused(reason) }
-    }
-}
-
-impl Reason {
-    /// What it says of the write.
-    #[must_use]
-    pub fn outcome(self) -> Outcome {
-        match self {
-            Reason::Unconfirmed => Outcome::Unknown,
-            Reason::TooManySiblings { .. } => Outcome::Conflict,
-            Reason::NotServing { .. }
-            | Reason::NoQuorum
-            | Reason::HintsFull
-            | Reason::Overloaded
-            | Reason::Expired
-            | Reason::HistoryFull { .. }
-            | Reason::EmptyKey
-            | Reason::ForeignContext
-            | Reason::KeyTooLong { .. }
-            | Reason::ValueTooLarge { .. }
-            | Reason::UnknownKeyspace
-            | Reason::BadQuorum { .. }
-            | Reason::NotOwner(_)
-            | Reason::NotOnDataPath
-            | Reason::Stopping
-            | Reason::DiskFull { .. }
-            | Reason::Unreadable { .. } => Outcome::Failed,
-        }
-    }
-
-    /// Whether asking another node, or again a little later, may bring another answer.
-    #[must_use]
-    pub fn may_pass(self) -> bool {
-        match self {
-            Reason::NoQuorum
-            | Reason::HintsFull
-            | Reason::Overloaded
-            | Reason::NotOwner(_)
-            | Reason::NotServing { .. }
-            | Reason::Stopping
-            | Reason::DiskFull { .. }
-            | Reason::Unreadable { .. } => true,
-            Reason::Unconfirmed
-            | Reason::Expired
-            | Reason::HistoryFull { .. }
-            | Reason::EmptyKey
-            | Reason::ForeignContext
-            | Reason::KeyTooLong { .. }
-            | Reason::ValueTooLarge { .. }
-            | Reason::TooManySiblings { .. }
-            | Reason::UnknownKeyspace
-            | Reason::BadQuorum { .. }
-            | Reason::NotOnDataPath => false,
-        }
-    }
-}
-
-impl fmt::Display for Reason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Reason::NotServing { members: 0, .. } => {
-                f.write_str("the node has not joined a cluster yet; its log says what it waits for")
-            }
-            Reason::NotServing { members, needed } => write!(
-                f,
-                "the cluster has {members} of the {needed} members it needs; start more storage nodes"
-            ),
-            Reason::NoQuorum => f.write_str(
-                "too few owners of the key could be reached; nothing was written; see `gtstore health`",
-            ),
-            Reason::HintsFull => f.write_str(
-                "too few owners of the key could be reached, and the nodes that stand in for them have no room \
-                 for more hints (`--hint-bytes`, or their disks); nothing was written; have an owner back soon; \
-                 see `gtstore health`",
-            ),
-            Reason::Unconfirmed => f.write_str(
-                "too few owners confirmed that they have it: they did not answer in time, or have no room (see \
-                 `gtstore health`); the write may or may not have happened; read the key before repeating it",
-            ),
-            Reason::Overloaded => {
-                f.write_str("the node has too much work in hand; nothing was begun; try again later")
-            }
-            Reason::Expired => {
-                f.write_str("the request was past its deadline before it was begun; allow it more time")
-            }
-            Reason::EmptyKey => f.write_str("the key is empty; keys have at least 1 byte"),
-            Reason::KeyTooLong { max } => write!(f, "the key is over the limit of {max} bytes"),
-            Reason::ValueTooLarge { max } => write!(f, "the value is over the limit of {max} bytes"),
-            Reason::TooManySiblings { max } => write!(
-                f,
-                "the key has its limit of {max} concurrent values or their bytes; \
-                 read it, settle them, and write with the context"
-            ),
-            Reason::ForeignContext => f.write_str(
-                "the context is none that this cluster has given with this key; read the key, and write \
-                 with the context that comes with the answer",
-            ),
-            Reason::HistoryFull { max } => write!(
-                f,
-                "the key was written by {max} lives of nodes since its history was last trimmed, which is \
-                 the limit; that is done once all nodes are up and nobody writes the key for a moment"
-            ),
-            Reason::UnknownKeyspace => f.write_str("there is no such keyspace; see `gtstore keyspace list`"),
-            Reason::BadQuorum { n } => write!(f, "R and W must be between 1 and the keyspace's {n} copies"),
-            Reason::NotOwner(epoch) => {
-                write!(f, "this node does not own the key in the table of epoch {epoch}")
-            }
-            Reason::NotOnDataPath => {
-                f.write_str("the manager neither reads nor writes keys; ask a storage node")
-            }
-            Reason::Stopping => f.write_str("the node is stopping; ask another"),
-            Reason::DiskFull { node } => write!(
-                f,
-                "the disk of node {node} is full up to its reserve; nothing was written; free some of \
-                 it, or add a node; reads and deletes go on"
-            ),
-            Reason::Unreadable { copies } => write!(
-                f,
-                "{copies} of the copies cannot be read where they are, and the others are too few; \
-                 nothing was written; see `gtstore health`"
-            ),
-        }
     }
 }

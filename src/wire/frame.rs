@@ -11,12 +11,14 @@
 //! The header has a checksum of its own so that a damaged length is found at once, not after
 //! waiting for bytes that never come. `flags` is zero in this version.
 
+pub mod pack;
+
 use super::Message;
 use super::codec::{Mark, Writer};
-use super::pack::{self, PACK, Unpacker};
 use crate::types::RequestId;
 use byteorder::{ByteOrder, LittleEndian};
 use bytes::{Buf, Bytes, BytesMut};
+use pack::{PACK, Unpacker};
 use std::fmt;
 
 /// Bytes of a frame's header.

@@ -21,7 +21,6 @@ pub mod hello;
 mod layout;
 pub mod manager;
 mod object;
-pub mod pack;
 pub mod peer;
 mod table;
 mod vitals;
@@ -51,6 +50,7 @@ pub(crate) fn tells_table(kind: u8) -> bool {
 }
 
 pub use changes::{changed_table, table_sum};
+pub use frame::pack;
 pub use object::{decode_context, decode_object, encode_context, encode_object, object_bytes};
 pub(crate) use object::{
     decode_dot, decode_sibling, decode_vector, encode_dot, encode_sibling, encode_vector, skip_vector,

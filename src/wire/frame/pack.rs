@@ -11,10 +11,10 @@
 //! message is sent as an ordinary frame. Packs are sent only if the other side has announced the
 //! [`PACKS`](crate::wire::hello::PACKS) capability.
 
-use super::codec::{Mark, Writer};
-use super::frame::{Frame, FrameError, begin_frame, end_frame};
+use super::{Frame, FrameError, begin_frame, end_frame};
 use crate::limits::FRAME_BYTES_FREE;
 use crate::types::RequestId;
+use crate::wire::codec::{Mark, Writer};
 use byteorder::{ByteOrder, LittleEndian};
 use bytes::Bytes;
 
