@@ -7,7 +7,10 @@ use super::{Client, write_job};
 use crate::limits::{CLIENT_RETRIES_MAX, CLIENT_RETRY_WORTH_MS};
 use crate::types::{Epoch, Now, RequestId};
 use crate::version::{Content, Context};
-use crate::wire::client::{ClientReply, ContactInfo, DataReply, DataResult, Provenance, Reason, Terms};
+use crate::wire::client::{
+    ClientReply, ContactInfo, DataReply, DataResult, Outcome as WriteOutcome, Provenance, Reason, Retry,
+    Terms,
+};
 use crate::wire::decode_table;
 
 impl Client {
@@ -162,45 +165,25 @@ impl Client {
     ) {
         row.attempt_failed(reason);
         let error = Error::refused(row.intent(), reason, &by);
-        // Of room, a node that says so has asked every owner: to ask again would be hope.
-        if !reason.may_pass() || matches!(reason, Reason::DiskFull { .. } | Reason::HintsFull) {
+        if reason.retry() != Retry::Soon {
             return self.finish(now, &row, Err(error), out);
         }
         row.trouble = Trouble::Refused(reason, by);
         row.avoid = Some(server);
-        match reason {
-            Reason::NotOwner(epoch) => return self.not_owner(now, id, row, epoch, out),
-            Reason::Stopping if row.retries < CLIENT_RETRIES_MAX => {
-                // Treated as a lost connection, except that the request is known not to have been applied.
-                if let Some(peer) = self.servers.peer_mut(server) {
-                    peer.suspect(now, "it is stopping");
-                }
-                if self.route.move_on(server) {
-                    self.ask_contacts(now, out);
-                }
-                row.retries += 1;
-                row.phase = Phase::Placing;
-                return self.place(now, id, row, out);
+        if let Reason::NotOwner(epoch) = reason {
+            return self.not_owner(now, id, row, epoch, out);
+        }
+        if reason == Reason::Stopping && row.retries < CLIENT_RETRIES_MAX {
+            // Treated as a lost connection, except that the request is known not to have been applied.
+            if let Some(peer) = self.servers.peer_mut(server) {
+                peer.suspect(now, "it is stopping");
             }
-            Reason::Stopping
-            | Reason::NotServing { .. }
-            | Reason::NoQuorum
-            | Reason::Overloaded
-            | Reason::Unreadable { .. } => {}
-            // None of these comes so far.
-            Reason::Unconfirmed
-            | Reason::DiskFull { .. }
-            | Reason::HintsFull
-            | Reason::Expired
-            | Reason::HistoryFull { .. }
-            | Reason::EmptyKey
-            | Reason::ForeignContext
-            | Reason::KeyTooLong { .. }
-            | Reason::ValueTooLarge { .. }
-            | Reason::TooManySiblings { .. }
-            | Reason::UnknownKeyspace
-            | Reason::BadQuorum { .. }
-            | Reason::NotOnDataPath => {}
+            if self.route.move_on(server) {
+                self.ask_contacts(now, out);
+            }
+            row.retries += 1;
+            row.phase = Phase::Placing;
+            return self.place(now, id, row, out);
         }
         let again = now.mono.after_ms(self.jitter.delay_ms(row.retries));
         // A retry that times out would turn a known outcome into an unknown one.
@@ -303,13 +286,9 @@ impl Row {
     /// Records a refusal of the current attempt. The write is known not to be applied only if the reason says
     /// so and no earlier attempt is in doubt, that is, `attempt` is 0.
     fn attempt_failed(&mut self, reason: Reason) {
-        let nothing_done = match reason.outcome() {
-            crate::wire::client::Outcome::Failed | crate::wire::client::Outcome::Conflict => true,
-            crate::wire::client::Outcome::Unknown => false,
-        };
         if let Job::Write { write, applied, .. } = &mut self.job
             && write.attempt == 0
-            && nothing_done
+            && reason.outcome() != WriteOutcome::Unknown
         {
             *applied = Applied::No;
         }

@@ -1,7 +1,7 @@
 //! The error of a call: a kind that says whether a write was applied, and a message that says what failed, how
 //! many replicas replied, and what to do next.
 
-use crate::wire::client::{Outcome, Provenance, Reason, TraceStep};
+use crate::wire::client::{Outcome, Provenance, Reason, Retry, TraceStep};
 use std::fmt;
 
 /// How a call failed, and whether a write may have been applied.
@@ -80,7 +80,13 @@ impl Error {
             (Intent::Read, Outcome::Unknown) => ErrorKind::Timeout,
             (Intent::Read, Outcome::Failed) if reason == Reason::Expired => ErrorKind::Timeout,
             (Intent::Read | Intent::WriteUnapplied, Outcome::Conflict) => ErrorKind::Conflict,
-            (Intent::Read | Intent::WriteUnapplied, Outcome::Failed) => failed_kind(reason),
+            (Intent::Read | Intent::WriteUnapplied, Outcome::Failed) => {
+                if reason.is_caller_fault() {
+                    ErrorKind::Usage
+                } else {
+                    ErrorKind::Failed
+                }
+            }
         };
         let text = match (intent, reason) {
             (Intent::Read, Reason::NoQuorum) => {
@@ -106,12 +112,11 @@ impl Error {
 
     /// Whether the same call may succeed a little later.
     pub(crate) fn may_pass(&self) -> bool {
-        match (self.kind, self.reason) {
-            (ErrorKind::Refused | ErrorKind::Usage | ErrorKind::Conflict, _) => false,
-            // Room is not made in a moment.
-            (_, Some(Reason::DiskFull { .. } | Reason::HintsFull)) => false,
-            (_, Some(Reason::Unconfirmed | Reason::Expired)) => true,
-            (_, reason) => reason.is_none_or(Reason::may_pass),
+        match self.kind {
+            ErrorKind::Refused | ErrorKind::Usage | ErrorKind::Conflict => false,
+            ErrorKind::Failed | ErrorKind::Unknown | ErrorKind::Timeout => {
+                self.reason.is_none_or(|reason| matches!(reason.retry(), Retry::Soon | Retry::WithTime))
+            }
         }
     }
 
@@ -151,30 +156,6 @@ impl Error {
             None => format!("{what}; see `gtstore health`, or allow more time"),
         };
         Self::new(kind, text)
-    }
-}
-
-fn failed_kind(reason: Reason) -> ErrorKind {
-    match reason {
-        Reason::EmptyKey
-        | Reason::ForeignContext
-        | Reason::KeyTooLong { .. }
-        | Reason::ValueTooLarge { .. }
-        | Reason::UnknownKeyspace
-        | Reason::BadQuorum { .. } => ErrorKind::Usage,
-        Reason::NotServing { .. }
-        | Reason::NoQuorum
-        | Reason::HintsFull
-        | Reason::Unconfirmed
-        | Reason::Overloaded
-        | Reason::Expired
-        | Reason::HistoryFull { .. }
-        | Reason::TooManySiblings { .. }
-        | Reason::NotOwner(_)
-        | Reason::NotOnDataPath
-        | Reason::Stopping
-        | Reason::DiskFull { .. }
-        | Reason::Unreadable { .. } => ErrorKind::Failed,
     }
 }
 

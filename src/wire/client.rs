@@ -13,6 +13,7 @@ pub(crate) use encoding::DATA_REQUEST;
 pub use figures::{FigureStep, Figures, Work};
 pub use membership::{ClusterCommand, ClusterPlan, PlanRow, SectorLoad, TransferStatus};
 pub use process::ProcessFigures;
+pub(crate) use reason::Retry;
 pub use reason::{Outcome, Reason};
 
 use super::Vitals;

@@ -84,56 +84,85 @@ pub enum Outcome {
     Conflict,
 }
 
+/// Whose fault a refusal is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Fault {
+    /// The cluster could not serve a valid request.
+    Cluster,
+    /// The caller must change the request.
+    Caller,
+    /// The request went to the wrong server.
+    Routing,
+}
+
+/// Whether repeating a refused request can help.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Retry {
+    /// On another node, or after a short pause.
+    Soon,
+    /// Only on an owner with free space. A node tries every owner before it gives this refusal to a client, and
+    /// space is not freed quickly, so clients do not retry.
+    WithSpace,
+    /// Only with a new deadline.
+    WithTime,
+    /// No.
+    Never,
+}
+
 impl Reason {
-    /// What it says of the write.
+    /// Whether a write that was refused for this reason may have been applied.
     #[must_use]
     pub fn outcome(self) -> Outcome {
-        match self {
-            Reason::Unconfirmed => Outcome::Unknown,
-            Reason::TooManySiblings { .. } => Outcome::Conflict,
-            Reason::NotServing { .. }
-            | Reason::NoQuorum
-            | Reason::HintsFull
-            | Reason::Overloaded
-            | Reason::Expired
-            | Reason::HistoryFull { .. }
-            | Reason::EmptyKey
-            | Reason::ForeignContext
-            | Reason::KeyTooLong { .. }
-            | Reason::ValueTooLarge { .. }
-            | Reason::UnknownKeyspace
-            | Reason::BadQuorum { .. }
-            | Reason::NotOwner(_)
-            | Reason::NotOnDataPath
-            | Reason::Stopping
-            | Reason::DiskFull { .. }
-            | Reason::Unreadable { .. } => Outcome::Failed,
-        }
+        self.classify().2
     }
 
-    /// Whether asking another node, or again a little later, may bring another answer.
+    /// Whether the refusal is transient: another node, or a later attempt, may succeed.
     #[must_use]
     pub fn may_pass(self) -> bool {
+        matches!(self.retry(), Retry::Soon | Retry::WithSpace)
+    }
+
+    /// Whether the cluster failed to serve a valid request. These are the refusals to alert on, unlike a caller's
+    /// mistake or a request to the wrong server.
+    #[must_use]
+    pub fn is_cluster_fault(self) -> bool {
+        self.classify().0 == Fault::Cluster
+    }
+
+    /// Whether the caller must change the request before it can succeed.
+    #[must_use]
+    pub fn is_caller_fault(self) -> bool {
+        self.classify().0 == Fault::Caller
+    }
+
+    /// Whether repeating the request can help.
+    pub(crate) fn retry(self) -> Retry {
+        self.classify().1
+    }
+
+    /// The table behind all the methods above.
+    fn classify(self) -> (Fault, Retry, Outcome) {
         match self {
-            Reason::NoQuorum
-            | Reason::HintsFull
+            Reason::NotServing { .. }
+            | Reason::NoQuorum
             | Reason::Overloaded
-            | Reason::NotOwner(_)
-            | Reason::NotServing { .. }
             | Reason::Stopping
-            | Reason::DiskFull { .. }
-            | Reason::Unreadable { .. } => true,
-            Reason::Unconfirmed
-            | Reason::Expired
-            | Reason::HistoryFull { .. }
-            | Reason::EmptyKey
-            | Reason::ForeignContext
+            | Reason::Unreadable { .. } => (Fault::Cluster, Retry::Soon, Outcome::Failed),
+            Reason::HintsFull | Reason::DiskFull { .. } => {
+                (Fault::Cluster, Retry::WithSpace, Outcome::Failed)
+            }
+            Reason::Unconfirmed => (Fault::Cluster, Retry::WithTime, Outcome::Unknown),
+            Reason::Expired => (Fault::Cluster, Retry::WithTime, Outcome::Failed),
+            Reason::HistoryFull { .. } => (Fault::Cluster, Retry::Never, Outcome::Failed),
+            Reason::EmptyKey
             | Reason::KeyTooLong { .. }
             | Reason::ValueTooLarge { .. }
-            | Reason::TooManySiblings { .. }
+            | Reason::ForeignContext
             | Reason::UnknownKeyspace
-            | Reason::BadQuorum { .. }
-            | Reason::NotOnDataPath => false,
+            | Reason::BadQuorum { .. } => (Fault::Caller, Retry::Never, Outcome::Failed),
+            Reason::TooManySiblings { .. } => (Fault::Caller, Retry::Never, Outcome::Conflict),
+            Reason::NotOwner(_) => (Fault::Routing, Retry::Soon, Outcome::Failed),
+            Reason::NotOnDataPath => (Fault::Routing, Retry::Never, Outcome::Failed),
         }
     }
 }
