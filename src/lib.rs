@@ -42,7 +42,26 @@
 //! that runs a key's quorum. *Replica*: an owner storing one copy. *Dot*: the name of one write,
 //! (actor, sequence), never used twice. *Context*: the version vector a reader was given.
 
-pub mod client;
+/// The client library.
+// Declared here because it joins the pure code in `src/client/` with `Store` from the shell, which that code must
+// not depend on.
+pub mod client {
+    mod entry;
+    mod error;
+    mod io;
+    mod machine;
+
+    pub use crate::shell::blocking::{Store, StoreOptions};
+    pub use entry::{Entry, Written};
+    pub(crate) use error::Intent;
+    pub use error::{Error, ErrorKind};
+    pub use io::{Answer, Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, Target};
+    pub use machine::{Client, Options};
+
+    pub use crate::version::Context;
+    pub use crate::wire::client::{Provenance, Reason, Version};
+}
+
 pub mod clock;
 pub mod engine;
 pub mod gateway;

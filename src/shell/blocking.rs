@@ -24,8 +24,8 @@ use super::clock::Clock;
 use super::net::{Net, NetEvent};
 use super::random;
 use crate::client::{
-    Answer, Call, CallId, Client, Context, Error, ErrorKind, Input, Item, Options, Outcome, Output,
-    Provenance, Routing, Target, Version,
+    Answer, Call, CallId, Client, Context, Entry, Error, ErrorKind, Input, Item, Options, Outcome, Output,
+    Routing, Target, Written,
 };
 use crate::limits::REQUEST_TTL_MS;
 use crate::machine::Machine;
@@ -88,43 +88,12 @@ pub struct Store {
     outputs: Vec<Output>,
 }
 
-/// The result of a read.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Entry {
-    /// The key's values; empty if the key does not exist. A `siblings` keyspace can return several concurrent
-    /// values, ordered by stamp. Write with the context to replace them all.
-    pub values: Vec<Version>,
-    /// The context for the next write of this key.
-    pub context: Context,
-    /// The coordinator, and how many replicas replied.
-    pub by: Provenance,
-}
-
-/// The result of a successful write or delete.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Written {
-    /// Whether anything was written: `false` only when deleting a key that did not exist.
-    pub written: bool,
-    /// The context for the next write of this key.
-    pub context: Context,
-    /// The coordinator, and how many replicas replied.
-    pub by: Provenance,
-}
-
 impl StoreOptions {
     /// Default options for the addresses in `HOST:PORT[,HOST:PORT...]`.
     #[must_use]
     pub fn new(addrs: &str) -> Self {
         let addrs = addrs.split(',').map(str::trim).filter(|addr| !addr.is_empty());
         Self { addrs: addrs.map(str::to_owned).collect(), ..Self::default() }
-    }
-}
-
-impl Entry {
-    /// The value, or `None` if the key does not exist. Among concurrent values, the one with the latest stamp.
-    #[must_use]
-    pub fn value(&self) -> Option<&Bytes> {
-        self.values.last().map(|version| &version.value)
     }
 }
 

@@ -3,8 +3,8 @@
 //! A server closes the connection on a message over a cap of the protocol. The client would take that for a
 //! server failure, and lose the other calls on that connection too.
 
-use super::error::{Error, ErrorKind, Intent};
-use super::io::{Call, Item};
+use crate::client::error::{Error, ErrorKind, Intent};
+use crate::client::io::{Call, Item};
 use crate::limits::{KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, MEMBERS_MAX, VALUE_BYTES_MAX};
 use crate::wire::client::{ClientRequest, Provenance, Reason};
 

@@ -2,11 +2,11 @@
 //! table.
 
 use super::Client;
-use super::error::{CHECK_ADDRESS, Error, ErrorKind};
-use super::io::{Output, ServerId, Target};
 use super::route::Pick;
 use super::row::{Applied, Job, Left, Owner, Patience, Phase, Row, RowId};
 use super::servers::{Dial, Link, Peer};
+use crate::client::error::{CHECK_ADDRESS, Error, ErrorKind};
+use crate::client::io::{Output, ServerId, Target};
 use crate::limits::{CLIENT_ASK_AGAIN_MS, CLIENT_GRACE_MS, CLIENT_HOP_MS, REQUEST_TTL_MS};
 use crate::types::{Epoch, Instant, Now, OpId, RequestId};
 use crate::wire::client::{ClientRequest, DataRequest};

@@ -9,8 +9,8 @@
 //! *Placing* is waiting without a server, for contacts or for a table. A row that was refused and
 //! may be retried is *Resting* first.
 
-use super::error::Intent;
-use super::io::{CallId, ServerId, Target};
+use crate::client::error::Intent;
+use crate::client::io::{CallId, ServerId, Target};
 use crate::types::{Instant, RequestId};
 use crate::version::Context;
 use crate::wire::client::{ClientRequest, Provenance, Reason, Terms, Write};

@@ -1,6 +1,6 @@
 //! The servers that a client knows, with the connection state, failures and latency of each.
 
-use super::io::ServerId;
+use crate::client::io::ServerId;
 use crate::limits::{CLIENT_HEDGE_MS, CLIENT_HOP_MS, PEER_SUSPECT_MS, REDIAL_MS};
 use crate::types::{ClusterId, Instant, Now};
 use crate::wire::hello::{Server, clusters_meet};

@@ -1,9 +1,9 @@
 //! Handles replies from servers: completes the waiting row, or retries it.
 
-use super::error::{CHECK_ADDRESS, Error, ErrorKind};
-use super::io::{Answer, Outcome, Output, ServerId};
 use super::row::{Applied, Job, Phase, Row, RowId, Trouble};
 use super::{Client, write_job};
+use crate::client::error::{CHECK_ADDRESS, Error, ErrorKind};
+use crate::client::io::{Answer, Outcome, Output, ServerId};
 use crate::limits::{CLIENT_RETRIES_MAX, CLIENT_RETRY_WORTH_MS};
 use crate::types::{Epoch, Now, RequestId};
 use crate::version::{Content, Context};

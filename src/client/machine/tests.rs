@@ -1,6 +1,7 @@
 //! Tests that feed inputs to the client, advance its clock and check its outputs.
 
 use super::*;
+use crate::client::{Answer, Provenance};
 use crate::ring::{Member, MemberState, Sector, Slot, Table};
 use crate::types::{ClusterId, DiskUuid, Epoch, NodeId, WallMs};
 use crate::wire::client::{ClientReply, ClusterCommand, ContactInfo, DataReply, DataRequest, DataResult};

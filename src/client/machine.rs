@@ -15,8 +15,6 @@
 mod answer;
 mod budget;
 mod check;
-mod error;
-mod io;
 mod place;
 mod route;
 mod row;
@@ -25,19 +23,14 @@ mod servers;
 mod tests;
 mod time;
 
-pub use crate::shell::blocking::{Entry, Store, StoreOptions, Written};
-pub use crate::version::Context;
-pub use crate::wire::client::{Provenance, Reason, Version};
-pub(crate) use error::Intent;
-pub use error::{Error, ErrorKind};
-pub use io::{Answer, Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, Target};
-
+use super::error::{Error, ErrorKind, Intent};
+use super::io::{Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, Target};
 use crate::clock::HybridClock;
 use crate::limits::{CLIENT_BYTES_MAX, CLIENT_CALLS_MAX, CLIENT_HOP_MS, REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
 use crate::machine::Machine;
 use crate::types::{ClientId, ClusterId, Instant, Now, OpId, RequestId, Stamp};
-use crate::version::Content;
-use crate::wire::client::{ClientRequest, Terms, Write};
+use crate::version::{Content, Context};
+use crate::wire::client::{ClientRequest, Reason, Terms, Write};
 use crate::wire::hello::{Server, clusters_meet};
 use budget::{Budget, Jitter};
 use route::Route;

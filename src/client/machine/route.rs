@@ -1,8 +1,8 @@
 //! Picks the server for a read or write: the contact node, or an owner from the table.
 
 use super::budget::Jitter;
-use super::io::{Routing, ServerId};
 use super::servers::Servers;
+use crate::client::io::{Routing, ServerId};
 use crate::limits::{CLIENT_EXPLORE_ONE_IN, PEER_SUSPECT_MS};
 use crate::ring::Table;
 use crate::types::{Instant, NodeId, Now};

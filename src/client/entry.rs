@@ -1,0 +1,36 @@
+//! The results of reads and writes, as the blocking client returns them and reports print them.
+
+use crate::version::Context;
+use crate::wire::client::{Provenance, Version};
+use bytes::Bytes;
+
+/// The result of a read.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Entry {
+    /// The key's values; empty if the key does not exist. A `siblings` keyspace can return several concurrent
+    /// values, ordered by stamp. Write with the context to replace them all.
+    pub values: Vec<Version>,
+    /// The context for the next write of this key.
+    pub context: Context,
+    /// The coordinator, and how many replicas replied.
+    pub by: Provenance,
+}
+
+/// The result of a successful write or delete.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Written {
+    /// Whether anything was written: `false` only when deleting a key that did not exist.
+    pub written: bool,
+    /// The context for the next write of this key.
+    pub context: Context,
+    /// The coordinator, and how many replicas replied.
+    pub by: Provenance,
+}
+
+impl Entry {
+    /// The value, or `None` if the key does not exist. Among concurrent values, the one with the latest stamp.
+    #[must_use]
+    pub fn value(&self) -> Option<&Bytes> {
+        self.values.last().map(|version| &version.value)
+    }
+}
