@@ -1,56 +1,76 @@
-//! GTStore: a distributed key-value store of the Dynamo family.
+//! The client library of GTStore, a distributed, replicated key-value store in the Dynamo family.
 //!
-//! # The one rule
-//! Everything in this crate is **pure**, except [`shell`] and the binaries: no sockets, files,
-//! clocks, threads, random source or environment, and no iteration order taken from a hash map.
-//! The storage node, the manager and the client are [machines](machine::Machine): they are told
-//! what happened and when, and answer with values that say what they want done. `shell` carries
-//! those values out with system calls; `sim` carries the very same values out on a virtual clock,
-//! network and disk. That is how a whole cluster, with its crashes, runs inside one test.
+//! The whole library is the [`client`] module. Start with [`client::Store`], a blocking client that needs no
+//! async runtime.
 //!
-//! # Where things are
-//! | module | owns |
+//! # Example
+//! ```no_run
+//! use gtstore::client::Store;
+//!
+//! fn main() -> Result<(), gtstore::client::Error> {
+//!     let mut store = Store::connect("127.0.0.1:7400")?;
+//!     store.put("cart:ann", "apples")?;
+//!     let cart = store.get("cart:ann")?;
+//!     assert_eq!(cart.value().map(|value| &value[..]), Some(&b"apples"[..]));
+//!     // The context says which versions this write replaces.
+//!     store.put_with("cart:ann", "apples, pears", &cart.context)?;
+//!     store.delete("cart:ann")?;
+//!     store.close()
+//! }
+//! ```
+//!
+//! # Terms
+//! | term | meaning |
 //! |---|---|
-//! | [`types`], [`limits`], [`clock`] | newtypes and units; every cap with its reason; the hybrid logical clock |
-//! | [`machine`] | the trait that node, manager and client implement |
-//! | [`lookup`] | the one hash map of the core: it can be asked, never walked |
-//! | [`short`] | a list that needs no allocation while it is short |
-//! | [`histogram`] | how long things took |
-//! | [`wire`] | frames, Hello, and the client, peer and manager messages as bytes |
-//! | [`version`] | dots, version vectors, objects and their merge |
-//! | [`quorum`] | counting acknowledgements over replica slots |
-//! | [`ring`] | key -> sector, the epoch-numbered table, placement |
-//! | [`engine`] | the index, the commit log and its recovery, behind a small storage trait |
-//! | [`node`] | the storage node: forwarder, coordinator, replica |
-//! | [`manager`] | members, ids and the table |
-//! | [`gateway`] | HTTP: keys, the cluster and the page, answered by way of a client's requests |
-//! | `report`, `text` | what is told of a cluster, to people and programs alike; bytes as text |
-//! | [`client`] | the sans-IO client; [`client::Store`], the blocking one on top, lives in `shell` |
-//! | [`sim`] | a cluster on a virtual clock, its faults and its checkers |
-//! | [`mutant`] | bugs that can be planted, to see the simulator catch them |
-//! | [`shell`] | the `mio` loop, files, signals, the command line: the only impure part |
+//! | keyspace | a named set of keys with its own N, R, W, durability and conflict policy |
+//! | N, R, W | the copies of each key, and how many must reply to a read and to a write |
+//! | sector | one of the equal slices of the hash space |
+//! | table | the map from sectors to the nodes that *own* them, kept by the *manager* and numbered by *epoch* |
+//! | coordinator | the owner that collects the quorum for a request |
+//! | fallback | a node that stores writes, as *hints*, for an unreachable owner |
+//! | siblings | concurrent values of one key |
+//! | context | the versions of a key that a client has seen; a write with a context replaces those versions |
 //!
-//! # One PUT, in reading order
-//! `shell::net` (bytes) -> `wire` (message) -> `shell::storage` (the loop) -> `node` (dispatch) ->
-//! `node::request` (checks) -> `node::forward` -> `node::coordinate_put` -> `engine` (merge,
-//! record) -> `node::replica` on the other owners, `node::sync_gate` -> back through
-//! `node::coordinate_put` -> `shell::net`.
+//! # Stability
+//! Use only paths under [`client`], which re-exports every type that its signatures need. The other modules are
+//! public only for the project's own programs, tests and benchmarks. They are hidden from this documentation and
+//! may change in any release. Contributors can start at `docs/source.md`, and read their documentation with:
 //!
-//! # Vocabulary
-//! *Sector*: one of Q equal slices of the hash space. *Table*: the map from sectors to replica
-//! slots, numbered by *epoch*. *Forwarder*: the node a client talks to. *Coordinator*: the owner
-//! that runs a key's quorum. *Replica*: an owner storing one copy. *Dot*: the name of one write,
-//! (actor, sequence), never used twice. *Context*: the version vector a reader was given.
+//! ```text
+//! cargo doc --lib --no-deps --features internal-docs --document-private-items --open
+//! ```
 
-/// The client library.
 // Declared here because it joins the pure code in `src/client/` with `Store` from the shell, which that code must
 // not depend on.
 pub mod client {
+    //! Reads, writes and administers a cluster.
+    //!
+    //! | to | use |
+    //! |---|---|
+    //! | connect, get, put and delete | [`Store`], [`StoreOptions`] |
+    //! | inspect results | [`Entry`], [`Written`], [`Error`] |
+    //! | pipeline mixed calls, or set options for one call | [`Store::submit`], [`Call`], [`Item`] |
+    //! | get the status, create keyspaces, change members | [`Store::ask`], [`ClientRequest`] |
+    //! | run the client in your own event loop | [`Client`] |
+    //!
+    //! # Routing, retries and timeouts
+    //! - By default the client asks a seed address for contact nodes, and uses the first until it fails. With the
+    //!   other kinds of [`Routing`] it fetches the table and sends each request to an owner of the key.
+    //! - A write gets an operation id and a stamp when it is first sent. Every attempt carries the same id, stamp and
+    //!   context, so that nodes can recognise a repeat.
+    //! - A request that is lost with its connection is sent to another node. One that was refused without effect may
+    //!   be retried after a pause, within a budget of a tenth of all requests. A write is not repeated while its reply
+    //!   may still come.
+    //! - At its deadline a read fails with [`ErrorKind::Timeout`]. A write fails with [`ErrorKind::Failed`] if no
+    //!   attempt can have been applied, and with [`ErrorKind::Unknown`] otherwise. Time for which the client itself
+    //!   was paused does not count.
+
     mod entry;
     mod error;
     mod io;
     mod machine;
 
+    #[doc(inline)]
     pub use crate::shell::blocking::{Store, StoreOptions};
     pub use entry::{Entry, Written};
     pub(crate) use error::Intent;
@@ -58,29 +78,68 @@ pub mod client {
     pub use io::{Answer, Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, Target};
     pub use machine::{Client, Options};
 
-    pub use crate::version::Context;
-    pub use crate::wire::client::{Provenance, Reason, Version};
+    // Everything that the signatures above use, directly or through fields.
+    #[doc(inline)]
+    pub use crate::{
+        histogram::Histogram,
+        machine::Machine,
+        ring::{Change, Conflict, Durability, KeyspaceSettings, MemberState},
+        types::{
+            Actor, ClientId, ClusterId, Dot, Epoch, Health, Incarnation, Instant, Key, KeyspaceId, NodeId,
+            Now, OpId, RequestId, Room, SectorId, Stamp, WallMs,
+        },
+        version::{Content, Context, VersionVector},
+        wire::Vitals,
+        wire::client::{
+            ClientReply, ClientRequest, ClusterCommand, ClusterPlan, ClusterStatus, ContactInfo, DataReply,
+            DataRequest, DataResult, DumpEntry, FigureStep, Figures, HintStatus, NodeStatus,
+            Outcome as WriteOutcome, PlanRow, ProcessFigures, Provenance, Reason, RepairStatus, SectorLoad,
+            Terms, TraceRole, TraceStep, TransferStatus, Version, Work, Write,
+        },
+        wire::hello::Server,
+        wire::peer::TimeLeft,
+    };
+    #[doc(no_inline)]
+    pub use bytes::Bytes;
 }
 
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod clock;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod engine;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod gateway;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod histogram;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod limits;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod lookup;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod machine;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod manager;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod mutant;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod node;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod quorum;
 pub(crate) mod report;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod ring;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod shell;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod short;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod sim;
 pub(crate) mod text;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod types;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod version;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod wire;
 
 /// The examples of the pages under `docs/`, compiled with the tests.

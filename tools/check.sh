@@ -27,7 +27,10 @@ cargo clippy --all-targets --locked -- -D warnings
 step "lints, with planted bugs"
 cargo clippy --all-targets --locked --features planted-bugs -- -D warnings
 step "documentation"
-RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --locked --document-private-items
+RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --locked --lib
+# rustdoc checks neither the links nor the missing docs of hidden modules.
+step "documentation, with the inner modules"
+RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --locked --features internal-docs --document-private-items
 if [ "$test" = yes ]; then
   step "tests"
   cargo test --locked

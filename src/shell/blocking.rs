@@ -2,22 +2,6 @@
 //!
 //! [`Store`] drives the [`Client`] state machine with real sockets on the caller's thread. All decisions about
 //! routing and retries are the state machine's.
-//!
-//! # Example
-//! ```no_run
-//! use gtstore::client::Store;
-//!
-//! fn main() -> Result<(), gtstore::client::Error> {
-//!     let mut store = Store::connect("127.0.0.1:7400")?;
-//!     store.put("cart:ann", "apples")?;
-//!     let cart = store.get("cart:ann")?;
-//!     assert_eq!(cart.value().map(|value| &value[..]), Some(&b"apples"[..]));
-//!     // "This replaces what I saw": a write that came between is kept as concurrent, not lost.
-//!     store.put_with("cart:ann", "apples, pears", &cart.context)?;
-//!     store.delete("cart:ann")?;
-//!     store.close()
-//! }
-//! ```
 
 use super::client_conns::ClientConns;
 use super::clock::Clock;
