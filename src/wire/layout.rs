@@ -15,6 +15,7 @@ macro_rules! structs {
         const _: () = {
             use $crate::wire::codec::{DecodeError, Reader, Writer};
             use $crate::wire::field::{Field, bytes_min};
+            #[allow(unused_imports, reason = "the tests below already have these macros in scope")]
             use $crate::wire::layout::{form, variant};
 
             impl Field for $type {
