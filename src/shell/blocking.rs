@@ -52,7 +52,7 @@ pub struct StoreOptions {
 /// A blocking client of one cluster. It works on the caller's thread and does nothing between calls.
 ///
 /// A key is any `AsRef<[u8]>`, such as `&str` or `&[u8]`, and is copied. A value is any `Into<Bytes>`: a
-/// `Vec<u8>`, `String` or [`Bytes`] is moved without a copy.
+/// `Vec<u8>`, `String` or `Bytes` is moved without a copy.
 #[derive(Debug)]
 pub struct Store {
     options: StoreOptions,
@@ -243,7 +243,7 @@ impl Store {
         match self.call(Call::Ask { to, request })? {
             Answer::Told(reply) => Ok(reply),
             Answer::Stored { .. } | Answer::Found { .. } | Answer::Missing { .. } => {
-                Err(Error::new(ErrorKind::Refused, "the answer fits no question"))
+                Err(Error::new(ErrorKind::Refused, "the server's reply does not match the request"))
             }
         }
     }
@@ -461,7 +461,7 @@ pub(crate) fn entry(answer: Answer) -> Result<Entry, Error> {
         }
         Answer::Missing { context, by } => Ok(Entry { values: Vec::new(), context, by }),
         Answer::Stored { .. } | Answer::Told(_) => {
-            Err(Error::new(ErrorKind::Refused, "the server's answer is not one to a read"))
+            Err(Error::new(ErrorKind::Refused, "the server's reply does not match a read"))
         }
     }
 }
@@ -472,7 +472,7 @@ pub(crate) fn written(answer: Answer) -> Result<Written, Error> {
         Answer::Stored { context, by } => Ok(Written { written: true, context, by }),
         Answer::Missing { context, by } => Ok(Written { written: false, context, by }),
         Answer::Found { .. } | Answer::Told(_) => {
-            Err(Error::new(ErrorKind::Unknown, "the server's answer is not one to a write"))
+            Err(Error::new(ErrorKind::Unknown, "the server's reply does not match a write"))
         }
     }
 }

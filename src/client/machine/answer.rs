@@ -87,7 +87,8 @@ impl Client {
                 | ClientReply::KeyspaceCreated(_)
                 | ClientReply::Error(_),
             ) => {
-                let error = Error::deadline(row.intent(), Some("the server's answer fits no read or write"));
+                let error =
+                    Error::deadline(row.intent(), Some("the server's reply does not match the request"));
                 self.finish(now, &row, Err(error), out);
             }
         }

@@ -190,7 +190,7 @@ impl fmt::Display for Reason {
                  `gtstore health`); the write may or may not have happened; read the key before repeating it",
             ),
             Reason::Overloaded => {
-                f.write_str("the node has too much work in hand; nothing was begun; try again later")
+                f.write_str("the node has too many requests in flight; nothing was begun; try again later")
             }
             Reason::Expired => {
                 f.write_str("the request was past its deadline before it was begun; allow it more time")
@@ -204,12 +204,12 @@ impl fmt::Display for Reason {
                  read it, settle them, and write with the context"
             ),
             Reason::ForeignContext => f.write_str(
-                "the context is none that this cluster has given with this key; read the key, and write \
+                "the context was not issued by this cluster for this key; read the key, and write \
                  with the context that comes with the answer",
             ),
             Reason::HistoryFull { max } => write!(
                 f,
-                "the key was written by {max} lives of nodes since its history was last trimmed, which is \
+                "the key was written by {max} node incarnations since its history was last trimmed, which is \
                  the limit; that is done once all nodes are up and nobody writes the key for a moment"
             ),
             Reason::UnknownKeyspace => f.write_str("there is no such keyspace; see `gtstore keyspace list`"),
