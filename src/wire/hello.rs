@@ -1,28 +1,28 @@
-//! The Hello that opens every connection, and the rule by which versions and clusters meet.
+//! The handshake that opens every connection: it negotiates the version and checks cluster and role.
 //!
 //! ```text
 //! dialer                            listener
 //!   | ---- Hello (versions, role) --> |   its first frame, at most 1 KiB
 //!   | <--- Welcome (version, who) --- |   or Refused (reason), and the connection closes
 //! ```
-//! `nonce` and `auth` are room for authentication: this version sends zeros and refuses others.
+//! `nonce` and `auth` are reserved for authentication. This version sends zeros, and refuses any other `auth`.
 
-use super::Message;
 use super::codec::{DecodeError, Reader, Writer};
+use super::field::{Clipped, Field};
+use super::layout::{enums, messages, structs};
 use crate::limits::TEXT_BYTES_MAX;
 use crate::types::{ClientId, ClusterId, Incarnation, NodeId};
-use bytes::Bytes;
 use std::fmt;
 
 /// `GTS1`, the first bytes of the body of a Hello.
 const MAGIC: u32 = u32::from_le_bytes(*b"GTS1");
 /// The oldest and newest protocol version spoken with clients.
 pub const VERSIONS: (u16, u16) = (1, 1);
-/// Those spoken between servers.
+/// The oldest and newest protocol version spoken between servers.
 const SERVER_VERSIONS: (u16, u16) = (2, 2);
-/// The ability to read [packs](super::pack), a bit of `capabilities`.
+/// The bit of `capabilities` for reading [packs](super::pack).
 pub const PACKS: u64 = 1;
-/// All abilities there are here.
+/// All capabilities of this build.
 const CAPABILITIES: u64 = PACKS;
 
 /// What a connection is for. Requests go one way only: from the dialer to the listener.
@@ -30,7 +30,7 @@ const CAPABILITIES: u64 = PACKS;
 pub enum Role {
     /// A client of a node or of the manager.
     Client(ClientId),
-    /// A node's link to a peer for requests people wait for.
+    /// A node's link to a peer for latency-sensitive requests.
     Peer(NodeId),
     /// A node's link to a peer for transfer and repair.
     PeerBulk(NodeId),
@@ -38,7 +38,7 @@ pub enum Role {
     Member(NodeId),
 }
 
-/// What answers on the listening side.
+/// The kind of server that accepted a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Server {
     /// The manager.
@@ -47,7 +47,7 @@ pub enum Server {
     Node(NodeId),
 }
 
-/// A dialer's opening.
+/// The dialer's first message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Hello {
     /// Oldest and newest version it speaks.
@@ -56,79 +56,79 @@ pub struct Hello {
     pub cluster_id: ClusterId,
     /// What the connection is for.
     pub role: Role,
-    /// A node's life; 0 for clients.
+    /// A node's incarnation; 0 for clients.
     pub incarnation: Incarnation,
-    /// Optional abilities, a bit each; unknown bits are ignored.
+    /// Optional capabilities, one bit each. Unknown bits are ignored.
     pub capabilities: u64,
-    /// Room for authentication.
+    /// Reserved for authentication.
     pub nonce: u128,
     /// Method of authentication; 0 is none.
     pub auth: u8,
-    /// The dialer's monotonic clock at sending, in microseconds: by that the listener can tell how long the
+    /// The dialer's monotonic clock at sending, in microseconds. The listener uses it to estimate how long the
     /// first request has waited.
     pub sent_us: u64,
 }
 
-/// A listener's consent.
+/// The listener's reply when it accepts a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Welcome {
     /// The version both will speak.
     pub version: u16,
     /// The listener's cluster; 0 when it does not know one yet.
     pub cluster_id: ClusterId,
-    /// Who it is.
+    /// Whether it is the manager or a node.
     pub server: Server,
-    /// Its life; 0 for the manager.
+    /// Its incarnation; 0 for the manager.
     pub incarnation: Incarnation,
-    /// Abilities of both sides.
+    /// The capabilities that both sides have.
     pub capabilities: u64,
-    /// Room for authentication.
+    /// Reserved for authentication.
     pub nonce: u128,
 }
 
-/// Why a connection is not wanted.
+/// Why a listener refuses a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RefusalCause {
     /// No protocol version in common.
     Version,
-    /// The two are of different clusters.
+    /// The two sides belong to different clusters.
     Cluster,
-    /// An authentication method that is not spoken here.
+    /// The authentication method is not supported.
     Auth,
-    /// The role makes no sense here (a peer link to the manager).
+    /// The listener does not serve this role, such as a peer link to the manager.
     Role,
-    /// No room for another connection.
+    /// The listener is at its connection limit.
     Full,
 }
 
-/// A listener's refusal, in words for the dialer's log.
+/// The listener's reply when it refuses a connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refused {
     /// The cause.
     pub cause: RefusalCause,
-    /// What was asked and what is had.
+    /// For the dialer's log: what it asked for, and what the listener supports.
     pub text: String,
 }
 
-/// The frames of the opening.
+/// The messages of the handshake.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Opening {
     /// From the dialer.
     Hello(Hello),
-    /// From the listener: go on.
+    /// From the listener: the connection is accepted.
     Welcome(Welcome),
-    /// From the listener: goodbye.
+    /// From the listener, before it closes the connection.
     Refused(Refused),
 }
 
-/// What a listener knows of itself when a Hello comes.
+/// A listener's identity, against which it checks each Hello.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Identity {
     /// Its cluster; 0 when not known yet.
     pub cluster_id: ClusterId,
-    /// Who it is.
+    /// Whether it is the manager or a node.
     pub server: Server,
-    /// Its life; 0 for the manager.
+    /// Its incarnation; 0 for the manager.
     pub incarnation: Incarnation,
 }
 
@@ -143,7 +143,7 @@ impl Role {
 }
 
 impl Hello {
-    /// An opening in this build's versions.
+    /// A Hello with this build's versions and capabilities.
     #[must_use]
     pub fn new(role: Role, cluster_id: ClusterId, incarnation: Incarnation) -> Self {
         let capabilities = CAPABILITIES;
@@ -198,7 +198,7 @@ impl Identity {
     }
 }
 
-/// Whether two sides may be of one cluster: equal, or one does not know yet.
+/// Whether two cluster ids are compatible: equal, or one is still unknown (0).
 #[must_use]
 pub fn clusters_meet(a: ClusterId, b: ClusterId) -> bool {
     a == b || a.0 == 0 || b.0 == 0
@@ -230,123 +230,87 @@ impl fmt::Display for Refused {
     }
 }
 
-const HELLO: u8 = 0x01;
-const WELCOME: u8 = 0x02;
-const REFUSED: u8 = 0x03;
+messages! {
+    Opening {
+        0x01 => Hello(hello: AfterMagic),
+        0x02 => Welcome(welcome),
+        0x03 => Refused(refused),
+    }
+}
 
-impl Message for Opening {
-    fn kind(&self) -> u8 {
-        match self {
-            Opening::Hello(_) => HELLO,
-            Opening::Welcome(_) => WELCOME,
-            Opening::Refused(_) => REFUSED,
-        }
+structs! {
+    Hello { versions, cluster_id, role, incarnation, capabilities, nonce, auth, sent_us }
+    Welcome { version, cluster_id, server, incarnation, capabilities, nonce }
+    Refused { cause, text: Clipped<TEXT_BYTES_MAX> }
+}
+
+enums! {
+    RefusalCause, "refusal cause" { 1 => Version, 2 => Cluster, 3 => Auth, 4 => Role, 5 => Full }
+}
+
+/// The form of a Hello in its frame: [`MAGIC`], then the fields.
+struct AfterMagic;
+
+impl Field<AfterMagic> for Hello {
+    const BYTES_MIN: usize = 4 + <Self as Field>::BYTES_MIN;
+
+    fn write(&self, out: &mut Writer) {
+        out.u32(MAGIC);
+        <Self as Field>::write(self, out);
     }
 
-    fn encode(&self, out: &mut Writer) {
-        match self {
-            Opening::Hello(hello) => encode_hello(hello, out),
-            Opening::Welcome(welcome) => encode_welcome(welcome, out),
-            Opening::Refused(refused) => {
-                out.u8(match refused.cause {
-                    RefusalCause::Version => 1,
-                    RefusalCause::Cluster => 2,
-                    RefusalCause::Auth => 3,
-                    RefusalCause::Role => 4,
-                    RefusalCause::Full => 5,
-                });
-                out.short_text(&refused.text, TEXT_BYTES_MAX);
-            }
+    fn read(reader: &mut Reader, name: &'static str) -> Result<Self, DecodeError> {
+        if reader.u32()? != MAGIC {
+            return Err(DecodeError::Invalid("magic"));
         }
+        <Self as Field>::read(reader, name)
     }
+}
 
-    fn decode(kind: u8, body: Bytes) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(body);
-        let opening = match kind {
-            HELLO => Opening::Hello(decode_hello(&mut reader)?),
-            WELCOME => Opening::Welcome(decode_welcome(&mut reader)?),
-            REFUSED => Opening::Refused(decode_refused(&mut reader)?),
-            other => return Err(DecodeError::UnknownKind(other)),
+/// A tag and an id, which takes 16 bytes for nodes as well as clients.
+impl Field for Role {
+    const BYTES_MIN: usize = 1 + 16;
+
+    fn write(&self, out: &mut Writer) {
+        let (role, id) = match *self {
+            Role::Client(client) => (1, client.0),
+            Role::Peer(node) => (2, u128::from(node.0)),
+            Role::PeerBulk(node) => (3, u128::from(node.0)),
+            Role::Member(node) => (4, u128::from(node.0)),
         };
-        reader.finish()?;
-        Ok(opening)
+        out.u8(role);
+        out.u128(id);
+    }
+
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        let role = reader.u8()?;
+        let id = reader.u128()?;
+        let node = || u32::try_from(id).map(NodeId).map_err(|_| DecodeError::Invalid("node id"));
+        Ok(match role {
+            1 => Role::Client(ClientId(id)),
+            2 => Role::Peer(node()?),
+            3 => Role::PeerBulk(node()?),
+            4 => Role::Member(node()?),
+            _ => return Err(DecodeError::Invalid("role")),
+        })
     }
 }
 
-fn encode_hello(hello: &Hello, out: &mut Writer) {
-    out.u32(MAGIC);
-    out.u16(hello.versions.0);
-    out.u16(hello.versions.1);
-    out.u128(hello.cluster_id.0);
-    let (role, id) = match hello.role {
-        Role::Client(client) => (1, client.0),
-        Role::Peer(node) => (2, u128::from(node.0)),
-        Role::PeerBulk(node) => (3, u128::from(node.0)),
-        Role::Member(node) => (4, u128::from(node.0)),
-    };
-    out.u8(role);
-    out.u128(id);
-    out.u32(hello.incarnation.0);
-    out.u64(hello.capabilities);
-    out.u128(hello.nonce);
-    out.u8(hello.auth);
-    out.u64(hello.sent_us);
-}
+/// A node id, or 0 for the manager.
+impl Field for Server {
+    const BYTES_MIN: usize = 4;
 
-fn decode_hello(reader: &mut Reader) -> Result<Hello, DecodeError> {
-    if reader.u32()? != MAGIC {
-        return Err(DecodeError::Invalid("magic"));
+    fn write(&self, out: &mut Writer) {
+        out.u32(match self {
+            Server::Manager => 0,
+            Server::Node(node) => node.0,
+        });
     }
-    let versions = (reader.u16()?, reader.u16()?);
-    let cluster_id = ClusterId(reader.u128()?);
-    let role = reader.u8()?;
-    let id = reader.u128()?;
-    let node = || u32::try_from(id).map(NodeId).map_err(|_| DecodeError::Invalid("node id"));
-    let role = match role {
-        1 => Role::Client(ClientId(id)),
-        2 => Role::Peer(node()?),
-        3 => Role::PeerBulk(node()?),
-        4 => Role::Member(node()?),
-        _ => return Err(DecodeError::Invalid("role")),
-    };
-    let incarnation = Incarnation(reader.u32()?);
-    let (capabilities, nonce, auth) = (reader.u64()?, reader.u128()?, reader.u8()?);
-    let sent_us = reader.u64()?;
-    Ok(Hello { versions, cluster_id, role, incarnation, capabilities, nonce, auth, sent_us })
-}
 
-fn encode_welcome(welcome: &Welcome, out: &mut Writer) {
-    out.u16(welcome.version);
-    out.u128(welcome.cluster_id.0);
-    out.u32(match welcome.server {
-        Server::Manager => 0,
-        Server::Node(node) => node.0,
-    });
-    out.u32(welcome.incarnation.0);
-    out.u64(welcome.capabilities);
-    out.u128(welcome.nonce);
-}
-
-fn decode_welcome(reader: &mut Reader) -> Result<Welcome, DecodeError> {
-    let version = reader.u16()?;
-    let cluster_id = ClusterId(reader.u128()?);
-    let server = match reader.u32()? {
-        0 => Server::Manager,
-        node => Server::Node(NodeId(node)),
-    };
-    let incarnation = Incarnation(reader.u32()?);
-    let (capabilities, nonce) = (reader.u64()?, reader.u128()?);
-    Ok(Welcome { version, cluster_id, server, incarnation, capabilities, nonce })
-}
-
-fn decode_refused(reader: &mut Reader) -> Result<Refused, DecodeError> {
-    let cause = match reader.u8()? {
-        1 => RefusalCause::Version,
-        2 => RefusalCause::Cluster,
-        3 => RefusalCause::Auth,
-        4 => RefusalCause::Role,
-        5 => RefusalCause::Full,
-        _ => return Err(DecodeError::Invalid("refusal cause")),
-    };
-    Ok(Refused { cause, text: reader.text("refusal text", TEXT_BYTES_MAX)? })
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        Ok(match reader.u32()? {
+            0 => Server::Manager,
+            node => Server::Node(NodeId(node)),
+        })
+    }
 }

@@ -1,0 +1,170 @@
+//! The messages between nodes.
+
+use super::*;
+
+fn relics() -> Vec<(Place, Vec<ReapCandidate>)> {
+    let relic = ReapCandidate { key: key(), digest: 52, context: object().context().clone(), stays: true };
+    vec![(place(), vec![relic.clone(), relic])]
+}
+
+fn raise_fence(step: FenceStep) -> PeerRequest {
+    let round = RoundId { epoch: Epoch(53), leader: NodeId(54), incarnation: Incarnation(55), number: 56 };
+    PeerRequest::RaiseFence { round, step, fence: Fence(57), sectors: vec![SectorId(0), SectorId(58)] }
+}
+
+pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
+    let store = |write| PeerRequest::Store {
+        time_left: time_left(),
+        place: place(),
+        fence: Fence(44),
+        key: key(),
+        object: object(),
+        write,
+        owed_to: None,
+    };
+    let read = |digest| PeerRequest::Read {
+        time_left: time_left(),
+        place: place(),
+        key: key(),
+        digest,
+        kept: false,
+        fence: Fence(59),
+    };
+    let hint = PeerRequest::Store {
+        time_left: time_left(),
+        place: place(),
+        fence: Fence(44),
+        key: key(),
+        object: object(),
+        write: Some((op(), dot(3, 4))),
+        owed_to: Some(NodeId(6)),
+    };
+    let kept = PeerRequest::Read {
+        time_left: time_left(),
+        place: place(),
+        key: key(),
+        digest: None,
+        kept: true,
+        fence: Fence(59),
+    };
+    let transfer = |role| {
+        let entries = vec![(key(), object()), (Bytes::from_static(b"k"), Object::default())];
+        PeerRequest::Transfer { role, place: place(), fence: Fence(45), entries }
+    };
+    let listed = vec![Listed { key: 33, object: 34 }, Listed { key: 35, object: 36 }];
+    vec![
+        ("get", PeerRequest::Forward { time_left: time_left(), begin_ms: 400, request: get(true, true) }),
+        ("put", PeerRequest::Forward { time_left: time_left(), begin_ms: 400, request: put_value() }),
+        ("write", store(Some((op(), dot(3, 4))))),
+        ("repair", store(None)),
+        ("digest", read(Some(0xdead_beef_dead_beef))),
+        ("whole", read(None)),
+        ("hint", hint),
+        ("kept", kept),
+        ("", transfer(TransferRole::Owner)),
+        ("move", transfer(TransferRole::NewOwner)),
+        ("keep", transfer(TransferRole::Keeper(NodeId(61)))),
+        ("", PeerRequest::Doubt { place: place() }),
+        ("", PeerRequest::Probe { epoch: Epoch(20) }),
+        ("", PeerRequest::AskAfter { node: NodeId(26) }),
+        ("", PeerRequest::Compare { places: vec![(place(), 31), (place(), 32)] }),
+        ("", PeerRequest::List { place: place(), leaves: vec![0, 255], listed }),
+        ("", PeerRequest::Fetch { place: place(), keys: vec![key(), Bytes::from_static(b"k")] }),
+        ("", PeerRequest::Gossip { rumors: vec![(NodeId(27), saying(28)), (NodeId(29), saying(30))] }),
+        ("ask", PeerRequest::Settle { reap: false, fence: Fence(47), places: relics() }),
+        ("reap", PeerRequest::Settle { reap: true, fence: Fence(47), places: relics() }),
+        ("adopt", raise_fence(FenceStep::Adopt)),
+        ("enforce", raise_fence(FenceStep::Enforce)),
+        ("", PeerRequest::Introduce { lives: vec![lived(77), lived(79)] }),
+        ("", PeerRequest::FetchTable),
+        ("", PeerRequest::PushTable(Bytes::from_static(b"a table"))),
+        ("", PeerRequest::FetchChanges { since: Epoch(69) }),
+        ("", PeerRequest::PushChanges(changes())),
+    ]
+}
+
+pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
+    vec![
+        ("found", PeerReply::Forwarded(found())),
+        ("highest", PeerReply::Stored { standing: Standing::Highest }),
+        ("below", PeerReply::Stored { standing: Standing::Below(Stamp(21)) }),
+        ("repeated", PeerReply::Stored { standing: Standing::Repeated }),
+        ("", PeerReply::Read(ReadReply::Same)),
+        ("", PeerReply::Read(ReadReply::Held(object()))),
+        ("vouched", PeerReply::Read(ReadReply::Absent { vouched: true })),
+        ("not-vouched", PeerReply::Read(ReadReply::Absent { vouched: false })),
+        ("", PeerReply::Refused(Refusal::Stale(Epoch(22)))),
+        ("", PeerReply::Refused(Refusal::Behind(Epoch(23)))),
+        ("", PeerReply::Cluster(ClusterReply::Alive(saying(24)))),
+        (
+            "",
+            PeerReply::Compare(CompareReply::Differ {
+                compared: 37,
+                apart: vec![52, 53],
+                places: vec![(place(), vec![38, 39])],
+            }),
+        ),
+        (
+            "",
+            PeerReply::Compare(CompareReply::Listing {
+                done: 43,
+                offered: vec![key()],
+                wanted: vec![40, 41],
+            }),
+        ),
+        (
+            "",
+            PeerReply::Compare(CompareReply::Objects {
+                taken: 42,
+                lacking: 54,
+                fence: Fence(46),
+                entries: vec![(key(), object())],
+            }),
+        ),
+        ("", PeerReply::Reap(ReapReply::Settled { differ: vec![0, 7] })),
+        (
+            "done",
+            PeerReply::Reap(ReapReply::FenceRaised {
+                done: true,
+                fence: Fence(48),
+                strange: vec![SectorId(49)],
+            }),
+        ),
+        (
+            "not done",
+            PeerReply::Reap(ReapReply::FenceRaised { done: false, fence: Fence(48), strange: Vec::new() }),
+        ),
+        ("", PeerReply::Refused(Refusal::Fenced { fence: Fence(50), epoch: Epoch(51) })),
+        ("", PeerReply::Cluster(ClusterReply::Heard { node: NodeId(27), ms_ago: Some(28) })),
+        ("not at all", PeerReply::Cluster(ClusterReply::Heard { node: NodeId(27), ms_ago: None })),
+        (
+            "",
+            PeerReply::Cluster(ClusterReply::Gossip {
+                rumors: vec![(NodeId(29), saying(30)), (NodeId(31), saying(32))],
+            }),
+        ),
+        ("", PeerReply::Cluster(ClusterReply::Table(Bytes::from_static(b"a table")))),
+        ("", PeerReply::Cluster(ClusterReply::Changes(changes()))),
+        (
+            "known",
+            PeerReply::Cluster(ClusterReply::Introduced {
+                lives: vec![lived(79), lived(81)],
+                missed: None,
+                is_sound: true,
+            }),
+        ),
+        (
+            "missed",
+            PeerReply::Cluster(ClusterReply::Introduced {
+                lives: vec![lived(79)],
+                missed: Some(lived(83)),
+                is_sound: false,
+            }),
+        ),
+        ("", PeerReply::Refused(Refusal::Overloaded)),
+        ("", PeerReply::Refused(Refusal::Unreadable)),
+        ("", PeerReply::Refused(Refusal::Full)),
+    ]
+}
+
+/// Of everything in a table something.
