@@ -17,7 +17,7 @@ pub(crate) use reason::Retry;
 pub use reason::{Outcome, Reason};
 
 use super::Vitals;
-use super::peer::TimeLeft;
+use super::time_left::TimeLeft;
 use crate::ring::{KeyspaceSettings, MemberState};
 use crate::types::{
     ClusterId, Dot, Epoch, Health, Incarnation, Key, KeyspaceId, NodeId, OpId, SectorId, Stamp, WallMs,

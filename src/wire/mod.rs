@@ -23,6 +23,7 @@ pub mod manager;
 mod object;
 pub mod peer;
 mod table;
+mod time_left;
 mod vitals;
 
 use bytes::Bytes;

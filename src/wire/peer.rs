@@ -5,6 +5,8 @@ mod encoding;
 pub(super) use encoding::TABLE_KINDS;
 pub(crate) use encoding::{ABSENT, FORWARD_REQUEST, HELD, READ, SAME, STORE, STORED, TRANSFER_ENTRIES_MAX};
 
+pub use super::time_left::TimeLeft;
+
 use super::Vitals;
 use super::client::{DataReply, DataRequest};
 use crate::ring::Changes;
@@ -13,18 +15,6 @@ use crate::types::{
 };
 use crate::version::{Object, VersionVector};
 use bytes::Bytes;
-
-/// How long a message is still worth working on, and when it was sent.
-///
-/// Time *left*, never a wall clock. The receiver keeps the smallest (arrival - sent) a link has
-/// shown and takes the excess off, so that time spent waiting in a socket counts.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct TimeLeft {
-    /// Milliseconds left when it was sent.
-    pub ttl_ms: u32,
-    /// The sender's monotonic clock at sending, in microseconds.
-    pub sent_us: u64,
-}
 
 /// Where a data message belongs: keyspace, sector, and the configuration it was sent under.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -203,7 +193,7 @@ pub enum TransferRole {
     /// The node that a copy moves to, of which they are a piece: once all of it has come the old one goes.
     NewOwner,
     /// No owner, but one that keeps them for this owner, which is away.
-    Keeper(NodeId),
+    Fallback(NodeId),
 }
 
 /// A key of which nothing is left but what says so, or whose context has grown.
@@ -350,7 +340,7 @@ pub enum ReapReply {
         fence: Fence,
         /// Sectors of the round of which this node holds something and is no owner, or whose copy here
         /// is damaged.
-        strange: Vec<SectorId>,
+        stray: Vec<SectorId>,
     },
 }
 

@@ -171,11 +171,11 @@ impl Replica {
                 FenceStep::Enforce => self.enforce_fence(round, fence, base),
             };
         let is_stray = |&sector: &SectorId| done && self.has_stray_copy(sector, &base.view);
-        let strange = sectors.iter().copied().filter(is_stray).collect();
+        let stray = sectors.iter().copied().filter(is_stray).collect();
         // Of two rounds for the same fence the second is sent a higher one, which ends it.
         let is_taken = fence == self.fences.adopted && round != self.fences.round;
         let adopted = Fence(self.fences.adopted.0.saturating_add(u32::from(is_taken)));
-        (ReapReply::FenceRaised { done, fence: adopted, strange }, self.fences.ticket)
+        (ReapReply::FenceRaised { done, fence: adopted, stray }, self.fences.ticket)
     }
 
     /// Writes the fence file. With the ticket all earlier writes to the log are durable, too.

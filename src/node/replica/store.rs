@@ -90,7 +90,7 @@ impl Replica {
         base: &mut Base,
     ) -> Result<(), Refusal> {
         self.check_fence(fence)?;
-        let TransferRole::Keeper(owed_to) = role else {
+        let TransferRole::Fallback(owed_to) = role else {
             return self.merge_bulk(to, place, entries, role, base);
         };
         if self.is_hinted_for_another(place.shard(), entries, owed_to) {

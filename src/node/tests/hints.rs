@@ -421,7 +421,7 @@ fn a_keeper_takes_no_write_that_it_keeps_for_another_owner() {
     let object = Object::from_parts(VersionVector::default(), vec![written(1, 5)]);
     assert_eq!(hint(&mut stage, place_in(&table), &object), [STORED]);
     let mut keep =
-        |owed_to| transfer(&mut stage, TransferRole::Keeper(NodeId(owed_to)), place_in(&table), &object);
+        |owed_to| transfer(&mut stage, TransferRole::Fallback(NodeId(owed_to)), place_in(&table), &object);
     assert_eq!((keep(4), keep(3)), (PeerReply::Refused(Refusal::Full), STORED));
 }
 
@@ -458,7 +458,7 @@ fn left_with(refused: impl Fn(u32, &[u8]) -> bool) -> u64 {
         for peer in [4, 5, 6] {
             stage.answer(peer, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(Default::default())));
             for (request, message) in stage.asked(peer) {
-                let PeerRequest::Transfer { role: TransferRole::Keeper(_), entries, .. } = message else {
+                let PeerRequest::Transfer { role: TransferRole::Fallback(_), entries, .. } = message else {
                     continue;
                 };
                 let refuses = entries.iter().any(|(key, _)| refused(peer, key));
@@ -524,7 +524,7 @@ fn what_an_owner_to_be_keeps_for_a_former_one_goes_to_a_keeper_where_owners_are_
         _ => None,
     };
     let kept: Vec<_> = stage.asked(3).into_iter().filter_map(kept).collect();
-    let [(request, TransferRole::Keeper(NodeId(3)))] = kept[..] else { panic!("{kept:?}") };
+    let [(request, TransferRole::Fallback(NodeId(3)))] = kept[..] else { panic!("{kept:?}") };
     stage.answer(3, request, STORED);
     assert_eq!(stage.owed(3).hints, 0, "the sector can move here");
 }

@@ -64,7 +64,7 @@ fn keys_of(places: &[(Place, Vec<ReapCandidate>)]) -> Vec<Key> {
 }
 
 fn raised(done: bool) -> PeerReply {
-    PeerReply::Reap(ReapReply::FenceRaised { done, fence: Fence(1), strange: Vec::new() })
+    PeerReply::Reap(ReapReply::FenceRaised { done, fence: Fence(1), stray: Vec::new() })
 }
 
 fn held(stage: &Stage) -> Vec<&'static str> {

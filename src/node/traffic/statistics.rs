@@ -6,7 +6,7 @@
 use crate::histogram::Histogram;
 use crate::limits::{FIGURE_STEP_MS, FIGURE_STEPS_MAX};
 use crate::types::WallMs;
-use crate::wire::client::{DataResult, FigureStep, Figures, Reason, Work};
+use crate::wire::client::{DataResult, FigureStep, Figures, Work};
 use std::collections::VecDeque;
 
 /// See the module.
@@ -31,7 +31,7 @@ impl Statistics {
             match result {
                 DataResult::Stored { .. } => work.writes.note(took_us),
                 DataResult::Found { .. } | DataResult::Missing { .. } => work.reads.note(took_us),
-                DataResult::Refused(reason) => work.failed += u64::from(is_failure(*reason)),
+                DataResult::Refused(reason) => work.failed += u64::from(reason.is_cluster_fault()),
             }
         }
     }
@@ -63,37 +63,12 @@ impl Statistics {
     }
 }
 
-/// Whether the cluster could not do what was asked. Someone is woken for many of those: not for a caller's
-/// mistakes, nor for a client that hears where else to go.
-fn is_failure(reason: Reason) -> bool {
-    match reason {
-        Reason::NotServing { .. }
-        | Reason::NoQuorum
-        | Reason::HintsFull
-        | Reason::Unconfirmed
-        | Reason::Overloaded
-        | Reason::Expired
-        | Reason::HistoryFull { .. }
-        | Reason::Stopping
-        | Reason::DiskFull { .. }
-        | Reason::Unreadable { .. } => true,
-        Reason::EmptyKey
-        | Reason::ForeignContext
-        | Reason::KeyTooLong { .. }
-        | Reason::ValueTooLarge { .. }
-        | Reason::TooManySiblings { .. }
-        | Reason::UnknownKeyspace
-        | Reason::BadQuorum { .. }
-        | Reason::NotOwner(_)
-        | Reason::NotOnDataPath => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::types::Epoch;
     use crate::version::Context;
+    use crate::wire::client::Reason;
 
     #[test]
     fn the_latest_steps_are_kept_and_told_once() {

@@ -5,6 +5,7 @@ use super::inspect::Inspection;
 use crate::limits::{
     COMPARE_EVERY_MS, DISK_RESERVE_BYTES, GARBAGE_SEGMENTS, HINT_BYTES_MAX, LEFTOVERS_EVERY_MS,
     REAP_AFTER_MS, SCRUB_BYTES_PER_SECOND, SEGMENT_BYTES, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
+    ZONE_BYTES_MAX,
 };
 use crate::mutant::Planted;
 use crate::node;
@@ -21,7 +22,6 @@ const LISTEN_DEFAULT: &str = "127.0.0.1:7401";
 const MANAGER_DEFAULT: &str = "127.0.0.1:7400";
 const MANAGER_ENV: &str = "GTSTORE_MANAGER";
 const WEIGHT_DEFAULT: u16 = 100;
-const ZONE_BYTES_MAX: usize = 64;
 /// Options that `--help` leaves out.
 const HIDDEN: &[(&str, &str)] = &[("segment-bytes", "SIZE"), ("scrub-bytes-per-second", "SIZE")];
 

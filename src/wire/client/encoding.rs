@@ -16,7 +16,6 @@ use crate::version::Content;
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::{Clipped, Field, List, Max, NoneIsMax, NoneIsZero, Optional, Plain, Shared};
 use crate::wire::layout::{enums, messages, structs};
-use crate::wire::peer::TimeLeft;
 
 const TRACE_STEPS_MAX: usize = 64;
 
@@ -81,7 +80,6 @@ enums! {
 }
 
 structs! {
-    TimeLeft { ttl_ms, sent_us }
     OpId { client, seq }
     Write { op, attempt, stamp, ttl_ms: NoneIsZero, context, content }
     DataReply { by, result }

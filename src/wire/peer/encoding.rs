@@ -80,7 +80,7 @@ messages! {
     }
     ReapReply {
         0x72 => Settled { differ: List<REAPED_AT_ONCE> },
-        0x73 => FenceRaised { done, fence, strange: List<REAPED_AT_ONCE> },
+        0x73 => FenceRaised { done, fence, stray: List<REAPED_AT_ONCE> },
     }
     ClusterReply {
         0x68 => Alive(heartbeat),
@@ -102,7 +102,7 @@ structs! {
 }
 
 enums! {
-    TransferRole, "transfer role" { 0 => Owner, 1 => NewOwner, 2 => Keeper(owed_to) }
+    TransferRole, "transfer role" { 0 => Owner, 1 => NewOwner, 2 => Fallback(owed_to) }
     FenceStep, "fence step" { 0 => Adopt, 1 => Enforce }
 }
 

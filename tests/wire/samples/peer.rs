@@ -63,7 +63,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("kept", kept),
         ("", transfer(TransferRole::Owner)),
         ("move", transfer(TransferRole::NewOwner)),
-        ("keep", transfer(TransferRole::Keeper(NodeId(61)))),
+        ("keep", transfer(TransferRole::Fallback(NodeId(61)))),
         ("", PeerRequest::Doubt { place: place() }),
         ("", PeerRequest::Probe { epoch: Epoch(20) }),
         ("", PeerRequest::AskAfter { node: NodeId(26) }),
@@ -127,12 +127,12 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
             PeerReply::Reap(ReapReply::FenceRaised {
                 done: true,
                 fence: Fence(48),
-                strange: vec![SectorId(49)],
+                stray: vec![SectorId(49)],
             }),
         ),
         (
             "not done",
-            PeerReply::Reap(ReapReply::FenceRaised { done: false, fence: Fence(48), strange: Vec::new() }),
+            PeerReply::Reap(ReapReply::FenceRaised { done: false, fence: Fence(48), stray: Vec::new() }),
         ),
         ("", PeerReply::Refused(Refusal::Fenced { fence: Fence(50), epoch: Epoch(51) })),
         ("", PeerReply::Cluster(ClusterReply::Heard { node: NodeId(27), ms_ago: Some(28) })),

@@ -308,7 +308,7 @@ impl Delivery {
         if env.is_planted(Mutant::HintForgottenWhenSent) {
             remove(from.shelf, &hints, env);
         }
-        Self { row, from, is_to_fallback: matches!(to.role, TransferRole::Keeper(_)), hints, awaited }
+        Self { row, from, is_to_fallback: matches!(to.role, TransferRole::Fallback(_)), hints, awaited }
     }
 }
 

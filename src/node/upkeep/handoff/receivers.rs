@@ -45,7 +45,7 @@ pub(super) fn choose(shelf: Shard, owed_to: NodeId, refused_by: &[NodeId], env: 
     if must_pass_on
         && let Some(node) = env.fallbacks(shard.1).find(|node| is_up(*node) && !refused_by.contains(node))
     {
-        return Some(Receivers { role: TransferRole::Keeper(owed_to), nodes: vec![node] });
+        return Some(Receivers { role: TransferRole::Fallback(owed_to), nodes: vec![node] });
     }
     // W slots are what the keyspace promises, and the others get the write from them. If owners were evicted and no
     // fallback is left, the living slots must do: moves have to finish before the evicted copies can be rebuilt.

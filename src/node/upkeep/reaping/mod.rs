@@ -242,9 +242,7 @@ impl Round {
                 self.differing
                     .extend(differ.iter().filter_map(|&index| sent.get(usize::from(index))).cloned());
             }
-            (Step::Fencing(_), ReapReply::FenceRaised { done: true, strange, .. }) => {
-                self.stray.extend(strange)
-            }
+            (Step::Fencing(_), ReapReply::FenceRaised { done: true, stray, .. }) => self.stray.extend(stray),
             (Step::Fencing(_), ReapReply::FenceRaised { fence, .. }) if fence <= self.fence => {
                 self.not_ready.push(from)
             }
