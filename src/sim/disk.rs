@@ -423,9 +423,13 @@ impl Inode {
         let range = at..at.saturating_add(bytes.len());
         let synced = self.synced;
         let Some(held) = self.bytes.get_mut(range.clone()) else { return false };
-        for (at, byte) in range.clone().zip(held.iter()).take_while(|(at, _)| *at < synced) {
-            // Keep the oldest saved value: after a failed sync it is still the one on disk.
-            self.old.entry(at).or_insert((*byte, false)).1 = false;
+        // Keep the oldest saved values: after a failed sync they are still the ones on disk.
+        self.old.range_mut(range.clone()).for_each(|(_, (_, stays))| *stays = false);
+        for (at, (&old, &new)) in (range.start..synced).zip(held.iter().zip(bytes)) {
+            // Of unchanged bytes one for each page is saved, which marks the page as dirty.
+            if old != new || at == range.start || at % PAGE_BYTES == 0 {
+                self.old.entry(at).or_insert((old, false));
+            }
         }
         held.copy_from_slice(bytes);
         // The range is dirty again, even if an earlier sync of it failed.
