@@ -161,6 +161,12 @@ impl Judge<'_> {
         }
     }
 
+    /// Whether a write was reaped before a read. Restoring a key's only copy brings it back, as a backup should.
+    fn must_stay_gone(&self, dot: Dot, read: &Op) -> bool {
+        let is_undone = |at_us| self.space.settings.n == 1 && self.seen.was_restored(at_us, read.end_us);
+        self.seen.gone_at(self.id, &self.key, dot, read.start_us).is_some_and(|at_us| !is_undone(at_us))
+    }
+
     fn values(&self, read: &Op, values: &[(Dot, bytes::Bytes)], broken: &mut Vec<String>) {
         for (dot, value) in values {
             let writer = self.ops.iter().find(|op| op.asked == Asked::Put(value.clone()));
@@ -178,7 +184,7 @@ impl Judge<'_> {
                 }
                 Some(_) => {}
             }
-            if self.seen.is_gone(self.id, &self.key, *dot, read.start_us) {
+            if self.must_stay_gone(*dot, read) {
                 broken.push(self.say(read, &format!("value {value:?} ({dot}) is back from the dead")));
             }
             // Only the vector counts: a separately named dot survives if the coordinator had not seen it.

@@ -141,9 +141,21 @@ impl Seen {
         self.reaped_of(keyspace, key, dot).any(|reaped| reaped.at_us <= by_us)
     }
 
-    /// Whether a write was reaped by `by_us` along with its whole key.
-    pub(in crate::sim) fn is_gone(&self, keyspace: KeyspaceId, key: &Key, dot: Dot, by_us: u64) -> bool {
-        self.reaped_of(keyspace, key, dot).any(|reaped| reaped.left.is_empty() && reaped.at_us <= by_us)
+    /// The last time up to `by_us` at which a write was reaped along with its whole key.
+    pub(in crate::sim) fn gone_at(
+        &self,
+        keyspace: KeyspaceId,
+        key: &Key,
+        dot: Dot,
+        by_us: u64,
+    ) -> Option<u64> {
+        let gone = self.reaped_of(keyspace, key, dot).filter(|reaped| reaped.left.is_empty());
+        gone.map(|reaped| reaped.at_us).filter(|&at_us| at_us <= by_us).max()
+    }
+
+    /// Whether a node was restored in this time.
+    pub(in crate::sim) fn was_restored(&self, from_us: u64, until_us: u64) -> bool {
+        self.losses.iter().any(|loss| loss.is_put_back && (from_us..=until_us).contains(&loss.at_us))
     }
 
     /// The numbers of keys reaped and of contexts trimmed.
