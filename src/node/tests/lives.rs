@@ -99,3 +99,36 @@ fn a_node_that_was_put_back_goes_by_those_that_lack_nothing() {
     });
     assert!(is_named, "{:?}", stage.out);
 }
+
+/// Node 2, which lacks nothing, says that node 1's directory was restored.
+fn tell_of_restore(stage: &mut Stage) {
+    let lives = vec![Lived { life: Incarnation(1), until: u64::MAX }];
+    let missed = Some(Lived { life: Incarnation(6_000_000), until: 9 });
+    stage.answer(2, NO_ROW, ClusterReply::Introduced { lives, missed, is_sound: true }.into());
+}
+
+/// Node 1 compares its outdated shard with node 2, which does not have the key.
+fn catch_up_without_the_key(stage: &mut Stage) {
+    let (request, _) = stage.compared_with(2);
+    let places = vec![(place(), vec![0; 256])];
+    stage.answer(2, request, CompareReply::Differ { compared: 1, apart: Vec::new(), places }.into());
+    let (request, PeerRequest::List { listed, .. }) = stage.compared_with(2) else { panic!("no list") };
+    let wanted = listed.iter().map(|entry| entry.key).collect();
+    stage.answer(2, request, CompareReply::Listing { done: 1, offered: Vec::new(), wanted }.into());
+    stage.equal(3);
+}
+
+#[test]
+fn a_retry_is_not_confirmed_by_a_node_that_has_dropped_the_write() {
+    let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
+    stage.ask(put(5, None, "dropped"));
+    stage.now_us += 2_000_000;
+    stage.tell(Input::Tick);
+    stage.sync();
+    stage.out.clear();
+    tell_of_restore(&mut stage);
+    catch_up_without_the_key(&mut stage);
+    assert_eq!(stage.node.engine().outline(place().shard(), b"k"), None);
+    stage.ask(put(5, None, "dropped"));
+    assert_eq!(stage.told(), Some(DataResult::Refused(Reason::Unconfirmed)));
+}

@@ -300,10 +300,11 @@ impl Write {
         env.base.send(to, Lane::Foreground, self.id, message);
     }
 
-    /// Reads the object again, because a fence was raised since. Returns false if its values are not in memory:
-    /// anti-entropy covers so rare a case.
+    /// Reads the object again, because a fence was raised since. Returns false if its values are not in memory, or
+    /// it no longer accounts for the write. Anti-entropy covers such rare cases.
     fn read_under_new_fence(&mut self, env: &mut Env) -> bool {
-        let Some(object) = self.read_held(env) else { return false };
+        let held = self.read_held(env).filter(|held| held.context().covers(self.version.dot));
+        let Some(object) = held else { return false };
         if !object.has(self.version.dot) {
             // It was replaced meanwhile, and must not be raised above its replacement.
             self.forbid_raise();

@@ -82,6 +82,10 @@ pub(in crate::node::requests) fn held_version(
 ) -> Result<Version, NotBegun> {
     let held = env.replica.engine.read(checked.place.shard(), key, |_| true, loaded);
     let object = object_of(held, Reason::Unconfirmed)?;
+    if !object.context().covers(dot) {
+        // This node has dropped the write: it was reaped, its shard moved away, or the directory was restored.
+        return Err(Reason::Unconfirmed.into());
+    }
     let sibling = object.siblings().iter().find(|sibling| sibling.dot == dot);
     let stamp = sibling.map_or(write.stamp, |sibling| sibling.stamp);
     let context = object.context_after_put(write.context.as_ref(), dot, stamp);
