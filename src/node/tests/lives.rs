@@ -132,3 +132,11 @@ fn a_retry_is_not_confirmed_by_a_node_that_has_dropped_the_write() {
     stage.ask(put(5, None, "dropped"));
     assert_eq!(stage.told(), Some(DataResult::Refused(Reason::Unconfirmed)));
 }
+
+#[test]
+fn a_comparison_from_before_a_shard_was_known_to_be_outdated_does_not_heal_it() {
+    let mut stage = behind(false);
+    stage.equal(2);
+    tell_of_restore(&mut stage);
+    assert!(stage.node.env.replica.trust.is_outdated(place().shard()));
+}

@@ -90,9 +90,9 @@ impl Rebuild {
 
     /// Comparisons of these shards that were made or begun so far do not count.
     pub(super) fn forget(&mut self, shards: &[Shard]) {
-        for shard in shards {
-            self.compared.remove(shard);
-        }
+        let shards = BTreeSet::from_iter(shards);
+        self.compared.retain(|shard, _| !shards.contains(shard));
+        self.running.retain(|place| !shards.contains(&place.shard()));
     }
 
     /// A shard has all that a peer holds of it.
