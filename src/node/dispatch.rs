@@ -184,8 +184,8 @@ impl Node {
 
     fn on_cluster_reply(&mut self, from: NodeId, reply: ClusterReply) {
         match reply {
-            ClusterReply::Introduced { lives, missed, is_sound } => {
-                self.on_introduced(from, &lives, missed, is_sound)
+            ClusterReply::Introduced { lives, missed, common, is_sound } => {
+                self.on_introduced(from, &lives, (missed, common), is_sound)
             }
             ClusterReply::Alive(heartbeat) => {
                 self.env.peers.note_heartbeat(from, heartbeat);

@@ -189,7 +189,12 @@ impl Stage {
 /// What a peer says that has lived once, and knows no earlier state of node 1.
 pub(super) fn introduced() -> PeerReply {
     let present = Lived { life: Incarnation(1), until: u64::MAX };
-    PeerReply::Cluster(ClusterReply::Introduced { lives: vec![present], missed: None, is_sound: true })
+    PeerReply::Cluster(ClusterReply::Introduced {
+        lives: vec![present],
+        missed: None,
+        common: None,
+        is_sound: true,
+    })
 }
 
 /// Options of a node that is played with.

@@ -15,7 +15,7 @@ use super::peers::Next;
 use super::pending::Event;
 use crate::engine::FileName;
 use crate::limits::STALL_MS;
-use crate::types::{Epoch, Health, Lived, NodeId};
+use crate::types::{Epoch, Health, Incarnation, Lived, NodeId};
 use crate::wire::peer::{ClusterReply, Heartbeat, PeerRequest};
 
 impl Node {
@@ -68,8 +68,9 @@ impl Node {
         let Env { base, replica, peers, .. } = &mut self.env;
         if !peers.is_rival(peer, named) {
             let missed = peers.find_missed(peer, named, base.options.planted);
+            let common = peers.incarnations.latest_common(peer, named);
             let (lives, is_sound) = (replica.incarnations_for(peer), replica.is_sound());
-            base.reply(asker, ClusterReply::Introduced { lives, missed, is_sound });
+            base.reply(asker, ClusterReply::Introduced { lives, missed, common, is_sound });
         }
     }
 
@@ -78,15 +79,16 @@ impl Node {
         &mut self,
         peer: NodeId,
         named: &[Lived],
-        missed: Option<Lived>,
+        (missed, common): (Option<Lived>, Option<Incarnation>),
         is_sound: bool,
     ) {
         let env = &mut self.env;
         let is_current = env.peers.find_missed(peer, named, env.base.options.planted).is_none();
-        match missed {
+        let met = if missed.is_some() { common } else { Some(env.replica.identity.incarnation) };
+        env.peers.incarnations.note_met(peer, met, &env.replica.identity);
+        if let Some(missed) = missed {
             // If both directories were restored, neither replaces the other's copies.
-            Some(missed) => self.upkeep.fall_behind(peer, missed, is_sound && is_current, env),
-            None => env.peers.incarnations.note_met(peer, env.replica.identity.incarnation),
+            self.upkeep.fall_behind(peer, missed, is_sound && is_current, env);
         }
         if is_current && named.first().is_some_and(|present| env.peers.open(peer, present.life, env.now())) {
             self.probe(peer);

@@ -354,6 +354,8 @@ pub enum ClusterReply {
         /// A life of the asker of which more is known here than it named: its directory was put back to an earlier
         /// state.
         missed: Option<Lived>,
+        /// The latest of the asker's incarnations that is known here as part of its history.
+        common: Option<Incarnation>,
         /// Nothing that was acknowledged here is missing, as far as is known.
         is_sound: bool,
     },

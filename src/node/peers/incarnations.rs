@@ -20,13 +20,14 @@
 //! directory was put back may be missing unnoticed, if it had written nothing else since the snapshot.
 //!
 //! ```text
-//! file | magic u64 | count u32 | of each node: node u32, life u32, log position u64, own life u32 | crc32c u32 |
+//! file | magic u64 | count u32 | of each node: node u32, life u32, log position u64, own life u32,
+//!                                              its 8 lives before that u32 | crc32c u32 |
 //! ```
 
 use crate::engine::{FileName, Storage};
 use crate::limits::{LIVES_KEPT_EVERY_MS, MEMBERS_MAX};
 use crate::mutant::{Mutant, Planted};
-use crate::node::identity::{goes_on, sealed};
+use crate::node::identity::{Identity, goes_on, sealed};
 use crate::ring::Table;
 use crate::types::{Incarnation, Instant, Lived, NodeId};
 use crate::wire::codec::{DecodeError, Reader, Writer};
@@ -34,6 +35,8 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 
 const MAGIC: u64 = u64::from_le_bytes(*b"GTSLIV01");
+/// Former incarnations remembered of each peer. For an older snapshot the restored node relies on its own record.
+const FORMER_KEPT: usize = 8;
 
 /// What is known of each other node's lives.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -51,6 +54,8 @@ pub struct Incarnations {
 struct Known {
     /// Its last life that went on from those known before, and how far its log was durable when last heard of.
     theirs: Lived,
+    /// The incarnations before that one, the latest first; 0 where there were fewer.
+    former: [Incarnation; FORMER_KEPT],
     /// The last life of this directory that it has met.
     met: Incarnation,
 }
@@ -79,6 +84,7 @@ impl Incarnations {
             out.u32(known.theirs.life.0);
             out.u64(known.theirs.until);
             out.u32(known.met.0);
+            known.former.iter().for_each(|life| out.u32(life.0));
         }
         sealed(out)
     }
@@ -92,11 +98,15 @@ impl Incarnations {
         if reader.u64()? != MAGIC {
             return Err(DecodeError::Invalid("format"));
         }
-        let count = reader.count("nodes", MEMBERS_MAX, 20)?;
+        let count = reader.count("nodes", MEMBERS_MAX, 20 + 4 * FORMER_KEPT)?;
         let known = (0..count).map(|_| {
             let node = NodeId(reader.u32()?);
             let theirs = Lived { life: Incarnation(reader.u32()?), until: reader.u64()? };
-            Ok((node, Known { theirs, met: Incarnation(reader.u32()?) }))
+            let mut known = Known { theirs, met: Incarnation(reader.u32()?), ..Known::default() };
+            for life in &mut known.former {
+                *life = Incarnation(reader.u32()?);
+            }
+            Ok((node, known))
         });
         let known = known.collect::<Result<_, DecodeError>>()?;
         reader.finish()?;
@@ -111,11 +121,23 @@ impl Incarnations {
         }
     }
 
-    /// A node has met this life of ours, and missed none.
-    pub fn note_met(&mut self, node: NodeId, life: Incarnation) {
-        if let Some(known) = self.known.get_mut(&node).filter(|known| known.met != life) {
+    /// Records that a peer knows an incarnation of this directory, unless it is known to have met a later one.
+    pub fn note_met(&mut self, node: NodeId, met: Option<Incarnation>, own: &Identity) {
+        let Some(known) = self.known.get_mut(&node) else { return };
+        let latest = own.lives().map(|lived| lived.life).find(|&life| life == known.met || Some(life) == met);
+        if let Some(life) = latest.filter(|&life| life != known.met) {
             (known.met, self.is_changed) = (life, true);
         }
+    }
+
+    /// The latest of the incarnations that a peer names which is known here. For a restored directory it is the one in
+    /// which the snapshot was taken. The peer's own record can be older: the two may have met only after the snapshot.
+    pub fn latest_common(&self, node: NodeId, named: &[Lived]) -> Option<Incarnation> {
+        let known = self.known.get(&node)?;
+        named
+            .iter()
+            .map(|lived| lived.life)
+            .find(|life| *life == known.theirs.life || known.former.contains(life))
     }
 
     /// The last incarnation of this directory that a peer is known to have met.
@@ -133,7 +155,9 @@ impl Incarnations {
             return Some(known.theirs);
         }
         if known.theirs.life != present {
-            self.known.insert(node, Known { theirs: Lived { life: present, until: 0 }, ..known });
+            let former =
+                std::array::from_fn(|at| named.get(at + 1).map_or(Incarnation(0), |lived| lived.life));
+            self.known.insert(node, Known { theirs: Lived { life: present, until: 0 }, former, ..known });
             self.is_changed = true;
         }
         None

@@ -71,7 +71,7 @@ fn behind(is_sound: bool) -> Stage {
     stage.answer(
         2,
         NO_ROW,
-        PeerReply::Cluster(ClusterReply::Introduced { lives: vec![lived], missed, is_sound }),
+        PeerReply::Cluster(ClusterReply::Introduced { lives: vec![lived], missed, common: None, is_sound }),
     );
     stage
 }
@@ -101,10 +101,10 @@ fn a_node_that_was_put_back_goes_by_those_that_lack_nothing() {
 }
 
 /// Node 2, which lacks nothing, says that node 1's directory was restored.
-fn tell_of_restore(stage: &mut Stage) {
+fn tell_of_restore(stage: &mut Stage, common: Option<Incarnation>) {
     let lives = vec![Lived { life: Incarnation(1), until: u64::MAX }];
     let missed = Some(Lived { life: Incarnation(6_000_000), until: 9 });
-    stage.answer(2, NO_ROW, ClusterReply::Introduced { lives, missed, is_sound: true }.into());
+    stage.answer(2, NO_ROW, ClusterReply::Introduced { lives, missed, common, is_sound: true }.into());
 }
 
 /// Node 1 compares its outdated shard with node 2, which does not have the key.
@@ -126,7 +126,7 @@ fn a_retry_is_not_confirmed_by_a_node_that_has_dropped_the_write() {
     stage.tell(Input::Tick);
     stage.sync();
     stage.out.clear();
-    tell_of_restore(&mut stage);
+    tell_of_restore(&mut stage, None);
     catch_up_without_the_key(&mut stage);
     assert_eq!(stage.node.engine().outline(place().shard(), b"k"), None);
     stage.ask(put(5, None, "dropped"));
@@ -137,6 +137,40 @@ fn a_retry_is_not_confirmed_by_a_node_that_has_dropped_the_write() {
 fn a_comparison_from_before_a_shard_was_known_to_be_outdated_does_not_heal_it() {
     let mut stage = behind(false);
     stage.equal(2);
-    tell_of_restore(&mut stage);
+    tell_of_restore(&mut stage, None);
     assert!(stage.node.env.replica.trust.is_outdated(place().shard()));
+}
+
+#[test]
+fn a_key_from_before_the_snapshot_goes_although_the_snapshot_does_not_know_that_it_met_the_peer() {
+    for is_from_before in [true, false] {
+        let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
+        stage.ask(put(5, None, "deleted since"));
+        stage.sync();
+        let writer = stage.node.identity().incarnation;
+        stage.node = Node::open(&mut stage.disk, options("node1")).unwrap();
+        stage.out.clear();
+        stage.link(3);
+        for lane in [Lane::Foreground, Lane::Bulk] {
+            stage.tell(Input::LinkUp { peer: NodeId(2), lane });
+        }
+        tell_of_restore(&mut stage, is_from_before.then_some(writer));
+        catch_up_without_the_key(&mut stage);
+        assert_eq!(stage.node.engine().outline(place().shard(), b"k").is_none(), is_from_before);
+    }
+}
+
+#[test]
+fn a_restored_node_is_told_in_which_incarnation_its_snapshot_was_taken() {
+    let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
+    stage.tell(Input::LinkDown { peer: NodeId(2), lane: Lane::Foreground });
+    let mut introduce = |lives: [u32; 3]| {
+        let lives = lives.map(|life| Lived { life: Incarnation(life), until: u64::MAX }).to_vec();
+        match stage.asked_by_peer(PeerRequest::Introduce { lives }) {
+            PeerReply::Cluster(ClusterReply::Introduced { missed, common, .. }) => missed.and(common),
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!(introduce([6_000_000, 5_000_000, 1]), None);
+    assert_eq!(introduce([7_000_000, 5_000_000, 1]), Some(Incarnation(5_000_000)));
 }

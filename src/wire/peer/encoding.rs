@@ -88,7 +88,7 @@ messages! {
         0x6d => Heard { node, ms_ago },
         0x6e => Gossip { rumors: List<GOSSIP_RUMORS_MAX> },
         0x75 as CHANGES => Changes(changes),
-        0x76 => Introduced { lives: Incarnations, is_sound, missed },
+        0x76 => Introduced { lives: Incarnations, is_sound, missed, common: NoneIsZero },
     }
 }
 

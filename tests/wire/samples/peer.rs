@@ -149,7 +149,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
             "known",
             PeerReply::Cluster(ClusterReply::Introduced {
                 lives: vec![lived(79), lived(81)],
-                missed: None,
+                missed: None, common: None,
                 is_sound: true,
             }),
         ),
@@ -157,7 +157,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
             "missed",
             PeerReply::Cluster(ClusterReply::Introduced {
                 lives: vec![lived(79)],
-                missed: Some(lived(83)),
+                common: Some(Incarnation(85)), missed: Some(lived(83)),
                 is_sound: false,
             }),
         ),
