@@ -1,10 +1,12 @@
-//! What an operation costs a cluster but for its sockets and its disk: three nodes in one thread, who
-//! exchange the very frames that they would send.
+//! The cost of an operation without sockets and disk: three nodes in one thread exchange their real frames.
 //!
-//! `cargo bench --bench node [-- --keys 100000 --ops 1000000 --batch 256]`. The figure is the processor time of
-//! all three nodes together and of their client, per operation; keys have 16 bytes, values 100. For what it is
-//! spent on: `valgrind --tool=callgrind` with `--ops 20000`, or `perf record`. To be compared with itself alone:
-//! benches are built with planted bugs to choose from, and are not guided by a profile.
+//! `cargo bench --bench node [-- --keys 100000 --ops 1000000 --batch 256]` prints the processor time per operation
+//! of all three nodes and their client together. Keys have 16 bytes, values 100. Every key is first written through
+//! every node, so that its context has three entries, as it has with real clients.
+//!
+//! To count instructions, run it twice under `valgrind --tool=callgrind` with `--keys 2000 --only put`, once with
+//! `--ops 6000` and once with `--ops 0`, and subtract. Compare results only with each other: benches are built with
+//! the planted bugs compiled in, and without profile-guided optimisation.
 
 #![allow(
     clippy::print_stdout,
@@ -58,9 +60,11 @@ fn main() {
     let mut cluster = Cluster::new();
     let all = |at: u64| at.wrapping_mul(7_368_787) % args.keys;
     cluster.run("put, new key", args.keys, &args, |at| put(all(at), at));
+    let loaded = args.keys * NODES as u64;
+    cluster.run("put, new coordinator", loaded - args.keys, &args, |at| put(all(at), args.keys + at));
     let is_wanted = |what| args.only.as_deref().is_none_or(|only| only == what);
     if is_wanted("put") {
-        cluster.run("put, over an old value", args.operations, &args, |at| put(all(at), args.keys + at));
+        cluster.run("put, over an old value", args.operations, &args, |at| put(all(at), loaded + at));
     }
     if is_wanted("get") {
         cluster.run("get", args.operations, &args, |at| DataRequest::Get { terms: terms(all(at)) });
@@ -145,7 +149,7 @@ impl Pipe {
         self.packer.add(&mut self.writer, (message.kind(), request), |out| message.encode(out));
     }
 
-    /// What has been sent since this was last called.
+    /// Decodes the messages sent since the last call.
     fn receive<M: Message>(&mut self, mut take: impl FnMut(RequestId, M)) {
         self.packer.close(&mut self.writer);
         self.decoder.extend(self.writer.plain().unwrap());
@@ -158,14 +162,16 @@ impl Pipe {
 
 struct Cluster {
     nodes: Vec<Node>,
-    /// Requests and answers between two nodes, by asker and asked.
+    /// Requests and replies between two nodes, indexed by the request's sender, then its receiver.
     links: [[(Pipe, Pipe); NODES]; NODES],
     clients: [[(Pipe, Pipe); CLIENTS]; NODES],
-    /// What a node is told next; kept, as the loop keeps its lists.
+    /// The inputs of the next turn. The buffer is reused, as in the real event loop.
     heard: Vec<Input>,
     outputs: Vec<Output>,
     body: Writer,
     now_us: u64,
+    /// Passes over the keys in earlier runs. Each pass sends a key to the next coordinator.
+    passes: u64,
 }
 
 impl Cluster {
@@ -200,6 +206,7 @@ impl Cluster {
             outputs: Vec::new(),
             body: Writer::default(),
             now_us: 1_000_000,
+            passes: 0,
         };
         let table = encode_table(&table());
         for at in 0..NODES {
@@ -221,14 +228,15 @@ impl Cluster {
         cluster
     }
 
-    /// Has so many operations done, and tells what one of them took.
+    /// Runs `count` operations and prints the processor time per operation.
     fn run(&mut self, what: &str, count: u64, args: &Args, request: impl Fn(u64) -> DataRequest) {
         let began = cpu();
         let (mut asked, mut answered) = (0, 0);
         while answered < count {
             while asked < count && asked - answered < args.batch as u64 {
                 let time_left = TimeLeft { ttl_ms: 2000, sent_us: self.now_us };
-                let (node, client) = (asked as usize % NODES, asked as usize / NODES % CLIENTS);
+                let node = (asked % args.keys + asked / args.keys + self.passes) as usize % NODES;
+                let client = asked as usize / NODES % CLIENTS;
                 let message = ClientRequest::Data { time_left, request: request(asked) };
                 self.clients[node][client].0.send(RequestId(asked), &message);
                 asked += 1;
@@ -246,10 +254,11 @@ impl Cluster {
                 });
             }
         }
+        self.passes += count.div_ceil(args.keys);
         println!("{what:<24} {:>7.3} us", (cpu() - began).as_secs_f64() * 1e6 / count as f64);
     }
 
-    /// What has come for a node.
+    /// Collects the messages that have arrived for a node.
     fn hear(&mut self, node: usize) {
         let heard = &mut self.heard;
         for peer in (0..NODES).filter(|&peer| peer != node) {
@@ -323,7 +332,7 @@ impl Cluster {
         }
     }
 
-    /// As the loop does it: several are asked the same, which is put into bytes once.
+    /// Encodes a request once for all its receivers, as the real event loop does.
     fn ask(&mut self, node: usize, to: &[NodeId], request: RequestId, message: &PeerRequest) {
         message.encode(&mut self.body);
         for to in to {
