@@ -1,7 +1,7 @@
 //! The log's end: the batch of the present turn, positions, tickets, and how far the disk is.
 
 use super::record::{Record, write_record};
-use super::store::Settings;
+use super::settings::Settings;
 use super::{DiskEvent, DiskRequest, FileName, Location, Ticket};
 use crate::limits::{WAITING_BYTES_MAX, WAITING_REQUESTS_MAX};
 use crate::ring::Durability;

@@ -18,13 +18,12 @@
 //! every file stays as it is until something has been done about it, and segments that may hold all
 //! there is of a place in [`quarantine`](super::quarantine) stay as long as that is.
 
-use super::outline::{Kind, Location, Outline, Stored};
+use super::outline::{Kind, Location, MS_PER_HOUR, Outline, Stored, find};
 use super::reads::Purpose;
 use super::record::{MergeRecord, Record};
 use super::scan::records_in;
 use super::segments::MayBe;
-use super::store::{Engine, Intent, MS_PER_HOUR, find};
-use super::{DiskEvent, FileName, ReadFault, Stretch, Ticket};
+use super::{DiskEvent, Engine, FileName, Intent, ReadFault, Stretch, Ticket};
 use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, SPACE_PERCENT_TIGHT};
 use crate::mutant::Mutant;
 use crate::ring::Durability;

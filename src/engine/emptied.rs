@@ -10,9 +10,9 @@
 //!   --> all keys are looked through, some in each turn, and those siblings marked as damaged
 //! ```
 
+use super::Engine;
 use super::outline::{Kind, Outline, Stored};
-use super::salvage::next_place;
-use super::store::Engine;
+use super::shards::next_place;
 use crate::limits::SWEEP_KEYS_PER_TURN;
 use crate::types::{Key, Shard, WallMs};
 use crate::version::Sibling;

@@ -7,9 +7,10 @@
 //! The record says what is left, as every record does: nothing. It is the last word on the key for
 //! as long as an older record of it may still lie in the log.
 
+use super::Engine;
 use super::outline::Outline;
 use super::record::{MergeRecord, Record};
-use super::store::{Engine, Merged};
+use super::write::Merged;
 use crate::ring::Durability;
 use crate::types::{Key, Shard};
 use crate::version::VersionVector;

@@ -1,6 +1,6 @@
 //! What the index knows of an object: everything but the values, and where those are.
 
-use crate::types::WallMs;
+use crate::types::{Dot, WallMs};
 use crate::version::{Content, Object, Sibling};
 
 /// An object whose siblings carry, instead of values, where they are stored.
@@ -97,3 +97,39 @@ impl Location {
 /// A value's place in the cache: chunk in the high 24 bits of 48, byte offset in the low 24.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct CacheSlot(pub u64);
+
+pub(super) const MS_PER_HOUR: u64 = 3_600_000;
+
+pub(super) fn with_content(sibling: &Sibling<Stored>, content: Content) -> Sibling {
+    Sibling { dot: sibling.dot, stamp: sibling.stamp, expiry: sibling.expiry, content }
+}
+
+/// The hour in which a value ceases to be visible, if it ever does.
+pub(super) fn last_hour(expiry: Option<WallMs>, kind: Kind) -> Option<u64> {
+    match kind {
+        Kind::Value(_) => expiry.map(|at| at.0 / MS_PER_HOUR),
+        Kind::Tombstone | Kind::Emptied => None,
+    }
+}
+
+/// The records an object lies in, each with the hour in which its last value ceases to be
+/// visible, if all of them do.
+pub(super) fn records_of(outline: &Outline) -> impl Iterator<Item = (Location, Option<u64>)> {
+    let siblings = outline.siblings();
+    siblings.iter().enumerate().filter_map(move |(at, sibling)| {
+        let location = sibling.content.location?;
+        let here = |other: &&Sibling<Stored>| other.content.location == Some(location);
+        // Told once, by the first sibling that lies there.
+        if siblings.iter().take(at).any(|earlier| here(&earlier)) {
+            return None;
+        }
+        let mut hours =
+            siblings.iter().filter(here).map(|sibling| last_hour(sibling.expiry, sibling.content.kind));
+        Some((location, hours.try_fold(0, |latest, hour| Some(latest.max(hour?)))))
+    })
+}
+
+pub(super) fn find(outline: &Outline, dot: Dot) -> Option<&Sibling<Stored>> {
+    let siblings = outline.siblings();
+    siblings.binary_search_by_key(&dot, |sibling| sibling.dot).ok().and_then(|at| siblings.get(at))
+}

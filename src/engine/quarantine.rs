@@ -24,11 +24,10 @@
 //! quarantine, and that a log whose damage has been dealt with is as good as any other: it is
 //! compacted, and the next start does not find the same once more.
 
-use super::Ticket;
 use super::outline::Location;
 use super::record::{BadStretch, Record, ShelfRecord};
 use super::recovery::Damage;
-use super::store::Engine;
+use super::{Engine, Ticket};
 use crate::ring::Durability;
 use crate::types::{SectorId, Shard};
 use std::collections::{BTreeMap, BTreeSet};

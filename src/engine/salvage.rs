@@ -15,11 +15,12 @@
 //! Each damaged segment is gone through once, and again after every round of the scrub: what could not
 //! be read, or found no room, may have better luck then.
 
-use super::outline::{Location, Outline, Stored};
+use super::outline::{Location, Outline, Stored, records_of, with_content};
+use super::read::{Loaded, Source};
 use super::reads::Purpose;
 use super::record::{BadStretch, MergeRecord, Record, ShelfRecord, read_record};
-use super::store::{Engine, Loaded, Source, records_of, with_content};
-use super::{FileName, ReadFault, Stretch};
+use super::shards::next_place;
+use super::{Engine, FileName, ReadFault, Stretch};
 use crate::limits::{SCAN_BYTES, SWEEP_KEYS_PER_TURN};
 use crate::types::{Key, KeyspaceId, SectorId, Shard};
 use crate::version::{Content, VersionVector};
@@ -212,21 +213,5 @@ impl Engine {
         self.account(Some(&before), &after);
         self.index.install(place, key, Some(&before), &after);
         true
-    }
-
-    /// Something in a segment is not what was written.
-    pub(super) fn note_damaged(&mut self, segment: u64) {
-        if self.segments.note_damaged(segment) {
-            let file = FileName::Segment(segment).to_text();
-            log::warn!("{file} is damaged: what is needed of it and can be read is written anew");
-        }
-    }
-}
-
-pub(super) fn next_place(place: Shard) -> Option<Shard> {
-    match (place.1.0.checked_add(1), place.0.0.checked_add(1)) {
-        (Some(sector), _) => Some((place.0, SectorId(sector))),
-        (None, Some(keyspace)) => Some((KeyspaceId(keyspace), SectorId(0))),
-        (None, None) => None,
     }
 }

@@ -5,8 +5,7 @@
 
 use super::reads::Purpose;
 use super::scan::records_in;
-use super::store::Engine;
-use super::{FileName, ReadFault, Stretch};
+use super::{Engine, FileName, ReadFault, Stretch};
 use crate::limits::{RECORD_BYTES_MAX, SCAN_BYTES, SCRUB_EVERY_MS};
 use crate::types::Instant;
 use bytes::Bytes;

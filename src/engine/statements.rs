@@ -8,8 +8,8 @@
 //! gather: each is needed for as long as an older record of its key may lie in the log. So those are
 //! counted, and compaction does something about it when they are many.
 
+use super::Engine;
 use super::outline::{Location, Outline};
-use super::store::Engine;
 use crate::limits::{KEYS_PER_STATEMENT, STATEMENTS_MAX};
 use crate::types::{Key, Shard};
 use std::collections::BTreeMap;

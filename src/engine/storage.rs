@@ -1,7 +1,7 @@
 //! The small trait behind which the disk sits, so that tests can give it crashes and torn writes.
 
 use bytes::Bytes;
-use std::io;
+use std::{fmt, io};
 
 /// A file of a data directory.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -111,6 +111,30 @@ pub trait Storage {
     /// # Errors
     /// Whatever the disk says.
     fn rename(&mut self, from: FileName, to: FileName) -> io::Result<()>;
+}
+
+/// Why something could not be read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ReadFault {
+    /// It cannot be read now; another time it may be.
+    Failed,
+    /// The file is not there.
+    Missing,
+    /// What is there is not what was written, or the disk cannot give it back.
+    Damaged,
+    /// It was not tried: too much is being read already.
+    Busy,
+}
+
+impl fmt::Display for ReadFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            ReadFault::Failed => "the disk gave an error",
+            ReadFault::Missing => "the file is not there",
+            ReadFault::Damaged => "what is there is not what was written",
+            ReadFault::Busy => "too much is being read already",
+        })
+    }
 }
 
 impl FileName {

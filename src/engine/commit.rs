@@ -1,0 +1,108 @@
+//! From records to disk requests: appending, counting live bytes, and asking what is durable.
+//!
+//! At the end of a turn the node takes the batch first, then the other requests.
+
+use super::appender::Appended;
+use super::outline::{Location, Outline, records_of};
+use super::record::Record;
+use super::storage::FileName;
+use super::{DiskRequest, Engine, Intent, Ticket};
+use crate::mutant::Mutant;
+use crate::ring::Durability;
+use bytes::Bytes;
+
+impl Engine {
+    /// Adds a record to the turn's batch, and keeps the books of segments.
+    pub(super) fn append(&mut self, record: &Record, sync: bool) -> Location {
+        let appended = self.log.append(record, sync);
+        self.book(&appended);
+        appended.location
+    }
+
+    pub(super) fn book(&mut self, appended: &Appended) {
+        if let Some(start) = appended.began {
+            self.segments.open(start);
+            // Were it lost before a manifest names it, nobody could tell that there had been one. Damage that
+            // is still to be dealt with comes first: the next manifest names the segment, too.
+            if !self.quarantine.is_unsettled() && !self.settings.planted.is(Mutant::UnnamedSegment) {
+                self.write_manifest();
+            }
+        }
+        self.segments.grow(self.log.end());
+    }
+
+    /// Records that an object no longer lies in are garbage; those that it lies in now are live.
+    pub(super) fn account(&mut self, before: Option<&Outline>, after: &Outline) {
+        let old: Vec<(Location, Option<u64>)> = before.map(records_of).into_iter().flatten().collect();
+        let new: Vec<(Location, Option<u64>)> = records_of(after).collect();
+        for &(location, hour) in old.iter().filter(|entry| !new.contains(entry)) {
+            self.segments.drop_live(location, hour);
+        }
+        for &(location, hour) in new.iter().filter(|entry| !old.contains(entry)) {
+            self.segments.add_live(location, hour);
+        }
+        self.emptied.note(after);
+    }
+
+    /// Has the manifest say which segments there are, once the turn's records are written.
+    pub(super) fn write_manifest(&mut self) {
+        if self.intents.last() != Some(&Intent::Manifest) {
+            self.intents.push(Intent::Manifest);
+        }
+    }
+
+    /// The manifest as of the last batch. All of that is synced before the manifest is written.
+    fn name_segments(&mut self) -> DiskRequest {
+        let manifest = self.segments.manifest(self.log.end());
+        self.segments.note_manifest(manifest.high_water);
+        self.log.name_segments(manifest.encode())
+    }
+
+    /// The last requests of a process that ends well: the log up to here is durable, so that the
+    /// next start need not copy its tail. To be made after the last batch.
+    pub fn close(&mut self) -> Option<DiskRequest> {
+        if self.quarantine.is_unsettled() {
+            return None;
+        }
+        Some(self.name_segments())
+    }
+
+    /// The turn's records as one disk request, if there are any.
+    pub fn take_batch(&mut self) -> Option<DiskRequest> {
+        self.log.take_batch()
+    }
+
+    /// Further disk requests, in order, to be made after the batch.
+    pub fn take_requests(&mut self) -> impl Iterator<Item = DiskRequest> {
+        let intents = std::mem::take(&mut self.intents).into_iter();
+        intents.map(|intent| match intent {
+            Intent::Manifest => self.name_segments(),
+            Intent::Remove(files) => self.log.remove(files),
+        })
+    }
+
+    /// A request to replace a small file whole, in order with the log.
+    ///
+    /// Take the turn's batch first: a ticket covers everything before it.
+    pub fn replace(&mut self, file: FileName, bytes: Bytes) -> DiskRequest {
+        self.log.replace(file, bytes)
+    }
+
+    /// The number of the request given out last.
+    #[must_use]
+    pub fn last_request(&self) -> Ticket {
+        self.log.last_request()
+    }
+
+    /// The log position up to which everything is durable. A start finds the log to be as long at least.
+    #[must_use]
+    pub fn durable_position(&self) -> u64 {
+        self.log.watermark()
+    }
+
+    /// Whether what this ticket covers may be acknowledged.
+    #[must_use]
+    pub fn is_durable(&self, ticket: Ticket, durability: Durability) -> bool {
+        self.log.is_durable(ticket, durability)
+    }
+}

@@ -1,0 +1,169 @@
+//! The read path: [`Engine::read`] answers from the index and the cache, or requests values from the disk.
+//!
+//! A value that fails verification is marked as damaged here and is never served.
+
+use super::index::Ahead;
+use super::outline::{Kind, Location, Outline, Stored, find, with_content};
+use super::storage::FileName;
+use super::{Engine, ReadFault, ReadId};
+use crate::types::{Dot, Key, Shard};
+use crate::version::{Content, Few, Object, Sibling};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+/// Names a value on the disk: the log position of the record that carries it, and the write that stored it.
+/// A write's name alone would not do: where a context claims writes that are yet to come, two keys may get the
+/// same.
+pub type ValueName = (u64, Dot);
+
+/// Values read from the disk for somebody.
+pub type Loaded = BTreeMap<ValueName, Bytes>;
+
+/// What a read came to.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Fetched {
+    /// Nothing is held.
+    Absent,
+    /// All that was wanted.
+    Whole(Object),
+    /// These values are on their way from the disk: read again with them.
+    OnDisk(Vec<Wanted>),
+    /// A value cannot be read back: what is held is known, but not what it says.
+    Unreadable,
+}
+
+/// A value on its way from the disk.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Wanted {
+    /// Names the read.
+    pub read: ReadId,
+    /// Names the value.
+    pub dot: Dot,
+}
+
+/// Where what a sibling says is to be had.
+pub(super) enum Source {
+    /// In memory, or it was loaded.
+    Here(Content),
+    /// In a record of the log.
+    OnDisk(Location),
+    /// It cannot be read.
+    Nowhere,
+}
+
+impl Engine {
+    /// Reads a little of what requests for these keys will need, so that it is in the processor's cache by
+    /// then. The number returned says nothing: it is there so that the reading is.
+    #[must_use]
+    pub fn look_ahead(&self, keys: &mut [Ahead]) -> u64 {
+        self.index.look_ahead(keys)
+    }
+
+    /// What is held of a key, but for the values.
+    #[must_use]
+    pub fn outline(&self, place: Shard, key: &[u8]) -> Option<Outline> {
+        self.index.outline(place, key)
+    }
+
+    /// What is held of a key: its context, and the siblings that are wanted, whole. `loaded` has
+    /// the values that an earlier try found on the disk.
+    pub fn read(
+        &mut self,
+        place: Shard,
+        key: &Key,
+        wanted: impl Fn(Dot) -> bool,
+        loaded: &Loaded,
+    ) -> Fetched {
+        let Some(outline) = self.index.outline(place, key) else { return Fetched::Absent };
+        let mut siblings = Few::default();
+        let mut on_disk = Vec::new();
+        for sibling in outline.siblings().iter().filter(|sibling| wanted(sibling.dot)) {
+            match self.source(sibling, loaded) {
+                Source::Here(content) => siblings.push(with_content(sibling, content)),
+                Source::OnDisk(location) => on_disk.push((sibling.dot, location)),
+                Source::Nowhere => return Fetched::Unreadable,
+            }
+        }
+        if on_disk.is_empty() {
+            return Fetched::Whole(Object::from_sorted(outline.context().clone(), siblings));
+        }
+        let reads = on_disk.into_iter().map(|(dot, location)| self.fetch(place, key, dot, location));
+        Fetched::OnDisk(reads.collect())
+    }
+
+    /// Where what a sibling says is to be had.
+    pub(super) fn source(&mut self, sibling: &Sibling<Stored>, loaded: &Loaded) -> Source {
+        let Stored { kind, location, slot, damaged } = sibling.content;
+        if !matches!(kind, Kind::Value(_)) {
+            return Source::Here(Content::Tombstone);
+        }
+        if damaged {
+            return Source::Nowhere;
+        }
+        let cached = slot.and_then(|slot| self.index.value(slot));
+        let read = || loaded.get(&(location?.position, sibling.dot)).cloned();
+        match (cached.or_else(read), location) {
+            (Some(value), _) => Source::Here(Content::Value(value)),
+            (None, Some(location)) => Source::OnDisk(location),
+            (None, None) => Source::Nowhere,
+        }
+    }
+
+    pub(super) fn fetch(&mut self, place: Shard, key: &Key, dot: Dot, location: Location) -> Wanted {
+        let segment = self.segments.at(location.position).map_or(0, |(start, _)| start);
+        // Kept until the disk has answered: it must not pin the buffer that it came in.
+        let read = self.reads.value(segment, location, (place, Key::copy_from_slice(key), dot));
+        Wanted { read, dot }
+    }
+
+    /// A value that was read stays in memory, if it is still what the key holds.
+    pub(super) fn keep_read(&mut self, place: Shard, key: &Key, dot: Dot, location: Location, value: &Bytes) {
+        let (spot, held) = self.index.held(place, key);
+        let held = held.as_ref().and_then(|outline| find(outline, dot));
+        if held.is_some_and(|held| held.content.location == Some(location) && held.content.slot.is_none()) {
+            self.index.keep_value(spot, dot, value, Some(location.position));
+        }
+    }
+
+    /// A value cannot be read back. It is never served; a copy of it from a peer takes its place.
+    pub(super) fn note_unreadable(
+        &mut self,
+        place: Shard,
+        key: &Key,
+        dot: Dot,
+        location: Location,
+        fault: ReadFault,
+    ) {
+        let Some(before) = self.index.outline(place, key) else { return };
+        let at_fault = |sibling: &Sibling<Stored>| {
+            sibling.dot == dot && sibling.content.location == Some(location) && !sibling.content.damaged
+        };
+        if !before.siblings().iter().any(at_fault) {
+            return;
+        }
+        let after = before.map(|sibling| Stored {
+            damaged: sibling.content.damaged || at_fault(sibling),
+            ..sibling.content
+        });
+        self.index.install(place, key, Some(&before), &after);
+        if let Some((start, _)) = self.segments.at(location.position) {
+            self.note_damaged(start);
+            log::error!(
+                "a value of sector {} cannot be read back ({fault}) at log position {} in {}: it is not \
+                 served from here until a peer's copy has taken its place",
+                place.1,
+                location.position,
+                FileName::Segment(start).to_text()
+            );
+        }
+        self.unreadable += 1;
+    }
+
+    /// Something in a segment is not what was written.
+    pub(super) fn note_damaged(&mut self, segment: u64) {
+        if self.segments.note_damaged(segment) {
+            let file = FileName::Segment(segment).to_text();
+            log::warn!("{file} is damaged: what is needed of it and can be read is written anew");
+        }
+    }
+}

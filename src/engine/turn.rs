@@ -1,0 +1,110 @@
+//! What the node calls every turn: a slice of background work, and the results of disk requests.
+//!
+//! This file only dispatches; nothing else in the engine calls it.
+
+use super::outline::records_of;
+use super::read::ValueName;
+use super::reads::Purpose;
+use super::record::value_of;
+use super::storage::FileName;
+use super::{DiskEvent, Engine, ReadDone, ReadFault, ReadRequest};
+use crate::limits::{CACHE_CHUNKS_PER_TURN, SWEEP_EVERY_MS, SWEEP_KEYS_PER_TURN};
+use crate::types::{Instant, Now};
+use bytes::Bytes;
+
+impl Engine {
+    /// Work in the background, a slice of it; call once a turn.
+    pub fn work(&mut self, now: Now) {
+        let segments = &mut self.segments;
+        self.index.clear_dropped(SWEEP_KEYS_PER_TURN, |outline| {
+            for (location, hour) in records_of(outline) {
+                segments.drop_live(location, hour);
+            }
+        });
+        self.index.evict(self.log.written_position(), CACHE_CHUNKS_PER_TURN);
+        self.build_indexes();
+        self.settle_moves();
+        if self.past.look(now) {
+            self.emptied.look_again();
+        }
+        self.find_emptied();
+        self.compact(now);
+        self.scrub_on(now.mono);
+        self.salvage_on();
+    }
+
+    /// When there will be work although nothing happens.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Instant> {
+        let clears = self.index.is_dropping().then(|| self.compaction.now().after_ms(SWEEP_EVERY_MS));
+        [self.scrub.deadline(), self.compaction.deadline(), clears].into_iter().flatten().min()
+    }
+
+    /// Takes note of how far the disk has got.
+    pub fn on_disk(&mut self, event: DiskEvent) {
+        self.log.on_disk(event);
+        self.end_quarantines();
+        self.settle_moves();
+        self.note_space(event);
+    }
+
+    /// What is to be read.
+    pub fn take_reads(&mut self) -> impl Iterator<Item = ReadRequest> {
+        self.reads.take_wanted()
+    }
+
+    /// Takes what came of a read. A value that somebody waits for is given back with its name; of
+    /// reads in the background nothing is.
+    pub fn on_read(&mut self, done: ReadDone) -> Option<(ValueName, Result<Bytes, ReadFault>)> {
+        let purpose = self.reads.done(done.id)?;
+        match purpose {
+            Purpose::Value { location, place, key, dot, .. } => {
+                let value = done.result.and_then(|bytes| value_of(&bytes, location, place, &key, dot));
+                match &value {
+                    Ok(value) => self.keep_read(place, &key, dot, location, value),
+                    // The value is as good as it was: another time it may be read.
+                    Err(ReadFault::Busy | ReadFault::Failed) => {}
+                    Err(fault @ (ReadFault::Missing | ReadFault::Damaged)) => {
+                        self.note_unreadable(place, &key, dot, location, *fault);
+                    }
+                }
+                Some(((location.position, dot), value))
+            }
+            Purpose::Compact(stretch) => {
+                self.compact_with(stretch, done.result);
+                None
+            }
+            Purpose::Scrub(stretch) => {
+                self.scrub_with(self.compaction.now(), stretch, done.result);
+                None
+            }
+            Purpose::Salvage { stretch, place, key } => {
+                self.salvage_with(stretch, place, &key, done.result);
+                None
+            }
+            Purpose::Index { segment } => {
+                self.index_built(segment, done.result);
+                None
+            }
+        }
+    }
+
+    /// Asks for the index files of segments that have none, one at a time, and not at the cost of the
+    /// reserve: that is for deletes and compaction, and without such a file a start only takes longer.
+    fn build_indexes(&mut self) {
+        let free_min = self.settings.reserve_bytes.saturating_add(self.settings.segment_bytes);
+        if self.reads.is_indexing() || !self.compaction.has_free(free_min) {
+            return;
+        }
+        if let Some((start, end)) = self.segments.take_unindexed(self.log.watermark()) {
+            self.reads.index(start, end);
+        }
+    }
+
+    fn index_built(&mut self, start: u64, result: Result<Bytes, ReadFault>) {
+        if let Err(fault) = result {
+            // A restart reads the segment itself instead; until then it is only slower.
+            log::warn!("no index file for {}: {fault}", FileName::Segment(start).to_text());
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! The write path: [`Engine::merge`] updates the index and appends one record to the turn's batch.
+//!
+//! It never waits for the disk: merging needs versions only, and the index has them all.
+
+use super::index::Spot;
+use super::outline::{Kind, Outline, Stored, find, last_hour, records_of};
+use super::record::{MergeRecord, Record, write_merge};
+use super::{Engine, Ticket};
+use crate::ring::Durability;
+use crate::types::{Dot, Key, Shard, WallMs};
+use crate::version::{Content, Few, Object, Sibling};
+
+/// What a merge came to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Merged {
+    /// The disk request that makes the key's present object durable.
+    pub ticket: Ticket,
+    /// Whether anything was new.
+    pub changed: bool,
+    /// Whether what arrived has taken the place of all that was held.
+    pub replaced: bool,
+}
+
+impl Engine {
+    /// Takes another copy of a key's object into ours. The one write there is.
+    ///
+    /// Memory changes at once; the write may be acknowledged when the disk has reported the
+    /// ticket. New values are copied out of the buffers they came in.
+    pub fn merge(&mut self, place: Shard, key: &Key, object: &Object, durability: Durability) -> Merged {
+        let (spot, before) = self.index.held(place, key);
+        if let [sibling] = object.siblings()
+            && before.as_ref().is_none_or(|held| replaces(object, sibling.dot, held))
+        {
+            return self.replace_by((place, key), spot, before.as_ref(), (object, sibling), durability);
+        }
+        let mut arriving = object.map(|sibling| self.arriving(sibling));
+        if let Some(held) = &before {
+            arriving = spare_values(held, arriving, self.long_past());
+        }
+        let mut after = before.clone().unwrap_or_default();
+        let mut changed = after.merge(&arriving);
+        changed |= heal(&mut after, &arriving);
+        if !changed {
+            return Merged { ticket: self.log.last_record(), changed: false, replaced: false };
+        }
+        let is_new = |sibling: &Sibling<Stored>| {
+            let held = before.as_ref().and_then(|outline| find(outline, sibling.dot));
+            held.is_none_or(|held| {
+                held.content.damaged && !sibling.content.damaged || held.stamp < sibling.stamp
+            })
+        };
+        let (added, kept): (Vec<_>, Vec<_>) = after.siblings().iter().partition(|sibling| is_new(sibling));
+        let with_value = |sibling: &&Sibling<Stored>| {
+            find_content(object, sibling.dot).map(|whole| Sibling { stamp: sibling.stamp, ..whole.clone() })
+        };
+        let added: Vec<Sibling> = added.iter().filter_map(with_value).collect();
+        let mut position = None;
+        if durability != Durability::Memory {
+            let record = MergeRecord {
+                keyspace: place.0,
+                sector: place.1,
+                key: key.clone(),
+                context: after.context().clone(),
+                kept: kept.iter().map(|sibling| sibling.dot).collect(),
+                added,
+            };
+            let sync = durability == Durability::Sync;
+            let location = self.append(&Record::Merge(record), sync);
+            position = Some(location.position);
+            if kept.len() == after.siblings().len() {
+                self.note_statement(place, key, location, &after);
+            } else {
+                self.forget_statement(place, key);
+            }
+            after = after.map(|sibling| {
+                if is_new(sibling) {
+                    Stored { location: Some(location), ..sibling.content }
+                } else {
+                    sibling.content
+                }
+            });
+        }
+        self.account(before.as_ref(), &after);
+        self.index.install(place, key, before.as_ref(), &after);
+        let spot = self.index.seek(place, key);
+        for sibling in object.siblings() {
+            if let (Content::Value(value), Some(held)) = (&sibling.content, find(&after, sibling.dot))
+                && is_new(held)
+            {
+                self.index.keep_value(spot, sibling.dot, value, position);
+            }
+        }
+        Merged { ticket: self.log.last_record(), changed: true, replaced: false }
+    }
+
+    /// A merge that comes to the very object that arrives, of one sibling, with nothing left of what is
+    /// held: nearly every write is one, and this is the same with less to look at.
+    fn replace_by(
+        &mut self,
+        (place, key): (Shard, &Key),
+        spot: Spot,
+        before: Option<&Outline>,
+        (object, sibling): (&Object, &Sibling),
+        durability: Durability,
+    ) -> Merged {
+        let mut location = None;
+        if durability != Durability::Memory {
+            let appended = self.log.append_with(durability == Durability::Sync, |batch, position| {
+                let (kept, added) = (std::iter::empty(), std::iter::once(sibling));
+                write_merge(batch, position, place, key, object.context(), kept, added)
+            });
+            self.book(&appended);
+            location = Some(appended.location);
+        }
+        self.forget_statement(place, key);
+        let arriving = self.arriving(sibling);
+        let after = object.map(|_| Stored { location, ..arriving });
+        self.emptied.note(&after);
+        for (old, hour) in before.into_iter().flat_map(records_of) {
+            self.segments.drop_live(old, hour);
+        }
+        if let Some(location) = location {
+            self.segments.add_live(location, last_hour(sibling.expiry, arriving.kind));
+        }
+        let value = match &sibling.content {
+            Content::Value(value) => Some(value),
+            Content::Tombstone => None,
+        };
+        self.index.replace(spot, key, before, &after, value);
+        Merged { ticket: self.log.last_record(), changed: true, replaced: true }
+    }
+
+    /// What is known of a sibling that arrives, but for where it will be.
+    fn arriving(&self, sibling: &Sibling) -> Stored {
+        let damaged = sibling.is_emptied_early(self.past.wall());
+        Stored { kind: Kind::of(sibling), location: None, slot: None, damaged }
+    }
+}
+
+/// Whether an object of one sibling, which has this dot, accounts for all that is held and goes beyond
+/// it.
+fn replaces(object: &Object, dot: Dot, held: &Outline) -> bool {
+    !held.context().covers(dot) && object.context().descends(held.context())
+}
+
+/// A value that was emptied elsewhere stays here until it is long past here, too, even if the other copy has a
+/// higher stamp, which would take its place.
+fn spare_values(held: &Outline, arriving: Outline, past: WallMs) -> Outline {
+    let spared = |sibling: &Sibling<Stored>| {
+        let held = (sibling.content.kind == Kind::Emptied).then(|| find(held, sibling.dot))??;
+        let is_value = matches!(held.content.kind, Kind::Value(_)) && !held.has_expired(past);
+        is_value.then_some(held.stamp)
+    };
+    if !arriving.siblings().iter().any(|sibling| spared(sibling).is_some()) {
+        return arriving;
+    }
+    let siblings = arriving.siblings().iter();
+    let siblings = siblings
+        .map(|sibling| Sibling { stamp: spared(sibling).unwrap_or(sibling.stamp), ..sibling.clone() });
+    Outline::from_parts(arriving.context().clone(), siblings.collect::<Few<_>>())
+}
+
+/// Siblings whose value could not be read back are taken anew from a copy that has them.
+fn heal(after: &mut Outline, arriving: &Outline) -> bool {
+    let heals = |sibling: &Sibling<Stored>| {
+        sibling.content.damaged && find(arriving, sibling.dot).is_some_and(|found| !found.content.damaged)
+    };
+    if !after.siblings().iter().any(heals) {
+        return false;
+    }
+    let siblings = after.siblings().iter().map(|sibling| match find(arriving, sibling.dot) {
+        Some(whole) if heals(sibling) => Sibling { stamp: whole.stamp.max(sibling.stamp), ..whole.clone() },
+        Some(_) | None => sibling.clone(),
+    });
+    *after = Outline::from_parts(after.context().clone(), siblings.collect::<Few<_>>());
+    true
+}
+
+fn find_content(object: &Object, dot: Dot) -> Option<&Sibling> {
+    let siblings = object.siblings();
+    siblings.binary_search_by_key(&dot, |sibling| sibling.dot).ok().and_then(|at| siblings.get(at))
+}
