@@ -2,9 +2,9 @@
 //!
 //! At the end of a turn the node takes the batch first, then the other requests.
 
-use super::appender::Appended;
-use super::outline::{Location, Outline, records_of};
-use super::record::Record;
+use super::index::outline::{Location, Outline, records_of};
+use super::log::appender::Appended;
+use super::log::record::Record;
 use super::storage::FileName;
 use super::{DiskRequest, Engine, Intent, Ticket};
 use crate::mutant::Mutant;

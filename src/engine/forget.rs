@@ -8,8 +8,8 @@
 //! as long as an older record of it may still lie in the log.
 
 use super::Engine;
-use super::outline::Outline;
-use super::record::{MergeRecord, Record};
+use super::index::outline::Outline;
+use super::log::record::{MergeRecord, Record};
 use super::write::Merged;
 use crate::ring::Durability;
 use crate::types::{Key, Shard};

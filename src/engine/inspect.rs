@@ -5,12 +5,12 @@
 
 mod values;
 
-use super::index_file::{self, BuildError, Encoded, IndexFile};
-use super::manifest::Manifest;
-use super::outline::{Kind, Location};
-use super::record::{OutlineRecord, Record, SEGMENT_HEADER_BYTES, SegmentHead, ShelfRecord};
+use super::index::outline::{Kind, Location};
+use super::log::index_file::{self, BuildError, Encoded, IndexFile};
+use super::log::manifest::Manifest;
+use super::log::record::{OutlineRecord, Record, SEGMENT_HEADER_BYTES, SegmentHead, ShelfRecord};
+use super::log::scan::Scan;
 use super::recovery::{Damage, Recovered, RecoveryError, survey};
-use super::scan::Scan;
 use super::storage::{FileName, Storage};
 use crate::mutant::Planted;
 use crate::types::{Dot, Key, KeyspaceId, SectorId};
@@ -283,8 +283,8 @@ impl<S: Storage> Storage for DryRun<'_, S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::record::ShelfRecord;
-    use crate::engine::testing::{Log, place};
+    use crate::engine::log::record::ShelfRecord;
+    use crate::engine::log::testing::{Log, place};
     use crate::sim::SimDisk;
     use crate::types::{Actor, Incarnation, NodeId};
 

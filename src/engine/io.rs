@@ -1,6 +1,6 @@
 //! The engine's requests to the disk, and the disk's replies. The shell or the simulator carries them out.
 
-use super::record::SEGMENT_HEADER_BYTES;
+use super::log::record::SEGMENT_HEADER_BYTES;
 use super::storage::{FileName, ReadFault, Storage, is_lost};
 use bytes::Bytes;
 use std::io;

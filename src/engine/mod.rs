@@ -23,82 +23,58 @@
 //! | `log`, `recovery`, `scan` | writing the log over a [`Storage`]; reading it back |
 //! | `inspect` | a directory looked at offline |
 
-mod appender;
-mod arena;
-mod cache;
 mod commit;
-mod compaction;
-mod emptied;
-mod entry;
-#[cfg(test)]
-mod footprint;
 mod forget;
 mod index;
-mod index_codec;
-pub mod index_file;
 pub mod inspect;
 mod io;
 mod log;
-mod manifest;
-mod opening;
-mod outline;
-mod past;
-mod quarantine;
 mod read;
-mod reads;
-mod record;
 mod recovery;
-mod salvage;
-mod scan;
-mod scrub;
-mod segments;
 mod settings;
 mod shards;
-mod shelf;
-mod statements;
 mod storage;
 #[cfg(test)]
-mod testing;
-#[cfg(test)]
 mod tests;
-mod tree;
 mod turn;
+mod upkeep;
 mod usage;
 mod write;
 
+pub use index::outline::{CacheSlot, Kind, Location, Outline, Stored};
+pub use index::shelf::tag_of;
+pub use index::tree::LEAVES;
 pub use index::{Ahead, Need};
 pub use io::{DiskEvent, DiskRequest, ReadDone, ReadId, ReadRequest, Stretch, Ticket, read_stretch};
-pub use log::{LogWriter, SyncPlan, is_full};
-pub use manifest::{Manifest, ManifestError};
-pub use outline::{CacheSlot, Kind, Location, Outline, Stored};
-pub use read::{Fetched, Loaded, ValueName, Wanted};
-pub use record::{
+pub use log::index_file;
+pub use log::manifest::{Manifest, ManifestError};
+pub use log::record::{
     BadStretch, FORMAT_VERSION, MergeRecord, OutlineRecord, Record, RecordError, RecordOutline,
     SEGMENT_HEADER_BYTES, ShelfRecord, read_record, value_of, write_merge, write_record,
 };
+pub use log::writer::{LogWriter, SyncPlan, is_full};
+pub use read::{Fetched, Loaded, ValueName, Wanted};
 pub use recovery::{Damage, Recovered, RecoveryError, recover};
 pub use settings::Settings as EngineSettings;
-pub use shelf::tag_of;
 pub use storage::{FileName, ReadFault, Storage, replace};
-pub use tree::LEAVES;
 pub use usage::Figures;
 pub use write::Merged;
 
 use crate::mutant::Mutant;
 use crate::types::{Shard, WallMs};
-use appender::Appender;
-use compaction::Compaction;
-use emptied::Emptied;
 use index::Index;
-use past::Past;
-use quarantine::Quarantine;
-use reads::Reads;
-use salvage::Salvage;
-use scrub::Scrub;
-use segments::Segments;
+use log::appender::Appender;
+use log::reads::Reads;
+use log::segments::Segments;
+use log::statements::Statements;
+use recovery::quarantine::Quarantine;
 use settings::Settings;
-use statements::Statements;
 use std::collections::BTreeMap;
+use upkeep::compaction::Compaction;
+use upkeep::emptied::Emptied;
+use upkeep::past::Past;
+use upkeep::salvage::Salvage;
+use upkeep::scrub::Scrub;
 
 /// All objects of a node and the log behind them.
 #[derive(Debug)]

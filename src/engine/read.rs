@@ -3,7 +3,7 @@
 //! A value that fails verification is marked as damaged here and is never served.
 
 use super::index::Ahead;
-use super::outline::{Kind, Location, Outline, Stored, find, with_content};
+use super::index::outline::{Kind, Location, Outline, Stored, find, with_content};
 use super::storage::FileName;
 use super::{Engine, ReadFault, ReadId};
 use crate::types::{Dot, Key, Shard};

@@ -1,9 +1,9 @@
 //! Operations on whole shards: listing their keys, reading their hash trees, dropping them.
 
 use super::Engine;
-use super::outline::Outline;
-use super::record::{Record, ShelfRecord};
-use super::tree::LEAVES;
+use super::index::outline::Outline;
+use super::index::tree::LEAVES;
+use super::log::record::{Record, ShelfRecord};
 use crate::types::{Key, KeyspaceId, SectorId, Shard};
 
 impl Engine {

@@ -585,7 +585,7 @@ fn nodes_that_write_as_much_as_each_other_begin_segments_at_different_times() {
     let starts = |segment_salt| {
         let settings = EngineSettings { segment_bytes: 64 * MIB, segment_salt, ..settings() };
         let next = |start: &u64| {
-            let length = super::appender::Appender::new((*start, *start), settings).full_length();
+            let length = super::log::appender::Appender::new((*start, *start), settings).full_length();
             assert!((48 * MIB..=64 * MIB).contains(&length), "{length}");
             Some(start + length)
         };

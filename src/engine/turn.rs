@@ -2,10 +2,10 @@
 //!
 //! This file only dispatches; nothing else in the engine calls it.
 
-use super::outline::records_of;
+use super::index::outline::records_of;
+use super::log::reads::Purpose;
+use super::log::record::value_of;
 use super::read::ValueName;
-use super::reads::Purpose;
-use super::record::value_of;
 use super::storage::FileName;
 use super::{DiskEvent, Engine, ReadDone, ReadFault, ReadRequest};
 use crate::limits::{CACHE_CHUNKS_PER_TURN, SWEEP_EVERY_MS, SWEEP_KEYS_PER_TURN};

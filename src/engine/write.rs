@@ -3,8 +3,8 @@
 //! It never waits for the disk: merging needs versions only, and the index has them all.
 
 use super::index::Spot;
-use super::outline::{Kind, Outline, Stored, find, last_hour, records_of};
-use super::record::{MergeRecord, Record, write_merge};
+use super::index::outline::{Kind, Outline, Stored, find, last_hour, records_of};
+use super::log::record::{MergeRecord, Record, write_merge};
 use super::{Engine, Ticket};
 use crate::ring::Durability;
 use crate::types::{Dot, Key, Shard, WallMs};

@@ -1,8 +1,8 @@
 //! What a keyspace's keys hold at the end of a log: to be taken out of a damaged directory.
 
 use super::dump;
-use crate::engine::outline::{Kind, Location};
-use crate::engine::record::{OutlineRecord, Record};
+use crate::engine::index::outline::{Kind, Location};
+use crate::engine::log::record::{OutlineRecord, Record};
 use crate::engine::recovery::{Recovered, RecoveryError};
 use crate::engine::storage::Storage;
 use crate::ring::Conflict;
@@ -91,8 +91,8 @@ impl Latest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::record::{MergeRecord, ShelfRecord};
-    use crate::engine::testing::{Log, merge};
+    use crate::engine::log::record::{MergeRecord, ShelfRecord};
+    use crate::engine::log::testing::{Log, merge};
     use crate::types::Stamp;
     use crate::version::Content;
 

@@ -1,10 +1,10 @@
 //! Recovering sealed segments: through their index files, or by reading them.
 
-use super::super::index_file;
-use super::super::record::{NO_SECTOR, OutlineRecord, SEGMENT_HEADER_BYTES};
-use super::super::scan::{Bad, Found, Lost, Scan};
-use super::super::storage::{FileName, Storage, read_what_is_left};
 use super::{Recovery, RecoveryError, Told, known_version, unknown};
+use crate::engine::log::index_file;
+use crate::engine::log::record::{NO_SECTOR, OutlineRecord, SEGMENT_HEADER_BYTES};
+use crate::engine::log::scan::{Bad, Found, Lost, Scan};
+use crate::engine::storage::{FileName, Storage, read_what_is_left};
 use crate::mutant::Planted;
 use crate::types::{KeyspaceId, SectorId};
 use std::collections::BTreeMap;

@@ -6,9 +6,9 @@
 
 use super::*;
 use crate::engine::DiskRequest;
-use crate::engine::index_file::build;
 use crate::engine::inspect;
-use crate::engine::testing::{Log, merge, recovered, seq_of};
+use crate::engine::log::index_file::build;
+use crate::engine::log::testing::{Log, merge, recovered, seq_of};
 use crate::sim::{DiskCall, Rng, SimDisk};
 
 const SEGMENT_BYTES: u64 = 500;

@@ -1,11 +1,11 @@
 //! Recovering the segments that no manifest lists yet: one stretch of log, of which the end may be
 //! torn.
 
-use super::super::log::is_full;
-use super::super::record::{Record, SEGMENT_HEADER_BYTES, segment_header};
-use super::super::scan::{Found, Lost, PIECE_BYTES, Scan};
-use super::super::storage::{FileName, Storage};
 use super::{Recovery, RecoveryError, Told, known_version, unknown};
+use crate::engine::log::record::{Record, SEGMENT_HEADER_BYTES, segment_header};
+use crate::engine::log::scan::{Found, Lost, PIECE_BYTES, Scan};
+use crate::engine::log::writer::is_full;
+use crate::engine::storage::{FileName, Storage};
 use crate::mutant::Mutant;
 use std::io;
 

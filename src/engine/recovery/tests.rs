@@ -1,9 +1,9 @@
 //! Recovery, rule by rule: what is told, what is cut, and what is reported as lost.
 
 use super::*;
-use crate::engine::index_file::build;
-use crate::engine::record::SEGMENT_HEADER_BYTES;
-use crate::engine::testing::{Log, place, recovered};
+use crate::engine::log::index_file::build;
+use crate::engine::log::record::SEGMENT_HEADER_BYTES;
+use crate::engine::log::testing::{Log, place, recovered};
 use crate::sim::{DiskCall, Rng, SimDisk};
 
 const BYTES: u64 = 600;
@@ -28,7 +28,7 @@ fn planted(disk: &SimDisk, mutant: Mutant) -> (Recovered, Vec<u64>) {
 
 /// Byte offset of the `seq`-th record's header in its segment's file, and that segment.
 fn offset_of(log: &Log, seq: u64) -> (u64, u64) {
-    let told = log.told.iter().find(|told| crate::engine::testing::seq_of(told) == Some(seq)).unwrap();
+    let told = log.told.iter().find(|told| crate::engine::log::testing::seq_of(told) == Some(seq)).unwrap();
     let position = told.location.position;
     let starts = log.sealed.iter().map(|entry| entry.0).chain([log.segment]);
     let start = starts.filter(|start| *start <= position).max().unwrap();
@@ -119,7 +119,7 @@ fn what_was_cut_never_comes_back_behind_what_takes_its_place() {
     assert_eq!(Log::seqs(&next.told), all(3));
     // Just as long as what was torn, so that the fifth would follow it.
     next.seq = 5;
-    let request = next.batch_of(vec![crate::engine::testing::merge(6, 47)]);
+    let request = next.batch_of(vec![crate::engine::log::testing::merge(6, 47)]);
     next.writer.write(&mut next.disk, &request).unwrap();
     for seed in 0..300 {
         let mut disk = next.disk.clone();

@@ -3,16 +3,16 @@
 //! It owns how far it has come and when the next stretch is due. What is done about damage is
 //! [`salvage`](super::salvage)'s.
 
-use super::reads::Purpose;
-use super::scan::records_in;
-use super::{Engine, FileName, ReadFault, Stretch};
+use crate::engine::log::reads::Purpose;
+use crate::engine::log::scan::records_in;
+use crate::engine::{Engine, FileName, ReadFault, Stretch};
 use crate::limits::{RECORD_BYTES_MAX, SCAN_BYTES, SCRUB_EVERY_MS};
 use crate::types::Instant;
 use bytes::Bytes;
 
 /// How far the scrub is.
 #[derive(Debug, Default)]
-pub(super) struct Scrub {
+pub(crate) struct Scrub {
     /// The next byte to look at.
     position: u64,
     /// How much of it; a record may be larger than the usual.
@@ -26,14 +26,14 @@ pub(super) struct Scrub {
 }
 
 impl Scrub {
-    pub(super) fn deadline(&self) -> Option<Instant> {
+    pub(crate) fn deadline(&self) -> Option<Instant> {
         self.due.filter(|_| !self.reading)
     }
 }
 
 impl Engine {
     /// Reads the next stretch when it is due.
-    pub(super) fn scrub_on(&mut self, now: Instant) {
+    pub(in crate::engine) fn scrub_on(&mut self, now: Instant) {
         let rate = self.settings.scrub_bytes_per_second;
         if rate == 0 || self.scrub.reading {
             return;
@@ -69,7 +69,12 @@ impl Engine {
     }
 
     /// Looks at a stretch that was read.
-    pub(super) fn scrub_with(&mut self, now: Instant, stretch: Stretch, result: Result<Bytes, ReadFault>) {
+    pub(in crate::engine) fn scrub_with(
+        &mut self,
+        now: Instant,
+        stretch: Stretch,
+        result: Result<Bytes, ReadFault>,
+    ) {
         self.scrub.reading = false;
         let Some(end) = self.segments.get(stretch.segment).map(|segment| segment.end) else {
             // Compacted away since.

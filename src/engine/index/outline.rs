@@ -98,14 +98,14 @@ impl Location {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct CacheSlot(pub u64);
 
-pub(super) const MS_PER_HOUR: u64 = 3_600_000;
+pub(crate) const MS_PER_HOUR: u64 = 3_600_000;
 
-pub(super) fn with_content(sibling: &Sibling<Stored>, content: Content) -> Sibling {
+pub(crate) fn with_content(sibling: &Sibling<Stored>, content: Content) -> Sibling {
     Sibling { dot: sibling.dot, stamp: sibling.stamp, expiry: sibling.expiry, content }
 }
 
 /// The hour in which a value ceases to be visible, if it ever does.
-pub(super) fn last_hour(expiry: Option<WallMs>, kind: Kind) -> Option<u64> {
+pub(crate) fn last_hour(expiry: Option<WallMs>, kind: Kind) -> Option<u64> {
     match kind {
         Kind::Value(_) => expiry.map(|at| at.0 / MS_PER_HOUR),
         Kind::Tombstone | Kind::Emptied => None,
@@ -114,7 +114,7 @@ pub(super) fn last_hour(expiry: Option<WallMs>, kind: Kind) -> Option<u64> {
 
 /// The records an object lies in, each with the hour in which its last value ceases to be
 /// visible, if all of them do.
-pub(super) fn records_of(outline: &Outline) -> impl Iterator<Item = (Location, Option<u64>)> {
+pub(crate) fn records_of(outline: &Outline) -> impl Iterator<Item = (Location, Option<u64>)> {
     let siblings = outline.siblings();
     siblings.iter().enumerate().filter_map(move |(at, sibling)| {
         let location = sibling.content.location?;
@@ -129,7 +129,7 @@ pub(super) fn records_of(outline: &Outline) -> impl Iterator<Item = (Location, O
     })
 }
 
-pub(super) fn find(outline: &Outline, dot: Dot) -> Option<&Sibling<Stored>> {
+pub(crate) fn find(outline: &Outline, dot: Dot) -> Option<&Sibling<Stored>> {
     let siblings = outline.siblings();
     siblings.binary_search_by_key(&dot, |sibling| sibling.dot).ok().and_then(|at| siblings.get(at))
 }

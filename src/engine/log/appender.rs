@@ -1,8 +1,8 @@
 //! The log's end: the batch of the present turn, positions, tickets, and how far the disk is.
 
 use super::record::{Record, write_record};
-use super::settings::Settings;
-use super::{DiskEvent, DiskRequest, FileName, Location, Ticket};
+use crate::engine::settings::Settings;
+use crate::engine::{DiskEvent, DiskRequest, FileName, Location, Ticket};
 use crate::limits::{WAITING_BYTES_MAX, WAITING_REQUESTS_MAX};
 use crate::ring::Durability;
 use crate::wire::codec::Writer;
@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 
 /// Records of this turn, and what was handed to the disk and not yet reported back.
 #[derive(Debug)]
-pub(super) struct Appender {
+pub(crate) struct Appender {
     batch: Writer,
     /// Whether something in the batch waits to be synced.
     batch_sync: bool,
@@ -43,16 +43,16 @@ pub(super) struct Appender {
 
 /// Where a record went.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Appended {
-    pub(super) location: Location,
+pub(crate) struct Appended {
+    pub(crate) location: Location,
     /// A segment was begun with it.
-    pub(super) began: Option<u64>,
+    pub(crate) began: Option<u64>,
 }
 
 impl Appender {
     /// A log that goes on at `position`, in the segment that begins at `segment`: if that is the
     /// very same, it is yet to be made.
-    pub(super) fn new((position, segment): (u64, u64), settings: Settings) -> Self {
+    pub(crate) fn new((position, segment): (u64, u64), settings: Settings) -> Self {
         Self {
             batch: Writer::default(),
             batch_sync: false,
@@ -75,12 +75,12 @@ impl Appender {
     }
 
     /// Adds a record to the turn's batch.
-    pub(super) fn append(&mut self, record: &Record, sync: bool) -> Appended {
+    pub(crate) fn append(&mut self, record: &Record, sync: bool) -> Appended {
         self.append_with(sync, |batch, position| write_record(batch, position, record))
     }
 
     /// Adds what `write` writes, given the log position.
-    pub(super) fn append_with(
+    pub(crate) fn append_with(
         &mut self,
         sync: bool,
         write: impl FnOnce(&mut Writer, u64) -> u64,
@@ -107,7 +107,7 @@ impl Appender {
     /// The length at which the present segment is left. While one is begun, writes wait for several syncs. The
     /// owners of a key write as much as each other: with the same lengths all would do so at once, and no quorum
     /// could answer meanwhile.
-    pub(super) fn full_length(&self) -> u64 {
+    pub(crate) fn full_length(&self) -> u64 {
         let number = self.segment_salt.wrapping_mul(self.segment.wrapping_add(1));
         // Its highest bits are as good as random (Knuth, TAOCP 3, section 6.4).
         let part = number.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 48;
@@ -115,33 +115,33 @@ impl Appender {
     }
 
     /// Leaves the segment for another one with the next batch.
-    pub(super) fn seal(&mut self) {
+    pub(crate) fn seal(&mut self) {
         self.is_sealed = true;
     }
 
     /// Log position after the last record.
-    pub(super) fn end(&self) -> u64 {
+    pub(crate) fn end(&self) -> u64 {
         self.next_position
     }
 
     /// Log position up to which everything can be read from the disk.
-    pub(super) fn written_position(&self) -> u64 {
+    pub(crate) fn written_position(&self) -> u64 {
         self.written_position
     }
 
     /// Whether so much waits to be written that nothing should be added.
-    pub(super) fn is_behind(&self) -> bool {
+    pub(crate) fn is_behind(&self) -> bool {
         self.next_position - self.written_position > WAITING_BYTES_MAX
             || self.unwritten.len() > WAITING_REQUESTS_MAX
     }
 
     /// Log position up to which everything is durable.
-    pub(super) fn watermark(&self) -> u64 {
+    pub(crate) fn watermark(&self) -> u64 {
         self.watermark
     }
 
     /// The turn's records as one disk request, if there are any.
-    pub(super) fn take_batch(&mut self) -> Option<DiskRequest> {
+    pub(crate) fn take_batch(&mut self) -> Option<DiskRequest> {
         if self.batch.is_empty() {
             return None;
         }
@@ -156,7 +156,7 @@ impl Appender {
     }
 
     /// A request to replace the manifest by one that names every segment begun so far.
-    pub(super) fn name_segments(&mut self, manifest: Bytes) -> DiskRequest {
+    pub(crate) fn name_segments(&mut self, manifest: Bytes) -> DiskRequest {
         let request = self.replace(FileName::Manifest, manifest);
         let named = self.unnamed.take().map(|first| (first, self.last_request()));
         self.naming.extend(named);
@@ -164,12 +164,12 @@ impl Appender {
     }
 
     /// A request to replace a small file whole, in order with the log.
-    pub(super) fn replace(&mut self, file: FileName, bytes: Bytes) -> DiskRequest {
+    pub(crate) fn replace(&mut self, file: FileName, bytes: Bytes) -> DiskRequest {
         DiskRequest::Replace { ticket: self.ticket(), file, bytes }
     }
 
     /// A request to remove files, once everything before it is durable.
-    pub(super) fn remove(&mut self, files: Vec<FileName>) -> DiskRequest {
+    pub(crate) fn remove(&mut self, files: Vec<FileName>) -> DiskRequest {
         DiskRequest::Remove { ticket: self.ticket(), files }
     }
 
@@ -182,17 +182,17 @@ impl Appender {
     }
 
     /// The number of the request given out last.
-    pub(super) fn last_request(&self) -> Ticket {
+    pub(crate) fn last_request(&self) -> Ticket {
         Ticket(self.next_ticket.0.saturating_sub(1))
     }
 
     /// The request that will carry, or carried, the latest record.
-    pub(super) fn last_record(&self) -> Ticket {
+    pub(crate) fn last_record(&self) -> Ticket {
         if self.batch.is_empty() { self.last_request() } else { self.next_ticket }
     }
 
     /// Takes note of how far the disk has got.
-    pub(super) fn on_disk(&mut self, event: DiskEvent) {
+    pub(crate) fn on_disk(&mut self, event: DiskEvent) {
         match event {
             DiskEvent::Written(ticket) => {
                 let ticket = self.named(ticket);
@@ -224,12 +224,12 @@ impl Appender {
     }
 
     /// Whether what this ticket covers can be read from the disk.
-    pub(super) fn is_written(&self, ticket: Ticket) -> bool {
+    pub(crate) fn is_written(&self, ticket: Ticket) -> bool {
         self.written >= ticket
     }
 
     /// Whether what this ticket covers may be acknowledged.
-    pub(super) fn is_durable(&self, ticket: Ticket, durability: Durability) -> bool {
+    pub(crate) fn is_durable(&self, ticket: Ticket, durability: Durability) -> bool {
         match durability {
             Durability::Sync => self.synced >= ticket,
             Durability::Os => self.written >= ticket,

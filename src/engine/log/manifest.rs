@@ -14,7 +14,7 @@
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
-use super::storage::{FileName, Storage};
+use crate::engine::storage::{FileName, Storage};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::io;
 

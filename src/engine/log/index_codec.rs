@@ -13,8 +13,8 @@
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
-use super::outline::{Kind, Location};
 use super::record::{BadStretch, OutlineRecord, RecordOutline, ShelfRecord};
+use crate::engine::index::outline::{Kind, Location};
 use crate::limits::{ACTORS_MAX, SIBLINGS_DECODED_MAX, STORED_KEY_BYTES_MAX};
 use crate::types::{Actor, Dot, Incarnation, KeyspaceId, NodeId, SectorId, Stamp, WallMs};
 use crate::version::{Sibling, VersionVector};
@@ -28,7 +28,7 @@ const HAS_VALUE: u8 = 1;
 const HAS_EXPIRY: u8 = 2;
 
 /// Appends an outline.
-pub(super) fn encode(out: &mut Vec<u8>, outline: &RecordOutline) {
+pub(crate) fn encode(out: &mut Vec<u8>, outline: &RecordOutline) {
     varint(out, u64::from(outline.location.bytes));
     match &outline.record {
         OutlineRecord::Merge { keyspace, sector, key, context, kept, added } => {
@@ -98,7 +98,7 @@ fn varint(out: &mut Vec<u8>, mut value: u64) {
 
 /// Reads outlines one after the other, using the same allocations for each.
 #[derive(Debug)]
-pub(super) struct Outlines {
+pub(crate) struct Outlines {
     bytes: Bytes,
     at: usize,
     position: u64,
@@ -115,23 +115,23 @@ struct Lists {
 
 impl Outlines {
     /// Reads `bytes`, whose first record is at a log position.
-    pub(super) fn new(bytes: Bytes, position: u64) -> Self {
+    pub(crate) fn new(bytes: Bytes, position: u64) -> Self {
         Self { bytes, at: 0, position, spare: Lists::default() }
     }
 
     /// Log position after the last record read.
-    pub(super) fn position(&self) -> u64 {
+    pub(crate) fn position(&self) -> u64 {
         self.position
     }
 
     /// Whether everything was read.
-    pub(super) fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.at >= self.bytes.len()
     }
 
     /// The next outline; `None` if there is none, or it makes no sense. Give it back to
     /// [`recycle`](Self::recycle).
-    pub(super) fn next(&mut self) -> Option<RecordOutline> {
+    pub(crate) fn next(&mut self) -> Option<RecordOutline> {
         let mut fields = Fields { bytes: &self.bytes, at: self.at };
         let bytes = fields.small()?;
         let record = match fields.u8()? {
@@ -156,7 +156,7 @@ impl Outlines {
     }
 
     /// Takes an outline back, to use its allocations for the next one.
-    pub(super) fn recycle(&mut self, outline: RecordOutline) {
+    pub(crate) fn recycle(&mut self, outline: RecordOutline) {
         match outline.record {
             OutlineRecord::Merge { mut context, mut kept, mut added, .. } => {
                 context.clear();

@@ -24,8 +24,8 @@
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
-use super::ReadFault;
-use super::outline::{Kind, Location};
+use crate::engine::ReadFault;
+use crate::engine::index::outline::{Kind, Location};
 use crate::limits::{ACTORS_MAX, RECORD_BYTES_MAX, SIBLINGS_DECODED_MAX, STORED_KEY_BYTES_MAX};
 use crate::types::{Dot, Key, KeyspaceId, SectorId};
 use crate::version::{Sibling, VersionVector};

@@ -10,16 +10,16 @@
 //!   --> all keys are looked through, some in each turn, and those siblings marked as damaged
 //! ```
 
-use super::Engine;
-use super::outline::{Kind, Outline, Stored};
-use super::shards::next_place;
+use crate::engine::Engine;
+use crate::engine::index::outline::{Kind, Outline, Stored};
+use crate::engine::shards::next_place;
 use crate::limits::SWEEP_KEYS_PER_TURN;
 use crate::types::{Key, Shard, WallMs};
 use crate::version::Sibling;
 
 /// How far the index has been looked through for such values.
 #[derive(Debug, Default)]
-pub(super) struct Emptied {
+pub(crate) struct Emptied {
     /// None that is held ends later.
     last_end: WallMs,
     /// Where the looking goes on.
@@ -28,20 +28,20 @@ pub(super) struct Emptied {
 
 impl Emptied {
     /// Takes note of what is held from now on.
-    pub(super) fn note(&mut self, held: &Outline) {
+    pub(crate) fn note(&mut self, held: &Outline) {
         let emptied = held.siblings().iter().filter(|sibling| sibling.content.kind == Kind::Emptied);
         self.last_end = emptied.filter_map(|sibling| sibling.expiry).fold(self.last_end, WallMs::max);
     }
 
     /// The clock shows an earlier time than before, or is not known to have shown any.
-    pub(super) fn look_again(&mut self) {
+    pub(crate) fn look_again(&mut self) {
         self.cursor = Some(Default::default());
     }
 }
 
 impl Engine {
     /// Looks through some more keys for what was emptied and has time to live.
-    pub(super) fn find_emptied(&mut self) {
+    pub(in crate::engine) fn find_emptied(&mut self) {
         if self.past.wall() >= self.emptied.last_end {
             self.emptied.cursor = None;
         }

@@ -3,12 +3,21 @@
 //! Owns the [`Arena`] of entries, the [`Shelf`] of each keyspace's sector, and the [`Cache`] of
 //! values, and keeps them true to each other. It knows nothing of the log. Called by the engine.
 
-use super::arena::{Arena, Handle};
-use super::cache::{Cache, Owners, PINNED, Pinned};
-use super::entry::{self, Actors, Entry};
-use super::outline::{CacheSlot, Kind, Location, Outline, Stored};
-use super::shelf::{Shelf, tag_of};
-use super::tree::{LEAVES, first_tag, hash_of, leaf_of};
+mod arena;
+mod cache;
+mod entry;
+#[cfg(test)]
+mod footprint;
+pub(super) mod outline;
+pub(super) mod shelf;
+pub(super) mod tree;
+
+use self::arena::{Arena, Handle};
+use self::cache::{Cache, Owners, PINNED, Pinned};
+use self::entry::{Actors, Entry};
+use self::outline::{CacheSlot, Kind, Location, Outline, Stored};
+use self::shelf::{Shelf, tag_of};
+use self::tree::{LEAVES, first_tag, hash_of, leaf_of};
 use crate::types::{Dot, Key, KeyspaceId, SectorId, Shard};
 use bytes::Bytes;
 use std::cmp::Ordering;

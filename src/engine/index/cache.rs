@@ -21,8 +21,8 @@
 //! chunk    | owner u32 | length 15 bits, touched | value | owner ...
 //! ```
 
-use super::CacheSlot;
 use super::arena::{Arena, Handle};
+use crate::engine::CacheSlot;
 use crate::limits::{PINNED_BYTES_OVER, PINNED_SMALL_BYTES_MAX, PINNED_SMALL_BYTES_OVER};
 use bytes::Bytes;
 use std::collections::BTreeMap;

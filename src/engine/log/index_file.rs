@@ -9,11 +9,11 @@
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
-use super::ReadFault;
 use super::index_codec::{Outlines, encode};
 use super::record::{FORMAT_VERSION, RecordOutline};
 use super::scan::{Found, PIECE_BYTES, Scan};
-use super::storage::{FileName, Storage, read_what_is_left};
+use crate::engine::ReadFault;
+use crate::engine::storage::{FileName, Storage, read_what_is_left};
 use crate::mutant::{Mutant, Planted};
 use bytes::{Buf, BufMut, Bytes};
 use std::io;
@@ -72,13 +72,13 @@ pub fn build(storage: &mut impl Storage, segment: u64, end: u64) -> Result<(), B
 }
 
 /// What an index file says of its segment.
-pub(super) struct Encoded {
-    pub(super) body: Vec<u8>,
-    pub(super) count: u32,
+pub(crate) struct Encoded {
+    pub(crate) body: Vec<u8>,
+    pub(crate) count: u32,
 }
 
 /// Reads a segment and says what its index file should.
-pub(super) fn encode_segment(
+pub(crate) fn encode_segment(
     storage: &mut impl Storage,
     segment: u64,
     end: u64,
@@ -168,7 +168,7 @@ fn read_header(bytes: &[u8], (start, end): (u64, u64)) -> Option<(u32, u64, u32)
 
 impl IndexFile {
     /// Whether it says just this.
-    pub(super) fn is(&self, body: &[u8], count: u32) -> bool {
+    pub(crate) fn is(&self, body: &[u8], count: u32) -> bool {
         self.body == body && self.count == count
     }
 
@@ -188,7 +188,7 @@ impl IndexFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::testing::Log;
+    use crate::engine::log::testing::Log;
     use crate::sim::DiskCall;
 
     /// A log with one sealed segment.

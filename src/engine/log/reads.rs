@@ -1,13 +1,13 @@
 //! Reads that are under way: what each is for, and which segments must stay for them.
 
-use super::outline::Location;
-use super::{ReadId, ReadRequest, Stretch};
+use crate::engine::index::outline::Location;
+use crate::engine::{ReadId, ReadRequest, Stretch};
 use crate::types::{Dot, Key, Shard};
 use std::collections::BTreeMap;
 
 /// Reads under way, and those to be handed out.
 #[derive(Debug, Default)]
-pub(super) struct Reads {
+pub(crate) struct Reads {
     last: u64,
     under_way: BTreeMap<ReadId, Purpose>,
     /// How many of them touch each segment.
@@ -18,7 +18,7 @@ pub(super) struct Reads {
 
 /// What a read is for.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Purpose {
+pub(crate) enum Purpose {
     /// Somebody waits for a value.
     Value { segment: u64, location: Location, place: Shard, key: Key, dot: Dot },
     /// What is needed of a stretch is written anew.
@@ -53,7 +53,7 @@ impl Reads {
     }
 
     /// Reads a value back.
-    pub(super) fn value(&mut self, segment: u64, location: Location, of: (Shard, Key, Dot)) -> ReadId {
+    pub(crate) fn value(&mut self, segment: u64, location: Location, of: (Shard, Key, Dot)) -> ReadId {
         let (place, key, dot) = of;
         let id = self.next(|_| Purpose::Value { segment, location, place, key, dot });
         let (position, length) = (location.position, location.bytes);
@@ -62,7 +62,7 @@ impl Reads {
     }
 
     /// Reads a stretch of a segment in the background.
-    pub(super) fn scan(
+    pub(crate) fn scan(
         &mut self,
         segment: u64,
         position: u64,
@@ -84,14 +84,14 @@ impl Reads {
     }
 
     /// Has the index file of a segment written.
-    pub(super) fn index(&mut self, segment: u64, end: u64) {
+    pub(crate) fn index(&mut self, segment: u64, end: u64) {
         let id = self.next(|_| Purpose::Index { segment });
         self.indexing = true;
         self.wanted.push(ReadRequest::Index { id, segment, end });
     }
 
     /// What a read was for; none if it was not asked for.
-    pub(super) fn done(&mut self, id: ReadId) -> Option<Purpose> {
+    pub(crate) fn done(&mut self, id: ReadId) -> Option<Purpose> {
         let purpose = self.under_way.remove(&id)?;
         if matches!(purpose, Purpose::Index { .. }) {
             self.indexing = false;
@@ -106,17 +106,17 @@ impl Reads {
     }
 
     /// Whether an index file is being written.
-    pub(super) fn is_indexing(&self) -> bool {
+    pub(crate) fn is_indexing(&self) -> bool {
         self.indexing
     }
 
     /// Whether a segment is still being read.
-    pub(super) fn touches(&self, segment: u64) -> bool {
+    pub(crate) fn touches(&self, segment: u64) -> bool {
         self.touching.contains_key(&segment)
     }
 
     /// What is to be read, once.
-    pub(super) fn take_wanted(&mut self) -> impl Iterator<Item = ReadRequest> {
+    pub(crate) fn take_wanted(&mut self) -> impl Iterator<Item = ReadRequest> {
         std::mem::take(&mut self.wanted).into_iter()
     }
 }

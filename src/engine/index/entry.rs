@@ -19,7 +19,7 @@
 
 #![warn(clippy::indexing_slicing)]
 
-use super::{CacheSlot, Kind, Location, Outline, Stored};
+use crate::engine::{CacheSlot, Kind, Location, Outline, Stored};
 use crate::types::{Actor, Dot, Stamp, WallMs};
 use crate::version::{Few, Sibling, VersionVector};
 

@@ -15,6 +15,8 @@
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
+mod opening;
+pub(super) mod quarantine;
 mod sealed;
 #[cfg(test)]
 mod sweep;
@@ -22,10 +24,10 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
-use super::log::is_full;
-use super::manifest::{Manifest, ManifestError};
-use super::outline::Location;
-use super::record::{Record, RecordOutline, SegmentHead};
+use super::index::outline::Location;
+use super::log::manifest::{Manifest, ManifestError};
+use super::log::record::{Record, RecordOutline, SegmentHead};
+use super::log::writer::is_full;
 use super::storage::{FileName, Storage, replace};
 use crate::mutant::{Mutant, Planted};
 use crate::types::{KeyspaceId, SectorId};

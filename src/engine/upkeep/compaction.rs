@@ -16,14 +16,14 @@
 //! How large the log may be depends on the disk: where little is free, hardly larger than what is needed.
 //! A segment with damage in it is emptied by [`salvage`](super::salvage) instead. Where recovery has found damage
 //! every file stays as it is until something has been done about it, and segments that may hold all
-//! there is of a place in [`quarantine`](super::quarantine) stay as long as that is.
+//! there is of a place in [`quarantine`](crate::engine::recovery::quarantine) stay as long as that is.
 
-use super::outline::{Kind, Location, MS_PER_HOUR, Outline, Stored, find};
-use super::reads::Purpose;
-use super::record::{MergeRecord, Record};
-use super::scan::records_in;
-use super::segments::MayBe;
-use super::{DiskEvent, Engine, FileName, Intent, ReadFault, Stretch, Ticket};
+use crate::engine::index::outline::{Kind, Location, MS_PER_HOUR, Outline, Stored, find};
+use crate::engine::log::reads::Purpose;
+use crate::engine::log::record::{MergeRecord, Record};
+use crate::engine::log::scan::records_in;
+use crate::engine::log::segments::MayBe;
+use crate::engine::{DiskEvent, Engine, FileName, Intent, ReadFault, Stretch, Ticket};
 use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, SPACE_PERCENT_TIGHT};
 use crate::mutant::Mutant;
 use crate::ring::Durability;
@@ -50,7 +50,7 @@ const REMOVED_AT_ONCE: usize = 8;
 
 /// The compaction under way, if there is one.
 #[derive(Debug, Default)]
-pub(super) struct Compaction {
+pub(crate) struct Compaction {
     phase: Phase,
     /// New records that the index does not point to yet, in log order.
     moves: VecDeque<Move>,
@@ -65,7 +65,7 @@ pub(super) struct Compaction {
 
 impl Compaction {
     /// When it will go on although nothing happens. That the disk has got further is an event.
-    pub(super) fn deadline(&self) -> Option<Instant> {
+    pub(crate) fn deadline(&self) -> Option<Instant> {
         match self.pause {
             Pause::Resting { until, .. } => self.ahead.map(|_| until).filter(|&until| until > self.now),
             Pause::Over | Pause::Syncing { .. } => None,
@@ -73,22 +73,22 @@ impl Compaction {
     }
 
     /// Whether much that was written anew waits for the disk.
-    pub(super) fn is_behind(&self) -> bool {
+    pub(crate) fn is_behind(&self) -> bool {
         self.moves.len() >= MOVES_MAX
     }
 
     /// Whether so many bytes are free on the disk, as far as is known.
-    pub(super) fn has_free(&self, bytes: u64) -> bool {
+    pub(crate) fn has_free(&self, bytes: u64) -> bool {
         self.free.is_none_or(|free| free >= bytes)
     }
 
     /// Whether the disk has room for what is live of a segment, and what comes meanwhile.
-    pub(super) fn has_room_for(&self, live: u64) -> bool {
+    pub(crate) fn has_room_for(&self, live: u64) -> bool {
         self.has_free(live.saturating_mul(5) / 4)
     }
 
     /// The time of the last turn.
-    pub(super) fn now(&self) -> Instant {
+    pub(crate) fn now(&self) -> Instant {
         self.now
     }
 }
@@ -127,7 +127,7 @@ struct Move {
 
 impl Engine {
     /// Begins, or ends, a compaction; the steps between are taken as stretches arrive.
-    pub(super) fn compact(&mut self, now: Now) {
+    pub(in crate::engine) fn compact(&mut self, now: Now) {
         self.compaction.now = now.mono;
         match self.compaction.phase {
             Phase::Idle if now.mono >= self.compaction.look_at && !self.quarantine.is_unsettled() => {
@@ -232,7 +232,7 @@ impl Engine {
     }
 
     /// Takes a stretch of the segment that is being compacted.
-    pub(super) fn compact_with(&mut self, stretch: Stretch, result: Result<Bytes, ReadFault>) {
+    pub(in crate::engine) fn compact_with(&mut self, stretch: Stretch, result: Result<Bytes, ReadFault>) {
         if (self.compaction.phase != Phase::Scanning { segment: stretch.segment }) {
             return;
         }
@@ -282,14 +282,14 @@ impl Engine {
     }
 
     /// Says at the log's end what a key holds, which is of contents that are elsewhere, or nothing.
-    pub(super) fn write_statement(&mut self, place: Shard, key: &Key) {
+    pub(in crate::engine) fn write_statement(&mut self, place: Shard, key: &Key) {
         let outline = self.outline(place, key).unwrap_or_default();
         let location = self.append(&Record::Merge(state(place, key, &outline, Vec::new())), false);
         self.note_statement(place, key, location, &outline);
     }
 
     /// Writes anew what is needed of a record from this position.
-    pub(super) fn rewrite_merge(&mut self, position: u64, merge: MergeRecord) {
+    pub(in crate::engine) fn rewrite_merge(&mut self, position: u64, merge: MergeRecord) {
         let place = (merge.keyspace, merge.sector);
         let held = self.outline(place, &merge.key);
         if self.statement_of(place, &merge.key) == Some(position) {
@@ -325,7 +325,7 @@ impl Engine {
     }
 
     /// Lets the index point to what has been written anew and can be read there.
-    pub(super) fn settle_moves(&mut self) {
+    pub(in crate::engine) fn settle_moves(&mut self) {
         let hasty = self.settings.planted.is(Mutant::MoveBeforeWritten);
         for _ in 0..MOVES_PER_TURN {
             if self.compaction.moves.front().is_none_or(|moved| !hasty && !self.log.is_written(moved.ticket))
@@ -353,7 +353,7 @@ impl Engine {
     }
 
     /// Takes note of how much room there is for what is written anew.
-    pub(super) fn note_space(&mut self, event: DiskEvent) {
+    pub(in crate::engine) fn note_space(&mut self, event: DiskEvent) {
         match event {
             DiskEvent::Free(bytes) => self.compaction.free = Some(bytes),
             DiskEvent::Full => self.compaction.free = Some(0),

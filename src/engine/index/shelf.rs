@@ -28,7 +28,7 @@ pub struct Shelf {
     homes: usize,
     len: usize,
     /// The hash tree of the keys. Whoever puts a key in tells it.
-    pub(super) tree: Tree,
+    pub(crate) tree: Tree,
 }
 
 /// The high half of a key's XXH3-64: its place in a shelf.

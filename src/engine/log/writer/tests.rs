@@ -1,7 +1,7 @@
 //! The writer on a simulated disk: what fits and what does not, and what is durable when.
 
 use super::*;
-use crate::engine::testing::{Log, recovered};
+use crate::engine::log::testing::{Log, recovered};
 use crate::sim::{DiskCall, Rng};
 
 fn lose_power(log: &Log, seed: u64) -> Vec<u64> {

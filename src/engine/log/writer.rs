@@ -6,8 +6,8 @@
 //! was written before is durable; and an append that did not fit leaves nothing behind.
 
 use super::record::{SEGMENT_HEADER_BYTES, segment_header};
-use super::storage::replace;
-use super::{DiskRequest, FileName, Storage, Ticket};
+use crate::engine::storage::replace;
+use crate::engine::{DiskRequest, FileName, Storage, Ticket};
 use crate::mutant::{Mutant, Planted};
 use std::io;
 

@@ -1,7 +1,7 @@
 //! For tests: a log written as the engine writes it, without the engine.
 
 use super::record::{MergeRecord, Record, RecordOutline, write_record};
-use super::{DiskRequest, FileName, LogWriter, Manifest, Recovered, RecoveryError, Ticket, recover};
+use crate::engine::{DiskRequest, FileName, LogWriter, Manifest, Recovered, RecoveryError, Ticket, recover};
 use crate::mutant::Planted;
 use crate::sim::SimDisk;
 use crate::types::{Actor, Dot, Incarnation, Key, KeyspaceId, NodeId, SectorId, Stamp};
@@ -108,7 +108,8 @@ impl Log {
         let mark = Record::Batch { watermark: self.watermark };
         for record in [mark].into_iter().chain(merges.into_iter().map(Record::Merge)) {
             let bytes = write_record(&mut out, self.position, &record);
-            let location = super::Location { position: self.position, bytes: u32::try_from(bytes).unwrap() };
+            let location =
+                crate::engine::Location { position: self.position, bytes: u32::try_from(bytes).unwrap() };
             self.told.push(RecordOutline { location, record: record.into_outline() });
             self.position += bytes;
         }
@@ -158,9 +159,9 @@ impl Log {
 /// The number of the record that an outline is of; none for a batch.
 pub(crate) fn seq_of(outline: &RecordOutline) -> Option<u64> {
     match &outline.record {
-        super::OutlineRecord::Merge { added, .. } => added.first().map(|sibling| sibling.dot.seq),
-        super::OutlineRecord::Batch { .. }
-        | super::OutlineRecord::Shelf(_)
-        | super::OutlineRecord::Settled(_) => None,
+        crate::engine::OutlineRecord::Merge { added, .. } => added.first().map(|sibling| sibling.dot.seq),
+        crate::engine::OutlineRecord::Batch { .. }
+        | crate::engine::OutlineRecord::Shelf(_)
+        | crate::engine::OutlineRecord::Settled(_) => None,
     }
 }

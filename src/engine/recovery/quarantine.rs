@@ -24,17 +24,17 @@
 //! quarantine, and that a log whose damage has been dealt with is as good as any other: it is
 //! compacted, and the next start does not find the same once more.
 
-use super::outline::Location;
-use super::record::{BadStretch, Record, ShelfRecord};
-use super::recovery::Damage;
-use super::{Engine, Ticket};
+use super::Damage;
+use crate::engine::index::outline::Location;
+use crate::engine::log::record::{BadStretch, Record, ShelfRecord};
+use crate::engine::{Engine, Ticket};
 use crate::ring::Durability;
 use crate::types::{SectorId, Shard};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Of what this node's copy is known not to be whole.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Quarantine {
+pub(crate) struct Quarantine {
     /// Damage found at start about which nothing has been done yet.
     unsettled: Vec<Damage>,
     /// Bad stretches of nobody knows which places that were dealt with, by their positions; where each
@@ -47,7 +47,7 @@ pub(super) struct Quarantine {
 
 impl Quarantine {
     /// What the log says of a place.
-    pub(super) fn replay(&mut self, record: &ShelfRecord) {
+    pub(crate) fn replay(&mut self, record: &ShelfRecord) {
         let place = (record.keyspace, record.sector);
         if record.needs_rebuild {
             self.places.insert(place);
@@ -57,23 +57,23 @@ impl Quarantine {
     }
 
     /// What the log says of damage.
-    pub(super) fn replay_settled(&mut self, stretch: BadStretch, location: Location) {
+    pub(crate) fn replay_settled(&mut self, stretch: BadStretch, location: Location) {
         self.settled.insert(stretch.position, (stretch.end, location));
     }
 
     /// Where it is said what was dealt with.
-    pub(super) fn each_settled(&self, each: impl FnMut(Location)) {
+    pub(crate) fn each_settled(&self, each: impl FnMut(Location)) {
         self.settled.values().map(|entry| entry.1).for_each(each);
     }
 
     /// What was dealt with, where that is said at such a place.
-    pub(super) fn settled_at(&self, is_there: impl Fn(Location) -> bool) -> impl Iterator<Item = BadStretch> {
+    pub(crate) fn settled_at(&self, is_there: impl Fn(Location) -> bool) -> impl Iterator<Item = BadStretch> {
         let settled = self.settled.iter().filter(move |(_, (_, location))| is_there(*location));
         settled.map(|(&position, &(end, _))| BadStretch { position, end })
     }
 
     /// Whether there is damage about which nothing has been done: then every file stays as it is.
-    pub(super) fn is_unsettled(&self) -> bool {
+    pub(crate) fn is_unsettled(&self) -> bool {
         !self.unsettled.is_empty()
     }
 }
@@ -125,7 +125,7 @@ impl Engine {
     }
 
     /// What recovery has found, once the log is replayed.
-    pub(super) fn note_damage(&mut self, found: &[Damage]) {
+    pub(in crate::engine) fn note_damage(&mut self, found: &[Damage]) {
         let is_dealt_with = |damage: &&Damage| match damage.place {
             Some(place) => !self.concerns(damage, place),
             None => {
@@ -166,7 +166,7 @@ impl Engine {
         }
     }
 
-    pub(super) fn write_settled(&mut self, stretch: BadStretch) {
+    pub(in crate::engine) fn write_settled(&mut self, stretch: BadStretch) {
         let location = self.append(&Record::Settled(stretch), true);
         self.segments.add_live(location, None);
         if let Some((_, old)) = self.quarantine.settled.insert(stretch.position, (stretch.end, location)) {
@@ -175,7 +175,7 @@ impl Engine {
     }
 
     /// Writes anew, at the log's end, what is said at this position, if it is still of use.
-    pub(super) fn rewrite_settled(&mut self, position: u64, stretch: BadStretch) {
+    pub(in crate::engine) fn rewrite_settled(&mut self, position: u64, stretch: BadStretch) {
         let said = self.quarantine.settled.get(&stretch.position);
         if said.is_some_and(|(_, location)| location.position == position) {
             self.write_settled(stretch);
@@ -183,7 +183,7 @@ impl Engine {
     }
 
     /// Segments are gone, and with them their bad stretches.
-    pub(super) fn forget_settled(&mut self) {
+    pub(in crate::engine) fn forget_settled(&mut self) {
         let segments = &mut self.segments;
         self.quarantine.settled.retain(|&position, (_, location)| {
             let is_there = segments.at(position).is_some();
@@ -206,7 +206,7 @@ impl Engine {
     }
 
     /// Lets go of places whose header has become durable that says so.
-    pub(super) fn end_quarantines(&mut self) {
+    pub(in crate::engine) fn end_quarantines(&mut self) {
         if self.quarantine.lifting.is_empty() {
             return;
         }

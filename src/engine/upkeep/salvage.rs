@@ -15,12 +15,12 @@
 //! Each damaged segment is gone through once, and again after every round of the scrub: what could not
 //! be read, or found no room, may have better luck then.
 
-use super::outline::{Location, Outline, Stored, records_of, with_content};
-use super::read::{Loaded, Source};
-use super::reads::Purpose;
-use super::record::{BadStretch, MergeRecord, Record, ShelfRecord, read_record};
-use super::shards::next_place;
-use super::{Engine, FileName, ReadFault, Stretch};
+use crate::engine::index::outline::{Location, Outline, Stored, records_of, with_content};
+use crate::engine::log::reads::Purpose;
+use crate::engine::log::record::{BadStretch, MergeRecord, Record, ShelfRecord, read_record};
+use crate::engine::read::{Loaded, Source};
+use crate::engine::shards::next_place;
+use crate::engine::{Engine, ReadFault, Stretch};
 use crate::limits::{SCAN_BYTES, SWEEP_KEYS_PER_TURN};
 use crate::types::{Key, KeyspaceId, SectorId, Shard};
 use crate::version::{Content, VersionVector};
@@ -31,7 +31,7 @@ const RECORDS_AT_ONCE: usize = 64;
 
 /// The damaged segment that is being gone through, if there is one.
 #[derive(Debug, Default)]
-pub(super) struct Salvage {
+pub(crate) struct Salvage {
     sweep: Option<Sweep>,
     /// Records that are being read back.
     reading: usize,
@@ -65,7 +65,7 @@ impl Sweep {
 
 impl Engine {
     /// Goes on with a damaged segment, a few records at a time.
-    pub(super) fn salvage_on(&mut self) {
+    pub(in crate::engine) fn salvage_on(&mut self) {
         if self.salvage.reading > 0 || self.compaction.is_behind() || self.quarantine.is_unsettled() {
             return;
         }
@@ -138,7 +138,7 @@ impl Engine {
     }
 
     /// Takes a record that was read back by itself.
-    pub(super) fn salvage_with(
+    pub(in crate::engine) fn salvage_with(
         &mut self,
         stretch: Stretch,
         place: Shard,

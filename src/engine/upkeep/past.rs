@@ -18,7 +18,7 @@ const UNSEEN_US_MAX: u64 = 5_000_000;
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Past {
+pub(crate) struct Past {
     /// How long the wall clock must have shown nothing earlier.
     after_us: u64,
     /// For how long this process has run, as far as it has seen.
@@ -31,12 +31,12 @@ pub(super) struct Past {
 
 impl Past {
     /// What lies further back than this is long past.
-    pub(super) fn new(after_ms: u64) -> Self {
+    pub(crate) fn new(after_ms: u64) -> Self {
         Self { after_us: after_ms.saturating_mul(1000), ..Self::default() }
     }
 
     /// Looks at the clocks, once a turn. Returns whether the wall clock was set back.
-    pub(super) fn look(&mut self, now: Now) -> bool {
+    pub(crate) fn look(&mut self, now: Now) -> bool {
         let unseen_us = self.looked_at.replace(now.mono).map_or(0, |before| now.mono.micros_since(before));
         self.ran_us += unseen_us.min(UNSEEN_US_MAX);
         let is_set_back = now.wall < std::mem::replace(&mut self.wall, now.wall);
@@ -52,12 +52,12 @@ impl Past {
     }
 
     /// What the wall clock showed when it was last looked at.
-    pub(super) fn wall(&self) -> WallMs {
+    pub(crate) fn wall(&self) -> WallMs {
         self.wall
     }
 
     /// The latest wall time that is long past; 0 while none is known to be.
-    pub(super) fn end(&self) -> WallMs {
+    pub(crate) fn end(&self) -> WallMs {
         let first = self.shown.front().filter(|entry| self.is_long_ago(entry.0));
         first.map_or(WallMs(0), |entry| entry.1)
     }

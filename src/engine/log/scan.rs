@@ -8,23 +8,23 @@
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
-use super::outline::Location;
 use super::record::{
     NO_SECTOR, RECORD_HEADER_BYTES, Record, RecordError, SEGMENT_HEADER_BYTES, SegmentHead, read_record,
     read_record_head, read_segment_header,
 };
-use super::storage::{FileName, Storage, read_what_is_left};
-use super::{ReadFault, Stretch};
+use crate::engine::index::outline::Location;
+use crate::engine::storage::{FileName, Storage, read_what_is_left};
+use crate::engine::{ReadFault, Stretch};
 use crate::types::{KeyspaceId, SectorId};
 use bytes::Bytes;
 use std::io;
 
 /// Bytes read at once.
-pub(super) const PIECE_BYTES: usize = 1 << 20;
+pub(crate) const PIECE_BYTES: usize = 1 << 20;
 
 /// What comes next in a segment.
 #[derive(Debug)]
-pub(super) enum Found {
+pub(crate) enum Found {
     /// A record, verified.
     Record(Location, Record),
     /// Bytes that are not the record that was written there.
@@ -38,20 +38,20 @@ pub(super) enum Found {
 
 /// A damaged stretch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Bad {
+pub(crate) struct Bad {
     /// Log position of its first byte.
-    pub(super) position: u64,
+    pub(crate) position: u64,
     /// Log position after it: the next record, or the end of the file.
-    pub(super) end: u64,
+    pub(crate) end: u64,
     /// What was lost.
-    pub(super) lost: Lost,
+    pub(crate) lost: Lost,
     /// What is wrong.
-    pub(super) what: &'static str,
+    pub(crate) what: &'static str,
 }
 
 /// What a damaged stretch held.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Lost {
+pub(crate) enum Lost {
     /// One record of this place.
     Of((KeyspaceId, SectorId)),
     /// A batch's mark: no data.
@@ -65,7 +65,7 @@ pub(super) enum Lost {
 ///
 /// # Errors
 /// What is there is not what was written.
-pub(super) fn records_in(
+pub(crate) fn records_in(
     stretch: Stretch,
     end: u64,
     bytes: &Bytes,
@@ -95,7 +95,7 @@ pub(super) fn records_in(
 
 /// A reader of one segment.
 #[derive(Debug)]
-pub(super) struct Scan {
+pub(crate) struct Scan {
     file: FileName,
     start: u64,
     /// Where the next record should be.
@@ -112,36 +112,36 @@ pub(super) struct Scan {
 
 impl Scan {
     /// Reads the sealed segment that begins at `start` from the file `file`, up to its end.
-    pub(super) fn sealed(file: FileName, start: u64, end: u64) -> Self {
+    pub(crate) fn sealed(file: FileName, start: u64, end: u64) -> Self {
         let buffer = (start, Bytes::new());
         Self { file, start, next: start, limit: end, is_sealed: true, buffer, is_last_piece: false }
     }
 
     /// Reads a segment at the end of the log, for as long as the file goes on.
-    pub(super) fn tail(file: FileName, start: u64) -> Self {
+    pub(crate) fn tail(file: FileName, start: u64) -> Self {
         Self { is_sealed: false, ..Self::sealed(file, start, u64::MAX) }
     }
 
     /// Goes on from a log position.
-    pub(super) fn from(mut self, position: u64) -> Self {
+    pub(crate) fn from(mut self, position: u64) -> Self {
         self.next = position;
         self.buffer = (position, Bytes::new());
         self
     }
 
     /// The segment's header.
-    pub(super) fn head(&self, storage: &mut impl Storage) -> io::Result<SegmentHead> {
+    pub(crate) fn head(&self, storage: &mut impl Storage) -> io::Result<SegmentHead> {
         let bytes = self.read(storage, 0, SEGMENT_HEADER_BYTES)?.unwrap_or_default();
         Ok(read_segment_header(&bytes, self.start))
     }
 
     /// Log position of what comes next.
-    pub(super) fn position(&self) -> u64 {
+    pub(crate) fn position(&self) -> u64 {
         self.next
     }
 
     /// What comes next.
-    pub(super) fn next(&mut self, storage: &mut impl Storage) -> io::Result<Found> {
+    pub(crate) fn next(&mut self, storage: &mut impl Storage) -> io::Result<Found> {
         let position = self.next;
         let front = self.peek(storage, RECORD_HEADER_BYTES)?;
         if front.is_empty() {

@@ -8,15 +8,15 @@
 //! gather: each is needed for as long as an older record of its key may lie in the log. So those are
 //! counted, and compaction does something about it when they are many.
 
-use super::Engine;
-use super::outline::{Location, Outline};
+use crate::engine::Engine;
+use crate::engine::index::outline::{Location, Outline};
 use crate::limits::{KEYS_PER_STATEMENT, STATEMENTS_MAX};
 use crate::types::{Key, Shard};
 use std::collections::BTreeMap;
 
 /// Where the last words on keys lie.
 #[derive(Debug, Default)]
-pub(super) struct Statements {
+pub(crate) struct Statements {
     by_key: BTreeMap<(Shard, Key), Statement>,
     /// How many of them say that nothing is held.
     forgotten: usize,
@@ -30,7 +30,7 @@ struct Statement {
 
 impl Statements {
     /// The last word on a key, of which this is left, lies there. Returns where the one before it did.
-    pub(super) fn insert(
+    pub(crate) fn insert(
         &mut self,
         place: Shard,
         key: &[u8],
@@ -44,7 +44,7 @@ impl Statements {
     }
 
     /// The last word on a key carries a sibling. Returns where the one before it lies, if that did not.
-    pub(super) fn remove(&mut self, place: Shard, key: &Key) -> Option<Location> {
+    pub(crate) fn remove(&mut self, place: Shard, key: &Key) -> Option<Location> {
         if self.by_key.is_empty() {
             return None;
         }
@@ -53,7 +53,7 @@ impl Statements {
     }
 
     /// Takes away those on keys of a keyspace's sector that lie below a log position.
-    pub(super) fn remove_older(&mut self, place: Shard, below: u64) -> Vec<Location> {
+    pub(crate) fn remove_older(&mut self, place: Shard, below: u64) -> Vec<Location> {
         let of_place = self.by_key.range((place, Key::new())..).take_while(|(of, _)| of.0 == place);
         let old = of_place.filter(|(_, said)| said.location.position < below);
         let old: Vec<Key> = old.map(|(of, _)| of.1.clone()).collect();
@@ -67,7 +67,7 @@ impl Statements {
     }
 
     /// Where the last word on a key is, if that carries no sibling.
-    pub(super) fn get(&self, place: Shard, key: &Key) -> Option<Location> {
+    pub(crate) fn get(&self, place: Shard, key: &Key) -> Option<Location> {
         if self.by_key.is_empty() {
             return None;
         }
@@ -75,19 +75,25 @@ impl Statements {
     }
 
     /// All of them: whose, and where.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&(Shard, Key), Location)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&(Shard, Key), Location)> {
         self.by_key.iter().map(|(of, said)| (of, said.location))
     }
 
     /// Whether there are more on forgotten keys than may be, beside so many keys that are held.
-    pub(super) fn are_too_many(&self, keys: u64) -> bool {
+    pub(crate) fn are_too_many(&self, keys: u64) -> bool {
         self.forgotten as u64 > (keys / KEYS_PER_STATEMENT).max(STATEMENTS_MAX)
     }
 }
 
 impl Engine {
     /// A record that carries no sibling is the last word on a key, of which `left` is known from now on.
-    pub(super) fn note_statement(&mut self, place: Shard, key: &Key, location: Location, left: &Outline) {
+    pub(in crate::engine) fn note_statement(
+        &mut self,
+        place: Shard,
+        key: &Key,
+        location: Location,
+        left: &Outline,
+    ) {
         self.segments.add_live(location, None);
         if let Some(old) = self.statements.insert(place, key, location, left.is_nothing()) {
             self.segments.drop_live(old, None);
@@ -95,21 +101,21 @@ impl Engine {
     }
 
     /// One that does is, from now on.
-    pub(super) fn forget_statement(&mut self, place: Shard, key: &Key) {
+    pub(in crate::engine) fn forget_statement(&mut self, place: Shard, key: &Key) {
         if let Some(old) = self.statements.remove(place, key) {
             self.segments.drop_live(old, None);
         }
     }
 
     /// A keyspace's sector is given up: nothing of it has a last word any more.
-    pub(super) fn forget_statements(&mut self, place: Shard) {
+    pub(in crate::engine) fn forget_statements(&mut self, place: Shard) {
         for old in self.statements.remove_older(place, u64::MAX) {
             self.segments.drop_live(old, None);
         }
     }
 
     /// Where the last word on a key is, if that carries no sibling.
-    pub(super) fn statement_of(&self, place: Shard, key: &Key) -> Option<u64> {
+    pub(in crate::engine) fn statement_of(&self, place: Shard, key: &Key) -> Option<u64> {
         self.statements.get(place, key).map(|location| location.position)
     }
 }

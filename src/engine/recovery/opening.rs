@@ -3,22 +3,22 @@
 //! Called once, when a process starts. What the log lacks is never guessed: see
 //! [`quarantine`](super::quarantine).
 
-use super::appender::Appender;
-use super::compaction::Compaction;
-use super::emptied::Emptied;
-use super::index::Index;
-use super::outline::{Kind, Location, Outline, Stored, records_of};
-use super::past::Past;
 use super::quarantine::Quarantine;
-use super::reads::Reads;
-use super::record::{OutlineRecord, RecordOutline};
-use super::recovery::recover;
-use super::salvage::Salvage;
-use super::scrub::Scrub;
-use super::segments::Segments;
-use super::settings::Settings;
-use super::statements::Statements;
-use super::{Engine, Recovered, RecoveryError, Storage};
+use super::recover;
+use crate::engine::index::Index;
+use crate::engine::index::outline::{Kind, Location, Outline, Stored, records_of};
+use crate::engine::log::appender::Appender;
+use crate::engine::log::reads::Reads;
+use crate::engine::log::record::{OutlineRecord, RecordOutline};
+use crate::engine::log::segments::Segments;
+use crate::engine::log::statements::Statements;
+use crate::engine::settings::Settings;
+use crate::engine::upkeep::compaction::Compaction;
+use crate::engine::upkeep::emptied::Emptied;
+use crate::engine::upkeep::past::Past;
+use crate::engine::upkeep::salvage::Salvage;
+use crate::engine::upkeep::scrub::Scrub;
+use crate::engine::{Engine, Recovered, RecoveryError, Storage};
 use crate::types::{Dot, Key, Stamp};
 use crate::version::{Few, Sibling};
 use std::collections::BTreeMap;

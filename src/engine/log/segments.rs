@@ -4,7 +4,7 @@
 //! by segment as the index changes, so that compaction knows its next victim without looking.
 
 use super::manifest::Manifest;
-use super::outline::Location;
+use crate::engine::index::outline::Location;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Sealed segments below this share of the usual size are small: restarts leave them behind.
@@ -17,7 +17,7 @@ const SMALL_MAX: usize = 8;
 
 /// All segments of a log.
 #[derive(Debug, Default)]
-pub(super) struct Segments {
+pub(crate) struct Segments {
     /// By the log position of the first byte.
     by_start: BTreeMap<u64, Segment>,
     /// Those that have no index file, and none under way.
@@ -36,26 +36,26 @@ pub(super) struct Segments {
 
 /// One segment.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Segment {
+pub(crate) struct Segment {
     /// Log position after its last byte.
-    pub(super) end: u64,
+    pub(crate) end: u64,
     /// Bytes of records that the index still needs.
-    pub(super) live: u64,
+    pub(crate) live: u64,
     /// Live bytes that cease to be visible, by the hour in which they do.
     expiring: BTreeMap<u64, u64>,
     /// Something in it cannot be read: it is not compacted, and kept as long as anything in it is needed.
-    pub(super) damaged: bool,
+    pub(crate) damaged: bool,
     /// What can be had of it has been written anew elsewhere.
-    pub(super) is_salvaged: bool,
+    pub(crate) is_salvaged: bool,
 }
 
 /// How large a log may be before garbage is collected, by what is needed of it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct MayBe {
+pub(crate) struct MayBe {
     /// So many percent of that,
-    pub(super) percent: u64,
+    pub(crate) percent: u64,
     /// or so many bytes more than that: whichever is more.
-    pub(super) spare_bytes: u64,
+    pub(crate) spare_bytes: u64,
 }
 
 impl MayBe {
@@ -66,7 +66,7 @@ impl MayBe {
 
 impl Segments {
     /// A segment begins.
-    pub(super) fn open(&mut self, start: u64) {
+    pub(crate) fn open(&mut self, start: u64) {
         self.by_start.insert(start, Segment { end: start, ..Segment::default() });
         self.unindexed.insert(start);
         self.open = Some(start);
@@ -75,13 +75,13 @@ impl Segments {
     }
 
     /// A segment found at start is gone on with.
-    pub(super) fn reopen(&mut self, start: u64, end: u64) {
+    pub(crate) fn reopen(&mut self, start: u64, end: u64) {
         self.found(start, end, false, false);
         self.open = Some(start);
     }
 
     /// A segment found at start, with nothing counted in it yet.
-    pub(super) fn found(&mut self, start: u64, end: u64, indexed: bool, damaged: bool) {
+    pub(crate) fn found(&mut self, start: u64, end: u64, indexed: bool, damaged: bool) {
         self.bytes += end - start;
         self.by_start.insert(start, Segment { end, damaged, ..Segment::default() });
         if !indexed && !damaged {
@@ -90,7 +90,7 @@ impl Segments {
     }
 
     /// The last segment goes on to `end`.
-    pub(super) fn grow(&mut self, end: u64) {
+    pub(crate) fn grow(&mut self, end: u64) {
         if let Some(segment) = self.open.and_then(|start| self.by_start.get_mut(&start)) {
             self.bytes += end - segment.end;
             segment.end = end;
@@ -98,7 +98,7 @@ impl Segments {
     }
 
     /// A segment is gone.
-    pub(super) fn remove(&mut self, start: u64) {
+    pub(crate) fn remove(&mut self, start: u64) {
         self.unindexed.remove(&start);
         if let Some(segment) = self.by_start.remove(&start) {
             self.bytes -= segment.end - start;
@@ -107,28 +107,28 @@ impl Segments {
     }
 
     /// The segment in which a position lies.
-    pub(super) fn at(&mut self, position: u64) -> Option<(u64, &mut Segment)> {
+    pub(crate) fn at(&mut self, position: u64) -> Option<(u64, &mut Segment)> {
         let (&start, segment) = self.by_start.range_mut(..=position).next_back()?;
         (position < segment.end.max(start + 1)).then_some((start, segment))
     }
 
     /// Whether no segment is older than the one in which a position lies.
-    pub(super) fn is_oldest(&self, position: u64) -> bool {
+    pub(crate) fn is_oldest(&self, position: u64) -> bool {
         self.by_start.range(..=position).nth(1).is_none()
     }
 
     /// The segment that begins at a position.
-    pub(super) fn get(&self, start: u64) -> Option<&Segment> {
+    pub(crate) fn get(&self, start: u64) -> Option<&Segment> {
         self.by_start.get(&start)
     }
 
     /// The segment that begins at a position, to change.
-    pub(super) fn get_mut(&mut self, start: u64) -> Option<&mut Segment> {
+    pub(crate) fn get_mut(&mut self, start: u64) -> Option<&mut Segment> {
         self.by_start.get_mut(&start)
     }
 
     /// A record is needed from now on. `hour`: when it ceases to be visible, if ever.
-    pub(super) fn add_live(&mut self, location: Location, hour: Option<u64>) {
+    pub(crate) fn add_live(&mut self, location: Location, hour: Option<u64>) {
         let bytes = u64::from(location.bytes);
         if let Some((_, segment)) = self.at(location.position) {
             segment.live += bytes;
@@ -140,7 +140,7 @@ impl Segments {
     }
 
     /// A record is needed no more.
-    pub(super) fn drop_live(&mut self, location: Location, hour: Option<u64>) {
+    pub(crate) fn drop_live(&mut self, location: Location, hour: Option<u64>) {
         let bytes = u64::from(location.bytes);
         if let Some((_, segment)) = self.at(location.position) {
             segment.live = segment.live.saturating_sub(bytes);
@@ -152,23 +152,23 @@ impl Segments {
     }
 
     /// Of the segment that records go to, the bytes that are needed, and all of them.
-    pub(super) fn of_open(&self) -> (u64, u64) {
+    pub(crate) fn of_open(&self) -> (u64, u64) {
         let open = self.open.and_then(|start| Some((start, self.by_start.get(&start)?)));
         open.map_or((0, 0), |(start, segment)| (segment.live, segment.end - start))
     }
 
     /// Bytes of the whole log, and of its live records.
-    pub(super) fn totals(&self) -> (u64, u64) {
+    pub(crate) fn totals(&self) -> (u64, u64) {
         (self.bytes, self.live)
     }
 
     /// How many there are.
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.by_start.len()
     }
 
     /// Sealed segments whose every byte is below `durable`, in order: start and segment.
-    pub(super) fn sealed(&self, durable: u64) -> impl DoubleEndedIterator<Item = (u64, &Segment)> {
+    pub(crate) fn sealed(&self, durable: u64) -> impl DoubleEndedIterator<Item = (u64, &Segment)> {
         let open = self.open;
         let sealed = self.by_start.iter().filter(move |entry| Some(*entry.0) != open);
         sealed.filter(move |entry| entry.1.end <= durable).map(|(&start, segment)| (start, segment))
@@ -177,7 +177,7 @@ impl Segments {
     /// Takes a segment that is to have an index file, sealed and durable as it must be: start and
     /// end. The newest are passed over: under many writes they may be gone before anybody starts from them,
     /// and a start reads so few quickly.
-    pub(super) fn take_unindexed(&mut self, durable: u64) -> Option<(u64, u64)> {
+    pub(crate) fn take_unindexed(&mut self, durable: u64) -> Option<(u64, u64)> {
         if self.unindexed.len() <= UNINDEXED_MAX {
             return None;
         }
@@ -191,7 +191,7 @@ impl Segments {
     }
 
     /// The manifest of what is sealed and durable.
-    pub(super) fn manifest(&self, durable: u64) -> Manifest {
+    pub(crate) fn manifest(&self, durable: u64) -> Manifest {
         let sealed: Vec<_> = self.sealed(durable).map(|(start, segment)| (start, segment.end)).collect();
         let first = self.by_start.first_key_value().map_or(durable, |entry| *entry.0);
         let last = sealed.last().map_or(first.min(durable), |entry| entry.1);
@@ -201,12 +201,12 @@ impl Segments {
     }
 
     /// A manifest is written, or was found at start, that speaks of everything below this.
-    pub(super) fn note_manifest(&mut self, high_water: u64) {
+    pub(crate) fn note_manifest(&mut self, high_water: u64) {
         self.high_water = self.high_water.max(high_water);
     }
 
     /// Segments that begin below a log position are not to be touched.
-    pub(super) fn keep_below(&mut self, position: u64) {
+    pub(crate) fn keep_below(&mut self, position: u64) {
         self.kept_below = position;
     }
 
@@ -216,7 +216,7 @@ impl Segments {
     }
 
     /// A damaged segment of which something may still be had: start and end.
-    pub(super) fn next_to_salvage(&mut self, durable: u64) -> Option<(u64, u64)> {
+    pub(crate) fn next_to_salvage(&mut self, durable: u64) -> Option<(u64, u64)> {
         if self.is_salvaged {
             return None;
         }
@@ -229,32 +229,32 @@ impl Segments {
     }
 
     /// Something in a segment is not what was written. False if that was known, or there is no such segment.
-    pub(super) fn note_damaged(&mut self, start: u64) -> bool {
+    pub(crate) fn note_damaged(&mut self, start: u64) -> bool {
         self.is_salvaged = false;
         self.by_start.get_mut(&start).is_some_and(|found| !std::mem::replace(&mut found.damaged, true))
     }
 
     /// Damaged segments are to be gone through once more.
-    pub(super) fn salvage_again(&mut self) {
+    pub(crate) fn salvage_again(&mut self) {
         self.is_salvaged = false;
         self.by_start.values_mut().for_each(|segment| segment.is_salvaged = false);
     }
 
     /// Sealed segments of which nothing is needed, damaged or not.
-    pub(super) fn useless(&self, durable: u64) -> impl Iterator<Item = u64> {
+    pub(crate) fn useless(&self, durable: u64) -> impl Iterator<Item = u64> {
         let useless =
             self.sealed(durable).filter(|&(start, found)| found.live == 0 && start >= self.kept_below);
         useless.map(|entry| entry.0)
     }
 
     /// The oldest sealed segment that may be rewritten.
-    pub(super) fn oldest_sound(&self, durable: u64) -> Option<u64> {
+    pub(crate) fn oldest_sound(&self, durable: u64) -> Option<u64> {
         self.sound(durable).next().map(|entry| entry.0)
     }
 
     /// The sealed segment most worth rewriting, if the log is larger than it may be. Values that were to
     /// expire by `hour` count as garbage.
-    pub(super) fn victim(&self, durable: u64, may: MayBe, segment_bytes: u64, hour: u64) -> Option<u64> {
+    pub(crate) fn victim(&self, durable: u64, may: MayBe, segment_bytes: u64, hour: u64) -> Option<u64> {
         let lives = |segment: &Segment| {
             let expired: u64 = segment.expiring.range(..hour).map(|entry| *entry.1).sum();
             segment.live.saturating_sub(expired)

@@ -1,0 +1,22 @@
+//! The append-only log: its file formats, its writer and its bookkeeping. See `docs/files.md`.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `record`, `manifest`, `index_file`, `index_codec` | the file formats |
+//! | `appender` | this turn's batch, log positions and tickets |
+//! | `writer`, `scan` | carrying out disk requests; reading a segment in order |
+//! | `segments`, `statements` | live bytes per segment; live records that the index does not point to |
+//! | `reads` | reads in flight |
+
+pub(super) mod appender;
+mod index_codec;
+pub mod index_file;
+pub(super) mod manifest;
+pub(super) mod reads;
+pub(super) mod record;
+pub(super) mod scan;
+pub(super) mod segments;
+pub(super) mod statements;
+#[cfg(test)]
+pub(super) mod testing;
+pub(super) mod writer;

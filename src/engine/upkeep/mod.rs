@@ -1,0 +1,13 @@
+//! Background work on the log, done in small slices so that requests do not wait for it.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `compaction` | reclaiming the space of garbage |
+//! | `scrub`, `salvage` | finding corruption before a reader does; copying live data out of a damaged segment |
+//! | `past`, `emptied` | when an expired value may be dropped; values that were dropped too early |
+
+pub(super) mod compaction;
+pub(super) mod emptied;
+pub(super) mod past;
+pub(super) mod salvage;
+pub(super) mod scrub;
