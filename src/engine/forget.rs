@@ -21,38 +21,38 @@ impl Engine {
     /// To be called when no copy of it can come back: a merge with one would bring it back here.
     pub fn forget(
         &mut self,
-        place: Shard,
+        shard: Shard,
         key: &Key,
         seen: &VersionVector,
         durability: Durability,
     ) -> Merged {
-        let held = self.outline(place, key).filter(|outline| seen.descends(outline.context()));
+        let held = self.outline(shard, key).filter(|outline| seen.descends(outline.context()));
         let Some(before) = held else {
             return Merged { ticket: self.log.last_record(), changed: false, replaced: false };
         };
         if durability != Durability::Memory {
             let record = MergeRecord {
-                keyspace: place.0,
-                sector: place.1,
+                keyspace: shard.0,
+                sector: shard.1,
                 key: key.clone(),
                 context: VersionVector::default(),
                 kept: Vec::new(),
                 added: Vec::new(),
             };
             let location = self.append(&Record::Merge(record), durability == Durability::Sync);
-            self.note_statement(place, key, location, &Outline::default());
+            self.note_valueless(shard, key, location, &Outline::default());
         }
         self.account(Some(&before), &Outline::default());
-        self.index.remove(place, key, &before);
+        self.index.remove(shard, key, &before);
         Merged { ticket: self.log.last_record(), changed: true, replaced: false }
     }
 
     /// Cuts a key's context down to its siblings' own dots.
     ///
     /// To be called when no copy of anything that the rest of it replaced is left anywhere.
-    pub fn trim(&mut self, place: Shard, key: &Key, durability: Durability) -> Merged {
+    pub fn trim(&mut self, shard: Shard, key: &Key, durability: Durability) -> Merged {
         let nothing = Merged { ticket: self.log.last_record(), changed: false, replaced: false };
-        let Some(before) = self.outline(place, key) else { return nothing };
+        let Some(before) = self.outline(shard, key) else { return nothing };
         // Of a node's dots the siblings' highest counts: a context covers all below.
         let context = VersionVector::from_entries(
             before.siblings().iter().map(|sibling| (sibling.dot.actor, sibling.dot.seq)),
@@ -63,18 +63,18 @@ impl Engine {
         let after = Outline::from_parts(context, before.siblings().to_vec());
         if durability != Durability::Memory {
             let record = MergeRecord {
-                keyspace: place.0,
-                sector: place.1,
+                keyspace: shard.0,
+                sector: shard.1,
                 key: key.clone(),
                 context: after.context().clone(),
                 kept: after.siblings().iter().map(|sibling| sibling.dot).collect(),
                 added: Vec::new(),
             };
             let location = self.append(&Record::Merge(record), durability == Durability::Sync);
-            self.note_statement(place, key, location, &after);
+            self.note_valueless(shard, key, location, &after);
         }
         self.account(Some(&before), &after);
-        self.index.install(place, key, Some(&before), &after);
+        self.index.install(shard, key, Some(&before), &after);
         Merged { ticket: self.log.last_record(), changed: true, replaced: false }
     }
 }

@@ -79,8 +79,8 @@ pub fn check(storage: &mut impl Storage) -> Result<Report, RecoveryError> {
     report.damage = damage;
     let settled: Vec<Damage> = settled;
     let starts: BTreeSet<u64> = settled.iter().map(|damage| damage.segment).collect();
-    let given_up = "what a bad stretch in it held was given up, for other owners to bring again";
-    report.faults.extend(starts.into_iter().map(|start| (FileName::Segment(start), given_up)));
+    let dropped = "what a bad stretch in it held was given up, for other owners to bring again";
+    report.faults.extend(starts.into_iter().map(|start| (FileName::Segment(start), dropped)));
     census.close(&mut report);
     let tail = found.next_position > found.segment;
     let last = tail.then_some((found.segment, found.next_position));
@@ -200,13 +200,13 @@ impl Census {
     fn close(self, report: &mut Report) {
         let said = self.shelves.values().map(|shelf| shelf.0);
         let mut live: BTreeSet<Location> = said.chain(self.settled.values().map(|entry| entry.1)).collect();
-        for ((place, _), held) in &self.keys {
-            if held.last.position < self.given_up(*place) {
+        for ((shard, _), held) in &self.keys {
+            if held.last.position < self.dropped(*shard) {
                 continue;
             }
             live.insert(held.last);
             live.extend(held.siblings.iter().map(|sibling| sibling.1));
-            *report.keys.entry(*place).or_default() +=
+            *report.keys.entry(*shard).or_default() +=
                 u64::from(held.siblings.iter().any(|sibling| sibling.2));
         }
         report.live_bytes = live.iter().map(|location| u64::from(location.bytes)).sum();
@@ -215,14 +215,14 @@ impl Census {
     }
 
     /// Below this log position everything of a place is void.
-    fn given_up(&self, place: (KeyspaceId, SectorId)) -> u64 {
-        self.shelves.get(&place).map_or(0, |(_, shelf)| shelf.dropped_below)
+    fn dropped(&self, shard: (KeyspaceId, SectorId)) -> u64 {
+        self.shelves.get(&shard).map_or(0, |(_, shelf)| shelf.dropped_below)
     }
 
     /// Whether a start would know of this damage, and that all it took was given up.
     fn is_settled(&self, damage: &Damage) -> bool {
         match damage.place {
-            Some(place) => damage.end <= self.given_up(place),
+            Some(shard) => damage.end <= self.dropped(shard),
             None => {
                 let before = self.settled.range(..=damage.position).next_back();
                 before.is_some_and(|(_, (end, _))| damage.end <= *end)
@@ -284,7 +284,7 @@ impl<S: Storage> Storage for DryRun<'_, S> {
 mod tests {
     use super::*;
     use crate::engine::log::record::ShelfRecord;
-    use crate::engine::log::testing::{Log, place};
+    use crate::engine::log::testing::{Log, shard};
     use crate::sim::SimDisk;
     use crate::types::{Actor, Incarnation, NodeId};
 
@@ -313,7 +313,7 @@ mod tests {
         assert_eq!(contents(&mut log.disk), before);
         assert!(report.is_clean(), "{report:?}");
         assert_eq!((report.segments, report.indexed, report.records), (3, 1, 22));
-        let keys = BTreeMap::from([(place(0), 3), (place(1), 4), (place(2), 4)]);
+        let keys = BTreeMap::from([(shard(0), 3), (shard(1), 4), (shard(2), 4)]);
         assert_eq!((report.keys, report.leftovers), (keys, vec![FileName::ManifestDraft]));
         assert!(report.live_bytes < report.bytes && report.live_bytes > report.bytes / 2);
     }

@@ -44,7 +44,7 @@ mod write;
 pub use index::outline::{CacheSlot, Kind, Location, Outline, Stored};
 pub use index::shelf::tag_of;
 pub use index::tree::LEAVES;
-pub use index::{Ahead, Need};
+pub use index::{Ahead, Prefetch as Need};
 pub use io::{DiskEvent, DiskRequest, ReadDone, ReadId, ReadRequest, Stretch, Ticket, read_stretch};
 pub use log::index_file;
 pub use log::manifest::{Manifest, ManifestError};
@@ -66,7 +66,7 @@ use index::Index;
 use log::appender::Appender;
 use log::reads::Reads;
 use log::segments::Segments;
-use log::statements::Statements;
+use log::valueless::ValuelessRecords;
 use recovery::quarantine::Quarantine;
 use settings::Settings;
 use std::collections::BTreeMap;
@@ -85,7 +85,7 @@ pub struct Engine {
     segments: Segments,
     reads: Reads,
     intents: Vec<Intent>,
-    statements: Statements,
+    valueless: ValuelessRecords,
     past: Past,
     emptied: Emptied,
     compaction: Compaction,

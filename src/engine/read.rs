@@ -61,20 +61,20 @@ impl Engine {
 
     /// What is held of a key, but for the values.
     #[must_use]
-    pub fn outline(&self, place: Shard, key: &[u8]) -> Option<Outline> {
-        self.index.outline(place, key)
+    pub fn outline(&self, shard: Shard, key: &[u8]) -> Option<Outline> {
+        self.index.outline(shard, key)
     }
 
     /// What is held of a key: its context, and the siblings that are wanted, whole. `loaded` has
     /// the values that an earlier try found on the disk.
     pub fn read(
         &mut self,
-        place: Shard,
+        shard: Shard,
         key: &Key,
         wanted: impl Fn(Dot) -> bool,
         loaded: &Loaded,
     ) -> Fetched {
-        let Some(outline) = self.index.outline(place, key) else { return Fetched::Absent };
+        let Some(outline) = self.index.outline(shard, key) else { return Fetched::Absent };
         let mut siblings = Few::default();
         let mut on_disk = Vec::new();
         for sibling in outline.siblings().iter().filter(|sibling| wanted(sibling.dot)) {
@@ -87,7 +87,7 @@ impl Engine {
         if on_disk.is_empty() {
             return Fetched::Whole(Object::from_sorted(outline.context().clone(), siblings));
         }
-        let reads = on_disk.into_iter().map(|(dot, location)| self.fetch(place, key, dot, location));
+        let reads = on_disk.into_iter().map(|(dot, location)| self.fetch(shard, key, dot, location));
         Fetched::OnDisk(reads.collect())
     }
 
@@ -109,16 +109,16 @@ impl Engine {
         }
     }
 
-    pub(super) fn fetch(&mut self, place: Shard, key: &Key, dot: Dot, location: Location) -> Wanted {
+    pub(super) fn fetch(&mut self, shard: Shard, key: &Key, dot: Dot, location: Location) -> Wanted {
         let segment = self.segments.at(location.position).map_or(0, |(start, _)| start);
         // Kept until the disk has answered: it must not pin the buffer that it came in.
-        let read = self.reads.value(segment, location, (place, Key::copy_from_slice(key), dot));
+        let read = self.reads.value(segment, location, (shard, Key::copy_from_slice(key), dot));
         Wanted { read, dot }
     }
 
     /// A value that was read stays in memory, if it is still what the key holds.
-    pub(super) fn keep_read(&mut self, place: Shard, key: &Key, dot: Dot, location: Location, value: &Bytes) {
-        let (spot, held) = self.index.held(place, key);
+    pub(super) fn keep_read(&mut self, shard: Shard, key: &Key, dot: Dot, location: Location, value: &Bytes) {
+        let (spot, held) = self.index.held(shard, key);
         let held = held.as_ref().and_then(|outline| find(outline, dot));
         if held.is_some_and(|held| held.content.location == Some(location) && held.content.slot.is_none()) {
             self.index.keep_value(spot, dot, value, Some(location.position));
@@ -128,13 +128,13 @@ impl Engine {
     /// A value cannot be read back. It is never served; a copy of it from a peer takes its place.
     pub(super) fn note_unreadable(
         &mut self,
-        place: Shard,
+        shard: Shard,
         key: &Key,
         dot: Dot,
         location: Location,
         fault: ReadFault,
     ) {
-        let Some(before) = self.index.outline(place, key) else { return };
+        let Some(before) = self.index.outline(shard, key) else { return };
         let at_fault = |sibling: &Sibling<Stored>| {
             sibling.dot == dot && sibling.content.location == Some(location) && !sibling.content.damaged
         };
@@ -145,13 +145,13 @@ impl Engine {
             damaged: sibling.content.damaged || at_fault(sibling),
             ..sibling.content
         });
-        self.index.install(place, key, Some(&before), &after);
+        self.index.install(shard, key, Some(&before), &after);
         if let Some((start, _)) = self.segments.at(location.position) {
             self.note_damaged(start);
             log::error!(
                 "a value of sector {} cannot be read back ({fault}) at log position {} in {}: it is not \
                  served from here until a peer's copy has taken its place",
-                place.1,
+                shard.1,
                 location.position,
                 FileName::Segment(start).to_text()
             );

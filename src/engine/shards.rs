@@ -8,36 +8,36 @@ use crate::types::{Key, KeyspaceId, SectorId, Shard};
 
 impl Engine {
     /// The keys of a keyspace's sector after `after`, in the index's order.
-    pub fn walk(&self, place: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
-        self.index.walk(place, after)
+    pub fn walk(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
+        self.index.walk(shard, after)
     }
 
     /// The same keys alone.
-    pub fn names(&self, place: Shard, after: Option<&Key>) -> impl Iterator<Item = &[u8]> {
-        self.index.names(place, after)
+    pub fn names(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = &[u8]> {
+        self.index.names(shard, after)
     }
 
     /// How many keys of a keyspace's sector are held, deleted ones counted.
     #[must_use]
-    pub fn count(&self, place: Shard) -> u64 {
-        self.index.count(place)
+    pub fn count(&self, shard: Shard) -> u64 {
+        self.index.count(shard)
     }
 
     /// The root of a keyspace's sector's hash tree: equal when two copies of it are.
     #[must_use]
-    pub fn tree_root(&self, place: Shard) -> u64 {
-        self.index.root(place)
+    pub fn tree_root(&self, shard: Shard) -> u64 {
+        self.index.root(shard)
     }
 
     /// Its leaves.
     #[must_use]
-    pub fn tree_leaves(&self, place: Shard) -> [u64; LEAVES] {
-        self.index.leaves(place)
+    pub fn tree_leaves(&self, shard: Shard) -> [u64; LEAVES] {
+        self.index.leaves(shard)
     }
 
     /// The keys under one leaf, each with its object's hash.
-    pub fn tree_leaf(&self, place: Shard, leaf: u8) -> impl Iterator<Item = (Key, u64)> {
-        self.index.leaf(place, leaf)
+    pub fn tree_leaf(&self, shard: Shard, leaf: u8) -> impl Iterator<Item = (Key, u64)> {
+        self.index.leaf(shard, leaf)
     }
 
     /// Keyspaces and sectors of which something is held, from `from` on, in order.
@@ -46,17 +46,17 @@ impl Engine {
     }
 
     /// Gives up everything of a keyspace's sector, durably. The space is freed by and by.
-    pub fn drop_shelf(&mut self, place: Shard) {
-        self.give_up(place, false);
+    pub fn drop_shelf(&mut self, shard: Shard) {
+        self.drop_shard(shard, false);
     }
 
     /// The same, of a place that is, or is not, to be filled again by other owners.
-    pub(super) fn give_up(&mut self, place: Shard, needs_rebuild: bool) {
+    pub(super) fn drop_shard(&mut self, shard: Shard, needs_rebuild: bool) {
         let below = self.log.end();
-        let mut record = self.shelf_records.get(&place).map_or_else(
+        let mut record = self.shelf_records.get(&shard).map_or_else(
             || ShelfRecord {
-                keyspace: place.0,
-                sector: place.1,
+                keyspace: shard.0,
+                sector: shard.1,
                 fence: 0,
                 dropped_below: 0,
                 needs_rebuild: false,
@@ -65,24 +65,24 @@ impl Engine {
         );
         (record.dropped_below, record.needs_rebuild) = (below.max(1), needs_rebuild);
         self.write_shelf(record, true);
-        self.index.drop_shelf(place);
-        self.forget_statements(place);
+        self.index.drop_shelf(shard);
+        self.forget_valueless_of_shard(shard);
     }
 
     /// Writes a shelf's header, in the place of the one before.
     pub(super) fn write_shelf(&mut self, record: ShelfRecord, sync: bool) {
         let location = self.append(&Record::Shelf(record), sync);
         self.segments.add_live(location, None);
-        let place = (record.keyspace, record.sector);
-        if let Some((_, old)) = self.shelf_records.insert(place, (record, location)) {
+        let shard = (record.keyspace, record.sector);
+        if let Some((_, old)) = self.shelf_records.insert(shard, (record, location)) {
             self.segments.drop_live(old, None);
         }
     }
 }
 
-pub(super) fn next_place(place: Shard) -> Option<Shard> {
-    match (place.1.0.checked_add(1), place.0.0.checked_add(1)) {
-        (Some(sector), _) => Some((place.0, SectorId(sector))),
+pub(super) fn next_shard(shard: Shard) -> Option<Shard> {
+    match (shard.1.0.checked_add(1), shard.0.0.checked_add(1)) {
+        (Some(sector), _) => Some((shard.0, SectorId(sector))),
         (None, Some(keyspace)) => Some((KeyspaceId(keyspace), SectorId(0))),
         (None, None) => None,
     }

@@ -22,7 +22,7 @@ struct Bench {
     failed: Option<u32>,
 }
 
-const PLACE: Shard = (KeyspaceId(0), SectorId(0));
+const SHARD: Shard = (KeyspaceId(0), SectorId(0));
 
 fn settings() -> EngineSettings {
     EngineSettings {
@@ -48,19 +48,19 @@ impl Bench {
     }
 
     /// The `seq`-th write, of a value or a tombstone, on its disk.
-    fn write(&mut self, place: Shard, key: &str, seq: u64, content: Content) -> Object {
-        let object = self.merge(place, key, seq, content);
+    fn write(&mut self, shard: Shard, key: &str, seq: u64, content: Content) -> Object {
+        let object = self.merge(shard, key, seq, content);
         self.turn();
         object
     }
 
     /// The same, before the turn ends.
-    fn merge(&mut self, place: Shard, key: &str, seq: u64, content: Content) -> Object {
+    fn merge(&mut self, shard: Shard, key: &str, seq: u64, content: Content) -> Object {
         let dot = Dot { actor: Actor { node: NodeId(1), incarnation: Incarnation(1) }, seq };
         let mut object = Object::default();
         let sibling = Sibling { dot, stamp: Stamp(seq), expiry: None, content };
         object.put(Replaces::All, &VersionVector::default(), sibling);
-        self.engine.merge(place, &Key::copy_from_slice(key.as_bytes()), &object, Durability::Sync);
+        self.engine.merge(shard, &Key::copy_from_slice(key.as_bytes()), &object, Durability::Sync);
         object
     }
 
@@ -106,8 +106,8 @@ impl Bench {
     }
 
     /// Flips a bit of the last byte of what a key's first sibling was written as.
-    fn rot(&mut self, place: Shard, key: &str) {
-        let outline = self.engine.outline(place, key.as_bytes()).unwrap();
+    fn rot(&mut self, shard: Shard, key: &str) {
+        let outline = self.engine.outline(shard, key.as_bytes()).unwrap();
         let location = outline.siblings()[0].content.location.unwrap();
         let files = self.disk.list().unwrap();
         let starts = files.iter().filter_map(|file| match file {
@@ -120,11 +120,11 @@ impl Bench {
     }
 
     /// What a key's first sibling says, if that can be read.
-    fn read(&mut self, place: Shard, key: &str) -> Option<Content> {
+    fn read(&mut self, shard: Shard, key: &str) -> Option<Content> {
         let key = Key::copy_from_slice(key.as_bytes());
         let mut loaded = Loaded::new();
         loop {
-            match self.engine.read(place, &key, |_| true, &loaded) {
+            match self.engine.read(shard, &key, |_| true, &loaded) {
                 Fetched::Whole(object) => {
                     return object.siblings().first().map(|found| found.content.clone());
                 }
@@ -141,8 +141,8 @@ impl Bench {
         }
     }
 
-    fn is_damaged(&self, place: Shard, key: &str) -> bool {
-        let outline = self.engine.outline(place, key.as_bytes()).unwrap();
+    fn is_damaged(&self, shard: Shard, key: &str) -> bool {
+        let outline = self.engine.outline(shard, key.as_bytes()).unwrap();
         outline.siblings().iter().any(|sibling| sibling.content.damaged)
     }
 }
@@ -161,7 +161,7 @@ fn what_begins_a_segment_counts_once_a_manifest_names_the_segment_and_one_does_f
         let mut object = Object::default();
         object.put(Replaces::All, &VersionVector::default(), sibling);
         let key = Key::from(format!("key{seq}"));
-        let ticket = bench.engine.merge(PLACE, &key, &object, Durability::Sync).ticket;
+        let ticket = bench.engine.merge(SHARD, &key, &object, Durability::Sync).ticket;
         let batch = bench.engine.take_batch();
         for request in batch.into_iter().chain(bench.engine.take_requests().collect::<Vec<_>>()) {
             let is_manifest = matches!(request, DiskRequest::Replace { file: FileName::Manifest, .. });
@@ -180,83 +180,83 @@ fn what_begins_a_segment_counts_once_a_manifest_names_the_segment_and_one_does_f
 #[test]
 fn a_segment_that_goes_in_the_turn_that_sealed_it_is_not_missed_by_a_start() {
     let mut bench = Bench::open(SimDisk::default());
-    bench.write(PLACE, "kept", 1, value(1000));
+    bench.write(SHARD, "kept", 1, value(1000));
     // Each begins a segment, and nothing is needed of the one before; those go two at once.
     for seq in 2..8 {
-        bench.write(PLACE, "hot", seq, value(1000));
+        bench.write(SHARD, "hot", seq, value(1000));
         let engine = Bench::open(bench.disk.clone()).engine;
         assert_eq!(engine.unsettled_damage(), [], "after write {seq}");
-        assert_eq!(keys(&engine, PLACE).len(), 2);
+        assert_eq!(keys(&engine, SHARD).len(), 2);
     }
 }
 
 #[test]
 fn the_scrub_takes_no_tombstone_for_a_value_that_cannot_be_read() {
     let mut bench = Bench::open(SimDisk::default());
-    bench.write(PLACE, "rotten", 1, value(300));
-    bench.write(PLACE, "deleted", 2, Content::Tombstone);
-    bench.write(PLACE, "sound", 3, value(300));
-    (4..8).for_each(|seq| drop(bench.write(PLACE, &format!("other{seq}"), seq, value(600))));
+    bench.write(SHARD, "rotten", 1, value(300));
+    bench.write(SHARD, "deleted", 2, Content::Tombstone);
+    bench.write(SHARD, "sound", 3, value(300));
+    (4..8).for_each(|seq| drop(bench.write(SHARD, &format!("other{seq}"), seq, value(600))));
     let mut bench = Bench::open(bench.disk);
-    bench.rot(PLACE, "rotten");
+    bench.rot(SHARD, "rotten");
     bench.turns(300);
-    assert!(bench.is_damaged(PLACE, "rotten"), "the scrub has not come upon it");
-    assert!(!bench.is_damaged(PLACE, "deleted"), "nothing of it is on the disk alone");
-    assert!(!bench.is_damaged(PLACE, "sound"));
+    assert!(bench.is_damaged(SHARD, "rotten"), "the scrub has not come upon it");
+    assert!(!bench.is_damaged(SHARD, "deleted"), "nothing of it is on the disk alone");
+    assert!(!bench.is_damaged(SHARD, "sound"));
 }
 
 #[test]
 fn a_value_that_is_in_memory_outlives_its_record() {
     let settings = EngineSettings { cache_bytes: 1 << 20, ..settings() };
     let mut bench = Bench::open_with(SimDisk::default(), settings);
-    bench.write(PLACE, "hot", 1, value(300));
-    (2..6).for_each(|seq| drop(bench.write(PLACE, &format!("other{seq}"), seq, value(600))));
-    bench.rot(PLACE, "hot");
+    bench.write(SHARD, "hot", 1, value(300));
+    (2..6).for_each(|seq| drop(bench.write(SHARD, &format!("other{seq}"), seq, value(600))));
+    bench.rot(SHARD, "hot");
     bench.turns(300);
     assert_eq!(bench.disk.length(FileName::Segment(0)), None, "the scrub has not come upon it");
     let mut bench = Bench::open(bench.disk);
-    assert_eq!(bench.read(PLACE, "hot"), Some(value(300)));
+    assert_eq!(bench.read(SHARD, "hot"), Some(value(300)));
 }
 
 #[test]
 fn a_part_of_the_disk_that_is_lost_costs_what_lay_there_and_holds_up_nothing() {
     let mut bench = Bench::open(SimDisk::default());
-    bench.write(PLACE, "lost", 1, value(300));
-    bench.write(PLACE, "deleted", 2, Content::Tombstone);
-    bench.write(PLACE, "sound", 3, value(300));
-    bench.write(PLACE, "forgotten", 4, value(10));
-    let seen = bench.engine.outline(PLACE, b"forgotten").unwrap().context().clone();
-    bench.engine.forget(PLACE, &Key::from("forgotten"), &seen, Durability::Sync);
-    (5..12).for_each(|seq| drop(bench.write(PLACE, &format!("other{seq}"), seq, value(600))));
+    bench.write(SHARD, "lost", 1, value(300));
+    bench.write(SHARD, "deleted", 2, Content::Tombstone);
+    bench.write(SHARD, "sound", 3, value(300));
+    bench.write(SHARD, "forgotten", 4, value(10));
+    let seen = bench.engine.outline(SHARD, b"forgotten").unwrap().context().clone();
+    bench.engine.forget(SHARD, &Key::from("forgotten"), &seen, Durability::Sync);
+    (5..12).for_each(|seq| drop(bench.write(SHARD, &format!("other{seq}"), seq, value(600))));
     let mut bench = Bench::open(bench.disk);
-    let location = bench.engine.outline(PLACE, b"lost").unwrap().siblings()[0].content.location.unwrap();
+    let location = bench.engine.outline(SHARD, b"lost").unwrap().siblings()[0].content.location.unwrap();
     let header = SEGMENT_HEADER_BYTES as u64;
     bench.disk.wear_out(FileName::Segment(0), location.position + header..location.end() + header);
     bench.turns(300);
-    assert!(bench.is_damaged(PLACE, "lost"), "no peer's copy would take its place");
-    assert!(!bench.is_damaged(PLACE, "sound") && !bench.is_damaged(PLACE, "deleted"));
+    assert!(bench.is_damaged(SHARD, "lost"), "no peer's copy would take its place");
+    assert!(!bench.is_damaged(SHARD, "sound") && !bench.is_damaged(SHARD, "deleted"));
     // Were it the oldest for ever, the log would have to speak for ever of every key that is forgotten.
     assert_eq!(bench.disk.length(FileName::Segment(0)), None, "the segment stays for what nobody can read");
     let mut bench = Bench::open(bench.disk);
-    assert!(!bench.engine.is_quarantined(PLACE) && !bench.is_damaged(PLACE, "sound"));
-    assert!(bench.is_damaged(PLACE, "lost"), "a start takes it for a value");
-    bench.write(PLACE, "lost", 1, value(300));
-    assert!(!bench.is_damaged(PLACE, "lost"));
+    assert!(!bench.engine.is_quarantined(SHARD) && !bench.is_damaged(SHARD, "sound"));
+    assert!(bench.is_damaged(SHARD, "lost"), "a start takes it for a value");
+    bench.write(SHARD, "lost", 1, value(300));
+    assert!(!bench.is_damaged(SHARD, "lost"));
     let bench = Bench::open(bench.disk);
-    assert_eq!((bench.engine.unsettled_damage(), keys(&bench.engine, PLACE).len()), (&[][..], 10));
+    assert_eq!((bench.engine.unsettled_damage(), keys(&bench.engine, SHARD).len()), (&[][..], 10));
 }
 
 #[test]
 fn what_is_lost_of_a_sealed_segment_is_damage_to_a_start_and_at_the_logs_end_an_error() {
     let mut bench = Bench::open(SimDisk::default());
-    (1..4).for_each(|seq| drop(bench.write(PLACE, &format!("key{seq}"), seq, value(600))));
+    (1..4).for_each(|seq| drop(bench.write(SHARD, &format!("key{seq}"), seq, value(600))));
     let files = bench.disk.list().unwrap();
     let segments: Vec<FileName> =
         files.into_iter().filter(|file| matches!(file, FileName::Segment(_))).collect();
     let mut disk = bench.disk.clone();
     disk.wear_out(segments[0], 100..200);
     let _ = disk.remove(FileName::SegmentIndex(0));
-    assert!(Bench::open(disk).engine.is_quarantined(PLACE));
+    assert!(Bench::open(disk).engine.is_quarantined(SHARD));
     let mut disk = bench.disk;
     disk.wear_out(*segments.last().unwrap(), 100..200);
     assert!(Engine::open(&mut disk, settings()).is_err(), "it was taken for a torn tail");
@@ -265,17 +265,17 @@ fn what_is_lost_of_a_sealed_segment_is_damage_to_a_start_and_at_the_logs_end_an_
 #[test]
 fn what_is_owed_since_a_place_was_given_up_is_known_after_its_header_was_written_anew() {
     let mut bench = Bench::open(SimDisk::default());
-    bench.write(PLACE, "old", 1, value(10));
-    bench.engine.drop_shelf(PLACE);
+    bench.write(SHARD, "old", 1, value(10));
+    bench.engine.drop_shelf(SHARD);
     bench.turn();
     let dot = Dot { actor: Actor { node: NodeId(1), incarnation: Incarnation(1) }, seq: 2 };
     let debt = Object::from_sorted(VersionVector::from_entries([(dot.actor, dot.seq)]), Few::default());
-    bench.engine.merge(PLACE, &Key::from("owed"), &debt, Durability::Sync);
+    bench.engine.merge(SHARD, &Key::from("owed"), &debt, Durability::Sync);
     bench.turn();
-    let header = bench.engine.shelf_records[&PLACE].0;
+    let header = bench.engine.shelf_records[&SHARD].0;
     bench.engine.write_shelf(header, true);
     bench.turn();
-    assert_eq!(keys(&Bench::open(bench.disk).engine, PLACE), ["owed"]);
+    assert_eq!(keys(&Bench::open(bench.disk).engine, SHARD), ["owed"]);
 }
 
 #[test]
@@ -285,7 +285,7 @@ fn however_much_is_owed_to_a_node_that_is_away_is_written_once() {
     for seq in 1..STATEMENTS_MAX + 100 {
         let actor = Actor { node: NodeId(1), incarnation: Incarnation(1) };
         let debt = Object::from_sorted(VersionVector::from_entries([(actor, seq)]), Few::default());
-        bench.engine.merge(PLACE, &Key::from(format!("owed{seq}")), &debt, Durability::Os);
+        bench.engine.merge(SHARD, &Key::from(format!("owed{seq}")), &debt, Durability::Os);
         if seq % 5000 == 0 {
             bench.turn();
         }
@@ -305,7 +305,7 @@ fn no_index_file_takes_what_is_free_of_the_reserve() {
         files.into_iter().filter(|file| matches!(file, FileName::SegmentIndex(_))).count()
     };
     bench.engine.on_disk(DiskEvent::Free(1499));
-    (1..12).for_each(|seq| drop(bench.write(PLACE, &format!("key{seq}"), seq, value(600))));
+    (1..12).for_each(|seq| drop(bench.write(SHARD, &format!("key{seq}"), seq, value(600))));
     assert_eq!(indexes(&mut bench), 0);
     bench.engine.on_disk(DiskEvent::Free(1500));
     bench.turns(3);
@@ -316,9 +316,9 @@ fn no_index_file_takes_what_is_free_of_the_reserve() {
 fn garbage_goes_before_the_disk_is_full_and_what_is_needed_is_not_copied_for_ever() {
     let settings = EngineSettings { segment_bytes: 20_000, garbage_bytes: 80_000, ..settings() };
     let mut bench = Bench::open_with(SimDisk::default(), settings);
-    (0..200).for_each(|seq| drop(bench.write(PLACE, &format!("key{seq}"), seq + 1, value(1000))));
+    (0..200).for_each(|seq| drop(bench.write(SHARD, &format!("key{seq}"), seq + 1, value(1000))));
     let replaced = (0..200).step_by(4);
-    replaced.for_each(|seq| drop(bench.write(PLACE, &format!("key{seq}"), seq + 1000, value(1000))));
+    replaced.for_each(|seq| drop(bench.write(SHARD, &format!("key{seq}"), seq + 1000, value(1000))));
     let excess = |bench: &Bench| {
         let figures = bench.engine.figures();
         figures.log_bytes * 100 / figures.live_bytes
@@ -331,7 +331,7 @@ fn garbage_goes_before_the_disk_is_full_and_what_is_needed_is_not_copied_for_eve
     let written = bench.engine.log.end();
     bench.turns(100);
     assert_eq!(bench.engine.log.end(), written, "it goes round in circles");
-    assert_eq!(keys(&bench.engine, PLACE).len(), 200);
+    assert_eq!(keys(&bench.engine, SHARD).len(), 200);
 }
 
 #[test]
@@ -339,13 +339,13 @@ fn what_is_written_anew_leaves_the_disk_to_others_for_longer_than_it_took() {
     let settings = EngineSettings { segment_bytes: 4 << 20, scrub_bytes_per_second: 0, ..settings() };
     let mut bench = Bench::open_with(SimDisk::default(), settings);
     for seq in 0..1000 {
-        bench.merge(PLACE, &format!("key{seq}"), seq + 1, value(10_000));
+        bench.merge(SHARD, &format!("key{seq}"), seq + 1, value(10_000));
         if seq % 100 == 0 {
             bench.turn();
         }
     }
     (0..1000).filter(|seq| seq % 3 > 0).for_each(|seq| {
-        bench.merge(PLACE, &format!("key{seq}"), seq + 1001, Content::Tombstone);
+        bench.merge(SHARD, &format!("key{seq}"), seq + 1001, Content::Tombstone);
     });
     bench.turn();
     let mut stretches = Vec::new();
@@ -373,7 +373,7 @@ fn a_scan_that_fails_is_not_tried_again_at_once_however_little_room_is_left() {
     bench.engine.on_disk(DiskEvent::Free(39_000));
     bench.failed = Some(0);
     for seq in 0..100 {
-        bench.merge(PLACE, &format!("key{}", seq % 30), seq + 1, value(1000));
+        bench.merge(SHARD, &format!("key{}", seq % 30), seq + 1, value(1000));
         if seq % 10 == 0 {
             bench.turn();
         }
@@ -390,7 +390,7 @@ fn garbage_goes_as_fast_as_it_is_made_however_slow_the_disk_is() {
     let mut random = 1_u64;
     for seq in 0..15_000 {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        bench.merge(PLACE, &format!("key{}", (random >> 33) % 1500), seq + 1, value(4000));
+        bench.merge(SHARD, &format!("key{}", (random >> 33) % 1500), seq + 1, value(4000));
         if seq % 5 == 0 {
             bench.turn_before_sync();
         }
@@ -407,11 +407,11 @@ fn garbage_goes_as_fast_as_it_is_made_however_slow_the_disk_is() {
 fn what_a_dropped_sector_held_is_cleared_away_without_waiting_for_requests() {
     let mut bench =
         Bench::open_with(SimDisk::default(), EngineSettings { scrub_bytes_per_second: 0, ..settings() });
-    (0..60).for_each(|seq| drop(bench.write(PLACE, &format!("key{seq}"), seq + 1, value(500))));
-    (60..1200).for_each(|seq| drop(bench.merge(PLACE, &format!("key{seq}"), seq + 1, value(0))));
+    (0..60).for_each(|seq| drop(bench.write(SHARD, &format!("key{seq}"), seq + 1, value(500))));
+    (60..1200).for_each(|seq| drop(bench.merge(SHARD, &format!("key{seq}"), seq + 1, value(0))));
     bench.turns(3);
     assert_eq!(bench.engine.deadline(), None);
-    bench.engine.drop_shelf(PLACE);
+    bench.engine.drop_shelf(SHARD);
     let mut turns = 0;
     while let Some(due) = bench.engine.deadline() {
         assert!(due <= Instant(bench.now_us).after_ms(1), "it waits for turns that others need");
@@ -429,12 +429,12 @@ const OTHER: Shard = (KeyspaceId(0), SectorId(1));
 /// where a start must find it.
 fn damaged() -> SimDisk {
     let mut bench = Bench::open(SimDisk::default());
-    bench.write(PLACE, "rotten", 1, value(300));
-    bench.write(PLACE, "sound", 2, value(300));
+    bench.write(SHARD, "rotten", 1, value(300));
+    bench.write(SHARD, "sound", 2, value(300));
     bench.write(OTHER, "other", 3, value(300));
     (4..10).for_each(|seq| drop(bench.write(OTHER, &format!("other{seq}"), seq, value(600))));
     bench.turns(3);
-    bench.rot(PLACE, "rotten");
+    bench.rot(SHARD, "rotten");
     let files = bench.disk.list().unwrap();
     for file in files.into_iter().filter(|file| matches!(file, FileName::SegmentIndex(_))) {
         bench.disk.remove(file).unwrap();
@@ -444,48 +444,48 @@ fn damaged() -> SimDisk {
 
 /// What the node does about damage of known places.
 fn settle(engine: &mut Engine) {
-    for place in engine.unsettled_damage().iter().filter_map(|damage| damage.place).collect::<Vec<_>>() {
-        engine.quarantine(place);
+    for shard in engine.unsettled_damage().iter().filter_map(|damage| damage.place).collect::<Vec<_>>() {
+        engine.quarantine(shard);
     }
     engine.settle_damage();
 }
 
-fn keys(engine: &Engine, place: Shard) -> Vec<Key> {
-    engine.walk(place, None).map(|entry| entry.0).collect()
+fn keys(engine: &Engine, shard: Shard) -> Vec<Key> {
+    engine.walk(shard, None).map(|entry| entry.0).collect()
 }
 
 #[test]
 fn what_is_left_of_a_damaged_place_is_given_up_and_what_comes_later_stays_through_every_start() {
     let mut bench = Bench::open(damaged());
-    assert!(bench.engine.is_quarantined(PLACE) && !bench.engine.is_quarantined(OTHER));
+    assert!(bench.engine.is_quarantined(SHARD) && !bench.engine.is_quarantined(OTHER));
     settle(&mut bench.engine);
-    assert!(keys(&bench.engine, PLACE).is_empty(), "it may be older than what was reaped elsewhere");
-    let brought = bench.write(PLACE, "brought", 20, value(10));
+    assert!(keys(&bench.engine, SHARD).is_empty(), "it may be older than what was reaped elsewhere");
+    let brought = bench.write(SHARD, "brought", 20, value(10));
     for start in 0..3 {
         bench = Bench::open(bench.disk);
         assert_eq!(bench.engine.unsettled_damage(), [], "start {start} finds the same damage once more");
-        assert!(bench.engine.is_quarantined(PLACE) && !bench.engine.is_quarantined(OTHER));
+        assert!(bench.engine.is_quarantined(SHARD) && !bench.engine.is_quarantined(OTHER));
         assert_eq!(bench.engine.quarantined_sectors(8), 1);
-        assert_eq!(keys(&bench.engine, PLACE), ["brought"], "start {start}");
+        assert_eq!(keys(&bench.engine, SHARD), ["brought"], "start {start}");
         assert_eq!(keys(&bench.engine, OTHER).len(), 7);
         bench.turns(3);
     }
-    assert_eq!(*bench.engine.outline(PLACE, b"brought").unwrap().context(), *brought.context());
+    assert_eq!(*bench.engine.outline(SHARD, b"brought").unwrap().context(), *brought.context());
 }
 
 #[test]
 fn a_place_that_was_filled_again_is_whole_once_that_is_durable_and_stays_so() {
     let mut bench = Bench::open(damaged());
     settle(&mut bench.engine);
-    bench.write(PLACE, "rotten", 1, value(300));
-    bench.engine.lift(PLACE);
-    assert!(bench.engine.is_quarantined(PLACE), "a start might find it in quarantine again");
+    bench.write(SHARD, "rotten", 1, value(300));
+    bench.engine.lift(SHARD);
+    assert!(bench.engine.is_quarantined(SHARD), "a start might find it in quarantine again");
     assert_eq!(bench.engine.rebuilding().next(), None);
     bench.turn();
-    assert!(!bench.engine.is_quarantined(PLACE));
+    assert!(!bench.engine.is_quarantined(SHARD));
     let bench = Bench::open(bench.disk);
-    assert!(!bench.engine.is_quarantined(PLACE));
-    assert_eq!(keys(&bench.engine, PLACE), ["rotten"]);
+    assert!(!bench.engine.is_quarantined(SHARD));
+    assert_eq!(keys(&bench.engine, SHARD), ["rotten"]);
 }
 
 #[test]
@@ -513,12 +513,12 @@ fn segments_stay_while_they_may_be_all_there_is_and_the_damaged_ones_go_when_not
     let first = FileName::Segment(0);
     assert!(bench.disk.length(first).is_some(), "what is left of the damaged copy is gone");
     let before = segments(&bench);
-    bench.engine.lift(PLACE);
+    bench.engine.lift(SHARD);
     bench.turns(30);
     assert_eq!(bench.disk.length(first), None, "the damaged segment stays although nothing in it is needed");
     assert!(segments(&bench) < before);
     let bench = Bench::open(bench.disk);
-    assert!(!bench.engine.is_quarantined(PLACE) && bench.engine.unsettled_damage().is_empty());
+    assert!(!bench.engine.is_quarantined(SHARD) && bench.engine.unsettled_damage().is_empty());
     assert_eq!(keys(&bench.engine, OTHER).len(), 7);
 }
 
@@ -531,7 +531,7 @@ fn what_rots_later_before_damage_that_was_dealt_with_is_found_all_the_same() {
     bench.rot(OTHER, "other");
     // In the same segment as the first, which has had no index file since.
     let mut bench = Bench::open(bench.disk);
-    assert!(bench.engine.is_quarantined(OTHER) && bench.engine.is_quarantined(PLACE));
+    assert!(bench.engine.is_quarantined(OTHER) && bench.engine.is_quarantined(SHARD));
     assert_eq!(bench.engine.unsettled_damage().len(), 1, "the first was dealt with");
     // The header of a record of the second: it may be anybody's, but nothing of what is void.
     settle(&mut bench.engine);
@@ -542,7 +542,7 @@ fn what_rots_later_before_damage_that_was_dealt_with_is_found_all_the_same() {
     assert!(disk.flip(FileName::Segment(0), SEGMENT_HEADER_BYTES as u64 + 40, 0));
     let bench = Bench::open(disk);
     assert_eq!(bench.engine.unsettled_damage().len(), 1);
-    assert!(!bench.engine.is_concerned(PLACE) && !bench.engine.is_concerned(OTHER), "all that is void");
+    assert!(!bench.engine.is_concerned(SHARD) && !bench.engine.is_concerned(OTHER), "all that is void");
     assert!(bench.engine.is_concerned((KeyspaceId(7), SectorId(3))), "of any other it may have been");
 }
 
@@ -553,12 +553,12 @@ fn damage_of_unknown_extent_concerns_no_place_that_comes_later() {
     assert!(disk.flip(FileName::Segment(0), SEGMENT_HEADER_BYTES as u64 + 40, 0));
     let mut bench = Bench::open(disk);
     assert_eq!(bench.engine.quarantined_sectors(8), 8, "{:?}", bench.engine.unsettled_damage());
-    [PLACE, OTHER].into_iter().for_each(|place| bench.engine.quarantine(place));
+    [SHARD, OTHER].into_iter().for_each(|shard| bench.engine.quarantine(shard));
     bench.engine.settle_damage();
     let later = (KeyspaceId(7), SectorId(3));
     bench.write(later, "key", 30, value(10));
     let bench = Bench::open(bench.disk);
-    assert_eq!(bench.engine.quarantined().collect::<Vec<_>>(), [PLACE, OTHER]);
+    assert_eq!(bench.engine.quarantined().collect::<Vec<_>>(), [SHARD, OTHER]);
     assert!(!bench.engine.is_quarantined(later));
     assert_eq!(keys(&bench.engine, later), ["key"]);
 }
@@ -566,9 +566,9 @@ fn damage_of_unknown_extent_concerns_no_place_that_comes_later() {
 #[test]
 fn the_open_segment_gives_back_its_garbage_when_the_disk_has_little_room() {
     let mut bench = Bench::open(SimDisk::default());
-    bench.write(PLACE, "small", 1, value(10));
-    bench.write(PLACE, "large", 2, value(500));
-    bench.write(PLACE, "large", 3, Content::Tombstone);
+    bench.write(SHARD, "small", 1, value(10));
+    bench.write(SHARD, "large", 2, value(500));
+    bench.write(SHARD, "large", 3, Content::Tombstone);
     let log_bytes = |bench: &Bench| bench.engine.figures().log_bytes;
     let before = log_bytes(&bench);
     bench.turns(20);
@@ -576,7 +576,7 @@ fn the_open_segment_gives_back_its_garbage_when_the_disk_has_little_room() {
     bench.engine.on_disk(DiskEvent::Free(1000));
     bench.turns(20);
     assert!(log_bytes(&bench) < before / 2, "{} of {before}", log_bytes(&bench));
-    assert_eq!(keys(&bench.engine, PLACE).len(), 2);
+    assert_eq!(keys(&bench.engine, SHARD).len(), 2);
 }
 
 #[test]
@@ -612,7 +612,7 @@ fn a_log_full_of_values_whose_time_is_long_over_shrinks_to_their_names() {
         let sibling = Sibling { dot, stamp: Stamp(seq), expiry: Some(WallMs(2000)), content: value(1000) };
         let mut object = Object::default();
         object.put(Replaces::All, &VersionVector::default(), sibling);
-        bench.engine.merge(PLACE, &Key::from(format!("key{seq}")), &object, Durability::Sync);
+        bench.engine.merge(SHARD, &Key::from(format!("key{seq}")), &object, Durability::Sync);
         bench.turn();
     }
     let log_bytes = |bench: &Bench| bench.engine.figures().log_bytes;
@@ -623,5 +623,5 @@ fn a_log_full_of_values_whose_time_is_long_over_shrinks_to_their_names() {
     assert_eq!(log_bytes(&bench), before, "the clock has said so for less than three seconds");
     bench.turns(75);
     assert!(log_bytes(&bench) < before / 5, "{} of {before} bytes", log_bytes(&bench));
-    assert_eq!(bench.engine.count(PLACE), KEYS, "that a key goes is for all of its owners to say");
+    assert_eq!(bench.engine.count(SHARD), KEYS, "that a key goes is for all of its owners to say");
 }

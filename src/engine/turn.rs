@@ -23,7 +23,7 @@ impl Engine {
         });
         self.index.evict(self.log.written_position(), CACHE_CHUNKS_PER_TURN);
         self.build_indexes();
-        self.settle_moves();
+        self.apply_moves();
         if self.past.look(now) {
             self.emptied.look_again();
         }
@@ -44,7 +44,7 @@ impl Engine {
     pub fn on_disk(&mut self, event: DiskEvent) {
         self.log.on_disk(event);
         self.end_quarantines();
-        self.settle_moves();
+        self.apply_moves();
         self.note_space(event);
     }
 
@@ -58,14 +58,14 @@ impl Engine {
     pub fn on_read(&mut self, done: ReadDone) -> Option<(ValueName, Result<Bytes, ReadFault>)> {
         let purpose = self.reads.done(done.id)?;
         match purpose {
-            Purpose::Value { location, place, key, dot, .. } => {
-                let value = done.result.and_then(|bytes| value_of(&bytes, location, place, &key, dot));
+            Purpose::Value { location, shard, key, dot, .. } => {
+                let value = done.result.and_then(|bytes| value_of(&bytes, location, shard, &key, dot));
                 match &value {
-                    Ok(value) => self.keep_read(place, &key, dot, location, value),
+                    Ok(value) => self.keep_read(shard, &key, dot, location, value),
                     // The value is as good as it was: another time it may be read.
                     Err(ReadFault::Busy | ReadFault::Failed) => {}
                     Err(fault @ (ReadFault::Missing | ReadFault::Damaged)) => {
-                        self.note_unreadable(place, &key, dot, location, *fault);
+                        self.note_unreadable(shard, &key, dot, location, *fault);
                     }
                 }
                 Some(((location.position, dot), value))
@@ -78,8 +78,8 @@ impl Engine {
                 self.scrub_with(self.compaction.now(), stretch, done.result);
                 None
             }
-            Purpose::Salvage { stretch, place, key } => {
-                self.salvage_with(stretch, place, &key, done.result);
+            Purpose::Salvage { stretch, shard, key } => {
+                self.salvage_with(stretch, shard, &key, done.result);
                 None
             }
             Purpose::Index { segment } => {

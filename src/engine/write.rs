@@ -26,12 +26,12 @@ impl Engine {
     ///
     /// Memory changes at once; the write may be acknowledged when the disk has reported the
     /// ticket. New values are copied out of the buffers they came in.
-    pub fn merge(&mut self, place: Shard, key: &Key, object: &Object, durability: Durability) -> Merged {
-        let (spot, before) = self.index.held(place, key);
+    pub fn merge(&mut self, shard: Shard, key: &Key, object: &Object, durability: Durability) -> Merged {
+        let (spot, before) = self.index.held(shard, key);
         if let [sibling] = object.siblings()
             && before.as_ref().is_none_or(|held| replaces(object, sibling.dot, held))
         {
-            return self.replace_by((place, key), spot, before.as_ref(), (object, sibling), durability);
+            return self.replace_by((shard, key), spot, before.as_ref(), (object, sibling), durability);
         }
         let mut arriving = object.map(|sibling| self.arriving(sibling));
         if let Some(held) = &before {
@@ -57,8 +57,8 @@ impl Engine {
         let mut position = None;
         if durability != Durability::Memory {
             let record = MergeRecord {
-                keyspace: place.0,
-                sector: place.1,
+                keyspace: shard.0,
+                sector: shard.1,
                 key: key.clone(),
                 context: after.context().clone(),
                 kept: kept.iter().map(|sibling| sibling.dot).collect(),
@@ -68,9 +68,9 @@ impl Engine {
             let location = self.append(&Record::Merge(record), sync);
             position = Some(location.position);
             if kept.len() == after.siblings().len() {
-                self.note_statement(place, key, location, &after);
+                self.note_valueless(shard, key, location, &after);
             } else {
-                self.forget_statement(place, key);
+                self.forget_valueless(shard, key);
             }
             after = after.map(|sibling| {
                 if is_new(sibling) {
@@ -81,8 +81,8 @@ impl Engine {
             });
         }
         self.account(before.as_ref(), &after);
-        self.index.install(place, key, before.as_ref(), &after);
-        let spot = self.index.seek(place, key);
+        self.index.install(shard, key, before.as_ref(), &after);
+        let spot = self.index.seek(shard, key);
         for sibling in object.siblings() {
             if let (Content::Value(value), Some(held)) = (&sibling.content, find(&after, sibling.dot))
                 && is_new(held)
@@ -97,7 +97,7 @@ impl Engine {
     /// held: nearly every write is one, and this is the same with less to look at.
     fn replace_by(
         &mut self,
-        (place, key): (Shard, &Key),
+        (shard, key): (Shard, &Key),
         spot: Spot,
         before: Option<&Outline>,
         (object, sibling): (&Object, &Sibling),
@@ -107,12 +107,12 @@ impl Engine {
         if durability != Durability::Memory {
             let appended = self.log.append_with(durability == Durability::Sync, |batch, position| {
                 let (kept, added) = (std::iter::empty(), std::iter::once(sibling));
-                write_merge(batch, position, place, key, object.context(), kept, added)
+                write_merge(batch, position, shard, key, object.context(), kept, added)
             });
             self.book(&appended);
             location = Some(appended.location);
         }
-        self.forget_statement(place, key);
+        self.forget_valueless(shard, key);
         let arriving = self.arriving(sibling);
         let after = object.map(|_| Stored { location, ..arriving });
         self.emptied.note(&after);

@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 /// Where a key is in the index, or belongs: holds until the index is changed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Spot {
-    place: Shard,
+    shard: Shard,
     tag: u32,
     /// On its shelf.
     at: Result<usize, usize>,
@@ -36,16 +36,16 @@ pub(super) struct Spot {
 /// A key that is about to be asked for: see [`Engine::look_ahead`](super::Engine::look_ahead).
 #[derive(Clone, Copy, Debug)]
 pub struct Ahead {
-    place: Shard,
+    shard: Shard,
     tag: u32,
-    need: Need,
+    need: Prefetch,
     handle: Option<Handle>,
     slot: Option<CacheSlot>,
 }
 
 /// What will be needed of a key, beside what is known of it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Need {
+pub enum Prefetch {
     /// Nothing.
     Outline,
     /// Its value.
@@ -57,14 +57,14 @@ pub enum Need {
 impl Ahead {
     /// So much of this key.
     #[must_use]
-    pub fn new(place: Shard, key: &[u8], need: Need) -> Self {
-        Self { place, tag: tag_of(key), need, handle: None, slot: None }
+    pub fn new(shard: Shard, key: &[u8], need: Prefetch) -> Self {
+        Self { shard, tag: tag_of(key), need, handle: None, slot: None }
     }
 
     /// The key's sector.
     #[must_use]
     pub fn sector(&self) -> SectorId {
-        self.place.1
+        self.shard.1
     }
 }
 
@@ -102,16 +102,16 @@ impl Index {
         }
     }
 
-    fn shelf(&self, place: Shard) -> Option<&Shelf> {
-        self.shelves.get(&place.0)?.get(usize::from(place.1.0))
+    fn shelf(&self, shard: Shard) -> Option<&Shelf> {
+        self.shelves.get(&shard.0)?.get(usize::from(shard.1.0))
     }
 
     /// Where a key is, or belongs.
-    pub(super) fn seek(&self, place: Shard, key: &[u8]) -> Spot {
+    pub(super) fn seek(&self, shard: Shard, key: &[u8]) -> Spot {
         let (tag, arena) = (tag_of(key), &self.arena);
-        let Some(shelf) = self.shelf(place) else { return Spot { place, tag, at: Err(0), handle: None } };
+        let Some(shelf) = self.shelf(shard) else { return Spot { shard, tag, at: Err(0), handle: None } };
         let at = shelf.seek(tag, |handle| Entry::new(arena.get(handle)).key().cmp(key));
-        Spot { place, tag, at, handle: at.ok().and_then(|at| shelf.handle_at(at)) }
+        Spot { shard, tag, at, handle: at.ok().and_then(|at| shelf.handle_at(at)) }
     }
 
     /// See [`Engine::look_ahead`](super::Engine::look_ahead). Each step can only be seen from the one before, and
@@ -120,10 +120,11 @@ impl Index {
     pub(super) fn look_ahead(&self, keys: &mut [Ahead]) -> u64 {
         let mut seen = 0;
         for key in keys.iter() {
-            seen ^= self.shelf(key.place).map_or(0, |shelf| shelf.prefetch(key.tag, key.need == Need::Leaf));
+            seen ^=
+                self.shelf(key.shard).map_or(0, |shelf| shelf.prefetch(key.tag, key.need == Prefetch::Leaf));
         }
         for key in keys.iter_mut() {
-            let shelf = self.shelf(key.place);
+            let shelf = self.shelf(key.shard);
             key.handle =
                 shelf.and_then(|shelf| shelf.handle_at(shelf.seek(key.tag, |_| Ordering::Equal).ok()?));
         }
@@ -132,7 +133,7 @@ impl Index {
             let entry = self.arena.get(handle);
             seen ^= u64::from(entry.first().copied().unwrap_or(0) ^ entry.last().copied().unwrap_or(0));
         }
-        for key in keys.iter_mut().filter(|key| key.need == Need::Value) {
+        for key in keys.iter_mut().filter(|key| key.need == Prefetch::Value) {
             let entry = key.handle.map(|handle| Entry::new(self.arena.get(handle)));
             key.slot = entry.and_then(|entry| entry.slots().next()).and_then(|(_, slot)| slot);
         }
@@ -144,8 +145,8 @@ impl Index {
     }
 
     /// What is known of a key, and where that is, or is to be put.
-    pub(super) fn held(&self, place: Shard, key: &[u8]) -> (Spot, Option<Outline>) {
-        let spot = self.seek(place, key);
+    pub(super) fn held(&self, shard: Shard, key: &[u8]) -> (Spot, Option<Outline>) {
+        let spot = self.seek(shard, key);
         (spot, self.entry(spot).map(|entry| entry.outline(&self.actors)))
     }
 
@@ -188,12 +189,12 @@ impl Index {
 
     /// Keeps the hash tree true.
     fn swap(&mut self, spot: Spot, before: u64, after: u64) {
-        shelf_mut(&mut self.shelves, spot.place).tree.swap(spot.tag, before, after);
+        shelf_mut(&mut self.shelves, spot.shard).tree.swap(spot.tag, before, after);
     }
 
     /// What is known of a key.
-    pub(super) fn outline(&self, place: Shard, key: &[u8]) -> Option<Outline> {
-        self.entry(self.seek(place, key)).map(|entry| entry.outline(&self.actors))
+    pub(super) fn outline(&self, shard: Shard, key: &[u8]) -> Option<Outline> {
+        self.entry(self.seek(shard, key)).map(|entry| entry.outline(&self.actors))
     }
 
     /// A value that is in memory.
@@ -203,11 +204,11 @@ impl Index {
 
     /// Makes `after` what is known of a key, in the place of `before`. Values of siblings that are
     /// no longer there leave memory.
-    pub(super) fn install(&mut self, place: Shard, key: &[u8], before: Option<&Outline>, after: &Outline) {
+    pub(super) fn install(&mut self, shard: Shard, key: &[u8], before: Option<&Outline>, after: &Outline) {
         let mut packed = std::mem::take(&mut self.packed);
         packed.clear();
         entry::encode(key, after, &mut self.actors, &mut packed);
-        let spot = self.seek(place, key);
+        let spot = self.seek(shard, key);
         let new = self.put(spot, &packed);
         self.packed = packed;
         self.keep_slots(before, after, new.filter(|_| new != spot.handle));
@@ -224,8 +225,8 @@ impl Index {
         let new = new?;
         match spot.at {
             Ok(_) if spot.handle == Some(new) => {}
-            Ok(at) => shelf_mut(&mut self.shelves, spot.place).replace_at(at, spot.tag, new),
-            Err(at) => shelf_mut(&mut self.shelves, spot.place).insert_at(at, spot.tag, new),
+            Ok(at) => shelf_mut(&mut self.shelves, spot.shard).replace_at(at, spot.tag, new),
+            Err(at) => shelf_mut(&mut self.shelves, spot.shard).insert_at(at, spot.tag, new),
         }
         Some(new)
     }
@@ -277,19 +278,19 @@ impl Index {
     }
 
     /// The keys of a keyspace's sector after `after`, in the shelf's order.
-    pub(super) fn walk(&self, place: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
-        self.entries(place, after)
+    pub(super) fn walk(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
+        self.entries(shard, after)
             .map(|entry| (Key::copy_from_slice(entry.key()), entry.outline(&self.actors)))
     }
 
     /// The same keys alone.
-    pub(super) fn names(&self, place: Shard, after: Option<&Key>) -> impl Iterator<Item = &[u8]> {
-        self.entries(place, after).map(|entry| entry.key())
+    pub(super) fn names(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = &[u8]> {
+        self.entries(shard, after).map(|entry| entry.key())
     }
 
-    fn entries(&self, place: Shard, after: Option<&Key>) -> impl Iterator<Item = Entry<'_>> {
+    fn entries(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = Entry<'_>> {
         let arena = &self.arena;
-        let handles = self.shelf(place).into_iter().flat_map(move |shelf| {
+        let handles = self.shelf(shard).into_iter().flat_map(move |shelf| {
             // The lowest tag, and a key below all: the front of the shelf.
             let (tag, key) = after.map_or((0, &b""[..]), |key| (tag_of(key), key));
             shelf.after(tag, move |handle| Entry::new(arena.get(handle)).key().cmp(key))
@@ -298,23 +299,23 @@ impl Index {
     }
 
     /// How many keys of a keyspace's sector there are, deleted ones counted.
-    pub(super) fn count(&self, place: Shard) -> u64 {
-        self.shelf(place).map_or(0, |shelf| shelf.len() as u64)
+    pub(super) fn count(&self, shard: Shard) -> u64 {
+        self.shelf(shard).map_or(0, |shelf| shelf.len() as u64)
     }
 
     /// The sum of all objects' hashes of a keyspace's sector; 0 when there are none.
-    pub(super) fn root(&self, place: Shard) -> u64 {
-        self.shelf(place).map_or(0, |shelf| shelf.tree.root())
+    pub(super) fn root(&self, shard: Shard) -> u64 {
+        self.shelf(shard).map_or(0, |shelf| shelf.tree.root())
     }
 
     /// The same by leaf.
-    pub(super) fn leaves(&self, place: Shard) -> [u64; LEAVES] {
-        self.shelf(place).map_or([0; LEAVES], |shelf| shelf.tree.leaves())
+    pub(super) fn leaves(&self, shard: Shard) -> [u64; LEAVES] {
+        self.shelf(shard).map_or([0; LEAVES], |shelf| shelf.tree.leaves())
     }
 
     /// The keys of one leaf, each with its object's hash.
-    pub(super) fn leaf(&self, place: Shard, leaf: u8) -> impl Iterator<Item = (Key, u64)> {
-        let from_first = self.shelf(place).into_iter().flat_map(move |shelf| {
+    pub(super) fn leaf(&self, shard: Shard, leaf: u8) -> impl Iterator<Item = (Key, u64)> {
+        let from_first = self.shelf(shard).into_iter().flat_map(move |shelf| {
             // Before every key of that tag.
             shelf.after(first_tag(leaf), |_| Ordering::Greater)
         });
@@ -347,28 +348,28 @@ impl Index {
     /// to another node, is where the last word on it is. At start: nothing of it is in memory.
     pub(super) fn drop_older(
         &mut self,
-        place: Shard,
+        shard: Shard,
         below: u64,
         said_at: impl Fn(&Key) -> Option<Location>,
     ) {
         let old: Vec<(Key, Outline)> = self
-            .walk(place, None)
+            .walk(shard, None)
             .filter(|(key, outline)| {
                 let newest = outline.siblings().iter().filter_map(|sibling| sibling.content.location).max();
                 newest.or_else(|| said_at(key)).is_none_or(|location| location.position < below)
             })
             .collect();
         for (key, outline) in old {
-            self.remove(place, &key, &outline);
+            self.remove(shard, &key, &outline);
         }
     }
 
     /// Nothing is known of a key any more.
-    pub(super) fn remove(&mut self, place: Shard, key: &[u8], outline: &Outline) {
-        let spot = self.seek(place, key);
+    pub(super) fn remove(&mut self, shard: Shard, key: &[u8], outline: &Outline) {
+        let spot = self.seek(shard, key);
         let Some(handle) = spot.handle else { return };
         self.swap(spot, hash_of(spot.tag, outline), 0);
-        shelf_mut(&mut self.shelves, place).remove(spot.tag, handle);
+        shelf_mut(&mut self.shelves, shard).remove(spot.tag, handle);
         self.forget(handle, key, outline);
     }
 
@@ -384,8 +385,8 @@ impl Index {
 
     /// Gives up a keyspace's sector. Its keys are gone at once; their room is freed by
     /// [`clear_dropped`](Self::clear_dropped).
-    pub(super) fn drop_shelf(&mut self, place: Shard) {
-        let shelf = std::mem::take(shelf_mut(&mut self.shelves, place));
+    pub(super) fn drop_shelf(&mut self, shard: Shard) {
+        let shelf = std::mem::take(shelf_mut(&mut self.shelves, shard));
         if !shelf.is_empty() {
             self.dropped.push(shelf);
         }
@@ -449,9 +450,9 @@ impl Owners for Arena {
     }
 }
 
-fn shelf_mut(shelves: &mut BTreeMap<KeyspaceId, Vec<Shelf>>, place: Shard) -> &mut Shelf {
-    let sectors = shelves.entry(place.0).or_default();
-    let at = usize::from(place.1.0);
+fn shelf_mut(shelves: &mut BTreeMap<KeyspaceId, Vec<Shelf>>, shard: Shard) -> &mut Shelf {
+    let sectors = shelves.entry(shard.0).or_default();
+    let at = usize::from(shard.1.0);
     if sectors.len() <= at {
         sectors.resize_with(at + 1, Shelf::default);
     }

@@ -305,12 +305,12 @@ mod tests {
             OutlineRecord::Batch { watermark: u64::MAX },
         ];
         let mut position = 1000;
-        let place = |(bytes, record)| {
+        let shard = |(bytes, record)| {
             let location = Location { position, bytes };
             position = location.end();
             RecordOutline { location, record }
         };
-        [200, 33, 41, u32::MAX].into_iter().zip(records).map(place).collect()
+        [200, 33, 41, u32::MAX].into_iter().zip(records).map(shard).collect()
     }
 
     fn read_all(bytes: Bytes) -> Option<Vec<RecordOutline>> {

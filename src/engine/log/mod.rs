@@ -5,7 +5,7 @@
 //! | `record`, `manifest`, `index_file`, `index_codec` | the file formats |
 //! | `appender` | this turn's batch, log positions and tickets |
 //! | `writer`, `scan` | carrying out disk requests; reading a segment in order |
-//! | `segments`, `statements` | live bytes per segment; live records that the index does not point to |
+//! | `segments`, `valueless` | live bytes per segment; live records that the index does not point to |
 //! | `reads` | reads in flight |
 
 pub(super) mod appender;
@@ -16,7 +16,7 @@ pub(super) mod reads;
 pub(super) mod record;
 pub(super) mod scan;
 pub(super) mod segments;
-pub(super) mod statements;
 #[cfg(test)]
 pub(super) mod testing;
+pub(super) mod valueless;
 pub(super) mod writer;

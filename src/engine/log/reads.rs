@@ -20,13 +20,13 @@ pub(crate) struct Reads {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Purpose {
     /// Somebody waits for a value.
-    Value { segment: u64, location: Location, place: Shard, key: Key, dot: Dot },
+    Value { segment: u64, location: Location, shard: Shard, key: Key, dot: Dot },
     /// What is needed of a stretch is written anew.
     Compact(Stretch),
     /// A stretch is looked at for damage.
     Scrub(Stretch),
     /// A record of a damaged segment, which a key needs, is to be written anew.
-    Salvage { stretch: Stretch, place: Shard, key: Key },
+    Salvage { stretch: Stretch, shard: Shard, key: Key },
     /// The index file of a segment is being written.
     Index { segment: u64 },
 }
@@ -54,8 +54,8 @@ impl Reads {
 
     /// Reads a value back.
     pub(crate) fn value(&mut self, segment: u64, location: Location, of: (Shard, Key, Dot)) -> ReadId {
-        let (place, key, dot) = of;
-        let id = self.next(|_| Purpose::Value { segment, location, place, key, dot });
+        let (shard, key, dot) = of;
+        let id = self.next(|_| Purpose::Value { segment, location, shard, key, dot });
         let (position, length) = (location.position, location.bytes);
         self.wanted.push(ReadRequest::Value(Stretch { id, segment, position, length }));
         id

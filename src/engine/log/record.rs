@@ -165,7 +165,7 @@ pub enum RecordError {
 
 impl Record {
     /// The place it belongs to, as its header says it.
-    fn place(&self) -> (KeyspaceId, SectorId) {
+    fn shard(&self) -> (KeyspaceId, SectorId) {
         match self {
             Record::Merge(merge) => (merge.keyspace, merge.sector),
             Record::Shelf(shelf) => (shelf.keyspace, shelf.sector),
@@ -251,19 +251,19 @@ pub fn write_record(out: &mut Writer, position: u64, record: &Record) -> u64 {
     match record {
         Record::Merge(merge) => {
             let (kept, added) = (merge.kept.iter().copied(), merge.added.iter());
-            write_merge(out, position, record.place(), &merge.key, &merge.context, kept, added)
+            write_merge(out, position, record.shard(), &merge.key, &merge.context, kept, added)
         }
-        Record::Batch { watermark } => write_framed(out, position, record.place(), |out| {
+        Record::Batch { watermark } => write_framed(out, position, record.shard(), |out| {
             out.u8(BATCH);
             out.u64(*watermark);
         }),
-        Record::Shelf(shelf) => write_framed(out, position, record.place(), |out| {
+        Record::Shelf(shelf) => write_framed(out, position, record.shard(), |out| {
             out.u8(SHELF);
             out.u64(shelf.fence);
             out.u64(shelf.dropped_below);
             out.u8(if shelf.needs_rebuild { NEEDS_REBUILD } else { 0 });
         }),
-        Record::Settled(stretch) => write_framed(out, position, record.place(), |out| {
+        Record::Settled(stretch) => write_framed(out, position, record.shard(), |out| {
             out.u8(SETTLED);
             out.u64(stretch.position);
             out.u64(stretch.end);
@@ -275,13 +275,13 @@ pub fn write_record(out: &mut Writer, position: u64, record: &Record) -> u64 {
 pub fn write_merge<'a>(
     out: &mut Writer,
     position: u64,
-    place: (KeyspaceId, SectorId),
+    shard: (KeyspaceId, SectorId),
     key: &[u8],
     context: &VersionVector,
     kept: impl Iterator<Item = Dot> + Clone,
     added: impl Iterator<Item = &'a Sibling> + Clone,
 ) -> u64 {
-    write_framed(out, position, place, |out| {
+    write_framed(out, position, shard, |out| {
         out.u8(MERGE);
         out.bytes(key);
         encode_vector(context, out);
@@ -296,7 +296,7 @@ pub fn write_merge<'a>(
 fn write_framed(
     out: &mut Writer,
     position: u64,
-    place: (KeyspaceId, SectorId),
+    shard: (KeyspaceId, SectorId),
     body: impl FnOnce(&mut Writer),
 ) -> u64 {
     let start = out.mark();
@@ -309,8 +309,8 @@ fn write_framed(
     let mut fields = header.as_mut_slice();
     fields.put_u32_le(u32::try_from(body_bytes).unwrap_or(u32::MAX));
     fields.put_u64_le(position);
-    fields.put_u16_le(place.0.0);
-    fields.put_u16_le(place.1.0);
+    fields.put_u16_le(shard.0.0);
+    fields.put_u16_le(shard.1.0);
     let (fields, mut sums) = header.split_at_mut(HEADER_FIELDS_BYTES);
     sums.put_u32_le(fields.first_chunk().copied().map_or(0, sum_of_header));
     sums.put_u32_le(body_crc);
@@ -324,7 +324,7 @@ pub struct RecordHead {
     /// Bytes of the whole record.
     pub bytes: usize,
     /// Where it belongs; a batch belongs nowhere.
-    pub place: (KeyspaceId, SectorId),
+    pub shard: (KeyspaceId, SectorId),
     body_crc: u32,
 }
 
@@ -339,8 +339,8 @@ pub fn read_record_head(bytes: &[u8], position: u64) -> Option<RecordHead> {
     if written_at != position || sums.get_u32_le() != header_crc || length > RECORD_BYTES_MAX {
         return None;
     }
-    let place = (KeyspaceId(fields.get_u16_le()), SectorId(fields.get_u16_le()));
-    Some(RecordHead { bytes: RECORD_HEADER_BYTES + length, place, body_crc: sums.get_u32_le() })
+    let shard = (KeyspaceId(fields.get_u16_le()), SectorId(fields.get_u16_le()));
+    Some(RecordHead { bytes: RECORD_HEADER_BYTES + length, shard, body_crc: sums.get_u32_le() })
 }
 
 /// Reads the record that should be at log position `position` and begins at the front of
@@ -360,7 +360,7 @@ pub fn read_record(bytes: &Bytes, position: u64) -> Result<(Record, usize), Reco
     if crc32c::crc32c(&body) != head.body_crc {
         return Err(RecordError::Damaged);
     }
-    Ok((decode_body(head.place, body).map_err(RecordError::Unknown)?, head.bytes))
+    Ok((decode_body(head.shard, body).map_err(RecordError::Unknown)?, head.bytes))
 }
 
 /// The value that the record at `location` carries for a dot of a key, as a slice of `bytes`,
@@ -371,7 +371,7 @@ pub fn read_record(bytes: &Bytes, position: u64) -> Result<(Record, usize), Reco
 pub fn value_of(
     bytes: &Bytes,
     location: Location,
-    place: (KeyspaceId, SectorId),
+    shard: (KeyspaceId, SectorId),
     key: &[u8],
     dot: Dot,
 ) -> Result<Bytes, ReadFault> {
@@ -379,7 +379,7 @@ pub fn value_of(
         let head = read_record_head(bytes, location.position)?;
         let body = bytes.get(RECORD_HEADER_BYTES..head.bytes)?;
         if head.bytes as u64 != u64::from(location.bytes)
-            || head.place != place
+            || head.shard != shard
             || crc32c::crc32c(body) != head.body_crc
         {
             return None;
@@ -412,8 +412,8 @@ fn find_value(body: &[u8], key: &[u8], dot: Dot) -> Option<Range<usize>> {
     None
 }
 
-fn decode_body(place: (KeyspaceId, SectorId), body: Bytes) -> Result<Record, DecodeError> {
-    let (keyspace, sector) = place;
+fn decode_body(shard: (KeyspaceId, SectorId), body: Bytes) -> Result<Record, DecodeError> {
+    let (keyspace, sector) = shard;
     let mut reader = Reader::new(body);
     let record = match reader.u8()? {
         MERGE => {
@@ -493,8 +493,8 @@ mod tests {
     #[test]
     fn what_is_written_is_read_back_at_its_own_position_alone() {
         let (before, after) = (object(&[1, 2]), object(&[1, 2, 3]));
-        let place = (KeyspaceId(3), SectorId(9));
-        let merge = between(place, b"k", Some(&before), &after);
+        let shard = (KeyspaceId(3), SectorId(9));
+        let merge = between(shard, b"k", Some(&before), &after);
         assert_eq!((merge.kept.len(), merge.added.len()), (2, 1));
         let record = Record::Merge(merge);
         let bytes = bytes_of(&record);
@@ -529,31 +529,31 @@ mod tests {
         for record in [Record::Shelf(shelf), Record::Batch { watermark: 77 }, settled] {
             let bytes = bytes_of(&record);
             assert_eq!(read_record(&bytes, 500), Ok((record.clone(), bytes.len())));
-            assert_eq!(read_record_head(&bytes, 500).unwrap().place, record.place());
+            assert_eq!(read_record_head(&bytes, 500).unwrap().shard, record.shard());
         }
     }
 
     #[test]
     fn a_value_is_given_out_for_its_own_key_and_dot_alone() {
         let object = object(&[1, 2]);
-        let place = (KeyspaceId(3), SectorId(9));
-        let merge = between(place, b"k", None, &object);
+        let shard = (KeyspaceId(3), SectorId(9));
+        let merge = between(shard, b"k", None, &object);
         let dots: Vec<Dot> = object.siblings().iter().map(|sibling| sibling.dot).collect();
         let bytes = bytes_of(&Record::Merge(merge));
         let location = Location { position: 500, bytes: u32::try_from(bytes.len()).unwrap() };
-        let value = value_of(&bytes, location, place, b"k", dots[1]);
+        let value = value_of(&bytes, location, shard, b"k", dots[1]);
         assert_eq!(value, Ok(Bytes::from(vec![7; 10])));
         let unknown = Dot { seq: 3, ..dots[1] };
         let elsewhere = Location { position: 501, ..location };
         let longer = Location { bytes: location.bytes + 1, ..location };
         for wrong in [
-            value_of(&bytes, elsewhere, place, b"k", dots[1]),
-            value_of(&bytes, longer, place, b"k", dots[1]),
+            value_of(&bytes, elsewhere, shard, b"k", dots[1]),
+            value_of(&bytes, longer, shard, b"k", dots[1]),
             value_of(&bytes, location, (KeyspaceId(3), SectorId(8)), b"k", dots[1]),
-            value_of(&bytes, location, place, b"j", dots[1]),
-            value_of(&bytes, location, place, b"k", unknown),
-            value_of(&bytes.slice(..bytes.len() - 1), location, place, b"k", dots[1]),
-            value_of(&Bytes::new(), location, place, b"k", dots[1]),
+            value_of(&bytes, location, shard, b"j", dots[1]),
+            value_of(&bytes, location, shard, b"k", unknown),
+            value_of(&bytes.slice(..bytes.len() - 1), location, shard, b"k", dots[1]),
+            value_of(&Bytes::new(), location, shard, b"k", dots[1]),
         ] {
             assert_eq!(wrong, Err(ReadFault::Damaged));
         }

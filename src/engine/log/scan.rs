@@ -162,7 +162,7 @@ impl Scan {
             Err(RecordError::Truncated) => "a record is cut off",
             Err(RecordError::Damaged) => "a record's content is damaged",
         };
-        let lost = if head.place.1 == NO_SECTOR { Lost::Mark } else { Lost::Of(head.place) };
+        let lost = if head.shard.1 == NO_SECTOR { Lost::Mark } else { Lost::Of(head.shard) };
         Ok(Found::Bad(Bad { position, end: self.next, lost, what }))
     }
 

@@ -51,14 +51,14 @@ pub(crate) struct Segment {
 
 /// How large a log may be before garbage is collected, by what is needed of it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct MayBe {
+pub(crate) struct SizeLimit {
     /// So many percent of that,
     pub(crate) percent: u64,
     /// or so many bytes more than that: whichever is more.
     pub(crate) spare_bytes: u64,
 }
 
-impl MayBe {
+impl SizeLimit {
     fn bytes(self, live: u64) -> u64 {
         (live.saturating_mul(self.percent) / 100).max(live.saturating_add(self.spare_bytes))
     }
@@ -254,7 +254,7 @@ impl Segments {
 
     /// The sealed segment most worth rewriting, if the log is larger than it may be. Values that were to
     /// expire by `hour` count as garbage.
-    pub(crate) fn victim(&self, durable: u64, may: MayBe, segment_bytes: u64, hour: u64) -> Option<u64> {
+    pub(crate) fn victim(&self, durable: u64, may: SizeLimit, segment_bytes: u64, hour: u64) -> Option<u64> {
         let lives = |segment: &Segment| {
             let expired: u64 = segment.expiring.range(..hour).map(|entry| *entry.1).sum();
             segment.live.saturating_sub(expired)
@@ -293,8 +293,8 @@ impl Segments {
 mod tests {
     use super::*;
 
-    fn may_be(percent: u64) -> MayBe {
-        MayBe { percent, spare_bytes: 0 }
+    fn may_be(percent: u64) -> SizeLimit {
+        SizeLimit { percent, spare_bytes: 0 }
     }
 
     fn log() -> Segments {
@@ -318,7 +318,7 @@ mod tests {
         log.add_live(record(200, 50), None);
         assert_eq!(log.victim(250, may_be(200), 100, 0), None, "250 bytes for 180 live ones are few enough");
         assert_eq!(log.victim(250, may_be(120), 100, 0), Some(100));
-        assert_eq!(log.victim(250, MayBe { spare_bytes: 70, ..may_be(120) }, 100, 0), None);
+        assert_eq!(log.victim(250, SizeLimit { spare_bytes: 70, ..may_be(120) }, 100, 0), None);
         log.drop_live(record(0, 90), None);
         assert_eq!(log.victim(250, may_be(200), 100, 0), Some(0), "nothing is needed of it");
         assert_eq!(log.victim(50, may_be(200), 100, 0), None, "it is not durable yet");

@@ -36,7 +36,7 @@ pub(crate) fn recovered(disk: &mut SimDisk, segment_bytes: u64, planted: Planted
 }
 
 /// The place of the `seq`-th record: three sectors in turn.
-pub(crate) fn place(seq: u64) -> (KeyspaceId, SectorId) {
+pub(crate) fn shard(seq: u64) -> (KeyspaceId, SectorId) {
     (KeyspaceId(1), SectorId(u16::try_from(seq % 3).unwrap()))
 }
 
@@ -46,7 +46,7 @@ pub(crate) fn merge(seq: u64, bytes: usize) -> MergeRecord {
     let dot = Dot { actor, seq };
     let value = Bytes::from(vec![u8::try_from(seq % 251).unwrap(); bytes]);
     let added = vec![Sibling { dot, stamp: Stamp(seq), expiry: None, content: Content::Value(value) }];
-    let (keyspace, sector) = place(seq);
+    let (keyspace, sector) = shard(seq);
     let context = VersionVector::from_entries([(actor, seq)]);
     MergeRecord { keyspace, sector, key: Key::from(format!("key{seq}")), context, kept: vec![], added }
 }

@@ -158,9 +158,9 @@ pub fn recover(
     each: &mut impl FnMut(&RecordOutline),
 ) -> Result<Recovered, RecoveryError> {
     let mode = Mode { planted, copies: !planted.is(Mutant::KeepUnsyncedSegment), reads_all: false };
-    run(storage, segment_bytes, mode, &mut |told: Told<'_>| match told {
-        Told::Outline(outline) => each(outline),
-        Told::Whole(_, location, record) => {
+    run(storage, segment_bytes, mode, &mut |told: Replayed<'_>| match told {
+        Replayed::Outline(outline) => each(outline),
+        Replayed::Whole(_, location, record) => {
             each(&RecordOutline { location, record: record.into_outline() });
         }
     })
@@ -176,14 +176,14 @@ pub(super) fn survey(
     each: &mut impl FnMut(u64, Location, Record),
 ) -> Result<Recovered, RecoveryError> {
     let mode = Mode { planted: Planted::NONE, copies: false, reads_all: true };
-    run(storage, u64::MAX, mode, &mut |told: Told<'_>| match told {
-        Told::Whole(segment, location, record) => each(segment, location, record),
-        Told::Outline(_) => {}
+    run(storage, u64::MAX, mode, &mut |told: Replayed<'_>| match told {
+        Replayed::Whole(segment, location, record) => each(segment, location, record),
+        Replayed::Outline(_) => {}
     })
 }
 
 /// A record as it was found.
-enum Told<'a> {
+enum Replayed<'a> {
     /// In its segment.
     Whole(u64, Location, Record),
     /// In an index file.
@@ -204,7 +204,7 @@ fn run(
     storage: &mut impl Storage,
     segment_bytes: u64,
     mode: Mode,
-    each: &mut impl FnMut(Told<'_>),
+    each: &mut impl FnMut(Replayed<'_>),
 ) -> Result<Recovered, RecoveryError> {
     let (found, damage) = (Recovered::default(), BTreeMap::new());
     let mut recovery = Recovery { storage, mode, each, found, damage, durable: 0, knows_all: false };
@@ -254,7 +254,7 @@ struct Recovery<'a, S, F> {
     knows_all: bool,
 }
 
-impl<S: Storage, F: FnMut(Told<'_>)> Recovery<'_, S, F> {
+impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
     /// Lists the files that matter and removes the drafts.
     fn present(&mut self) -> io::Result<Present> {
         let mut present = Present { segments: BTreeSet::new(), indexes: BTreeSet::new(), has_table: false };
@@ -315,17 +315,17 @@ impl<S: Storage, F: FnMut(Told<'_>)> Recovery<'_, S, F> {
         &mut self,
         segment: u64,
         (position, end): (u64, u64),
-        place: Option<(KeyspaceId, SectorId)>,
+        shard: Option<(KeyspaceId, SectorId)>,
         what: &'static str,
     ) {
-        let key = (segment, place, if place.is_none() { position } else { 0 });
+        let key = (segment, shard, if shard.is_none() { position } else { 0 });
         let end = self.damage.get(&key).map_or(end, |known| known.end.max(end));
-        self.damage.insert(key, Damage { segment, position, end, place, what });
+        self.damage.insert(key, Damage { segment, position, end, place: shard, what });
     }
 
     fn tell(&mut self, segment: u64, location: Location, record: Record) {
         self.found.records += 1;
-        (self.each)(Told::Whole(segment, location, record));
+        (self.each)(Replayed::Whole(segment, location, record));
     }
 
     /// Makes the directory durable, and then the manifest that describes it.

@@ -11,7 +11,7 @@ use crate::engine::log::appender::Appender;
 use crate::engine::log::reads::Reads;
 use crate::engine::log::record::{OutlineRecord, RecordOutline};
 use crate::engine::log::segments::Segments;
-use crate::engine::log::statements::Statements;
+use crate::engine::log::valueless::ValuelessRecords;
 use crate::engine::settings::Settings;
 use crate::engine::upkeep::compaction::Compaction;
 use crate::engine::upkeep::emptied::Emptied;
@@ -36,7 +36,7 @@ impl Engine {
             segments: Segments::default(),
             reads: Reads::default(),
             intents: Vec::new(),
-            statements: Statements::default(),
+            valueless: ValuelessRecords::default(),
             past: Past::new(settings.reap_after_ms),
             emptied: Emptied::default(),
             compaction: Compaction::default(),
@@ -64,17 +64,17 @@ impl Engine {
     fn replay(&mut self, told: &RecordOutline) {
         match &told.record {
             OutlineRecord::Merge { keyspace, sector, key, context, kept, added } => {
-                let place = (*keyspace, *sector);
+                let shard = (*keyspace, *sector);
                 if added.is_empty() {
                     let is_forgotten = kept.is_empty() && context.is_empty();
-                    self.statements.insert(place, key, told.location, is_forgotten);
+                    self.valueless.insert(shard, key, told.location, is_forgotten);
                 } else {
-                    self.statements.remove(place, key);
+                    self.valueless.remove(shard, key);
                 }
-                let (spot, before) = self.index.held(place, key);
+                let (spot, before) = self.index.held(shard, key);
                 if let ([], [sibling]) = (&kept[..], &added[..]) {
                     // Nearly every record.
-                    let sibling = with_place(sibling, told.location);
+                    let sibling = stored_at(sibling, told.location);
                     let after = Outline::from_parts(context.clone(), Few::One(sibling));
                     return self.index.replace(spot, key, before.as_ref(), &after, None);
                 }
@@ -93,23 +93,23 @@ impl Engine {
                         held(dot).unwrap_or(lost)
                     })
                     .collect();
-                siblings.extend(added.iter().map(|sibling| with_place(sibling, told.location)));
+                siblings.extend(added.iter().map(|sibling| stored_at(sibling, told.location)));
                 let after = Outline::from_parts(context.clone(), siblings);
                 match before {
-                    Some(before) if after.is_nothing() => self.index.remove(place, key, &before),
+                    Some(before) if after.is_nothing() => self.index.remove(shard, key, &before),
                     None if after.is_nothing() => {}
-                    before => self.index.install(place, key, before.as_ref(), &after),
+                    before => self.index.install(shard, key, before.as_ref(), &after),
                 }
             }
             OutlineRecord::Shelf(record) => {
-                let place = (record.keyspace, record.sector);
+                let shard = (record.keyspace, record.sector);
                 if record.dropped_below > 0 {
-                    let said_at = |key: &Key| self.statements.get(place, key);
-                    self.index.drop_older(place, record.dropped_below, said_at);
-                    self.statements.remove_older(place, record.dropped_below);
+                    let said_at = |key: &Key| self.valueless.get(shard, key);
+                    self.index.drop_older(shard, record.dropped_below, said_at);
+                    self.valueless.remove_older(shard, record.dropped_below);
                 }
                 self.quarantine.replay(record);
-                self.shelf_records.insert(place, (*record, told.location));
+                self.shelf_records.insert(shard, (*record, told.location));
             }
             OutlineRecord::Settled(stretch) => self.quarantine.replay_settled(*stretch, told.location),
             OutlineRecord::Batch { .. } => {}
@@ -128,7 +128,7 @@ impl Engine {
             self.segments.reopen(found.segment, found.next_position);
         }
         let headers = self.shelf_records.values().map(|entry| entry.1);
-        for location in headers.chain(self.statements.iter().map(|(_, location)| location)) {
+        for location in headers.chain(self.valueless.iter().map(|(_, location)| location)) {
             self.segments.add_live(location, None);
         }
         self.quarantine.each_settled(|location| self.segments.add_live(location, None));
@@ -144,7 +144,7 @@ impl Engine {
 }
 
 /// A sibling as the index knows it, whose value is in this record.
-fn with_place(sibling: &Sibling<Kind>, location: Location) -> Sibling<Stored> {
+fn stored_at(sibling: &Sibling<Kind>, location: Location) -> Sibling<Stored> {
     let content = Stored { kind: sibling.content, location: Some(location), slot: None, damaged: false };
     Sibling { dot: sibling.dot, stamp: sibling.stamp, expiry: sibling.expiry, content }
 }

@@ -48,11 +48,11 @@ pub(crate) struct Quarantine {
 impl Quarantine {
     /// What the log says of a place.
     pub(crate) fn replay(&mut self, record: &ShelfRecord) {
-        let place = (record.keyspace, record.sector);
+        let shard = (record.keyspace, record.sector);
         if record.needs_rebuild {
-            self.places.insert(place);
+            self.places.insert(shard);
         } else {
-            self.places.remove(&place);
+            self.places.remove(&shard);
         }
     }
 
@@ -82,19 +82,19 @@ impl Engine {
     /// Whether this node's copy of a sector is known not to be whole: it is not served from, and
     /// not coordinated.
     #[must_use]
-    pub fn is_quarantined(&self, place: Shard) -> bool {
-        self.quarantine.places.contains(&place) || self.is_concerned(place)
+    pub fn is_quarantined(&self, shard: Shard) -> bool {
+        self.quarantine.places.contains(&shard) || self.is_concerned(shard)
     }
 
     /// Whether damage about which nothing has been done may have taken something of a place.
     #[must_use]
-    pub fn is_concerned(&self, place: Shard) -> bool {
-        self.quarantine.unsettled.iter().any(|damage| self.concerns(damage, place))
+    pub fn is_concerned(&self, shard: Shard) -> bool {
+        self.quarantine.unsettled.iter().any(|damage| self.concerns(damage, shard))
     }
 
-    fn concerns(&self, damage: &Damage, place: Shard) -> bool {
-        let given_up = self.shelf_records.get(&place).map_or(0, |(record, _)| record.dropped_below);
-        damage.place.is_none_or(|of| of == place) && damage.end > given_up
+    fn concerns(&self, damage: &Damage, shard: Shard) -> bool {
+        let dropped = self.shelf_records.get(&shard).map_or(0, |(record, _)| record.dropped_below);
+        damage.place.is_none_or(|of| of == shard) && damage.end > dropped
     }
 
     /// The places in quarantine.
@@ -104,7 +104,7 @@ impl Engine {
 
     /// Those that are still to be filled.
     pub fn rebuilding(&self) -> impl Iterator<Item = Shard> {
-        self.quarantined().filter(|place| !self.quarantine.lifting.contains_key(place))
+        self.quarantined().filter(|shard| !self.quarantine.lifting.contains_key(shard))
     }
 
     /// How many of the `held` sectors are in quarantine, in any keyspace.
@@ -114,7 +114,7 @@ impl Engine {
             return held;
         }
         let unsettled = self.quarantine.unsettled.iter().filter_map(|damage| damage.place);
-        let sectors: BTreeSet<SectorId> = self.quarantined().chain(unsettled).map(|place| place.1).collect();
+        let sectors: BTreeSet<SectorId> = self.quarantined().chain(unsettled).map(|shard| shard.1).collect();
         sectors.len()
     }
 
@@ -127,7 +127,7 @@ impl Engine {
     /// What recovery has found, once the log is replayed.
     pub(in crate::engine) fn note_damage(&mut self, found: &[Damage]) {
         let is_dealt_with = |damage: &&Damage| match damage.place {
-            Some(place) => !self.concerns(damage, place),
+            Some(shard) => !self.concerns(damage, shard),
             None => {
                 let before = self.quarantine.settled.range(..=damage.position).next_back();
                 before.is_some_and(|(_, (end, _))| damage.end <= *end)
@@ -142,10 +142,10 @@ impl Engine {
     ///
     /// To be called in a life that has coordinated nothing there: the contexts of later writes must
     /// not cover dots that go with it.
-    pub fn quarantine(&mut self, place: Shard) {
-        self.quarantine.lifting.remove(&place);
-        self.give_up(place, true);
-        self.quarantine.places.insert(place);
+    pub fn quarantine(&mut self, shard: Shard) {
+        self.quarantine.lifting.remove(&shard);
+        self.drop_shard(shard, true);
+        self.quarantine.places.insert(shard);
         self.keep_evidence();
     }
 
@@ -153,10 +153,10 @@ impl Engine {
     /// change again.
     pub fn settle_damage(&mut self) {
         let unsettled = std::mem::take(&mut self.quarantine.unsettled);
-        for &Damage { segment, position, end, place, .. } in &unsettled {
+        for &Damage { segment, position, end, place: shard, .. } in &unsettled {
             // What is missing, and a manifest that was lost, are so no more with the next manifest.
             let is_there = self.segments.get(segment).is_some_and(|found| end <= found.end);
-            if place.is_none() && is_there {
+            if shard.is_none() && is_there {
                 self.write_settled(BadStretch { position, end });
             }
         }
@@ -195,14 +195,14 @@ impl Engine {
     }
 
     /// A place holds again what every other owner held of it: it is served once that is durable.
-    pub fn lift(&mut self, place: Shard) {
-        if !self.quarantine.places.contains(&place) || self.quarantine.lifting.contains_key(&place) {
+    pub fn lift(&mut self, shard: Shard) {
+        if !self.quarantine.places.contains(&shard) || self.quarantine.lifting.contains_key(&shard) {
             return;
         }
-        let Some(&(record, _)) = self.shelf_records.get(&place) else { return };
+        let Some(&(record, _)) = self.shelf_records.get(&shard) else { return };
         // Synced with everything before it: whatever has filled the place, in any keyspace.
         self.write_shelf(ShelfRecord { needs_rebuild: false, ..record }, true);
-        self.quarantine.lifting.insert(place, self.log.last_record());
+        self.quarantine.lifting.insert(shard, self.log.last_record());
     }
 
     /// Lets go of places whose header has become durable that says so.
@@ -213,15 +213,15 @@ impl Engine {
         let log = &self.log;
         let is_over = |ticket: Ticket| log.is_durable(ticket, Durability::Sync);
         let over = self.quarantine.lifting.extract_if(.., |_, ticket| is_over(*ticket));
-        for (place, _) in over {
-            self.quarantine.places.remove(&place);
+        for (shard, _) in over {
+            self.quarantine.places.remove(&shard);
         }
         self.keep_evidence();
     }
 
     /// Segments older than what has been given up stay while that may be all there is.
     fn keep_evidence(&mut self) {
-        let given_up = |place: &Shard| self.shelf_records.get(place).map(|(record, _)| record.dropped_below);
-        self.segments.keep_below(self.quarantine.places.iter().filter_map(given_up).max().unwrap_or(0));
+        let dropped = |shard: &Shard| self.shelf_records.get(shard).map(|(record, _)| record.dropped_below);
+        self.segments.keep_below(self.quarantine.places.iter().filter_map(dropped).max().unwrap_or(0));
     }
 }

@@ -1,6 +1,6 @@
 //! Recovering sealed segments: through their index files, or by reading them.
 
-use super::{Recovery, RecoveryError, Told, known_version, unknown};
+use super::{Recovery, RecoveryError, Replayed, known_version, unknown};
 use crate::engine::log::index_file;
 use crate::engine::log::record::{NO_SECTOR, OutlineRecord, SEGMENT_HEADER_BYTES};
 use crate::engine::log::scan::{Bad, Found, Lost, Scan};
@@ -10,7 +10,7 @@ use crate::types::{KeyspaceId, SectorId};
 use std::collections::BTreeMap;
 use std::io;
 
-impl<S: Storage, F: FnMut(Told<'_>)> Recovery<'_, S, F> {
+impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
     /// A segment of the manifest: through its index file if that is good, else by itself.
     pub(super) fn sealed(&mut self, segment: (u64, u64)) -> Result<(), RecoveryError> {
         let (start, end) = segment;
@@ -25,7 +25,7 @@ impl<S: Storage, F: FnMut(Told<'_>)> Recovery<'_, S, F> {
             let each = &mut *self.each;
             let is_whole = index.visit(&mut |outline| {
                 told += 1;
-                each(Told::Outline(outline));
+                each(Replayed::Outline(outline));
             });
             if is_whole {
                 self.found.records += told;
@@ -71,9 +71,9 @@ impl<S: Storage, F: FnMut(Told<'_>)> Recovery<'_, S, F> {
     fn report(&mut self, segment: (u64, u64), bad: &[Bad]) -> io::Result<()> {
         for stretch in bad {
             match stretch.lost {
-                Lost::Of(place) => {
+                Lost::Of(shard) => {
                     let extent = (stretch.position, stretch.end);
-                    self.damaged(segment.0, extent, Some(place), stretch.what);
+                    self.damaged(segment.0, extent, Some(shard), stretch.what);
                 }
                 Lost::Mark | Lost::Unknown => {}
             }
@@ -90,7 +90,7 @@ impl<S: Storage, F: FnMut(Told<'_>)> Recovery<'_, S, F> {
                 while stretches.next_if(|stretch| stretch.end <= at).is_some() {}
                 if let Some(stretch) = stretches.peek().filter(|stretch| stretch.position < end) {
                     let extent = (at, stretch.end);
-                    lost.extend(place_of(&outline.record).map(|place| (place, (extent, stretch.what))));
+                    lost.extend(place_of(&outline.record).map(|shard| (shard, (extent, stretch.what))));
                 }
             })
         });
@@ -100,18 +100,18 @@ impl<S: Storage, F: FnMut(Told<'_>)> Recovery<'_, S, F> {
             }
             return Ok(());
         }
-        for (&place, &(extent, what)) in &lost {
-            self.damaged(segment.0, extent, Some(place), what);
+        for (&shard, &(extent, what)) in &lost {
+            self.damaged(segment.0, extent, Some(shard), what);
         }
         Ok(())
     }
 }
 
 fn place_of(record: &OutlineRecord) -> Option<(KeyspaceId, SectorId)> {
-    let place = match record {
+    let shard = match record {
         OutlineRecord::Merge { keyspace, sector, .. } => (*keyspace, *sector),
         OutlineRecord::Shelf(shelf) => (shelf.keyspace, shelf.sector),
         OutlineRecord::Batch { .. } | OutlineRecord::Settled(_) => (KeyspaceId(0), NO_SECTOR),
     };
-    (place.1 != NO_SECTOR).then_some(place)
+    (shard.1 != NO_SECTOR).then_some(shard)
 }

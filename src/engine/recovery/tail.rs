@@ -1,7 +1,7 @@
 //! Recovering the segments that no manifest lists yet: one stretch of log, of which the end may be
 //! torn.
 
-use super::{Recovery, RecoveryError, Told, known_version, unknown};
+use super::{Recovery, RecoveryError, Replayed, known_version, unknown};
 use crate::engine::log::record::{Record, SEGMENT_HEADER_BYTES, segment_header};
 use crate::engine::log::scan::{Found, Lost, PIECE_BYTES, Scan};
 use crate::engine::log::writer::is_full;
@@ -25,7 +25,7 @@ struct Kept {
     is_good: bool,
 }
 
-impl<S: Storage, F: FnMut(Told<'_>)> Recovery<'_, S, F> {
+impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
     /// The segments `starts`, which begin at the high water. What is found is added to `listed`,
     /// the segments that the manifest will list.
     pub(super) fn tail(
@@ -142,7 +142,7 @@ impl<S: Storage, F: FnMut(Told<'_>)> Recovery<'_, S, F> {
                     kept.is_good = false;
                     let extent = (bad.position, kept.end);
                     match bad.lost {
-                        Lost::Of(place) => self.damaged(start, extent, Some(place), bad.what),
+                        Lost::Of(shard) => self.damaged(start, extent, Some(shard), bad.what),
                         Lost::Unknown => self.damaged(start, extent, None, bad.what),
                         Lost::Mark => {}
                     }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::engine::log::index_file::build;
 use crate::engine::log::record::SEGMENT_HEADER_BYTES;
-use crate::engine::log::testing::{Log, place, recovered};
+use crate::engine::log::testing::{Log, recovered, shard};
 use crate::sim::{DiskCall, Rng, SimDisk};
 
 const BYTES: u64 = 600;
@@ -137,7 +137,7 @@ fn damage_before_what_a_later_batch_knew_to_be_durable_is_reported_and_stays() {
     for _ in 0..3 {
         let (found, told) = recovered(&mut log.disk, 1 << 20, Planted::NONE).unwrap();
         assert_eq!(Log::seqs(&told), [1, 2, 4, 5, 6]);
-        assert_eq!((places(&found), found.cut_bytes), (vec![Some(place(3))], 0));
+        assert_eq!((places(&found), found.cut_bytes), (vec![Some(shard(3))], 0));
         assert_eq!(found.next_position, log.position);
     }
     let mut log = Log::new(BYTES);
@@ -294,7 +294,7 @@ fn a_lost_segment_is_reported_by_place_where_its_index_file_knows() {
     for _ in 0..2 {
         let (found, told) = plain(&mut log.disk);
         assert!(told.len() < 20 && told.len() > 10);
-        assert_eq!(places(&found), [Some(place(0)), Some(place(1)), Some(place(2))]);
+        assert_eq!(places(&found), [Some(shard(0)), Some(shard(1)), Some(shard(2))]);
         assert!(!found.sealed.contains(&(start, end)));
     }
     log.disk.remove(FileName::SegmentIndex(start)).unwrap();
@@ -414,7 +414,7 @@ fn without_its_manifest_nothing_is_cut_and_everything_is_in_doubt() {
         for _ in 0..2 {
             let (found, told) = plain(&mut log.disk);
             assert_eq!((told, found.cut_bytes), (all(11), 0));
-            assert!(places(&found).contains(&None) && places(&found).contains(&Some(place(12))));
+            assert!(places(&found).contains(&None) && places(&found).contains(&Some(shard(12))));
         }
     }
 }
@@ -476,7 +476,7 @@ fn a_damaged_byte_is_reported_and_nothing_that_was_never_written_is_told() {
             assert!(told.iter().all(|outline| log.told.contains(outline)), "{file:?} byte {byte}");
             let lost: Vec<u64> = all(14).into_iter().filter(|seq| !Log::seqs(&told).contains(seq)).collect();
             let known = places(&found);
-            let is_told = |seq: &u64| known.contains(&None) || known.contains(&Some(place(*seq)));
+            let is_told = |seq: &u64| known.contains(&None) || known.contains(&Some(shard(*seq)));
             assert!(lost.iter().all(is_told), "{file:?} byte {byte}: {lost:?} {known:?}");
         }
     }

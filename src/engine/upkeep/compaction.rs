@@ -22,7 +22,7 @@ use crate::engine::index::outline::{Kind, Location, MS_PER_HOUR, Outline, Stored
 use crate::engine::log::reads::Purpose;
 use crate::engine::log::record::{MergeRecord, Record};
 use crate::engine::log::scan::records_in;
-use crate::engine::log::segments::MayBe;
+use crate::engine::log::segments::SizeLimit;
 use crate::engine::{DiskEvent, Engine, FileName, Intent, ReadFault, Stretch, Ticket};
 use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, SPACE_PERCENT_TIGHT};
 use crate::mutant::Mutant;
@@ -118,7 +118,7 @@ enum Pause {
 #[derive(Debug)]
 struct Move {
     ticket: Ticket,
-    place: Shard,
+    shard: Shard,
     key: Key,
     from: u64,
     to: Location,
@@ -167,15 +167,15 @@ impl Engine {
         let hour = self.long_past().0 / MS_PER_HOUR;
         let durable = self.log.watermark();
         let may = if self.is_tight() {
-            MayBe { percent: SPACE_PERCENT_TIGHT, spare_bytes: 0 }
+            SizeLimit { percent: SPACE_PERCENT_TIGHT, spare_bytes: 0 }
         } else {
-            MayBe { percent: SPACE_PERCENT_MAX, spare_bytes: self.settings.garbage_bytes }
+            SizeLimit { percent: SPACE_PERCENT_MAX, spare_bytes: self.settings.garbage_bytes }
         };
         let found = self.segments.victim(durable, may, self.settings.segment_bytes, hour);
         // Words on forgotten keys go with the segments before them; not if the first of those stays.
-        let is_wordy = self.statements.are_too_many(self.index.size().0);
+        let has_many_forgotten = self.valueless.are_too_many(self.index.size().0);
         let oldest = || self.segments.oldest_sound(durable).filter(|&start| self.segments.is_oldest(start));
-        found.or_else(|| if is_wordy { oldest() } else { None })
+        found.or_else(|| if has_many_forgotten { oldest() } else { None })
     }
 
     /// Leaves the open segment for another one, if it is nearly all garbage and the disk has little room:
@@ -282,23 +282,23 @@ impl Engine {
     }
 
     /// Says at the log's end what a key holds, which is of contents that are elsewhere, or nothing.
-    pub(in crate::engine) fn write_statement(&mut self, place: Shard, key: &Key) {
-        let outline = self.outline(place, key).unwrap_or_default();
-        let location = self.append(&Record::Merge(state(place, key, &outline, Vec::new())), false);
-        self.note_statement(place, key, location, &outline);
+    pub(in crate::engine) fn write_valueless(&mut self, shard: Shard, key: &Key) {
+        let outline = self.outline(shard, key).unwrap_or_default();
+        let location = self.append(&Record::Merge(state(shard, key, &outline, Vec::new())), false);
+        self.note_valueless(shard, key, location, &outline);
     }
 
     /// Writes anew what is needed of a record from this position.
     pub(in crate::engine) fn rewrite_merge(&mut self, position: u64, merge: MergeRecord) {
-        let place = (merge.keyspace, merge.sector);
-        let held = self.outline(place, &merge.key);
-        if self.statement_of(place, &merge.key) == Some(position) {
+        let shard = (merge.keyspace, merge.sector);
+        let held = self.outline(shard, &merge.key);
+        if self.valueless_position(shard, &merge.key) == Some(position) {
             // That a key is forgotten must be said only while an older record may say otherwise.
             let is_needed = held.is_some() || !self.segments.is_oldest(position);
             if !is_needed || self.settings.planted.is(Mutant::DropStatements) {
-                return self.forget_statement(place, &merge.key);
+                return self.forget_valueless(shard, &merge.key);
             }
-            return self.write_statement(place, &merge.key);
+            return self.write_valueless(shard, &merge.key);
         }
         let Some(outline) = held else { return };
         let lies_here = |dot: Dot| {
@@ -317,15 +317,15 @@ impl Engine {
         }
         let kinds = needed.iter().map(|sibling| (sibling.dot, Kind::of(sibling))).collect();
         let key = Key::copy_from_slice(&merge.key);
-        let to = self.append(&Record::Merge(state(place, &key, &outline, needed)), true);
+        let to = self.append(&Record::Merge(state(shard, &key, &outline, needed)), true);
         let ticket = self.log.last_record();
         self.compaction.pause =
             Pause::Syncing { ticket, since: self.compaction.now, end: self.log.end() + REST_BYTES };
-        self.compaction.moves.push_back(Move { ticket, place, key, from: position, to, kinds });
+        self.compaction.moves.push_back(Move { ticket, shard, key, from: position, to, kinds });
     }
 
     /// Lets the index point to what has been written anew and can be read there.
-    pub(in crate::engine) fn settle_moves(&mut self) {
+    pub(in crate::engine) fn apply_moves(&mut self) {
         let hasty = self.settings.planted.is(Mutant::MoveBeforeWritten);
         for _ in 0..MOVES_PER_TURN {
             if self.compaction.moves.front().is_none_or(|moved| !hasty && !self.log.is_written(moved.ticket))
@@ -333,7 +333,7 @@ impl Engine {
                 return;
             }
             let Some(moved) = self.compaction.moves.pop_front() else { return };
-            let Some(before) = self.outline(moved.place, &moved.key) else { continue };
+            let Some(before) = self.outline(moved.shard, &moved.key) else { continue };
             let after = before.map(|sibling| {
                 let kind = moved.kinds.iter().find(|entry| entry.0 == sibling.dot).map(|entry| entry.1);
                 let here = sibling.content.location.is_some_and(|location| location.position == moved.from);
@@ -348,7 +348,7 @@ impl Engine {
                 }
             });
             self.account(Some(&before), &after);
-            self.index.install(moved.place, &moved.key, Some(&before), &after);
+            self.index.install(moved.shard, &moved.key, Some(&before), &after);
         }
     }
 
@@ -383,11 +383,11 @@ impl Engine {
 }
 
 /// What a key holds now, with the contents of these siblings; those of the others are elsewhere.
-fn state(place: Shard, key: &Key, outline: &Outline, added: Vec<Sibling>) -> MergeRecord {
+fn state(shard: Shard, key: &Key, outline: &Outline, added: Vec<Sibling>) -> MergeRecord {
     let kept = outline.siblings().iter().map(|sibling| sibling.dot);
     MergeRecord {
-        keyspace: place.0,
-        sector: place.1,
+        keyspace: shard.0,
+        sector: shard.1,
         key: key.clone(),
         context: outline.context().clone(),
         kept: kept.filter(|dot| !added.iter().any(|sibling| sibling.dot == *dot)).collect(),

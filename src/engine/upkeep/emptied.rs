@@ -12,7 +12,7 @@
 
 use crate::engine::Engine;
 use crate::engine::index::outline::{Kind, Outline, Stored};
-use crate::engine::shards::next_place;
+use crate::engine::shards::next_shard;
 use crate::limits::SWEEP_KEYS_PER_TURN;
 use crate::types::{Key, Shard, WallMs};
 use crate::version::Sibling;
@@ -50,29 +50,29 @@ impl Engine {
             && let Some((from, after)) = self.emptied.cursor.take()
         {
             let next = self.places(from).next();
-            let Some(place) = next else { return };
-            let after = after.filter(|_| place == from);
-            let found: Vec<(Key, Outline)> = self.walk(place, after.as_ref()).take(left).collect();
+            let Some(shard) = next else { return };
+            let after = after.filter(|_| shard == from);
+            let found: Vec<(Key, Outline)> = self.walk(shard, after.as_ref()).take(left).collect();
             left -= found.len();
             let last = found.last().map(|(key, _)| key.clone());
             for (key, outline) in &found {
-                self.mark_emptied(place, key, outline);
+                self.mark_emptied(shard, key, outline);
             }
             self.emptied.cursor = match left {
-                0 => Some((place, last)),
-                _ => next_place(place).map(|next| (next, None)),
+                0 => Some((shard, last)),
+                _ => next_shard(shard).map(|next| (next, None)),
             };
         }
     }
 
-    fn mark_emptied(&mut self, place: Shard, key: &Key, before: &Outline) {
+    fn mark_emptied(&mut self, shard: Shard, key: &Key, before: &Outline) {
         let wall = self.past.wall();
         let is_early =
             |sibling: &Sibling<Stored>| sibling.content.kind == Kind::Emptied && sibling.is_lost(wall);
         if before.siblings().iter().any(|sibling| is_early(sibling) && !sibling.content.damaged) {
             let damaged = |sibling: &Sibling<Stored>| sibling.content.damaged || is_early(sibling);
             let after = before.map(|sibling| Stored { damaged: damaged(sibling), ..sibling.content });
-            self.index.install(place, key, Some(before), &after);
+            self.index.install(shard, key, Some(before), &after);
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::engine::index::outline::{Location, Outline, Stored, records_of, with_
 use crate::engine::log::reads::Purpose;
 use crate::engine::log::record::{BadStretch, MergeRecord, Record, ShelfRecord, read_record};
 use crate::engine::read::{Loaded, Source};
-use crate::engine::shards::next_place;
+use crate::engine::shards::next_shard;
 use crate::engine::{Engine, ReadFault, Stretch};
 use crate::limits::{SCAN_BYTES, SWEEP_KEYS_PER_TURN};
 use crate::types::{Key, KeyspaceId, SectorId, Shard};
@@ -44,13 +44,13 @@ struct Sweep {
     end: u64,
     /// What memory has all of was written anew.
     is_restated: bool,
-    place: Shard,
+    shard: Shard,
     after: Option<Key>,
 }
 
 impl Sweep {
     fn new((start, end): (u64, u64)) -> Self {
-        Self { start, end, is_restated: false, place: (KeyspaceId(0), SectorId(0)), after: None }
+        Self { start, end, is_restated: false, shard: (KeyspaceId(0), SectorId(0)), after: None }
     }
 
     fn covers(&self, location: Location) -> bool {
@@ -80,8 +80,8 @@ impl Engine {
         }
         let (records, is_last) = self.find_records(&mut sweep);
         self.salvage.reading = records.len();
-        for (place, key, location) in records {
-            let purpose = |stretch| Purpose::Salvage { stretch, place, key };
+        for (shard, key, location) in records {
+            let purpose = |stretch| Purpose::Salvage { stretch, shard, key };
             self.reads.scan(sweep.start, location.position, location.bytes, purpose);
         }
         if !is_last {
@@ -93,17 +93,17 @@ impl Engine {
 
     /// Writes anew what the segment says that memory has all of, some of it. Whether that was the rest.
     fn restate(&mut self, sweep: &Sweep) -> bool {
-        let statements = self.statements.iter().filter(|(_, location)| sweep.covers(*location));
-        let statements: Vec<(Shard, Key)> =
-            statements.map(|(of, _)| of.clone()).take(SWEEP_KEYS_PER_TURN).collect();
+        let valueless = self.valueless.iter().filter(|(_, location)| sweep.covers(*location));
+        let valueless: Vec<(Shard, Key)> =
+            valueless.map(|(of, _)| of.clone()).take(SWEEP_KEYS_PER_TURN).collect();
         let shelves = self.shelf_records.values().filter(|(_, location)| sweep.covers(*location));
         let shelves: Vec<ShelfRecord> =
             shelves.map(|(record, _)| *record).take(SWEEP_KEYS_PER_TURN).collect();
         let settled = self.quarantine.settled_at(|location| sweep.covers(location));
         let settled: Vec<BadStretch> = settled.take(SWEEP_KEYS_PER_TURN).collect();
-        let most = statements.len().max(shelves.len()).max(settled.len());
-        for (place, key) in statements {
-            self.write_statement(place, &key);
+        let most = valueless.len().max(shelves.len()).max(settled.len());
+        for (shard, key) in valueless {
+            self.write_valueless(shard, &key);
         }
         shelves.into_iter().for_each(|shelf| self.write_shelf(shelf, false));
         settled.into_iter().for_each(|stretch| self.write_settled(stretch));
@@ -113,11 +113,11 @@ impl Engine {
     /// Records of the segment that the index needs, of a few keys; and whether those were the last keys.
     fn find_records(&self, sweep: &mut Sweep) -> (Vec<(Shard, Key, Location)>, bool) {
         let (mut found, mut bytes, mut keys) = (Vec::new(), 0_u32, 0);
-        while let Some(place) = self.places(sweep.place).next() {
-            let from = sweep.after.take().filter(|_| place == sweep.place);
-            sweep.place = place;
+        while let Some(shard) = self.places(sweep.shard).next() {
+            let from = sweep.after.take().filter(|_| shard == sweep.shard);
+            sweep.shard = shard;
             let mut last = None;
-            for (key, outline) in self.walk(place, from.as_ref()) {
+            for (key, outline) in self.walk(shard, from.as_ref()) {
                 if keys >= SWEEP_KEYS_PER_TURN || found.len() >= RECORDS_AT_ONCE || bytes >= SCAN_BYTES {
                     sweep.after = last.or_else(|| from.clone());
                     return (found, false);
@@ -125,12 +125,12 @@ impl Engine {
                 keys += 1;
                 for location in sweep.records(&outline) {
                     bytes = bytes.saturating_add(location.bytes);
-                    found.push((place, key.clone(), location));
+                    found.push((shard, key.clone(), location));
                 }
                 last = Some(key);
             }
-            match next_place(place) {
-                Some(next) => sweep.place = next,
+            match next_shard(shard) {
+                Some(next) => sweep.shard = next,
                 None => break,
             }
         }
@@ -141,7 +141,7 @@ impl Engine {
     pub(in crate::engine) fn salvage_with(
         &mut self,
         stretch: Stretch,
-        place: Shard,
+        shard: Shard,
         key: &Key,
         result: Result<Bytes, ReadFault>,
     ) {
@@ -158,7 +158,7 @@ impl Engine {
             Ok(_) | Err(ReadFault::Busy | ReadFault::Failed) => {}
             Err(fault @ (ReadFault::Missing | ReadFault::Damaged)) => {
                 let location = Location { position: stretch.position, bytes: stretch.length };
-                self.lose_record(location, (place, key), fault, has_room);
+                self.lose_record(location, (shard, key), fault, has_room);
             }
         }
     }
@@ -167,31 +167,31 @@ impl Engine {
     fn lose_record(
         &mut self,
         location: Location,
-        (place, key): (Shard, &Key),
+        (shard, key): (Shard, &Key),
         fault: ReadFault,
         has_room: bool,
     ) {
-        let Some(outline) = self.outline(place, key) else { return };
+        let Some(outline) = self.outline(shard, key) else { return };
         let mut remembered = Vec::new();
         for sibling in outline.siblings().iter().filter(|held| held.content.location == Some(location)) {
             match self.source(sibling, &Loaded::new()) {
                 Source::Here(Content::Value(_)) if !has_room => {}
                 Source::Here(content) => remembered.push(with_content(sibling, content)),
                 Source::OnDisk(_) | Source::Nowhere => {
-                    self.note_unreadable(place, key, sibling.dot, location, fault);
+                    self.note_unreadable(shard, key, sibling.dot, location, fault);
                 }
             }
         }
         let record = MergeRecord {
-            keyspace: place.0,
-            sector: place.1,
+            keyspace: shard.0,
+            sector: shard.1,
             key: key.clone(),
             context: VersionVector::default(),
             kept: Vec::new(),
             added: remembered,
         };
-        if self.let_go(location, place, key) && record.added.is_empty() {
-            return self.write_statement(place, key);
+        if self.unlink_lost(location, shard, key) && record.added.is_empty() {
+            return self.write_valueless(shard, key);
         }
         self.rewrite_merge(location.position, record);
     }
@@ -199,8 +199,8 @@ impl Engine {
     /// Values of a record that are marked as lost lie nowhere from now on: their segment need not stay for
     /// them. The key's next record names them, which is how a start knows of them. One that expires stays until
     /// then, for a start would not know when. Whether there are any.
-    fn let_go(&mut self, location: Location, place: Shard, key: &Key) -> bool {
-        let Some(before) = self.outline(place, key) else { return false };
+    fn unlink_lost(&mut self, location: Location, shard: Shard, key: &Key) -> bool {
+        let Some(before) = self.outline(shard, key) else { return false };
         let after = before.map(|sibling| {
             let is_lost = sibling.content.damaged
                 && sibling.content.location == Some(location)
@@ -211,7 +211,7 @@ impl Engine {
             return false;
         }
         self.account(Some(&before), &after);
-        self.index.install(place, key, Some(&before), &after);
+        self.index.install(shard, key, Some(&before), &after);
         true
     }
 }

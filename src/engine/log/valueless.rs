@@ -16,62 +16,62 @@ use std::collections::BTreeMap;
 
 /// Where the last words on keys lie.
 #[derive(Debug, Default)]
-pub(crate) struct Statements {
-    by_key: BTreeMap<(Shard, Key), Statement>,
+pub(crate) struct ValuelessRecords {
+    by_key: BTreeMap<(Shard, Key), ValuelessRecord>,
     /// How many of them say that nothing is held.
     forgotten: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Statement {
+struct ValuelessRecord {
     location: Location,
     is_forgotten: bool,
 }
 
-impl Statements {
+impl ValuelessRecords {
     /// The last word on a key, of which this is left, lies there. Returns where the one before it did.
     pub(crate) fn insert(
         &mut self,
-        place: Shard,
+        shard: Shard,
         key: &[u8],
         location: Location,
         is_forgotten: bool,
     ) -> Option<Location> {
-        let statement = Statement { location, is_forgotten };
-        let old = self.by_key.insert((place, Key::copy_from_slice(key)), statement);
+        let statement = ValuelessRecord { location, is_forgotten };
+        let old = self.by_key.insert((shard, Key::copy_from_slice(key)), statement);
         self.forgotten += usize::from(is_forgotten);
         self.uncount(old)
     }
 
     /// The last word on a key carries a sibling. Returns where the one before it lies, if that did not.
-    pub(crate) fn remove(&mut self, place: Shard, key: &Key) -> Option<Location> {
+    pub(crate) fn remove(&mut self, shard: Shard, key: &Key) -> Option<Location> {
         if self.by_key.is_empty() {
             return None;
         }
-        let old = self.by_key.remove(&(place, key.clone()));
+        let old = self.by_key.remove(&(shard, key.clone()));
         self.uncount(old)
     }
 
     /// Takes away those on keys of a keyspace's sector that lie below a log position.
-    pub(crate) fn remove_older(&mut self, place: Shard, below: u64) -> Vec<Location> {
-        let of_place = self.by_key.range((place, Key::new())..).take_while(|(of, _)| of.0 == place);
-        let old = of_place.filter(|(_, said)| said.location.position < below);
+    pub(crate) fn remove_older(&mut self, shard: Shard, below: u64) -> Vec<Location> {
+        let of_shard = self.by_key.range((shard, Key::new())..).take_while(|(of, _)| of.0 == shard);
+        let old = of_shard.filter(|(_, said)| said.location.position < below);
         let old: Vec<Key> = old.map(|(of, _)| of.1.clone()).collect();
-        old.iter().filter_map(|key| self.remove(place, key)).collect()
+        old.iter().filter_map(|key| self.remove(shard, key)).collect()
     }
 
-    fn uncount(&mut self, old: Option<Statement>) -> Option<Location> {
+    fn uncount(&mut self, old: Option<ValuelessRecord>) -> Option<Location> {
         let old = old?;
         self.forgotten -= usize::from(old.is_forgotten);
         Some(old.location)
     }
 
     /// Where the last word on a key is, if that carries no sibling.
-    pub(crate) fn get(&self, place: Shard, key: &Key) -> Option<Location> {
+    pub(crate) fn get(&self, shard: Shard, key: &Key) -> Option<Location> {
         if self.by_key.is_empty() {
             return None;
         }
-        self.by_key.get(&(place, key.clone())).map(|said| said.location)
+        self.by_key.get(&(shard, key.clone())).map(|said| said.location)
     }
 
     /// All of them: whose, and where.
@@ -87,36 +87,36 @@ impl Statements {
 
 impl Engine {
     /// A record that carries no sibling is the last word on a key, of which `left` is known from now on.
-    pub(in crate::engine) fn note_statement(
+    pub(in crate::engine) fn note_valueless(
         &mut self,
-        place: Shard,
+        shard: Shard,
         key: &Key,
         location: Location,
         left: &Outline,
     ) {
         self.segments.add_live(location, None);
-        if let Some(old) = self.statements.insert(place, key, location, left.is_nothing()) {
+        if let Some(old) = self.valueless.insert(shard, key, location, left.is_nothing()) {
             self.segments.drop_live(old, None);
         }
     }
 
     /// One that does is, from now on.
-    pub(in crate::engine) fn forget_statement(&mut self, place: Shard, key: &Key) {
-        if let Some(old) = self.statements.remove(place, key) {
+    pub(in crate::engine) fn forget_valueless(&mut self, shard: Shard, key: &Key) {
+        if let Some(old) = self.valueless.remove(shard, key) {
             self.segments.drop_live(old, None);
         }
     }
 
     /// A keyspace's sector is given up: nothing of it has a last word any more.
-    pub(in crate::engine) fn forget_statements(&mut self, place: Shard) {
-        for old in self.statements.remove_older(place, u64::MAX) {
+    pub(in crate::engine) fn forget_valueless_of_shard(&mut self, shard: Shard) {
+        for old in self.valueless.remove_older(shard, u64::MAX) {
             self.segments.drop_live(old, None);
         }
     }
 
     /// Where the last word on a key is, if that carries no sibling.
-    pub(in crate::engine) fn statement_of(&self, place: Shard, key: &Key) -> Option<u64> {
-        self.statements.get(place, key).map(|location| location.position)
+    pub(in crate::engine) fn valueless_position(&self, shard: Shard, key: &Key) -> Option<u64> {
+        self.valueless.get(shard, key).map(|location| location.position)
     }
 }
 
@@ -125,27 +125,27 @@ mod tests {
     use super::*;
     use crate::types::{KeyspaceId, SectorId};
 
-    const PLACE: Shard = (KeyspaceId(0), SectorId(0));
+    const SHARD: Shard = (KeyspaceId(0), SectorId(0));
 
     #[test]
     fn words_on_forgotten_keys_count_and_more_of_them_may_be_in_a_larger_log() {
-        let mut statements = Statements::default();
+        let mut valueless = ValuelessRecords::default();
         let key = |at: u64| Key::from(at.to_string());
         let location = |position| Location { position, bytes: 1 };
         for at in 0..=STATEMENTS_MAX {
-            assert_eq!(statements.insert(PLACE, &key(at), location(at), false), None);
+            assert_eq!(valueless.insert(SHARD, &key(at), location(at), false), None);
         }
-        assert!(!statements.are_too_many(0), "those keys are held");
+        assert!(!valueless.are_too_many(0), "those keys are held");
         for at in 0..=STATEMENTS_MAX {
-            assert_eq!(statements.insert(PLACE, &key(at), location(at), true), Some(location(at)));
+            assert_eq!(valueless.insert(SHARD, &key(at), location(at), true), Some(location(at)));
         }
-        assert!(statements.are_too_many(0));
-        assert!(!statements.are_too_many(KEYS_PER_STATEMENT * (STATEMENTS_MAX + 1)));
-        assert_eq!(statements.remove(PLACE, &key(7)), Some(location(7)));
-        assert!(!statements.are_too_many(0));
-        assert_eq!(statements.remove_older((KeyspaceId(0), SectorId(1)), u64::MAX), []);
-        assert_eq!(statements.remove_older(PLACE, 9).len(), 8);
-        assert_eq!(statements.remove_older(PLACE, u64::MAX).len() as u64, STATEMENTS_MAX - 8);
-        assert_eq!((statements.iter().count(), statements.forgotten), (0, 0));
+        assert!(valueless.are_too_many(0));
+        assert!(!valueless.are_too_many(KEYS_PER_STATEMENT * (STATEMENTS_MAX + 1)));
+        assert_eq!(valueless.remove(SHARD, &key(7)), Some(location(7)));
+        assert!(!valueless.are_too_many(0));
+        assert_eq!(valueless.remove_older((KeyspaceId(0), SectorId(1)), u64::MAX), []);
+        assert_eq!(valueless.remove_older(SHARD, 9).len(), 8);
+        assert_eq!(valueless.remove_older(SHARD, u64::MAX).len() as u64, STATEMENTS_MAX - 8);
+        assert_eq!((valueless.iter().count(), valueless.forgotten), (0, 0));
     }
 }
