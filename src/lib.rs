@@ -14,7 +14,6 @@
 //! | [`types`], [`limits`], [`clock`] | newtypes and units; every cap with its reason; the hybrid logical clock |
 //! | [`machine`] | the trait that node, manager and client implement |
 //! | [`lookup`] | the one hash map of the core: it can be asked, never walked |
-//! | [`short`] | a list that needs no allocation while it is short |
 //! | [`histogram`] | how long things took |
 //! | [`wire`] | frames, Hello, and the client, peer and manager messages as bytes |
 //! | [`version`] | dots, version vectors, objects and their merge |
@@ -57,7 +56,6 @@ pub mod quorum;
 pub(crate) mod report;
 pub mod ring;
 pub mod shell;
-pub mod short;
 pub mod sim;
 pub(crate) mod text;
 pub mod types;

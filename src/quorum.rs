@@ -8,8 +8,8 @@
 
 use crate::mutant::{Mutant, Planted};
 use crate::ring::Slot;
-use crate::short::Short;
 use crate::types::NodeId;
+use smallvec::SmallVec;
 
 /// What a tally has come to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,7 +43,7 @@ struct Entry {
 #[derive(Clone, Debug)]
 pub struct Tally {
     /// By slot. A node of several has given all of them one answer.
-    entries: Short<Entry, 4>,
+    entries: SmallVec<[Entry; 4]>,
     /// What they come to.
     counts: Counts,
     needed: usize,
@@ -246,8 +246,8 @@ impl Tally {
     }
 }
 
-fn entries(slots: &[Slot], answer: impl Fn(NodeId) -> Answer) -> Short<Entry, 4> {
-    let mut entries = Short::default();
+fn entries(slots: &[Slot], answer: impl Fn(NodeId) -> Answer) -> SmallVec<[Entry; 4]> {
+    let mut entries = SmallVec::new();
     for (slot, nodes) in (0_u8..).zip(slots) {
         nodes.nodes().for_each(|node| entries.push(Entry { slot, node, answer: answer(node) }));
     }

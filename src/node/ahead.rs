@@ -12,10 +12,10 @@ use super::io::Input;
 use super::pending::RowId;
 use super::{Node, Row, WriteName};
 use crate::engine::{Ahead, Need};
-use crate::short::Short;
 use crate::types::Now;
 use crate::wire::client::{ClientRequest, DataRequest};
 use crate::wire::peer::PeerRequest;
+use smallvec::SmallVec;
 use std::hint::black_box;
 
 /// Inputs to look at together: enough to hide the wait, few enough that the first is not pushed out again
@@ -28,7 +28,8 @@ impl Node {
         if inputs.len() < 2 {
             return;
         }
-        let (mut keys, mut writes) = (Short::<Ahead, GROUP>::default(), Short::<usize, GROUP>::default());
+        let (mut keys, mut writes) =
+            (SmallVec::<[Ahead; GROUP]>::default(), SmallVec::<[usize; GROUP]>::default());
         let mut seen = 0;
         for input in inputs {
             if let Input::PeerReply { request, .. } = input {

@@ -25,11 +25,11 @@ use crate::limits::{FALLBACKS_MAX, HEDGE_DELAY_US, SETTLE_MS};
 use crate::mutant::Mutant;
 use crate::quorum::Tally;
 use crate::ring::{Conflict, Durability, Slot, Table};
-use crate::short::Short;
 use crate::types::{ClusterId, Fence, Instant, Key, NodeId, Now, WallMs};
 use crate::version::{Content, Context, Few, Object, Sibling, key_mark};
 use crate::wire::client::{DataReply, DataResult, Reason, Terms, TraceRole, Version};
 use crate::wire::peer::{PeerReply, PeerRequest, Place, TimeLeft};
+use smallvec::SmallVec;
 use std::borrow::Cow;
 
 /// How often one node is asked the same, behind tables that it lacked.
@@ -59,13 +59,13 @@ pub(super) struct Get {
     key: Key,
     /// Our copy when the question went out: what "the same" means.
     own: Own,
-    asked: Short<NodeId, 4>,
+    asked: SmallVec<[NodeId; 4]>,
     /// Fallbacks that were asked, and the owners in whose place.
     stand_ins: Vec<StandIn>,
     /// What nodes hold, by their own word: nearly always one and the same.
     held: Few<Held>,
     /// Nodes that hold nothing.
-    without: Short<NodeId, 4>,
+    without: SmallVec<[NodeId; 4]>,
     /// Slots that answered, against R.
     answers: Tally,
     /// Owners' slots that have told what they hold, or vouch for holding nothing, against N - W + 1: no
@@ -82,7 +82,7 @@ pub(super) struct Get {
 #[derive(Debug)]
 struct Held {
     object: Object,
-    by: Short<NodeId, 4>,
+    by: SmallVec<[NodeId; 4]>,
 }
 
 /// A fallback that was asked what it keeps for owners that are away.
@@ -165,7 +165,7 @@ impl Get {
     fn place_of(&mut self, object: Object) -> usize {
         let known = self.held.iter().position(|held| held.object == object);
         known.unwrap_or_else(|| {
-            self.held.push(Held { object, by: Short::default() });
+            self.held.push(Held { object, by: SmallVec::new() });
             self.held.len() - 1
         })
     }
@@ -177,8 +177,8 @@ impl Get {
             self.told.accept(from);
         }
         if self.has_told(from) {
-            self.without.retain(|&node| node != from);
-            self.held.iter_mut().for_each(|held| held.by.retain(|&node| node != from));
+            self.without.retain(|node| *node != from);
+            self.held.iter_mut().for_each(|held| held.by.retain(|node| *node != from));
         }
         let held = at.and_then(|at| self.held.get_mut(at));
         let siblings = held.as_ref().map(|held| held.object.siblings()).unwrap_or_default();
@@ -279,7 +279,7 @@ impl Node {
             asked: [me].into_iter().collect(),
             stand_ins: Vec::new(),
             held: Few::default(),
-            without: Short::default(),
+            without: SmallVec::new(),
             answers: Tally::sloppy(slots, usize::from(checked.quorum), checked.strict, self.options.planted),
             told: Tally::new(slots, told_needed, self.options.planted),
             unreadable: Vec::new(),
@@ -783,9 +783,9 @@ impl Node {
         row.stand_ins.clear();
         row.told = Tally::new(slots, row.told.needed(), self.options.planted);
         row.held.clear();
-        row.without = Short::default();
+        row.without = SmallVec::new();
         row.unreadable.clear();
-        row.asked = Short::default();
+        row.asked = SmallVec::new();
         row.own = Own::Nothing;
         let me = self.me();
         if owners.holders(usize::from(row.n)).any(|node| node == me) {

@@ -28,11 +28,11 @@ use crate::limits::{
 use crate::mutant::Mutant;
 use crate::quorum::{Tally, Verdict};
 use crate::ring::{Conflict, Durability, Table};
-use crate::short::Short;
 use crate::types::{Dot, Epoch, Fence, Instant, Key, NodeId, Now, Shard, Stamp, WallMs};
 use crate::version::{Content, Context, Object, Replaces, Sibling};
 use crate::wire::client::{DataReply, DataResult, Reason, Terms, TraceRole, Write};
 use crate::wire::peer::{PeerReply, PeerRequest, Place, Standing, TimeLeft};
+use smallvec::SmallVec;
 
 /// How often one row pushes its table to peers that are behind.
 const PUSHES_MAX: u8 = 8;
@@ -392,8 +392,8 @@ impl Node {
     /// Sends to every owner that has not stored it; for one that is away somebody stands in.
     fn send_stores(&mut self, now: Now, id: RowId, row: &mut Put, out: &mut Vec<Output>) -> Option<Verdict> {
         let me = self.me();
-        let others: Short<NodeId, 4> = row.tally.missing().filter(|&node| node != me).collect();
-        let (mut to, mut verdict) = (Short::default(), None);
+        let others: SmallVec<[NodeId; 4]> = row.tally.missing().filter(|&node| node != me).collect();
+        let (mut to, mut verdict) = (SmallVec::new(), None);
         for &other in others.iter() {
             if self.peers.is_up(other, Lane::Foreground) {
                 row.trace.asked(now, other, TraceRole::Replica);

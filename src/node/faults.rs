@@ -8,9 +8,9 @@ use super::Node;
 use super::io::{Input, Output};
 use crate::limits::CONNECTIONS_MAX;
 use crate::lookup::Lookup;
-use crate::short::Short;
 use crate::types::{ConnId, NodeId};
 use crate::wire::client::ClientReply;
+use smallvec::SmallVec;
 use std::collections::BTreeSet;
 
 /// What is dropped.
@@ -64,7 +64,8 @@ impl Faults {
 
     fn let_through(&self, output: Output) -> Option<Output> {
         if let Output::Peers { to, request, message } = output {
-            let to: Short<_, 4> = to.iter().copied().filter(|peer| !self.dropped.contains(peer)).collect();
+            let to: SmallVec<[_; 4]> =
+                to.iter().copied().filter(|peer| !self.dropped.contains(peer)).collect();
             return (!to.is_empty()).then_some(Output::Peers { to, request, message });
         }
         (!self.is_withheld(&output)).then_some(output)

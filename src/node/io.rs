@@ -1,12 +1,12 @@
 //! What can happen to a storage node, and what it can ask for.
 
 use crate::engine::{DiskEvent, DiskRequest, ReadDone, ReadRequest};
-use crate::short::Short;
 use crate::types::{ConnId, Dot, Key, NodeId, RequestId, Shard};
 use crate::version::VersionVector;
 use crate::wire::client::{ClientReply, ClientRequest};
 use crate::wire::manager::{ManagerToNode, NodeToManager};
 use crate::wire::peer::{PeerReply, PeerRequest};
+use smallvec::SmallVec;
 
 /// What can happen to a storage node.
 #[derive(Clone, PartialEq, Debug)]
@@ -118,7 +118,7 @@ pub enum Output {
     /// Ask several peers one and the same, each on its foreground link, which is up.
     Peers {
         /// The peers.
-        to: Short<NodeId, 4>,
+        to: SmallVec<[NodeId; 4]>,
         /// Our name for the request.
         request: RequestId,
         /// What is asked.

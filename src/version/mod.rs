@@ -7,7 +7,6 @@
 //! messages, disks or quorums.
 
 mod digest;
-mod few;
 mod mark;
 mod object;
 #[cfg(test)]
@@ -15,7 +14,6 @@ mod tests;
 mod vector;
 
 pub(crate) use digest::Digest;
-pub use few::Few;
 pub use mark::{key_mark, new_cluster_id};
-pub use object::{Content, Object, Replaces, Sibling};
+pub use object::{Content, Few, Object, Replaces, Sibling};
 pub use vector::{Context, VersionVector};

@@ -4,11 +4,15 @@
 //! themselves; the engine's index carries where each of them is stored. Merging never looks at
 //! it, which is why a merge never waits for a disk.
 
+use super::Digest;
 use super::vector::{Context, VersionVector};
-use super::{Digest, Few};
 use crate::types::{Actor, Dot, Stamp, WallMs};
 use bytes::Bytes;
+use smallvec::SmallVec;
 use twox_hash::XxHash3_64;
+
+/// A list that nearly always has one element, which then needs no allocation.
+pub type Few<T> = SmallVec<[T; 1]>;
 
 /// What a write stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -42,11 +46,17 @@ pub enum Replaces<'a> {
 }
 
 /// All that one copy of a key knows. "Nothing stored" is not an object: absence is no version.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(PartialEq, Eq, Debug)]
 pub struct Object<C = Content> {
     context: VersionVector,
     /// Sorted by dot.
     siblings: Few<Sibling<C>>,
+}
+
+impl<C: Clone> Clone for Object<C> {
+    fn clone(&self) -> Self {
+        self.map(|sibling| sibling.content.clone())
+    }
 }
 
 impl<C> Default for Object<C> {
@@ -98,8 +108,10 @@ impl<C: Clone> Object<C> {
     #[must_use]
     pub fn from_parts(mut context: VersionVector, siblings: impl Into<Few<Sibling<C>>>) -> Self {
         let mut siblings = siblings.into();
-        siblings.sort_by_key(|sibling| sibling.dot);
-        siblings.dedup_by_key(|sibling| sibling.dot);
+        if siblings.len() > 1 {
+            siblings.sort_by_key(|sibling| sibling.dot);
+            siblings.dedup_by_key(|sibling| sibling.dot);
+        }
         for sibling in siblings.iter() {
             context.add(sibling.dot);
         }
@@ -109,7 +121,7 @@ impl<C: Clone> Object<C> {
     /// A write with nothing beside or before it.
     #[must_use]
     pub(crate) fn of_one(sibling: Sibling<C>) -> Self {
-        Self { context: VersionVector::from(sibling.dot), siblings: Few::One(sibling) }
+        Self { context: VersionVector::from(sibling.dot), siblings: Few::from_buf([sibling]) }
     }
 
     /// From parts that are in order and fit already, as packed by the index.
@@ -252,13 +264,18 @@ impl<C: Clone> Object<C> {
     /// The same object with other contents, sibling by sibling.
     #[must_use]
     pub fn map<D>(&self, mut content: impl FnMut(&Sibling<C>) -> D) -> Object<D> {
-        let siblings = self.siblings.iter().map(|sibling| Sibling {
+        let mut convert = |sibling: &Sibling<C>| Sibling {
             dot: sibling.dot,
             stamp: sibling.stamp,
             expiry: sibling.expiry,
             content: content(sibling),
-        });
-        Object { siblings: siblings.collect(), context: self.context.clone() }
+        };
+        let siblings = match self.siblings() {
+            // `collect` is slow for a single element.
+            [only] => Few::from_buf([convert(only)]),
+            all => all.iter().map(convert).collect(),
+        };
+        Object { siblings, context: self.context.clone() }
     }
 }
 

@@ -1,19 +1,27 @@
 //! Version vectors, and the context a client is given.
 
-use crate::short::Short;
 use crate::types::{Actor, Dot, Stamp};
+use smallvec::SmallVec;
 
 /// For each actor, the highest sequence of its writes to one key that is accounted for.
 ///
 /// Kept sorted by actor; nearly always one to three entries: a key is written through its owners.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(PartialEq, Eq, Debug, Default)]
 pub struct VersionVector {
-    entries: Short<(Actor, u64), 3>,
+    entries: SmallVec<[(Actor, u64); 3]>,
+}
+
+impl Clone for VersionVector {
+    /// Copies the entries in one piece; `SmallVec::clone` would push them one by one.
+    #[inline]
+    fn clone(&self) -> Self {
+        Self { entries: SmallVec::from_slice(&self.entries) }
+    }
 }
 
 impl From<Dot> for VersionVector {
     fn from(dot: Dot) -> Self {
-        Self { entries: Short::from((dot.actor, dot.seq)) }
+        Self { entries: SmallVec::from_buf_and_len([(dot.actor, dot.seq); 3], 1) }
     }
 }
 

@@ -75,7 +75,7 @@ impl Engine {
                 if let ([], [sibling]) = (&kept[..], &added[..]) {
                     // Nearly every record.
                     let sibling = stored_at(sibling, told.location);
-                    let after = Outline::from_parts(context.clone(), Few::One(sibling));
+                    let after = Outline::from_parts(context.clone(), Few::from_buf([sibling]));
                     return self.index.replace(spot, key, before.as_ref(), &after, None);
                 }
                 let held = |dot: Dot| {
