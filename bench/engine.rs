@@ -1,10 +1,10 @@
 //! The engine alone, one thread: puts in batches, gets from the cache and from the page cache,
 //! reopening, and memory; each beside the same loop over a plain hash map and a file.
 //!
-//! `cargo bench --bench engine [-- --keys 1000000 --dir DIR]`. Keys have 16 bytes, values 100.
-//! Each figure is the CPU time of this thread and of the kernel on its behalf, per operation. The
-//! two take turns, a slice of the keys each, so that whatever else runs slows both down. `--fill`
-//! fills the engine alone, and tells its memory; `--open` opens what is there.
+//! `cargo bench --bench engine [-- --keys 1000000 --dir DIR]`. Keys have 16 bytes, values 100. Results are this
+//! thread's user and system CPU time per operation. Engine and map alternate over slices of the keys, so background
+//! load affects both. `--fill` only fills the engine and reports its memory; `--open` reopens an existing
+//! directory.
 
 #![allow(
     clippy::print_stdout,
@@ -38,7 +38,7 @@ const BATCH: usize = 64;
 const KEY_BYTES: usize = 16;
 const VALUE_BYTES: usize = 100;
 const SECTORS: usize = 1024;
-/// The engine and the plain map take turns so many times.
+/// How often the engine and the plain map alternate.
 const SLICES: usize = 50;
 
 struct Args {
@@ -158,7 +158,7 @@ fn object(seq: u64, value: &Bytes) -> Object {
     object
 }
 
-/// The keys in an order that jumps about, in slices of equal length.
+/// The keys in scattered order, in slices of equal length.
 fn slices(args: &Args) -> impl Iterator<Item = impl Iterator<Item = u64> + Clone> {
     let (keys, slice) = (args.keys, args.keys / SLICES as u64);
     // A prime that divides no round number: each key comes once.
@@ -203,7 +203,7 @@ fn resident_bytes() -> u64 {
     line.split_whitespace().nth(1).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0) * 1024
 }
 
-/// Hands over a batch for each so many keys, and tells how long that took, making them apart.
+/// Passes the requests to `put` in batches. Returns the time taken, excluding building them.
 fn put<T>(
     mut keys: impl Iterator<Item = u64>,
     request: impl Fn(u64) -> T,
@@ -294,7 +294,7 @@ impl Store {
         missed
     }
 
-    /// As a node that ends well leaves it: synced, with its manifest and its index files.
+    /// Shuts down cleanly: syncs, and writes the manifest and index files.
     fn close(mut self) {
         self.sync();
         loop {
@@ -321,7 +321,7 @@ impl Store {
         self.engine.on_disk(DiskEvent::Synced(self.writer.synced()));
     }
 
-    /// What a node's other threads read.
+    /// Carries out a read as a node's reader threads would.
     fn carry_out(&mut self, request: &ReadRequest) {
         let (id, result) = match request {
             ReadRequest::Index { id, segment, end } => {
@@ -336,7 +336,7 @@ impl Store {
     }
 }
 
-/// The same puts and gets with nothing of what makes a store: values in a map, and in a file.
+/// The baseline: values in a hash map and a plain file.
 struct Plain {
     map: AHashMap<Key, Bytes>,
     file: File,
@@ -368,7 +368,7 @@ impl Plain {
         }
     }
 
-    /// The values from the `first` on that were written, one for each key.
+    /// Reads one value per key from the file, starting at value number `first`.
     fn get_from_file(&self, keys: &[Key], first: u64) {
         for (at, key) in (first..).zip(keys) {
             std::hint::black_box(self.map.get(key).expect("it is there"));

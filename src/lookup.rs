@@ -1,23 +1,21 @@
-//! A hash map that can only be asked, never walked.
+//! A hash map that cannot be iterated.
 //!
-//! The pure core must not depend on the order of a hash map: it differs between builds and
-//! machines, and a simulated run would no longer repeat. What has to be walked lives in a
-//! `BTreeMap`.
+//! The pure core must not depend on hash order: it differs between builds and machines, so simulator runs would not
+//! be reproducible. Use a `BTreeMap` where iteration is needed.
 
 use ahash::RandomState;
 use std::hash::Hash;
 
-/// Marks in a bucket: together one line of the processor's cache.
+/// Marks per bucket, which fill one cache line.
 const MARKS: usize = 8;
-/// Entries for which there is a bucket: with twice the room there are too few in one to matter.
+/// Average entries per bucket. At half load, overflows are rare.
 const SHARE: usize = MARKS / 2;
 
 /// A bounded map that forgets its oldest entry when it is full.
 ///
-/// The entries lie in a ring in the order in which they came, so that a new one is written beside the
-/// last. Only their marks are jumped about in, one bucket for each key; that of an entry which is gone
-/// is void, and is written over in time. A bucket that is full forgets its oldest entry early: under one
-/// in a hundred, and those would have been forgotten soon.
+/// Entries are stored in a ring in insertion order, so writes are sequential. Only their marks are accessed
+/// randomly, one bucket per key. The mark of an evicted entry is ignored and eventually overwritten. A full bucket
+/// evicts its oldest entry early; this affects under 1 % of entries, which were close to eviction anyway.
 ///
 /// ```text
 /// bucket   | mark | mark | ... 8 of them       by the low bits of the key's hash
@@ -27,16 +25,15 @@ const SHARE: usize = MARKS / 2;
 #[derive(Debug)]
 pub struct Lookup<K, V> {
     hasher: RandomState,
-    /// None, or a power of two.
+    /// The length is zero or a power of two.
     buckets: Vec<Bucket>,
     entries: Vec<(K, V)>,
-    /// The number of the next entry. The first has 1.
+    /// The sequence number of the next entry, starting at 1.
     next: u64,
     capacity: usize,
 }
 
-/// Some entries whose keys' hashes are alike, the newest first. A mark of zeros is that of an entry before
-/// the first.
+/// The marks of the entries that hash to one bucket, newest first. A zero mark refers to no entry.
 #[derive(Clone, Copy, Debug, Default)]
 #[repr(align(64))]
 struct Bucket([Mark; MARKS]);
@@ -56,7 +53,7 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         Self { hasher, buckets: Vec::new(), entries: Vec::new(), next: 1, capacity: capacity.max(1) }
     }
 
-    /// Remembers an entry; one of the same key is replaced and keeps its age.
+    /// Inserts an entry. An existing entry for the key is replaced and keeps its age.
     pub fn insert(&mut self, key: K, value: V) {
         let hash = self.hasher.hash_one(&key);
         match self.find(hash, &key).and_then(|place| self.entries.get_mut(place)) {
@@ -65,7 +62,7 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         }
     }
 
-    /// Remembers an entry, unless there is one of the same key: that is returned, to be changed.
+    /// Inserts an entry unless the key is present, in which case it returns the existing value.
     pub fn insert_new(&mut self, key: K, value: V) -> Option<&mut V> {
         let hash = self.hasher.hash_one(&key);
         let place = self.find(hash, &key);
@@ -105,20 +102,19 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         self.entries.get_mut(place).map(|entry| &mut entry.1)
     }
 
-    /// Where the key's entry would be marked: for [`prefetch`](Self::prefetch).
+    /// The key's bucket, for [`prefetch`](Self::prefetch).
     #[must_use]
     pub fn bucket(&self, key: &K) -> usize {
         self.bucket_of(self.hasher.hash_one(key))
     }
 
-    /// Reads a mark there, so that it is in the processor's cache when the key is asked for. The number returned
-    /// says nothing.
+    /// Prefetches a bucket. The result is meaningless; consume it so that the compiler keeps the load.
     #[must_use]
     pub fn prefetch(&self, bucket: usize) -> u64 {
         self.buckets.get(bucket).map_or(0, |Bucket([mark, ..])| mark.number.into())
     }
 
-    /// Where the entry of a key is, if there is one.
+    /// The ring index of a key's entry.
     fn find(&self, hash: u64, key: &K) -> Option<usize> {
         let bucket = self.buckets.get(self.bucket_of(hash))?;
         let marked = bucket.0.iter().filter(|mark| mark.check == check_of(hash));
@@ -129,9 +125,9 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         places.find(|&place| self.entries.get(place).is_some_and(|entry| entry.0 == *key))
     }
 
-    /// How many entries ago that of a mark came, itself counted; more than there are if it is gone.
+    /// The age of a mark's entry in insertions, 1 for the newest. Exceeds the ring's length if it was evicted.
     fn age(&self, mark: Mark) -> u64 {
-        // Of numbers that are so far apart that these are the same again, one is gone.
+        // A difference of 0 means that the 32-bit number has wrapped, so the entry is long gone.
         match (self.next as u32).wrapping_sub(mark.number) {
             0 => u64::MAX,
             age => age.into(),
@@ -146,7 +142,7 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         hash as usize & self.buckets.len().wrapping_sub(1)
     }
 
-    /// Notes where an entry is, in the place of the oldest in its bucket.
+    /// Adds an entry's mark to its bucket, evicting the oldest mark.
     fn mark(&mut self, hash: u64, number: u64) {
         let at = self.bucket_of(hash);
         let Some(Bucket(marks)) = self.buckets.get_mut(at) else { return };
@@ -154,7 +150,7 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         marks[0] = Mark { number: number as u32, check: check_of(hash) };
     }
 
-    /// Makes twice the buckets, and marks all entries anew.
+    /// Doubles the number of buckets and rehashes all entries.
     fn grow(&mut self) {
         self.buckets = vec![Bucket::default(); (self.buckets.len() * 2).max(1)];
         for number in self.next - self.entries.len() as u64..self.next {
@@ -205,7 +201,7 @@ mod tests {
             kept.iter().all(|&key| key >= count - capacity as u64 && lookup.get(&key) == Some(&(key * 3)))
         );
         assert!(kept.len() * 100 >= capacity * 99, "{} of {capacity}", kept.len());
-        // What is forgotten early is old.
+        // Only old entries are evicted early.
         let young = count - capacity as u64 / 2;
         assert_eq!(kept.iter().filter(|&&key| key >= young).count(), capacity / 2);
     }

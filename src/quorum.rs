@@ -1,30 +1,29 @@
 //! Counting answers over replica slots.
 //!
-//! A quorum counts *slots*, not nodes: a slot that is moving holds its old and its new node and
-//! has answered only when both have (CONSISTENCY.md, section 1). In a *sloppy* quorum a further
-//! node may answer in the place of an owner that is away; a *strict* one counts owners only. The
-//! tally knows nothing of messages; each verdict is given exactly once, so that a late or repeated
-//! answer changes nothing.
+//! A quorum counts *slots*, not nodes. A moving slot has an old and a new node, and has answered only when both
+//! have (`docs/protocol.md`, "Tables and moves"). In a *sloppy* quorum a fallback may answer for an unreachable
+//! owner; a *strict* one counts only owners. The tally knows nothing of messages. It gives its verdict once, so
+//! late or duplicate replies change nothing.
 
 use crate::mutant::{Mutant, Planted};
 use crate::ring::Slot;
 use crate::types::NodeId;
 use smallvec::SmallVec;
 
-/// What a tally has come to.
+/// The outcome of a tally.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
     /// Enough slots have answered.
     Reached,
-    /// Too few slots are left for it ever to be reached, as things stand.
+    /// Too few slots can still answer to reach the quorum.
     Unreachable,
 }
 
-/// Where one node of a slot stands, the best first.
+/// The state of one node of a slot, ordered from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Answer {
     Given,
-    /// A fallback has given it instead.
+    /// A fallback answered for this node.
     StoodIn,
     Awaited,
     Refused,
@@ -42,9 +41,9 @@ struct Entry {
 /// Counts one request's answers against the slots of its sector.
 #[derive(Clone, Debug)]
 pub struct Tally {
-    /// By slot. A node of several has given all of them one answer.
+    /// Sorted by slot. A node in several slots has the same answer in all.
     entries: SmallVec<[Entry; 4]>,
-    /// What they come to.
+    /// Totals derived from `entries`.
     counts: Counts,
     needed: usize,
     /// Fallbacks do not count.
@@ -54,20 +53,20 @@ pub struct Tally {
     planted: Planted,
 }
 
-/// Slots, by how they stand.
+/// The number of slots in each state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 struct Counts {
     all: u8,
-    /// They have answered, by themselves or through fallbacks.
+    /// Answered by owners or fallbacks.
     accepted: u8,
-    /// They have answered by themselves.
+    /// Answered by owners.
     by_owners: u8,
-    /// They have answered, or still may.
+    /// Answered or still awaited.
     possible: u8,
 }
 
 impl Tally {
-    /// A tally over these slots that is reached at `needed` of them, by owners alone.
+    /// A strict tally that requires `needed` of these slots.
     #[must_use]
     pub fn new(slots: &[Slot], needed: usize, planted: Planted) -> Self {
         let entries = entries(slots, |_| Answer::Awaited);
@@ -78,26 +77,26 @@ impl Tally {
         tally
     }
 
-    /// The same, with fallbacks counted unless `strict`.
+    /// A tally that also counts fallbacks, unless `strict`.
     #[must_use]
     pub fn sloppy(slots: &[Slot], needed: usize, strict: bool, planted: Planted) -> Self {
         let strict = strict && !planted.is(Mutant::CountFallbackInStrict);
         Self { strict, ..Self::new(slots, needed, planted) }
     }
 
-    /// An empty tally with the same demands over other slots.
+    /// An empty tally with the same quorum over other slots.
     #[must_use]
     pub fn again(&self, slots: &[Slot]) -> Self {
         Self { strict: self.strict, ..Self::new(slots, self.needed, self.planted) }
     }
 
-    /// Whether fallbacks do not count.
+    /// Whether only owners count.
     #[must_use]
     pub fn is_strict(&self) -> bool {
         self.strict
     }
 
-    /// A node has done what was asked. Returns the verdict if this decides it.
+    /// Records a node's acknowledgement. Returns the verdict if this decides it.
     pub fn accept(&mut self, node: NodeId) -> Option<Verdict> {
         if self.planted.is(Mutant::CountDuplicateAck) && self.answer(node) == Some(Answer::Given) {
             self.duplicates += 1;
@@ -105,7 +104,7 @@ impl Tally {
         self.record(node, Answer::Given)
     }
 
-    /// A node will not do it, or cannot be reached. A later acceptance still counts.
+    /// Records that a node refused or is unreachable. A later acknowledgement still counts.
     pub fn refuse(&mut self, node: NodeId) -> Option<Verdict> {
         match self.answer(node) {
             Some(Answer::Given | Answer::StoodIn) => None,
@@ -113,15 +112,14 @@ impl Tally {
         }
     }
 
-    /// A fallback was asked in the place of an owner: that slot's answer may still come.
+    /// Records that a fallback was asked instead of `absent`, so that slot may still answer.
     pub fn expect_stand_in(&mut self, absent: NodeId) {
         if !self.strict && self.answer(absent) == Some(Answer::Refused) {
             self.record_only(absent, Answer::Awaited);
         }
     }
 
-    /// A fallback has done in the place of an owner what was asked of it. Returns the verdict if
-    /// this decides it.
+    /// Records a fallback's acknowledgement for `absent`. Returns the verdict if this decides it.
     pub fn stand_in(&mut self, absent: NodeId) -> Option<Verdict> {
         match self.answer(absent) {
             Some(Answer::Awaited | Answer::Refused) if !self.strict => self.record(absent, Answer::StoodIn),
@@ -129,10 +127,10 @@ impl Tally {
         }
     }
 
-    /// The sector's owners changed: counts over the new slots, keeping the answers of nodes
-    /// that are in both. An object that a node stored durably is in what it hands on.
+    /// Recounts after the sector's owners changed, keeping the answers of nodes that remain. That is safe because a
+    /// node's transfers include every object it stored durably.
     pub fn retarget(&mut self, slots: &[Slot]) -> Option<Verdict> {
-        // Whoever stood in may be an owner of its own now: one disk must not count twice.
+        // A fallback may have become an owner, and one disk must not count twice.
         let kept = |node| self.answer(node).filter(|&answer| answer != Answer::StoodIn);
         self.entries = entries(slots, |node| kept(node).unwrap_or(Answer::Awaited));
         self.count();
@@ -151,7 +149,7 @@ impl Tally {
         self.count();
     }
 
-    /// Counts anew. A moving slot stands where the worse of its nodes does.
+    /// Recounts the slots. A moving slot has the worse state of its two nodes.
     fn count(&mut self) {
         let alone = self.planted.is(Mutant::NewOwnerCountsAlone);
         let mut counts = Counts::default();
@@ -166,7 +164,7 @@ impl Tally {
         self.counts = counts;
     }
 
-    /// Gives a verdict once. `Unreachable` is not final for the row, but is not said twice.
+    /// Gives a verdict once. A request may continue after `Unreachable`, but gets no second verdict.
     fn verdict(&mut self) -> Option<Verdict> {
         if self.decided {
             return None;
@@ -182,13 +180,13 @@ impl Tally {
         Some(verdict)
     }
 
-    /// Slots that have answered, by themselves or through fallbacks.
+    /// Slots answered by owners or fallbacks.
     #[must_use]
     pub fn accepted(&self) -> usize {
         usize::from(self.counts.accepted) + self.duplicates
     }
 
-    /// Slots that have answered by themselves.
+    /// Slots answered by their owners.
     #[must_use]
     pub fn by_owners(&self) -> usize {
         usize::from(self.counts.by_owners)
@@ -200,13 +198,13 @@ impl Tally {
         usize::from(self.counts.possible)
     }
 
-    /// Slots it takes.
+    /// The number of slots required.
     #[must_use]
     pub fn needed(&self) -> usize {
         self.needed
     }
 
-    /// Slots there are.
+    /// The total number of slots.
     #[must_use]
     pub fn slots(&self) -> usize {
         usize::from(self.counts.all)
@@ -218,24 +216,24 @@ impl Tally {
         self.entries.iter().all(|entry| entry.answer != Answer::Awaited)
     }
 
-    /// Owners that have not done themselves what was asked.
+    /// Owners that have not acknowledged, even if a fallback has.
     pub fn missing(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.entries.iter().filter(|entry| entry.answer != Answer::Given).map(|entry| entry.node)
     }
 
-    /// Whether this owner's answer, or one in its place, may still come.
+    /// Whether a reply from this owner or its fallback is still awaited.
     #[must_use]
     pub fn is_awaited(&self, node: NodeId) -> bool {
         self.answer(node) == Some(Answer::Awaited)
     }
 
-    /// Whether this owner has not done itself what was asked.
+    /// Whether this owner has not acknowledged, even if a fallback has.
     #[must_use]
     pub fn is_missing(&self, node: NodeId) -> bool {
         self.answer(node).is_some_and(|answer| answer != Answer::Given)
     }
 
-    /// Whether this node will not do what was asked, or could not be reached.
+    /// Whether this node refused or was unreachable.
     #[must_use]
     pub fn is_refused(&self, node: NodeId) -> bool {
         self.answer(node) == Some(Answer::Refused)
@@ -318,7 +316,7 @@ mod tests {
     fn a_stand_ins_word_does_not_outlive_the_owners_it_was_given_under() {
         let mut tally = Tally::sloppy(&settled(&[1, 2, 3]), 2, false, Planted::NONE);
         tally.stand_in(NodeId(3));
-        // Node 4 stood in for 3; now it owns a slot itself, and has one disk all the same.
+        // Node 4 was the fallback for 3 and now owns a slot. It must count only once.
         assert_eq!(tally.retarget(&settled(&[1, 4, 3])), None);
         assert_eq!(tally.accept(NodeId(4)), None);
         assert_eq!(tally.accepted(), 1);
@@ -345,7 +343,7 @@ mod tests {
         assert_eq!(tally.accept(NodeId(4)), Some(Verdict::Reached));
     }
 
-    /// What the slots come to, by going through the answers from the start each time.
+    /// A model that recomputes the result from all answers each time.
     struct Model {
         slots: Vec<Slot>,
         given: BTreeSet<NodeId>,
@@ -379,7 +377,7 @@ mod tests {
             }
         }
 
-        /// Those that are owners no more are forgotten: a node that comes back was not asked.
+        /// Forgets former owners: a node that returns counts as not asked.
         fn retarget(&mut self, slots: &[Slot]) {
             self.slots = slots.to_vec();
             let nodes: BTreeSet<_> = slots.iter().flat_map(Slot::nodes).collect();
@@ -395,7 +393,7 @@ mod tests {
         Retarget(Vec<Slot>),
     }
 
-    /// One to five slots over nine nodes, each node in one place, some slots moving.
+    /// One to five slots over distinct nodes, some slots moving.
     fn slots() -> impl Strategy<Value = Vec<Slot>> {
         let nodes = Just((1..=10).map(NodeId).collect::<Vec<_>>()).prop_shuffle();
         (nodes, prop::collection::vec(any::<bool>(), 1..=5)).prop_map(|(nodes, moving)| {

@@ -12,7 +12,7 @@ use crate::ring::Durability;
 use bytes::Bytes;
 
 impl Engine {
-    /// Adds a record to the turn's batch, and keeps the books of segments.
+    /// Adds a record to the turn's batch and updates the segment table.
     pub(super) fn append(&mut self, record: &Record, sync: bool) -> Location {
         let appended = self.log.append(record, sync);
         self.book(&appended);
@@ -22,8 +22,8 @@ impl Engine {
     pub(super) fn book(&mut self, appended: &Appended) {
         if let Some(start) = appended.began {
             self.segments.open(start);
-            // Were it lost before a manifest names it, nobody could tell that there had been one. Damage that
-            // is still to be dealt with comes first: the next manifest names the segment, too.
+            // The loss of a segment is only detectable once a manifest covers it. Unhandled damage must be handled
+            // first; the manifest written then covers this segment too.
             if !self.quarantine.is_unsettled() && !self.settings.planted.is(Mutant::UnnamedSegment) {
                 self.write_manifest();
             }
@@ -31,7 +31,7 @@ impl Engine {
         self.segments.grow(self.log.end());
     }
 
-    /// Records that an object no longer lies in are garbage; those that it lies in now are live.
+    /// Updates the live bytes per segment after an object changed from `before` to `after`.
     pub(super) fn account(&mut self, before: Option<&Outline>, after: &Outline) {
         let old: Vec<(Location, Option<u64>)> = before.map(records_of).into_iter().flatten().collect();
         let new: Vec<(Location, Option<u64>)> = records_of(after).collect();
@@ -44,22 +44,22 @@ impl Engine {
         self.emptied.note(after);
     }
 
-    /// Has the manifest say which segments there are, once the turn's records are written.
+    /// Queues a manifest update, to follow the turn's batch.
     pub(super) fn write_manifest(&mut self) {
         if self.intents.last() != Some(&Intent::Manifest) {
             self.intents.push(Intent::Manifest);
         }
     }
 
-    /// The manifest as of the last batch. All of that is synced before the manifest is written.
+    /// The request that writes the manifest as of the last batch. The writer syncs that batch first.
     fn name_segments(&mut self) -> DiskRequest {
         let manifest = self.segments.manifest(self.log.end());
         self.segments.note_manifest(manifest.high_water);
         self.log.name_segments(manifest.encode())
     }
 
-    /// The last requests of a process that ends well: the log up to here is durable, so that the
-    /// next start need not copy its tail. To be made after the last batch.
+    /// The final request of a clean shutdown; call it after the last batch. It records that the whole log is
+    /// durable, so the next start need not copy the tail.
     pub fn close(&mut self) -> Option<DiskRequest> {
         if self.quarantine.is_unsettled() {
             return None;
@@ -88,19 +88,19 @@ impl Engine {
         self.log.replace(file, bytes)
     }
 
-    /// The number of the request given out last.
+    /// The ticket of the latest disk request.
     #[must_use]
     pub fn last_request(&self) -> Ticket {
         self.log.last_request()
     }
 
-    /// The log position up to which everything is durable. A start finds the log to be as long at least.
+    /// The log position up to which everything is durable. Recovery finds at least this much.
     #[must_use]
     pub fn durable_position(&self) -> u64 {
         self.log.watermark()
     }
 
-    /// Whether what this ticket covers may be acknowledged.
+    /// Whether the writes up to `ticket` may be acknowledged.
     #[must_use]
     pub fn is_durable(&self, ticket: Ticket, durability: Durability) -> bool {
         self.log.is_durable(ticket, durability)

@@ -1,11 +1,10 @@
-//! Forgetting: a key leaves, durably, with all that is known of it.
+//! Removes a key durably, including its context.
 //!
-//! For hints that were delivered and for what is reaped. It is no write: nothing is put in the
-//! place of what goes. Nor is part of an object ever forgotten: its context would go on to cover
-//! the siblings that went, and wherever it was merged they would count as replaced.
+//! Used for delivered hints and reaped keys. Unlike a delete, it leaves no tombstone. An object is never forgotten
+//! in part: its context would still cover the removed siblings, and any replica that merged it would treat them as
+//! replaced.
 //!
-//! The record says what is left, as every record does: nothing. It is the last word on the key for
-//! as long as an older record of it may still lie in the log.
+//! The log gets an empty merge record, which stays live while an older record of the key may be in the log.
 
 use super::Engine;
 use super::index::outline::Outline;
@@ -16,9 +15,9 @@ use crate::types::{Key, Shard};
 use crate::version::VersionVector;
 
 impl Engine {
-    /// Takes a key away if `seen` accounts for all that is held of it: nothing has come since.
+    /// Removes a key if `seen` covers its whole context, meaning that no write has arrived since.
     ///
-    /// To be called when no copy of it can come back: a merge with one would bring it back here.
+    /// Call only when no old copy can arrive any more: merging one would resurrect the key.
     pub fn forget(
         &mut self,
         shard: Shard,
@@ -49,11 +48,11 @@ impl Engine {
 
     /// Cuts a key's context down to its siblings' own dots.
     ///
-    /// To be called when no copy of anything that the rest of it replaced is left anywhere.
+    /// Call only when no node has a copy of any write that the removed entries cover.
     pub fn trim(&mut self, shard: Shard, key: &Key, durability: Durability) -> Merged {
         let nothing = Merged { ticket: self.log.last_record(), changed: false, replaced: false };
         let Some(before) = self.outline(shard, key) else { return nothing };
-        // Of a node's dots the siblings' highest counts: a context covers all below.
+        // Keep each actor's highest dot, which covers its lower ones.
         let context = VersionVector::from_entries(
             before.siblings().iter().map(|sibling| (sibling.dot.actor, sibling.dot.seq)),
         );

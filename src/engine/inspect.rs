@@ -1,7 +1,7 @@
-//! Looking at a data directory without changing it: every record in order, and what is wrong.
+//! Read-only inspection of a data directory, for `gtstore-storage --check` and `--dump`.
 //!
-//! It walks the log by recovery's own rules, so that it finds what a start would find, and reads
-//! every byte, where a start trusts index files. `gtstore-storage --check` and `--dump` call it.
+//! It runs the recovery code, so it finds what a restart would find. Unlike a restart, it reads every byte instead
+//! of trusting index files.
 
 mod values;
 
@@ -20,7 +20,7 @@ use std::io;
 
 pub use values::values;
 
-/// What a data directory is found to hold.
+/// The result of checking a data directory.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Report {
     /// Segments of the log.
@@ -35,15 +35,15 @@ pub struct Report {
     pub live_bytes: u64,
     /// Keys with a value, by keyspace and sector. (Some may have expired.)
     pub keys: BTreeMap<(KeyspaceId, SectorId), u64>,
-    /// Bytes of a torn tail. A start cuts it; nothing of it was acknowledged as synced.
+    /// Bytes of a torn tail, which recovery truncates. None were acknowledged as synced.
     pub torn_bytes: u64,
-    /// Files that a crash left behind; a start removes them.
+    /// Files left by a crash, which recovery removes.
     pub leftovers: Vec<FileName>,
-    /// What was lost.
+    /// Damage that lost data.
     pub damage: Vec<Damage>,
-    /// Sectors of keyspaces that other owners are to fill again.
+    /// Shards waiting to be rebuilt from other owners.
     pub quarantined: Vec<(KeyspaceId, SectorId)>,
-    /// Files that are damaged where nothing is lost by it, and how.
+    /// Damaged files that lose no data, each with a description.
     pub faults: Vec<(FileName, &'static str)>,
 }
 
@@ -55,8 +55,7 @@ impl Report {
     }
 }
 
-/// Tells `each` of every good record that a start would find, values and all, in log order: its
-/// segment, where it is, and what it says.
+/// Calls `each` with the segment, location and content of every valid record, in log order.
 ///
 /// # Errors
 /// As for [`recover`](super::recover).
@@ -70,7 +69,7 @@ pub fn dump(
 /// Verifies every record, every index file against its segment, and the manifest.
 ///
 /// # Errors
-/// As for [`recover`](super::recover). Damage is none: see [`Report`].
+/// As for [`recover`](super::recover). Damage is not an error: see [`Report`].
 pub fn check(storage: &mut impl Storage) -> Result<Report, RecoveryError> {
     let mut census = Census::default();
     let found = dump(storage, &mut |_, location, record| census.count(location, record.into_outline()))?;
@@ -111,7 +110,7 @@ fn read_index(storage: &mut impl Storage, segment: (u64, u64)) -> io::Result<Opt
     index_file::read(storage, segment, Planted::NONE).map(Some)
 }
 
-/// A segment of which nothing is lost, and its index file.
+/// Checks a segment that has lost no data, and its index file.
 fn check_whole(storage: &mut impl Storage, segment: (u64, u64), report: &mut Report) -> io::Result<()> {
     let (start, end) = segment;
     let (file, index) = (FileName::Segment(start), FileName::SegmentIndex(start));
@@ -132,7 +131,7 @@ fn check_whole(storage: &mut impl Storage, segment: (u64, u64), report: &mut Rep
     Ok(())
 }
 
-/// Files that the log found does not need.
+/// Files that the recovered log does not need.
 fn leftovers(storage: &mut impl Storage, found: &Recovered) -> io::Result<Vec<FileName>> {
     let manifest = Manifest::read(storage)?.and_then(Result::ok).unwrap_or_default();
     let listed = manifest.sealed.iter().chain(&found.sealed).map(|segment| segment.0);
@@ -156,13 +155,13 @@ fn leftovers(storage: &mut impl Storage, found: &Recovered) -> io::Result<Vec<Fi
     Ok(storage.list()?.into_iter().filter(is_leftover).collect())
 }
 
-/// What is known of every key at the end of the log.
+/// The state of every key at the end of the log.
 #[derive(Default)]
 struct Census {
     keys: BTreeMap<((KeyspaceId, SectorId), Key), Held>,
-    /// The last record on each place itself.
+    /// Each shard's latest state record.
     shelves: BTreeMap<(KeyspaceId, SectorId), (Location, ShelfRecord)>,
-    /// Bad stretches that were dealt with, by their positions; where each ends, and where that is said.
+    /// Handled damage by start position: its end, and the location of its `Settled` record.
     settled: BTreeMap<u64, (u64, Location)>,
 }
 
@@ -196,7 +195,7 @@ impl Census {
         }
     }
 
-    /// Adds up what is live.
+    /// Adds the live keys and bytes to the report.
     fn close(self, report: &mut Report) {
         let said = self.shelves.values().map(|shelf| shelf.0);
         let mut live: BTreeSet<Location> = said.chain(self.settled.values().map(|entry| entry.1)).collect();
@@ -214,12 +213,12 @@ impl Census {
         report.quarantined = waiting.map(|entry| *entry.0).collect();
     }
 
-    /// Below this log position everything of a place is void.
+    /// The log position before which a shard's records are void.
     fn dropped(&self, shard: (KeyspaceId, SectorId)) -> u64 {
         self.shelves.get(&shard).map_or(0, |(_, shelf)| shelf.dropped_below)
     }
 
-    /// Whether a start would know of this damage, and that all it took was given up.
+    /// Whether this damage has been handled by dropping every shard it could affect.
     fn is_settled(&self, damage: &Damage) -> bool {
         match damage.place {
             Some(shard) => damage.end <= self.dropped(shard),

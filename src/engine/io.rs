@@ -5,33 +5,33 @@ use super::storage::{FileName, ReadFault, Storage, is_lost};
 use bytes::Bytes;
 use std::io;
 
-/// The number of a disk request. A later one is never done before an earlier one.
+/// The sequence number of a disk request. Requests complete in ticket order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Ticket(pub u64);
 
-/// The number of a read.
+/// Matches a [`ReadDone`] to its [`ReadRequest`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct ReadId(pub u64);
 
-/// What the disk is asked to write. Carried out in order, by one thread.
+/// A write to the disk. One thread carries these out, in order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DiskRequest {
     /// Append these records to the log.
     Append {
         /// The batch's number.
         ticket: Ticket,
-        /// The segment they go to, by the log position at which it begins. When it is another
-        /// than that of the append before, the earlier one is sealed: synced, never written again.
+        /// The target segment, named by its starting log position. If it differs from the previous append's, the
+        /// previous segment is sealed: synced and never written again.
         segment: u64,
         /// Log position of the first byte.
         position: u64,
         /// Whole records.
         bytes: Bytes,
-        /// Whether something waits for it to be synced.
+        /// Whether a write is waiting for this batch to be synced.
         sync: bool,
     },
-    /// Replace a small file whole: written beside it, synced, renamed over it, directory synced.
-    /// Before a manifest or an identity, which say what the log has, everything written earlier is synced.
+    /// Replace a small file atomically: write a draft, sync it, rename it, sync the directory. The manifest and the
+    /// identity describe the log, so all earlier writes are synced before either is replaced.
     Replace {
         /// The request's number.
         ticket: Ticket,
@@ -40,41 +40,40 @@ pub enum DiskRequest {
         /// Its new content.
         bytes: Bytes,
     },
-    /// Remove files that nothing needs any more, once all before is synced.
+    /// Remove obsolete files, after syncing all earlier writes.
     Remove {
         /// The request's number.
         ticket: Ticket,
-        /// Which files; one that is not there is no error.
+        /// The files. A missing file is not an error.
         files: Vec<FileName>,
     },
 }
 
-/// What the disk has done. Events come in ticket order.
+/// Progress of the disk. Events come in ticket order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DiskEvent {
     /// Everything up to and including this ticket is written: it survives the process.
     Written(Ticket),
     /// Everything up to and including this ticket is synced: it survives the machine.
     Synced(Ticket),
-    /// Nothing can be written at present: the disk is full. What was asked for waits, in order,
-    /// and is tried again until there is room.
+    /// The disk is full. Requests stay queued in order and are retried until there is space.
     Full,
-    /// There is room again: what waited has begun to be written.
+    /// There is space again, and queued requests are being written.
     Room,
-    /// The bytes that are free for us on the disk. Told at first and when they have changed.
+    /// Free bytes available to this process. Reported at startup and on change.
     Free(u64),
 }
 
-/// What is to be read from the disk. Carried out in any order, beside the writes.
+/// A read from the disk. Reads run in any order, concurrently with writes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReadRequest {
     /// Bytes that a request waits for.
     Value(Stretch),
     /// Bytes for work in the background.
     Scan(Stretch),
-    /// The same as they are on the disk, whatever is in memory: to find out whether they have rotted.
+    /// Bytes read from the device, bypassing the page cache, to detect corruption.
     Scrub(Stretch),
-    /// Write the index file of a sealed segment, from what the segment holds.
+    /// Build the index file of a sealed segment from its records.
     Index {
         /// The request's number.
         id: ReadId,
@@ -85,30 +84,30 @@ pub enum ReadRequest {
     },
 }
 
-/// Some bytes of a segment.
+/// A byte range of a segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Stretch {
     /// The read's number.
     pub id: ReadId,
     /// The segment.
     pub segment: u64,
-    /// The first byte, by its log position.
+    /// Log position of the first byte.
     pub position: u64,
-    /// How many.
+    /// Length in bytes.
     pub length: u32,
 }
 
 impl Stretch {
-    /// Its first byte, by the offset in the segment's file; none if that is no place in it.
+    /// The file offset of the first byte; `None` if the position cannot be in this segment.
     #[must_use]
     pub fn offset(&self) -> Option<u64> {
         self.position.checked_sub(self.segment)?.checked_add(SEGMENT_HEADER_BYTES as u64)
     }
 
-    /// Reads it with what reads so many bytes of its segment from an offset on, or finds no such segment.
+    /// Reads this range through `read_at(offset, length)`, which returns `None` if the segment is missing.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// The segment is missing, or the read fails.
     pub fn read_with(
         &self,
         read_at: impl FnOnce(u64, usize) -> io::Result<Option<Bytes>>,
@@ -125,7 +124,7 @@ impl Stretch {
     }
 }
 
-/// What came of a [`ReadRequest`].
+/// The result of a [`ReadRequest`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReadDone {
     /// The read's number.
@@ -134,10 +133,10 @@ pub struct ReadDone {
     pub result: Result<Bytes, ReadFault>,
 }
 
-/// Carries out a [`Stretch`] over a [`Storage`].
+/// Reads a [`Stretch`] from a [`Storage`].
 ///
 /// # Errors
-/// It cannot be read.
+/// The segment is missing, or the read fails.
 pub fn read_stretch(storage: &mut impl Storage, stretch: &Stretch) -> Result<Bytes, ReadFault> {
     stretch.read_with(|offset, length| storage.read_at(FileName::Segment(stretch.segment), offset, length))
 }

@@ -1,27 +1,25 @@
-//! The storage engine: everything but the values in memory, the values in an append-only log.
+//! The storage engine: keys and versions in memory, values in an append-only log and a cache.
 //!
-//! The engine has one write, [`Engine::merge`]. It changes the index at once and hands out a
-//! [`Ticket`]; the write may be acknowledged when the disk has reported that ticket at the
-//! keyspace's durability. It has one read, [`Engine::read`], which answers from memory or says
-//! which values must come from the disk first. The engine never touches a disk: it gives out
-//! [`DiskRequest`]s and [`ReadRequest`]s, which the shell's threads (or the simulator) carry out
-//! over [`Storage`], answering with [`DiskEvent`]s and [`ReadDone`]s. Order is the contract:
-//! writes are carried out in the order given, and a record is appended, then durable, then
-//! acknowledged.
+//! [`Engine::merge`] is the only write. It updates the index at once and returns a [`Ticket`]; the write may be
+//! acknowledged when the disk has reported that ticket at the keyspace's durability. [`Engine::read`] answers from
+//! memory or names the values that must be read from disk first.
+//!
+//! A running engine does no I/O. It emits [`DiskRequest`]s and [`ReadRequest`]s, which the shell's threads or the
+//! simulator carry out over [`Storage`] and answer with [`DiskEvent`]s and [`ReadDone`]s. Writes are carried out in
+//! the order given: a record is appended, then durable, then acknowledged.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `store`, `forget`, `opening` | the engine itself: merge, read, walk, forget; how it comes back from the log |
-//! | `quarantine` | places that are not whole, and what is done about damage |
-//! | `index` | what is known of every key: `arena`, `shelf`, `entry`, `outline`; the `cache` of values |
-//! | `tree` | a sector's content as a few sums, to be compared with another owner's |
-//! | `appender`, `segments`, `reads` | the batch of this turn; what is live of each segment; reads under way |
-//! | `statements` | last words on keys, to which nothing in the index points |
-//! | `past`, `emptied` | what has been over for long enough to go; what went too early |
-//! | `compaction`, `scrub`, `salvage` | garbage given back; rot found before a reader does; a damaged segment emptied |
-//! | `record`, `manifest`, `index_file`, `index_codec` | the files as bytes, drawn in their docs |
-//! | `log`, `recovery`, `scan` | writing the log over a [`Storage`]; reading it back |
-//! | `inspect` | a directory looked at offline |
+//! | `write`, `read`, `forget` | operations on one key |
+//! | `shards` | listing, hashing and dropping a shard |
+//! | `commit`, `turn` | requests to the disk; its replies, and the turn's background work |
+//! | `io`, `storage` | the types of those requests; the disk as a trait |
+//! | `settings`, `usage` | configuration; statistics and limits |
+//! | `index/` | keys, versions, hash trees and cached values in memory |
+//! | `log/` | file formats, the writer, live bytes per segment |
+//! | `recovery/` | replay at startup, torn tails, quarantine |
+//! | `upkeep/` | compaction, scrub, salvage, expiry |
+//! | `inspect` | offline checks and dumps |
 
 mod commit;
 mod forget;
@@ -96,18 +94,18 @@ pub struct Engine {
     unreadable: u64,
 }
 
-/// A disk request that gets its number when it is handed out.
+/// A queued disk request. It gets its ticket when the node takes it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Intent {
-    /// The manifest says which segments there are.
+    /// Write the manifest.
     Manifest,
-    /// Files are removed.
+    /// Remove these files.
     Remove(Vec<FileName>),
 }
 
 impl Engine {
-    /// The latest wall time that is long past: this node's clock has shown none before it for as long as
-    /// `reap_after_ms` says. What ended by then may be dropped, as far as this node's clock goes.
+    /// The reaping horizon: this node's wall clock has shown no earlier time for `reap_after_ms`. By this node's
+    /// clock, data that expired before it may be dropped.
     #[must_use]
     pub fn long_past(&self) -> WallMs {
         if self.settings.planted.is(Mutant::TrustOwnClock) { self.past.wall() } else { self.past.end() }

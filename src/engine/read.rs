@@ -11,39 +11,38 @@ use crate::version::{Content, Few, Object, Sibling};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Names a value on the disk: the log position of the record that carries it, and the write that stored it.
-/// A write's name alone would not do: where a context claims writes that are yet to come, two keys may get the
-/// same.
+/// Identifies a value on disk by its record's log position and its dot. The dot alone is not enough: if a context
+/// claims future writes, two keys can get the same dot.
 pub type ValueName = (u64, Dot);
 
-/// Values read from the disk for somebody.
+/// Values read from disk for one request.
 pub type Loaded = BTreeMap<ValueName, Bytes>;
 
-/// What a read came to.
+/// The result of a read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Fetched {
-    /// Nothing is held.
+    /// The key is not stored.
     Absent,
-    /// All that was wanted.
+    /// The object, with all requested siblings.
     Whole(Object),
-    /// These values are on their way from the disk: read again with them.
+    /// These values are being read from disk. Repeat the read when they have arrived.
     OnDisk(Vec<Wanted>),
-    /// A value cannot be read back: what is held is known, but not what it says.
+    /// The key's versions are known, but a value cannot be read.
     Unreadable,
 }
 
-/// A value on its way from the disk.
+/// A value that is being read from disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Wanted {
-    /// Names the read.
+    /// The disk read.
     pub read: ReadId,
-    /// Names the value.
+    /// The write that stored the value.
     pub dot: Dot,
 }
 
-/// Where what a sibling says is to be had.
+/// Where a sibling's content is available.
 pub(super) enum Source {
-    /// In memory, or it was loaded.
+    /// In the cache, or already loaded from disk.
     Here(Content),
     /// In a record of the log.
     OnDisk(Location),
@@ -52,21 +51,21 @@ pub(super) enum Source {
 }
 
 impl Engine {
-    /// Reads a little of what requests for these keys will need, so that it is in the processor's cache by
-    /// then. The number returned says nothing: it is there so that the reading is.
+    /// Prefetches the memory that requests for these keys will touch. The result is meaningless; the caller must
+    /// consume it so that the compiler keeps the loads.
     #[must_use]
     pub fn look_ahead(&self, keys: &mut [Ahead]) -> u64 {
         self.index.look_ahead(keys)
     }
 
-    /// What is held of a key, but for the values.
+    /// A key's object without its values.
     #[must_use]
     pub fn outline(&self, shard: Shard, key: &[u8]) -> Option<Outline> {
         self.index.outline(shard, key)
     }
 
-    /// What is held of a key: its context, and the siblings that are wanted, whole. `loaded` has
-    /// the values that an earlier try found on the disk.
+    /// Reads a key's context and the siblings that `wanted` selects, with their values. `loaded` holds the values
+    /// that an earlier attempt requested from disk.
     pub fn read(
         &mut self,
         shard: Shard,
@@ -91,7 +90,7 @@ impl Engine {
         Fetched::OnDisk(reads.collect())
     }
 
-    /// Where what a sibling says is to be had.
+    /// Where a sibling's content is available.
     pub(super) fn source(&mut self, sibling: &Sibling<Stored>, loaded: &Loaded) -> Source {
         let Stored { kind, location, slot, damaged } = sibling.content;
         if !matches!(kind, Kind::Value(_)) {
@@ -111,12 +110,12 @@ impl Engine {
 
     pub(super) fn fetch(&mut self, shard: Shard, key: &Key, dot: Dot, location: Location) -> Wanted {
         let segment = self.segments.at(location.position).map_or(0, |(start, _)| start);
-        // Kept until the disk has answered: it must not pin the buffer that it came in.
+        // Copy the key: it is kept until the disk replies and must not pin the receive buffer.
         let read = self.reads.value(segment, location, (shard, Key::copy_from_slice(key), dot));
         Wanted { read, dot }
     }
 
-    /// A value that was read stays in memory, if it is still what the key holds.
+    /// Caches a value read from disk, unless the key has changed meanwhile.
     pub(super) fn keep_read(&mut self, shard: Shard, key: &Key, dot: Dot, location: Location, value: &Bytes) {
         let (spot, held) = self.index.held(shard, key);
         let held = held.as_ref().and_then(|outline| find(outline, dot));
@@ -125,7 +124,7 @@ impl Engine {
         }
     }
 
-    /// A value cannot be read back. It is never served; a copy of it from a peer takes its place.
+    /// Marks a value as damaged. It is never served, and a peer's copy will replace it.
     pub(super) fn note_unreadable(
         &mut self,
         shard: Shard,
@@ -159,7 +158,7 @@ impl Engine {
         self.unreadable += 1;
     }
 
-    /// Something in a segment is not what was written.
+    /// Marks a segment as damaged, which schedules its salvage.
     pub(super) fn note_damaged(&mut self, segment: u64) {
         if self.segments.note_damaged(segment) {
             let file = FileName::Segment(segment).to_text();

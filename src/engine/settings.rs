@@ -5,20 +5,20 @@ use crate::mutant::Planted;
 /// How an engine is set up.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// Bytes of values held in memory.
+    /// Capacity of the value cache, in bytes.
     pub cache_bytes: usize,
-    /// A segment is left for the next one at this many bytes, or up to a quarter below.
+    /// Segment size in bytes. A segment is sealed at between 75 % and 100 % of it.
     pub segment_bytes: u64,
-    /// Another number for each node: where below. With 0 always at just so many bytes.
+    /// Picks the size within that range, and should differ between nodes. 0 always picks `segment_bytes`.
     pub segment_salt: u64,
-    /// Bytes of garbage that are let be while the disk has room.
+    /// Bytes of garbage tolerated while the disk has space.
     pub garbage_bytes: u64,
-    /// Bytes of the disk that are to stay free: where there is little more, garbage goes sooner.
+    /// Bytes of the disk to keep free. Near this reserve, compaction starts sooner.
     pub reserve_bytes: u64,
-    /// How long something must have been over before anything is dropped for it, in milliseconds in which this
-    /// process ran and its clock said so.
+    /// Grace period before expired data may be dropped, in milliseconds. Only time counts during which this process
+    /// ran and its wall clock showed the data as expired.
     pub reap_after_ms: u64,
-    /// Bytes a second read back to see whether they are still what was written; 0 for none.
+    /// Read rate of the scrub, which verifies checksums; 0 disables it.
     pub scrub_bytes_per_second: u64,
     /// A planted bug, for the simulator.
     pub planted: Planted,

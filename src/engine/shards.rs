@@ -7,29 +7,29 @@ use super::log::record::{Record, ShelfRecord};
 use crate::types::{Key, KeyspaceId, SectorId, Shard};
 
 impl Engine {
-    /// The keys of a keyspace's sector after `after`, in the index's order.
+    /// The keys of a shard after `after`, with their outlines, in index order.
     pub fn walk(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
         self.index.walk(shard, after)
     }
 
-    /// The same keys alone.
+    /// Like [`walk`](Self::walk), without the outlines.
     pub fn names(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = &[u8]> {
         self.index.names(shard, after)
     }
 
-    /// How many keys of a keyspace's sector are held, deleted ones counted.
+    /// The number of keys in a shard, including tombstones.
     #[must_use]
     pub fn count(&self, shard: Shard) -> u64 {
         self.index.count(shard)
     }
 
-    /// The root of a keyspace's sector's hash tree: equal when two copies of it are.
+    /// The root of a shard's hash tree. Equal copies have equal roots.
     #[must_use]
     pub fn tree_root(&self, shard: Shard) -> u64 {
         self.index.root(shard)
     }
 
-    /// Its leaves.
+    /// The leaves of a shard's hash tree.
     #[must_use]
     pub fn tree_leaves(&self, shard: Shard) -> [u64; LEAVES] {
         self.index.leaves(shard)
@@ -40,17 +40,17 @@ impl Engine {
         self.index.leaf(shard, leaf)
     }
 
-    /// Keyspaces and sectors of which something is held, from `from` on, in order.
+    /// The non-empty shards, in order, starting at `from`.
     pub fn places(&self, from: Shard) -> impl Iterator<Item = Shard> {
         self.index.places(from)
     }
 
-    /// Gives up everything of a keyspace's sector, durably. The space is freed by and by.
+    /// Drops a whole shard durably. Its memory and disk space are reclaimed in the background.
     pub fn drop_shelf(&mut self, shard: Shard) {
         self.drop_shard(shard, false);
     }
 
-    /// The same, of a place that is, or is not, to be filled again by other owners.
+    /// Drops a shard, and records whether it must be rebuilt from the other owners.
     pub(super) fn drop_shard(&mut self, shard: Shard, needs_rebuild: bool) {
         let below = self.log.end();
         let mut record = self.shelf_records.get(&shard).map_or_else(
@@ -69,7 +69,7 @@ impl Engine {
         self.forget_valueless_of_shard(shard);
     }
 
-    /// Writes a shelf's header, in the place of the one before.
+    /// Logs a shard's state. Its previous state record becomes garbage.
     pub(super) fn write_shelf(&mut self, record: ShelfRecord, sync: bool) {
         let location = self.append(&Record::Shelf(record), sync);
         self.segments.add_live(location, None);

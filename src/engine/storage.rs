@@ -1,4 +1,4 @@
-//! The small trait behind which the disk sits, so that tests can give it crashes and torn writes.
+//! The disk as a small trait, so that tests can inject crashes and torn writes.
 
 use bytes::Bytes;
 use std::{fmt, io};
@@ -10,27 +10,27 @@ pub enum FileName {
     Segment(u64),
     /// A segment being rewritten by recovery.
     SegmentDraft(u64),
-    /// What the index needs of a sealed segment, without its values.
+    /// A sealed segment's records without their values.
     SegmentIndex(u64),
     /// An index file being written.
     SegmentIndexDraft(u64),
-    /// Which segments there are.
+    /// The list of segments.
     Manifest,
     /// A small file about to replace [`Manifest`](Self::Manifest).
     ManifestDraft,
-    /// Who this directory is: cluster, node, disk, incarnation.
+    /// The directory's cluster, node, disk id and incarnation.
     Identity,
     /// The latest table.
     Table,
-    /// Which copies on their way are refused.
+    /// The fence below which copies in flight are refused.
     Fence,
     /// A small file about to replace [`Fence`](Self::Fence).
     FenceDraft,
-    /// Which lives of the other nodes are known.
+    /// The known incarnations of the other nodes.
     Lives,
     /// A small file about to replace [`Lives`](Self::Lives).
     LivesDraft,
-    /// A table that could not be read, moved aside; they are counted from 0.
+    /// An unreadable table that was moved aside, numbered from 0.
     TableDamaged(u16),
     /// A small file about to replace [`Identity`](Self::Identity).
     IdentityDraft,
@@ -38,25 +38,24 @@ pub enum FileName {
     TableDraft,
 }
 
-/// One data directory. Calls may block. They are made at start; then by the log thread, by the loop where
-/// nothing has to wait for the disk, and by the background reader, which writes index files.
+/// One data directory. Calls may block. Callers are startup, the log thread, the event loop when the call need not
+/// wait for the device, and the background reader, which writes index files.
 pub trait Storage {
     /// Appends to a file, creating it if need be.
     ///
     /// # Errors
-    /// Whatever the disk says; the file may then end in part of `bytes`.
+    /// An I/O error; the file may then end in part of `bytes`.
     fn append(&mut self, file: FileName, bytes: &[u8]) -> io::Result<()>;
 
-    /// Goes on with a segment of the log at `offset`, which its records reach up to so far, creating the file
-    /// if need be. What the file has beyond that is room, and is written over; more may be made, which reads as
-    /// zeros.
+    /// Writes to a segment at `offset`, the end of its records, creating the file if needed. Preallocated space
+    /// there is overwritten. More may be preallocated; it reads as zeros.
     ///
     /// # Errors
     /// As for [`append`](Self::append).
     fn extend(&mut self, segment: FileName, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
-    /// Puts other bytes in the place of some that a file has, durably: it takes no more room, so that
-    /// it can be done on a full disk. Until it returns each page may be the old one or the new one.
+    /// Overwrites existing bytes durably. This needs no new space, so it works on a full disk. Until it returns,
+    /// each page may hold the old or the new bytes.
     ///
     /// # Errors
     /// As for [`sync`](Self::sync).
@@ -65,8 +64,8 @@ pub trait Storage {
     /// Makes a file's content durable.
     ///
     /// # Errors
-    /// After one, the page cache cannot be trusted: the process must stop and never try again.
-    /// It is never of the kinds that a full disk gives: those may be tried again.
+    /// After a failed sync the page cache cannot be trusted: the process must stop and must not retry. The error
+    /// never looks like a full disk, because such errors are retried.
     fn sync(&mut self, file: FileName) -> io::Result<()>;
 
     /// Makes the directory durable: files created, renamed and removed.
@@ -78,51 +77,51 @@ pub trait Storage {
     /// A whole file; `None` if it does not exist.
     ///
     /// # Errors
-    /// Whatever the disk says.
+    /// An I/O error.
     fn read(&mut self, file: FileName) -> io::Result<Option<Bytes>>;
 
     /// A stretch of a file: exactly `length` bytes, fewer only where the file ends; `None` if it
     /// does not exist.
     ///
     /// # Errors
-    /// Whatever the disk says.
+    /// An I/O error.
     fn read_at(&mut self, file: FileName, offset: u64, length: usize) -> io::Result<Option<Bytes>>;
 
     /// Cuts a file to `length` bytes, as after an append that did not fit.
     ///
     /// # Errors
-    /// Whatever the disk says.
+    /// An I/O error.
     fn truncate(&mut self, file: FileName, length: u64) -> io::Result<()>;
 
     /// Every file of the directory that has a [`FileName`], in order.
     ///
     /// # Errors
-    /// Whatever the disk says.
+    /// An I/O error.
     fn list(&mut self) -> io::Result<Vec<FileName>>;
 
-    /// Removes a file; one that is not there is no error.
+    /// Removes a file. A missing file is not an error.
     ///
     /// # Errors
-    /// Whatever the disk says.
+    /// An I/O error.
     fn remove(&mut self, file: FileName) -> io::Result<()>;
 
     /// Renames a file over another.
     ///
     /// # Errors
-    /// Whatever the disk says.
+    /// An I/O error.
     fn rename(&mut self, from: FileName, to: FileName) -> io::Result<()>;
 }
 
-/// Why something could not be read.
+/// Why a read failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReadFault {
-    /// It cannot be read now; another time it may be.
+    /// An error that may be temporary; a retry may succeed.
     Failed,
     /// The file is not there.
     Missing,
-    /// What is there is not what was written, or the disk cannot give it back.
+    /// The data is corrupt, or the device cannot read it.
     Damaged,
-    /// It was not tried: too much is being read already.
+    /// Not attempted: too many reads are in flight.
     Busy,
 }
 
@@ -202,7 +201,7 @@ impl FileName {
             FileName::Identity | FileName::IdentityDraft => FileName::IdentityDraft,
             FileName::Fence | FileName::FenceDraft => FileName::FenceDraft,
             FileName::Lives | FileName::LivesDraft => FileName::LivesDraft,
-            // What is moved aside is never written.
+            // A table that was moved aside is never written.
             FileName::Table | FileName::TableDraft | FileName::TableDamaged(_) => FileName::TableDraft,
         }
     }
@@ -215,22 +214,22 @@ fn position(digits: &str) -> Option<u64> {
     whole.then(|| u64::from_str_radix(digits, 16).ok()).flatten()
 }
 
-/// What the system says (EIO) of a part of a disk that cannot be read back: it will say so every time.
+/// EIO, which an unreadable disk block returns on every attempt.
 const INPUT_OUTPUT_ERROR: i32 = 5;
 
-/// Whether an error of a read says that what was written is lost.
+/// Whether a read error means that the data is permanently lost.
 pub(super) fn is_lost(error: &io::Error) -> bool {
     error.raw_os_error() == Some(INPUT_OUTPUT_ERROR)
 }
 
-/// Bytes of a file that are read, or lost, together at the least: a page of memory.
+/// The smallest unit in which a file is read or lost: one memory page.
 const PAGE_BYTES: u64 = 4096;
 
-/// As [`Storage::read_at`], with zeros in the place of what is lost: of those everything that has a
-/// checksum says that it is damaged. Not for a file of which the end is not known: it may seem longer.
+/// Like [`Storage::read_at`], with zeros for unreadable pages, which checksums then detect as damage. Use only when
+/// the file's length is known: the zeros can make it seem longer.
 ///
 /// # Errors
-/// Any but that something is lost.
+/// Any I/O error other than EIO.
 pub(super) fn read_what_is_left(
     storage: &mut impl Storage,
     file: FileName,
@@ -263,7 +262,7 @@ pub(super) fn read_what_is_left(
 /// Writes a file whole, so that a crash leaves the old content or the new, never part of either.
 ///
 /// # Errors
-/// Whatever the disk says; the old content is still there.
+/// An I/O error; the old content is still there.
 pub fn replace(storage: &mut impl Storage, file: FileName, bytes: &[u8]) -> io::Result<()> {
     let draft = file.draft();
     storage.remove(draft)?;

@@ -1,4 +1,4 @@
-//! An engine on a disk of its own, with bits flipped under it.
+//! Tests of the engine on a simulated disk, with injected bit flips.
 
 use super::*;
 use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, STATEMENTS_MAX};
@@ -18,7 +18,7 @@ struct Bench {
     writer: LogWriter,
     now_us: u64,
     wall: WallMs,
-    /// Scans that failed, if they are to.
+    /// If set, scans fail and are counted here.
     failed: Option<u32>,
 }
 
@@ -47,14 +47,14 @@ impl Bench {
         Self { engine, disk, writer: LogWriter::default(), now_us: 0, wall: WallMs(1000), failed: None }
     }
 
-    /// The `seq`-th write, of a value or a tombstone, on its disk.
+    /// Merges the `seq`-th write and makes it durable.
     fn write(&mut self, shard: Shard, key: &str, seq: u64, content: Content) -> Object {
         let object = self.merge(shard, key, seq, content);
         self.turn();
         object
     }
 
-    /// The same, before the turn ends.
+    /// Merges the `seq`-th write without ending the turn.
     fn merge(&mut self, shard: Shard, key: &str, seq: u64, content: Content) -> Object {
         let dot = Dot { actor: Actor { node: NodeId(1), incarnation: Incarnation(1) }, seq };
         let mut object = Object::default();
@@ -64,7 +64,7 @@ impl Bench {
         object
     }
 
-    /// A turn ends, and everything is done that is asked for.
+    /// Ends a turn and carries out all its requests.
     fn turn(&mut self) {
         self.turn_before_sync();
         self.sync();
@@ -75,7 +75,7 @@ impl Bench {
         self.engine.on_disk(DiskEvent::Synced(self.writer.synced()));
     }
 
-    /// The same, but for the sync.
+    /// Ends a turn without syncing.
     fn turn_before_sync(&mut self) {
         self.now_us += 100_000;
         self.engine.work(Now { mono: Instant(self.now_us), wall: self.wall });
@@ -105,7 +105,7 @@ impl Bench {
         (0..count).for_each(|_| self.turn());
     }
 
-    /// Flips a bit of the last byte of what a key's first sibling was written as.
+    /// Flips a bit in the last byte of the record of a key's first sibling.
     fn rot(&mut self, shard: Shard, key: &str) {
         let outline = self.engine.outline(shard, key.as_bytes()).unwrap();
         let location = outline.siblings()[0].content.location.unwrap();
@@ -119,7 +119,7 @@ impl Bench {
         assert!(self.disk.flip(FileName::Segment(start), byte, 0));
     }
 
-    /// What a key's first sibling says, if that can be read.
+    /// The content of a key's first sibling, if it is readable.
     fn read(&mut self, shard: Shard, key: &str) -> Option<Content> {
         let key = Key::copy_from_slice(key.as_bytes());
         let mut loaded = Loaded::new();
@@ -181,7 +181,7 @@ fn what_begins_a_segment_counts_once_a_manifest_names_the_segment_and_one_does_f
 fn a_segment_that_goes_in_the_turn_that_sealed_it_is_not_missed_by_a_start() {
     let mut bench = Bench::open(SimDisk::default());
     bench.write(SHARD, "kept", 1, value(1000));
-    // Each begins a segment, and nothing is needed of the one before; those go two at once.
+    // Each write opens a segment and makes the previous one garbage. They are removed in pairs.
     for seq in 2..8 {
         bench.write(SHARD, "hot", seq, value(1000));
         let engine = Bench::open(bench.disk.clone()).engine;
@@ -235,7 +235,7 @@ fn a_part_of_the_disk_that_is_lost_costs_what_lay_there_and_holds_up_nothing() {
     bench.turns(300);
     assert!(bench.is_damaged(SHARD, "lost"), "no peer's copy would take its place");
     assert!(!bench.is_damaged(SHARD, "sound") && !bench.is_damaged(SHARD, "deleted"));
-    // Were it the oldest for ever, the log would have to speak for ever of every key that is forgotten.
+    // If it stayed the oldest segment, the records of forgotten keys could never be dropped.
     assert_eq!(bench.disk.length(FileName::Segment(0)), None, "the segment stays for what nobody can read");
     let mut bench = Bench::open(bench.disk);
     assert!(!bench.engine.is_quarantined(SHARD) && !bench.is_damaged(SHARD, "sound"));
@@ -352,7 +352,7 @@ fn what_is_written_anew_leaves_the_disk_to_others_for_longer_than_it_took() {
     let mut end = bench.engine.log.end();
     for turn in 0..200 {
         bench.turn_before_sync();
-        // As slow a disk as a turn is long.
+        // The disk takes one turn to sync.
         if turn % 2 > 0 {
             bench.sync();
         }
@@ -425,8 +425,7 @@ fn what_a_dropped_sector_held_is_cleared_away_without_waiting_for_requests() {
 
 const OTHER: Shard = (KeyspaceId(0), SectorId(1));
 
-/// Two places with segments full of values, all of it on the disk, and one value of the first rotten
-/// where a start must find it.
+/// A disk with several segments of two shards. One value of the first shard is corrupt where recovery will find it.
 fn damaged() -> SimDisk {
     let mut bench = Bench::open(SimDisk::default());
     bench.write(SHARD, "rotten", 1, value(300));
@@ -442,7 +441,7 @@ fn damaged() -> SimDisk {
     bench.disk
 }
 
-/// What the node does about damage of known places.
+/// Handles damage to known shards as the node does.
 fn settle(engine: &mut Engine) {
     for shard in engine.unsettled_damage().iter().filter_map(|damage| damage.place).collect::<Vec<_>>() {
         engine.quarantine(shard);
@@ -495,7 +494,7 @@ fn a_crash_before_the_damage_was_dealt_with_leads_to_it_again() {
     assert!(bench.engine.close().is_none(), "a manifest would hide it");
     let mut bench = Bench::open(bench.disk);
     assert_eq!(bench.engine.unsettled_damage().len(), 1);
-    // All of it is in one batch; what is durable of it counts.
+    // The handling is one batch, and only counts once it is durable.
     settle(&mut bench.engine);
     let bench = Bench::open(bench.disk);
     assert_eq!(bench.engine.unsettled_damage().len(), 1);
@@ -506,7 +505,7 @@ fn segments_stay_while_they_may_be_all_there_is_and_the_damaged_ones_go_when_not
     let mut bench = Bench::open(damaged());
     settle(&mut bench.engine);
     let segments = |bench: &Bench| bench.engine.figures().segments;
-    // Everything there was is replaced: garbage, all of it.
+    // Overwrite everything, so that all old records are garbage.
     (4..10).for_each(|seq| drop(bench.write(OTHER, &format!("other{seq}"), 40 + seq, value(600))));
     bench.write(OTHER, "other", 50, value(300));
     bench.turns(30);
@@ -526,14 +525,14 @@ fn segments_stay_while_they_may_be_all_there_is_and_the_damaged_ones_go_when_not
 fn what_rots_later_before_damage_that_was_dealt_with_is_found_all_the_same() {
     let mut bench = Bench::open(damaged());
     settle(&mut bench.engine);
-    // Once that is durable, and before anything was written anew elsewhere.
+    // Corrupt it after that is durable and before anything is rewritten.
     bench.turn();
     bench.rot(OTHER, "other");
     // In the same segment as the first, which has had no index file since.
     let mut bench = Bench::open(bench.disk);
     assert!(bench.engine.is_quarantined(OTHER) && bench.engine.is_quarantined(SHARD));
     assert_eq!(bench.engine.unsettled_damage().len(), 1, "the first was dealt with");
-    // The header of a record of the second: it may be anybody's, but nothing of what is void.
+    // A damaged header in the second shard could belong to any shard, but void records are not affected.
     settle(&mut bench.engine);
     bench.turns(3);
     let record = bench.engine.outline(OTHER, b"other9");
@@ -549,7 +548,7 @@ fn what_rots_later_before_damage_that_was_dealt_with_is_found_all_the_same() {
 #[test]
 fn damage_of_unknown_extent_concerns_no_place_that_comes_later() {
     let mut disk = damaged();
-    // The header of the first record behind the batch's mark: nobody can say whose it was.
+    // Corrupt the first header after the batch mark, so that its shard is unknown.
     assert!(disk.flip(FileName::Segment(0), SEGMENT_HEADER_BYTES as u64 + 40, 0));
     let mut bench = Bench::open(disk);
     assert_eq!(bench.engine.quarantined_sectors(8), 8, "{:?}", bench.engine.unsettled_damage());

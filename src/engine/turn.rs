@@ -13,7 +13,7 @@ use crate::types::{Instant, Now};
 use bytes::Bytes;
 
 impl Engine {
-    /// Work in the background, a slice of it; call once a turn.
+    /// Does one slice of background work. Call once per turn.
     pub fn work(&mut self, now: Now) {
         let segments = &mut self.segments;
         self.index.clear_dropped(SWEEP_KEYS_PER_TURN, |outline| {
@@ -33,14 +33,14 @@ impl Engine {
         self.salvage_on();
     }
 
-    /// When there will be work although nothing happens.
+    /// When background work is next due if no event arrives first.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         let clears = self.index.is_dropping().then(|| self.compaction.now().after_ms(SWEEP_EVERY_MS));
         [self.scrub.deadline(), self.compaction.deadline(), clears].into_iter().flatten().min()
     }
 
-    /// Takes note of how far the disk has got.
+    /// Records the disk's progress.
     pub fn on_disk(&mut self, event: DiskEvent) {
         self.log.on_disk(event);
         self.end_quarantines();
@@ -48,13 +48,12 @@ impl Engine {
         self.note_space(event);
     }
 
-    /// What is to be read.
+    /// Takes the queued read requests.
     pub fn take_reads(&mut self) -> impl Iterator<Item = ReadRequest> {
         self.reads.take_wanted()
     }
 
-    /// Takes what came of a read. A value that somebody waits for is given back with its name; of
-    /// reads in the background nothing is.
+    /// Handles a completed read. Returns the value if a request waits for it, and `None` for background reads.
     pub fn on_read(&mut self, done: ReadDone) -> Option<(ValueName, Result<Bytes, ReadFault>)> {
         let purpose = self.reads.done(done.id)?;
         match purpose {
@@ -62,7 +61,7 @@ impl Engine {
                 let value = done.result.and_then(|bytes| value_of(&bytes, location, shard, &key, dot));
                 match &value {
                     Ok(value) => self.keep_read(shard, &key, dot, location, value),
-                    // The value is as good as it was: another time it may be read.
+                    // Not a sign of damage: a later read may succeed.
                     Err(ReadFault::Busy | ReadFault::Failed) => {}
                     Err(fault @ (ReadFault::Missing | ReadFault::Damaged)) => {
                         self.note_unreadable(shard, &key, dot, location, *fault);
@@ -89,8 +88,8 @@ impl Engine {
         }
     }
 
-    /// Asks for the index files of segments that have none, one at a time, and not at the cost of the
-    /// reserve: that is for deletes and compaction, and without such a file a start only takes longer.
+    /// Requests missing index files, one at a time. They must not use the disk reserve, which is for deletes and
+    /// compaction: a missing index file only slows startup.
     fn build_indexes(&mut self) {
         let free_min = self.settings.reserve_bytes.saturating_add(self.settings.segment_bytes);
         if self.reads.is_indexing() || !self.compaction.has_free(free_min) {
@@ -103,7 +102,7 @@ impl Engine {
 
     fn index_built(&mut self, start: u64, result: Result<Bytes, ReadFault>) {
         if let Err(fault) = result {
-            // A restart reads the segment itself instead; until then it is only slower.
+            // Recovery reads the segment instead, which is only slower.
             log::warn!("no index file for {}: {fault}", FileName::Segment(start).to_text());
         }
     }

@@ -3,16 +3,16 @@
 use super::Engine;
 use crate::ring::Durability;
 
-/// Figures of an engine.
+/// Statistics of an engine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Figures {
     /// Keys with at least one value.
     pub keys: u64,
     /// Bytes of keys and values.
     pub bytes: u64,
-    /// Bytes of the log, and how many of them are needed.
+    /// Total bytes of the log.
     pub log_bytes: u64,
-    /// Of these, bytes of records that the index points to.
+    /// Bytes of log records that are still needed.
     pub live_bytes: u64,
     /// Segments of the log.
     pub segments: usize,
@@ -23,26 +23,26 @@ pub struct Figures {
 }
 
 impl Engine {
-    /// Whether a key found no room in the index: the process must end, for what it said it holds
-    /// is in the log alone.
+    /// Whether the index ran out of space for a key. The process must then exit, because an accepted write exists
+    /// only in the log.
     #[must_use]
     pub fn is_index_full(&self) -> bool {
         self.index.is_full()
     }
 
-    /// Whether the disk is so far behind that no more is to be written. Values in memory alone are.
+    /// Whether the disk's backlog is too long to accept writes. Never true for `memory` durability.
     #[must_use]
     pub fn is_disk_behind(&self, durability: Durability) -> bool {
         durability != Durability::Memory && self.log.is_behind()
     }
 
-    /// Whether no more values are to be taken that live in memory alone.
+    /// Whether new values for memory-only keyspaces must be refused.
     #[must_use]
     pub fn is_memory_full(&self) -> bool {
         self.index.pinned().is_full(self.settings.cache_bytes as u64)
     }
 
-    /// Whether not even copies of such values are that other nodes have: those have more room.
+    /// Whether even replicas of memory-only values must be refused. They have a higher limit than new values.
     #[must_use]
     pub fn is_memory_used_up(&self) -> bool {
         self.index.pinned().is_used_up(self.settings.cache_bytes as u64)
@@ -54,7 +54,7 @@ impl Engine {
         self.index.size()
     }
 
-    /// Figures for people and monitoring.
+    /// Statistics for status output and monitoring.
     #[must_use]
     pub fn figures(&self) -> Figures {
         let ((keys, bytes), (log_bytes, live_bytes)) = (self.index.size(), self.segments.totals());

@@ -10,19 +10,19 @@ use crate::ring::Durability;
 use crate::types::{Dot, Key, Shard, WallMs};
 use crate::version::{Content, Few, Object, Sibling};
 
-/// What a merge came to.
+/// The result of a merge.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Merged {
     /// The disk request that makes the key's present object durable.
     pub ticket: Ticket,
-    /// Whether anything was new.
+    /// Whether the stored object changed.
     pub changed: bool,
-    /// Whether what arrived has taken the place of all that was held.
+    /// Whether the arriving object replaced the stored one entirely.
     pub replaced: bool,
 }
 
 impl Engine {
-    /// Takes another copy of a key's object into ours. The one write there is.
+    /// Merges another copy of a key's object into the stored one. All writes go through here.
     ///
     /// Memory changes at once; the write may be acknowledged when the disk has reported the
     /// ticket. New values are copied out of the buffers they came in.
@@ -130,7 +130,7 @@ impl Engine {
         Merged { ticket: self.log.last_record(), changed: true, replaced: true }
     }
 
-    /// What is known of a sibling that arrives, but for where it will be.
+    /// The index's description of an arriving sibling, before it has a log location or a cache slot.
     fn arriving(&self, sibling: &Sibling) -> Stored {
         let damaged = sibling.is_emptied_early(self.past.wall());
         Stored { kind: Kind::of(sibling), location: None, slot: None, damaged }
@@ -143,8 +143,8 @@ fn replaces(object: &Object, dot: Dot, held: &Outline) -> bool {
     !held.context().covers(dot) && object.context().descends(held.context())
 }
 
-/// A value that was emptied elsewhere stays here until it is long past here, too, even if the other copy has a
-/// higher stamp, which would take its place.
+/// Keeps a value that another node has emptied until it is past this node's reaping horizon too, even if the
+/// emptied copy has a higher stamp and would otherwise replace it.
 fn spare_values(held: &Outline, arriving: Outline, past: WallMs) -> Outline {
     let spared = |sibling: &Sibling<Stored>| {
         let held = (sibling.content.kind == Kind::Emptied).then(|| find(held, sibling.dot))??;
@@ -160,7 +160,7 @@ fn spare_values(held: &Outline, arriving: Outline, past: WallMs) -> Outline {
     Outline::from_parts(arriving.context().clone(), siblings.collect::<Few<_>>())
 }
 
-/// Siblings whose value could not be read back are taken anew from a copy that has them.
+/// Replaces damaged siblings with intact ones from `arriving`. Returns whether any were replaced.
 fn heal(after: &mut Outline, arriving: &Outline) -> bool {
     let heals = |sibling: &Sibling<Stored>| {
         sibling.content.damaged && find(arriving, sibling.dot).is_some_and(|found| !found.content.damaged)

@@ -1,8 +1,8 @@
-//! A hash of what a copy knows of a key: its context, and the dots and stamps of its siblings, which are
-//! all that a merge looks at. Two copies with the same hash are the same, but for a 2^-64 chance.
+//! A hash of an object's context, dots and stamps, which are all that a merge compares. Copies with equal hashes
+//! are equal, except with probability 2^-64.
 //!
-//! The hashes are told to other machines and must be the same in every build. The digest of a read and the
-//! leaves of the hash trees are made of them.
+//! Read digests and hash tree leaves are built from it and sent to other machines, so it must be identical in every
+//! build.
 
 use super::Object;
 use crate::types::Dot;
@@ -12,17 +12,17 @@ const ACTOR: u64 = 0xe703_7ed1_a0b4_28db;
 const SEQ: u64 = 0x8ebc_6af0_9c88_c6e3;
 const SIBLINGS: u64 = 0x5899_65cc_7537_4cc3;
 
-/// A hash that is not finished: more may go into it.
+/// The state of a hash in progress.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Digest(u64);
 
 impl Digest {
-    /// Of nothing but a hash of the key.
+    /// Starts from a hash of the key.
     pub(crate) fn of_key(key: u64) -> Self {
         Self(fold(key ^ START, ACTOR))
     }
 
-    /// With an object.
+    /// Adds an object's context, dots and stamps.
     pub(crate) fn with<C: Clone>(mut self, object: &Object<C>) -> Self {
         for &(actor, seq) in object.context().entries() {
             self = self.with_dot(Dot { actor, seq });
@@ -34,13 +34,13 @@ impl Digest {
         self
     }
 
-    /// With a dot.
+    /// Adds a dot.
     pub(crate) fn with_dot(self, dot: Dot) -> Self {
         let actor = u64::from(dot.actor.node.0) << 32 | u64::from(dot.actor.incarnation.0);
         Self(fold(self.0 ^ actor ^ ACTOR, dot.seq ^ SEQ))
     }
 
-    /// With anything else that sets it apart.
+    /// Adds a marker, such as the one for a damaged copy.
     pub(crate) fn with_mark(self, mark: u64) -> Self {
         Self(self.0 ^ mark)
     }
@@ -51,8 +51,7 @@ impl Digest {
     }
 }
 
-/// The two halves of a 128-bit product, folded: every bit of it depends on all of both factors (as
-/// in Wang Yi's wyhash).
+/// XORs the halves of the 128-bit product to mix all bits of both factors, as in Wang Yi's wyhash.
 fn fold(a: u64, b: u64) -> u64 {
     let product = u128::from(a) * u128::from(b);
     (product as u64) ^ ((product >> 64) as u64)

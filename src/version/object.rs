@@ -1,8 +1,7 @@
-//! A key's object: siblings under one context, and the three things done to it: put, merge, read.
+//! A key's object: siblings under one context, with put, merge and read.
 //!
-//! What a sibling carries is a parameter. Requests and messages carry [`Content`], the values
-//! themselves; the engine's index carries where each of them is stored. Merging never looks at
-//! it, which is why a merge never waits for a disk.
+//! The sibling's content is a type parameter. Messages carry the values as [`Content`]; the engine's index carries
+//! their locations. Merging ignores the content, so it never waits for a disk.
 
 use super::Digest;
 use super::vector::{Context, VersionVector};
@@ -17,7 +16,7 @@ pub type Few<T> = SmallVec<[T; 1]>;
 /// What a write stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Content {
-    /// The bytes of a value, possibly none.
+    /// The bytes of a value, which may be empty.
     Value(Bytes),
     /// The key was deleted: a version like any other.
     Tombstone,
@@ -26,11 +25,11 @@ pub enum Content {
 /// One write that no other known write replaces.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sibling<C = Content> {
-    /// The write's name.
+    /// Identifies the write.
     pub dot: Dot,
     /// Breaks ties with concurrent siblings.
     pub stamp: Stamp,
-    /// When the value ceases to be visible, if ever.
+    /// When the value expires, if ever.
     pub expiry: Option<WallMs>,
     /// The value or tombstone.
     pub content: C,
@@ -45,7 +44,7 @@ pub enum Replaces<'a> {
     Seen(&'a Context),
 }
 
-/// All that one copy of a key knows. "Nothing stored" is not an object: absence is no version.
+/// One replica's state of a key. A key that is not stored has no object: absence is not a version.
 #[derive(PartialEq, Eq, Debug)]
 pub struct Object<C = Content> {
     context: VersionVector,
@@ -81,8 +80,8 @@ impl Sibling {
         matches!(self.content, Content::Value(_)) && !self.has_expired(now)
     }
 
-    /// Whether it is a value that some node has emptied, taking it for over, and that has time to live at wall time
-    /// `now`: others may still have what it said. (A deletion has no expiry.)
+    /// Whether a node dropped this value as expired although it has not expired at wall time `now`. Other replicas
+    /// may still have it. A delete has no expiry, so it never matches.
     #[must_use]
     pub fn is_emptied_early(&self, now: WallMs) -> bool {
         self.expiry.is_some_and(|at| now < at) && matches!(self.content, Content::Tombstone)
@@ -90,7 +89,7 @@ impl Sibling {
 }
 
 impl<C> Sibling<C> {
-    /// Whether its time is over at wall time `now`.
+    /// Whether it has expired at wall time `now`.
     #[must_use]
     pub fn has_expired(&self, now: WallMs) -> bool {
         self.expiry.is_some_and(|at| at <= now)
@@ -118,13 +117,13 @@ impl<C: Clone> Object<C> {
         Self { context, siblings }
     }
 
-    /// A write with nothing beside or before it.
+    /// An object whose context is just its one sibling's dot.
     #[must_use]
     pub(crate) fn of_one(sibling: Sibling<C>) -> Self {
         Self { context: VersionVector::from(sibling.dot), siblings: Few::from_buf([sibling]) }
     }
 
-    /// From parts that are in order and fit already, as packed by the index.
+    /// From siblings that are already sorted and covered by the context, as the index stores them.
     #[must_use]
     pub(crate) fn from_sorted(context: VersionVector, siblings: Few<Sibling<C>>) -> Self {
         Self { context, siblings }
@@ -142,13 +141,13 @@ impl<C: Clone> Object<C> {
         self.siblings.insert(at, sibling);
     }
 
-    /// Takes in another copy. Commutative, associative, idempotent. Returns whether `self` changed.
+    /// Merges another copy. Commutative, associative, idempotent. Returns whether `self` changed.
     ///
-    /// A sibling of one side stays if the other side has it too, or if the other side's context
-    /// does not cover its dot. Of a write that was [raised](Self::raise) the higher stamp stays.
+    /// A sibling survives if the other side has it too, or if the other side's context does not cover its dot. A
+    /// [raised](Self::raise) write keeps the higher stamp.
     pub fn merge(&mut self, other: &Self) -> bool {
         if self.context == other.context && self.names().eq(other.names()) {
-            // Copies nearly always know the same.
+            // The common case: the copies are equal.
             return false;
         }
         let before = (self.context.clone(), self.siblings.len());
@@ -172,15 +171,15 @@ impl<C: Clone> Object<C> {
         self.siblings.iter().map(|sibling| (sibling.dot, sibling.stamp))
     }
 
-    /// Gives a write a higher stamp, if it is held. It is the same write: a copy in which something has
-    /// replaced it is not changed by it.
+    /// Raises a sibling's stamp, if it is present. The dot is unchanged, so a copy that has replaced this write is
+    /// not affected.
     pub fn raise(&mut self, dot: Dot, stamp: Stamp) {
         for sibling in self.siblings.iter_mut().filter(|sibling| sibling.dot == dot) {
             sibling.stamp = sibling.stamp.max(stamp);
         }
     }
 
-    /// Whether nothing is known.
+    /// Whether the object has no siblings and an empty context.
     #[must_use]
     pub fn is_nothing(&self) -> bool {
         self.siblings.is_empty() && self.context.is_empty()
@@ -216,18 +215,17 @@ impl<C: Clone> Object<C> {
         self.siblings.iter().map(|sibling| sibling.stamp).max().unwrap_or_default()
     }
 
-    /// The context to give to a client that read this object, but for its key.
+    /// The context for a client that read this object. The caller fills in the key mark.
     #[must_use]
     pub fn client_context(&self) -> Context {
         Context { vector: self.context.clone(), stamp: self.highest_stamp(), ..Context::default() }
     }
 
-    /// The context to answer a put with, asked of the object it was put into: what the client had
-    /// seen, and its own write.
+    /// The context to return from a put into this object: the writes the client had seen, plus its own.
     ///
-    /// A vector that names the new dot covers every earlier one of its actor as well. Where one of
-    /// those is still held and the client has not seen it, the new dot is named apart: the client's
-    /// next write would otherwise silently replace a value nobody has read.
+    /// A vector that includes the new dot also covers its actor's earlier dots. If one of those is still a sibling
+    /// and the client has not seen it, the new dot goes in `own` instead. Otherwise the client's next write would
+    /// replace a value that nobody has read.
     #[must_use]
     pub fn context_after_put(&self, seen: Option<&Context>, dot: Dot, stamp: Stamp) -> Context {
         let mut context = seen.cloned().unwrap_or_default();
@@ -239,19 +237,19 @@ impl<C: Clone> Object<C> {
             context.own = Some(dot);
         } else {
             context.vector.add(dot);
-            // One that was named apart before has been replaced, unless this copy knows nothing of it.
+            // The previous `own` write has been replaced, unless this copy never received it.
             context.own = context.own.filter(|&own| !self.context.covers(own));
         }
         context
     }
 
-    /// A hash that is equal exactly when (but for a 2^-64 chance) key, context, dots and stamps are.
+    /// A hash of key, context, dots and stamps. Different objects collide with probability 2^-64.
     #[must_use]
     pub fn digest(&self, key: &[u8]) -> u64 {
         Digest::of_key(XxHash3_64::oneshot(key)).with(self).finish()
     }
 
-    /// The mistake of comparing by one actor alone, for the simulator to catch.
+    /// A planted bug for the simulator: a digest that covers only the first actor.
     #[must_use]
     pub fn digest_of_first_actor(&self, key: &[u8]) -> u64 {
         let mut digest = Digest::of_key(XxHash3_64::oneshot(key));
@@ -261,7 +259,7 @@ impl<C: Clone> Object<C> {
         digest.finish()
     }
 
-    /// The same object with other contents, sibling by sibling.
+    /// Copies the object, converting each sibling's content.
     #[must_use]
     pub fn map<D>(&self, mut content: impl FnMut(&Sibling<C>) -> D) -> Object<D> {
         let mut convert = |sibling: &Sibling<C>| Sibling {
@@ -280,7 +278,7 @@ impl<C: Clone> Object<C> {
 }
 
 impl Object {
-    /// Whether a node has emptied a value in it that has time to live at wall time `now`.
+    /// Whether any sibling was emptied although it has not expired at wall time `now`.
     #[must_use]
     pub fn lacks_value(&self, now: WallMs) -> bool {
         self.siblings.iter().any(|sibling| sibling.is_emptied_early(now))
@@ -292,7 +290,7 @@ impl Object {
         self.siblings.iter().map(Sibling::value_bytes).sum()
     }
 
-    /// Copies values into allocations of their own, of the siblings that `wanted` names.
+    /// Copies the values of the siblings that `wanted` selects into their own allocations.
     ///
     /// A value decoded from a frame is a slice of the receive buffer and would pin all of it.
     pub fn detach_if(&mut self, wanted: impl Fn(Dot) -> bool) {

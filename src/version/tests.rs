@@ -1,8 +1,7 @@
 //! The algebra of versions, against a model that keeps whole histories.
 //!
-//! The model knows of each copy every write it has heard of and every write that was replaced,
-//! as plain sets: no vectors, no merging of contexts. What lives is what was heard of and never
-//! replaced. Objects must come to the same.
+//! For each copy the model keeps two plain sets: the writes received and the writes replaced. A write is live if it
+//! was received and never replaced. Objects must agree with the model.
 
 use super::{Content, Context, Object, Replaces, Sibling, VersionVector};
 use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp};
@@ -47,15 +46,15 @@ impl Model {
 enum Action {
     /// Write without a context; replaces what the copy holds, or nothing.
     Blind { copy: usize, replaces_all: bool },
-    /// Keep a copy's context and what it names.
+    /// Remember a copy's context and the writes it covers.
     Read { copy: usize },
-    /// Write with what was last read.
+    /// Write with the context of the last read.
     Write { copy: usize },
-    /// Write with what the last write answered.
+    /// Write with the context that the last write returned.
     WriteOn { copy: usize },
     /// A coordinator raises the stamp of the first write that its copy holds.
     Raise { copy: usize },
-    /// One copy hears from another.
+    /// Merge one copy into another.
     Merge { from: usize, to: usize },
 }
 
@@ -130,7 +129,7 @@ impl World {
         let known = seen.cloned().unwrap_or_default();
         let vector = known.context.vector.clone();
         let replaces = if replaces_all { Replaces::All } else { Replaces::Seen(&known.context) };
-        // A write that is named apart can be replaced only where it has arrived.
+        // A context's `own` write can only be replaced on copies that have it.
         let names = |dot: &Dot| vector.covers(*dot) || model.heard.contains(dot);
         let replaced =
             if replaces_all { model.live() } else { known.dots.iter().copied().filter(names).collect() };
@@ -142,11 +141,11 @@ impl World {
         model.heard.insert(dot);
         let mut dots = known.dots;
         dots.insert(dot);
-        // One that is in the vector covers its actor's earlier ones too, which must all be replaced by now.
+        // A dot in the vector also covers its actor's earlier dots, which must all be replaced by now.
         if answer.vector.covers(dot) {
             dots.extend(model.replaced.iter().filter(|earlier| earlier.actor == dot.actor));
         }
-        // One that was named apart and has been replaced is named no more.
+        // A replaced `own` write is dropped from the context.
         dots.retain(|&dot| answer.covers(dot));
         self.last_answer = Seen { context: answer, dots };
     }
@@ -284,7 +283,7 @@ proptest! {
     }
 }
 
-/// A write without a context, and one with that of `answer`.
+/// Writes with the context `seen` and returns the resulting context.
 fn put(object: &mut Object, seen: &Context, seq: u64) -> Context {
     let dot = Dot { actor: actor(0), seq };
     object.put(Replaces::Seen(seen), &seen.vector, sibling(dot, seq));

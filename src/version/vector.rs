@@ -36,7 +36,7 @@ impl VersionVector {
         vector
     }
 
-    /// Adds an entry behind all others. False, and nothing is added, if its actor is not above theirs.
+    /// Appends an entry. Returns false, adding nothing, unless its actor sorts after all others.
     #[must_use]
     pub(crate) fn push(&mut self, dot: Dot) -> bool {
         let is_last = self.entries.last().is_none_or(|last| last.0 < dot.actor);
@@ -54,13 +54,13 @@ impl VersionVector {
         }
     }
 
-    /// Where an actor's entry is, or belongs. There are too few of them to be clever.
+    /// An actor's index or insertion point. Vectors are short, so the search is linear.
     fn place_of(&self, actor: Actor) -> Result<usize, usize> {
         let at = self.entries.iter().position(|entry| entry.0 >= actor).unwrap_or(self.entries.len());
         if self.entries.get(at).is_some_and(|entry| entry.0 == actor) { Ok(at) } else { Err(at) }
     }
 
-    /// Accounts for nothing any more.
+    /// Removes all entries.
     pub fn clear(&mut self) {
         *self = Self::default();
     }
@@ -108,21 +108,20 @@ impl VersionVector {
 pub struct Context {
     /// The writes that were seen.
     pub vector: VersionVector,
-    /// One write more: the reader's own, where the vector would account for earlier ones of its actor as
-    /// well, which the reader has not seen (a *dotted* version vector: Preguiça et al., "Dotted Version
-    /// Vectors", 2010). It is replaced in the copies that have it; a coordinator that has not heard of it
-    /// cannot account for it alone, and it stays beside what comes next, to be read.
+    /// The client's own write, kept outside the vector when the vector would otherwise cover earlier writes of that
+    /// actor which the client has not seen (a *dotted* version vector: Preguiça et al., "Dotted Version Vectors",
+    /// 2010). Copies that have this write replace it. A coordinator that has not received it cannot cover it alone,
+    /// so it survives as a sibling.
     pub own: Option<Dot>,
-    /// The highest stamp among them: a write made with this context is stamped above it.
+    /// The highest stamp seen. A write with this context gets a higher one.
     pub stamp: Stamp,
-    /// Of which key it tells, and of which cluster, as [`key_mark`](super::key_mark) says. Names of writes are a
-    /// node's, not a key's: handed back with another key it would account for writes of that one that nobody has
-    /// seen.
+    /// Identifies the key and cluster: see [`key_mark`](super::key_mark). Dots are numbered per node, not per key,
+    /// so on another key this context would cover writes that nobody has seen.
     pub key_mark: u32,
 }
 
 impl Context {
-    /// Whether it says anything of any write.
+    /// Whether it covers no write.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.vector.is_empty() && self.own.is_none()

@@ -1,10 +1,9 @@
-//! Memory for many small byte strings, each named by 32 bits.
+//! An allocator for many small byte strings, each addressed by a 32-bit handle.
 //!
-//! A general allocator rounds every object up and puts a header before it, and a pointer to it
-//! takes 64 bits; at a hundred million keys that is what memory is spent on. Here objects of about
-//! one size share pages of 64 KiB, with nothing between them, and an empty page is given back.
-//! It knows nothing of what it keeps, and never moves it. Used by the engine for its entries and
-//! by the [`Cache`](super::cache::Cache) for pinned values.
+//! A general allocator adds padding, a header and a 64-bit pointer to every object, which dominates memory at a
+//! hundred million keys. Here objects of one size class share 64 KiB pages without headers, and empty pages are
+//! freed. Objects are opaque and never move. The index uses it for entries, the [`Cache`](super::cache::Cache) for
+//! pinned values.
 //!
 //! ```text
 //! handle   | page 19 bits | offset in the page / 8, 13 bits |
@@ -14,41 +13,41 @@
 use crate::limits::{PINNED_SMALL_BYTES_MAX, PINNED_SMALL_BYTES_OVER};
 use std::collections::BTreeSet;
 
-/// The name of an object in an [`Arena`]. All ones is never given out.
+/// The address of an object in an [`Arena`]. Never `u32::MAX`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Handle(pub u32);
 
 const PAGE_BYTES: usize = 64 << 10;
 const UNIT_BYTES: usize = 8;
 const UNIT_BITS: u32 = 13;
-/// One less than 19 bits can say, so that no handle is all ones. 32 GiB of pages.
+/// 32 GiB of pages. The highest 19-bit page number is unused so that no handle is `u32::MAX`.
 const PAGES_MAX: usize = (1 << 19) - 1;
 const _: () =
     assert!(PINNED_SMALL_BYTES_MAX + PINNED_SMALL_BYTES_OVER < PAGES_MAX as u64 * PAGE_BYTES as u64);
 
-/// Sizes of objects: all multiples of eight up to 256, then the fractions of a page about 12 %
-/// apart, so that little is lost at a page's end as well.
+/// Size classes: multiples of eight up to 256 bytes, then fractions of a page about 12 % apart, which waste little
+/// at the end of a page.
 const STEPS: usize = 32;
 const LARGER: [usize; 32] = [
     288, 320, 368, 408, 464, 528, 592, 672, 760, 856, 976, 1104, 1256, 1424, 1632, 1872, 2112, 2424, 2728,
     3120, 3640, 4096, 4680, 5456, 6552, 8192, 9360, 10920, 13104, 16384, 21840, 32768,
 ];
 const CLASSES: usize = STEPS + LARGER.len();
-/// The class of an object that has a page of its own, of just its size.
+/// The class of a large object, which gets its own page of exactly its size.
 const ALONE: usize = CLASSES;
-/// The end of a page's list of free places.
+/// Ends a page's free list.
 const NONE: u16 = u16::MAX;
-/// Bytes of a free place before the next one's number.
+/// Zero bytes at the start of a free cell, before the free-list link.
 const BLANK_BYTES: usize = 6;
 
-/// See the module.
+/// Pages of equally sized cells, grouped by size class.
 #[derive(Debug)]
 pub struct Arena {
     pages: Vec<Page>,
-    /// Numbers of pages that were given back.
+    /// Page numbers available for reuse.
     vacant: Vec<u32>,
     classes: Vec<Class>,
-    /// The page that became empty last, so that one object coming and going costs no page each time.
+    /// The page freed last, kept so that repeatedly adding and removing one object does not allocate.
     spare: Option<Box<[u8]>>,
     /// Bytes of all pages.
     page_bytes: usize,
@@ -57,23 +56,23 @@ pub struct Arena {
 #[derive(Debug, Default)]
 struct Page {
     bytes: Box<[u8]>,
-    /// Bytes of each object's place.
+    /// Bytes per cell.
     size: u32,
     class: u8,
-    /// Objects in it.
+    /// Cells in use.
     used: u16,
-    /// Places handed out at least once; those behind them never were.
+    /// The number of cells that were ever used. Later cells are untouched.
     fresh: u16,
-    /// The first free place before `fresh`, in units; it holds the next one's behind some zeros.
+    /// Head of the free list, as an offset in units of eight bytes.
     free: u16,
 }
 
 /// The pages of one class that have room.
 #[derive(Debug, Default)]
 struct Class {
-    /// The one being filled.
+    /// The page being filled.
     current: Option<u32>,
-    /// Others. The lowest is filled first, so that the higher ones become empty in time.
+    /// Other pages with free cells. The lowest is filled first, so that higher ones drain.
     roomy: BTreeSet<u32>,
 }
 
@@ -90,7 +89,7 @@ impl Arena {
         self.insert_with(bytes.len(), |place| place.copy_from_slice(bytes))
     }
 
-    /// Makes room for `length` bytes and has them filled in. What they were before is undefined.
+    /// Allocates `length` bytes with arbitrary contents and calls `fill` on them.
     pub fn insert_with(&mut self, length: usize, fill: impl FnOnce(&mut [u8])) -> Option<Handle> {
         let class = class_of(length);
         let handle = if class == ALONE { self.place_alone(length) } else { self.place_in(class) }?;
@@ -114,8 +113,8 @@ impl Arena {
         page.bytes.get_mut(start..start + page.size as usize).unwrap_or_default()
     }
 
-    /// The bytes of an object that may have been removed since it was given this handle: what is there
-    /// now, zeros at least at the front if nothing is, or nothing.
+    /// Like [`get`](Self::get) for a handle that may be stale. Returns the cell's current object, bytes that start
+    /// with zeros if the cell is free, or an empty slice if the cell no longer exists.
     #[must_use]
     pub fn present(&self, handle: Handle) -> &[u8] {
         let (number, start) = parts(handle);
@@ -126,8 +125,8 @@ impl Arena {
         if self.pages.get(number).is_some_and(is_place) { self.get(handle) } else { &[] }
     }
 
-    /// Keeps other bytes instead, in the same place if they are of the same class. `None`, and the
-    /// old ones still there, when no page is left.
+    /// Replaces an object, in place if its size class is unchanged. If no page is left, returns `None` and keeps
+    /// the old object.
     pub fn replace(&mut self, handle: Handle, bytes: &[u8]) -> Option<Handle> {
         let class = class_of(bytes.len());
         let place = self.get_mut(handle);
@@ -142,7 +141,7 @@ impl Arena {
         Some(moved)
     }
 
-    /// Forgets an object. Its handle may be given out again.
+    /// Frees an object. Its handle may be reused.
     pub fn remove(&mut self, handle: Handle) {
         let (number, start) = parts(handle);
         let Some(page) = self.pages.get_mut(number) else { return };
@@ -162,14 +161,14 @@ impl Arena {
         }
     }
 
-    /// Bytes taken: pages, full or not, and what is needed to find them.
+    /// Bytes of all pages and of the page table.
     #[must_use]
     pub fn bytes(&self) -> usize {
         let spare = self.spare.as_ref().map_or(0, |page| page.len());
         self.page_bytes + spare + self.pages.capacity() * size_of::<Page>()
     }
 
-    /// A place in a page that objects of `class` share.
+    /// Allocates a cell in a shared page of `class`.
     fn place_in(&mut self, class: usize) -> Option<Handle> {
         let entry = self.classes.get_mut(class)?;
         let number = match entry.current.or_else(|| entry.roomy.pop_first()) {
@@ -186,7 +185,7 @@ impl Arena {
         Some(Handle(number << UNIT_BITS | u32::from(unit)))
     }
 
-    /// A page for one object alone.
+    /// Allocates a page for one large object.
     fn place_alone(&mut self, length: usize) -> Option<Handle> {
         let mut page = Page::new(vec![0; length].into_boxed_slice(), length, ALONE);
         (page.used, page.fresh) = (1, 1);
@@ -232,7 +231,7 @@ impl Page {
         usize::from(self.used) >= places
     }
 
-    /// A free place, in units.
+    /// Takes a free cell and returns its offset in units.
     fn take_place(&mut self) -> Option<u16> {
         let unit = if self.free == NONE {
             let start = usize::from(self.fresh) * self.size as usize;
@@ -262,7 +261,7 @@ fn class_of(length: usize) -> usize {
     }
 }
 
-/// Bytes of a place of a class that shares pages.
+/// The cell size of a class that shares pages.
 fn class_bytes(class: usize) -> usize {
     match class.checked_sub(STEPS) {
         Some(larger) => LARGER.get(larger).copied().unwrap_or(PAGE_BYTES),
@@ -361,7 +360,7 @@ mod tests {
         assert!(old.iter().all(|&handle| arena.present(handle) == [7; 40]));
         let (gone, kept) = old.split_at(2000);
         gone.iter().for_each(|&handle| arena.remove(handle));
-        // A page of the same memory has places of another size now.
+        // The page is reused with another cell size.
         let new: Vec<Handle> = (0..100).map(|_| arena.insert(&[9; 24]).unwrap()).collect();
         for &handle in gone {
             let present = arena.present(handle);

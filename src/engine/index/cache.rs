@@ -1,19 +1,17 @@
-//! Values in memory: first in, first out, with a second chance for those that were read.
+//! The value cache: first in, first out, with a second chance for values that were read.
 //!
-//! Values are appended to chunks, so that one costs its bytes and six more, and giving memory back
-//! means freeing whole chunks, oldest first. A value that was read since it came, or was last
-//! moved, goes on to the newest chunk instead; that is nearly as good as least-recently-used, and
-//! a read writes no more than a bit. A value of [`LARGE_BYTES`] or more is a chunk of its own,
-//! which is copied when it comes and shared from then on.
+//! Values are appended to chunks, with six bytes of overhead each. Eviction frees whole chunks, oldest first. A
+//! value that was read since it was inserted or last moved is copied to the newest chunk instead. This approximates
+//! LRU, and a read only sets one bit. A value of [`LARGE_BYTES`] or more gets its own chunk: it is copied once and
+//! then shared.
 //!
-//! A value is found by its [`CacheSlot`] alone. Slots are used again once a value is removed or
-//! dropped: whoever holds one (the engine, in its entries) must take it out then, or it may find
-//! another's value. Each value knows its owner, so that the engine is told whose slot changed.
-//! To remove a value costs no look at it, for it lies where nothing has been read for long: only its
-//! chunk's count changes, and when the chunk's turn comes its owners are asked what they still hold.
+//! A value is addressed only by its [`CacheSlot`]. Slots are reused, so an index entry must clear its slot when the
+//! value is removed or evicted. Each value records its owning entry so that eviction can update it. Removal only
+//! decrements the chunk's count, which avoids touching cold memory; eviction later asks each owner whether it still
+//! holds its slot.
 //!
-//! Values that are stored nowhere else (keyspaces in memory) are pinned: kept apart, never
-//! dropped, not counted against the limit. This module never looks at a value and knows no disk.
+//! Values of memory-only keyspaces are pinned: stored separately, never evicted and not counted against the
+//! capacity. This module never interprets values or accesses the disk.
 //!
 //! ```text
 //! slot     | chunk 24 bits | offset 24 bits |      chunk below 2^23
@@ -35,8 +33,8 @@ pub const PINNED: u64 = u64::MAX;
 const CHUNK_BYTES: usize = 256 << 10;
 /// Bytes of a chunk in the smallest cache, which has four.
 const CHUNK_BYTES_MIN: usize = 4 << 10;
-/// From so many bytes on a value is a chunk of its own (in small caches, from an eighth of a
-/// chunk on: what is lost at a chunk's end must be little).
+/// Values of at least this size get their own chunk. Small caches use an eighth of a chunk instead, to limit the
+/// waste at a chunk's end.
 const LARGE_BYTES: usize = 16 << 10;
 const CHUNKS_MAX: usize = 1 << 23;
 const OFFSET_BITS: u32 = 24;
@@ -46,33 +44,33 @@ const HEADER_BYTES: usize = 6;
 const LENGTH_MASK: u16 = (1 << 15) - 1;
 const TOUCHED: u16 = 1 << 15;
 
-/// Those who hold slots, each by the handle that a value was put in under.
+/// The holders of cache slots, identified by the handle passed to [`Cache::insert`].
 pub trait Owners {
-    /// Whether this owner holds this slot yet.
+    /// Whether `owner` still holds `slot`.
     fn hold(&self, owner: Handle, slot: CacheSlot) -> bool;
-    /// It is to hold another in the place of this one, or none.
+    /// Tells `owner` that its value moved to `new`, or was evicted if that is `None`.
     fn change(&mut self, owner: Handle, old: CacheSlot, new: Option<CacheSlot>);
 }
 
-/// Bytes taken by pinned values: nothing is ever dropped to make room for more of them.
+/// Bytes used by pinned values. They are never evicted to make space.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pinned {
-    /// Those that share pages.
+    /// Values that share arena pages.
     pub small: u64,
-    /// Those that have memory of their own.
+    /// Values with their own allocation.
     pub large: u64,
 }
 
 impl Pinned {
-    /// Whether there is no room for a new value, where so many bytes are for values.
+    /// Whether a new value must be refused, given a capacity of `bytes_max`.
     #[must_use]
     pub fn is_full(self, bytes_max: u64) -> bool {
         self.small + self.large >= bytes_max || self.small >= PINNED_SMALL_BYTES_MAX
     }
 
-    /// Whether there is not even room for a copy of a value that another node has. Owners are to have the
-    /// same, and would not if each stopped at the same number of bytes; and those that are left have more when
-    /// one is given up.
+    /// Whether even a replica of another node's value must be refused. This limit is higher because owners would
+    /// diverge if each stopped at the same byte count, and because the remaining owners hold more after a node is
+    /// evicted.
     #[must_use]
     pub fn is_used_up(self, bytes_max: u64) -> bool {
         let most = bytes_max.saturating_mul(2).saturating_add(PINNED_BYTES_OVER);
@@ -80,7 +78,7 @@ impl Pinned {
     }
 }
 
-/// See the module.
+/// Cached and pinned values.
 #[derive(Debug)]
 pub struct Cache {
     bytes_max: usize,
@@ -89,35 +87,35 @@ pub struct Cache {
     chunks: Vec<Option<Chunk>>,
     /// Numbers of chunks that were freed.
     vacant: Vec<u32>,
-    /// Chunks that may be dropped, by their turn: the oldest first.
+    /// Evictable chunks, oldest first.
     queue: BTreeMap<u64, u32>,
     next_turn: u64,
     /// The chunk that values are appended to.
     current: Option<u32>,
-    /// The memory of the chunk of small values that was freed last, for the next one: it may still be in the
-    /// processor's cache.
+    /// The buffer of the small-value chunk freed last. It is reused because it may still be in the processor's
+    /// cache.
     spare: Option<Vec<u8>>,
     /// Bytes of all chunks in the queue, and of the values in them that were not removed.
     bytes: usize,
     live_bytes: usize,
-    /// Small pinned values, each behind its length.
+    /// Small pinned values, each prefixed with its length.
     pinned: Arena,
-    /// Bytes of the large ones.
+    /// Bytes of large pinned values.
     pinned_large_bytes: usize,
 }
 
 #[derive(Debug)]
 struct Chunk {
-    /// Its place in the queue.
+    /// The chunk's key in the eviction queue.
     turn: u64,
-    /// The highest log position of a record whose value was put here when it was new.
+    /// The highest log position of a value inserted here, not counting values moved by eviction.
     newest: u64,
     held: Held,
 }
 
 #[derive(Debug)]
 enum Held {
-    /// Values, each behind its header; so many of them were not removed.
+    /// Values, each after its header. `live` counts those not yet removed.
     Small { bytes: Vec<u8>, live: usize },
     /// One value.
     Large { owner: Handle, value: Bytes, touched: bool },
@@ -148,10 +146,9 @@ impl Cache {
         }
     }
 
-    /// Keeps a copy of a value, which may be a slice of a receive buffer. `position` is that of the log
-    /// record that carries it; until that is written the value is not dropped, and if it is [`PINNED`],
-    /// never. The limit is exceeded until [`evict`](Self::evict) is called. `None` when slots have run out:
-    /// the value is not kept.
+    /// Caches a copy of a value, which may be a slice of a receive buffer. The value is not evicted until the
+    /// record at log position `position` is written, and never if that is [`PINNED`]. The cache may exceed its
+    /// capacity until [`evict`](Self::evict) is called. Returns `None`, and caches nothing, if no slot is left.
     pub fn insert(&mut self, owner: Handle, value: &Bytes, position: u64) -> Option<CacheSlot> {
         if position == PINNED {
             return self.pin(value);
@@ -161,7 +158,7 @@ impl Cache {
         }
         self.bytes += weight(value);
         self.live_bytes += weight(value);
-        // Its own copy: it may be a slice of a receive buffer, which it would pin.
+        // Copy the value, or it could pin a whole receive buffer.
         let held = Held::Large { owner, value: Bytes::copy_from_slice(value), touched: false };
         let added = self.add_chunk(held, position);
         if added.is_none() {
@@ -171,7 +168,7 @@ impl Cache {
         added.map(|number| slot_of(number, 0))
     }
 
-    /// The value, and notes that it was read. A small one is copied.
+    /// Returns a value and marks it as read. Small values are copied.
     pub fn get(&mut self, slot: CacheSlot) -> Option<Bytes> {
         if let Some(handle) = pinned_handle(slot) {
             let (length, value) = self.pinned.get(handle).split_first_chunk()?;
@@ -194,7 +191,7 @@ impl Cache {
         }
     }
 
-    /// Reads a little of a value, so that it is in the processor's cache when it is asked for.
+    /// Prefetches the start of a value into the processor's cache.
     #[must_use]
     pub fn prefetch(&self, slot: CacheSlot) -> u64 {
         let (number, offset) = parts(slot);
@@ -204,7 +201,7 @@ impl Cache {
         }
     }
 
-    /// Forgets a value of so many bytes. A chunk in which none is left is freed.
+    /// Removes a value of length `value_bytes`, and frees its chunk if that is now empty.
     pub fn remove(&mut self, slot: CacheSlot, value_bytes: usize) {
         if let Some(handle) = pinned_handle(slot) {
             return self.pinned.remove(handle);
@@ -234,7 +231,7 @@ impl Cache {
         }
     }
 
-    /// Takes note that a value's owner has another handle now.
+    /// Records the new handle of a value's owner.
     pub fn set_owner(&mut self, slot: CacheSlot, new_owner: Handle) {
         if pinned_handle(slot).is_some() {
             return;
@@ -252,9 +249,9 @@ impl Cache {
         }
     }
 
-    /// While there is more than the limit, gives the oldest chunk's memory back: what was read
-    /// moves on, the rest is dropped, and `owners` are told. `written` is the log position up to which
-    /// everything is on disk: a chunk with a value from behind it is put off as a whole.
+    /// Evicts the oldest chunk if the cache is over capacity. Values that were read move to the newest chunk, the
+    /// rest are dropped, and `owners` are updated. A chunk with a value at or beyond log position `written` is
+    /// requeued, because that value is not on disk yet.
     ///
     /// Works on one chunk. Returns whether it is worth calling again at once.
     pub fn evict(&mut self, written: u64, owners: &mut impl Owners) -> bool {
@@ -263,7 +260,7 @@ impl Cache {
         }
         let Some((_, &number)) = self.queue.first_key_value() else { return false };
         let number = number as usize;
-        // Much of it was removed: there is room for the rest, once that is gone.
+        // If the cache is mostly removed values, all live ones fit and are kept.
         let roomy = self.live_bytes <= self.bytes_max / 2;
         let Some(chunk) = self.chunks.get_mut(number).and_then(Option::as_mut) else { return false };
         if chunk.newest >= written {
@@ -276,7 +273,7 @@ impl Cache {
             self.requeue(number);
             return true;
         }
-        // Its number is not free before all are told, so that no new slot is equal to an old one.
+        // Free the chunk number only after updating all owners, so that no new slot equals an old one.
         match self.take_chunk(number).map(|chunk| chunk.held) {
             Some(Held::Small { bytes, .. }) => {
                 self.sift(number, &bytes, roomy, owners);
@@ -292,7 +289,7 @@ impl Cache {
         self.bytes > self.bytes_max
     }
 
-    /// Bytes taken by values that may be dropped, and what is lost beside them.
+    /// Bytes used by evictable values, including overhead.
     #[must_use]
     pub fn bytes(&self) -> usize {
         let spare = self.spare.as_ref().map_or(0, Vec::capacity);
@@ -305,7 +302,7 @@ impl Cache {
         self.pinned.bytes() + self.pinned_large_bytes
     }
 
-    /// The same by how they lie.
+    /// Bytes used by pinned values, split into small and large.
     #[must_use]
     pub fn pinned(&self) -> Pinned {
         Pinned { small: self.pinned.bytes() as u64, large: self.pinned_large_bytes as u64 }
@@ -334,7 +331,7 @@ impl Cache {
         }
     }
 
-    /// Puts a small value behind the others of the current chunk.
+    /// Appends a small value to the current chunk.
     fn append(&mut self, owner: Handle, value: &[u8], position: u64) -> Option<CacheSlot> {
         let needed = HEADER_BYTES + value.len();
         let fits = |chunk: &Chunk| match &chunk.held {
@@ -365,7 +362,7 @@ impl Cache {
         Some(slot_of(number, offset))
     }
 
-    /// Moves on what is to be kept of a chunk that is gone.
+    /// Copies the surviving values of an evicted chunk to the current one.
     fn sift(&mut self, number: usize, bytes: &[u8], all: bool, owners: &mut impl Owners) {
         let mut offset = 0;
         while let Some(header) = Header::read(bytes, offset) {
@@ -373,7 +370,7 @@ impl Cache {
             if owners.hold(header.owner, slot) {
                 self.live_bytes -= HEADER_BYTES + header.length();
                 let keep = all || header.bits & TOUCHED != 0;
-                // Its record is written, or the chunk would not be gone.
+                // Position 0: the record is already written, or the chunk would not have been evicted.
                 let place =
                     if keep { self.append(header.owner, header.value(bytes, offset), 0) } else { None };
                 owners.change(header.owner, slot, place);
@@ -404,7 +401,7 @@ impl Cache {
         Some(number)
     }
 
-    /// Takes a chunk out. Its number is still to be made vacant.
+    /// Unlinks a chunk. The caller adds its number to `vacant`.
     fn take_chunk(&mut self, number: usize) -> Option<Chunk> {
         let chunk = self.chunks.get_mut(number)?.take()?;
         match &chunk.held {
@@ -427,11 +424,11 @@ impl Cache {
     }
 }
 
-/// What is before each small value.
+/// The header of a small value.
 #[derive(Clone, Copy)]
 struct Header {
     owner: Handle,
-    /// Length, touched.
+    /// The length in the low 15 bits, and the `TOUCHED` flag.
     bits: u16,
 }
 
@@ -462,7 +459,7 @@ impl Header {
     }
 }
 
-/// What a large value takes.
+/// Bytes that a large value uses, including its chunk.
 fn weight(value: &Bytes) -> usize {
     value.len() + size_of::<Chunk>()
 }
@@ -493,7 +490,7 @@ mod tests {
         Read(usize),
         Remove(usize),
         SetOwner(usize),
-        /// Everything is on disk up to so many records before the last, and there is one eviction.
+        /// Evicts once, with all but this number of records on disk.
         Evict(u64),
     }
 
@@ -520,7 +517,7 @@ mod tests {
         read: bool,
     }
 
-    /// A cache, and what must be in it.
+    /// A cache and its expected contents.
     struct Model {
         cache: Cache,
         held: BTreeMap<Handle, Held>,
@@ -543,7 +540,7 @@ mod tests {
             match new {
                 Some(slot) => (entry.slot, entry.read) = (slot, false),
                 None => {
-                    // Of a large one that was kept where it is, the owner was not told.
+                    // The owner is not notified when a large value is requeued.
                     let spared = entry.read && entry.value.len() < 512;
                     assert!(entry.position < self.written && !spared, "{entry:?} at {}", self.written);
                     self.held.remove(&owner);

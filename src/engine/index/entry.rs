@@ -1,21 +1,18 @@
-//! What the index holds of a key, packed: the key and its [`Outline`], in about 45 bytes for a key
-//! of 16 with one sibling.
+//! The packed index entry: a key and its [`Outline`], about 45 bytes for a 16-byte key with one sibling.
 //!
 //! ```text
 //! entry    | head u8 | key bytes | key | actor | seq | sibling          head has SOLE: the context
 //!          |                                                            is the one sibling's dot
 //!          | head u8 | key bytes | key | n | (actor, seq) n times | m | (flags u8, sibling) m times
 //! sibling  | slot 6 bytes | stamp 8 bytes | dot | expiry | value bytes | position | record bytes
-//! dot      | nothing when SOLE | its place in the context when CURRENT | actor | seq
+//! dot      | nothing when SOLE | its index in the context when CURRENT | actor | seq
 //! ```
-//! Numbers are varints of seven bits a byte, lowest first, unless a width is given. Actors are
-//! numbers given by [`Actors`]. A sibling's flags are in the head when it is the only one, and say
-//! which of its fields are there. The slot has a fixed width so that a value can move in the cache
-//! without the entry changing its size. What follows the last sibling is ignored: an
-//! [`Arena`](super::arena::Arena) gives a little more than was put in.
+//! Numbers are LEB128 varints unless a width is given. [`Actors`] maps actors to small numbers. A sibling's flags
+//! say which of its fields are present. The slot has a fixed width so that a value can move in the cache without
+//! resizing the entry. Trailing bytes are ignored, because the [`Arena`](super::arena::Arena) rounds sizes up.
 //!
-//! These bytes never leave the process, so that the form may change at any time. Reading some that
-//! are no entry gives less, or nothing, and never panics. Used by the engine alone.
+//! Entries never leave the process, so the format may change at any time. Decoding invalid bytes gives a partial or
+//! empty result and never panics.
 
 #![warn(clippy::indexing_slicing)]
 
@@ -25,32 +22,31 @@ use crate::version::{Few, Sibling, VersionVector};
 
 /// The context is the one sibling's dot; the head carries the sibling's flags.
 const SOLE: u8 = 1;
-/// The dot is the one the context has of its actor.
+/// The dot equals its actor's entry in the context.
 const CURRENT: u8 = 1 << 1;
 const TOMBSTONE: u8 = 1 << 2;
 const DAMAGED: u8 = 1 << 3;
 const EXPIRES: u8 = 1 << 4;
-/// It is in the log.
+/// The sibling has a log location.
 const LOGGED: u8 = 1 << 5;
 
 const SLOT_BYTES: usize = 6;
-/// Actors whose numbers are at hand.
+/// Size of the cache of recently used actors.
 const LAST: usize = 16;
 const NO_SLOT: u64 = (1 << 48) - 1;
 
-/// Every actor that an entry names, by a small number. One for an engine: an actor is never
-/// forgotten, and there is one more each time a node starts.
+/// Maps actors to small numbers, one table per engine. Actors are never removed; each node start adds one.
 #[derive(Debug, Default)]
 pub struct Actors {
     by_number: Vec<Actor>,
     /// Sorted by actor.
     numbers: Vec<(Actor, u32)>,
-    /// Those that were last asked for, by the low bits of their node: nearly every write names one of them.
+    /// Recently used actors, indexed by the low bits of the node id. Nearly every lookup hits.
     last: [Option<(Actor, u32)>; LAST],
 }
 
 impl Actors {
-    /// The actor's number, a new one if need be.
+    /// The actor's number, assigned on first use.
     pub fn intern(&mut self, actor: Actor) -> u32 {
         let at = actor.node.0 as usize % LAST;
         match self.last.get(at) {
@@ -105,7 +101,7 @@ pub fn encode(key: &[u8], outline: &Outline, actors: &mut Actors, out: &mut Vec<
     let mut slot_at = out.len();
     for sibling in outline.siblings() {
         let dot = sibling.dot;
-        // Behind its flags.
+        // The slot follows the flags byte.
         slot_at = out.len() + 1;
         match context.iter().position(|&(actor, seq)| dot == Dot { actor, seq }) {
             Some(place) => {
@@ -121,8 +117,8 @@ pub fn encode(key: &[u8], outline: &Outline, actors: &mut Actors, out: &mut Vec<
     slot_at
 }
 
-/// Changes in place where a sibling's value is in the cache. `slot_at` is as [`Entry::slots`] or
-/// [`encode`] gave it for this very entry. Returns whether there is such a place.
+/// Overwrites a sibling's cache slot. `slot_at` must come from [`Entry::slots`] or [`encode`] for this entry.
+/// Returns whether it was in bounds.
 pub fn set_slot(entry: &mut [u8], slot_at: usize, slot: Option<CacheSlot>) -> bool {
     let place = slot_at.checked_add(SLOT_BYTES).and_then(|end| entry.get_mut(slot_at..end));
     place.map(|place| place.copy_from_slice(&slot_bytes(slot))).is_some()
@@ -133,7 +129,7 @@ pub fn set_slot(entry: &mut [u8], slot_at: usize, slot: Option<CacheSlot>) -> bo
 pub struct Entry<'a> {
     bytes: &'a [u8],
     key: &'a [u8],
-    /// The head and the key are before it.
+    /// Offset of the first byte after the key.
     rest: usize,
 }
 
@@ -152,7 +148,7 @@ impl<'a> Entry<'a> {
         self.key
     }
 
-    /// All there is.
+    /// Decodes the context and all siblings.
     #[must_use]
     pub fn outline(&self, actors: &Actors) -> Outline {
         if self.is_sole() {
@@ -160,7 +156,7 @@ impl<'a> Entry<'a> {
         }
         let (mut dots, mut context) = (self.dots(), VersionVector::default());
         for (actor, seq) in dots.by_ref() {
-            // Bytes that are no entry may name actors out of order, or none.
+            // Invalid bytes may name unknown or unsorted actors.
             let _ = actors.actor(actor).is_some_and(|actor| context.push(Dot { actor, seq }));
         }
         let mut siblings = Few::default();
@@ -179,7 +175,7 @@ impl<'a> Entry<'a> {
         Some(Sibling { dot, stamp, expiry, content: stored })
     }
 
-    /// Of each sibling, where its slot is in the entry, for [`set_slot`], and what it says.
+    /// Each sibling's cache slot, with its offset in the entry for [`set_slot`].
     pub fn slots(self) -> impl Iterator<Item = (usize, Option<CacheSlot>)> + use<'a> {
         self.siblings().map(|found| (found.slot_at, found.stored.slot))
     }
@@ -233,7 +229,7 @@ impl Iterator for Dots<'_> {
 struct Siblings<'a> {
     reader: Reader<'a>,
     left: usize,
-    /// The flags of the only one, if they are not with it; its dot is the context.
+    /// For a `SOLE` entry, the sibling's flags, taken from the head.
     sole: Option<u8>,
 }
 
@@ -246,12 +242,12 @@ struct Found {
     stored: Stored,
 }
 
-/// A dot that is not looked up yet.
+/// A dot as stored, with its actor not yet resolved.
 #[derive(Clone, Copy)]
 enum FoundDot {
     /// The actor's number, and the sequence.
     Spelled(u64, u64),
-    /// A place in the context.
+    /// An index into the context.
     Current(usize),
 }
 
@@ -297,7 +293,7 @@ impl Siblings<'_> {
 }
 
 impl Found {
-    /// With its dot looked up: among all actors, or in the context.
+    /// Resolves the dot through the actor table or the context.
     fn resolve(self, actors: &Actors, context: &VersionVector) -> Option<Sibling<Stored>> {
         let dot = match self.dot {
             FoundDot::Spelled(actor, seq) => Dot { actor: actors.actor(actor)?, seq },
@@ -310,7 +306,7 @@ impl Found {
     }
 }
 
-/// Takes fields off the front; nothing when they are not there.
+/// Reads fields in order. Returns `None` past the end.
 #[derive(Clone, Copy)]
 struct Reader<'a> {
     bytes: &'a [u8],

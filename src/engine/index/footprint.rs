@@ -1,4 +1,4 @@
-//! Tests of what a packed index costs in bytes.
+//! Tests of the index's memory use per key.
 
 use super::arena::{Arena, Handle};
 use super::cache::Cache;
@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 const SHELVES: u64 = 1024;
 
-/// What the engine keeps of its keys.
+/// The parts of an index.
 struct Packed {
     shelves: Vec<Shelf>,
     arena: Arena,
@@ -87,7 +87,7 @@ fn a_million_keys_take_little_more_than_they_are() {
     let mut worst = 0;
     for number in 1..=1_000_000 {
         packed.insert(&key_of(number), &value, number);
-        // From the time when pages and chunks, which are few, stop mattering.
+        // Only measure once partly filled pages and chunks are negligible.
         if number >= 250_000 && number % 10_000 == 0 {
             let bytes: usize = packed.bytes().iter().sum();
             worst = worst.max(bytes / number as usize);

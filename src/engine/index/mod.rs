@@ -1,7 +1,7 @@
-//! The index: of every key this node holds, everything but the values, and where those are.
+//! The in-memory index: every key's versions and the locations of its values.
 //!
-//! Owns the [`Arena`] of entries, the [`Shelf`] of each keyspace's sector, and the [`Cache`] of
-//! values, and keeps them true to each other. It knows nothing of the log. Called by the engine.
+//! Owns the [`Arena`] of entries, one [`Shelf`] per shard and the [`Cache`] of values, and keeps them consistent.
+//! It never accesses the log. Only the engine calls it.
 
 mod arena;
 mod cache;
@@ -23,17 +23,17 @@ use bytes::Bytes;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-/// Where a key is in the index, or belongs: holds until the index is changed.
+/// A key's position in the index, or its insertion point. Valid until the index changes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Spot {
     shard: Shard,
     tag: u32,
-    /// On its shelf.
+    /// The slot in the shelf: `Ok` if the key was found, otherwise the insertion point.
     at: Result<usize, usize>,
     handle: Option<Handle>,
 }
 
-/// A key that is about to be asked for: see [`Engine::look_ahead`](super::Engine::look_ahead).
+/// A key to prefetch: see [`Engine::look_ahead`](super::Engine::look_ahead).
 #[derive(Clone, Copy, Debug)]
 pub struct Ahead {
     shard: Shard,
@@ -43,19 +43,19 @@ pub struct Ahead {
     slot: Option<CacheSlot>,
 }
 
-/// What will be needed of a key, beside what is known of it.
+/// What to prefetch in addition to a key's index entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Prefetch {
     /// Nothing.
     Outline,
-    /// Its value.
+    /// The cached value, for a read.
     Value,
-    /// Its leaf of the hash tree: it is written.
+    /// The hash tree leaf, for a write.
     Leaf,
 }
 
 impl Ahead {
-    /// So much of this key.
+    /// Describes the prefetch for one key.
     #[must_use]
     pub fn new(shard: Shard, key: &[u8], need: Prefetch) -> Self {
         Self { shard, tag: tag_of(key), need, handle: None, slot: None }
@@ -76,18 +76,18 @@ pub(super) struct Index {
     arena: Arena,
     actors: Actors,
     cache: Cache,
-    /// An entry being packed.
+    /// Scratch buffer for encoding an entry.
     packed: Vec<u8>,
     keys: u64,
     bytes: u64,
-    /// Shelves that were given up, with the entries that are not yet removed.
+    /// Dropped shelves whose entries are not freed yet.
     dropped: Vec<Shelf>,
-    /// An entry found no room.
+    /// Set once the arena had no space for an entry.
     is_full: bool,
 }
 
 impl Index {
-    /// An empty index that keeps about so many bytes of values in memory.
+    /// An empty index with a value cache of about `cache_bytes`.
     pub(super) fn new(cache_bytes: usize) -> Self {
         Self {
             shelves: BTreeMap::new(),
@@ -106,7 +106,7 @@ impl Index {
         self.shelves.get(&shard.0)?.get(usize::from(shard.1.0))
     }
 
-    /// Where a key is, or belongs.
+    /// Finds a key or its insertion point.
     pub(super) fn seek(&self, shard: Shard, key: &[u8]) -> Spot {
         let (tag, arena) = (tag_of(key), &self.arena);
         let Some(shelf) = self.shelf(shard) else { return Spot { shard, tag, at: Err(0), handle: None } };
@@ -114,9 +114,9 @@ impl Index {
         Spot { shard, tag, at, handle: at.ok().and_then(|at| shelf.handle_at(at)) }
     }
 
-    /// See [`Engine::look_ahead`](super::Engine::look_ahead). Each step can only be seen from the one before, and
-    /// is taken for all keys before the next. Where memory is read there is little else to do, or the processor
-    /// could not go on to the next key while it waits.
+    /// See [`Engine::look_ahead`](super::Engine::look_ahead). Each step needs the address loaded by the previous
+    /// one, so each runs for all keys before the next. The loops are short so that the processor overlaps their
+    /// cache misses.
     pub(super) fn look_ahead(&self, keys: &mut [Ahead]) -> u64 {
         let mut seen = 0;
         for key in keys.iter() {
@@ -129,7 +129,7 @@ impl Index {
                 shelf.and_then(|shelf| shelf.handle_at(shelf.seek(key.tag, |_| Ordering::Equal).ok()?));
         }
         for handle in keys.iter().filter_map(|key| key.handle) {
-            // It begins in one line of the processor's cache, and mostly ends in the next.
+            // Most entries span two cache lines.
             let entry = self.arena.get(handle);
             seen ^= u64::from(entry.first().copied().unwrap_or(0) ^ entry.last().copied().unwrap_or(0));
         }
@@ -144,7 +144,7 @@ impl Index {
         spot.handle.map(|handle| Entry::new(self.arena.get(handle)))
     }
 
-    /// What is known of a key, and where that is, or is to be put.
+    /// A key's spot and, if it is stored, its outline.
     pub(super) fn held(&self, shard: Shard, key: &[u8]) -> (Spot, Option<Outline>) {
         let spot = self.seek(shard, key);
         (spot, self.entry(spot).map(|entry| entry.outline(&self.actors)))
@@ -178,7 +178,7 @@ impl Index {
         self.weigh(spot, key, before, after);
     }
 
-    /// Counts what took the place of what, and keeps the hash tree true.
+    /// Updates the key count, the byte count and the hash tree for a changed object.
     fn weigh(&mut self, spot: Spot, key: &[u8], before: Option<&Outline>, after: &Outline) {
         let ((old_keys, old_bytes), (keys, bytes)) = (weight(key, before), weight(key, Some(after)));
         self.keys = self.keys + keys - old_keys;
@@ -187,23 +187,22 @@ impl Index {
         self.swap(spot, old, hash_of(spot.tag, after));
     }
 
-    /// Keeps the hash tree true.
+    /// Replaces one object's hash in the hash tree.
     fn swap(&mut self, spot: Spot, before: u64, after: u64) {
         shelf_mut(&mut self.shelves, spot.shard).tree.swap(spot.tag, before, after);
     }
 
-    /// What is known of a key.
+    /// A key's outline.
     pub(super) fn outline(&self, shard: Shard, key: &[u8]) -> Option<Outline> {
         self.entry(self.seek(shard, key)).map(|entry| entry.outline(&self.actors))
     }
 
-    /// A value that is in memory.
+    /// A cached value.
     pub(super) fn value(&mut self, slot: CacheSlot) -> Option<Bytes> {
         self.cache.get(slot)
     }
 
-    /// Makes `after` what is known of a key, in the place of `before`. Values of siblings that are
-    /// no longer there leave memory.
+    /// Changes a key's outline from `before` to `after`. Values of removed siblings leave the cache.
     pub(super) fn install(&mut self, shard: Shard, key: &[u8], before: Option<&Outline>, after: &Outline) {
         let mut packed = std::mem::take(&mut self.packed);
         packed.clear();
@@ -215,7 +214,7 @@ impl Index {
         self.weigh(spot, key, before, after);
     }
 
-    /// Puts a packed entry where its key is, or belongs. None if it found no room.
+    /// Stores a packed entry at `spot`. Returns `None` if the arena is full.
     fn put(&mut self, spot: Spot, packed: &[u8]) -> Option<Handle> {
         let new = match spot.handle {
             Some(old) => self.arena.replace(old, packed),
@@ -231,8 +230,7 @@ impl Index {
         Some(new)
     }
 
-    /// Values of siblings that are no longer there leave memory; those that stay are told of their
-    /// entry's new handle, if it has one.
+    /// Frees the cached values of removed siblings. If the entry has `moved`, updates the owner of the others.
     fn keep_slots(&mut self, before: Option<&Outline>, after: &Outline, moved: Option<Handle>) {
         let kept = |slot| after.siblings().iter().any(|sibling| sibling.content.slot == slot);
         for held in before.map(Outline::siblings).unwrap_or_default() {
@@ -247,15 +245,14 @@ impl Index {
         }
     }
 
-    /// A value leaves memory, if it is there.
+    /// Removes a sibling's value from the cache, if it is cached.
     fn drop_value(&mut self, held: &Stored) {
         if let Some(slot) = held.slot {
             self.cache.remove(slot, held.kind.value_bytes());
         }
     }
 
-    /// Keeps a value of a key in memory. `position`: where its record is in the log, or none if
-    /// memory is the only place where it is.
+    /// Caches a sibling's value. `position` is its record's log position, or `None` for a memory-only value.
     pub(super) fn keep_value(&mut self, spot: Spot, dot: Dot, value: &Bytes, position: Option<u64>) {
         let Some(handle) = spot.handle else { return };
         let entry = Entry::new(self.arena.get(handle));
@@ -267,8 +264,8 @@ impl Index {
         }
     }
 
-    /// Gives up cached values while there are more than there may be, `chunks` of them at most.
-    /// What lies in the log beyond `written` cannot be read from there yet, and stays.
+    /// Evicts at most `chunks` chunks while the cache is over capacity. Values beyond log position `written` stay,
+    /// because they cannot be read from disk yet.
     pub(super) fn evict(&mut self, written: u64, chunks: usize) {
         for _ in 0..chunks {
             if !self.cache.evict(written, &mut self.arena) {
@@ -277,13 +274,13 @@ impl Index {
         }
     }
 
-    /// The keys of a keyspace's sector after `after`, in the shelf's order.
+    /// The keys of a shard after `after`, with their outlines, in shelf order.
     pub(super) fn walk(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
         self.entries(shard, after)
             .map(|entry| (Key::copy_from_slice(entry.key()), entry.outline(&self.actors)))
     }
 
-    /// The same keys alone.
+    /// Like [`walk`](Self::walk), without the outlines.
     pub(super) fn names(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = &[u8]> {
         self.entries(shard, after).map(|entry| entry.key())
     }
@@ -291,7 +288,7 @@ impl Index {
     fn entries(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = Entry<'_>> {
         let arena = &self.arena;
         let handles = self.shelf(shard).into_iter().flat_map(move |shelf| {
-            // The lowest tag, and a key below all: the front of the shelf.
+            // Tag 0 with an empty key sorts before every key.
             let (tag, key) = after.map_or((0, &b""[..]), |key| (tag_of(key), key));
             shelf.after(tag, move |handle| Entry::new(arena.get(handle)).key().cmp(key))
         });
@@ -303,12 +300,12 @@ impl Index {
         self.shelf(shard).map_or(0, |shelf| shelf.len() as u64)
     }
 
-    /// The sum of all objects' hashes of a keyspace's sector; 0 when there are none.
+    /// The sum of the object hashes of a shard; 0 if it is empty.
     pub(super) fn root(&self, shard: Shard) -> u64 {
         self.shelf(shard).map_or(0, |shelf| shelf.tree.root())
     }
 
-    /// The same by leaf.
+    /// The sums of a shard's object hashes, per leaf.
     pub(super) fn leaves(&self, shard: Shard) -> [u64; LEAVES] {
         self.shelf(shard).map_or([0; LEAVES], |shelf| shelf.tree.leaves())
     }
@@ -326,7 +323,7 @@ impl Index {
         })
     }
 
-    /// Keyspaces and sectors of which something is held, from `from` on, in order.
+    /// The non-empty shards, in order, starting at `from`.
     pub(super) fn places(&self, from: Shard) -> impl Iterator<Item = Shard> {
         self.shelves.range(from.0..).flat_map(move |(&keyspace, shelves)| {
             let first = if keyspace == from.0 { usize::from(from.1.0) } else { 0 };
@@ -335,7 +332,7 @@ impl Index {
         })
     }
 
-    /// Shows everything that is held. At start alone: it takes as long as there are keys.
+    /// Visits every outline. For startup only: it takes time linear in the number of keys.
     pub(super) fn each(&self, mut show: impl FnMut(&Outline)) {
         for shelf in self.shelves.values().flatten() {
             for (_, handle) in shelf.iter() {
@@ -344,8 +341,8 @@ impl Index {
         }
     }
 
-    /// Forgets what lies below a log position alone. An object without siblings, such as what is owed
-    /// to another node, is where the last word on it is. At start: nothing of it is in memory.
+    /// Removes the keys whose records all lie before log position `below`. For an object without siblings, such as
+    /// a debt hint, `said_at` gives its record. For recovery only, when no value is cached.
     pub(super) fn drop_older(
         &mut self,
         shard: Shard,
@@ -364,7 +361,7 @@ impl Index {
         }
     }
 
-    /// Nothing is known of a key any more.
+    /// Removes a key.
     pub(super) fn remove(&mut self, shard: Shard, key: &[u8], outline: &Outline) {
         let spot = self.seek(shard, key);
         let Some(handle) = spot.handle else { return };
@@ -383,8 +380,7 @@ impl Index {
         self.bytes -= bytes;
     }
 
-    /// Gives up a keyspace's sector. Its keys are gone at once; their room is freed by
-    /// [`clear_dropped`](Self::clear_dropped).
+    /// Drops a shard. Its keys disappear at once; [`clear_dropped`](Self::clear_dropped) frees their memory.
     pub(super) fn drop_shelf(&mut self, shard: Shard) {
         let shelf = std::mem::take(shelf_mut(&mut self.shelves, shard));
         if !shelf.is_empty() {
@@ -397,7 +393,7 @@ impl Index {
         !self.dropped.is_empty()
     }
 
-    /// Removes entries of dropped shelves, so many at most, and shows what each was.
+    /// Frees at most `keys_max` entries of dropped shelves, passing each outline to `show`.
     pub(super) fn clear_dropped(&mut self, keys_max: usize, mut show: impl FnMut(&Outline)) {
         for _ in 0..keys_max {
             let Some(shelf) = self.dropped.last_mut() else { return };
@@ -418,24 +414,24 @@ impl Index {
         (self.keys, self.bytes)
     }
 
-    /// Bytes of memory that all of this takes.
+    /// Bytes of memory used by shelves, entries and values.
     pub(super) fn memory_bytes(&self) -> usize {
         let shelves: usize = self.shelves.values().flatten().chain(&self.dropped).map(Shelf::bytes).sum();
         shelves + self.arena.bytes() + self.cache.bytes() + self.cache.pinned_bytes()
     }
 
-    /// Whether an entry found no room: memory of the index has a limit, too.
+    /// Whether the arena has ever had no space for an entry.
     pub(super) fn is_full(&self) -> bool {
         self.is_full
     }
 
-    /// Bytes of values that are in memory alone.
+    /// Bytes of memory-only values.
     pub(super) fn pinned(&self) -> Pinned {
         self.cache.pinned()
     }
 }
 
-/// Values are held by entries. What is there of an entry that was removed names no slot.
+/// Entries own the cached values. The remains of a removed entry decode to no slot.
 impl Owners for Arena {
     fn hold(&self, owner: Handle, slot: CacheSlot) -> bool {
         Entry::new(self.present(owner)).slots().any(|(_, held)| held == Some(slot))
@@ -459,7 +455,7 @@ fn shelf_mut(shelves: &mut BTreeMap<KeyspaceId, Vec<Shelf>>, shard: Shard) -> &m
     &mut sectors[at]
 }
 
-/// What a key counts for: 1 if it has a value, and its bytes.
+/// A key's contribution to the totals: 1 if it has a value, and the bytes of key and values.
 fn weight(key: &[u8], outline: Option<&Outline>) -> (u64, u64) {
     let Some(outline) = outline else { return (0, 0) };
     let kinds = || outline.siblings().iter().map(|sibling| sibling.content.kind);

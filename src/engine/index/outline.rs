@@ -1,4 +1,4 @@
-//! What the index knows of an object: everything but the values, and where those are.
+//! The outline of an object: its versions, with the locations of its values instead of the values.
 
 use crate::types::{Dot, WallMs};
 use crate::version::{Content, Object, Sibling};
@@ -6,35 +6,32 @@ use crate::version::{Content, Object, Sibling};
 /// An object whose siblings carry, instead of values, where they are stored.
 pub type Outline = Object<Stored>;
 
-/// What the index knows of a sibling's content.
+/// The kind and location of a sibling's content.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Stored {
     /// Value or tombstone.
     pub kind: Kind,
-    /// The log record that carries it; `None` in a keyspace that lives in memory alone, and when it is lost
-    /// for good.
+    /// The log record that carries it; `None` in a memory-only keyspace, or if the record is lost.
     pub location: Option<Location>,
-    /// Where its value is in memory, if it is.
+    /// The value's cache slot, if it is cached.
     pub slot: Option<CacheSlot>,
-    /// The value on disk turned out to be unreadable, or was emptied too early: it is not served, and a copy
-    /// from a peer takes its place.
+    /// The value is unreadable or was emptied too early. It is not served, and a peer's copy will replace it.
     pub damaged: bool,
 }
 
-/// What a sibling is.
+/// The kind of a sibling's content.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
-    /// A value of so many bytes.
+    /// A value, with its length in bytes.
     Value(u32),
     /// The key was deleted.
     Tombstone,
-    /// A value that was emptied when its time was over. As bytes it is a tombstone with an expiry, which no
-    /// deletion has.
+    /// An expired value whose bytes were dropped. Encoded as a tombstone with an expiry, which a delete never has.
     Emptied,
 }
 
 impl Kind {
-    /// What a sibling is.
+    /// The kind of a sibling's content.
     #[must_use]
     pub fn of(sibling: &Sibling) -> Self {
         match &sibling.content {
@@ -43,7 +40,7 @@ impl Kind {
         }
     }
 
-    /// What a sibling is that has no value.
+    /// The kind of a sibling that has no value.
     #[must_use]
     pub fn without_value(expiry: Option<WallMs>) -> Self {
         if expiry.is_some() { Kind::Emptied } else { Kind::Tombstone }
@@ -60,13 +57,13 @@ impl Kind {
 }
 
 impl Sibling<Stored> {
-    /// Whether it says no more, at wall time `now`, than that there is nothing.
+    /// Whether it is a tombstone or has expired at wall time `now`.
     #[must_use]
     pub fn is_over(&self, now: WallMs) -> bool {
         self.content.kind == Kind::Tombstone || self.has_expired(now)
     }
 
-    /// Whether there is a value at wall time `now` that this node cannot give.
+    /// Whether it should have a value at wall time `now` that this node cannot serve.
     #[must_use]
     pub fn is_lost(&self, now: WallMs) -> bool {
         match self.content.kind {
@@ -77,7 +74,7 @@ impl Sibling<Stored> {
     }
 }
 
-/// A record of the log.
+/// The position and length of a log record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Location {
     /// Log position of its first byte.
@@ -94,7 +91,7 @@ impl Location {
     }
 }
 
-/// A value's place in the cache: chunk in the high 24 bits of 48, byte offset in the low 24.
+/// A value's address in the cache, in 48 bits: chunk in the high 24, byte offset in the low 24.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct CacheSlot(pub u64);
 
@@ -104,7 +101,7 @@ pub(crate) fn with_content(sibling: &Sibling<Stored>, content: Content) -> Sibli
     Sibling { dot: sibling.dot, stamp: sibling.stamp, expiry: sibling.expiry, content }
 }
 
-/// The hour in which a value ceases to be visible, if it ever does.
+/// The hour in which a value expires, if it has an expiry.
 pub(crate) fn last_hour(expiry: Option<WallMs>, kind: Kind) -> Option<u64> {
     match kind {
         Kind::Value(_) => expiry.map(|at| at.0 / MS_PER_HOUR),
@@ -112,14 +109,14 @@ pub(crate) fn last_hour(expiry: Option<WallMs>, kind: Kind) -> Option<u64> {
     }
 }
 
-/// The records an object lies in, each with the hour in which its last value ceases to be
-/// visible, if all of them do.
+/// The records that hold an object's siblings. Each comes with the hour in which its last value expires, if all its
+/// values have an expiry.
 pub(crate) fn records_of(outline: &Outline) -> impl Iterator<Item = (Location, Option<u64>)> {
     let siblings = outline.siblings();
     siblings.iter().enumerate().filter_map(move |(at, sibling)| {
         let location = sibling.content.location?;
         let here = |other: &&Sibling<Stored>| other.content.location == Some(location);
-        // Told once, by the first sibling that lies there.
+        // Report each record once, at its first sibling.
         if siblings.iter().take(at).any(|earlier| here(&earlier)) {
             return None;
         }

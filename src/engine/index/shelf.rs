@@ -1,45 +1,42 @@
-//! The keys of one keyspace in one sector, in an order: that of a hash, then of the keys.
+//! The ordered hash table of one shard: keys sorted by hash, then by their bytes.
 //!
-//! A table of 64-bit slots, each a 32-bit tag of the key's hash and the handle of its entry. It is
-//! sorted, with gaps: a tag's home is its share of the table, and a slot is at its home or behind
-//! it with no gap between. So a key is found as in any hash table with linear probing, and the
-//! table can be walked in order as well. The order is the same on every machine; the leaves of a
-//! hash tree over a sector are the tags' highest bits, and each leaf one stretch of the table.
+//! Each 64-bit slot holds a 32-bit tag from the key's hash and the handle of its entry. A tag's home slot is
+//! proportional to the tag. A key is at or after its home, with no gap in between. Lookup is therefore linear
+//! probing, and the table can also be iterated in order. The order is the same on every machine. The tag's high
+//! bits select the hash tree leaf, so each leaf is a contiguous range.
 //!
-//! A shelf does not see keys: whoever calls it compares the stored key with the sought one. It is
-//! used by the engine alone.
+//! A shelf stores no keys: the caller supplies the comparison.
 
 use super::arena::Handle;
 use super::tree::Tree;
 use std::cmp::Ordering;
 use twox_hash::XxHash3_64;
 
-/// A slot that holds nothing. No handle is all ones.
+/// An empty slot. No handle is `u32::MAX`, so no used slot has this value.
 const EMPTY: u64 = u64::MAX;
 /// Homes of the smallest table.
 const HOMES_MIN: usize = 4;
 
-/// See the module.
+/// The keys of one shard, and their hash tree.
 #[derive(Debug, Default)]
 pub struct Shelf {
-    /// `homes` slots and a few more, so that what is pushed behind the last home needs no
-    /// wrapping round, which would break the order.
+    /// `homes` slots plus an overflow area. Wrapping around instead would break the order.
     slots: Vec<u64>,
     homes: usize,
     len: usize,
-    /// The hash tree of the keys. Whoever puts a key in tells it.
+    /// The shard's hash tree. The caller updates it along with the keys.
     pub(crate) tree: Tree,
 }
 
-/// The high half of a key's XXH3-64: its place in a shelf.
+/// The high half of a key's XXH3-64, which orders the keys of a shard.
 #[must_use]
 pub fn tag_of(key: &[u8]) -> u32 {
     (XxHash3_64::oneshot(key) >> 32) as u32
 }
 
 impl Shelf {
-    /// Where the sought key is, or else where it belongs: a spot that holds until the shelf is
-    /// changed. `order` compares the key stored under a handle with the sought one.
+    /// Returns the key's slot, or `Err` with its insertion point; valid until the shelf changes. `order` compares
+    /// the key stored under a handle with the key being searched.
     pub fn seek(&self, tag: u32, mut order: impl FnMut(Handle) -> Ordering) -> Result<usize, usize> {
         let mut at = self.home(tag);
         while let Some(&slot) = self.slots.get(at) {
@@ -58,7 +55,7 @@ impl Shelf {
         Err(at)
     }
 
-    /// Reads where a tag belongs, on the shelf and, if that is wanted, in the tree.
+    /// Prefetches a tag's home slot and, if `with_leaf`, its hash tree leaf.
     #[must_use]
     pub fn prefetch(&self, tag: u32, with_leaf: bool) -> u64 {
         let leaf = if with_leaf { self.tree.leaf(tag) } else { 0 };
@@ -70,14 +67,14 @@ impl Shelf {
         self.slots.get(spot).map(|&slot| handle_of(slot))
     }
 
-    /// Puts another handle where a key was found: its entry moved.
+    /// Updates a key's handle after its entry has moved.
     pub fn replace_at(&mut self, spot: usize, tag: u32, handle: Handle) {
         if let Some(slot) = self.slots.get_mut(spot) {
             *slot = slot_of(tag, handle);
         }
     }
 
-    /// Adds a key's handle where it was not found and belongs.
+    /// Inserts a key's handle at the insertion point that `seek` returned.
     pub fn insert_at(&mut self, spot: usize, tag: u32, handle: Handle) {
         debug_assert!(handle.0 != u32::MAX, "a handle of all ones names nothing");
         self.open(spot);
@@ -85,16 +82,16 @@ impl Shelf {
             *slot = slot_of(tag, handle);
         }
         self.len += 1;
-        // Up to 85 % full: beyond that, runs without a gap become long.
+        // Grow above 85 % load, where probe sequences get long.
         if self.len * 20 > self.homes * 17 {
             self.rebuild((self.homes + self.homes / 3).max(HOMES_MIN).max(self.len + 1));
         }
     }
 
-    /// Takes a key's handle away. Returns whether it was there.
+    /// Removes a key's handle. Returns whether it was present.
     pub fn remove(&mut self, tag: u32, handle: Handle) -> bool {
         let Some(at) = self.place_of(tag, handle) else { return false };
-        // Those pushed back by the one that goes move up, up to a gap or one that is at home.
+        // Shift displaced keys back by one, up to a gap or a key in its home slot.
         let rest = self.slots.get(at + 1..).unwrap_or_default();
         let moves = |(step, &slot): (usize, &u64)| slot != EMPTY && self.home(tag_in(slot)) <= at + step;
         let count = rest.iter().enumerate().take_while(|&pair| moves(pair)).count();
@@ -111,7 +108,7 @@ impl Shelf {
         true
     }
 
-    /// Takes the last key's handle away. For a shelf that was given up: its tree is not told.
+    /// Removes the last key's handle. For dropped shelves only: the hash tree is not updated.
     pub fn pop(&mut self) -> Option<Handle> {
         while let Some(slot) = self.slots.pop() {
             if slot != EMPTY {
@@ -127,7 +124,7 @@ impl Shelf {
         walk(&self.slots)
     }
 
-    /// Those of the keys behind the sought one, in order, whether it is there or not.
+    /// Tags and handles of the keys after the given key, which need not be present.
     pub fn after(
         &self,
         tag: u32,
@@ -137,13 +134,13 @@ impl Shelf {
         walk(self.slots.get(from..).unwrap_or_default())
     }
 
-    /// How many keys.
+    /// The number of keys.
     #[must_use]
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there are none.
+    /// Whether the shelf has no keys.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0
@@ -167,7 +164,7 @@ impl Shelf {
         step.map(|step| home + step)
     }
 
-    /// Makes a slot free by pushing those from it on back into the next gap.
+    /// Frees slot `at` by shifting the keys from there towards the next gap.
     fn open(&mut self, at: usize) {
         let rest = self.slots.get(at..).unwrap_or_default();
         let gap = at + rest.iter().take_while(|&&slot| slot != EMPTY).count();
@@ -202,7 +199,7 @@ impl Shelf {
     }
 }
 
-/// Slots allocated behind the last home, for what is pushed there.
+/// The size of the overflow area after the last home slot.
 fn spare(homes: usize) -> usize {
     4 + homes / 64
 }
@@ -248,7 +245,7 @@ mod tests {
         ]
     }
 
-    /// Sorted, nothing before its home, and no gap between a home and what belongs there.
+    /// Checks that slots are sorted and that each key is at or after its home, with no gap in between.
     fn check(shelf: &Shelf) {
         let mut last = None;
         for (at, &slot) in shelf.slots.iter().enumerate().filter(|(_, slot)| **slot != EMPTY) {

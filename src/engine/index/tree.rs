@@ -1,13 +1,12 @@
-//! The hash tree of one keyspace's sector: by which two owners find out cheaply what differs.
+//! The hash tree of one shard, which lets two owners find their differences cheaply.
 //!
 //! ```text
 //! root                 the sum of all objects' hashes
-//! leaves 0 .. 255      the same over the keys whose tag begins with this byte: one stretch of the shelf
+//! leaves 0 .. 255      the sum over the keys whose tag begins with this byte: one stretch of the shelf
 //! ```
-//! Sums do not depend on an order, so a write changes root and leaf by what it takes away and what
-//! it adds: nothing is ever computed anew by looking through the keys. A hash covers key, context,
-//! dots and stamps, tombstones and expired values included: whatever a merge looks at. A copy that cannot
-//! be read hashes otherwise than a whole one, so that peers bring it.
+//! Sums are independent of order, so a write subtracts the old hash and adds the new one; keys are never rescanned.
+//! A hash covers everything a merge compares: key, context, dots and stamps, including those of tombstones and
+//! expired values. A damaged copy hashes differently from an intact one, so anti-entropy repairs it.
 
 use super::outline::Outline;
 use crate::version::Digest;
@@ -15,7 +14,7 @@ use crate::version::Digest;
 /// Leaves of a tree.
 pub const LEAVES: usize = 256;
 
-/// See the module. Without a key it has no allocation.
+/// A root and its leaves. The leaves are allocated with the first key.
 #[derive(Debug, Default)]
 pub struct Tree {
     root: u64,
@@ -35,7 +34,7 @@ pub fn first_tag(leaf: u8) -> u32 {
 }
 
 impl Tree {
-    /// An object's hash took the place of another; 0 is no object.
+    /// Replaces an object's hash. 0 stands for no object.
     pub fn swap(&mut self, tag: u32, before: u64, after: u64) {
         if before != after {
             let change = after.wrapping_sub(before);
@@ -47,7 +46,7 @@ impl Tree {
         }
     }
 
-    /// The sum of all.
+    /// The sum of all object hashes.
     #[must_use]
     pub fn root(&self) -> u64 {
         self.root
@@ -66,7 +65,7 @@ impl Tree {
     }
 }
 
-/// Sets a copy apart of which something cannot be read.
+/// Mixed into the hash of an object that has a damaged sibling.
 const UNREADABLE: u64 = 0x1d8e_4e27_c47d_124f;
 
 /// The hash of an object.

@@ -1,4 +1,4 @@
-//! What a keyspace's keys hold at the end of a log: to be taken out of a damaged directory.
+//! Extracts a keyspace's current values from a log, to rescue them from a damaged directory.
 
 use super::dump;
 use crate::engine::index::outline::{Kind, Location};
@@ -11,10 +11,10 @@ use crate::version::{Object, Sibling};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Tells `each` of every value that a read of this copy alone would give, and of those that a start has
-/// given up in a sector that other owners are to fill again: there may be no other owner.
+/// Calls `each` for every value that a read of this replica would return. Values dropped from quarantined shards
+/// are included, because no other owner may have them.
 ///
-/// The log is read twice, so that no more than its outline is in memory.
+/// The log is read twice, so that only outlines are kept in memory.
 ///
 /// # Errors
 /// As for [`recover`](crate::engine::recover).
@@ -34,12 +34,12 @@ pub fn values(
     })
 }
 
-/// What is known of a keyspace at the end of the log.
+/// A keyspace's state at the end of the log.
 #[derive(Default)]
 struct Latest {
-    /// Of each sibling where its value is; nowhere for a tombstone.
+    /// Each sibling carries its value's location, or `None` for a tombstone.
     keys: BTreeMap<(SectorId, Key), Object<Option<Location>>>,
-    /// Below these log positions everything of a sector is void.
+    /// Per sector, the log position before which its records are void.
     void_below: BTreeMap<SectorId, u64>,
 }
 
@@ -47,7 +47,7 @@ impl Latest {
     fn note(&mut self, wanted: KeyspaceId, location: Location, record: OutlineRecord) {
         match record {
             OutlineRecord::Merge { keyspace, sector, key, context, kept, added } if keyspace == wanted => {
-                // The key is a slice of all that was read.
+                // Copy the key, or it would pin the read buffer.
                 let object = self.keys.entry((sector, Bytes::copy_from_slice(&key))).or_default();
                 let stayed = object.siblings().iter().filter(|sibling| kept.contains(&sibling.dot)).cloned();
                 let came = added.into_iter().map(|Sibling { dot, stamp, expiry, content }| {
@@ -60,7 +60,7 @@ impl Latest {
                 *object = Object::from_parts(context, stayed.chain(came).collect::<Vec<_>>());
             }
             OutlineRecord::Shelf(shelf) if shelf.keyspace == wanted => {
-                // What damage has made it give up is what is looked for; not what was given up before.
+                // Ignore drops caused by damage: that is the data to rescue. Other drops still apply.
                 if !shelf.needs_rebuild {
                     self.void_below.insert(shelf.sector, shelf.dropped_below);
                 }
@@ -72,7 +72,7 @@ impl Latest {
         }
     }
 
-    /// Where the values are, and their names there.
+    /// The location and dot of each value to output.
     fn values(&self, conflict: Conflict) -> BTreeSet<(Location, Dot)> {
         let mut values = BTreeSet::new();
         for ((sector, _), object) in &self.keys {

@@ -1,4 +1,4 @@
-//! The log's end: the batch of the present turn, positions, tickets, and how far the disk is.
+//! The end of the log: this turn's batch, log positions, tickets and the disk's progress.
 
 use super::record::{Record, write_record};
 use crate::engine::settings::Settings;
@@ -9,7 +9,7 @@ use crate::wire::codec::Writer;
 use bytes::Bytes;
 use std::collections::VecDeque;
 
-/// Records of this turn, and what was handed to the disk and not yet reported back.
+/// This turn's records, and the disk requests in flight.
 #[derive(Debug)]
 pub(crate) struct Appender {
     batch: Writer,
@@ -18,7 +18,7 @@ pub(crate) struct Appender {
     /// Log position of the batch's first byte, and of the next record.
     batch_position: u64,
     next_position: u64,
-    /// The segment that records go to, and the greatest length at which the next one is begun.
+    /// The open segment's start, and the settings that decide when it is sealed.
     segment: u64,
     segment_bytes: u64,
     segment_salt: u64,
@@ -26,32 +26,32 @@ pub(crate) struct Appender {
     is_sealed: bool,
     /// The number of the next disk request.
     next_ticket: Ticket,
-    /// Requests given out and not yet reported, with the log position after each.
+    /// Requests in flight, each with the log position after it.
     unwritten: VecDeque<(Ticket, u64)>,
     unsynced: VecDeque<(Ticket, u64)>,
     written: Ticket,
     synced: Ticket,
     /// The first request of a segment that no manifest names yet.
     unnamed: Option<Ticket>,
-    /// Such requests, each with that of the manifest that names the segment: until this is there nothing
-    /// from the former on counts as written, for if the file were lost nobody could tell.
+    /// Pairs of a new segment's first request and the manifest request that covers the segment. Nothing from the
+    /// first on counts as written until the second completes, because losing the file would be undetectable.
     naming: VecDeque<(Ticket, Ticket)>,
     /// Log positions up to which everything is known to be written, and synced.
     written_position: u64,
     watermark: u64,
 }
 
-/// Where a record went.
+/// The result of appending a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Appended {
     pub(crate) location: Location,
-    /// A segment was begun with it.
+    /// The start of the new segment, if the record opened one.
     pub(crate) began: Option<u64>,
 }
 
 impl Appender {
-    /// A log that goes on at `position`, in the segment that begins at `segment`: if that is the
-    /// very same, it is yet to be made.
+    /// Continues a log at `position` in the segment that starts at `segment`. If the two are equal, the segment's
+    /// file does not exist yet.
     pub(crate) fn new((position, segment): (u64, u64), settings: Settings) -> Self {
         Self {
             batch: Writer::default(),
@@ -79,7 +79,7 @@ impl Appender {
         self.append_with(sync, |batch, position| write_record(batch, position, record))
     }
 
-    /// Adds what `write` writes, given the log position.
+    /// Adds a record through `write(batch, position)`, which returns the record's length.
     pub(crate) fn append_with(
         &mut self,
         sync: bool,
@@ -104,17 +104,17 @@ impl Appender {
         Appended { location, began }
     }
 
-    /// The length at which the present segment is left. While one is begun, writes wait for several syncs. The
-    /// owners of a key write as much as each other: with the same lengths all would do so at once, and no quorum
-    /// could answer meanwhile.
+    /// The length at which the open segment is sealed. It varies by node because opening a segment stalls writes
+    /// for several syncs. Replicas write at the same rate, so with equal lengths all would stall at once and no
+    /// quorum could answer.
     pub(crate) fn full_length(&self) -> u64 {
         let number = self.segment_salt.wrapping_mul(self.segment.wrapping_add(1));
-        // Its highest bits are as good as random (Knuth, TAOCP 3, section 6.4).
+        // Multiplicative hashing: the high bits are well mixed (Knuth, TAOCP 3, section 6.4).
         let part = number.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 48;
         self.segment_bytes - ((self.segment_bytes / 4).saturating_mul(part) >> 16)
     }
 
-    /// Leaves the segment for another one with the next batch.
+    /// Makes the next batch open a new segment.
     pub(crate) fn seal(&mut self) {
         self.is_sealed = true;
     }
@@ -129,7 +129,7 @@ impl Appender {
         self.written_position
     }
 
-    /// Whether so much waits to be written that nothing should be added.
+    /// Whether the write backlog exceeds its limit in bytes or requests.
     pub(crate) fn is_behind(&self) -> bool {
         self.next_position - self.written_position > WAITING_BYTES_MAX
             || self.unwritten.len() > WAITING_REQUESTS_MAX
@@ -181,7 +181,7 @@ impl Appender {
         ticket
     }
 
-    /// The number of the request given out last.
+    /// The ticket of the latest disk request.
     pub(crate) fn last_request(&self) -> Ticket {
         Ticket(self.next_ticket.0.saturating_sub(1))
     }
@@ -191,7 +191,7 @@ impl Appender {
         if self.batch.is_empty() { self.last_request() } else { self.next_ticket }
     }
 
-    /// Takes note of how far the disk has got.
+    /// Records the disk's progress.
     pub(crate) fn on_disk(&mut self, event: DiskEvent) {
         match event {
             DiskEvent::Written(ticket) => {
@@ -204,12 +204,12 @@ impl Appender {
                 self.synced = self.synced.max(ticket);
                 self.watermark = reached(&mut self.unsynced, ticket, self.watermark);
             }
-            // Room on the disk is the node's concern.
+            // The node handles disk space.
             DiskEvent::Full | DiskEvent::Room | DiskEvent::Free(_) => {}
         }
     }
 
-    /// The last request up to this one of which no segment waits for its manifest.
+    /// Lowers `ticket` to just before the first segment that still waits for its manifest.
     fn named(&mut self, ticket: Ticket) -> Ticket {
         while self.naming.pop_front_if(|(_, manifest)| *manifest <= ticket).is_some() {}
         match self.naming.front() {
@@ -223,12 +223,12 @@ impl Appender {
         self.written_position = reached(&mut self.unwritten, ticket, self.written_position);
     }
 
-    /// Whether what this ticket covers can be read from the disk.
+    /// Whether the records up to `ticket` can be read from disk.
     pub(crate) fn is_written(&self, ticket: Ticket) -> bool {
         self.written >= ticket
     }
 
-    /// Whether what this ticket covers may be acknowledged.
+    /// Whether the writes up to `ticket` may be acknowledged.
     pub(crate) fn is_durable(&self, ticket: Ticket, durability: Durability) -> bool {
         match durability {
             Durability::Sync => self.synced >= ticket,
@@ -238,7 +238,7 @@ impl Appender {
     }
 }
 
-/// The position after the last request that is done, all done ones being taken off the queue.
+/// Pops the requests up to `ticket` and returns the log position after the last of them.
 fn reached(queue: &mut VecDeque<(Ticket, u64)>, ticket: Ticket, mut position: u64) -> u64 {
     while queue.front().is_some_and(|entry| entry.0 <= ticket) {
         position = queue.pop_front().map_or(position, |entry| entry.1);

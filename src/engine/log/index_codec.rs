@@ -1,4 +1,4 @@
-//! Outlines of records as bytes, as index files hold them: small, and quick to read back.
+//! The compact encoding of record outlines in index files.
 //!
 //! ```text
 //! outline  | record's length | kind u8 | ...
@@ -105,7 +105,7 @@ pub(crate) struct Outlines {
     spare: Lists,
 }
 
-/// The lists of a merge, empty.
+/// Empty buffers for decoding a merge outline.
 #[derive(Debug, Default)]
 struct Lists {
     context: VersionVector,
@@ -129,8 +129,7 @@ impl Outlines {
         self.at >= self.bytes.len()
     }
 
-    /// The next outline; `None` if there is none, or it makes no sense. Give it back to
-    /// [`recycle`](Self::recycle).
+    /// The next outline; `None` at the end or on invalid input. Pass it to [`recycle`](Self::recycle) afterwards.
     pub(crate) fn next(&mut self) -> Option<RecordOutline> {
         let mut fields = Fields { bytes: &self.bytes, at: self.at };
         let bytes = fields.small()?;
@@ -244,7 +243,7 @@ impl Fields<'_> {
         }
     }
 
-    /// A count of things of a byte or more each.
+    /// A count of items that take at least one byte each.
     fn count(&mut self, max: usize) -> Option<usize> {
         let count = usize::try_from(self.varint()?).ok()?;
         (count <= max && count <= self.bytes.len() - self.at).then_some(count)

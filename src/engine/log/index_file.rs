@@ -1,11 +1,11 @@
-//! Index files: what replaying a sealed segment needs of it, without its values.
+//! Index files: a sealed segment's records without their values, for fast recovery.
 //!
 //! ```text
 //! | magic "GTSTIDX\0" | version u32 | count u32 | start u64 | end u64 | length of body u64
 //! | crc32c of body u32 | crc32c of all before u32 | body: an outline for each record
 //! ```
-//! One that is missing or damaged is no loss: the segment says the same, only slower. One is
-//! written only for a segment without any damage, so that a good one stands for the whole of it.
+//! A missing or damaged index file loses nothing: recovery reads the segment instead. Only undamaged segments are
+//! indexed, so a valid index file describes its whole segment.
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
@@ -20,14 +20,14 @@ use std::io;
 
 const MAGIC: [u8; 8] = *b"GTSTIDX\0";
 const HEADER_BYTES: usize = 48;
-/// An outline takes at most so many times the bytes of its record: a number of eight bytes can
-/// become a varint of ten.
+/// Upper bound on an outline's size as a multiple of its record's: an eight-byte number can become a ten-byte
+/// varint.
 const BODY_TIMES_MAX: u64 = 2;
 
 /// Why an index file could not be written.
 #[derive(Debug)]
 pub enum BuildError {
-    /// The disk does not answer.
+    /// An I/O error.
     Io(io::Error),
     /// The segment is not there.
     Missing,
@@ -71,13 +71,13 @@ pub fn build(storage: &mut impl Storage, segment: u64, end: u64) -> Result<(), B
     Ok(())
 }
 
-/// What an index file says of its segment.
+/// The body of an index file and its record count.
 pub(crate) struct Encoded {
     pub(crate) body: Vec<u8>,
     pub(crate) count: u32,
 }
 
-/// Reads a segment and says what its index file should.
+/// Reads a segment and encodes the body of its index file.
 pub(crate) fn encode_segment(
     storage: &mut impl Storage,
     segment: u64,
@@ -102,8 +102,8 @@ pub(crate) fn encode_segment(
     }
 }
 
-/// Puts the file in its place, or leaves nothing of it: what did not fit on a full disk would keep the last
-/// free bytes from the log.
+/// Writes the file atomically. On failure it removes the draft, which on a full disk would take the last free bytes
+/// from the log.
 fn install(storage: &mut impl Storage, file: FileName, header: &[u8], body: &[u8]) -> io::Result<()> {
     storage.remove(file.draft())?;
     let outcome = write(storage, file, header, body);
@@ -135,10 +135,10 @@ pub struct IndexFile {
     body: Bytes,
 }
 
-/// Reads the index file of the segment from `start` to `end`; `None` if there is none that is good.
+/// Reads the index file of the segment from `start` to `end`; `None` if it is missing or invalid.
 ///
 /// # Errors
-/// The disk does not answer.
+/// An I/O error.
 pub fn read(
     storage: &mut impl Storage,
     (start, end): (u64, u64),
@@ -167,13 +167,13 @@ fn read_header(bytes: &[u8], (start, end): (u64, u64)) -> Option<(u32, u64, u32)
 }
 
 impl IndexFile {
-    /// Whether it says just this.
+    /// Whether the file has exactly this body and count.
     pub(crate) fn is(&self, body: &[u8], count: u32) -> bool {
         self.body == body && self.count == count
     }
 
-    /// Tells `each` of every record, in order. False if the file does not describe the whole
-    /// segment: what was told is then not to be relied on.
+    /// Calls `each` for every record, in order. Returns false if the file does not describe the whole segment; the
+    /// records visited are then unreliable.
     pub fn visit(&self, each: &mut impl FnMut(&RecordOutline)) -> bool {
         let mut outlines = Outlines::new(self.body.clone(), self.start);
         for _ in 0..self.count {

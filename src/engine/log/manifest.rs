@@ -4,13 +4,12 @@
 //! | magic "GTSTMAN\0" | version u32 | count u32 | high water u64 | durable u64
 //! | count x (start u64, end u64) | crc32c of all before u32 |
 //! ```
-//! It is replaced whole, atomically. A segment that it lists and that is not there was lost; one
-//! that begins below the high water and that it does not list is what a finished compaction left
-//! behind. From the high water on, segments follow each other without a gap.
+//! It is replaced atomically. A listed segment that is missing was lost. An unlisted segment below the high water
+//! is left over from a finished compaction. Segments from the high water on are contiguous.
 //!
-//! It is written whenever a segment is begun, after the segment's first records are synced and before
-//! they are acknowledged: `durable` then lies within that segment, so that one that is gone is missed,
-//! although it is not listed yet, and one that was never written is not.
+//! It is written whenever a segment is opened, after the first records are synced and before they are acknowledged.
+//! `durable` then points into that segment, so recovery can tell a lost segment from one that was never written,
+//! although neither is listed.
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
@@ -26,24 +25,24 @@ const HEAD_BYTES: usize = 32;
 const ENTRY_BYTES: usize = 16;
 const SUM_BYTES: usize = 4;
 
-/// What the manifest says.
+/// The contents of the manifest.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Manifest {
     /// Start and end, as log positions, of every sealed segment, in order. Sealed means synced.
     pub sealed: Vec<(u64, u64)>,
-    /// The log position from which on segments are not listed here.
+    /// Segments at or after this log position are not listed.
     pub high_water: u64,
-    /// Everything before this log position was once known to be durable. (Below the high water
-    /// it is anyway: 0 says nothing more.)
+    /// Everything before this log position is known to have been durable. The high water implies that too, so 0
+    /// adds no information.
     pub durable: u64,
 }
 
-/// Why bytes are no manifest.
+/// Why a manifest could not be decoded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ManifestError {
-    /// They are not what was written.
+    /// The file is corrupt.
     Damaged,
-    /// They are of a format that this code does not know.
+    /// The file has an unknown format version.
     Version(u32),
 }
 
@@ -65,10 +64,10 @@ impl Manifest {
         out.freeze()
     }
 
-    /// The manifest of a file's bytes.
+    /// Decodes a manifest file.
     ///
     /// # Errors
-    /// They are none.
+    /// The file is corrupt or has an unknown format version.
     pub fn decode(bytes: &[u8]) -> Result<Self, ManifestError> {
         let split = bytes.len().checked_sub(SUM_BYTES).ok_or(ManifestError::Damaged)?;
         let (mut fields, mut sum) = bytes.split_at(split);
@@ -114,7 +113,7 @@ impl Manifest {
             return Ok(Some(Err(ManifestError::Damaged)));
         }
         head.advance(MAGIC.len() + 4);
-        // One byte more than it should have, to see whether there is more.
+        // Read one extra byte to detect trailing data.
         let length = HEAD_BYTES + (head.get_u32_le() as usize).saturating_mul(ENTRY_BYTES) + SUM_BYTES + 1;
         let bytes = storage.read_at(FileName::Manifest, 0, length.min(most))?.unwrap_or_default();
         Ok(Some(Self::decode(&bytes)))

@@ -1,16 +1,16 @@
-//! Reads that are under way: what each is for, and which segments must stay for them.
+//! Disk reads in flight: their purpose, and the segments that must be kept for them.
 
 use crate::engine::index::outline::Location;
 use crate::engine::{ReadId, ReadRequest, Stretch};
 use crate::types::{Dot, Key, Shard};
 use std::collections::BTreeMap;
 
-/// Reads under way, and those to be handed out.
+/// Reads that are queued or in flight.
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     last: u64,
     under_way: BTreeMap<ReadId, Purpose>,
-    /// How many of them touch each segment.
+    /// The number of reads per segment.
     touching: BTreeMap<u64, u32>,
     indexing: bool,
     wanted: Vec<ReadRequest>,
@@ -19,13 +19,13 @@ pub(crate) struct Reads {
 /// What a read is for.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Purpose {
-    /// Somebody waits for a value.
+    /// A request is waiting for a value.
     Value { segment: u64, location: Location, shard: Shard, key: Key, dot: Dot },
-    /// What is needed of a stretch is written anew.
+    /// Compaction rewrites the stretch's live records.
     Compact(Stretch),
-    /// A stretch is looked at for damage.
+    /// The scrub verifies the stretch.
     Scrub(Stretch),
-    /// A record of a damaged segment, which a key needs, is to be written anew.
+    /// Salvage rewrites one live record of a damaged segment.
     Salvage { stretch: Stretch, shard: Shard, key: Key },
     /// The index file of a segment is being written.
     Index { segment: u64 },
@@ -83,14 +83,14 @@ impl Reads {
         });
     }
 
-    /// Has the index file of a segment written.
+    /// Requests a segment's index file.
     pub(crate) fn index(&mut self, segment: u64, end: u64) {
         let id = self.next(|_| Purpose::Index { segment });
         self.indexing = true;
         self.wanted.push(ReadRequest::Index { id, segment, end });
     }
 
-    /// What a read was for; none if it was not asked for.
+    /// Completes a read and returns its purpose; `None` for an unknown id.
     pub(crate) fn done(&mut self, id: ReadId) -> Option<Purpose> {
         let purpose = self.under_way.remove(&id)?;
         if matches!(purpose, Purpose::Index { .. }) {
@@ -115,7 +115,7 @@ impl Reads {
         self.touching.contains_key(&segment)
     }
 
-    /// What is to be read, once.
+    /// Takes the queued requests.
     pub(crate) fn take_wanted(&mut self) -> impl Iterator<Item = ReadRequest> {
         std::mem::take(&mut self.wanted).into_iter()
     }

@@ -6,21 +6,19 @@
 //!           | crc32c of body u32 | body
 //! body      | 1 | key | context | kept dots | new siblings                             a merge
 //!           | 2 | durable watermark u64                                               a batch begins
-//!           | 3 | fence u64 | dropped below u64 | flags u8 (bit 0: needs a rebuild)   a sector's state
+//!           | 3 | fence u64 | dropped below u64 | flags u8 (bit 0: needs a rebuild)   a shard's state
 //!           | 4 | position u64 | end u64                                   damage that was dealt with
 //! ```
-//! Behind the last record of a segment there may be zeros: room that was made for more.
+//! The last record of a segment may be followed by zeros: preallocated space.
 //!
-//! A record's position is the log position of its own first byte, so that bytes left over from an
-//! earlier life of the disk cannot pass for a record of this one. Keyspace and sector are in the
-//! header, under its checksum: when a body is damaged it is still known for certain whose data is
-//! lost. (A batch belongs to no sector and says [`NO_SECTOR`], and so does the last kind.)
+//! A record contains its own log position, so stale bytes on the disk cannot pass for a current record. Keyspace
+//! and sector are under the header's checksum, so the affected shard is known even if the body is damaged. Kinds 2
+//! and 4 belong to no shard and use [`NO_SECTOR`].
 //!
-//! A merge names the dots that were kept and carries only the siblings that were not stored
-//! before, or have a higher stamp now: replayed in order, records give back the very same object.
-//! The watermark says how far the log was known to be synced when the batch was written: damage
-//! before it is corruption, not a torn tail. Keys, dots, contexts and siblings are written as on the
-//! wire.
+//! A merge record lists the dots that were kept and carries only siblings that are new or have a raised stamp.
+//! Replaying records in order rebuilds the object. The watermark is the log position known to be synced when the
+//! batch was written: damage before it is corruption, not a torn tail. Keys, dots, contexts and siblings use the
+//! wire encoding.
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
@@ -44,7 +42,7 @@ pub const SEGMENT_HEADER_BYTES: usize = 24;
 pub const RECORD_HEADER_BYTES: usize = 24;
 /// The format this code reads and writes, of segments and of their index files.
 pub const FORMAT_VERSION: u32 = 1;
-/// The sector of a record that belongs to none. No cluster has so many.
+/// The sector field of a record that belongs to no shard. No real sector has this number.
 pub const NO_SECTOR: SectorId = SectorId(u16::MAX);
 /// Bytes of a record's header that its first checksum covers.
 const HEADER_FIELDS_BYTES: usize = 16;
@@ -60,20 +58,20 @@ const NEEDS_REBUILD: u8 = 1;
 /// One entry of the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Record {
-    /// A key's object became this.
+    /// The new state of a key's object.
     Merge(MergeRecord),
     /// A batch begins.
     Batch {
         /// Log position up to which everything was known to be synced.
         watermark: u64,
     },
-    /// A sector's state became this.
+    /// The new state of a shard.
     Shelf(ShelfRecord),
-    /// Something has been done about damage of unknown extent: all that it may have taken was given up.
+    /// Damage to unknown shards was handled: every shard it could affect was dropped.
     Settled(BadStretch),
 }
 
-/// A bad stretch of the log.
+/// A damaged range of the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BadStretch {
     /// Log position of its first byte.
@@ -82,18 +80,18 @@ pub struct BadStretch {
     pub end: u64,
 }
 
-/// The state of one keyspace's share of a sector; the last one in the log counts.
+/// The state of a shard. The last such record in the log wins.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ShelfRecord {
     /// The keyspace.
     pub keyspace: KeyspaceId,
     /// The sector.
     pub sector: SectorId,
-    /// The table epoch from which on the sector's writes are taken.
+    /// The first table epoch whose writes the shard accepts.
     pub fence: u64,
-    /// Merges of this shelf before this log position are void.
+    /// The shard's merge records before this log position are void.
     pub dropped_below: u64,
-    /// Something of it was lost: nothing is served from it before peers have filled it again.
+    /// The shard lost data and is not served until it is rebuilt from peers.
     pub needs_rebuild: bool,
 }
 
@@ -102,20 +100,20 @@ pub struct ShelfRecord {
 pub struct RecordOutline {
     /// Where the record is.
     pub location: Location,
-    /// What it says.
+    /// The record's content.
     pub record: OutlineRecord,
 }
 
-/// What a record says, without values.
+/// A record's content without values.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum OutlineRecord {
-    /// A key's object became this. See [`MergeRecord`].
+    /// The new state of a key's object. See [`MergeRecord`].
     Merge {
         /// The keyspace.
         keyspace: KeyspaceId,
         /// The key's sector.
         sector: SectorId,
-        /// The key: a slice of what was read.
+        /// The key, as a slice of the read buffer.
         key: Key,
         /// The object's context afterwards.
         context: VersionVector,
@@ -124,14 +122,14 @@ pub enum OutlineRecord {
         /// Siblings whose contents this record carries, with the size of each value.
         added: Vec<Sibling<Kind>>,
     },
-    /// A sector's state became this.
+    /// The new state of a shard.
     Shelf(ShelfRecord),
     /// A batch begins.
     Batch {
         /// Log position up to which everything was known to be synced.
         watermark: u64,
     },
-    /// Something has been done about damage of unknown extent.
+    /// Damage to unknown shards was handled.
     Settled(BadStretch),
 }
 
@@ -152,10 +150,10 @@ pub struct MergeRecord {
     pub added: Vec<Sibling>,
 }
 
-/// Why bytes are not the record that should be there.
+/// Why a record could not be decoded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RecordError {
-    /// They end before the record does.
+    /// The input ends inside the record.
     Truncated,
     /// A checksum or position does not match, or a length is impossible.
     Damaged,
@@ -164,7 +162,7 @@ pub enum RecordError {
 }
 
 impl Record {
-    /// The place it belongs to, as its header says it.
+    /// The shard written in the record's header.
     fn shard(&self) -> (KeyspaceId, SectorId) {
         match self {
             Record::Merge(merge) => (merge.keyspace, merge.sector),
@@ -213,18 +211,18 @@ pub fn segment_header(start: u64) -> [u8; SEGMENT_HEADER_BYTES] {
     header
 }
 
-/// Puts the checksum of all before it into the last four bytes.
+/// Writes the checksum of the preceding bytes into the last four.
 fn seal(header: &mut [u8; SEGMENT_HEADER_BYTES]) {
     let (fields, mut sum) = header.split_at_mut(SEGMENT_HEADER_BYTES - 4);
     sum.put_u32_le(crc32c::crc32c(fields));
 }
 
-/// What a segment's first bytes say.
+/// The result of checking a segment header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SegmentHead {
     /// A segment of this format that begins at the position its name says.
     Good,
-    /// Not a header, or that of another segment. Its records speak for themselves.
+    /// Invalid, or the header of another segment. The records can still be verified individually.
     Damaged,
     /// A segment of a format that this code does not know.
     Version(u32),
@@ -292,7 +290,7 @@ pub fn write_merge<'a>(
     })
 }
 
-/// Appends a body and, before it, its header.
+/// Appends a header and the body that `body` writes. Returns their total length.
 fn write_framed(
     out: &mut Writer,
     position: u64,
@@ -318,12 +316,12 @@ fn write_framed(
     (RECORD_HEADER_BYTES + body_bytes) as u64
 }
 
-/// What a record's header says, its own checksum and position being right.
+/// A record header whose checksum and position have been verified.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RecordHead {
     /// Bytes of the whole record.
     pub bytes: usize,
-    /// Where it belongs; a batch belongs nowhere.
+    /// The record's shard; its sector is [`NO_SECTOR`] if it has none.
     pub shard: (KeyspaceId, SectorId),
     body_crc: u32,
 }
@@ -347,7 +345,7 @@ pub fn read_record_head(bytes: &[u8], position: u64) -> Option<RecordHead> {
 /// `bytes`. Returns it and the bytes it took.
 ///
 /// # Errors
-/// It is not there.
+/// The record is truncated, damaged or of an unknown kind.
 pub fn read_record(bytes: &Bytes, position: u64) -> Result<(Record, usize), RecordError> {
     if bytes.len() < RECORD_HEADER_BYTES {
         return Err(RecordError::Truncated);
@@ -367,7 +365,7 @@ pub fn read_record(bytes: &Bytes, position: u64) -> Result<(Record, usize), Reco
 /// which begin where the record does. Everything is checked: position, checksums, key and dot.
 ///
 /// # Errors
-/// What is there is not what was written.
+/// Any of these checks fails.
 pub fn value_of(
     bytes: &Bytes,
     location: Location,
@@ -389,7 +387,7 @@ pub fn value_of(
     found().ok_or(ReadFault::Damaged)
 }
 
-/// Where in a merge record's body the value of a dot is.
+/// The byte range of a dot's value within a merge record's body.
 fn find_value(body: &[u8], key: &[u8], dot: Dot) -> Option<Range<usize>> {
     let mut rest = body;
     let kind = rest.try_get_u8().ok()?;
@@ -465,7 +463,7 @@ mod tests {
         object
     }
 
-    /// What turned one object into another.
+    /// The record that turns one object into another.
     fn between(
         (keyspace, sector): (KeyspaceId, SectorId),
         key: &'static [u8],

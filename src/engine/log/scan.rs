@@ -1,10 +1,9 @@
-//! Reading a segment from its first record to its last, past whatever is damaged in it.
+//! Reads a segment sequentially, skipping damage.
 //!
 //! Memory is bounded: a piece of the file at a time, or one record where that is larger.
 //!
-//! What the disk cannot give back of a sealed segment is damage like any other. At the end of the log
-//! it is an error: it would be taken for a torn tail, and what comes after it, acknowledged as it may be,
-//! would be cut.
+//! An unreadable block in a sealed segment counts as damage. In the tail it is an error: it would look like a torn
+//! tail, and acknowledged records after it would be truncated.
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
@@ -27,12 +26,11 @@ pub(crate) const PIECE_BYTES: usize = 1 << 20;
 pub(crate) enum Found {
     /// A record, verified.
     Record(Location, Record),
-    /// Bytes that are not the record that was written there.
+    /// Corrupt bytes.
     Bad(Bad),
-    /// A record whose checksums are right and whose content makes no sense: the work of a version
-    /// that this one does not know.
+    /// A record with valid checksums that cannot be decoded: an unknown version wrote it.
     Unknown(Location),
-    /// Nothing more.
+    /// The end of the segment.
     End,
 }
 
@@ -43,7 +41,7 @@ pub(crate) struct Bad {
     pub(crate) position: u64,
     /// Log position after it: the next record, or the end of the file.
     pub(crate) end: u64,
-    /// What was lost.
+    /// Damage that lost data.
     pub(crate) lost: Lost,
     /// What is wrong.
     pub(crate) what: &'static str,
@@ -52,19 +50,19 @@ pub(crate) struct Bad {
 /// What a damaged stretch held.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Lost {
-    /// One record of this place.
+    /// One record of this shard.
     Of((KeyspaceId, SectorId)),
     /// A batch's mark: no data.
     Mark,
-    /// Records of unknown places.
+    /// Records of unknown shards.
     Unknown,
 }
 
-/// Tells the records of a stretch that was read from a segment which ends at log position `end`.
-/// Returns the position of the first one that is not whole in it: it goes on after the stretch.
+/// Calls `each` for the records in a stretch of a segment that ends at log position `end`. Returns the position of
+/// the first record that is not completely within the stretch.
 ///
 /// # Errors
-/// What is there is not what was written.
+/// The stretch is corrupt.
 pub(crate) fn records_in(
     stretch: Stretch,
     end: u64,
@@ -100,13 +98,13 @@ pub(crate) struct Scan {
     start: u64,
     /// Where the next record should be.
     next: u64,
-    /// Log position at which reading stops, if the file goes on so far.
+    /// Log position at which reading stops, unless the file ends first.
     limit: u64,
-    /// Whether what cannot be read back counts as damage.
+    /// Whether unreadable blocks count as damage instead of an error.
     is_sealed: bool,
     /// Bytes of the file, the first of them at this log position.
     buffer: (u64, Bytes),
-    /// Whether the file, or what is to be read of it, ends where the buffer does.
+    /// Whether the buffer reaches the end of the file or `limit`.
     is_last_piece: bool,
 }
 
@@ -117,12 +115,12 @@ impl Scan {
         Self { file, start, next: start, limit: end, is_sealed: true, buffer, is_last_piece: false }
     }
 
-    /// Reads a segment at the end of the log, for as long as the file goes on.
+    /// Reads a tail segment up to the end of its file.
     pub(crate) fn tail(file: FileName, start: u64) -> Self {
         Self { is_sealed: false, ..Self::sealed(file, start, u64::MAX) }
     }
 
-    /// Goes on from a log position.
+    /// Starts at a log position.
     pub(crate) fn from(mut self, position: u64) -> Self {
         self.next = position;
         self.buffer = (position, Bytes::new());
@@ -135,12 +133,12 @@ impl Scan {
         Ok(read_segment_header(&bytes, self.start))
     }
 
-    /// Log position of what comes next.
+    /// Log position of the next record.
     pub(crate) fn position(&self) -> u64 {
         self.next
     }
 
-    /// What comes next.
+    /// Reads the next record or damaged range.
     pub(crate) fn next(&mut self, storage: &mut impl Storage) -> io::Result<Found> {
         let position = self.next;
         let front = self.peek(storage, RECORD_HEADER_BYTES)?;
@@ -190,8 +188,7 @@ impl Scan {
         }
     }
 
-    /// Moves on to the next place at which a record's header says that it belongs just there, or
-    /// to the end.
+    /// Skips to the next valid header that contains its own position, or to the end.
     fn resynchronise(&mut self, storage: &mut impl Storage) -> io::Result<u64> {
         self.next = self.next.saturating_add(1);
         loop {

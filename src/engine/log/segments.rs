@@ -1,7 +1,7 @@
-//! Which segments there are, and how much of each is still needed.
+//! The table of segments and their live bytes.
 //!
-//! A record is live while a sibling of the index lies in it. The bytes of live records are counted
-//! by segment as the index changes, so that compaction knows its next victim without looking.
+//! A record is live while the index points to it. Live bytes are updated as the index changes, so compaction picks
+//! its victim without reading the log.
 
 use super::manifest::Manifest;
 use crate::engine::index::outline::Location;
@@ -9,10 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Sealed segments below this share of the usual size are small: restarts leave them behind.
 const SMALL_SHARE: u64 = 8;
-/// So many segments, the open one among them, are without an index file at any time: where few keys are written
-/// over and over, one is all garbage before it would have any ([`GARBAGE_SEGMENTS`](crate::limits::GARBAGE_SEGMENTS)).
+/// The number of segments, including the open one, that may lack an index file. When few keys are overwritten
+/// repeatedly, a segment then becomes garbage before it is indexed (see
+/// [`GARBAGE_SEGMENTS`](crate::limits::GARBAGE_SEGMENTS)).
 const UNINDEXED_MAX: usize = 5;
-/// So many small segments are let be.
+/// The number of small segments tolerated before they are compacted.
 const SMALL_MAX: usize = 8;
 
 /// All segments of a log.
@@ -20,17 +21,17 @@ const SMALL_MAX: usize = 8;
 pub(crate) struct Segments {
     /// By the log position of the first byte.
     by_start: BTreeMap<u64, Segment>,
-    /// Those that have no index file, and none under way.
+    /// Segments whose index file neither exists nor is being built.
     unindexed: BTreeSet<u64>,
-    /// The one that records go to, if there is one yet. All others are sealed.
+    /// The segment being appended to, if any. All others are sealed.
     open: Option<u64>,
     live: u64,
     bytes: u64,
-    /// The last manifest speaks of everything below this log position.
+    /// The latest manifest lists all segments below this log position.
     high_water: u64,
-    /// Segments that begin below this stay as they are.
+    /// Segments that start below this log position are neither compacted nor removed.
     kept_below: u64,
-    /// There is no damaged one of which something may still be had.
+    /// No damaged segment is waiting for salvage.
     is_salvaged: bool,
 }
 
@@ -41,20 +42,20 @@ pub(crate) struct Segment {
     pub(crate) end: u64,
     /// Bytes of records that the index still needs.
     pub(crate) live: u64,
-    /// Live bytes that cease to be visible, by the hour in which they do.
+    /// Live bytes that will expire, by hour of expiry.
     expiring: BTreeMap<u64, u64>,
-    /// Something in it cannot be read: it is not compacted, and kept as long as anything in it is needed.
+    /// Part of the segment is unreadable. It is not compacted, and is kept while it has live records.
     pub(crate) damaged: bool,
-    /// What can be had of it has been written anew elsewhere.
+    /// Its readable live records have been rewritten.
     pub(crate) is_salvaged: bool,
 }
 
-/// How large a log may be before garbage is collected, by what is needed of it.
+/// The log size above which compaction starts: the larger of two bounds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SizeLimit {
-    /// So many percent of that,
+    /// The relative bound, in percent of the live bytes.
     pub(crate) percent: u64,
-    /// or so many bytes more than that: whichever is more.
+    /// The absolute bound, in bytes on top of the live bytes.
     pub(crate) spare_bytes: u64,
 }
 
@@ -65,22 +66,22 @@ impl SizeLimit {
 }
 
 impl Segments {
-    /// A segment begins.
+    /// Opens a new segment.
     pub(crate) fn open(&mut self, start: u64) {
         self.by_start.insert(start, Segment { end: start, ..Segment::default() });
         self.unindexed.insert(start);
         self.open = Some(start);
-        // The one before is sealed now.
+        // The previous segment is now sealed and may need salvage.
         self.is_salvaged = false;
     }
 
-    /// A segment found at start is gone on with.
+    /// Continues appending to a segment found by recovery.
     pub(crate) fn reopen(&mut self, start: u64, end: u64) {
         self.found(start, end, false, false);
         self.open = Some(start);
     }
 
-    /// A segment found at start, with nothing counted in it yet.
+    /// Adds a segment found by recovery, with no live bytes yet.
     pub(crate) fn found(&mut self, start: u64, end: u64, indexed: bool, damaged: bool) {
         self.bytes += end - start;
         self.by_start.insert(start, Segment { end, damaged, ..Segment::default() });
@@ -89,7 +90,7 @@ impl Segments {
         }
     }
 
-    /// The last segment goes on to `end`.
+    /// Extends the open segment to `end`.
     pub(crate) fn grow(&mut self, end: u64) {
         if let Some(segment) = self.open.and_then(|start| self.by_start.get_mut(&start)) {
             self.bytes += end - segment.end;
@@ -97,7 +98,7 @@ impl Segments {
         }
     }
 
-    /// A segment is gone.
+    /// Removes a segment from the table.
     pub(crate) fn remove(&mut self, start: u64) {
         self.unindexed.remove(&start);
         if let Some(segment) = self.by_start.remove(&start) {
@@ -127,7 +128,7 @@ impl Segments {
         self.by_start.get_mut(&start)
     }
 
-    /// A record is needed from now on. `hour`: when it ceases to be visible, if ever.
+    /// Counts a record as live. `hour` is its hour of expiry, if any.
     pub(crate) fn add_live(&mut self, location: Location, hour: Option<u64>) {
         let bytes = u64::from(location.bytes);
         if let Some((_, segment)) = self.at(location.position) {
@@ -139,7 +140,7 @@ impl Segments {
         }
     }
 
-    /// A record is needed no more.
+    /// Counts a record as garbage.
     pub(crate) fn drop_live(&mut self, location: Location, hour: Option<u64>) {
         let bytes = u64::from(location.bytes);
         if let Some((_, segment)) = self.at(location.position) {
@@ -151,7 +152,7 @@ impl Segments {
         }
     }
 
-    /// Of the segment that records go to, the bytes that are needed, and all of them.
+    /// The live and total bytes of the open segment.
     pub(crate) fn of_open(&self) -> (u64, u64) {
         let open = self.open.and_then(|start| Some((start, self.by_start.get(&start)?)));
         open.map_or((0, 0), |(start, segment)| (segment.live, segment.end - start))
@@ -162,7 +163,7 @@ impl Segments {
         (self.bytes, self.live)
     }
 
-    /// How many there are.
+    /// The number of segments.
     pub(crate) fn len(&self) -> usize {
         self.by_start.len()
     }
@@ -174,9 +175,8 @@ impl Segments {
         sealed.filter(move |entry| entry.1.end <= durable).map(|(&start, segment)| (start, segment))
     }
 
-    /// Takes a segment that is to have an index file, sealed and durable as it must be: start and
-    /// end. The newest are passed over: under many writes they may be gone before anybody starts from them,
-    /// and a start reads so few quickly.
+    /// Takes the next sealed, durable segment that needs an index file, as start and end. The newest are skipped:
+    /// under heavy writes they may be gone before the next restart, and recovery reads a few segments quickly.
     pub(crate) fn take_unindexed(&mut self, durable: u64) -> Option<(u64, u64)> {
         if self.unindexed.len() <= UNINDEXED_MAX {
             return None;
@@ -190,22 +190,22 @@ impl Segments {
         })
     }
 
-    /// The manifest of what is sealed and durable.
+    /// The manifest that lists the sealed, durable segments.
     pub(crate) fn manifest(&self, durable: u64) -> Manifest {
         let sealed: Vec<_> = self.sealed(durable).map(|(start, segment)| (start, segment.end)).collect();
         let first = self.by_start.first_key_value().map_or(durable, |entry| *entry.0);
         let last = sealed.last().map_or(first.min(durable), |entry| entry.1);
-        // The segments just before the open one may be gone already: a start must not look for them.
+        // The segments just before the open one may be removed already; recovery must not expect them.
         let open = self.open.filter(|&start| start <= durable).unwrap_or(last);
         Manifest { sealed, high_water: self.high_water.max(last).max(open), durable }
     }
 
-    /// A manifest is written, or was found at start, that speaks of everything below this.
+    /// Records the high water of a manifest that was written or found at startup.
     pub(crate) fn note_manifest(&mut self, high_water: u64) {
         self.high_water = self.high_water.max(high_water);
     }
 
-    /// Segments that begin below a log position are not to be touched.
+    /// Protects the segments that start below `position` from compaction and removal.
     pub(crate) fn keep_below(&mut self, position: u64) {
         self.kept_below = position;
     }
@@ -215,7 +215,7 @@ impl Segments {
         self.sealed(durable).filter(|&(start, segment)| !segment.damaged && start >= self.kept_below)
     }
 
-    /// A damaged segment of which something may still be had: start and end.
+    /// The start and end of the next damaged segment to salvage.
     pub(crate) fn next_to_salvage(&mut self, durable: u64) -> Option<(u64, u64)> {
         if self.is_salvaged {
             return None;
@@ -223,24 +223,24 @@ impl Segments {
         let is_worth_it = |segment: &Segment| segment.damaged && !segment.is_salvaged && segment.live > 0;
         let found = self.sealed(durable).find(|(_, segment)| is_worth_it(segment));
         let found = found.map(|(start, segment)| (start, segment.end));
-        // One that is not durable yet has its turn later.
+        // A damaged segment that is not durable yet is salvaged later.
         self.is_salvaged = !self.by_start.values().any(is_worth_it);
         found
     }
 
-    /// Something in a segment is not what was written. False if that was known, or there is no such segment.
+    /// Marks a segment as damaged. Returns false if it was already marked or does not exist.
     pub(crate) fn note_damaged(&mut self, start: u64) -> bool {
         self.is_salvaged = false;
         self.by_start.get_mut(&start).is_some_and(|found| !std::mem::replace(&mut found.damaged, true))
     }
 
-    /// Damaged segments are to be gone through once more.
+    /// Schedules all damaged segments for another salvage pass.
     pub(crate) fn salvage_again(&mut self) {
         self.is_salvaged = false;
         self.by_start.values_mut().for_each(|segment| segment.is_salvaged = false);
     }
 
-    /// Sealed segments of which nothing is needed, damaged or not.
+    /// Sealed segments without live records, damaged or not.
     pub(crate) fn useless(&self, durable: u64) -> impl Iterator<Item = u64> {
         let useless =
             self.sealed(durable).filter(|&(start, found)| found.live == 0 && start >= self.kept_below);
@@ -252,8 +252,7 @@ impl Segments {
         self.sound(durable).next().map(|entry| entry.0)
     }
 
-    /// The sealed segment most worth rewriting, if the log is larger than it may be. Values that were to
-    /// expire by `hour` count as garbage.
+    /// The best sealed segment to compact, if any needs it. Values that expired before `hour` count as garbage.
     pub(crate) fn victim(&self, durable: u64, may: SizeLimit, segment_bytes: u64, hour: u64) -> Option<u64> {
         let lives = |segment: &Segment| {
             let expired: u64 = segment.expiring.range(..hour).map(|entry| *entry.1).sum();
@@ -264,18 +263,18 @@ impl Segments {
         if let Some(start) = self.useless(durable).next().or_else(expired) {
             return Some(start);
         }
-        // What stays as it is counts for nothing here.
+        // Segments that cannot be compacted do not count towards the limit.
         let stays = |start: u64, segment: &Segment| segment.damaged || start < self.kept_below;
         let sound = || self.by_start.iter().filter(|&(&start, segment)| !stays(start, segment));
         let live: u64 = sound().map(|(_, segment)| lives(segment)).sum();
         let bytes: u64 = sound().map(|(&start, segment)| segment.end - start).sum();
         if bytes > may.bytes(live) {
-            // By share of garbage, compared without division.
+            // The live fraction, in 32-bit fixed point.
             let share = |start: u64, segment: &Segment| {
                 u128::from(lives(segment)) * (1 << 32) / u128::from((segment.end - start).max(1))
             };
             let worst = whole().min_by_key(|&(start, segment)| (share(start, segment), start));
-            // One that is all live would only be copied.
+            // Compacting a segment that is 95 % live would only copy it.
             return worst
                 .filter(|&(start, segment)| lives(segment) * 20 < (segment.end - start) * 19)
                 .map(|entry| entry.0);

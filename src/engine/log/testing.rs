@@ -25,7 +25,7 @@ pub(crate) struct Log {
     watermark: u64,
 }
 
-/// What a recovery says and tells.
+/// A recovery's result and the records it replayed.
 pub(crate) type Outcome = Result<(Recovered, Vec<RecordOutline>), RecoveryError>;
 
 /// Recovers a disk.
@@ -35,12 +35,12 @@ pub(crate) fn recovered(disk: &mut SimDisk, segment_bytes: u64, planted: Planted
     Ok((found, told))
 }
 
-/// The place of the `seq`-th record: three sectors in turn.
+/// The shard of the `seq`-th record: three sectors in turn.
 pub(crate) fn shard(seq: u64) -> (KeyspaceId, SectorId) {
     (KeyspaceId(1), SectorId(u16::try_from(seq % 3).unwrap()))
 }
 
-/// The `seq`-th record: a value of so many bytes.
+/// The `seq`-th record, with a value of length `bytes`.
 pub(crate) fn merge(seq: u64, bytes: usize) -> MergeRecord {
     let actor = Actor { node: NodeId(1), incarnation: Incarnation(1) };
     let dot = Dot { actor, seq };
@@ -57,7 +57,7 @@ impl Log {
         Self::open(SimDisk::default(), segment_bytes, Planted::NONE).unwrap().0
     }
 
-    /// Recovers a disk and goes on.
+    /// Recovers a disk and continues its log.
     pub(crate) fn open(
         mut disk: SimDisk,
         segment_bytes: u64,
@@ -85,7 +85,7 @@ impl Log {
         Ticket(self.ticket)
     }
 
-    /// Has the next batch begin another segment.
+    /// Makes the next batch open a new segment.
     pub(crate) fn seal(&mut self) {
         if self.position > self.segment {
             self.sealed.push((self.segment, self.position));
@@ -93,7 +93,7 @@ impl Log {
         }
     }
 
-    /// The request that appends a batch with the next record, which has a value of so many bytes.
+    /// The request that appends the next record, with a value of length `bytes`.
     pub(crate) fn batch(&mut self, bytes: usize) -> DiskRequest {
         if self.position - self.segment >= self.segment_bytes {
             self.seal();
@@ -123,7 +123,7 @@ impl Log {
         self.writer.write(&mut self.disk, &request).unwrap();
     }
 
-    /// Appends and syncs so many.
+    /// Appends `records` records, syncing each.
     pub(crate) fn fill(&mut self, records: u64, bytes: usize) {
         for _ in 0..records {
             self.put(bytes);
@@ -150,13 +150,13 @@ impl Log {
         self.writer.write(&mut self.disk, &request).unwrap();
     }
 
-    /// The numbers of the merges told.
+    /// The sequence numbers of the merge records.
     pub(crate) fn seqs(told: &[RecordOutline]) -> Vec<u64> {
         told.iter().filter_map(seq_of).collect()
     }
 }
 
-/// The number of the record that an outline is of; none for a batch.
+/// The sequence number of a merge record; `None` for other kinds.
 pub(crate) fn seq_of(outline: &RecordOutline) -> Option<u64> {
     match &outline.record {
         crate::engine::OutlineRecord::Merge { added, .. } => added.first().map(|sibling| sibling.dot.seq),

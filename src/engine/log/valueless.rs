@@ -1,12 +1,11 @@
-//! Last words on keys: records that carry no sibling.
+//! Live merge records that carry no sibling.
 //!
-//! Such a record says that a key holds nothing any more, or what is left of it where the contents lie in
-//! other records, or that a key is owed to another node. No sibling of the index points to it, so that
-//! where it lies is remembered here: it is needed until there is a later word on its key.
+//! Such a record says that a key was forgotten, restates a key whose contents are in other records, or is a debt
+//! hint. No sibling in the index points to it, so its location is tracked here. It is live until the key has a
+//! later record.
 //!
-//! A word on a key that is held costs the log one record, and goes with the key. Words on forgotten keys
-//! gather: each is needed for as long as an older record of its key may lie in the log. So those are
-//! counted, and compaction does something about it when they are many.
+//! A stored key has at most one, which goes away with the key. Those of forgotten keys accumulate: each is needed
+//! while an older record of its key may be in the log. They are counted, and too many of them trigger compaction.
 
 use crate::engine::Engine;
 use crate::engine::index::outline::{Location, Outline};
@@ -14,11 +13,11 @@ use crate::limits::{KEYS_PER_STATEMENT, STATEMENTS_MAX};
 use crate::types::{Key, Shard};
 use std::collections::BTreeMap;
 
-/// Where the last words on keys lie.
+/// The keys whose latest record carries no sibling, with that record's location.
 #[derive(Debug, Default)]
 pub(crate) struct ValuelessRecords {
     by_key: BTreeMap<(Shard, Key), ValuelessRecord>,
-    /// How many of them say that nothing is held.
+    /// The number of records that mark a key as forgotten.
     forgotten: usize,
 }
 
@@ -29,7 +28,7 @@ struct ValuelessRecord {
 }
 
 impl ValuelessRecords {
-    /// The last word on a key, of which this is left, lies there. Returns where the one before it did.
+    /// Tracks a key's latest record. Returns the location of the valueless record it supersedes.
     pub(crate) fn insert(
         &mut self,
         shard: Shard,
@@ -43,7 +42,7 @@ impl ValuelessRecords {
         self.uncount(old)
     }
 
-    /// The last word on a key carries a sibling. Returns where the one before it lies, if that did not.
+    /// Stops tracking a key. Returns the location of its valueless record, if it had one.
     pub(crate) fn remove(&mut self, shard: Shard, key: &Key) -> Option<Location> {
         if self.by_key.is_empty() {
             return None;
@@ -52,7 +51,7 @@ impl ValuelessRecords {
         self.uncount(old)
     }
 
-    /// Takes away those on keys of a keyspace's sector that lie below a log position.
+    /// Removes and returns a shard's valueless records before log position `below`.
     pub(crate) fn remove_older(&mut self, shard: Shard, below: u64) -> Vec<Location> {
         let of_shard = self.by_key.range((shard, Key::new())..).take_while(|(of, _)| of.0 == shard);
         let old = of_shard.filter(|(_, said)| said.location.position < below);
@@ -66,7 +65,7 @@ impl ValuelessRecords {
         Some(old.location)
     }
 
-    /// Where the last word on a key is, if that carries no sibling.
+    /// Where a key's latest record is, if that record is valueless.
     pub(crate) fn get(&self, shard: Shard, key: &Key) -> Option<Location> {
         if self.by_key.is_empty() {
             return None;
@@ -74,19 +73,19 @@ impl ValuelessRecords {
         self.by_key.get(&(shard, key.clone())).map(|said| said.location)
     }
 
-    /// All of them: whose, and where.
+    /// All tracked keys with their record locations.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&(Shard, Key), Location)> {
         self.by_key.iter().map(|(of, said)| (of, said.location))
     }
 
-    /// Whether there are more on forgotten keys than may be, beside so many keys that are held.
+    /// Whether there are too many records of forgotten keys for a node that stores `keys` keys.
     pub(crate) fn are_too_many(&self, keys: u64) -> bool {
         self.forgotten as u64 > (keys / KEYS_PER_STATEMENT).max(STATEMENTS_MAX)
     }
 }
 
 impl Engine {
-    /// A record that carries no sibling is the last word on a key, of which `left` is known from now on.
+    /// Counts a key's new valueless record as live. `left` is the key's outline after it.
     pub(in crate::engine) fn note_valueless(
         &mut self,
         shard: Shard,
@@ -100,21 +99,21 @@ impl Engine {
         }
     }
 
-    /// One that does is, from now on.
+    /// Counts a key's valueless record, if any, as garbage.
     pub(in crate::engine) fn forget_valueless(&mut self, shard: Shard, key: &Key) {
         if let Some(old) = self.valueless.remove(shard, key) {
             self.segments.drop_live(old, None);
         }
     }
 
-    /// A keyspace's sector is given up: nothing of it has a last word any more.
+    /// Counts all valueless records of a dropped shard as garbage.
     pub(in crate::engine) fn forget_valueless_of_shard(&mut self, shard: Shard) {
         for old in self.valueless.remove_older(shard, u64::MAX) {
             self.segments.drop_live(old, None);
         }
     }
 
-    /// Where the last word on a key is, if that carries no sibling.
+    /// Where a key's latest record is, if that record is valueless.
     pub(in crate::engine) fn valueless_position(&self, shard: Shard, key: &Key) -> Option<u64> {
         self.valueless.get(shard, key).map(|location| location.position)
     }

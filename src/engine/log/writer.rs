@@ -1,9 +1,8 @@
 //! The log's writer: carries out disk requests, in order, over a [`Storage`].
 //!
-//! It decides nothing: where segments begin is the engine's choice, when to sync the shell's. It
-//! keeps the order that durability rests on. What is reported as synced includes every file that
-//! was written before, and the directory that names them; files are removed only once all that
-//! was written before is durable; and an append that did not fit leaves nothing behind.
+//! The engine decides where segments start and the shell decides when to sync. The writer keeps the ordering that
+//! durability depends on. A reported sync covers all earlier files and their directory entries. Files are removed
+//! only after all earlier writes are durable. An append that does not fit is rolled back.
 
 use super::record::{SEGMENT_HEADER_BYTES, segment_header};
 use crate::engine::storage::replace;
@@ -30,12 +29,12 @@ pub struct LogWriter {
     created: Option<Ticket>,
     written: Ticket,
     synced: Ticket,
-    /// The last request that somebody waits to see synced.
+    /// The latest request that needs a sync.
     awaited: Ticket,
     planted: Planted,
 }
 
-/// What is to be synced so that everything up to a request is durable.
+/// The syncs that make everything up to a request durable.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SyncPlan {
     /// The request.
@@ -50,7 +49,7 @@ impl SyncPlan {
     /// Carries the plan out.
     ///
     /// # Errors
-    /// Whatever the disk says: the process must stop, and never try again.
+    /// An I/O error. The process must stop and must not retry the sync.
     pub fn carry_out(&self, storage: &mut impl Storage) -> io::Result<()> {
         for &file in &self.files {
             storage.sync(file)?;
@@ -60,7 +59,7 @@ impl SyncPlan {
 }
 
 impl LogWriter {
-    /// A writer that makes the mistakes it is told to.
+    /// A writer with the given planted bugs.
     #[must_use]
     pub fn new(planted: Planted) -> Self {
         Self { planted, ..Self::default() }
@@ -69,9 +68,8 @@ impl LogWriter {
     /// Carries out one request, except for the sync of an append.
     ///
     /// # Errors
-    /// Whatever the disk says. If the disk was full ([`is_full`]) nothing has changed, and the
-    /// very same request can be tried again. After any other error the process must stop: nothing
-    /// later may be acknowledged.
+    /// An I/O error. If the disk was full ([`is_full`]), nothing has changed and the request can be retried. After
+    /// any other error the process must stop without acknowledging later writes.
     pub fn write(&mut self, storage: &mut impl Storage, request: &DiskRequest) -> io::Result<()> {
         match request {
             DiskRequest::Append { ticket, segment, position, bytes, sync } => {
@@ -82,8 +80,8 @@ impl LogWriter {
                 }
             }
             DiskRequest::Replace { ticket, file, bytes } => {
-                // A manifest says which segments are whole and which are needed no more, an identity which
-                // lives this directory has caught up with: all that was written before must be durable first.
+                // The manifest lists complete segments and omits obsolete ones; the identity lists the incarnations
+                // this directory has caught up with. Both require all earlier writes to be durable.
                 let tells_of_log = match file {
                     FileName::Manifest => !self.planted.is(Mutant::ManifestBeforeSync),
                     file => *file == FileName::Identity,
@@ -130,7 +128,7 @@ impl LogWriter {
         let header = segment_header(start);
         let outcome = if is_new { storage.extend(file, 0, &header) } else { Ok(()) };
         if let Err(error) = outcome.and_then(|()| storage.extend(file, length, bytes)) {
-            // Without a descriptor nothing was begun, and a file could not be opened to be cut either.
+            // Out of file descriptors: nothing was written, and the file could not be opened to truncate it.
             if is_full(&error) && !is_out_of_files(&error) {
                 undo(storage, file, if is_new { None } else { Some(length) })?;
             }
@@ -159,10 +157,10 @@ impl LogWriter {
         Ok(())
     }
 
-    /// What is to be synced to make everything written so far durable; `None` if it is.
+    /// The syncs that would make all writes so far durable; `None` if they already are.
     ///
-    /// One plan at a time. Requests that remove files are not to be written meanwhile, unless the
-    /// sync goes through handles that stay good when a name is gone.
+    /// Run one plan at a time. Do not remove files meanwhile, unless the sync uses handles that stay valid after an
+    /// unlink.
     #[must_use]
     pub fn sync_plan(&self) -> Option<SyncPlan> {
         let skipped =
@@ -174,14 +172,14 @@ impl LogWriter {
         })
     }
 
-    /// Takes note that a plan was carried out.
+    /// Records that a plan was carried out.
     pub fn synced_to(&mut self, plan: &SyncPlan) {
         self.unsynced.retain(|entry| entry.1 > plan.ticket);
         self.created = self.created.filter(|ticket| *ticket > plan.ticket);
         self.synced = self.synced.max(plan.ticket);
     }
 
-    /// Whether somebody waits for a sync.
+    /// Whether a request is waiting for a sync.
     #[must_use]
     pub fn wants_sync(&self) -> bool {
         self.synced < self.awaited
@@ -200,8 +198,7 @@ impl LogWriter {
     }
 }
 
-/// Whether an error says that there is no room at present: on the disk, or for another open file. The
-/// request is tried again.
+/// Whether an error means that disk space or file descriptors have run out. Such a request is retried.
 #[must_use]
 pub fn is_full(error: &io::Error) -> bool {
     matches!(
@@ -210,18 +207,17 @@ pub fn is_full(error: &io::Error) -> bool {
     ) || is_out_of_files(error)
 }
 
-/// What the system says when it, or the process, has too many files open (ENFILE, EMFILE).
+/// ENFILE and EMFILE: the system or the process has too many open files.
 const TOO_MANY_FILES: [i32; 2] = [23, 24];
 
 fn is_out_of_files(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|number| TOO_MANY_FILES.contains(&number))
 }
 
-/// Takes back what an append has left of itself: cuts the file to its former length, or removes
-/// it if it had none.
+/// Rolls back a partial append: truncates the file to its former length, or removes it if it was new.
 ///
 /// # Errors
-/// It cannot be taken back. The error is none of a full disk: nothing can be tried again.
+/// The rollback failed. The error never looks like a full disk, so the request is not retried.
 fn undo(storage: &mut impl Storage, file: FileName, length: Option<u64>) -> io::Result<()> {
     let outcome = match length {
         Some(length) => storage.truncate(file, length),

@@ -1,17 +1,14 @@
-//! Recovery: what a data directory holds is told record by record, and left ready to go on with.
+//! Recovery: replays a data directory's log and leaves it ready for appending.
 //!
-//! What is found wrong is one of three things. A *leftover* (a draft, a segment that a finished
-//! compaction no longer needed) is removed. A *torn tail* (bad bytes that were never known to be
-//! durable) is cut, with everything after it: none of it was acknowledged as synced. Anything else
-//! is *damage*: it is stepped over and reported, and stays where it is, so that it is reported
-//! again until somebody has dealt with it.
+//! There are three kinds of fault. A *leftover* (a draft, or a segment already compacted) is removed. A *torn tail*
+//! (bad bytes never known to be durable) is truncated with everything after it; none of it was acknowledged as
+//! synced. Anything else is *damage*: it is skipped, reported and left in place, so every recovery reports it
+//! again.
 //!
-//! What says that bytes were durable: the manifest, which is written when a log position is known
-//! to be synced, and every batch that begins later in the log.
+//! Two sources prove that bytes were durable: the manifest, and the watermark of any later batch.
 //!
-//! Segments that are not known to be durable are copied to new files, synced, and only then
-//! believed: after a failed sync the old file's pages may be in memory and nowhere else. On a full disk they
-//! are written anew where they are.
+//! A segment not known to be durable is copied and synced before it is trusted, because after a failed sync its
+//! pages may exist only in memory. On a full disk it is rewritten in place instead.
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
@@ -35,16 +32,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 
-/// Something that was durable once and is not what it was.
+/// Log data that was durable and is now corrupt or missing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Damage {
     /// The segment it is in, by its start.
     pub segment: u64,
-    /// Log position of the bad stretch; of one known place, of the last of that segment.
+    /// Log position of the damaged range. For a known shard, that of its last damaged range in the segment.
     pub position: u64,
-    /// Log position before which it ends, with any others of that segment and place.
+    /// Log position after the range, and after all others of this segment and shard.
     pub end: u64,
-    /// Whose records were lost; `None` if they may be anybody's.
+    /// The shard that lost records; `None` if it could be any.
     pub place: Option<(KeyspaceId, SectorId)>,
     /// What is wrong.
     pub what: &'static str,
@@ -53,31 +50,29 @@ pub struct Damage {
 /// What recovery found.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Recovered {
-    /// Where the log goes on. Everything before it is durable.
+    /// The log position of the next record. Everything before it is durable.
     pub next_position: u64,
     /// The segment to append to. If it begins at `next_position` there is no such file yet.
     pub segment: u64,
     /// Start and end of the sealed segments that are there, in order.
     pub sealed: Vec<(u64, u64)>,
-    /// Starts of those that have no good index file and could have one.
+    /// Starts of the undamaged sealed segments that lack a valid index file.
     pub unindexed: Vec<u64>,
-    /// Records told.
+    /// The number of records replayed.
     pub records: u64,
     /// Bytes cut from a torn tail; none of them was ever acknowledged as synced.
     pub cut_bytes: u64,
-    /// Whether there was no room for a new manifest. The old one leads to the same findings, and the engine
-    /// is to replace it.
+    /// The disk had no space for a new manifest, so the engine must write it. The old one gives the same result.
     pub owes_manifest: bool,
-    /// What was lost, by segment and place where that is known, whether or not something has been done about it. Until
-    /// the engine has made durable what it does about it, it must write no manifest: recovery leaves
-    /// one that leads to the same findings again.
+    /// All damage, handled or not, by segment and by shard where known. The engine must not write a manifest until
+    /// its handling is durable: the current manifest makes recovery find the same damage again.
     pub damage: Vec<Damage>,
 }
 
-/// Why a log cannot be served from.
+/// Why recovery failed.
 #[derive(Debug)]
 pub enum RecoveryError {
-    /// The disk does not answer.
+    /// An I/O error.
     Io(io::Error),
     /// A file is of a format that this version does not know.
     Version {
@@ -86,7 +81,7 @@ pub enum RecoveryError {
         /// Its version.
         version: u32,
     },
-    /// A record is whole and makes no sense: another version's, or a fault of the writer.
+    /// A record has valid checksums but cannot be decoded: another version wrote it, or the writer had a bug.
     Unknown {
         /// The file.
         file: FileName,
@@ -142,15 +137,14 @@ impl fmt::Display for RecoveryError {
     }
 }
 
-/// Reads a data directory's log back, telling `each` of every record in log order, and leaves it
-/// ready to be appended to: everything told is durable. A segment of `segment_bytes` or more is
-/// sealed.
+/// Replays a data directory's log through `each`, in order, and leaves it ready for appending. Every replayed
+/// record is durable. A segment of `segment_bytes` or more is sealed.
 ///
-/// Should an index file turn out bad half way, the records of its segment are told once more, from
-/// the first: the last record of a key still decides.
+/// If an index file proves invalid partway, its segment is replayed again from the start. That is safe because a
+/// key's last record wins.
 ///
 /// # Errors
-/// The disk does not answer, or another version wrote this. Damage is no error: see [`Recovered`].
+/// An I/O error, or an unknown format. Damage is not an error: see [`Recovered`].
 pub fn recover(
     storage: &mut impl Storage,
     segment_bytes: u64,
@@ -166,8 +160,8 @@ pub fn recover(
     })
 }
 
-/// As [`recover`], but over a storage that cannot be written to, and reading all of every segment.
-/// `each` is told the record's segment, too.
+/// Like [`recover`], for read-only storage. Reads every segment in full, and also passes each record's segment to
+/// `each`.
 ///
 /// # Errors
 /// As for [`recover`].
@@ -194,7 +188,7 @@ enum Replayed<'a> {
 #[derive(Clone, Copy)]
 struct Mode {
     planted: Planted,
-    /// Whether what is not known to be durable is copied before it is believed.
+    /// Whether segments not known to be durable are copied and synced before they are trusted.
     copies: bool,
     /// Whether sealed segments are read even where their index file is good.
     reads_all: bool,
@@ -235,7 +229,7 @@ fn run(
 struct Present {
     segments: BTreeSet<u64>,
     indexes: BTreeSet<u64>,
-    /// The node has had a table: so it had a manifest.
+    /// The node has stored a table, so it must have had a manifest.
     has_table: bool,
 }
 
@@ -246,11 +240,11 @@ struct Recovery<'a, S, F> {
     mode: Mode,
     each: &'a mut F,
     found: Recovered,
-    /// By segment and place; of unknown places each by itself, by its position.
+    /// Keyed by segment and shard. Damage to unknown shards is keyed by its position as well.
     damage: BTreeMap<DamageKey, Damage>,
     /// Everything before this log position was durable, as far as is known.
     durable: u64,
-    /// Whether all of the log has been asked how far it was durable.
+    /// Whether the rest of the log has been searched for watermarks.
     knows_all: bool,
 }
 
@@ -291,12 +285,12 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
             Some(Err(ManifestError::Damaged)) => "the manifest is damaged",
         };
         let first = present.segments.first().copied().unwrap_or(0);
-        // What of the log was needed no more, nobody knows: until there is a manifest again.
+        // Without a manifest, obsolete segments cannot be told from live ones, so the whole log is suspect.
         self.damaged(first, (first, u64::MAX), None, what);
         Ok((Manifest { high_water: first, ..Manifest::default() }, true))
     }
 
-    /// Removes what a finished compaction left behind, and index files of no segment.
+    /// Removes segments that were already compacted, and orphaned index files.
     fn leftovers(&mut self, manifest: &Manifest, present: &Present) -> Result<(), RecoveryError> {
         let is_sealed = |start: u64| manifest.sealed.binary_search_by_key(&start, |entry| entry.0).is_ok();
         for &start in present.segments.range(..manifest.high_water).filter(|start| !is_sealed(**start)) {
@@ -348,7 +342,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
 
 fn known_version(head: SegmentHead, file: FileName) -> Result<(), RecoveryError> {
     match head {
-        // A damaged header is no loss: the records say themselves where they belong.
+        // A damaged header loses nothing: each record contains its own position.
         SegmentHead::Good | SegmentHead::Damaged => Ok(()),
         SegmentHead::Version(version) => Err(RecoveryError::Version { file, version }),
     }

@@ -1,7 +1,6 @@
-//! How an engine comes back: the log is told again, outline by outline, and becomes the index.
+//! Opens an engine: replays the log's outlines to rebuild the index.
 //!
-//! Called once, when a process starts. What the log lacks is never guessed: see
-//! [`quarantine`](super::quarantine).
+//! Runs once at startup. Shards that have lost records go into [`quarantine`](super::quarantine).
 
 use super::quarantine::Quarantine;
 use super::recover;
@@ -24,10 +23,10 @@ use crate::version::{Few, Sibling};
 use std::collections::BTreeMap;
 
 impl Engine {
-    /// Reads a data directory's log back.
+    /// Recovers a data directory's log and rebuilds the index.
     ///
     /// # Errors
-    /// The disk does not answer, or the log was written by another version.
+    /// An I/O error, or a log written in an unknown format.
     pub fn open(storage: &mut impl Storage, settings: Settings) -> Result<(Self, Recovered), RecoveryError> {
         let mut engine = Self {
             settings,
@@ -60,7 +59,7 @@ impl Engine {
         Ok((engine, found))
     }
 
-    /// Takes in what the log says of a key, without its values.
+    /// Applies one record's outline to the index.
     fn replay(&mut self, told: &RecordOutline) {
         match &told.record {
             OutlineRecord::Merge { keyspace, sector, key, context, kept, added } => {
@@ -83,8 +82,8 @@ impl Engine {
                         outline.siblings().iter().find(|sibling| sibling.dot == dot).cloned()
                     })
                 };
-                // What was kept but is not known was rewritten further on, or is lost: until it
-                // turns up it cannot be read.
+                // A kept sibling that is unknown was either rewritten later in the log or lost. It counts as
+                // damaged until its record appears.
                 let unknown = Stored { kind: Kind::Value(0), location: None, slot: None, damaged: true };
                 let mut siblings: Vec<Sibling<Stored>> = kept
                     .iter()
@@ -116,7 +115,7 @@ impl Engine {
         }
     }
 
-    /// Counts what is live in every segment, once all is replayed.
+    /// Counts each segment's live bytes after replay.
     fn count_segments(&mut self, found: &Recovered) {
         for &(start, end) in &found.sealed {
             let indexed = !found.unindexed.contains(&start);
@@ -143,7 +142,7 @@ impl Engine {
     }
 }
 
-/// A sibling as the index knows it, whose value is in this record.
+/// The index's form of a sibling whose content is in the record at `location`.
 fn stored_at(sibling: &Sibling<Kind>, location: Location) -> Sibling<Stored> {
     let content = Stored { kind: sibling.content, location: Some(location), slot: None, damaged: false };
     Sibling { dot: sibling.dot, stamp: sibling.stamp, expiry: sibling.expiry, content }

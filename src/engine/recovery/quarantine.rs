@@ -1,28 +1,24 @@
-//! Quarantine: places of which this node's copy is known not to be whole.
+//! Quarantine: shards whose local copy is known to be incomplete.
 //!
 //! ```text
-//! recovery finds damage --> unsettled: the next start would find the same
-//!   what is left of the places concerned is given up    (quarantine)   one batch of the log,
-//!   what may be anybody's is noted as dealt with        (settle)       then a manifest
-//! --> in quarantine, by the place's own header, until other owners have filled it again
-//!   every one of them has been compared with            (lift)         the header says so
-//! --> whole, once that is durable
+//! recovery finds damage --> unsettled: a restart would find it again
+//!   drop the affected shards                     (quarantine)      one batch of the log,
+//!   record damage to unknown shards as handled   (settle_damage)   then a manifest
+//! --> quarantined, by the shard's state record
+//!   compare with every other owner               (lift)            a new state record
+//! --> served again, once that record is durable
 //! ```
-//! What is left of a damaged copy may be older than what has been reaped elsewhere, and would bring
-//! deleted values back: it is given up at once, before anything is merged into it, so that what peers
-//! bring from then on is sound and stays. (Were it given up later, writes acknowledged in between
-//! would go with it.) Where it lies on the disk it stays as long as some place is in quarantine:
-//! should no owner have a whole copy, it is all there is.
+//! The rest of a damaged shard may predate tombstones reaped elsewhere and could resurrect deleted values. It is
+//! dropped before anything is merged into it; dropping it later would also discard writes acknowledged meanwhile.
+//! Its segments stay on disk while any shard is quarantined, because no other owner may have a complete copy.
 //!
-//! The bad bytes stay in their segment, and are met at every start until nothing of it is needed. They
-//! concern a place no more when all of it was given up that lies before their end. That alone does not
-//! do for bytes that may have been anybody's, a place's that there was not yet among them: those are
-//! noted one by one. (A note that everything before some position is dealt with would hide what rots
-//! there later.)
+//! The bad bytes stay in their segment, and every recovery finds them until it is removed. They no longer affect a
+//! shard that was dropped after their end. Damage to unknown shards could also seem to affect shards created later,
+//! so each such range gets a `Settled` record. One "handled up to here" position would hide later corruption before
+//! it.
 //!
-//! Who fills a place, and when that is done, is for the node to say. This file owns what is in
-//! quarantine, and that a log whose damage has been dealt with is as good as any other: it is
-//! compacted, and the next start does not find the same once more.
+//! The node decides who rebuilds a shard and when it is complete. This file tracks the quarantined shards. Once
+//! damage is handled, compaction resumes and a restart does not handle it again.
 
 use super::Damage;
 use crate::engine::index::outline::Location;
@@ -32,21 +28,20 @@ use crate::ring::Durability;
 use crate::types::{SectorId, Shard};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Of what this node's copy is known not to be whole.
+/// Quarantined shards and known damage.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Quarantine {
-    /// Damage found at start about which nothing has been done yet.
+    /// Damage found by recovery that has not been handled yet.
     unsettled: Vec<Damage>,
-    /// Bad stretches of nobody knows which places that were dealt with, by their positions; where each
-    /// ends, and where that is said.
+    /// Handled damage to unknown shards, by start position: its end, and the location of its `Settled` record.
     settled: BTreeMap<u64, (u64, Location)>,
     places: BTreeSet<Shard>,
-    /// Those that are whole again as soon as this is durable.
+    /// Rebuilt shards, each with the ticket whose sync ends its quarantine.
     lifting: BTreeMap<Shard, Ticket>,
 }
 
 impl Quarantine {
-    /// What the log says of a place.
+    /// Replays a shard's state record.
     pub(crate) fn replay(&mut self, record: &ShelfRecord) {
         let shard = (record.keyspace, record.sector);
         if record.needs_rebuild {
@@ -56,37 +51,37 @@ impl Quarantine {
         }
     }
 
-    /// What the log says of damage.
+    /// Replays a `Settled` record.
     pub(crate) fn replay_settled(&mut self, stretch: BadStretch, location: Location) {
         self.settled.insert(stretch.position, (stretch.end, location));
     }
 
-    /// Where it is said what was dealt with.
+    /// Visits the location of every `Settled` record.
     pub(crate) fn each_settled(&self, each: impl FnMut(Location)) {
         self.settled.values().map(|entry| entry.1).for_each(each);
     }
 
-    /// What was dealt with, where that is said at such a place.
+    /// The handled ranges whose `Settled` record has a location that `is_there` accepts.
     pub(crate) fn settled_at(&self, is_there: impl Fn(Location) -> bool) -> impl Iterator<Item = BadStretch> {
         let settled = self.settled.iter().filter(move |(_, (_, location))| is_there(*location));
         settled.map(|(&position, &(end, _))| BadStretch { position, end })
     }
 
-    /// Whether there is damage about which nothing has been done: then every file stays as it is.
+    /// Whether there is unhandled damage. Until it is handled, no file may be replaced or removed.
     pub(crate) fn is_unsettled(&self) -> bool {
         !self.unsettled.is_empty()
     }
 }
 
 impl Engine {
-    /// Whether this node's copy of a sector is known not to be whole: it is not served from, and
-    /// not coordinated.
+    /// Whether the local copy of a shard is known to be incomplete. The node then neither serves nor coordinates
+    /// it.
     #[must_use]
     pub fn is_quarantined(&self, shard: Shard) -> bool {
         self.quarantine.places.contains(&shard) || self.is_concerned(shard)
     }
 
-    /// Whether damage about which nothing has been done may have taken something of a place.
+    /// Whether unhandled damage may affect a shard.
     #[must_use]
     pub fn is_concerned(&self, shard: Shard) -> bool {
         self.quarantine.unsettled.iter().any(|damage| self.concerns(damage, shard))
@@ -97,12 +92,12 @@ impl Engine {
         damage.place.is_none_or(|of| of == shard) && damage.end > dropped
     }
 
-    /// The places in quarantine.
+    /// The quarantined shards.
     pub fn quarantined(&self) -> impl Iterator<Item = Shard> {
         self.quarantine.places.iter().copied()
     }
 
-    /// Those that are still to be filled.
+    /// The quarantined shards that still need rebuilding.
     pub fn rebuilding(&self) -> impl Iterator<Item = Shard> {
         self.quarantined().filter(|shard| !self.quarantine.lifting.contains_key(shard))
     }
@@ -118,13 +113,13 @@ impl Engine {
         sectors.len()
     }
 
-    /// Damage found at start about which nothing has been done yet.
+    /// Damage found by recovery that has not been handled yet.
     #[must_use]
     pub fn unsettled_damage(&self) -> &[Damage] {
         &self.quarantine.unsettled
     }
 
-    /// What recovery has found, once the log is replayed.
+    /// Records the damage that recovery found. Call after replay.
     pub(in crate::engine) fn note_damage(&mut self, found: &[Damage]) {
         let is_dealt_with = |damage: &&Damage| match damage.place {
             Some(shard) => !self.concerns(damage, shard),
@@ -137,11 +132,10 @@ impl Engine {
         self.keep_evidence();
     }
 
-    /// Gives up what is left of a place, durably, and keeps it in quarantine until it is
-    /// [lifted](Self::lift).
+    /// Drops the rest of a shard durably and quarantines it until it is [lifted](Self::lift).
     ///
-    /// To be called in a life that has coordinated nothing there: the contexts of later writes must
-    /// not cover dots that go with it.
+    /// Call only in an incarnation that has coordinated no write in this shard: contexts of later writes must not
+    /// cover the dropped dots.
     pub fn quarantine(&mut self, shard: Shard) {
         self.quarantine.lifting.remove(&shard);
         self.drop_shard(shard, true);
@@ -149,19 +143,19 @@ impl Engine {
         self.keep_evidence();
     }
 
-    /// All that the damage found at start concerns has been given up, in this turn: the log may
-    /// change again.
+    /// Marks all damage as handled, so that compaction may resume. Call in the turn in which the affected shards
+    /// were dropped.
     pub fn settle_damage(&mut self) {
         let unsettled = std::mem::take(&mut self.quarantine.unsettled);
         for &Damage { segment, position, end, place: shard, .. } in &unsettled {
-            // What is missing, and a manifest that was lost, are so no more with the next manifest.
+            // Missing ranges and a lost manifest need no record: the next manifest resolves them.
             let is_there = self.segments.get(segment).is_some_and(|found| end <= found.end);
             if shard.is_none() && is_there {
                 self.write_settled(BadStretch { position, end });
             }
         }
         if !unsettled.is_empty() {
-            // Written once all before it is synced. The one found at start leads to the damage.
+            // Written after the batch is synced. Until then the old manifest makes recovery find the damage again.
             self.write_manifest();
         }
     }
@@ -174,7 +168,7 @@ impl Engine {
         }
     }
 
-    /// Writes anew, at the log's end, what is said at this position, if it is still of use.
+    /// Rewrites the `Settled` record at `position` if it is still live.
     pub(in crate::engine) fn rewrite_settled(&mut self, position: u64, stretch: BadStretch) {
         let said = self.quarantine.settled.get(&stretch.position);
         if said.is_some_and(|(_, location)| location.position == position) {
@@ -182,7 +176,7 @@ impl Engine {
         }
     }
 
-    /// Segments are gone, and with them their bad stretches.
+    /// Forgets the damage in segments that have been removed.
     pub(in crate::engine) fn forget_settled(&mut self) {
         let segments = &mut self.segments;
         self.quarantine.settled.retain(|&position, (_, location)| {
@@ -194,18 +188,18 @@ impl Engine {
         });
     }
 
-    /// A place holds again what every other owner held of it: it is served once that is durable.
+    /// Marks a shard as rebuilt from all other owners. It is served once that record is durable.
     pub fn lift(&mut self, shard: Shard) {
         if !self.quarantine.places.contains(&shard) || self.quarantine.lifting.contains_key(&shard) {
             return;
         }
         let Some(&(record, _)) = self.shelf_records.get(&shard) else { return };
-        // Synced with everything before it: whatever has filled the place, in any keyspace.
+        // This sync also covers the earlier records that rebuilt the shard, whatever the keyspace's durability.
         self.write_shelf(ShelfRecord { needs_rebuild: false, ..record }, true);
         self.quarantine.lifting.insert(shard, self.log.last_record());
     }
 
-    /// Lets go of places whose header has become durable that says so.
+    /// Ends the quarantine of shards whose "rebuilt" record has become durable.
     pub(in crate::engine) fn end_quarantines(&mut self) {
         if self.quarantine.lifting.is_empty() {
             return;
@@ -219,7 +213,7 @@ impl Engine {
         self.keep_evidence();
     }
 
-    /// Segments older than what has been given up stay while that may be all there is.
+    /// Keeps the segments from before a quarantined shard was dropped: they may hold its only copy.
     fn keep_evidence(&mut self) {
         let dropped = |shard: &Shard| self.shelf_records.get(shard).map(|(record, _)| record.dropped_below);
         self.segments.keep_below(self.quarantine.places.iter().filter_map(dropped).max().unwrap_or(0));

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
-    /// A segment of the manifest: through its index file if that is good, else by itself.
+    /// Replays a listed segment from its index file if that is valid, otherwise from the segment.
     pub(super) fn sealed(&mut self, segment: (u64, u64)) -> Result<(), RecoveryError> {
         let (start, end) = segment;
         let last_byte = SEGMENT_HEADER_BYTES as u64 + (end - start) - 1;
@@ -38,7 +38,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         Ok(())
     }
 
-    /// Tells a sealed segment's good records and reports the rest. Whether all was good.
+    /// Replays a sealed segment's valid records and reports the rest. Returns whether all were valid.
     pub(super) fn read_sealed(&mut self, (start, end): (u64, u64)) -> Result<bool, RecoveryError> {
         let file = FileName::Segment(start);
         let mut scan = Scan::sealed(file, start, end);
@@ -60,14 +60,14 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         Ok(bad.is_empty())
     }
 
-    /// A segment of the manifest that is not there.
+    /// Reports a listed segment that is missing.
     pub(super) fn missing(&mut self, (start, end): (u64, u64)) -> io::Result<()> {
         let what = "a segment is missing";
         self.report((start, end), &[Bad { position: start, end, lost: Lost::Unknown, what }])
     }
 
-    /// Reports bad stretches of a sealed segment, in order; where the place cannot be told from
-    /// what is left, its index file may know.
+    /// Reports a sealed segment's damaged ranges, given in order. Where a record header is lost, the index file may
+    /// still identify the shard.
     fn report(&mut self, segment: (u64, u64), bad: &[Bad]) -> io::Result<()> {
         for stretch in bad {
             match stretch.lost {

@@ -1,8 +1,8 @@
 //! The crash sweep of the log: power is lost after every step of a run, and what is recovered is
 //! compared with what was promised by then.
 //!
-//! A run appends, syncs, seals, writes manifests and index files, rewrites segments at the end of
-//! the log and removes them, and now and then dies: with a sync that failed, or just so.
+//! A run appends, syncs, seals, writes manifests and index files, and compacts segments. Occasionally the process
+//! crashes, with or without a failed sync.
 
 use super::*;
 use crate::engine::DiskRequest;
@@ -18,9 +18,9 @@ struct Run {
     log: Log,
     rng: Rng,
     planted: Planted,
-    /// Records, each with the step from which on it must be told.
+    /// Records, each with the first step at which recovery must return it.
     promised: Vec<(usize, u64)>,
-    /// Records, each with the step from which on it must not be told.
+    /// Records, each with the first step at which recovery must not return it.
     dropped: Vec<(usize, u64)>,
     /// Every record ever written.
     written: Vec<RecordOutline>,
@@ -61,7 +61,7 @@ impl Run {
     }
 
     fn put(&mut self) {
-        // Few sizes: what follows a cut often ends just where something cut began.
+        // Use few sizes, so that new records often line up with truncated ones.
         let bytes = self.rng.pick(&[20, 20, 20, 90, 300]).copied().unwrap_or(0);
         let before = self.log.told.len();
         self.log.put(bytes);
@@ -73,7 +73,7 @@ impl Run {
         self.promise();
     }
 
-    /// From here on, all that is in the log is durable.
+    /// Requires every record now in the log to survive later crashes.
     fn promise(&mut self) {
         let step = self.log.disk.steps();
         let dropped: Vec<u64> = self.dropped.iter().map(|entry| entry.1).collect();
@@ -88,13 +88,13 @@ impl Run {
     fn index(&mut self) -> Result<(), RecoveryError> {
         self.sync();
         if let Some(&(start, end)) = self.rng.pick(&self.log.sealed) {
-            // It cannot be built only where a planted bug has let damage in.
+            // This only fails if a planted bug has caused damage.
             let _ = build(&mut self.log.disk, start, end);
         }
         Ok(())
     }
 
-    /// Rewrites a sealed segment at the end of the log, but for what nobody needs, and removes it.
+    /// Rewrites a sealed segment's live records at the end of the log, and removes it.
     fn compact(&mut self) -> Result<(), RecoveryError> {
         let Some(&(start, end)) = self.rng.pick(&self.log.sealed) else { return Ok(()) };
         let held: Vec<RecordOutline> = self.log.told.clone();
@@ -120,8 +120,8 @@ impl Run {
         Ok(())
     }
 
-    /// The process dies and is started again, the machine perhaps with it. What it finds, it
-    /// serves; what it does not find is gone for good.
+    /// Restarts the process, sometimes after a power loss. Recovered records must stay, and lost ones must not
+    /// reappear.
     fn restart(&mut self) -> Result<(), RecoveryError> {
         let seq = self.log.seq;
         let mut disk = std::mem::take(&mut self.log.disk);
@@ -140,7 +140,7 @@ impl Run {
         Ok(())
     }
 
-    /// What is wrong with what is found after a power loss at a step.
+    /// Checks recovery after a power loss at `step`.
     fn verdict(&mut self, step: usize, mut disk: SimDisk) -> Result<(), String> {
         if self.rng.once_in(4) {
             // Power is lost again while the first loss is recovered from.

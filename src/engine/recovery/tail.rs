@@ -1,5 +1,4 @@
-//! Recovering the segments that no manifest lists yet: one stretch of log, of which the end may be
-//! torn.
+//! Recovers the tail: the contiguous segments that no manifest lists yet, whose end may be torn.
 
 use super::{Recovery, RecoveryError, Replayed, known_version, unknown};
 use crate::engine::log::record::{Record, SEGMENT_HEADER_BYTES, segment_header};
@@ -11,23 +10,23 @@ use std::io;
 
 /// How a segment of the tail ended.
 enum TailEnd {
-    /// Its last byte is good, or damage that stays.
+    /// It ends with a valid record, or with damage that is left in place.
     Whole,
     /// The log ends in it: what follows was never durable.
     Torn,
 }
 
-/// A segment of the tail as it is left.
+/// A tail segment after recovery.
 struct Kept {
     start: u64,
     end: u64,
-    /// Whether nothing in it is bad.
+    /// Whether it is undamaged.
     is_good: bool,
 }
 
 impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
-    /// The segments `starts`, which begin at the high water. What is found is added to `listed`,
-    /// the segments that the manifest will list.
+    /// Recovers the segments `starts`, which begin at the high water. Adds to `listed` the segments for the next
+    /// manifest.
     pub(super) fn tail(
         &mut self,
         high_water: u64,
@@ -62,11 +61,11 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         Ok(())
     }
 
-    /// Where the log goes on, now that it is known to end at `end`.
+    /// Decides where appending continues, given that the log ends at `end`.
     fn settle(&mut self, end: u64, mut kept: Vec<Kept>, segment_bytes: u64, listed: &mut Vec<(u64, u64)>) {
         let next = if self.durable == u64::MAX { end } else { end.max(self.durable) };
         if next > end {
-            // How much more there was than is known to have been durable, nobody can say.
+            // More may be lost than is known to have been durable.
             let (segment, what) = match kept.last() {
                 Some(last) => (last.start, "the log ends before what was once durable"),
                 None => (end, "the newest segment is missing or empty"),
@@ -86,8 +85,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         self.found.segment = current.map_or(next, |segment| segment.start);
     }
 
-    /// Reads one segment of the tail, from a synced copy of it that takes its place unless all of
-    /// it is known to be durable.
+    /// Reads one tail segment. Unless it is known to be durable, a synced copy is read and replaces it.
     fn tail_segment(&mut self, start: u64, later: &[u64]) -> Result<(Kept, TailEnd), RecoveryError> {
         let file = FileName::Segment(start);
         known_version(Scan::tail(file, start).head(self.storage)?, file)?;
@@ -98,7 +96,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
             self.storage.remove(file)?;
             return Ok((kept, how));
         }
-        // Room, or what was never durable: nothing of it may stand behind what is written next.
+        // Truncate preallocated space and torn bytes, so that nothing stale follows the next record.
         let length = SEGMENT_HEADER_BYTES as u64 + (kept.end - start);
         if self.storage.read_at(source, length, 1)?.is_some_and(|beyond| !beyond.is_empty()) {
             self.storage.truncate(source, length)?;
@@ -110,7 +108,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         Ok((kept, how))
     }
 
-    /// Tells the good records of a segment of the tail, up to where the log ends.
+    /// Replays the valid records of a tail segment, up to the end of the log.
     fn read_tail_segment(
         &mut self,
         source: FileName,
@@ -128,7 +126,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
                 }
                 Found::Unknown(location) => return Err(unknown(FileName::Segment(start), location)),
                 Found::End => return Ok((kept, TailEnd::Whole)),
-                // Room that was not needed.
+                // Unused preallocated space.
                 Found::Bad(bad) if bad.position == next => return Ok((kept, TailEnd::Whole)),
                 Found::Bad(bad) if self.is_torn(bad.position, Some((source, start)), later)? => {
                     if self.mode.planted.is(Mutant::TornTailServed) {
@@ -154,7 +152,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         }
     }
 
-    /// Whether a segment goes on beyond what is known to be durable.
+    /// Whether a segment extends beyond the position known to be durable.
     fn is_unsure(&mut self, start: u64) -> io::Result<bool> {
         if self.durable == u64::MAX {
             return Ok(true);
@@ -163,7 +161,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
             || written_past(self.storage, FileName::Segment(start), start, self.durable)? > 0)
     }
 
-    /// Makes a segment durable as it can be read. Returns the file that is.
+    /// Makes a segment's readable contents durable. Returns the file that holds them.
     fn secure(&mut self, start: u64) -> io::Result<FileName> {
         match self.copy(start) {
             Err(error) if is_full(&error) => {}
@@ -205,9 +203,8 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         Ok(draft)
     }
 
-    /// Whether bad bytes at `position` were never known to be durable. When nothing known so far
-    /// says that they were, the rest of the log is asked: the rest of the segment that is being
-    /// read, if any, and the `later` ones.
+    /// Whether bad bytes at `position` were never known to be durable. If necessary, searches the rest of the
+    /// current segment and the `later` ones for a higher watermark.
     fn is_torn(
         &mut self,
         position: u64,
@@ -246,7 +243,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
     }
 }
 
-/// Bytes of a segment's file from a log position on, but for the zeros at its end: those are room for more.
+/// The number of bytes in a segment from `position` on, excluding the preallocated zeros at its end.
 fn written_past(storage: &mut impl Storage, file: FileName, start: u64, position: u64) -> io::Result<u64> {
     let (mut length, mut written) = (0, 0);
     loop {

@@ -1,4 +1,4 @@
-//! Recovery, rule by rule: what is told, what is cut, and what is reported as lost.
+//! Tests of each recovery rule: which records are replayed, truncated or reported as lost.
 
 use super::*;
 use crate::engine::log::index_file::build;
@@ -8,7 +8,7 @@ use crate::sim::{DiskCall, Rng, SimDisk};
 
 const BYTES: u64 = 600;
 
-/// A log of `records` synced records, about four to a segment, all in the manifest that can be.
+/// A log of `records` synced records, about four per segment, with all sealed segments in the manifest.
 fn log(records: u64) -> Log {
     let mut log = Log::new(BYTES);
     log.fill(records, 80);
@@ -117,7 +117,7 @@ fn what_was_cut_never_comes_back_behind_what_takes_its_place() {
     flip(&mut log, 4, 30);
     let (mut next, _) = Log::open(log.disk, 1 << 20, Planted::NONE).unwrap();
     assert_eq!(Log::seqs(&next.told), all(3));
-    // Just as long as what was torn, so that the fifth would follow it.
+    // The same length as the torn record, so that the fifth would line up after it.
     next.seq = 5;
     let request = next.batch_of(vec![crate::engine::log::testing::merge(6, 47)]);
     next.writer.write(&mut next.disk, &request).unwrap();
@@ -165,7 +165,7 @@ fn damage_at_the_very_end_is_told_from_a_torn_tail_by_the_manifest() {
             assert!(!found.damage.is_empty());
             assert_eq!(found.next_position, clean.position);
         }
-        // The log goes on, and what was lost is not forgotten.
+        // The damage is still reported after more appends.
         let (mut next, _) = Log::open(disk, BYTES, Planted::NONE).unwrap();
         next.seq = 6;
         next.fill(1, 80);
@@ -173,7 +173,7 @@ fn damage_at_the_very_end_is_told_from_a_torn_tail_by_the_manifest() {
         assert_eq!(told, [1, 2, 3, 4, 5, 7]);
         assert!(!found.damage.is_empty());
     }
-    // With the segment goes all that was in it.
+    // Losing the segment loses all its records.
     let mut disk = clean.disk.clone();
     disk.remove(FileName::Segment(segment)).unwrap();
     for _ in 0..2 {

@@ -1,22 +1,23 @@
-//! Compaction: what is still needed of a segment is written anew at the log's end, then the
-//! segment goes.
+//! Compaction: rewrites a segment's live records at the end of the log, then removes the segment.
 //!
 //! ```text
-//! idle --the log is larger than it may be--> scanning a victim, a stretch at a time
-//!   for each record that the index still points to: a record of the same at the log's end
-//!   the next stretch once that is synced, and the disk has been others' for a while
-//! scanned --every new record written--> the index points to those
-//!         --every new record synced, nobody reads the segment--> manifest without it, then removed
+//! idle --log over its size limit--> scanning a victim, one stretch at a time
+//!   append a new record for each record that the index still points to
+//!   read the next stretch after a sync and a pause
+//! scanned --new records written--> the index points to them
+//!         --new records synced, no read in flight--> manifest updated, segment removed
 //! ```
-//! A new record says what the key holds now, so that replaying the log gives the same whatever
-//! has happened since. The index keeps pointing to the old place until the new one can be read. Writes of
-//! clients wait for the same syncs, so there is a pause after each stretch: the longer, the longer its sync took.
-//! It ends as soon as clients have made more garbage, or where little room is left.
-//! A value that is [long past](super::past) is emptied on the way.
-//! How large the log may be depends on the disk: where little is free, hardly larger than what is needed.
-//! A segment with damage in it is emptied by [`salvage`](super::salvage) instead. Where recovery has found damage
-//! every file stays as it is until something has been done about it, and segments that may hold all
-//! there is of a place in [`quarantine`](crate::engine::recovery::quarantine) stay as long as that is.
+//! A rewritten record states the key's current state, so replay is correct whatever happened since the original.
+//! The index points to the old record until the new one is readable. Values that expired before the [reaping
+//! horizon](super::past) are emptied.
+//!
+//! Client writes wait for the same syncs, so each stretch is followed by a pause proportional to its sync time. The
+//! pause ends early if clients write more or the disk is nearly full. On a nearly full disk the size limit also
+//! drops to just above the live bytes.
+//!
+//! [`salvage`](super::salvage) handles damaged segments. No file changes while damage found by recovery is
+//! unhandled. Segments that may hold the last copy of a shard in
+//! [`quarantine`](crate::engine::recovery::quarantine) are kept until it is lifted.
 
 use crate::engine::index::outline::{Kind, Location, MS_PER_HOUR, Outline, Stored, find};
 use crate::engine::log::reads::Purpose;
@@ -32,20 +33,20 @@ use crate::version::{Content, Sibling};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
-/// How often a victim is looked for while there is none.
+/// The interval between searches for a victim while idle.
 const LOOK_MS: u64 = 50;
-/// How long a scan waits when the disk has too much to do or gave an error.
+/// The delay before retrying a read that failed or found the disk busy.
 const RETRY_MS: u64 = 1000;
-/// For how many times as long as a stretch took to be synced the disk is left to others then.
+/// The pause after a stretch, as a multiple of the time its sync took.
 const REST_TIMES: u64 = 4;
-/// After so many more bytes in the log the next stretch is read whatever the disk says: four bytes are looked
-/// through for each that clients write, so that garbage goes faster than it is made.
+/// Log growth that ends a pause early. Compaction thus scans four bytes for each byte that clients write, and
+/// removes garbage faster than it appears.
 const REST_BYTES: u64 = SCAN_BYTES as u64 / 4;
-/// New records that may wait to be written before the scan does.
+/// The scan pauses when this number of rewritten records is waiting for the disk.
 const MOVES_MAX: usize = 4096;
-/// New records that the index is pointed to at once: under a millisecond of the loop.
+/// Index updates per call, which take under a millisecond of the event loop.
 const MOVES_PER_TURN: usize = 1000;
-/// So many segments go with one manifest at most: removing them must not hold up the log for long.
+/// The most segments removed per manifest update, so that removal does not stall the log for long.
 const REMOVED_AT_ONCE: usize = 8;
 
 /// The compaction under way, if there is one.
@@ -59,12 +60,12 @@ pub(crate) struct Compaction {
     /// The next stretch, to be read after the pause.
     ahead: Option<Stretch>,
     pause: Pause,
-    /// Bytes free on the disk, when last told.
+    /// Free bytes on the disk, as last reported.
     free: Option<u64>,
 }
 
 impl Compaction {
-    /// When it will go on although nothing happens. That the disk has got further is an event.
+    /// The end of the current pause. Waiting for the disk needs no timer, because its progress is an event.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         match self.pause {
             Pause::Resting { until, .. } => self.ahead.map(|_| until).filter(|&until| until > self.now),
@@ -72,17 +73,17 @@ impl Compaction {
         }
     }
 
-    /// Whether much that was written anew waits for the disk.
+    /// Whether too many rewritten records are waiting for the disk.
     pub(crate) fn is_behind(&self) -> bool {
         self.moves.len() >= MOVES_MAX
     }
 
-    /// Whether so many bytes are free on the disk, as far as is known.
+    /// Whether at least `bytes` are free on the disk. True if unknown.
     pub(crate) fn has_free(&self, bytes: u64) -> bool {
         self.free.is_none_or(|free| free >= bytes)
     }
 
-    /// Whether the disk has room for what is live of a segment, and what comes meanwhile.
+    /// Whether the disk has space for `live` bytes, plus a quarter for concurrent writes.
     pub(crate) fn has_room_for(&self, live: u64) -> bool {
         self.has_free(live.saturating_mul(5) / 4)
     }
@@ -99,22 +100,22 @@ enum Phase {
     Idle,
     /// A stretch of the segment is being read.
     Scanning { segment: u64 },
-    /// Everything needed was appended, the last of it with this ticket.
+    /// All live records were rewritten, the last under `ticket`.
     Scanned { segment: u64, ticket: Ticket },
 }
 
-/// Between two stretches.
+/// The pause between two stretches.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum Pause {
     #[default]
     Over,
-    /// What was written anew, since then, is to be synced; unless the log's end gets this far.
+    /// Waiting for the records rewritten at `since` to be synced, or for the log to reach `end`.
     Syncing { ticket: Ticket, since: Instant, end: u64 },
-    /// The disk is left to others; with the same exception.
+    /// Leaving the disk to clients until `until`, or until the log reaches `end`.
     Resting { until: Instant, end: u64 },
 }
 
-/// Siblings that were written anew.
+/// Siblings that were rewritten to a new location.
 #[derive(Debug)]
 struct Move {
     ticket: Ticket,
@@ -143,26 +144,25 @@ impl Engine {
             Phase::Idle => {}
             Phase::Scanned { segment, ticket } => {
                 let durable = self.is_durable(ticket, Durability::Sync);
-                // What a dropped sector held counts as live until it has been taken apart.
+                // A dropped shard's records count as live until its entries are freed.
                 let is_settled = self.compaction.moves.is_empty() && !self.index.is_dropping();
                 if durable && is_settled && !self.reads.touches(segment) {
                     self.compaction.phase = Phase::Idle;
                     self.remove_segments(segment);
-                    // Where there was one there may be more: how fast garbage goes must not depend
-                    // on the size of a segment.
+                    // Look for the next victim at once, so that throughput does not depend on the segment size.
                     self.compaction.look_at = now.mono;
                 }
             }
         }
     }
 
-    /// Whether so little of the disk is free that garbage is to go before there is much of it.
+    /// Whether the disk is nearly full, so that compaction must start early.
     fn is_tight(&self) -> bool {
         let room = self.settings.reserve_bytes.max(self.settings.segment_bytes);
         !self.compaction.has_free(room.saturating_mul(2))
     }
 
-    /// The segment to compact next: of garbage there is too much, or of last words on forgotten keys.
+    /// The segment to compact next, if there is too much garbage or too many records of forgotten keys.
     fn victim(&self) -> Option<u64> {
         let hour = self.long_past().0 / MS_PER_HOUR;
         let durable = self.log.watermark();
@@ -172,14 +172,14 @@ impl Engine {
             SizeLimit { percent: SPACE_PERCENT_MAX, spare_bytes: self.settings.garbage_bytes }
         };
         let found = self.segments.victim(durable, may, self.settings.segment_bytes, hour);
-        // Words on forgotten keys go with the segments before them; not if the first of those stays.
+        // Records of forgotten keys can only be dropped from the oldest segment, so that one must be compactable.
         let has_many_forgotten = self.valueless.are_too_many(self.index.size().0);
         let oldest = || self.segments.oldest_sound(durable).filter(|&start| self.segments.is_oldest(start));
         found.or_else(|| if has_many_forgotten { oldest() } else { None })
     }
 
-    /// Leaves the open segment for another one, if it is nearly all garbage and the disk has little room:
-    /// only what is sealed can be given back.
+    /// Seals the open segment if it is mostly garbage and the disk is nearly full. Only sealed segments can be
+    /// reclaimed.
     fn seal_garbage(&mut self) {
         let segment_bytes = self.settings.segment_bytes;
         let (live, bytes) = self.segments.of_open();
@@ -192,7 +192,7 @@ impl Engine {
     fn begin_compaction(&mut self, segment: u64) {
         let Some(found) = self.segments.get(segment) else { return };
         if found.live > 0 && !self.compaction.has_room_for(found.live) {
-            // There is no room for what is to be written anew; what needs none comes first anyway.
+            // No space to rewrite the live records. Segments without any are picked first anyway.
             return;
         }
         if found.live == 0 {
@@ -204,7 +204,7 @@ impl Engine {
         self.scan_on(segment, segment, SCAN_BYTES);
     }
 
-    /// Goes on with the scan, if the pause after the last stretch is over.
+    /// Continues the scan if the pause has ended.
     fn scan_ahead(&mut self, now: Instant) {
         if let Pause::Syncing { ticket, since, end } = self.compaction.pause
             && self.is_durable(ticket, Durability::Sync)
@@ -231,7 +231,7 @@ impl Engine {
         self.reads.scan(segment, position, length, Purpose::Compact);
     }
 
-    /// Takes a stretch of the segment that is being compacted.
+    /// Processes a stretch read from the victim.
     pub(in crate::engine) fn compact_with(&mut self, stretch: Stretch, result: Result<Bytes, ReadFault>) {
         if (self.compaction.phase != Phase::Scanning { segment: stretch.segment }) {
             return;
@@ -281,19 +281,19 @@ impl Engine {
         }
     }
 
-    /// Says at the log's end what a key holds, which is of contents that are elsewhere, or nothing.
+    /// Appends a valueless record with a key's current state, which may be "forgotten".
     pub(in crate::engine) fn write_valueless(&mut self, shard: Shard, key: &Key) {
         let outline = self.outline(shard, key).unwrap_or_default();
         let location = self.append(&Record::Merge(state(shard, key, &outline, Vec::new())), false);
         self.note_valueless(shard, key, location, &outline);
     }
 
-    /// Writes anew what is needed of a record from this position.
+    /// Rewrites the live part of the record at `position`.
     pub(in crate::engine) fn rewrite_merge(&mut self, position: u64, merge: MergeRecord) {
         let shard = (merge.keyspace, merge.sector);
         let held = self.outline(shard, &merge.key);
         if self.valueless_position(shard, &merge.key) == Some(position) {
-            // That a key is forgotten must be said only while an older record may say otherwise.
+            // A forgotten key needs its record only while an older record could resurrect it.
             let is_needed = held.is_some() || !self.segments.is_oldest(position);
             if !is_needed || self.settings.planted.is(Mutant::DropStatements) {
                 return self.forget_valueless(shard, &merge.key);
@@ -324,7 +324,7 @@ impl Engine {
         self.compaction.moves.push_back(Move { ticket, shard, key, from: position, to, kinds });
     }
 
-    /// Lets the index point to what has been written anew and can be read there.
+    /// Points the index to the rewritten records that have become readable.
     pub(in crate::engine) fn apply_moves(&mut self) {
         let hasty = self.settings.planted.is(Mutant::MoveBeforeWritten);
         for _ in 0..MOVES_PER_TURN {
@@ -352,22 +352,22 @@ impl Engine {
         }
     }
 
-    /// Takes note of how much room there is for what is written anew.
+    /// Records the free disk space.
     pub(in crate::engine) fn note_space(&mut self, event: DiskEvent) {
         match event {
             DiskEvent::Free(bytes) => self.compaction.free = Some(bytes),
             DiskEvent::Full => self.compaction.free = Some(0),
-            // How much is told when it changes.
+            // A `Free` event will report the amount.
             DiskEvent::Room => self.compaction.free = None,
             DiskEvent::Written(_) | DiskEvent::Synced(_) => {}
         }
     }
 
-    /// Nothing is needed of a segment: it goes, and others of which that is true with it. First the
-    /// manifest says so, then the files go.
+    /// Removes a segment without live records, and others like it. The manifest is updated before the files are
+    /// deleted.
     fn remove_segments(&mut self, segment: u64) {
         if self.segments.get(segment).is_none_or(|found| found.live > 0) {
-            // Never happens; and if it did, a copy would be lost.
+            // Should be impossible; removing the segment would lose data.
             log::error!("{} is kept: something in it is still needed", FileName::Segment(segment).to_text());
             return self.note_damaged(segment);
         }
@@ -382,7 +382,7 @@ impl Engine {
     }
 }
 
-/// What a key holds now, with the contents of these siblings; those of the others are elsewhere.
+/// A record of a key's current state. It carries the contents of `added` and lists the other siblings as kept.
 fn state(shard: Shard, key: &Key, outline: &Outline, added: Vec<Sibling>) -> MergeRecord {
     let kept = outline.siblings().iter().map(|sibling| sibling.dot);
     MergeRecord {
@@ -395,7 +395,7 @@ fn state(shard: Shard, key: &Key, outline: &Outline, added: Vec<Sibling>) -> Mer
     }
 }
 
-/// A value whose time is long over takes the room of a tombstone from now on.
+/// Drops an expired value's bytes, leaving its dot, stamp and expiry.
 fn emptied(sibling: Sibling) -> Sibling {
     Sibling { content: Content::Tombstone, ..sibling }
 }

@@ -1,13 +1,13 @@
 //! Values that this node has emptied too early.
 //!
-//! Compaction empties a value once it is [long past](super::past): it keeps its name, its stamp and when it ended, and
-//! what it said is gone here. Where this node's clock was ahead, others still give it to readers. So what is emptied
-//! counts as over only while it is over by this node's clock as well. Else it is as good as lost here:
-//! not told to readers, unlike the other owners' copies to the hash tree, and healed from those.
+//! Compaction empties a value that expired before the [reaping horizon](super::past): dot, stamp and expiry stay,
+//! and the bytes are dropped. If this node's clock was ahead, other owners still serve the value. An emptied value
+//! therefore counts as expired only while this node's clock agrees. Otherwise it counts as damaged: it is not
+//! served, hashes differently, and is repaired from the other owners.
 //!
 //! ```text
-//! the clock is set back, or the log has been opened, and something emptied has time to live again
-//!   --> all keys are looked through, some in each turn, and those siblings marked as damaged
+//! startup or a backward clock step, and an emptied value may not have expired
+//!   --> search all keys, a slice per turn, and mark such siblings as damaged
 //! ```
 
 use crate::engine::Engine;
@@ -17,30 +17,30 @@ use crate::limits::SWEEP_KEYS_PER_TURN;
 use crate::types::{Key, Shard, WallMs};
 use crate::version::Sibling;
 
-/// How far the index has been looked through for such values.
+/// The progress of the search for values emptied too early.
 #[derive(Debug, Default)]
 pub(crate) struct Emptied {
-    /// None that is held ends later.
+    /// An upper bound on the expiry of all emptied values.
     last_end: WallMs,
-    /// Where the looking goes on.
+    /// Where the search resumes.
     cursor: Option<(Shard, Option<Key>)>,
 }
 
 impl Emptied {
-    /// Takes note of what is held from now on.
+    /// Raises the bound to cover a newly stored object.
     pub(crate) fn note(&mut self, held: &Outline) {
         let emptied = held.siblings().iter().filter(|sibling| sibling.content.kind == Kind::Emptied);
         self.last_end = emptied.filter_map(|sibling| sibling.expiry).fold(self.last_end, WallMs::max);
     }
 
-    /// The clock shows an earlier time than before, or is not known to have shown any.
+    /// Restarts the search. Called at startup and when the wall clock steps back.
     pub(crate) fn look_again(&mut self) {
         self.cursor = Some(Default::default());
     }
 }
 
 impl Engine {
-    /// Looks through some more keys for what was emptied and has time to live.
+    /// Searches the next slice of keys for emptied values that have not expired.
     pub(in crate::engine) fn find_emptied(&mut self) {
         if self.past.wall() >= self.emptied.last_end {
             self.emptied.cursor = None;

@@ -1,41 +1,40 @@
-//! The long past: wall times that this node's clock has left behind for long enough.
+//! The reaping horizon: the wall time before which expired data may be dropped.
 //!
-//! A wall clock may be wrong by hours for some seconds: a machine boots with its hardware clock in local time, or a
-//! time server errs. Nothing may be dropped on its word of the moment. So the time since when something is over
-//! is counted by the monotonic clock, while the process runs: wall time T is long past once the wall clock has shown
-//! nothing earlier than T for as long as that. A clock that jumps ahead has to stay there for as long, one
-//! that is set back begins anew, and so does a process that starts.
+//! A wall clock can briefly be wrong by hours, for example when a machine boots with its hardware clock in local
+//! time or a time server errs. One reading must never cause data to be dropped. Wall time T is *long past* once the
+//! wall clock has shown nothing earlier than T for a grace period, measured on the monotonic clock while the
+//! process runs. A forward jump must last the whole period. A backward step or a restart begins the period again.
 //!
-//! Asked by compaction, which empties values, and by the node, which lets go of keys.
+//! Compaction uses the horizon to empty values, and the node to reap keys.
 
 use crate::types::{Instant, Now, WallMs};
 use std::collections::VecDeque;
 
-/// Steps into which the time is divided after which something is long past.
+/// Clock samples per grace period.
 const STEPS: u64 = 64;
-/// A process that was not there to look at its clock for longer has been stopped: no more of it counts.
+/// A longer gap between readings means that the process was paused. The excess does not count as running time.
 const UNSEEN_US_MAX: u64 = 5_000_000;
 
-/// See the module.
+/// Tracks the reaping horizon.
 #[derive(Debug, Default)]
 pub(crate) struct Past {
-    /// How long the wall clock must have shown nothing earlier.
+    /// The grace period.
     after_us: u64,
-    /// For how long this process has run, as far as it has seen.
+    /// The observed running time of this process.
     ran_us: u64,
     looked_at: Option<Instant>,
     wall: WallMs,
-    /// Running times, and a wall time before which the clock has shown nothing since. Both rise.
+    /// Samples of running time, each with a lower bound on the wall clock since then. Both ascend.
     shown: VecDeque<(u64, WallMs)>,
 }
 
 impl Past {
-    /// What lies further back than this is long past.
+    /// A horizon with a grace period of `after_ms`.
     pub(crate) fn new(after_ms: u64) -> Self {
         Self { after_us: after_ms.saturating_mul(1000), ..Self::default() }
     }
 
-    /// Looks at the clocks, once a turn. Returns whether the wall clock was set back.
+    /// Samples the clocks, once per turn. Returns whether the wall clock stepped back.
     pub(crate) fn look(&mut self, now: Now) -> bool {
         let unseen_us = self.looked_at.replace(now.mono).map_or(0, |before| now.mono.micros_since(before));
         self.ran_us += unseen_us.min(UNSEEN_US_MAX);
@@ -51,12 +50,12 @@ impl Past {
         is_set_back
     }
 
-    /// What the wall clock showed when it was last looked at.
+    /// The latest wall clock reading.
     pub(crate) fn wall(&self) -> WallMs {
         self.wall
     }
 
-    /// The latest wall time that is long past; 0 while none is known to be.
+    /// The horizon: the latest wall time that is long past, or 0 if there is none yet.
     pub(crate) fn end(&self) -> WallMs {
         let first = self.shown.front().filter(|entry| self.is_long_ago(entry.0));
         first.map_or(WallMs(0), |entry| entry.1)
@@ -75,7 +74,7 @@ mod tests {
     const MINUTE_MS: u64 = 60_000;
     const BOOT_MS: u64 = 1000 * HOUR_MS;
 
-    /// Lets `minutes` pass, a look at the clocks each second, with a wall clock that is `ahead_ms` ahead.
+    /// Advances `minutes`, sampling every second, with the wall clock `ahead_ms` ahead.
     fn run(past: &mut Past, from_min: u64, minutes: u64, ahead_ms: u64) -> u64 {
         for second in from_min * 60..(from_min + minutes) * 60 {
             let wall = WallMs(BOOT_MS + second * 1000 + ahead_ms);

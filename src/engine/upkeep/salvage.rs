@@ -1,19 +1,18 @@
-//! Salvage: what is needed of a damaged segment is found by way of the index, and written anew.
+//! Salvage: finds a damaged segment's live records through the index and rewrites them.
 //!
 //! ```text
-//! damaged, sealed --> last words on keys, headers, notes on damage: written anew from memory
-//!                 --> records that the index points to: read back, each by itself
-//!                       whole --> written anew, as in compaction
-//!                       lost  --> its tombstones, and values that memory has yet, are written anew;
-//!                                 other values are marked, so that peers' copies take their place, and
-//!                                 a last word on their key says that there were such
+//! damaged, sealed --> valueless, shard state and `Settled` records: rewritten from memory
+//!                 --> records that the index points to: read one by one
+//!                       intact --> rewritten, as in compaction
+//!                       lost   --> tombstones and cached values are rewritten; other values are marked
+//!                                  as damaged, for peers to repair, and a new record lists their dots
 //! ```
-//! Compaction reads a segment from its first record to its last, and damage ends that. Left as it is, a
-//! damaged segment would stay as long as any one of its records is needed; and as long as it is the
-//! oldest, the last word on every key that is forgotten would be needed, too.
+//! Compaction reads a segment sequentially and stops at damage. Without salvage, a damaged segment would stay while
+//! any of its records is live. While it is the oldest segment, the record of every forgotten key would have to stay
+//! too.
 //!
-//! Each damaged segment is gone through once, and again after every round of the scrub: what could not
-//! be read, or found no room, may have better luck then.
+//! Each damaged segment gets one pass, and another after every scrub round, in case a read error or lack of space
+//! was temporary.
 
 use crate::engine::index::outline::{Location, Outline, Stored, records_of, with_content};
 use crate::engine::log::reads::Purpose;
@@ -26,23 +25,23 @@ use crate::types::{Key, KeyspaceId, SectorId, Shard};
 use crate::version::{Content, VersionVector};
 use bytes::Bytes;
 
-/// Records read back at once: far fewer than may be queued.
+/// Records read concurrently: well below the read queue's limit.
 const RECORDS_AT_ONCE: usize = 64;
 
-/// The damaged segment that is being gone through, if there is one.
+/// The salvage pass in progress, if any.
 #[derive(Debug, Default)]
 pub(crate) struct Salvage {
     sweep: Option<Sweep>,
-    /// Records that are being read back.
+    /// Reads in flight.
     reading: usize,
 }
 
-/// How far the index has been searched for what lies in a segment.
+/// The progress of searching the index for one segment's records.
 #[derive(Debug)]
 struct Sweep {
     start: u64,
     end: u64,
-    /// What memory has all of was written anew.
+    /// The records that can be rebuilt from memory have been rewritten.
     is_restated: bool,
     shard: Shard,
     after: Option<Key>,
@@ -57,14 +56,14 @@ impl Sweep {
         (self.start..self.end).contains(&location.position)
     }
 
-    /// The segment's records that an object needs. One that a reader has found lost is tried once more.
+    /// An object's records in this segment. Records already marked as damaged are retried.
     fn records(&self, outline: &Outline) -> impl Iterator<Item = Location> {
         records_of(outline).map(|(location, _)| location).filter(|location| self.covers(*location))
     }
 }
 
 impl Engine {
-    /// Goes on with a damaged segment, a few records at a time.
+    /// Continues salvage, a few records at a time.
     pub(in crate::engine) fn salvage_on(&mut self) {
         if self.salvage.reading > 0 || self.compaction.is_behind() || self.quarantine.is_unsettled() {
             return;
@@ -91,7 +90,7 @@ impl Engine {
         }
     }
 
-    /// Writes anew what the segment says that memory has all of, some of it. Whether that was the rest.
+    /// Rewrites a slice of the records that can be rebuilt from memory. Returns whether none are left.
     fn restate(&mut self, sweep: &Sweep) -> bool {
         let valueless = self.valueless.iter().filter(|(_, location)| sweep.covers(*location));
         let valueless: Vec<(Shard, Key)> =
@@ -110,7 +109,7 @@ impl Engine {
         most < SWEEP_KEYS_PER_TURN
     }
 
-    /// Records of the segment that the index needs, of a few keys; and whether those were the last keys.
+    /// Finds the segment's live records for the next slice of keys. Also returns whether the search is complete.
     fn find_records(&self, sweep: &mut Sweep) -> (Vec<(Shard, Key, Location)>, bool) {
         let (mut found, mut bytes, mut keys) = (Vec::new(), 0_u32, 0);
         while let Some(shard) = self.places(sweep.shard).next() {
@@ -137,7 +136,7 @@ impl Engine {
         (found, true)
     }
 
-    /// Takes a record that was read back by itself.
+    /// Handles the result of reading one record.
     pub(in crate::engine) fn salvage_with(
         &mut self,
         stretch: Stretch,
@@ -154,7 +153,7 @@ impl Engine {
         let has_room = self.compaction.has_room_for(live);
         match record {
             Ok(merge) if has_room => self.rewrite_merge(stretch.position, merge),
-            // Another round may find more room, or a disk that answers.
+            // The next pass retries.
             Ok(_) | Err(ReadFault::Busy | ReadFault::Failed) => {}
             Err(fault @ (ReadFault::Missing | ReadFault::Damaged)) => {
                 let location = Location { position: stretch.position, bytes: stretch.length };
@@ -163,7 +162,7 @@ impl Engine {
         }
     }
 
-    /// A record is lost: what memory has of it is written anew, and its other values are marked.
+    /// Handles a lost record: rewrites the siblings available in memory and marks the others as damaged.
     fn lose_record(
         &mut self,
         location: Location,
@@ -196,9 +195,9 @@ impl Engine {
         self.rewrite_merge(location.position, record);
     }
 
-    /// Values of a record that are marked as lost lie nowhere from now on: their segment need not stay for
-    /// them. The key's next record names them, which is how a start knows of them. One that expires stays until
-    /// then, for a start would not know when. Whether there are any.
+    /// Clears the location of a record's damaged values, so that they do not keep the segment alive. The key's next
+    /// record lists their dots for recovery. Values with an expiry keep their location, because recovery would not
+    /// know the expiry. Returns whether any location was cleared.
     fn unlink_lost(&mut self, location: Location, shard: Shard, key: &Key) -> bool {
         let Some(before) = self.outline(shard, key) else { return false };
         let after = before.map(|sibling| {

@@ -1,7 +1,6 @@
-//! The scrub: sealed segments are read back, slowly, to find rot before a reader does.
+//! The scrub: reads sealed segments slowly, to find corruption before a reader does.
 //!
-//! It owns how far it has come and when the next stretch is due. What is done about damage is
-//! [`salvage`](super::salvage)'s.
+//! It tracks its position and pace. [`salvage`](super::salvage) handles the damage it finds.
 
 use crate::engine::log::reads::Purpose;
 use crate::engine::log::scan::records_in;
@@ -10,17 +9,17 @@ use crate::limits::{RECORD_BYTES_MAX, SCAN_BYTES, SCRUB_EVERY_MS};
 use crate::types::Instant;
 use bytes::Bytes;
 
-/// How far the scrub is.
+/// The scrub's progress.
 #[derive(Debug, Default)]
 pub(crate) struct Scrub {
-    /// The next byte to look at.
+    /// Log position of the next byte to verify.
     position: u64,
-    /// How much of it; a record may be larger than the usual.
+    /// Bytes to read next. Grows when a record is larger than the usual stretch.
     length: u32,
     /// When the next stretch is read; none before the first turn.
     due: Option<Instant>,
     reading: bool,
-    /// When this round began, and what it has read.
+    /// When this round began, and the bytes it has verified.
     began: Instant,
     round_bytes: u64,
 }
@@ -58,7 +57,7 @@ impl Engine {
         self.reads.scan(start, from, length, Purpose::Scrub);
     }
 
-    /// Everything has been looked at: the next round begins no sooner than a day after this one.
+    /// Ends a round. The next starts no sooner than a day after this one started.
     fn end_round(&mut self, now: Instant) {
         if self.scrub.round_bytes > 0 {
             log::info!("scrub: {} bytes of the log are as they were written", self.scrub.round_bytes);
@@ -68,7 +67,7 @@ impl Engine {
         self.segments.salvage_again();
     }
 
-    /// Looks at a stretch that was read.
+    /// Verifies a stretch that was read.
     pub(in crate::engine) fn scrub_with(
         &mut self,
         now: Instant,
@@ -77,18 +76,18 @@ impl Engine {
     ) {
         self.scrub.reading = false;
         let Some(end) = self.segments.get(stretch.segment).map(|segment| segment.end) else {
-            // Compacted away since.
+            // The segment was compacted meanwhile.
             return;
         };
         let outcome = result.and_then(|bytes| records_in(stretch, end, &bytes, |_, _| {}));
         match outcome {
             Ok(next) => {
-                // One record may be larger than a stretch: then the next is larger, too.
+                // If no whole record fitted, read twice as much.
                 self.scrub.length = if next > stretch.position { SCAN_BYTES } else { stretch.length * 2 };
                 self.scrub.position = next;
                 self.scrub.round_bytes += next - stretch.position;
             }
-            // It is tried again: not at the pace of stretches that are read.
+            // Retry after a pause instead of at the usual pace.
             Err(ReadFault::Busy | ReadFault::Failed) => self.scrub.due = Some(now.after_ms(SCAN_PAUSE_MS)),
             Err(fault @ (ReadFault::Missing | ReadFault::Damaged)) => {
                 log::error!(

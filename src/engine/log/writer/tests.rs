@@ -1,4 +1,4 @@
-//! The writer on a simulated disk: what fits and what does not, and what is durable when.
+//! Tests of the writer on a simulated disk: full disks, and the order of syncs.
 
 use super::*;
 use crate::engine::log::testing::{Log, recovered};
@@ -131,7 +131,7 @@ fn files_are_removed_only_once_all_before_is_durable() {
     log.fill(2, 80);
     log.write_manifest();
     let (start, _) = log.sealed.remove(0);
-    // The second takes the first's place; then the first is gone.
+    // The second segment supersedes the first, which is then removed.
     log.put(80);
     log.write_manifest();
     let files = vec![FileName::Segment(start), FileName::SegmentIndex(start)];
