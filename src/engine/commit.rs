@@ -41,7 +41,7 @@ impl Engine {
         for &(location, hour) in new.iter().filter(|entry| !old.contains(entry)) {
             self.segments.add_live(location, hour);
         }
-        self.emptied.note(after);
+        self.emptied.note(after.siblings());
     }
 
     /// Queues a manifest update, to follow the turn's batch.

@@ -11,6 +11,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `write`, `read`, `forget` | operations on one key |
+//! | `overwrite` | the fast path of a write |
 //! | `shards` | listing, hashing and dropping a shard |
 //! | `commit`, `turn` | requests to the disk; its replies, and the turn's background work |
 //! | `io`, `storage` | the types of those requests; the disk as a trait |
@@ -27,6 +28,7 @@ mod index;
 pub mod inspect;
 mod io;
 mod log;
+mod overwrite;
 mod read;
 mod recovery;
 mod settings;

@@ -117,7 +117,8 @@ impl Engine {
 
     /// Caches a value read from disk, unless the key has changed meanwhile.
     pub(super) fn keep_read(&mut self, shard: Shard, key: &Key, dot: Dot, location: Location, value: &Bytes) {
-        let (spot, held) = self.index.held(shard, key);
+        let spot = self.index.seek(shard, key);
+        let held = self.index.outline_at(spot);
         let held = held.as_ref().and_then(|outline| find(outline, dot));
         if held.is_some_and(|held| held.content.location == Some(location) && held.content.slot.is_none()) {
             self.index.keep_value(spot, dot, value, Some(location.position));

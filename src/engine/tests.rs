@@ -24,7 +24,7 @@ struct Bench {
 
 const SHARD: Shard = (KeyspaceId(0), SectorId(0));
 
-fn settings() -> EngineSettings {
+pub(super) fn settings() -> EngineSettings {
     EngineSettings {
         cache_bytes: 0,
         garbage_bytes: 0,

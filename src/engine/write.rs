@@ -2,9 +2,9 @@
 //!
 //! It never waits for the disk: merging needs versions only, and the index has them all.
 
-use super::index::Spot;
-use super::index::outline::{Kind, Outline, Stored, find, last_hour, records_of};
-use super::log::record::{MergeRecord, Record, write_merge};
+use super::index::outline::{Kind, Outline, Stored, find};
+use super::log::record::{MergeRecord, Record};
+use super::overwrite::overwriting_sibling;
 use super::{Engine, Ticket};
 use crate::ring::Durability;
 use crate::types::{Dot, Key, Shard, WallMs};
@@ -27,13 +27,26 @@ impl Engine {
     /// Memory changes at once; the write may be acknowledged when the disk has reported the
     /// ticket. New values are copied out of the buffers they came in.
     pub fn merge(&mut self, shard: Shard, key: &Key, object: &Object, durability: Durability) -> Merged {
-        let (spot, before) = self.index.held(shard, key);
-        if let [sibling] = object.siblings()
-            && before.as_ref().is_none_or(|held| replaces(object, sibling.dot, held))
-        {
-            return self.replace_by((shard, key), spot, before.as_ref(), (object, sibling), durability);
+        let spot = self.index.seek(shard, key);
+        let before = self.index.outline_at(spot);
+        if let Some(sibling) = overwriting_sibling(object, before.as_ref()) {
+            let ticket =
+                self.overwrite((shard, key), spot, before.as_ref(), (object.context(), sibling), durability);
+            return Merged { ticket, changed: true, replaced: true };
         }
-        let mut arriving = object.map(|sibling| self.arriving(sibling));
+        self.merge_general((shard, key), before, object, durability)
+    }
+
+    /// Merges any object into `before`, the key's current outline.
+    #[inline(never)]
+    pub(super) fn merge_general(
+        &mut self,
+        (shard, key): (Shard, &Key),
+        before: Option<Outline>,
+        object: &Object,
+        durability: Durability,
+    ) -> Merged {
+        let mut arriving = object.map(|sibling| Stored::arriving(sibling, self.past.wall()));
         if let Some(held) = &before {
             arriving = spare_values(held, arriving, self.long_past());
         }
@@ -92,55 +105,6 @@ impl Engine {
         }
         Merged { ticket: self.log.last_record(), changed: true, replaced: false }
     }
-
-    /// A merge that comes to the very object that arrives, of one sibling, with nothing left of what is
-    /// held: nearly every write is one, and this is the same with less to look at.
-    fn replace_by(
-        &mut self,
-        (shard, key): (Shard, &Key),
-        spot: Spot,
-        before: Option<&Outline>,
-        (object, sibling): (&Object, &Sibling),
-        durability: Durability,
-    ) -> Merged {
-        let mut location = None;
-        if durability != Durability::Memory {
-            let appended = self.log.append_with(durability == Durability::Sync, |batch, position| {
-                let (kept, added) = (std::iter::empty(), std::iter::once(sibling));
-                write_merge(batch, position, shard, key, object.context(), kept, added)
-            });
-            self.book(&appended);
-            location = Some(appended.location);
-        }
-        self.forget_valueless(shard, key);
-        let arriving = self.arriving(sibling);
-        let after = object.map(|_| Stored { location, ..arriving });
-        self.emptied.note(&after);
-        for (old, hour) in before.into_iter().flat_map(records_of) {
-            self.segments.drop_live(old, hour);
-        }
-        if let Some(location) = location {
-            self.segments.add_live(location, last_hour(sibling.expiry, arriving.kind));
-        }
-        let value = match &sibling.content {
-            Content::Value(value) => Some(value),
-            Content::Tombstone => None,
-        };
-        self.index.replace(spot, key, before, &after, value);
-        Merged { ticket: self.log.last_record(), changed: true, replaced: true }
-    }
-
-    /// The index's description of an arriving sibling, before it has a log location or a cache slot.
-    fn arriving(&self, sibling: &Sibling) -> Stored {
-        let damaged = sibling.is_emptied_early(self.past.wall());
-        Stored { kind: Kind::of(sibling), location: None, slot: None, damaged }
-    }
-}
-
-/// Whether an object of one sibling, which has this dot, accounts for all that is held and goes beyond
-/// it.
-fn replaces(object: &Object, dot: Dot, held: &Outline) -> bool {
-    !held.context().covers(dot) && object.context().descends(held.context())
 }
 
 /// Keeps a value that another node has emptied until it is past this node's reaping horizon too, even if the

@@ -4,7 +4,7 @@
 //! Read digests and hash tree leaves are built from it and sent to other machines, so it must be identical in every
 //! build.
 
-use super::Object;
+use super::Parts;
 use crate::types::Dot;
 
 const START: u64 = 0xa076_1d64_78bd_642f;
@@ -23,12 +23,13 @@ impl Digest {
     }
 
     /// Adds an object's context, dots and stamps.
-    pub(crate) fn with<C: Clone>(mut self, object: &Object<C>) -> Self {
-        for &(actor, seq) in object.context().entries() {
+    #[inline(always)]
+    pub(crate) fn with<C>(mut self, (context, siblings): Parts<'_, C>) -> Self {
+        for &(actor, seq) in context {
             self = self.with_dot(Dot { actor, seq });
         }
         self.0 ^= SIBLINGS;
-        for sibling in object.siblings() {
+        for sibling in siblings {
             self = Self(self.0 ^ sibling.stamp.0).with_dot(sibling.dot);
         }
         self

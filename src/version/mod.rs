@@ -15,5 +15,6 @@ mod vector;
 
 pub(crate) use digest::Digest;
 pub use mark::{key_mark, new_cluster_id};
+pub(crate) use object::Parts;
 pub use object::{Content, Few, Object, Replaces, Sibling};
 pub use vector::{Context, VersionVector};

@@ -13,6 +13,9 @@ use twox_hash::XxHash3_64;
 /// A list that nearly always has one element, which then needs no allocation.
 pub type Few<T> = SmallVec<[T; 1]>;
 
+/// An object's context entries and siblings, borrowed.
+pub(crate) type Parts<'a, C> = (&'a [(Actor, u64)], &'a [Sibling<C>]);
+
 /// What a write stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Content {
@@ -117,12 +120,6 @@ impl<C: Clone> Object<C> {
         Self { context, siblings }
     }
 
-    /// An object whose context is just its one sibling's dot.
-    #[must_use]
-    pub(crate) fn of_one(sibling: Sibling<C>) -> Self {
-        Self { context: VersionVector::from(sibling.dot), siblings: Few::from_buf([sibling]) }
-    }
-
     /// From siblings that are already sorted and covered by the context, as the index stores them.
     #[must_use]
     pub(crate) fn from_sorted(context: VersionVector, siblings: Few<Sibling<C>>) -> Self {
@@ -197,6 +194,11 @@ impl<C: Clone> Object<C> {
         &self.context
     }
 
+    /// The context's entries and the siblings.
+    pub(crate) fn parts(&self) -> Parts<'_, C> {
+        (self.context.entries(), &self.siblings)
+    }
+
     /// The siblings, in dot order.
     #[must_use]
     pub fn siblings(&self) -> &[Sibling<C>] {
@@ -246,7 +248,7 @@ impl<C: Clone> Object<C> {
     /// A hash of key, context, dots and stamps. Different objects collide with probability 2^-64.
     #[must_use]
     pub fn digest(&self, key: &[u8]) -> u64 {
-        Digest::of_key(XxHash3_64::oneshot(key)).with(self).finish()
+        Digest::of_key(XxHash3_64::oneshot(key)).with(self.parts()).finish()
     }
 
     /// A planted bug for the simulator: a digest that covers only the first actor.

@@ -3,12 +3,15 @@
 use crate::types::{Actor, Dot, Stamp};
 use smallvec::SmallVec;
 
+/// Entries stored without allocation: one per owner at the default replication factor.
+const INLINE: usize = 3;
+
 /// For each actor, the highest sequence of its writes to one key that is accounted for.
 ///
 /// Kept sorted by actor; nearly always one to three entries: a key is written through its owners.
 #[derive(PartialEq, Eq, Debug, Default)]
 pub struct VersionVector {
-    entries: SmallVec<[(Actor, u64); 3]>,
+    entries: SmallVec<[(Actor, u64); INLINE]>,
 }
 
 impl Clone for VersionVector {
@@ -21,7 +24,7 @@ impl Clone for VersionVector {
 
 impl From<Dot> for VersionVector {
     fn from(dot: Dot) -> Self {
-        Self { entries: SmallVec::from_buf_and_len([(dot.actor, dot.seq); 3], 1) }
+        Self { entries: SmallVec::from_buf_and_len([(dot.actor, dot.seq); INLINE], 1) }
     }
 }
 
@@ -36,8 +39,22 @@ impl VersionVector {
         vector
     }
 
+    /// From `count` calls of `next`, which must yield entries in actor order. `None` if a call fails.
+    #[inline(always)]
+    pub(crate) fn from_sorted(count: usize, mut next: impl FnMut() -> Option<(Actor, u64)>) -> Option<Self> {
+        let mut entries = match count {
+            ..=INLINE => SmallVec::from_buf_and_len(Default::default(), count),
+            _ => SmallVec::from_vec(vec![Default::default(); count]),
+        };
+        for entry in &mut entries {
+            *entry = next()?;
+        }
+        Some(Self { entries })
+    }
+
     /// Appends an entry. Returns false, adding nothing, unless its actor sorts after all others.
     #[must_use]
+    #[inline]
     pub(crate) fn push(&mut self, dot: Dot) -> bool {
         let is_last = self.entries.last().is_none_or(|last| last.0 < dot.actor);
         if is_last {
@@ -48,16 +65,13 @@ impl VersionVector {
 
     /// Raises the dot's actor to at least the dot's sequence.
     pub fn add(&mut self, dot: Dot) {
-        match self.place_of(dot.actor) {
-            Ok(at) => self.entries[at].1 = self.entries[at].1.max(dot.seq),
-            Err(at) => self.entries.insert(at, (dot.actor, dot.seq)),
+        match self.entries.iter_mut().find(|entry| entry.0 == dot.actor) {
+            Some(entry) => entry.1 = entry.1.max(dot.seq),
+            None => {
+                let at = self.entries.partition_point(|entry| entry.0 < dot.actor);
+                self.entries.insert(at, (dot.actor, dot.seq));
+            }
         }
-    }
-
-    /// An actor's index or insertion point. Vectors are short, so the search is linear.
-    fn place_of(&self, actor: Actor) -> Result<usize, usize> {
-        let at = self.entries.iter().position(|entry| entry.0 >= actor).unwrap_or(self.entries.len());
-        if self.entries.get(at).is_some_and(|entry| entry.0 == actor) { Ok(at) } else { Err(at) }
     }
 
     /// Removes all entries.
@@ -75,19 +89,21 @@ impl VersionVector {
     /// Whether the write named by `dot` is accounted for.
     #[must_use]
     pub fn covers(&self, dot: Dot) -> bool {
-        self.place_of(dot.actor).is_ok_and(|at| self.entries[at].1 >= dot.seq)
+        self.entries.iter().any(|&(actor, seq)| actor == dot.actor && seq >= dot.seq)
     }
 
     /// The highest sequence of an actor that is accounted for; 0 for none.
     #[must_use]
     pub fn seq_of(&self, actor: Actor) -> u64 {
-        self.place_of(actor).map_or(0, |at| self.entries[at].1)
+        self.entries.iter().find(|entry| entry.0 == actor).map_or(0, |entry| entry.1)
     }
 
     /// Whether everything `other` accounts for is accounted for here.
     #[must_use]
     pub fn descends(&self, other: &Self) -> bool {
-        other.entries.iter().all(|&(actor, seq)| self.covers(Dot { actor, seq }))
+        // Both are sorted by actor, so one pass is enough.
+        let mut own = self.entries.iter();
+        other.entries.iter().all(|&(actor, seq)| own.any(|entry| entry.0 == actor && entry.1 >= seq))
     }
 
     /// The entries, in actor order.

@@ -14,11 +14,13 @@
 //! Entries never leave the process, so the format may change at any time. Decoding invalid bytes gives a partial or
 //! empty result and never panics.
 
+//!
+//! Every request decodes an entry. Inlining is forced so that the cursor stays in registers.
 #![warn(clippy::indexing_slicing)]
 
 use crate::engine::{CacheSlot, Kind, Location, Outline, Stored};
 use crate::types::{Actor, Dot, Stamp, WallMs};
-use crate::version::{Few, Sibling, VersionVector};
+use crate::version::{Few, Parts, Sibling, VersionVector};
 
 /// The context is the one sibling's dot; the head carries the sibling's flags.
 const SOLE: u8 = 1;
@@ -31,6 +33,12 @@ const EXPIRES: u8 = 1 << 4;
 const LOGGED: u8 = 1 << 5;
 
 const SLOT_BYTES: usize = 6;
+const VARINT_BYTES_MAX: usize = 10;
+/// The head, the key's length and the two counts.
+const FRAME_BYTES_MAX: usize = 1 + 3 * VARINT_BYTES_MAX;
+const DOT_BYTES_MAX: usize = 2 * VARINT_BYTES_MAX;
+/// Flags, slot, stamp, dot and four optional numbers.
+const SIBLING_BYTES_MAX: usize = 1 + SLOT_BYTES + 8 + DOT_BYTES_MAX + 4 * VARINT_BYTES_MAX;
 /// Size of the cache of recently used actors.
 const LAST: usize = 16;
 const NO_SLOT: u64 = (1 << 48) - 1;
@@ -47,6 +55,7 @@ pub struct Actors {
 
 impl Actors {
     /// The actor's number, assigned on first use.
+    #[inline(always)]
     pub fn intern(&mut self, actor: Actor) -> u32 {
         let at = actor.node.0 as usize % LAST;
         match self.last.get(at) {
@@ -59,6 +68,7 @@ impl Actors {
         }
     }
 
+    #[cold]
     fn number(&mut self, actor: Actor) -> u32 {
         match self.numbers.binary_search_by_key(&actor, |entry| entry.0) {
             Ok(at) => self.numbers.get(at).map_or(0, |entry| entry.1),
@@ -76,44 +86,54 @@ impl Actors {
     }
 }
 
-/// Appends the packed form of a key and its outline. Returns where the last sibling's slot is, for
+/// Replaces the contents of `out` with a packed entry. Returns the offset of the last sibling's slot, for
 /// [`set_slot`].
-pub fn encode(key: &[u8], outline: &Outline, actors: &mut Actors, out: &mut Vec<u8>) -> usize {
-    let context = outline.context().entries();
-    let sole = match (context, outline.siblings()) {
+#[inline(always)]
+pub fn encode(
+    key: &[u8],
+    (context, siblings): Parts<'_, Stored>,
+    actors: &mut Actors,
+    out: &mut Vec<u8>,
+) -> usize {
+    out.resize(
+        FRAME_BYTES_MAX + key.len() + context.len() * DOT_BYTES_MAX + siblings.len() * SIBLING_BYTES_MAX,
+        0,
+    );
+    let mut writer = Writer { bytes: out, at: 0 };
+    let sole = match (context, siblings) {
         (&[(actor, seq)], [sibling]) => (sibling.dot == Dot { actor, seq }).then_some(sibling),
         _ => None,
     };
-    out.push(sole.map_or(0, |sibling| flags_of(sibling) | SOLE));
-    write_number(key.len() as u64, out);
-    out.extend_from_slice(key);
-    if let Some(sibling) = sole {
-        write_dot(sibling.dot, actors, out);
-        let slot_at = out.len();
-        write_sibling(sibling, out, |_| {});
-        return slot_at;
+    writer.raw(&[sole.map_or(0, |sibling| flags_of(sibling) | SOLE)]);
+    writer.number(key.len() as u64);
+    writer.raw(key);
+    if sole.is_none() {
+        writer.number(context.len() as u64);
     }
-    write_number(context.len() as u64, out);
     for &(actor, seq) in context {
-        write_dot(Dot { actor, seq }, actors, out);
+        writer.dot(Dot { actor, seq }, actors);
     }
-    write_number(outline.siblings().len() as u64, out);
-    let mut slot_at = out.len();
-    for sibling in outline.siblings() {
-        let dot = sibling.dot;
-        // The slot follows the flags byte.
-        slot_at = out.len() + 1;
-        match context.iter().position(|&(actor, seq)| dot == Dot { actor, seq }) {
-            Some(place) => {
-                out.push(flags_of(sibling) | CURRENT);
-                write_sibling(sibling, out, |out| write_number(place as u64, out));
-            }
-            None => {
-                out.push(flags_of(sibling));
-                write_sibling(sibling, out, |out| write_dot(dot, actors, out));
-            }
+    if sole.is_none() {
+        writer.number(siblings.len() as u64);
+    }
+    let mut slot_at = writer.at;
+    for sibling in siblings {
+        let current = context.iter().position(|&(actor, seq)| sibling.dot == Dot { actor, seq });
+        if sole.is_none() {
+            writer.raw(&[flags_of(sibling) | current.map_or(0, |_| CURRENT)]);
         }
+        slot_at = writer.at;
+        writer.raw(&slot_bytes(sibling.content.slot));
+        writer.raw(&sibling.stamp.0.to_le_bytes());
+        match current {
+            Some(_) if sole.is_some() => {}
+            Some(index) => writer.number(index as u64),
+            None => writer.dot(sibling.dot, actors),
+        }
+        writer.optional_fields(sibling);
     }
+    let length = writer.at;
+    out.truncate(length);
     slot_at
 }
 
@@ -127,19 +147,21 @@ pub fn set_slot(entry: &mut [u8], slot_at: usize, slot: Option<CacheSlot>) -> bo
 /// A packed entry.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry<'a> {
-    bytes: &'a [u8],
+    head: u8,
     key: &'a [u8],
-    /// Offset of the first byte after the key.
-    rest: usize,
+    /// Positioned after the key.
+    rest: Reader<'a>,
 }
 
 impl<'a> Entry<'a> {
-    /// An entry at the front of `bytes`.
+    /// The entry at the start of `bytes`.
     #[must_use]
+    #[inline(always)]
     pub fn new(bytes: &'a [u8]) -> Self {
-        let mut reader = Reader { bytes, at: 1 };
-        let key = reader.count().and_then(|length| reader.take(length)).unwrap_or_default();
-        Self { bytes, key, rest: reader.at }
+        let mut rest = Reader { bytes, at: 0 };
+        let head = rest.byte().unwrap_or(0);
+        let key = rest.count().and_then(|length| rest.take(length)).unwrap_or_default();
+        Self { head, key, rest }
     }
 
     /// The key.
@@ -150,87 +172,87 @@ impl<'a> Entry<'a> {
 
     /// Decodes the context and all siblings.
     #[must_use]
-    pub fn outline(&self, actors: &Actors) -> Outline {
-        if self.is_sole() {
-            return self.sole(actors).map(Outline::of_one).unwrap_or_default();
-        }
-        let (mut dots, mut context) = (self.dots(), VersionVector::default());
-        for (actor, seq) in dots.by_ref() {
-            // Invalid bytes may name unknown or unsorted actors.
-            let _ = actors.actor(actor).is_some_and(|actor| context.push(Dot { actor, seq }));
-        }
-        let mut siblings = Few::default();
-        for found in self.siblings_behind(dots) {
-            found.resolve(actors, &context).into_iter().for_each(|sibling| siblings.push(sibling));
-        }
-        Outline::from_sorted(context, siblings)
+    #[inline(always)]
+    pub fn outline(self, actors: &Actors) -> Outline {
+        self.decode(actors).unwrap_or_default()
     }
 
-    /// The one sibling that is all there is, as nearly always.
-    fn sole(&self, actors: &Actors) -> Option<Sibling<Stored>> {
-        let mut dots = self.dots();
-        let (actor, seq) = dots.next()?;
-        let dot = Dot { actor: actors.actor(actor)?, seq };
-        let Found { stamp, expiry, stored, .. } = self.siblings_behind(dots).next()?;
-        Some(Sibling { dot, stamp, expiry, content: stored })
+    #[inline(always)]
+    fn decode(mut self, actors: &Actors) -> Option<Outline> {
+        let context = VersionVector::from_sorted(
+            self.list_length()?,
+            #[inline(always)]
+            || Some((actors.actor(self.rest.number()?)?, self.rest.number()?)),
+        )?;
+        let siblings = match self.list_length()? {
+            1 => Few::from_buf([self.sibling()?.resolve(actors, &context)?]),
+            count => self.siblings(count, actors, &context)?,
+        };
+        Some(Outline::from_sorted(context, siblings))
+    }
+
+    #[cold]
+    fn siblings(
+        mut self,
+        count: usize,
+        actors: &Actors,
+        context: &VersionVector,
+    ) -> Option<Few<Sibling<Stored>>> {
+        (0..count).map(|_| self.sibling()?.resolve(actors, context)).collect()
     }
 
     /// Each sibling's cache slot, with its offset in the entry for [`set_slot`].
-    pub fn slots(self) -> impl Iterator<Item = (usize, Option<CacheSlot>)> + use<'a> {
-        self.siblings().map(|found| (found.slot_at, found.stored.slot))
+    #[inline]
+    pub fn slots(mut self) -> impl Iterator<Item = (usize, Option<CacheSlot>)> + use<'a> {
+        let count = self.skip_context().and_then(|()| self.list_length()).unwrap_or(0);
+        (0..count).map_while(move |_| self.sibling().map(|found| (found.slot_at, found.stored.slot)))
     }
 
-    fn head(&self) -> Option<u8> {
-        self.bytes.first().copied()
-    }
-
-    fn is_sole(&self) -> bool {
-        self.head().is_some_and(|head| head & SOLE != 0)
-    }
-
-    /// The context's actors, by number, and their sequences.
-    fn dots(&self) -> Dots<'a> {
-        let mut reader = Reader { bytes: self.bytes, at: self.rest };
-        let left = if self.is_sole() { 1 } else { reader.count().unwrap_or(0) };
-        Dots { reader, left }
-    }
-
-    fn siblings(&self) -> Siblings<'a> {
-        let mut dots = self.dots();
-        dots.by_ref().for_each(drop);
-        self.siblings_behind(dots)
-    }
-
-    /// The siblings, once the context's dots have been read.
-    fn siblings_behind(&self, Dots { mut reader, .. }: Dots<'a>) -> Siblings<'a> {
-        match self.head().filter(|_| self.is_sole()) {
-            Some(flags) => Siblings { reader, left: 1, sole: Some(flags) },
-            None => Siblings { left: reader.count().unwrap_or(0), reader, sole: None },
+    #[inline(always)]
+    fn skip_context(&mut self) -> Option<()> {
+        for _ in 0..self.list_length()? * 2 {
+            self.rest.number()?;
         }
+        Some(())
     }
-}
 
-/// The entries of a context.
-struct Dots<'a> {
-    reader: Reader<'a>,
-    left: usize,
-}
-
-impl Iterator for Dots<'_> {
-    type Item = (u64, u64);
-
-    fn next(&mut self) -> Option<(u64, u64)> {
-        self.left = self.left.checked_sub(1)?;
-        Some((self.reader.number()?, self.reader.number()?))
+    /// Reads the number of context entries or of siblings. A `SOLE` entry stores neither.
+    #[inline(always)]
+    fn list_length(&mut self) -> Option<usize> {
+        if self.head & SOLE != 0 {
+            return Some(1);
+        }
+        // Invalid bytes must not cause a huge allocation.
+        self.rest.count().filter(|&count| count <= self.rest.bytes.len())
     }
-}
 
-/// The siblings of an entry, as they are stored.
-struct Siblings<'a> {
-    reader: Reader<'a>,
-    left: usize,
-    /// For a `SOLE` entry, the sibling's flags, taken from the head.
-    sole: Option<u8>,
+    /// Reads the next sibling.
+    #[inline(always)]
+    fn sibling(&mut self) -> Option<Found> {
+        let (reader, is_sole) = (&mut self.rest, self.head & SOLE != 0);
+        let flags = if is_sole { self.head } else { reader.byte()? };
+        let has = |flag: u8| flags & flag != 0;
+        let slot_at = reader.at;
+        let slot = reader.fixed::<SLOT_BYTES>()?;
+        let stamp = Stamp(reader.fixed::<8>()?);
+        let dot = if is_sole {
+            FoundDot::Current(0)
+        } else if has(CURRENT) {
+            FoundDot::Current(reader.count()?)
+        } else {
+            FoundDot::Spelled(reader.number()?, reader.number()?)
+        };
+        let expiry = if has(EXPIRES) { Some(WallMs(reader.number()?)) } else { None };
+        let kind = if has(TOMBSTONE) { Kind::without_value(expiry) } else { Kind::Value(reader.number32()?) };
+        let location = if has(LOGGED) {
+            Some(Location { position: reader.number()?, bytes: reader.number32()? })
+        } else {
+            None
+        };
+        let slot = (slot != NO_SLOT).then_some(CacheSlot(slot));
+        let stored = Stored { kind, location, slot, damaged: has(DAMAGED) };
+        Some(Found { slot_at, dot, stamp, expiry, stored })
+    }
 }
 
 /// A sibling as it is stored.
@@ -251,49 +273,9 @@ enum FoundDot {
     Current(usize),
 }
 
-impl Iterator for Siblings<'_> {
-    type Item = Found;
-
-    fn next(&mut self) -> Option<Found> {
-        self.left = self.left.checked_sub(1)?;
-        let found = self.read();
-        if found.is_none() {
-            self.left = 0;
-        }
-        found
-    }
-}
-
-impl Siblings<'_> {
-    fn read(&mut self) -> Option<Found> {
-        let reader = &mut self.reader;
-        let flags = if let Some(flags) = self.sole { flags } else { reader.byte()? };
-        let has = |flag: u8| flags & flag != 0;
-        let slot_at = reader.at;
-        let slot = reader.fixed::<SLOT_BYTES>()?;
-        let stamp = Stamp(reader.fixed::<8>()?);
-        let dot = if self.sole.is_some() {
-            FoundDot::Current(0)
-        } else if has(CURRENT) {
-            FoundDot::Current(reader.count()?)
-        } else {
-            FoundDot::Spelled(reader.number()?, reader.number()?)
-        };
-        let expiry = if has(EXPIRES) { Some(WallMs(reader.number()?)) } else { None };
-        let kind = if has(TOMBSTONE) { Kind::without_value(expiry) } else { Kind::Value(reader.number32()?) };
-        let location = if has(LOGGED) {
-            Some(Location { position: reader.number()?, bytes: reader.number32()? })
-        } else {
-            None
-        };
-        let slot = (slot != NO_SLOT).then_some(CacheSlot(slot));
-        let stored = Stored { kind, location, slot, damaged: has(DAMAGED) };
-        Some(Found { slot_at, dot, stamp, expiry, stored })
-    }
-}
-
 impl Found {
     /// Resolves the dot through the actor table or the context.
+    #[inline(always)]
     fn resolve(self, actors: &Actors, context: &VersionVector) -> Option<Sibling<Stored>> {
         let dot = match self.dot {
             FoundDot::Spelled(actor, seq) => Dot { actor: actors.actor(actor)?, seq },
@@ -307,13 +289,14 @@ impl Found {
 }
 
 /// Reads fields in order. Returns `None` past the end.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 struct Reader<'a> {
     bytes: &'a [u8],
     at: usize,
 }
 
 impl<'a> Reader<'a> {
+    #[inline(always)]
     fn take(&mut self, length: usize) -> Option<&'a [u8]> {
         let end = self.at.checked_add(length)?;
         let taken = self.bytes.get(self.at..end)?;
@@ -321,6 +304,7 @@ impl<'a> Reader<'a> {
         Some(taken)
     }
 
+    #[inline(always)]
     fn byte(&mut self) -> Option<u8> {
         let byte = self.bytes.get(self.at).copied()?;
         self.at += 1;
@@ -328,12 +312,14 @@ impl<'a> Reader<'a> {
     }
 
     /// A number of `N` bytes, at most eight.
+    #[inline(always)]
     fn fixed<const N: usize>(&mut self) -> Option<u64> {
         let mut wide = [0; 8];
         wide.get_mut(..N)?.copy_from_slice(self.take(N)?);
         Some(u64::from_le_bytes(wide))
     }
 
+    #[inline(always)]
     fn number(&mut self) -> Option<u64> {
         let first = self.byte()?;
         // Most are small.
@@ -352,12 +338,62 @@ impl<'a> Reader<'a> {
         None
     }
 
+    #[inline(always)]
     fn number32(&mut self) -> Option<u32> {
         u32::try_from(self.number()?).ok()
     }
 
+    #[inline(always)]
     fn count(&mut self) -> Option<usize> {
         usize::try_from(self.number()?).ok()
+    }
+}
+
+/// Writes fields into a buffer that is known to be large enough.
+struct Writer<'a> {
+    bytes: &'a mut [u8],
+    at: usize,
+}
+
+impl Writer<'_> {
+    #[inline(always)]
+    fn raw(&mut self, bytes: &[u8]) {
+        let end = self.at + bytes.len();
+        debug_assert!(end <= self.bytes.len(), "an entry is larger than its upper bound");
+        if let Some(target) = self.bytes.get_mut(self.at..end) {
+            target.copy_from_slice(bytes);
+        }
+        self.at = end;
+    }
+
+    #[inline(always)]
+    fn number(&mut self, mut number: u64) {
+        while number >= 0x80 {
+            self.raw(&[number as u8 | 0x80]);
+            number >>= 7;
+        }
+        self.raw(&[number as u8]);
+    }
+
+    #[inline(always)]
+    fn dot(&mut self, dot: Dot, actors: &mut Actors) {
+        self.number(actors.intern(dot.actor).into());
+        self.number(dot.seq);
+    }
+
+    /// Writes the fields that [`flags_of`] announces.
+    #[inline(always)]
+    fn optional_fields(&mut self, sibling: &Sibling<Stored>) {
+        if let Some(expiry) = sibling.expiry {
+            self.number(expiry.0);
+        }
+        if let Kind::Value(bytes) = sibling.content.kind {
+            self.number(bytes.into());
+        }
+        if let Some(location) = sibling.content.location {
+            self.number(location.position);
+            self.number(location.bytes.into());
+        }
     }
 }
 
@@ -370,40 +406,9 @@ fn flags_of(sibling: &Sibling<Stored>) -> u8 {
         | flag(stored.location.is_some(), LOGGED)
 }
 
-fn write_sibling(sibling: &Sibling<Stored>, out: &mut Vec<u8>, dot: impl FnOnce(&mut Vec<u8>)) {
-    let stored = &sibling.content;
-    out.extend_from_slice(&slot_bytes(stored.slot));
-    out.extend_from_slice(&sibling.stamp.0.to_le_bytes());
-    dot(out);
-    if let Some(expiry) = sibling.expiry {
-        write_number(expiry.0, out);
-    }
-    match stored.kind {
-        Kind::Value(bytes) => write_number(bytes.into(), out),
-        Kind::Tombstone | Kind::Emptied => {}
-    }
-    if let Some(location) = stored.location {
-        write_number(location.position, out);
-        write_number(location.bytes.into(), out);
-    }
-}
-
 fn slot_bytes(slot: Option<CacheSlot>) -> [u8; SLOT_BYTES] {
     let [a, b, c, d, e, f, _, _] = slot.map_or(NO_SLOT, |slot| slot.0).to_le_bytes();
     [a, b, c, d, e, f]
-}
-
-fn write_dot(dot: Dot, actors: &mut Actors, out: &mut Vec<u8>) {
-    write_number(actors.intern(dot.actor).into(), out);
-    write_number(dot.seq, out);
-}
-
-fn write_number(mut number: u64, out: &mut Vec<u8>) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
 }
 
 #[cfg(test)]
@@ -462,7 +467,7 @@ mod tests {
             behind in 0_usize..9,
         ) {
             let (mut actors, mut bytes) = (Actors::default(), Vec::new());
-            let slot_at = encode(&key, &outline, &mut actors, &mut bytes);
+            let slot_at = encode(&key, outline.parts(), &mut actors, &mut bytes);
             bytes.resize(bytes.len() + behind, 0xff);
             let entry = Entry::new(&bytes);
             prop_assert_eq!(entry.key(), &key[..]);
@@ -479,7 +484,7 @@ mod tests {
         fn a_slot_changes_in_place_and_nothing_else_does(outline in outline(), slot in option::of(0..NO_SLOT)) {
             let slot = slot.map(CacheSlot);
             let (mut actors, mut bytes) = (Actors::default(), Vec::new());
-            encode(b"key", &outline, &mut actors, &mut bytes);
+            encode(b"key", outline.parts(), &mut actors, &mut bytes);
             let places: Vec<usize> = Entry::new(&bytes).slots().map(|(at, _)| at).collect();
             for at in places {
                 prop_assert!(set_slot(&mut bytes, at, slot));
@@ -495,7 +500,7 @@ mod tests {
             cut in any::<prop::sample::Index>(),
         ) {
             let (mut actors, mut whole) = (Actors::default(), Vec::new());
-            encode(b"key", &outline, &mut actors, &mut whole);
+            encode(b"key", outline.parts(), &mut actors, &mut whole);
             for bytes in [&bytes[..], &whole[..cut.index(whole.len())], &[]] {
                 let entry = Entry::new(bytes);
                 let _ = (entry.key(), entry.outline(&actors), entry.slots().count());
@@ -516,7 +521,7 @@ mod tests {
         let sibling = Sibling { dot, stamp: Stamp(u64::MAX), expiry: None, content: stored };
         let outline = Outline::from_parts(VersionVector::default(), vec![sibling]);
         let mut bytes = Vec::new();
-        encode(&[7; 16], &outline, &mut Actors::default(), &mut bytes);
+        encode(&[7; 16], outline.parts(), &mut Actors::default(), &mut bytes);
         assert!(bytes.len() <= 44, "{}", bytes.len());
     }
 }

@@ -43,8 +43,7 @@ impl Packed {
         let dot = Dot { actor, seq };
         let sibling = Sibling { dot, stamp: Stamp(seq << 16), expiry: None, content: stored };
         let outline = Outline::from_parts(VersionVector::default(), vec![sibling]);
-        self.entry.clear();
-        encode(key, &outline, &mut self.actors, &mut self.entry);
+        encode(key, outline.parts(), &mut self.actors, &mut self.entry);
         let handle = self.arena.insert(&self.entry).unwrap();
         let slot = self.cache.insert(handle, value, position);
         let slot_at = Entry::new(&self.entry).slots().next().unwrap().0;

@@ -17,8 +17,9 @@ use self::cache::{Cache, Owners, PINNED, Pinned};
 use self::entry::{Actors, Entry};
 use self::outline::{CacheSlot, Kind, Location, Outline, Stored};
 use self::shelf::{Shelf, tag_of};
-use self::tree::{LEAVES, first_tag, hash_of, leaf_of};
+use self::tree::{LEAVES, first_tag, hash_of, hash_of_parts, leaf_of};
 use crate::types::{Dot, Key, KeyspaceId, SectorId, Shard};
+use crate::version::{Parts, Sibling, VersionVector};
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -140,51 +141,46 @@ impl Index {
         keys.iter().filter_map(|key| key.slot).fold(seen, |seen, slot| seen ^ self.cache.prefetch(slot))
     }
 
-    fn entry(&self, spot: Spot) -> Option<Entry<'_>> {
-        spot.handle.map(|handle| Entry::new(self.arena.get(handle)))
+    /// The outline of the key at `spot`, if it is stored.
+    pub(super) fn outline_at(&self, spot: Spot) -> Option<Outline> {
+        Some(Entry::new(self.arena.get(spot.handle?)).outline(&self.actors))
     }
 
-    /// A key's spot and, if it is stored, its outline.
-    pub(super) fn held(&self, shard: Shard, key: &[u8]) -> (Spot, Option<Outline>) {
-        let spot = self.seek(shard, key);
-        (spot, self.entry(spot).map(|entry| entry.outline(&self.actors)))
-    }
-
-    /// Makes `after`, of one sibling, what is known of a key, in the place of `before`, of which
-    /// nothing stays. Its value, if it has one, is kept in memory. This is [`install`](Self::install)
-    /// and [`keep_value`](Self::keep_value) in one, as nearly every write needs them.
+    /// Replaces `before` entirely with an object of one sibling, and caches its value. Equivalent to
+    /// [`install`](Self::install) followed by [`keep_value`](Self::keep_value), without searching or decoding again.
+    #[inline(always)]
     pub(super) fn replace(
         &mut self,
         spot: Spot,
         key: &[u8],
         before: Option<&Outline>,
-        after: &Outline,
+        (context, sibling): (&VersionVector, &Sibling<Stored>),
         value: Option<&Bytes>,
     ) {
-        let mut packed = std::mem::take(&mut self.packed);
-        packed.clear();
-        let slot_at = entry::encode(key, after, &mut self.actors, &mut packed);
+        let after = (context.entries(), std::slice::from_ref(sibling));
+        let slot_at = entry::encode(key, after, &mut self.actors, &mut self.packed);
         for held in before.map(Outline::siblings).unwrap_or_default() {
             self.drop_value(&held.content);
         }
-        let handle = self.put(spot, &packed);
-        if let (Some(handle), Some(value)) = (handle, value) {
-            let location = after.siblings().first().and_then(|sibling| sibling.content.location);
-            let slot =
-                self.cache.insert(handle, value, location.map_or(PINNED, |location| location.position));
+        if let (Some(handle), Some(value)) = (self.put(spot), value) {
+            let position = sibling.content.location.map_or(PINNED, |location| location.position);
+            let slot = self.cache.insert(handle, value, position);
             entry::set_slot(self.arena.get_mut(handle), slot_at, slot);
         }
-        self.packed = packed;
         self.weigh(spot, key, before, after);
     }
 
     /// Updates the key count, the byte count and the hash tree for a changed object.
-    fn weigh(&mut self, spot: Spot, key: &[u8], before: Option<&Outline>, after: &Outline) {
-        let ((old_keys, old_bytes), (keys, bytes)) = (weight(key, before), weight(key, Some(after)));
+    #[inline(always)]
+    fn weigh(&mut self, spot: Spot, key: &[u8], before: Option<&Outline>, after: Parts<'_, Stored>) {
+        let ((old_keys, old_bytes), old_hash) = match before.map(Outline::parts) {
+            Some(before) => (weight(key, before.1), hash_of_parts(spot.tag, before)),
+            None => ((0, 0), 0),
+        };
+        let (keys, bytes) = weight(key, after.1);
         self.keys = self.keys + keys - old_keys;
         self.bytes = self.bytes + bytes - old_bytes;
-        let old = before.map_or(0, |before| hash_of(spot.tag, before));
-        self.swap(spot, old, hash_of(spot.tag, after));
+        self.swap(spot, old_hash, hash_of_parts(spot.tag, after));
     }
 
     /// Replaces one object's hash in the hash tree.
@@ -194,7 +190,7 @@ impl Index {
 
     /// A key's outline.
     pub(super) fn outline(&self, shard: Shard, key: &[u8]) -> Option<Outline> {
-        self.entry(self.seek(shard, key)).map(|entry| entry.outline(&self.actors))
+        self.outline_at(self.seek(shard, key))
     }
 
     /// A cached value.
@@ -204,21 +200,19 @@ impl Index {
 
     /// Changes a key's outline from `before` to `after`. Values of removed siblings leave the cache.
     pub(super) fn install(&mut self, shard: Shard, key: &[u8], before: Option<&Outline>, after: &Outline) {
-        let mut packed = std::mem::take(&mut self.packed);
-        packed.clear();
-        entry::encode(key, after, &mut self.actors, &mut packed);
+        entry::encode(key, after.parts(), &mut self.actors, &mut self.packed);
         let spot = self.seek(shard, key);
-        let new = self.put(spot, &packed);
-        self.packed = packed;
+        let new = self.put(spot);
         self.keep_slots(before, after, new.filter(|_| new != spot.handle));
-        self.weigh(spot, key, before, after);
+        self.weigh(spot, key, before, after.parts());
     }
 
-    /// Stores a packed entry at `spot`. Returns `None` if the arena is full.
-    fn put(&mut self, spot: Spot, packed: &[u8]) -> Option<Handle> {
+    /// Stores the entry in `self.packed` at `spot`. Returns `None` if the arena is full.
+    #[inline(always)]
+    fn put(&mut self, spot: Spot) -> Option<Handle> {
         let new = match spot.handle {
-            Some(old) => self.arena.replace(old, packed),
-            None => self.arena.insert(packed),
+            Some(old) => self.arena.replace(old, &self.packed),
+            None => self.arena.insert(&self.packed),
         };
         self.is_full |= new.is_none();
         let new = new?;
@@ -375,7 +369,7 @@ impl Index {
             self.drop_value(&held.content);
         }
         self.arena.remove(handle);
-        let (keys, bytes) = weight(key, Some(outline));
+        let (keys, bytes) = weight(key, outline.siblings());
         self.keys -= keys;
         self.bytes -= bytes;
     }
@@ -456,9 +450,9 @@ fn shelf_mut(shelves: &mut BTreeMap<KeyspaceId, Vec<Shelf>>, shard: Shard) -> &m
 }
 
 /// A key's contribution to the totals: 1 if it has a value, and the bytes of key and values.
-fn weight(key: &[u8], outline: Option<&Outline>) -> (u64, u64) {
-    let Some(outline) = outline else { return (0, 0) };
-    let kinds = || outline.siblings().iter().map(|sibling| sibling.content.kind);
+#[inline(always)]
+fn weight(key: &[u8], siblings: &[Sibling<Stored>]) -> (u64, u64) {
+    let kinds = || siblings.iter().map(|sibling| sibling.content.kind);
     let live = kinds().any(|kind| matches!(kind, Kind::Value(_)));
     let values: usize = kinds().map(Kind::value_bytes).sum();
     (u64::from(live), (key.len() + values) as u64)

@@ -30,6 +30,13 @@ pub enum Kind {
     Emptied,
 }
 
+impl Stored {
+    /// Describes a sibling that arrives at wall time `now`, before it has a log location or a cache slot.
+    pub(crate) fn arriving(sibling: &Sibling, now: WallMs) -> Self {
+        Self { kind: Kind::of(sibling), location: None, slot: None, damaged: sibling.is_emptied_early(now) }
+    }
+}
+
 impl Kind {
     /// The kind of a sibling's content.
     #[must_use]

@@ -8,8 +8,8 @@
 //! A hash covers everything a merge compares: key, context, dots and stamps, including those of tombstones and
 //! expired values. A damaged copy hashes differently from an intact one, so anti-entropy repairs it.
 
-use super::outline::Outline;
-use crate::version::Digest;
+use super::outline::{Outline, Stored};
+use crate::version::{Digest, Parts};
 
 /// Leaves of a tree.
 pub const LEAVES: usize = 256;
@@ -71,14 +71,20 @@ const UNREADABLE: u64 = 0x1d8e_4e27_c47d_124f;
 /// The hash of an object.
 #[must_use]
 pub fn hash_of(tag: u32, outline: &Outline) -> u64 {
-    let damaged = outline.siblings().iter().any(|sibling| sibling.content.damaged);
-    Digest::of_key(tag.into()).with(outline).with_mark(if damaged { UNREADABLE } else { 0 }).finish()
+    hash_of_parts(tag, outline.parts())
+}
+
+/// The hash of an object given as context and siblings.
+#[inline(always)]
+pub fn hash_of_parts(tag: u32, parts: Parts<'_, Stored>) -> u64 {
+    let damaged = parts.1.iter().any(|sibling| sibling.content.damaged);
+    Digest::of_key(tag.into()).with(parts).with_mark(if damaged { UNREADABLE } else { 0 }).finish()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::{Kind, Stored};
+    use crate::engine::Kind;
     use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp};
     use crate::version::{Sibling, VersionVector};
 

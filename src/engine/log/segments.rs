@@ -19,8 +19,8 @@ const SMALL_MAX: usize = 8;
 /// All segments of a log.
 #[derive(Debug, Default)]
 pub(crate) struct Segments {
-    /// By the log position of the first byte.
-    by_start: BTreeMap<u64, Segment>,
+    /// Sorted by the log position of the first byte. Every write searches it, and it seldom changes.
+    by_start: Vec<(u64, Segment)>,
     /// Segments whose index file neither exists nor is being built.
     unindexed: BTreeSet<u64>,
     /// The segment being appended to, if any. All others are sealed.
@@ -68,7 +68,7 @@ impl SizeLimit {
 impl Segments {
     /// Opens a new segment.
     pub(crate) fn open(&mut self, start: u64) {
-        self.by_start.insert(start, Segment { end: start, ..Segment::default() });
+        self.insert(start, Segment { end: start, ..Segment::default() });
         self.unindexed.insert(start);
         self.open = Some(start);
         // The previous segment is now sealed and may need salvage.
@@ -84,24 +84,42 @@ impl Segments {
     /// Adds a segment found by recovery, with no live bytes yet.
     pub(crate) fn found(&mut self, start: u64, end: u64, indexed: bool, damaged: bool) {
         self.bytes += end - start;
-        self.by_start.insert(start, Segment { end, damaged, ..Segment::default() });
+        self.insert(start, Segment { end, damaged, ..Segment::default() });
         if !indexed && !damaged {
             self.unindexed.insert(start);
         }
     }
 
-    /// Extends the open segment to `end`.
+    /// Extends the open segment, which is the last, to `end`.
     pub(crate) fn grow(&mut self, end: u64) {
-        if let Some(segment) = self.open.and_then(|start| self.by_start.get_mut(&start)) {
+        if let Some((start, segment)) = self.by_start.last_mut()
+            && Some(*start) == self.open
+        {
             self.bytes += end - segment.end;
             segment.end = end;
         }
     }
 
+    fn insert(&mut self, start: u64, segment: Segment) {
+        match self.search(start) {
+            Ok(at) => self.by_start[at].1 = segment,
+            Err(at) => self.by_start.insert(at, (start, segment)),
+        }
+    }
+
+    fn search(&self, start: u64) -> Result<usize, usize> {
+        self.by_start.binary_search_by_key(&start, |entry| entry.0)
+    }
+
+    fn iter(&self) -> impl DoubleEndedIterator<Item = (u64, &Segment)> {
+        self.by_start.iter().map(|(start, segment)| (*start, segment))
+    }
+
     /// Removes a segment from the table.
     pub(crate) fn remove(&mut self, start: u64) {
         self.unindexed.remove(&start);
-        if let Some(segment) = self.by_start.remove(&start) {
+        if let Ok(at) = self.search(start) {
+            let (_, segment) = self.by_start.remove(at);
             self.bytes -= segment.end - start;
             self.live -= segment.live;
         }
@@ -109,23 +127,24 @@ impl Segments {
 
     /// The segment in which a position lies.
     pub(crate) fn at(&mut self, position: u64) -> Option<(u64, &mut Segment)> {
-        let (&start, segment) = self.by_start.range_mut(..=position).next_back()?;
-        (position < segment.end.max(start + 1)).then_some((start, segment))
+        let at = self.by_start.partition_point(|entry| entry.0 <= position).checked_sub(1)?;
+        let (start, segment) = self.by_start.get_mut(at)?;
+        (position < segment.end.max(*start + 1)).then_some((*start, segment))
     }
 
     /// Whether no segment is older than the one in which a position lies.
     pub(crate) fn is_oldest(&self, position: u64) -> bool {
-        self.by_start.range(..=position).nth(1).is_none()
+        self.by_start.get(1).is_none_or(|second| position < second.0)
     }
 
     /// The segment that begins at a position.
     pub(crate) fn get(&self, start: u64) -> Option<&Segment> {
-        self.by_start.get(&start)
+        self.search(start).ok().map(|at| &self.by_start[at].1)
     }
 
     /// The segment that begins at a position, to change.
     pub(crate) fn get_mut(&mut self, start: u64) -> Option<&mut Segment> {
-        self.by_start.get_mut(&start)
+        self.search(start).ok().map(|at| &mut self.by_start[at].1)
     }
 
     /// Counts a record as live. `hour` is its hour of expiry, if any.
@@ -154,7 +173,7 @@ impl Segments {
 
     /// The live and total bytes of the open segment.
     pub(crate) fn of_open(&self) -> (u64, u64) {
-        let open = self.open.and_then(|start| Some((start, self.by_start.get(&start)?)));
+        let open = self.open.and_then(|start| Some((start, self.get(start)?)));
         open.map_or((0, 0), |(start, segment)| (segment.live, segment.end - start))
     }
 
@@ -170,9 +189,7 @@ impl Segments {
 
     /// Sealed segments whose every byte is below `durable`, in order: start and segment.
     pub(crate) fn sealed(&self, durable: u64) -> impl DoubleEndedIterator<Item = (u64, &Segment)> {
-        let open = self.open;
-        let sealed = self.by_start.iter().filter(move |entry| Some(*entry.0) != open);
-        sealed.filter(move |entry| entry.1.end <= durable).map(|(&start, segment)| (start, segment))
+        self.iter().filter(move |&(start, segment)| Some(start) != self.open && segment.end <= durable)
     }
 
     /// Takes the next sealed, durable segment that needs an index file, as start and end. The newest are skipped:
@@ -182,7 +199,7 @@ impl Segments {
             return None;
         }
         let start = *self.unindexed.first()?;
-        let end = self.by_start.get(&start).map_or(start, |segment| segment.end);
+        let end = self.get(start).map_or(start, |segment| segment.end);
         let is_ready = Some(start) != self.open && end <= durable;
         is_ready.then(|| {
             self.unindexed.remove(&start);
@@ -193,7 +210,7 @@ impl Segments {
     /// The manifest that lists the sealed, durable segments.
     pub(crate) fn manifest(&self, durable: u64) -> Manifest {
         let sealed: Vec<_> = self.sealed(durable).map(|(start, segment)| (start, segment.end)).collect();
-        let first = self.by_start.first_key_value().map_or(durable, |entry| *entry.0);
+        let first = self.by_start.first().map_or(durable, |entry| entry.0);
         let last = sealed.last().map_or(first.min(durable), |entry| entry.1);
         // The segments just before the open one may be removed already; recovery must not expect them.
         let open = self.open.filter(|&start| start <= durable).unwrap_or(last);
@@ -224,20 +241,20 @@ impl Segments {
         let found = self.sealed(durable).find(|(_, segment)| is_worth_it(segment));
         let found = found.map(|(start, segment)| (start, segment.end));
         // A damaged segment that is not durable yet is salvaged later.
-        self.is_salvaged = !self.by_start.values().any(is_worth_it);
+        self.is_salvaged = !self.by_start.iter().any(|(_, segment)| is_worth_it(segment));
         found
     }
 
     /// Marks a segment as damaged. Returns false if it was already marked or does not exist.
     pub(crate) fn note_damaged(&mut self, start: u64) -> bool {
         self.is_salvaged = false;
-        self.by_start.get_mut(&start).is_some_and(|found| !std::mem::replace(&mut found.damaged, true))
+        self.get_mut(start).is_some_and(|found| !std::mem::replace(&mut found.damaged, true))
     }
 
     /// Schedules all damaged segments for another salvage pass.
     pub(crate) fn salvage_again(&mut self) {
         self.is_salvaged = false;
-        self.by_start.values_mut().for_each(|segment| segment.is_salvaged = false);
+        self.by_start.iter_mut().for_each(|(_, segment)| segment.is_salvaged = false);
     }
 
     /// Sealed segments without live records, damaged or not.
@@ -265,9 +282,9 @@ impl Segments {
         }
         // Segments that cannot be compacted do not count towards the limit.
         let stays = |start: u64, segment: &Segment| segment.damaged || start < self.kept_below;
-        let sound = || self.by_start.iter().filter(|&(&start, segment)| !stays(start, segment));
+        let sound = || self.iter().filter(|&(start, segment)| !stays(start, segment));
         let live: u64 = sound().map(|(_, segment)| lives(segment)).sum();
-        let bytes: u64 = sound().map(|(&start, segment)| segment.end - start).sum();
+        let bytes: u64 = sound().map(|(start, segment)| segment.end - start).sum();
         if bytes > may.bytes(live) {
             // The live fraction, in 32-bit fixed point.
             let share = |start: u64, segment: &Segment| {

@@ -19,7 +19,7 @@ use crate::engine::upkeep::salvage::Salvage;
 use crate::engine::upkeep::scrub::Scrub;
 use crate::engine::{Engine, Recovered, RecoveryError, Storage};
 use crate::types::{Dot, Key, Stamp};
-use crate::version::{Few, Sibling};
+use crate::version::Sibling;
 use std::collections::BTreeMap;
 
 impl Engine {
@@ -70,12 +70,14 @@ impl Engine {
                 } else {
                     self.valueless.remove(shard, key);
                 }
-                let (spot, before) = self.index.held(shard, key);
+                let spot = self.index.seek(shard, key);
+                let before = self.index.outline_at(spot);
                 if let ([], [sibling]) = (&kept[..], &added[..]) {
                     // Nearly every record.
                     let sibling = stored_at(sibling, told.location);
-                    let after = Outline::from_parts(context.clone(), Few::from_buf([sibling]));
-                    return self.index.replace(spot, key, before.as_ref(), &after, None);
+                    let mut context = context.clone();
+                    context.add(sibling.dot);
+                    return self.index.replace(spot, key, before.as_ref(), (&context, &sibling), None);
                 }
                 let held = |dot: Dot| {
                     before.as_ref().and_then(|outline| {
@@ -134,7 +136,7 @@ impl Engine {
         let (segments, emptied) = (&mut self.segments, &mut self.emptied);
         emptied.look_again();
         self.index.each(|outline| {
-            emptied.note(outline);
+            emptied.note(outline.siblings());
             for (location, hour) in records_of(outline) {
                 segments.add_live(location, hour);
             }

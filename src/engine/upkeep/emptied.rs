@@ -28,8 +28,8 @@ pub(crate) struct Emptied {
 
 impl Emptied {
     /// Raises the bound to cover a newly stored object.
-    pub(crate) fn note(&mut self, held: &Outline) {
-        let emptied = held.siblings().iter().filter(|sibling| sibling.content.kind == Kind::Emptied);
+    pub(crate) fn note(&mut self, siblings: &[Sibling<Stored>]) {
+        let emptied = siblings.iter().filter(|sibling| sibling.content.kind == Kind::Emptied);
         self.last_end = emptied.filter_map(|sibling| sibling.expiry).fold(self.last_end, WallMs::max);
     }
 

@@ -1,0 +1,71 @@
+//! The same merges, in any order, through an engine that takes the fast path and one that never does.
+
+use super::*;
+use crate::engine::{DiskEvent, Loaded};
+use crate::sim::SimDisk;
+use crate::types::{Actor, Dot, Incarnation, KeyspaceId, NodeId, SectorId, Stamp, WallMs};
+use crate::version::Replaces;
+use proptest::prelude::*;
+use proptest::{collection, option, sample};
+
+const SHARD: Shard = (KeyspaceId(0), SectorId(3));
+
+/// A value or a tombstone, with or without an expiry. Values fall on both sides of the cache's size threshold.
+fn sibling() -> impl Strategy<Value = Sibling> {
+    let expiry = option::of((0..10_000_000_u64).prop_map(WallMs));
+    (1..6_u32, 1..400_u64, any::<u64>(), expiry, option::weighted(0.8, 0..3000_usize)).prop_map(
+        |(node, seq, stamp, expiry, length)| Sibling {
+            dot: Dot { actor: Actor { node: NodeId(node), incarnation: Incarnation(1) }, seq },
+            stamp: Stamp(stamp),
+            expiry,
+            content: length
+                .map_or(Content::Tombstone, |length| Content::Value(vec![seq as u8; length].into())),
+        },
+    )
+}
+
+/// Each step is a key, its siblings, and whether the first sibling's writer had read the key.
+fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability) {
+    let open = || Engine::open(&mut SimDisk::default(), crate::engine::tests::settings()).unwrap().0;
+    let (mut fast, mut general) = (open(), open());
+    for (key, mut siblings, has_read) in steps {
+        let key = Key::from(vec![key; 1 + usize::from(key) * 9]);
+        let before = general.outline(SHARD, &key);
+        let mut object = Object::default();
+        if has_read {
+            let seen = before.clone().unwrap_or_default().context().clone();
+            let mut sibling = siblings.remove(0);
+            sibling.dot.seq += seen.seq_of(sibling.dot.actor);
+            object.put(Replaces::All, &seen, sibling);
+        } else {
+            // The first dot is only in the context, which also gives objects without siblings.
+            object = Object::from_parts(siblings.remove(0).dot.into(), siblings);
+        }
+        let merged = fast.merge(SHARD, &key, &object, durability);
+        let expected = general.merge_general((SHARD, &key), before, &object, durability);
+        assert!(merged.replaced || !has_read, "the fast path was not taken");
+        assert_eq!((merged.ticket, merged.changed), (expected.ticket, expected.changed));
+
+        let [found, expected] = [&mut fast, &mut general].map(|engine| {
+            let requests: Vec<_> = engine.take_batch().into_iter().chain(engine.take_requests()).collect();
+            engine.on_disk(DiskEvent::Synced(engine.last_request()));
+            engine.index.evict(engine.log.written_position(), 4);
+            let read = engine.read(SHARD, &key, |_| true, &Loaded::new());
+            // Outlines include log locations and cache slots.
+            let outlines: Vec<_> = engine.walk(SHARD, None).collect();
+            let books = format!("{:?}", (&engine.segments, &engine.valueless, &engine.emptied));
+            (requests, read, outlines, books, engine.tree_leaves(SHARD), engine.figures())
+        });
+        assert_eq!(found, expected);
+    }
+}
+
+proptest! {
+    #[test]
+    fn the_fast_path_leaves_the_same_log_index_and_cache_as_the_general_one(
+        steps in collection::vec((0..16_u8, collection::vec(sibling(), 1..4), any::<bool>()), 1..80),
+        durability in sample::select(&[Durability::Sync, Durability::Os, Durability::Memory]),
+    ) {
+        compare(steps, durability);
+    }
+}
