@@ -131,8 +131,6 @@ pub mod ring;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod shell;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod short;
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod sim;
 pub(crate) mod text;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]

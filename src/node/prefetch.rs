@@ -12,7 +12,7 @@ use super::io::Input;
 use super::pending::RowId;
 use super::replica::WriteName;
 use super::traffic::is_late;
-use crate::engine::{Ahead, Need};
+use crate::engine::{Ahead, Prefetch};
 use crate::types::Now;
 use crate::wire::client::{ClientRequest, DataRequest};
 use crate::wire::peer::PeerRequest;
@@ -51,11 +51,11 @@ impl Node {
     fn aim(&self, now: Now, input: &Input) -> Option<(Ahead, Option<WriteName>)> {
         if let Input::Peer { message: PeerRequest::Store { place, key, write, .. }, .. } = input {
             let write = write.map(|(op, _)| WriteName::new(op, place.keyspace, key));
-            return Some((Ahead::new(place.shard(), key, Need::Leaf), write));
+            return Some((Ahead::new(place.shard(), key, Prefetch::Leaf), write));
         }
         if let Input::Peer { message: PeerRequest::Read { place, key, .. }, .. } = input {
             // Nearly always it holds the same, which takes no look at the value.
-            return Some((Ahead::new(place.shard(), key, Need::Outline), None));
+            return Some((Ahead::new(place.shard(), key, Prefetch::Outline), None));
         }
         let Input::Client { conn, message: ClientRequest::Data { time_left, request }, .. } = input else {
             return None;
@@ -71,9 +71,9 @@ impl Node {
         let (keyspace, _) = table.keyspace(&terms.keyspace)?;
         let (write, need) = match request {
             DataRequest::Put { write, .. } => {
-                (Some(WriteName::new(write.op, keyspace, &terms.key)), Need::Leaf)
+                (Some(WriteName::new(write.op, keyspace, &terms.key)), Prefetch::Leaf)
             }
-            DataRequest::Get { .. } => (None, Need::Value),
+            DataRequest::Get { .. } => (None, Prefetch::Value),
         };
         Some((Ahead::new((keyspace, table.sector_of(&terms.key)), &terms.key, need), write))
     }

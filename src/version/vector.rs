@@ -1,19 +1,30 @@
 //! Version vectors, and the context a client is given.
 
-use crate::short::Short;
 use crate::types::{Actor, Dot, Stamp};
+use smallvec::SmallVec;
+
+/// Entries stored without allocation: one per owner at the default replication factor.
+const INLINE: usize = 3;
 
 /// For each actor, the highest sequence of its writes to one key that is accounted for.
 ///
 /// Kept sorted by actor; nearly always one to three entries: a key is written through its owners.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(PartialEq, Eq, Debug, Default)]
 pub struct VersionVector {
-    entries: Short<(Actor, u64), 3>,
+    entries: SmallVec<[(Actor, u64); INLINE]>,
+}
+
+impl Clone for VersionVector {
+    /// Copies the entries in one piece; `SmallVec::clone` would push them one by one.
+    #[inline]
+    fn clone(&self) -> Self {
+        Self { entries: SmallVec::from_slice(&self.entries) }
+    }
 }
 
 impl From<Dot> for VersionVector {
     fn from(dot: Dot) -> Self {
-        Self { entries: Short::from((dot.actor, dot.seq)) }
+        Self { entries: SmallVec::from_buf_and_len([(dot.actor, dot.seq); INLINE], 1) }
     }
 }
 
@@ -28,8 +39,22 @@ impl VersionVector {
         vector
     }
 
-    /// Adds an entry behind all others. False, and nothing is added, if its actor is not above theirs.
+    /// From `count` calls of `next`, which must yield entries in actor order. `None` if a call fails.
+    #[inline(always)]
+    pub(crate) fn from_sorted(count: usize, mut next: impl FnMut() -> Option<(Actor, u64)>) -> Option<Self> {
+        let mut entries = match count {
+            ..=INLINE => SmallVec::from_buf_and_len(Default::default(), count),
+            _ => SmallVec::from_vec(vec![Default::default(); count]),
+        };
+        for entry in &mut entries {
+            *entry = next()?;
+        }
+        Some(Self { entries })
+    }
+
+    /// Appends an entry. Returns false, adding nothing, unless its actor sorts after all others.
     #[must_use]
+    #[inline]
     pub(crate) fn push(&mut self, dot: Dot) -> bool {
         let is_last = self.entries.last().is_none_or(|last| last.0 < dot.actor);
         if is_last {
@@ -40,19 +65,16 @@ impl VersionVector {
 
     /// Raises the dot's actor to at least the dot's sequence.
     pub fn add(&mut self, dot: Dot) {
-        match self.place_of(dot.actor) {
-            Ok(at) => self.entries[at].1 = self.entries[at].1.max(dot.seq),
-            Err(at) => self.entries.insert(at, (dot.actor, dot.seq)),
+        match self.entries.iter_mut().find(|entry| entry.0 == dot.actor) {
+            Some(entry) => entry.1 = entry.1.max(dot.seq),
+            None => {
+                let at = self.entries.partition_point(|entry| entry.0 < dot.actor);
+                self.entries.insert(at, (dot.actor, dot.seq));
+            }
         }
     }
 
-    /// Where an actor's entry is, or belongs. There are too few of them to be clever.
-    fn place_of(&self, actor: Actor) -> Result<usize, usize> {
-        let at = self.entries.iter().position(|entry| entry.0 >= actor).unwrap_or(self.entries.len());
-        if self.entries.get(at).is_some_and(|entry| entry.0 == actor) { Ok(at) } else { Err(at) }
-    }
-
-    /// Accounts for nothing any more.
+    /// Removes all entries.
     pub fn clear(&mut self) {
         *self = Self::default();
     }
@@ -67,19 +89,21 @@ impl VersionVector {
     /// Whether the write named by `dot` is accounted for.
     #[must_use]
     pub fn covers(&self, dot: Dot) -> bool {
-        self.place_of(dot.actor).is_ok_and(|at| self.entries[at].1 >= dot.seq)
+        self.entries.iter().any(|&(actor, seq)| actor == dot.actor && seq >= dot.seq)
     }
 
     /// The highest sequence of an actor that is accounted for; 0 for none.
     #[must_use]
     pub fn seq_of(&self, actor: Actor) -> u64 {
-        self.place_of(actor).map_or(0, |at| self.entries[at].1)
+        self.entries.iter().find(|entry| entry.0 == actor).map_or(0, |entry| entry.1)
     }
 
     /// Whether everything `other` accounts for is accounted for here.
     #[must_use]
     pub fn descends(&self, other: &Self) -> bool {
-        other.entries.iter().all(|&(actor, seq)| self.covers(Dot { actor, seq }))
+        // Both are sorted by actor, so one pass is enough.
+        let mut own = self.entries.iter();
+        other.entries.iter().all(|&(actor, seq)| own.any(|entry| entry.0 == actor && entry.1 >= seq))
     }
 
     /// The entries, in actor order.
@@ -100,21 +124,20 @@ impl VersionVector {
 pub struct Context {
     /// The writes that were seen.
     pub vector: VersionVector,
-    /// One write more: the reader's own, where the vector would account for earlier ones of its actor as
-    /// well, which the reader has not seen (a *dotted* version vector: Preguiça et al., "Dotted Version
-    /// Vectors", 2010). It is replaced in the copies that have it; a coordinator that has not heard of it
-    /// cannot account for it alone, and it stays beside what comes next, to be read.
+    /// The client's own write, kept outside the vector when the vector would otherwise cover earlier writes of that
+    /// actor which the client has not seen (a *dotted* version vector: Preguiça et al., "Dotted Version Vectors",
+    /// 2010). Copies that have this write replace it. A coordinator that has not received it cannot cover it alone,
+    /// so it survives as a sibling.
     pub own: Option<Dot>,
-    /// The highest stamp among them: a write made with this context is stamped above it.
+    /// The highest stamp seen. A write with this context gets a higher one.
     pub stamp: Stamp,
-    /// Of which key it tells, and of which cluster, as [`key_mark`](super::key_mark) says. Names of writes are a
-    /// node's, not a key's: handed back with another key it would account for writes of that one that nobody has
-    /// seen.
+    /// Identifies the key and cluster: see [`key_mark`](super::key_mark). Dots are numbered per node, not per key,
+    /// so on another key this context would cover writes that nobody has seen.
     pub key_mark: u32,
 }
 
 impl Context {
-    /// Whether it says anything of any write.
+    /// Whether it covers no write.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.vector.is_empty() && self.own.is_none()

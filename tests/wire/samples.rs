@@ -587,6 +587,7 @@ fn status() -> ClusterStatus {
     }
 }
 
+/// A change to every part of a table.
 fn changes() -> Changes {
     let table = table();
     let (first, carts) = (table.members[&NodeId(1)].clone(), table.keyspaces[&KeyspaceId(1)].clone());

@@ -1,14 +1,14 @@
-//! Recovery, rule by rule: what is told, what is cut, and what is reported as lost.
+//! Tests of each recovery rule: which records are replayed, truncated or reported as lost.
 
 use super::*;
-use crate::engine::index_file::build;
-use crate::engine::record::SEGMENT_HEADER_BYTES;
-use crate::engine::testing::{Log, place, recovered};
+use crate::engine::log::index_file::build;
+use crate::engine::log::record::SEGMENT_HEADER_BYTES;
+use crate::engine::log::testing::{Log, recovered, shard};
 use crate::sim::{DiskCall, Rng, SimDisk};
 
 const BYTES: u64 = 600;
 
-/// A log of `records` synced records, about four to a segment, all in the manifest that can be.
+/// A log of `records` synced records, about four per segment, with all sealed segments in the manifest.
 fn log(records: u64) -> Log {
     let mut log = Log::new(BYTES);
     log.fill(records, 80);
@@ -28,7 +28,7 @@ fn planted(disk: &SimDisk, mutant: Mutant) -> (Recovered, Vec<u64>) {
 
 /// Byte offset of the `seq`-th record's header in its segment's file, and that segment.
 fn offset_of(log: &Log, seq: u64) -> (u64, u64) {
-    let told = log.told.iter().find(|told| crate::engine::testing::seq_of(told) == Some(seq)).unwrap();
+    let told = log.told.iter().find(|told| crate::engine::log::testing::seq_of(told) == Some(seq)).unwrap();
     let position = told.location.position;
     let starts = log.sealed.iter().map(|entry| entry.0).chain([log.segment]);
     let start = starts.filter(|start| *start <= position).max().unwrap();
@@ -117,9 +117,9 @@ fn what_was_cut_never_comes_back_behind_what_takes_its_place() {
     flip(&mut log, 4, 30);
     let (mut next, _) = Log::open(log.disk, 1 << 20, Planted::NONE).unwrap();
     assert_eq!(Log::seqs(&next.told), all(3));
-    // Just as long as what was torn, so that the fifth would follow it.
+    // The same length as the torn record, so that the fifth would line up after it.
     next.seq = 5;
-    let request = next.batch_of(vec![crate::engine::testing::merge(6, 47)]);
+    let request = next.batch_of(vec![crate::engine::log::testing::merge(6, 47)]);
     next.writer.write(&mut next.disk, &request).unwrap();
     for seed in 0..300 {
         let mut disk = next.disk.clone();
@@ -137,7 +137,7 @@ fn damage_before_what_a_later_batch_knew_to_be_durable_is_reported_and_stays() {
     for _ in 0..3 {
         let (found, told) = recovered(&mut log.disk, 1 << 20, Planted::NONE).unwrap();
         assert_eq!(Log::seqs(&told), [1, 2, 4, 5, 6]);
-        assert_eq!((places(&found), found.cut_bytes), (vec![Some(place(3))], 0));
+        assert_eq!((places(&found), found.cut_bytes), (vec![Some(shard(3))], 0));
         assert_eq!(found.next_position, log.position);
     }
     let mut log = Log::new(BYTES);
@@ -165,7 +165,7 @@ fn damage_at_the_very_end_is_told_from_a_torn_tail_by_the_manifest() {
             assert!(!found.damage.is_empty());
             assert_eq!(found.next_position, clean.position);
         }
-        // The log goes on, and what was lost is not forgotten.
+        // The damage is still reported after more appends.
         let (mut next, _) = Log::open(disk, BYTES, Planted::NONE).unwrap();
         next.seq = 6;
         next.fill(1, 80);
@@ -173,7 +173,7 @@ fn damage_at_the_very_end_is_told_from_a_torn_tail_by_the_manifest() {
         assert_eq!(told, [1, 2, 3, 4, 5, 7]);
         assert!(!found.damage.is_empty());
     }
-    // With the segment goes all that was in it.
+    // Losing the segment loses all its records.
     let mut disk = clean.disk.clone();
     disk.remove(FileName::Segment(segment)).unwrap();
     for _ in 0..2 {
@@ -294,7 +294,7 @@ fn a_lost_segment_is_reported_by_place_where_its_index_file_knows() {
     for _ in 0..2 {
         let (found, told) = plain(&mut log.disk);
         assert!(told.len() < 20 && told.len() > 10);
-        assert_eq!(places(&found), [Some(place(0)), Some(place(1)), Some(place(2))]);
+        assert_eq!(places(&found), [Some(shard(0)), Some(shard(1)), Some(shard(2))]);
         assert!(!found.sealed.contains(&(start, end)));
     }
     log.disk.remove(FileName::SegmentIndex(start)).unwrap();
@@ -414,7 +414,7 @@ fn without_its_manifest_nothing_is_cut_and_everything_is_in_doubt() {
         for _ in 0..2 {
             let (found, told) = plain(&mut log.disk);
             assert_eq!((told, found.cut_bytes), (all(11), 0));
-            assert!(places(&found).contains(&None) && places(&found).contains(&Some(place(12))));
+            assert!(places(&found).contains(&None) && places(&found).contains(&Some(shard(12))));
         }
     }
 }
@@ -476,7 +476,7 @@ fn a_damaged_byte_is_reported_and_nothing_that_was_never_written_is_told() {
             assert!(told.iter().all(|outline| log.told.contains(outline)), "{file:?} byte {byte}");
             let lost: Vec<u64> = all(14).into_iter().filter(|seq| !Log::seqs(&told).contains(seq)).collect();
             let known = places(&found);
-            let is_told = |seq: &u64| known.contains(&None) || known.contains(&Some(place(*seq)));
+            let is_told = |seq: &u64| known.contains(&None) || known.contains(&Some(shard(*seq)));
             assert!(lost.iter().all(is_told), "{file:?} byte {byte}: {lost:?} {known:?}");
         }
     }

@@ -149,7 +149,8 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
             "known",
             PeerReply::Cluster(ClusterReply::Introduced {
                 lives: vec![lived(79), lived(81)],
-                missed: None, common: None,
+                missed: None,
+                common: None,
                 is_sound: true,
             }),
         ),
@@ -157,7 +158,8 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
             "missed",
             PeerReply::Cluster(ClusterReply::Introduced {
                 lives: vec![lived(79)],
-                common: Some(Incarnation(85)), missed: Some(lived(83)),
+                common: Some(Incarnation(85)),
+                missed: Some(lived(83)),
                 is_sound: false,
             }),
         ),
@@ -166,5 +168,3 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
         ("", PeerReply::Refused(Refusal::Full)),
     ]
 }
-
-/// Of everything in a table something.

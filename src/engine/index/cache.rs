@@ -1,0 +1,702 @@
+//! The value cache: first in, first out, with a second chance for values that were read.
+//!
+//! Values are appended to chunks, with six bytes of overhead each. Eviction frees whole chunks, oldest first. A
+//! value that was read since it was inserted or last moved is copied to the newest chunk instead. This approximates
+//! LRU, and a read only sets one bit. A value of [`LARGE_BYTES`] or more gets its own chunk: it is copied once and
+//! then shared.
+//!
+//! A value is addressed only by its [`CacheSlot`]. Slots are reused, so an index entry must clear its slot when the
+//! value is removed or evicted. Each value records its owning entry so that eviction can update it. Removal only
+//! decrements the chunk's count, which avoids touching cold memory; eviction later asks each owner whether it still
+//! holds its slot.
+//!
+//! Values of memory-only keyspaces are pinned: stored separately, never evicted and not counted against the
+//! capacity. This module never interprets values or accesses the disk.
+//!
+//! ```text
+//! slot     | chunk 24 bits | offset 24 bits |      chunk below 2^23
+//!          | 1 | zero 15 bits | arena handle 32 bits |     small and pinned
+//! chunk    | owner u32 | length 15 bits, touched | value | owner ...
+//! ```
+
+use super::arena::{Arena, Handle};
+use crate::engine::CacheSlot;
+use crate::limits::{PINNED_BYTES_OVER, PINNED_SMALL_BYTES_MAX, PINNED_SMALL_BYTES_OVER};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::mem;
+
+/// The position of a value that is stored nowhere else.
+pub const PINNED: u64 = u64::MAX;
+
+/// Bytes of a chunk, in a cache of 4 MiB or more.
+const CHUNK_BYTES: usize = 256 << 10;
+/// Bytes of a chunk in the smallest cache, which has four.
+const CHUNK_BYTES_MIN: usize = 4 << 10;
+/// Values of at least this size get their own chunk. Small caches use an eighth of a chunk instead, to limit the
+/// waste at a chunk's end.
+const LARGE_BYTES: usize = 16 << 10;
+const CHUNKS_MAX: usize = 1 << 23;
+const OFFSET_BITS: u32 = 24;
+const IN_ARENA: u64 = 1 << 47;
+
+const HEADER_BYTES: usize = 6;
+const LENGTH_MASK: u16 = (1 << 15) - 1;
+const TOUCHED: u16 = 1 << 15;
+
+/// The holders of cache slots, identified by the handle passed to [`Cache::insert`].
+pub trait Owners {
+    /// Whether `owner` still holds `slot`.
+    fn hold(&self, owner: Handle, slot: CacheSlot) -> bool;
+    /// Tells `owner` that its value moved to `new`, or was evicted if that is `None`.
+    fn change(&mut self, owner: Handle, old: CacheSlot, new: Option<CacheSlot>);
+}
+
+/// Bytes used by pinned values. They are never evicted to make space.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Pinned {
+    /// Values that share arena pages.
+    pub small: u64,
+    /// Values with their own allocation.
+    pub large: u64,
+}
+
+impl Pinned {
+    /// Whether a new value must be refused, given a capacity of `bytes_max`.
+    #[must_use]
+    pub fn is_full(self, bytes_max: u64) -> bool {
+        self.small + self.large >= bytes_max || self.small >= PINNED_SMALL_BYTES_MAX
+    }
+
+    /// Whether even a replica of another node's value must be refused. This limit is higher because owners would
+    /// diverge if each stopped at the same byte count, and because the remaining owners hold more after a node is
+    /// evicted.
+    #[must_use]
+    pub fn is_used_up(self, bytes_max: u64) -> bool {
+        let most = bytes_max.saturating_mul(2).saturating_add(PINNED_BYTES_OVER);
+        self.small + self.large >= most || self.small >= PINNED_SMALL_BYTES_MAX + PINNED_SMALL_BYTES_OVER
+    }
+}
+
+/// Cached and pinned values.
+#[derive(Debug)]
+pub struct Cache {
+    bytes_max: usize,
+    chunk_bytes: usize,
+    large_bytes: usize,
+    chunks: Vec<Option<Chunk>>,
+    /// Numbers of chunks that were freed.
+    vacant: Vec<u32>,
+    /// Evictable chunks, oldest first.
+    queue: BTreeMap<u64, u32>,
+    next_turn: u64,
+    /// The chunk that values are appended to.
+    current: Option<u32>,
+    /// The buffer of the small-value chunk freed last. It is reused because it may still be in the processor's
+    /// cache.
+    spare: Option<Vec<u8>>,
+    /// Bytes of all chunks in the queue, and of the values in them that were not removed.
+    bytes: usize,
+    live_bytes: usize,
+    /// Small pinned values, each prefixed with its length.
+    pinned: Arena,
+    /// Bytes of large pinned values.
+    pinned_large_bytes: usize,
+}
+
+#[derive(Debug)]
+struct Chunk {
+    /// The chunk's key in the eviction queue.
+    turn: u64,
+    /// The highest log position of a value inserted here, not counting values moved by eviction.
+    newest: u64,
+    held: Held,
+}
+
+#[derive(Debug)]
+enum Held {
+    /// Values, each after its header. `live` counts those not yet removed.
+    Small { bytes: Vec<u8>, live: usize },
+    /// One value.
+    Large { owner: Handle, value: Bytes, touched: bool },
+    /// One value that is not in the queue.
+    Pinned(Bytes),
+}
+
+impl Cache {
+    /// A cache that keeps about `bytes_max` bytes, at least 16 KiB.
+    #[must_use]
+    pub fn new(bytes_max: usize) -> Self {
+        let bytes_max = bytes_max.max(CHUNK_BYTES_MIN * 4);
+        let chunk_bytes = (bytes_max / 16).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES);
+        Self {
+            bytes_max,
+            chunk_bytes,
+            large_bytes: (chunk_bytes / 8).min(LARGE_BYTES),
+            chunks: Vec::new(),
+            vacant: Vec::new(),
+            queue: BTreeMap::new(),
+            next_turn: 0,
+            current: None,
+            spare: None,
+            bytes: 0,
+            live_bytes: 0,
+            pinned: Arena::default(),
+            pinned_large_bytes: 0,
+        }
+    }
+
+    /// Caches a copy of a value, which may be a slice of a receive buffer. The value is not evicted until the
+    /// record at log position `position` is written, and never if that is [`PINNED`]. The cache may exceed its
+    /// capacity until [`evict`](Self::evict) is called. Returns `None`, and caches nothing, if no slot is left.
+    pub fn insert(&mut self, owner: Handle, value: &Bytes, position: u64) -> Option<CacheSlot> {
+        if position == PINNED {
+            return self.pin(value);
+        }
+        if value.len() < self.large_bytes {
+            return self.append(owner, value, position);
+        }
+        self.bytes += weight(value);
+        self.live_bytes += weight(value);
+        // Copy the value, or it could pin a whole receive buffer.
+        let held = Held::Large { owner, value: Bytes::copy_from_slice(value), touched: false };
+        let added = self.add_chunk(held, position);
+        if added.is_none() {
+            self.bytes -= weight(value);
+            self.live_bytes -= weight(value);
+        }
+        added.map(|number| slot_of(number, 0))
+    }
+
+    /// Returns a value and marks it as read. Small values are copied.
+    pub fn get(&mut self, slot: CacheSlot) -> Option<Bytes> {
+        if let Some(handle) = pinned_handle(slot) {
+            let (length, value) = self.pinned.get(handle).split_first_chunk()?;
+            return value.get(..usize::from(u16::from_le_bytes(*length))).map(Bytes::copy_from_slice);
+        }
+        let (number, offset) = parts(slot);
+        match &mut self.chunks.get_mut(number)?.as_mut()?.held {
+            Held::Small { bytes, .. } => {
+                let header = Header::read(bytes, offset)?;
+                if header.bits & TOUCHED == 0 {
+                    Header { bits: header.bits | TOUCHED, ..header }.write(bytes, offset);
+                }
+                Some(Bytes::copy_from_slice(header.value(bytes, offset)))
+            }
+            Held::Large { value, touched, .. } => {
+                *touched = true;
+                Some(value.clone())
+            }
+            Held::Pinned(value) => Some(value.clone()),
+        }
+    }
+
+    /// Prefetches the start of a value into the processor's cache.
+    #[must_use]
+    pub fn prefetch(&self, slot: CacheSlot) -> u64 {
+        let (number, offset) = parts(slot);
+        match self.chunks.get(number).and_then(Option::as_ref).map(|chunk| &chunk.held) {
+            Some(Held::Small { bytes, .. }) => bytes.get(offset).copied().unwrap_or(0).into(),
+            Some(Held::Large { .. } | Held::Pinned(_)) | None => 0,
+        }
+    }
+
+    /// Removes a value of length `value_bytes`, and frees its chunk if that is now empty.
+    pub fn remove(&mut self, slot: CacheSlot, value_bytes: usize) {
+        if let Some(handle) = pinned_handle(slot) {
+            return self.pinned.remove(handle);
+        }
+        let (number, _) = parts(slot);
+        let Some(chunk) = self.chunks.get_mut(number).and_then(Option::as_mut) else { return };
+        let left = match &mut chunk.held {
+            Held::Small { live, .. } => {
+                self.live_bytes -= HEADER_BYTES + value_bytes;
+                *live -= 1;
+                *live
+            }
+            Held::Large { value, .. } => {
+                self.live_bytes -= weight(value);
+                0
+            }
+            Held::Pinned(value) => {
+                self.pinned_large_bytes -= weight(value);
+                0
+            }
+        };
+        if left == 0 {
+            if let Some(Held::Small { bytes, .. }) = self.take_chunk(number).map(|chunk| chunk.held) {
+                self.spare = Some(bytes);
+            }
+            self.vacant.push(number as u32);
+        }
+    }
+
+    /// Records the new handle of a value's owner.
+    pub fn set_owner(&mut self, slot: CacheSlot, new_owner: Handle) {
+        if pinned_handle(slot).is_some() {
+            return;
+        }
+        let (number, offset) = parts(slot);
+        let Some(chunk) = self.chunks.get_mut(number).and_then(Option::as_mut) else { return };
+        match &mut chunk.held {
+            Held::Small { bytes, .. } => {
+                if let Some(header) = Header::read(bytes, offset) {
+                    Header { owner: new_owner, ..header }.write(bytes, offset);
+                }
+            }
+            Held::Large { owner, .. } => *owner = new_owner,
+            Held::Pinned(_) => {}
+        }
+    }
+
+    /// Evicts the oldest chunk if the cache is over capacity. Values that were read move to the newest chunk, the
+    /// rest are dropped, and `owners` are updated. A chunk with a value at or beyond log position `written` is
+    /// requeued, because that value is not on disk yet.
+    ///
+    /// Works on one chunk. Returns whether it is worth calling again at once.
+    pub fn evict(&mut self, written: u64, owners: &mut impl Owners) -> bool {
+        if self.bytes <= self.bytes_max {
+            return false;
+        }
+        let Some((_, &number)) = self.queue.first_key_value() else { return false };
+        let number = number as usize;
+        // If the cache is mostly removed values, all live ones fit and are kept.
+        let roomy = self.live_bytes <= self.bytes_max / 2;
+        let Some(chunk) = self.chunks.get_mut(number).and_then(Option::as_mut) else { return false };
+        if chunk.newest >= written {
+            self.requeue(number);
+            return false;
+        }
+        if let Held::Large { touched, .. } = &mut chunk.held
+            && (mem::take(touched) || roomy)
+        {
+            self.requeue(number);
+            return true;
+        }
+        // Free the chunk number only after updating all owners, so that no new slot equals an old one.
+        match self.take_chunk(number).map(|chunk| chunk.held) {
+            Some(Held::Small { bytes, .. }) => {
+                self.sift(number, &bytes, roomy, owners);
+                self.spare = Some(bytes);
+            }
+            Some(Held::Large { owner, value, .. }) => {
+                self.live_bytes -= weight(&value);
+                owners.change(owner, slot_of(number as u32, 0), None);
+            }
+            Some(Held::Pinned(_)) | None => {}
+        }
+        self.vacant.push(number as u32);
+        self.bytes > self.bytes_max
+    }
+
+    /// Bytes used by evictable values, including overhead.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let spare = self.spare.as_ref().map_or(0, Vec::capacity);
+        self.bytes + spare + self.chunks.capacity() * size_of::<Option<Chunk>>()
+    }
+
+    /// Bytes taken by pinned values.
+    #[must_use]
+    pub fn pinned_bytes(&self) -> usize {
+        self.pinned.bytes() + self.pinned_large_bytes
+    }
+
+    /// Bytes used by pinned values, split into small and large.
+    #[must_use]
+    pub fn pinned(&self) -> Pinned {
+        Pinned { small: self.pinned.bytes() as u64, large: self.pinned_large_bytes as u64 }
+    }
+
+    fn pin(&mut self, value: &Bytes) -> Option<CacheSlot> {
+        match u16::try_from(value.len()) {
+            Ok(length) if value.len() < self.large_bytes => {
+                let handle = self.pinned.insert_with(2 + value.len(), |place| {
+                    if let Some((head, rest)) = place.split_first_chunk_mut() {
+                        *head = length.to_le_bytes();
+                        rest.copy_from_slice(value);
+                    }
+                })?;
+                Some(CacheSlot(IN_ARENA | u64::from(handle.0)))
+            }
+            Ok(_) | Err(_) => {
+                let number = self.place_chunk(Chunk {
+                    turn: 0,
+                    newest: PINNED,
+                    held: Held::Pinned(Bytes::copy_from_slice(value)),
+                })?;
+                self.pinned_large_bytes += weight(value);
+                Some(slot_of(number, 0))
+            }
+        }
+    }
+
+    /// Appends a small value to the current chunk.
+    fn append(&mut self, owner: Handle, value: &[u8], position: u64) -> Option<CacheSlot> {
+        let needed = HEADER_BYTES + value.len();
+        let fits = |chunk: &Chunk| match &chunk.held {
+            Held::Small { bytes, .. } => bytes.len() + needed <= self.chunk_bytes,
+            Held::Large { .. } | Held::Pinned(_) => false,
+        };
+        let chunk_at = |number: u32| self.chunks.get(number as usize).and_then(Option::as_ref);
+        let number = match self.current.filter(|&number| chunk_at(number).is_some_and(fits)) {
+            Some(number) => number,
+            None => {
+                let mut bytes = self.spare.take().unwrap_or_else(|| Vec::with_capacity(self.chunk_bytes));
+                bytes.clear();
+                let number = self.add_chunk(Held::Small { bytes, live: 0 }, 0)?;
+                self.bytes += self.chunk_bytes;
+                self.current = Some(number);
+                number
+            }
+        };
+        let chunk = self.chunks.get_mut(number as usize)?.as_mut()?;
+        let Held::Small { bytes, live } = &mut chunk.held else { return None };
+        let offset = bytes.len();
+        let header = Header { owner, bits: value.len() as u16 };
+        bytes.extend_from_slice(&header.to_bytes());
+        bytes.extend_from_slice(value);
+        *live += 1;
+        chunk.newest = chunk.newest.max(position);
+        self.live_bytes += needed;
+        Some(slot_of(number, offset))
+    }
+
+    /// Copies the surviving values of an evicted chunk to the current one.
+    fn sift(&mut self, number: usize, bytes: &[u8], all: bool, owners: &mut impl Owners) {
+        let mut offset = 0;
+        while let Some(header) = Header::read(bytes, offset) {
+            let slot = slot_of(number as u32, offset);
+            if owners.hold(header.owner, slot) {
+                self.live_bytes -= HEADER_BYTES + header.length();
+                let keep = all || header.bits & TOUCHED != 0;
+                // Position 0: the record is already written, or the chunk would not have been evicted.
+                let place =
+                    if keep { self.append(header.owner, header.value(bytes, offset), 0) } else { None };
+                owners.change(header.owner, slot, place);
+            }
+            offset += HEADER_BYTES + header.length();
+        }
+    }
+
+    /// A new chunk at the queue's end.
+    fn add_chunk(&mut self, held: Held, newest: u64) -> Option<u32> {
+        let turn = self.next_turn;
+        let number = self.place_chunk(Chunk { turn, newest, held })?;
+        self.next_turn += 1;
+        self.queue.insert(turn, number);
+        Some(number)
+    }
+
+    fn place_chunk(&mut self, chunk: Chunk) -> Option<u32> {
+        let number = match self.vacant.pop() {
+            Some(number) => number,
+            None if self.chunks.len() < CHUNKS_MAX => {
+                self.chunks.push(None);
+                (self.chunks.len() - 1) as u32
+            }
+            None => return None,
+        };
+        *self.chunks.get_mut(number as usize)? = Some(chunk);
+        Some(number)
+    }
+
+    /// Unlinks a chunk. The caller adds its number to `vacant`.
+    fn take_chunk(&mut self, number: usize) -> Option<Chunk> {
+        let chunk = self.chunks.get_mut(number)?.take()?;
+        match &chunk.held {
+            Held::Small { .. } => self.bytes -= self.chunk_bytes,
+            Held::Large { value, .. } => self.bytes -= weight(value),
+            Held::Pinned(_) => return Some(chunk),
+        }
+        self.queue.remove(&chunk.turn);
+        self.current = self.current.filter(|&current| current as usize != number);
+        Some(chunk)
+    }
+
+    /// Puts a chunk at the queue's end as it is.
+    fn requeue(&mut self, number: usize) {
+        let Some(chunk) = self.chunks.get_mut(number).and_then(Option::as_mut) else { return };
+        self.queue.remove(&chunk.turn);
+        chunk.turn = self.next_turn;
+        self.next_turn += 1;
+        self.queue.insert(chunk.turn, number as u32);
+    }
+}
+
+/// The header of a small value.
+#[derive(Clone, Copy)]
+struct Header {
+    owner: Handle,
+    /// The length in the low 15 bits, and the `TOUCHED` flag.
+    bits: u16,
+}
+
+impl Header {
+    fn read(bytes: &[u8], offset: usize) -> Option<Self> {
+        let &[a, b, c, d, e, f] = bytes.get(offset..)?.first_chunk::<HEADER_BYTES>()?;
+        Some(Self { owner: Handle(u32::from_le_bytes([a, b, c, d])), bits: u16::from_le_bytes([e, f]) })
+    }
+
+    fn to_bytes(self) -> [u8; HEADER_BYTES] {
+        let ([a, b, c, d], [e, f]) = (self.owner.0.to_le_bytes(), self.bits.to_le_bytes());
+        [a, b, c, d, e, f]
+    }
+
+    fn write(self, bytes: &mut [u8], offset: usize) {
+        if let Some(place) = bytes.get_mut(offset..).and_then(<[u8]>::first_chunk_mut) {
+            *place = self.to_bytes();
+        }
+    }
+
+    fn length(self) -> usize {
+        usize::from(self.bits & LENGTH_MASK)
+    }
+
+    fn value(self, bytes: &[u8], offset: usize) -> &[u8] {
+        let start = offset + HEADER_BYTES;
+        bytes.get(start..start + self.length()).unwrap_or_default()
+    }
+}
+
+/// Bytes that a large value uses, including its chunk.
+fn weight(value: &Bytes) -> usize {
+    value.len() + size_of::<Chunk>()
+}
+
+fn slot_of(number: u32, offset: usize) -> CacheSlot {
+    CacheSlot(u64::from(number) << OFFSET_BITS | offset as u64)
+}
+
+/// A slot's chunk and offset.
+fn parts(slot: CacheSlot) -> (usize, usize) {
+    let offset = slot.0 & ((1 << OFFSET_BITS) - 1);
+    ((slot.0 >> OFFSET_BITS) as usize, offset as usize)
+}
+
+fn pinned_handle(slot: CacheSlot) -> Option<Handle> {
+    (slot.0 & IN_ARENA != 0).then_some(Handle(slot.0 as u32))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    #[derive(Clone, Debug)]
+    enum Step {
+        Insert(usize),
+        Pin(usize),
+        Read(usize),
+        Remove(usize),
+        SetOwner(usize),
+        /// Evicts once, with all but this number of records on disk.
+        Evict(u64),
+    }
+
+    fn length() -> impl Strategy<Value = usize> {
+        prop_oneof![8 => 0_usize..400, 1 => 400_usize..6000]
+    }
+
+    fn step() -> impl Strategy<Value = Step> {
+        prop_oneof![
+            12 => length().prop_map(Step::Insert),
+            1 => length().prop_map(Step::Pin),
+            4 => any::<usize>().prop_map(Step::Read),
+            3 => any::<usize>().prop_map(Step::Remove),
+            1 => any::<usize>().prop_map(Step::SetOwner),
+            3 => (0_u64..20).prop_map(Step::Evict),
+        ]
+    }
+
+    #[derive(Clone, Debug)]
+    struct Held {
+        slot: CacheSlot,
+        value: Bytes,
+        position: u64,
+        read: bool,
+    }
+
+    /// A cache and its expected contents.
+    struct Model {
+        cache: Cache,
+        held: BTreeMap<Handle, Held>,
+        next: u32,
+    }
+
+    struct Holders<'a> {
+        held: &'a mut BTreeMap<Handle, Held>,
+        written: u64,
+    }
+
+    impl Owners for Holders<'_> {
+        fn hold(&self, owner: Handle, slot: CacheSlot) -> bool {
+            self.held.get(&owner).is_some_and(|held| held.slot == slot)
+        }
+
+        fn change(&mut self, owner: Handle, old: CacheSlot, new: Option<CacheSlot>) {
+            let entry = self.held.get_mut(&owner).unwrap();
+            assert_eq!(entry.slot, old);
+            match new {
+                Some(slot) => (entry.slot, entry.read) = (slot, false),
+                None => {
+                    // The owner is not notified when a large value is requeued.
+                    let spared = entry.read && entry.value.len() < 512;
+                    assert!(entry.position < self.written && !spared, "{entry:?} at {}", self.written);
+                    self.held.remove(&owner);
+                }
+            }
+        }
+    }
+
+    impl Model {
+        fn new(bytes_max: usize) -> Self {
+            Self { cache: Cache::new(bytes_max), held: BTreeMap::new(), next: 0 }
+        }
+
+        fn insert(&mut self, length: usize, pinned: bool) -> Handle {
+            self.next += 1;
+            let owner = Handle(self.next);
+            let position = if pinned { PINNED } else { self.next.into() };
+            let value = Bytes::from(vec![self.next as u8; length]);
+            let slot = self.cache.insert(owner, &value, position).unwrap();
+            assert!(self.held.values().all(|held| held.slot != slot), "{slot:?} is in use");
+            self.held.insert(owner, Held { slot, value, position, read: false });
+            owner
+        }
+
+        fn pick(&self, at: usize) -> Option<Handle> {
+            self.held.keys().nth(at % self.held.len().max(1)).copied()
+        }
+
+        fn read(&mut self, owner: Handle) {
+            let held = self.held.get_mut(&owner).unwrap();
+            held.read = true;
+            assert_eq!(self.cache.get(held.slot).as_ref(), Some(&held.value));
+        }
+
+        fn evict(&mut self, written: u64) -> bool {
+            self.cache.evict(written, &mut Holders { held: &mut self.held, written })
+        }
+
+        fn remove(&mut self, owner: Handle) {
+            if let Some(held) = self.held.remove(&owner) {
+                self.cache.remove(held.slot, held.value.len());
+            }
+        }
+
+        fn evict_all(&mut self, written: u64) {
+            let calls = (0..100_000).take_while(|_| self.evict(written)).count();
+            assert!(calls < 100_000, "eviction has no end");
+        }
+
+        fn step(&mut self, step: &Step) {
+            match *step {
+                Step::Insert(length) => drop(self.insert(length, false)),
+                Step::Pin(length) => drop(self.insert(length, true)),
+                Step::Read(at) => self.pick(at).into_iter().for_each(|owner| self.read(owner)),
+                Step::Remove(at) => self.pick(at).into_iter().for_each(|owner| self.remove(owner)),
+                Step::SetOwner(at) => {
+                    let Some(owner) = self.pick(at) else { return };
+                    let held = self.held.remove(&owner).unwrap();
+                    self.next += 1;
+                    self.cache.set_owner(held.slot, Handle(self.next));
+                    self.held.insert(Handle(self.next), held);
+                }
+                Step::Evict(behind) => drop(self.evict(u64::from(self.next).saturating_sub(behind))),
+            }
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(100))]
+
+        #[test]
+        fn a_value_is_found_until_it_is_removed_or_its_owner_is_told(
+            steps in prop::collection::vec(step(), 1..600),
+        ) {
+            let mut model = Model::new(0);
+            for step in &steps {
+                model.step(step);
+            }
+            for owner in model.held.keys().copied().collect::<Vec<_>>() {
+                model.read(owner);
+            }
+            model.evict_all(u64::MAX);
+            prop_assert!(model.cache.bytes <= model.cache.bytes_max);
+            for owner in model.held.keys().copied().collect::<Vec<_>>() {
+                model.remove(owner);
+            }
+            prop_assert_eq!((model.cache.bytes, model.cache.live_bytes), (0, 0));
+            prop_assert!(model.cache.queue.is_empty() && model.cache.pinned_large_bytes == 0);
+        }
+    }
+
+    #[test]
+    fn what_is_not_on_disk_is_not_dropped_however_full_it_is() {
+        let mut model = Model::new(0);
+        for _ in 0..1000 {
+            model.insert(100, false);
+        }
+        model.evict_all(1);
+        assert_eq!(model.held.len(), 1000);
+        model.evict_all(1001);
+        assert!(model.held.len() < 200 && model.cache.bytes <= model.cache.bytes_max);
+    }
+
+    #[test]
+    fn what_is_read_outlives_what_is_not() {
+        let mut model = Model::new(1 << 20);
+        let wanted: Vec<Handle> = (0..100).map(|_| model.insert(100, false)).collect();
+        for number in 0..100_000 {
+            model.insert(100, false);
+            if number % 100 == 0 {
+                wanted.iter().for_each(|&owner| model.read(owner));
+            }
+            model.evict_all(u64::MAX);
+        }
+        assert!(model.held.len() < 10_500);
+        wanted.iter().for_each(|&owner| model.read(owner));
+    }
+
+    #[test]
+    fn values_that_were_replaced_do_not_push_out_those_that_were_not() {
+        let mut model = Model::new(1 << 20);
+        let still: Vec<Handle> = (0..1000).map(|_| model.insert(100, false)).collect();
+        for number in 0..50_000 {
+            let owner = model.insert(100, false);
+            // A few stay, or the chunks would be freed without being evicted.
+            if number % 20 != 0 {
+                model.remove(owner);
+            }
+            model.evict_all(u64::MAX);
+        }
+        still.iter().for_each(|&owner| model.read(owner));
+    }
+
+    #[test]
+    fn pinned_values_are_refused_before_their_memory_has_no_more_names_and_copies_of_them_later() {
+        let gib = 1_u64 << 30;
+        let of = |small, large| Pinned { small, large };
+        let said = |pinned: Pinned, bytes_max| (pinned.is_full(bytes_max), pinned.is_used_up(bytes_max));
+        assert_eq!(said(of(29 * gib, 0), 64 * gib), (false, false));
+        assert_eq!(said(of(30 * gib, 0), 64 * gib), (true, false), "there is memory, but 32 GiB are named");
+        assert_eq!(said(of(31 * gib, 0), 64 * gib), (true, true));
+        assert_eq!(said(of(0, 40 * gib), 64 * gib), (false, false), "large ones have names enough");
+        assert_eq!(said(of(gib, 3 * gib), 4 * gib), (true, false));
+        assert_eq!(said(of(gib, 8 * gib), 4 * gib), (true, true));
+        assert_eq!(said(of(64 << 10, 0), 0), (true, false), "one page is no reason to refuse repair");
+    }
+
+    #[test]
+    fn pinned_values_are_counted_apart_and_stay() {
+        let mut model = Model::new(0);
+        let owners = [10, 400, 100_000].map(|length| model.insert(length, true));
+        for _ in 0..1000 {
+            model.insert(100, false);
+        }
+        model.evict_all(u64::MAX);
+        owners.iter().for_each(|&owner| model.read(owner));
+        assert!(model.cache.pinned_bytes() >= 100_410 && model.cache.bytes <= model.cache.bytes_max);
+    }
+}

@@ -1,0 +1,459 @@
+//! The in-memory index: every key's versions and the locations of its values.
+//!
+//! Owns the [`Arena`] of entries, one [`Shelf`] per shard and the [`Cache`] of values, and keeps them consistent.
+//! It never accesses the log. Only the engine calls it.
+
+mod arena;
+mod cache;
+mod entry;
+#[cfg(test)]
+mod footprint;
+pub(super) mod outline;
+pub(super) mod shelf;
+pub(super) mod tree;
+
+use self::arena::{Arena, Handle};
+use self::cache::{Cache, Owners, PINNED, Pinned};
+use self::entry::{Actors, Entry};
+use self::outline::{CacheSlot, Kind, Location, Outline, Stored};
+use self::shelf::{Shelf, tag_of};
+use self::tree::{LEAVES, first_tag, hash_of, hash_of_parts, leaf_of};
+use crate::types::{Dot, Key, KeyspaceId, SectorId, Shard};
+use crate::version::{Parts, Sibling, VersionVector};
+use bytes::Bytes;
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+/// A key's position in the index, or its insertion point. Valid until the index changes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Spot {
+    shard: Shard,
+    tag: u32,
+    /// The slot in the shelf: `Ok` if the key was found, otherwise the insertion point.
+    at: Result<usize, usize>,
+    handle: Option<Handle>,
+}
+
+/// A key to prefetch: see [`Engine::look_ahead`](super::Engine::look_ahead).
+#[derive(Clone, Copy, Debug)]
+pub struct Ahead {
+    shard: Shard,
+    tag: u32,
+    need: Prefetch,
+    handle: Option<Handle>,
+    slot: Option<CacheSlot>,
+}
+
+/// What to prefetch in addition to a key's index entry.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Prefetch {
+    /// Nothing.
+    Outline,
+    /// The cached value, for a read.
+    Value,
+    /// The hash tree leaf, for a write.
+    Leaf,
+}
+
+impl Ahead {
+    /// Describes the prefetch for one key.
+    #[must_use]
+    pub fn new(shard: Shard, key: &[u8], need: Prefetch) -> Self {
+        Self { shard, tag: tag_of(key), need, handle: None, slot: None }
+    }
+
+    /// The key's sector.
+    #[must_use]
+    pub fn sector(&self) -> SectorId {
+        self.shard.1
+    }
+}
+
+/// The index of a node.
+#[derive(Debug)]
+pub(super) struct Index {
+    /// By keyspace, then sector.
+    shelves: BTreeMap<KeyspaceId, Vec<Shelf>>,
+    arena: Arena,
+    actors: Actors,
+    cache: Cache,
+    /// Scratch buffer for encoding an entry.
+    packed: Vec<u8>,
+    keys: u64,
+    bytes: u64,
+    /// Dropped shelves whose entries are not freed yet.
+    dropped: Vec<Shelf>,
+    /// Set once the arena had no space for an entry.
+    is_full: bool,
+}
+
+impl Index {
+    /// An empty index with a value cache of about `cache_bytes`.
+    pub(super) fn new(cache_bytes: usize) -> Self {
+        Self {
+            shelves: BTreeMap::new(),
+            arena: Arena::default(),
+            actors: Actors::default(),
+            cache: Cache::new(cache_bytes),
+            packed: Vec::new(),
+            keys: 0,
+            bytes: 0,
+            dropped: Vec::new(),
+            is_full: false,
+        }
+    }
+
+    fn shelf(&self, shard: Shard) -> Option<&Shelf> {
+        self.shelves.get(&shard.0)?.get(usize::from(shard.1.0))
+    }
+
+    /// Finds a key or its insertion point.
+    pub(super) fn seek(&self, shard: Shard, key: &[u8]) -> Spot {
+        let (tag, arena) = (tag_of(key), &self.arena);
+        let Some(shelf) = self.shelf(shard) else { return Spot { shard, tag, at: Err(0), handle: None } };
+        let at = shelf.seek(tag, |handle| Entry::new(arena.get(handle)).key().cmp(key));
+        Spot { shard, tag, at, handle: at.ok().and_then(|at| shelf.handle_at(at)) }
+    }
+
+    /// See [`Engine::look_ahead`](super::Engine::look_ahead). Each step needs the address loaded by the previous
+    /// one, so each runs for all keys before the next. The loops are short so that the processor overlaps their
+    /// cache misses.
+    pub(super) fn look_ahead(&self, keys: &mut [Ahead]) -> u64 {
+        let mut seen = 0;
+        for key in keys.iter() {
+            seen ^=
+                self.shelf(key.shard).map_or(0, |shelf| shelf.prefetch(key.tag, key.need == Prefetch::Leaf));
+        }
+        for key in keys.iter_mut() {
+            let shelf = self.shelf(key.shard);
+            key.handle =
+                shelf.and_then(|shelf| shelf.handle_at(shelf.seek(key.tag, |_| Ordering::Equal).ok()?));
+        }
+        for handle in keys.iter().filter_map(|key| key.handle) {
+            // Most entries span two cache lines.
+            let entry = self.arena.get(handle);
+            seen ^= u64::from(entry.first().copied().unwrap_or(0) ^ entry.last().copied().unwrap_or(0));
+        }
+        for key in keys.iter_mut().filter(|key| key.need == Prefetch::Value) {
+            let entry = key.handle.map(|handle| Entry::new(self.arena.get(handle)));
+            key.slot = entry.and_then(|entry| entry.slots().next()).and_then(|(_, slot)| slot);
+        }
+        keys.iter().filter_map(|key| key.slot).fold(seen, |seen, slot| seen ^ self.cache.prefetch(slot))
+    }
+
+    /// The outline of the key at `spot`, if it is stored.
+    pub(super) fn outline_at(&self, spot: Spot) -> Option<Outline> {
+        Some(Entry::new(self.arena.get(spot.handle?)).outline(&self.actors))
+    }
+
+    /// Replaces `before` entirely with an object of one sibling, and caches its value. Equivalent to
+    /// [`install`](Self::install) followed by [`keep_value`](Self::keep_value), without searching or decoding again.
+    #[inline(always)]
+    pub(super) fn replace(
+        &mut self,
+        spot: Spot,
+        key: &[u8],
+        before: Option<&Outline>,
+        (context, sibling): (&VersionVector, &Sibling<Stored>),
+        value: Option<&Bytes>,
+    ) {
+        let after = (context.entries(), std::slice::from_ref(sibling));
+        let slot_at = entry::encode(key, after, &mut self.actors, &mut self.packed);
+        for held in before.map(Outline::siblings).unwrap_or_default() {
+            self.drop_value(&held.content);
+        }
+        if let (Some(handle), Some(value)) = (self.put(spot), value) {
+            let position = sibling.content.location.map_or(PINNED, |location| location.position);
+            let slot = self.cache.insert(handle, value, position);
+            entry::set_slot(self.arena.get_mut(handle), slot_at, slot);
+        }
+        self.weigh(spot, key, before, after);
+    }
+
+    /// Updates the key count, the byte count and the hash tree for a changed object.
+    #[inline(always)]
+    fn weigh(&mut self, spot: Spot, key: &[u8], before: Option<&Outline>, after: Parts<'_, Stored>) {
+        let ((old_keys, old_bytes), old_hash) = match before.map(Outline::parts) {
+            Some(before) => (weight(key, before.1), hash_of_parts(spot.tag, before)),
+            None => ((0, 0), 0),
+        };
+        let (keys, bytes) = weight(key, after.1);
+        self.keys = self.keys + keys - old_keys;
+        self.bytes = self.bytes + bytes - old_bytes;
+        self.swap(spot, old_hash, hash_of_parts(spot.tag, after));
+    }
+
+    /// Replaces one object's hash in the hash tree.
+    fn swap(&mut self, spot: Spot, before: u64, after: u64) {
+        shelf_mut(&mut self.shelves, spot.shard).tree.swap(spot.tag, before, after);
+    }
+
+    /// A key's outline.
+    pub(super) fn outline(&self, shard: Shard, key: &[u8]) -> Option<Outline> {
+        self.outline_at(self.seek(shard, key))
+    }
+
+    /// A cached value.
+    pub(super) fn value(&mut self, slot: CacheSlot) -> Option<Bytes> {
+        self.cache.get(slot)
+    }
+
+    /// Changes a key's outline from `before` to `after`. Values of removed siblings leave the cache.
+    pub(super) fn install(&mut self, shard: Shard, key: &[u8], before: Option<&Outline>, after: &Outline) {
+        entry::encode(key, after.parts(), &mut self.actors, &mut self.packed);
+        let spot = self.seek(shard, key);
+        let new = self.put(spot);
+        self.keep_slots(before, after, new.filter(|_| new != spot.handle));
+        self.weigh(spot, key, before, after.parts());
+    }
+
+    /// Stores the entry in `self.packed` at `spot`. Returns `None` if the arena is full.
+    #[inline(always)]
+    fn put(&mut self, spot: Spot) -> Option<Handle> {
+        let new = match spot.handle {
+            Some(old) => self.arena.replace(old, &self.packed),
+            None => self.arena.insert(&self.packed),
+        };
+        self.is_full |= new.is_none();
+        let new = new?;
+        match spot.at {
+            Ok(_) if spot.handle == Some(new) => {}
+            Ok(at) => shelf_mut(&mut self.shelves, spot.shard).replace_at(at, spot.tag, new),
+            Err(at) => shelf_mut(&mut self.shelves, spot.shard).insert_at(at, spot.tag, new),
+        }
+        Some(new)
+    }
+
+    /// Frees the cached values of removed siblings. If the entry has `moved`, updates the owner of the others.
+    fn keep_slots(&mut self, before: Option<&Outline>, after: &Outline, moved: Option<Handle>) {
+        let kept = |slot| after.siblings().iter().any(|sibling| sibling.content.slot == slot);
+        for held in before.map(Outline::siblings).unwrap_or_default() {
+            if !kept(held.content.slot) {
+                self.drop_value(&held.content);
+            }
+        }
+        for slot in after.siblings().iter().filter_map(|sibling| sibling.content.slot) {
+            if let Some(handle) = moved {
+                self.cache.set_owner(slot, handle);
+            }
+        }
+    }
+
+    /// Removes a sibling's value from the cache, if it is cached.
+    fn drop_value(&mut self, held: &Stored) {
+        if let Some(slot) = held.slot {
+            self.cache.remove(slot, held.kind.value_bytes());
+        }
+    }
+
+    /// Caches a sibling's value. `position` is its record's log position, or `None` for a memory-only value.
+    pub(super) fn keep_value(&mut self, spot: Spot, dot: Dot, value: &Bytes, position: Option<u64>) {
+        let Some(handle) = spot.handle else { return };
+        let entry = Entry::new(self.arena.get(handle));
+        let outline = entry.outline(&self.actors);
+        let at = outline.siblings().iter().position(|sibling| sibling.dot == dot);
+        if let Some((slot_at, _)) = at.and_then(|at| entry.slots().nth(at)) {
+            let slot = self.cache.insert(handle, value, position.unwrap_or(PINNED));
+            entry::set_slot(self.arena.get_mut(handle), slot_at, slot);
+        }
+    }
+
+    /// Evicts at most `chunks` chunks while the cache is over capacity. Values beyond log position `written` stay,
+    /// because they cannot be read from disk yet.
+    pub(super) fn evict(&mut self, written: u64, chunks: usize) {
+        for _ in 0..chunks {
+            if !self.cache.evict(written, &mut self.arena) {
+                return;
+            }
+        }
+    }
+
+    /// The keys of a shard after `after`, with their outlines, in shelf order.
+    pub(super) fn walk(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
+        self.entries(shard, after)
+            .map(|entry| (Key::copy_from_slice(entry.key()), entry.outline(&self.actors)))
+    }
+
+    /// Like [`walk`](Self::walk), without the outlines.
+    pub(super) fn names(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = &[u8]> {
+        self.entries(shard, after).map(|entry| entry.key())
+    }
+
+    fn entries(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = Entry<'_>> {
+        let arena = &self.arena;
+        let handles = self.shelf(shard).into_iter().flat_map(move |shelf| {
+            // Tag 0 with an empty key sorts before every key.
+            let (tag, key) = after.map_or((0, &b""[..]), |key| (tag_of(key), key));
+            shelf.after(tag, move |handle| Entry::new(arena.get(handle)).key().cmp(key))
+        });
+        handles.map(|(_, handle)| Entry::new(arena.get(handle)))
+    }
+
+    /// How many keys of a keyspace's sector there are, deleted ones counted.
+    pub(super) fn count(&self, shard: Shard) -> u64 {
+        self.shelf(shard).map_or(0, |shelf| shelf.len() as u64)
+    }
+
+    /// The sum of the object hashes of a shard; 0 if it is empty.
+    pub(super) fn root(&self, shard: Shard) -> u64 {
+        self.shelf(shard).map_or(0, |shelf| shelf.tree.root())
+    }
+
+    /// The sums of a shard's object hashes, per leaf.
+    pub(super) fn leaves(&self, shard: Shard) -> [u64; LEAVES] {
+        self.shelf(shard).map_or([0; LEAVES], |shelf| shelf.tree.leaves())
+    }
+
+    /// The keys of one leaf, each with its object's hash.
+    pub(super) fn leaf(&self, shard: Shard, leaf: u8) -> impl Iterator<Item = (Key, u64)> {
+        let from_first = self.shelf(shard).into_iter().flat_map(move |shelf| {
+            // Before every key of that tag.
+            shelf.after(first_tag(leaf), |_| Ordering::Greater)
+        });
+        let of_leaf = from_first.take_while(move |&(tag, _)| leaf_of(tag) == usize::from(leaf));
+        of_leaf.map(|(tag, handle)| {
+            let entry = Entry::new(self.arena.get(handle));
+            (Key::copy_from_slice(entry.key()), hash_of(tag, &entry.outline(&self.actors)))
+        })
+    }
+
+    /// The non-empty shards, in order, starting at `from`.
+    pub(super) fn places(&self, from: Shard) -> impl Iterator<Item = Shard> {
+        self.shelves.range(from.0..).flat_map(move |(&keyspace, shelves)| {
+            let first = if keyspace == from.0 { usize::from(from.1.0) } else { 0 };
+            let held = shelves.iter().enumerate().skip(first).filter(|(_, shelf)| !shelf.is_empty());
+            held.filter_map(move |(at, _)| Some((keyspace, SectorId(u16::try_from(at).ok()?))))
+        })
+    }
+
+    /// Visits every outline. For startup only: it takes time linear in the number of keys.
+    pub(super) fn each(&self, mut show: impl FnMut(&Outline)) {
+        for shelf in self.shelves.values().flatten() {
+            for (_, handle) in shelf.iter() {
+                show(&Entry::new(self.arena.get(handle)).outline(&self.actors));
+            }
+        }
+    }
+
+    /// Removes the keys whose records all lie before log position `below`. For an object without siblings, such as
+    /// a debt hint, `said_at` gives its record. For recovery only, when no value is cached.
+    pub(super) fn drop_older(
+        &mut self,
+        shard: Shard,
+        below: u64,
+        said_at: impl Fn(&Key) -> Option<Location>,
+    ) {
+        let old: Vec<(Key, Outline)> = self
+            .walk(shard, None)
+            .filter(|(key, outline)| {
+                let newest = outline.siblings().iter().filter_map(|sibling| sibling.content.location).max();
+                newest.or_else(|| said_at(key)).is_none_or(|location| location.position < below)
+            })
+            .collect();
+        for (key, outline) in old {
+            self.remove(shard, &key, &outline);
+        }
+    }
+
+    /// Removes a key.
+    pub(super) fn remove(&mut self, shard: Shard, key: &[u8], outline: &Outline) {
+        let spot = self.seek(shard, key);
+        let Some(handle) = spot.handle else { return };
+        self.swap(spot, hash_of(spot.tag, outline), 0);
+        shelf_mut(&mut self.shelves, shard).remove(spot.tag, handle);
+        self.forget(handle, key, outline);
+    }
+
+    fn forget(&mut self, handle: Handle, key: &[u8], outline: &Outline) {
+        for held in outline.siblings() {
+            self.drop_value(&held.content);
+        }
+        self.arena.remove(handle);
+        let (keys, bytes) = weight(key, outline.siblings());
+        self.keys -= keys;
+        self.bytes -= bytes;
+    }
+
+    /// Drops a shard. Its keys disappear at once; [`clear_dropped`](Self::clear_dropped) frees their memory.
+    pub(super) fn drop_shelf(&mut self, shard: Shard) {
+        let shelf = std::mem::take(shelf_mut(&mut self.shelves, shard));
+        if !shelf.is_empty() {
+            self.dropped.push(shelf);
+        }
+    }
+
+    /// Whether there are entries of dropped shelves.
+    pub(super) fn is_dropping(&self) -> bool {
+        !self.dropped.is_empty()
+    }
+
+    /// Frees at most `keys_max` entries of dropped shelves, passing each outline to `show`.
+    pub(super) fn clear_dropped(&mut self, keys_max: usize, mut show: impl FnMut(&Outline)) {
+        for _ in 0..keys_max {
+            let Some(shelf) = self.dropped.last_mut() else { return };
+            let last = shelf.pop();
+            if shelf.is_empty() {
+                self.dropped.pop();
+            }
+            let Some(handle) = last else { continue };
+            let entry = Entry::new(self.arena.get(handle));
+            let (key, outline) = (Key::copy_from_slice(entry.key()), entry.outline(&self.actors));
+            show(&outline);
+            self.forget(handle, &key, &outline);
+        }
+    }
+
+    /// Keys with at least one value, and bytes of keys and values.
+    pub(super) fn size(&self) -> (u64, u64) {
+        (self.keys, self.bytes)
+    }
+
+    /// Bytes of memory used by shelves, entries and values.
+    pub(super) fn memory_bytes(&self) -> usize {
+        let shelves: usize = self.shelves.values().flatten().chain(&self.dropped).map(Shelf::bytes).sum();
+        shelves + self.arena.bytes() + self.cache.bytes() + self.cache.pinned_bytes()
+    }
+
+    /// Whether the arena has ever had no space for an entry.
+    pub(super) fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    /// Bytes of memory-only values.
+    pub(super) fn pinned(&self) -> Pinned {
+        self.cache.pinned()
+    }
+}
+
+/// Entries own the cached values. The remains of a removed entry decode to no slot.
+impl Owners for Arena {
+    fn hold(&self, owner: Handle, slot: CacheSlot) -> bool {
+        Entry::new(self.present(owner)).slots().any(|(_, held)| held == Some(slot))
+    }
+
+    fn change(&mut self, owner: Handle, old: CacheSlot, new: Option<CacheSlot>) {
+        let packed = self.get_mut(owner);
+        let found = Entry::new(packed).slots().find(|entry| entry.1 == Some(old));
+        if let Some((at, _)) = found {
+            entry::set_slot(packed, at, new);
+        }
+    }
+}
+
+fn shelf_mut(shelves: &mut BTreeMap<KeyspaceId, Vec<Shelf>>, shard: Shard) -> &mut Shelf {
+    let sectors = shelves.entry(shard.0).or_default();
+    let at = usize::from(shard.1.0);
+    if sectors.len() <= at {
+        sectors.resize_with(at + 1, Shelf::default);
+    }
+    &mut sectors[at]
+}
+
+/// A key's contribution to the totals: 1 if it has a value, and the bytes of key and values.
+#[inline(always)]
+fn weight(key: &[u8], siblings: &[Sibling<Stored>]) -> (u64, u64) {
+    let kinds = || siblings.iter().map(|sibling| sibling.content.kind);
+    let live = kinds().any(|kind| matches!(kind, Kind::Value(_)));
+    let values: usize = kinds().map(Kind::value_bytes).sum();
+    (u64::from(live), (key.len() + values) as u64)
+}

@@ -1,0 +1,142 @@
+//! The engine's requests to the disk, and the disk's replies. The shell or the simulator carries them out.
+
+use super::log::record::SEGMENT_HEADER_BYTES;
+use super::storage::{FileName, ReadFault, Storage, is_lost};
+use bytes::Bytes;
+use std::io;
+
+/// The sequence number of a disk request. Requests complete in ticket order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct Ticket(pub u64);
+
+/// Matches a [`ReadDone`] to its [`ReadRequest`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub struct ReadId(pub u64);
+
+/// A write to the disk. One thread carries these out, in order.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum DiskRequest {
+    /// Append these records to the log.
+    Append {
+        /// The batch's number.
+        ticket: Ticket,
+        /// The target segment, named by its starting log position. If it differs from the previous append's, the
+        /// previous segment is sealed: synced and never written again.
+        segment: u64,
+        /// Log position of the first byte.
+        position: u64,
+        /// Whole records.
+        bytes: Bytes,
+        /// Whether a write is waiting for this batch to be synced.
+        sync: bool,
+    },
+    /// Replace a small file atomically: write a draft, sync it, rename it, sync the directory. The manifest and the
+    /// identity describe the log, so all earlier writes are synced before either is replaced.
+    Replace {
+        /// The request's number.
+        ticket: Ticket,
+        /// Which file.
+        file: FileName,
+        /// Its new content.
+        bytes: Bytes,
+    },
+    /// Remove obsolete files, after syncing all earlier writes.
+    Remove {
+        /// The request's number.
+        ticket: Ticket,
+        /// The files. A missing file is not an error.
+        files: Vec<FileName>,
+    },
+}
+
+/// Progress of the disk. Events come in ticket order.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DiskEvent {
+    /// Everything up to and including this ticket is written: it survives the process.
+    Written(Ticket),
+    /// Everything up to and including this ticket is synced: it survives the machine.
+    Synced(Ticket),
+    /// The disk is full. Requests stay queued in order and are retried until there is space.
+    Full,
+    /// There is space again, and queued requests are being written.
+    Room,
+    /// Free bytes available to this process. Reported at startup and on change.
+    Free(u64),
+}
+
+/// A read from the disk. Reads run in any order, concurrently with writes.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ReadRequest {
+    /// Bytes that a request waits for.
+    Value(Stretch),
+    /// Bytes for work in the background.
+    Scan(Stretch),
+    /// Bytes read from the device, bypassing the page cache, to detect corruption.
+    Scrub(Stretch),
+    /// Build the index file of a sealed segment from its records.
+    Index {
+        /// The request's number.
+        id: ReadId,
+        /// The segment.
+        segment: u64,
+        /// The log position at which it ends.
+        end: u64,
+    },
+}
+
+/// A byte range of a segment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Stretch {
+    /// The read's number.
+    pub id: ReadId,
+    /// The segment.
+    pub segment: u64,
+    /// Log position of the first byte.
+    pub position: u64,
+    /// Length in bytes.
+    pub length: u32,
+}
+
+impl Stretch {
+    /// The file offset of the first byte; `None` if the position cannot be in this segment.
+    #[must_use]
+    pub fn offset(&self) -> Option<u64> {
+        self.position.checked_sub(self.segment)?.checked_add(SEGMENT_HEADER_BYTES as u64)
+    }
+
+    /// Reads this range through `read_at(offset, length)`, which returns `None` if the segment is missing.
+    ///
+    /// # Errors
+    /// The segment is missing, or the read fails.
+    pub fn read_with(
+        &self,
+        read_at: impl FnOnce(u64, usize) -> io::Result<Option<Bytes>>,
+    ) -> Result<Bytes, ReadFault> {
+        let offset = self.offset().ok_or(ReadFault::Failed)?;
+        match read_at(offset, self.length as usize) {
+            Ok(Some(bytes)) => Ok(bytes),
+            Ok(None) => Err(ReadFault::Missing),
+            Err(error) => {
+                log::warn!("{} cannot be read: {error}", FileName::Segment(self.segment).to_text());
+                Err(if is_lost(&error) { ReadFault::Damaged } else { ReadFault::Failed })
+            }
+        }
+    }
+}
+
+/// The result of a [`ReadRequest`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ReadDone {
+    /// The read's number.
+    pub id: ReadId,
+    /// The bytes: fewer than asked for where the segment ends, none for an index file.
+    pub result: Result<Bytes, ReadFault>,
+}
+
+/// Reads a [`Stretch`] from a [`Storage`].
+///
+/// # Errors
+/// The segment is missing, or the read fails.
+pub fn read_stretch(storage: &mut impl Storage, stretch: &Stretch) -> Result<Bytes, ReadFault> {
+    stretch.read_with(|offset, length| storage.read_at(FileName::Segment(stretch.segment), offset, length))
+}

@@ -1,0 +1,247 @@
+//! The end of the log: this turn's batch, log positions, tickets and the disk's progress.
+
+use super::record::{Record, write_record};
+use crate::engine::settings::Settings;
+use crate::engine::{DiskEvent, DiskRequest, FileName, Location, Ticket};
+use crate::limits::{WAITING_BYTES_MAX, WAITING_REQUESTS_MAX};
+use crate::ring::Durability;
+use crate::wire::codec::Writer;
+use bytes::Bytes;
+use std::collections::VecDeque;
+
+/// This turn's records, and the disk requests in flight.
+#[derive(Debug)]
+pub(crate) struct Appender {
+    batch: Writer,
+    /// Whether something in the batch waits to be synced.
+    batch_sync: bool,
+    /// Log position of the batch's first byte, and of the next record.
+    batch_position: u64,
+    next_position: u64,
+    /// The open segment's start, and the settings that decide when it is sealed.
+    segment: u64,
+    segment_bytes: u64,
+    segment_salt: u64,
+    /// The next batch begins another segment, however short this one is.
+    is_sealed: bool,
+    /// The number of the next disk request.
+    next_ticket: Ticket,
+    /// Requests in flight, each with the log position after it.
+    unwritten: VecDeque<(Ticket, u64)>,
+    unsynced: VecDeque<(Ticket, u64)>,
+    written: Ticket,
+    synced: Ticket,
+    /// The first request of a segment that no manifest names yet.
+    unnamed: Option<Ticket>,
+    /// Pairs of a new segment's first request and the manifest request that covers the segment. Nothing from the
+    /// first on counts as written until the second completes, because losing the file would be undetectable.
+    naming: VecDeque<(Ticket, Ticket)>,
+    /// Log positions up to which everything is known to be written, and synced.
+    written_position: u64,
+    watermark: u64,
+}
+
+/// The result of appending a record.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Appended {
+    pub(crate) location: Location,
+    /// The start of the new segment, if the record opened one.
+    pub(crate) began: Option<u64>,
+}
+
+impl Appender {
+    /// Continues a log at `position` in the segment that starts at `segment`. If the two are equal, the segment's
+    /// file does not exist yet.
+    pub(crate) fn new((position, segment): (u64, u64), settings: Settings) -> Self {
+        Self {
+            batch: Writer::default(),
+            batch_sync: false,
+            batch_position: position,
+            next_position: position,
+            segment,
+            segment_bytes: settings.segment_bytes,
+            segment_salt: settings.segment_salt,
+            is_sealed: false,
+            next_ticket: Ticket(1),
+            unwritten: VecDeque::new(),
+            unsynced: VecDeque::new(),
+            written: Ticket(0),
+            synced: Ticket(0),
+            unnamed: None,
+            naming: VecDeque::new(),
+            written_position: position,
+            watermark: position,
+        }
+    }
+
+    /// Adds a record to the turn's batch.
+    pub(crate) fn append(&mut self, record: &Record, sync: bool) -> Appended {
+        self.append_with(sync, |batch, position| write_record(batch, position, record))
+    }
+
+    /// Adds a record through `write(batch, position)`, which returns the record's length.
+    pub(crate) fn append_with(
+        &mut self,
+        sync: bool,
+        write: impl FnOnce(&mut Writer, u64) -> u64,
+    ) -> Appended {
+        let mut began = None;
+        if self.batch.is_empty() {
+            let length = self.next_position - self.segment;
+            let is_sealed = std::mem::take(&mut self.is_sealed);
+            if length == 0 || length >= self.full_length() || is_sealed {
+                self.segment = self.next_position;
+                began = Some(self.segment);
+            }
+            let mark = Record::Batch { watermark: self.watermark };
+            self.next_position += write_record(&mut self.batch, self.next_position, &mark);
+        }
+        let position = self.next_position;
+        let bytes = write(&mut self.batch, position);
+        self.next_position += bytes;
+        self.batch_sync |= sync;
+        let location = Location { position, bytes: u32::try_from(bytes).unwrap_or(u32::MAX) };
+        Appended { location, began }
+    }
+
+    /// The length at which the open segment is sealed. It varies by node because opening a segment stalls writes
+    /// for several syncs. Replicas write at the same rate, so with equal lengths all would stall at once and no
+    /// quorum could answer.
+    pub(crate) fn full_length(&self) -> u64 {
+        let number = self.segment_salt.wrapping_mul(self.segment.wrapping_add(1));
+        // Multiplicative hashing: the high bits are well mixed (Knuth, TAOCP 3, section 6.4).
+        let part = number.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 48;
+        self.segment_bytes - ((self.segment_bytes / 4).saturating_mul(part) >> 16)
+    }
+
+    /// Makes the next batch open a new segment.
+    pub(crate) fn seal(&mut self) {
+        self.is_sealed = true;
+    }
+
+    /// Log position after the last record.
+    pub(crate) fn end(&self) -> u64 {
+        self.next_position
+    }
+
+    /// Log position up to which everything can be read from the disk.
+    pub(crate) fn written_position(&self) -> u64 {
+        self.written_position
+    }
+
+    /// Whether the write backlog exceeds its limit in bytes or requests.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.next_position - self.written_position > WAITING_BYTES_MAX
+            || self.unwritten.len() > WAITING_REQUESTS_MAX
+    }
+
+    /// Log position up to which everything is durable.
+    pub(crate) fn watermark(&self) -> u64 {
+        self.watermark
+    }
+
+    /// The turn's records as one disk request, if there are any.
+    pub(crate) fn take_batch(&mut self) -> Option<DiskRequest> {
+        if self.batch.is_empty() {
+            return None;
+        }
+        let bytes = self.batch.take_bytes();
+        let position = std::mem::replace(&mut self.batch_position, self.next_position);
+        let sync = std::mem::take(&mut self.batch_sync);
+        let (ticket, segment) = (self.ticket(), self.segment);
+        if position == segment {
+            self.unnamed.get_or_insert(ticket);
+        }
+        Some(DiskRequest::Append { ticket, segment, position, bytes, sync })
+    }
+
+    /// A request to replace the manifest by one that names every segment begun so far.
+    pub(crate) fn name_segments(&mut self, manifest: Bytes) -> DiskRequest {
+        let request = self.replace(FileName::Manifest, manifest);
+        let named = self.unnamed.take().map(|first| (first, self.last_request()));
+        self.naming.extend(named);
+        request
+    }
+
+    /// A request to replace a small file whole, in order with the log.
+    pub(crate) fn replace(&mut self, file: FileName, bytes: Bytes) -> DiskRequest {
+        DiskRequest::Replace { ticket: self.ticket(), file, bytes }
+    }
+
+    /// A request to remove files, once everything before it is durable.
+    pub(crate) fn remove(&mut self, files: Vec<FileName>) -> DiskRequest {
+        DiskRequest::Remove { ticket: self.ticket(), files }
+    }
+
+    fn ticket(&mut self) -> Ticket {
+        let ticket = self.next_ticket;
+        self.next_ticket = Ticket(ticket.0 + 1);
+        self.unwritten.push_back((ticket, self.batch_position));
+        self.unsynced.push_back((ticket, self.batch_position));
+        ticket
+    }
+
+    /// The ticket of the latest disk request.
+    pub(crate) fn last_request(&self) -> Ticket {
+        Ticket(self.next_ticket.0.saturating_sub(1))
+    }
+
+    /// The request that will carry, or carried, the latest record.
+    pub(crate) fn last_record(&self) -> Ticket {
+        if self.batch.is_empty() { self.last_request() } else { self.next_ticket }
+    }
+
+    /// Records the disk's progress.
+    pub(crate) fn on_disk(&mut self, event: DiskEvent) {
+        match event {
+            DiskEvent::Written(ticket) => {
+                let ticket = self.named(ticket);
+                self.note_written(ticket);
+            }
+            DiskEvent::Synced(ticket) => {
+                let ticket = self.named(ticket);
+                self.note_written(ticket);
+                self.synced = self.synced.max(ticket);
+                self.watermark = reached(&mut self.unsynced, ticket, self.watermark);
+            }
+            // The node handles disk space.
+            DiskEvent::Full | DiskEvent::Room | DiskEvent::Free(_) => {}
+        }
+    }
+
+    /// Lowers `ticket` to just before the first segment that still waits for its manifest.
+    fn named(&mut self, ticket: Ticket) -> Ticket {
+        while self.naming.pop_front_if(|(_, manifest)| *manifest <= ticket).is_some() {}
+        match self.naming.front() {
+            Some((first, _)) if *first <= ticket => Ticket(first.0.saturating_sub(1)),
+            Some(_) | None => ticket,
+        }
+    }
+
+    fn note_written(&mut self, ticket: Ticket) {
+        self.written = self.written.max(ticket);
+        self.written_position = reached(&mut self.unwritten, ticket, self.written_position);
+    }
+
+    /// Whether the records up to `ticket` can be read from disk.
+    pub(crate) fn is_written(&self, ticket: Ticket) -> bool {
+        self.written >= ticket
+    }
+
+    /// Whether the writes up to `ticket` may be acknowledged.
+    pub(crate) fn is_durable(&self, ticket: Ticket, durability: Durability) -> bool {
+        match durability {
+            Durability::Sync => self.synced >= ticket,
+            Durability::Os => self.written >= ticket,
+            Durability::Memory => true,
+        }
+    }
+}
+
+/// Pops the requests up to `ticket` and returns the log position after the last of them.
+fn reached(queue: &mut VecDeque<(Ticket, u64)>, ticket: Ticket, mut position: u64) -> u64 {
+    while queue.front().is_some_and(|entry| entry.0 <= ticket) {
+        position = queue.pop_front().map_or(position, |entry| entry.1);
+    }
+    position
+}

@@ -1,0 +1,150 @@
+//! Live merge records that carry no sibling.
+//!
+//! Such a record says that a key was forgotten, restates a key whose contents are in other records, or is a debt
+//! hint. No sibling in the index points to it, so its location is tracked here. It is live until the key has a
+//! later record.
+//!
+//! A stored key has at most one, which goes away with the key. Those of forgotten keys accumulate: each is needed
+//! while an older record of its key may be in the log. They are counted, and too many of them trigger compaction.
+
+use crate::engine::Engine;
+use crate::engine::index::outline::{Location, Outline};
+use crate::limits::{KEYS_PER_STATEMENT, STATEMENTS_MAX};
+use crate::types::{Key, Shard};
+use std::collections::BTreeMap;
+
+/// The keys whose latest record carries no sibling, with that record's location.
+#[derive(Debug, Default)]
+pub(crate) struct ValuelessRecords {
+    by_key: BTreeMap<(Shard, Key), ValuelessRecord>,
+    /// The number of records that mark a key as forgotten.
+    forgotten: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct ValuelessRecord {
+    location: Location,
+    is_forgotten: bool,
+}
+
+impl ValuelessRecords {
+    /// Tracks a key's latest record. Returns the location of the valueless record it supersedes.
+    pub(crate) fn insert(
+        &mut self,
+        shard: Shard,
+        key: &[u8],
+        location: Location,
+        is_forgotten: bool,
+    ) -> Option<Location> {
+        let statement = ValuelessRecord { location, is_forgotten };
+        let old = self.by_key.insert((shard, Key::copy_from_slice(key)), statement);
+        self.forgotten += usize::from(is_forgotten);
+        self.uncount(old)
+    }
+
+    /// Stops tracking a key. Returns the location of its valueless record, if it had one.
+    pub(crate) fn remove(&mut self, shard: Shard, key: &Key) -> Option<Location> {
+        if self.by_key.is_empty() {
+            return None;
+        }
+        let old = self.by_key.remove(&(shard, key.clone()));
+        self.uncount(old)
+    }
+
+    /// Removes and returns a shard's valueless records before log position `below`.
+    pub(crate) fn remove_older(&mut self, shard: Shard, below: u64) -> Vec<Location> {
+        let of_shard = self.by_key.range((shard, Key::new())..).take_while(|(of, _)| of.0 == shard);
+        let old = of_shard.filter(|(_, said)| said.location.position < below);
+        let old: Vec<Key> = old.map(|(of, _)| of.1.clone()).collect();
+        old.iter().filter_map(|key| self.remove(shard, key)).collect()
+    }
+
+    fn uncount(&mut self, old: Option<ValuelessRecord>) -> Option<Location> {
+        let old = old?;
+        self.forgotten -= usize::from(old.is_forgotten);
+        Some(old.location)
+    }
+
+    /// Where a key's latest record is, if that record is valueless.
+    pub(crate) fn get(&self, shard: Shard, key: &Key) -> Option<Location> {
+        if self.by_key.is_empty() {
+            return None;
+        }
+        self.by_key.get(&(shard, key.clone())).map(|said| said.location)
+    }
+
+    /// All tracked keys with their record locations.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&(Shard, Key), Location)> {
+        self.by_key.iter().map(|(of, said)| (of, said.location))
+    }
+
+    /// Whether there are too many records of forgotten keys for a node that stores `keys` keys.
+    pub(crate) fn are_too_many(&self, keys: u64) -> bool {
+        self.forgotten as u64 > (keys / KEYS_PER_STATEMENT).max(STATEMENTS_MAX)
+    }
+}
+
+impl Engine {
+    /// Counts a key's new valueless record as live. `left` is the key's outline after it.
+    pub(in crate::engine) fn note_valueless(
+        &mut self,
+        shard: Shard,
+        key: &Key,
+        location: Location,
+        left: &Outline,
+    ) {
+        self.segments.add_live(location, None);
+        if let Some(old) = self.valueless.insert(shard, key, location, left.is_nothing()) {
+            self.segments.drop_live(old, None);
+        }
+    }
+
+    /// Counts a key's valueless record, if any, as garbage.
+    pub(in crate::engine) fn forget_valueless(&mut self, shard: Shard, key: &Key) {
+        if let Some(old) = self.valueless.remove(shard, key) {
+            self.segments.drop_live(old, None);
+        }
+    }
+
+    /// Counts all valueless records of a dropped shard as garbage.
+    pub(in crate::engine) fn forget_valueless_of_shard(&mut self, shard: Shard) {
+        for old in self.valueless.remove_older(shard, u64::MAX) {
+            self.segments.drop_live(old, None);
+        }
+    }
+
+    /// Where a key's latest record is, if that record is valueless.
+    pub(in crate::engine) fn valueless_position(&self, shard: Shard, key: &Key) -> Option<u64> {
+        self.valueless.get(shard, key).map(|location| location.position)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{KeyspaceId, SectorId};
+
+    const SHARD: Shard = (KeyspaceId(0), SectorId(0));
+
+    #[test]
+    fn words_on_forgotten_keys_count_and_more_of_them_may_be_in_a_larger_log() {
+        let mut valueless = ValuelessRecords::default();
+        let key = |at: u64| Key::from(at.to_string());
+        let location = |position| Location { position, bytes: 1 };
+        for at in 0..=STATEMENTS_MAX {
+            assert_eq!(valueless.insert(SHARD, &key(at), location(at), false), None);
+        }
+        assert!(!valueless.are_too_many(0), "those keys are held");
+        for at in 0..=STATEMENTS_MAX {
+            assert_eq!(valueless.insert(SHARD, &key(at), location(at), true), Some(location(at)));
+        }
+        assert!(valueless.are_too_many(0));
+        assert!(!valueless.are_too_many(KEYS_PER_STATEMENT * (STATEMENTS_MAX + 1)));
+        assert_eq!(valueless.remove(SHARD, &key(7)), Some(location(7)));
+        assert!(!valueless.are_too_many(0));
+        assert_eq!(valueless.remove_older((KeyspaceId(0), SectorId(1)), u64::MAX), []);
+        assert_eq!(valueless.remove_older(SHARD, 9).len(), 8);
+        assert_eq!(valueless.remove_older(SHARD, u64::MAX).len() as u64, STATEMENTS_MAX - 8);
+        assert_eq!((valueless.iter().count(), valueless.forgotten), (0, 0));
+    }
+}

@@ -1,0 +1,169 @@
+//! The read path: [`Engine::read`] answers from the index and the cache, or requests values from the disk.
+//!
+//! A value that fails verification is marked as damaged here and is never served.
+
+use super::index::Ahead;
+use super::index::outline::{Kind, Location, Outline, Stored, find, with_content};
+use super::storage::FileName;
+use super::{Engine, ReadFault, ReadId};
+use crate::types::{Dot, Key, Shard};
+use crate::version::{Content, Few, Object, Sibling};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+/// Identifies a value on disk by its record's log position and its dot. The dot alone is not enough: if a context
+/// claims future writes, two keys can get the same dot.
+pub type ValueName = (u64, Dot);
+
+/// Values read from disk for one request.
+pub type Loaded = BTreeMap<ValueName, Bytes>;
+
+/// The result of a read.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Fetched {
+    /// The key is not stored.
+    Absent,
+    /// The object, with all requested siblings.
+    Whole(Object),
+    /// These values are being read from disk. Repeat the read when they have arrived.
+    OnDisk(Vec<Wanted>),
+    /// The key's versions are known, but a value cannot be read.
+    Unreadable,
+}
+
+/// A value that is being read from disk.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Wanted {
+    /// The disk read.
+    pub read: ReadId,
+    /// The write that stored the value.
+    pub dot: Dot,
+}
+
+/// Where a sibling's content is available.
+pub(super) enum Source {
+    /// In the cache, or already loaded from disk.
+    Here(Content),
+    /// In a record of the log.
+    OnDisk(Location),
+    /// It cannot be read.
+    Nowhere,
+}
+
+impl Engine {
+    /// Prefetches the memory that requests for these keys will touch. The result is meaningless; the caller must
+    /// consume it so that the compiler keeps the loads.
+    #[must_use]
+    pub fn look_ahead(&self, keys: &mut [Ahead]) -> u64 {
+        self.index.look_ahead(keys)
+    }
+
+    /// A key's object without its values.
+    #[must_use]
+    pub fn outline(&self, shard: Shard, key: &[u8]) -> Option<Outline> {
+        self.index.outline(shard, key)
+    }
+
+    /// Reads a key's context and the siblings that `wanted` selects, with their values. `loaded` holds the values
+    /// that an earlier attempt requested from disk.
+    pub fn read(
+        &mut self,
+        shard: Shard,
+        key: &Key,
+        wanted: impl Fn(Dot) -> bool,
+        loaded: &Loaded,
+    ) -> Fetched {
+        let Some(outline) = self.index.outline(shard, key) else { return Fetched::Absent };
+        let mut siblings = Few::default();
+        let mut on_disk = Vec::new();
+        for sibling in outline.siblings().iter().filter(|sibling| wanted(sibling.dot)) {
+            match self.source(sibling, loaded) {
+                Source::Here(content) => siblings.push(with_content(sibling, content)),
+                Source::OnDisk(location) => on_disk.push((sibling.dot, location)),
+                Source::Nowhere => return Fetched::Unreadable,
+            }
+        }
+        if on_disk.is_empty() {
+            return Fetched::Whole(Object::from_sorted(outline.context().clone(), siblings));
+        }
+        let reads = on_disk.into_iter().map(|(dot, location)| self.fetch(shard, key, dot, location));
+        Fetched::OnDisk(reads.collect())
+    }
+
+    /// Where a sibling's content is available.
+    pub(super) fn source(&mut self, sibling: &Sibling<Stored>, loaded: &Loaded) -> Source {
+        let Stored { kind, location, slot, damaged } = sibling.content;
+        if !matches!(kind, Kind::Value(_)) {
+            return Source::Here(Content::Tombstone);
+        }
+        if damaged {
+            return Source::Nowhere;
+        }
+        let cached = slot.and_then(|slot| self.index.value(slot));
+        let read = || loaded.get(&(location?.position, sibling.dot)).cloned();
+        match (cached.or_else(read), location) {
+            (Some(value), _) => Source::Here(Content::Value(value)),
+            (None, Some(location)) => Source::OnDisk(location),
+            (None, None) => Source::Nowhere,
+        }
+    }
+
+    pub(super) fn fetch(&mut self, shard: Shard, key: &Key, dot: Dot, location: Location) -> Wanted {
+        let segment = self.segments.at(location.position).map_or(0, |(start, _)| start);
+        // Copy the key: it is kept until the disk replies and must not pin the receive buffer.
+        let read = self.reads.value(segment, location, (shard, Key::copy_from_slice(key), dot));
+        Wanted { read, dot }
+    }
+
+    /// Caches a value read from disk, unless the key has changed meanwhile.
+    pub(super) fn keep_read(&mut self, shard: Shard, key: &Key, dot: Dot, location: Location, value: &Bytes) {
+        let spot = self.index.seek(shard, key);
+        let held = self.index.outline_at(spot);
+        let held = held.as_ref().and_then(|outline| find(outline, dot));
+        if held.is_some_and(|held| held.content.location == Some(location) && held.content.slot.is_none()) {
+            self.index.keep_value(spot, dot, value, Some(location.position));
+        }
+    }
+
+    /// Marks a value as damaged. It is never served, and a peer's copy will replace it.
+    pub(super) fn note_unreadable(
+        &mut self,
+        shard: Shard,
+        key: &Key,
+        dot: Dot,
+        location: Location,
+        fault: ReadFault,
+    ) {
+        let Some(before) = self.index.outline(shard, key) else { return };
+        let at_fault = |sibling: &Sibling<Stored>| {
+            sibling.dot == dot && sibling.content.location == Some(location) && !sibling.content.damaged
+        };
+        if !before.siblings().iter().any(at_fault) {
+            return;
+        }
+        let after = before.map(|sibling| Stored {
+            damaged: sibling.content.damaged || at_fault(sibling),
+            ..sibling.content
+        });
+        self.index.install(shard, key, Some(&before), &after);
+        if let Some((start, _)) = self.segments.at(location.position) {
+            self.note_damaged(start);
+            log::error!(
+                "a value of sector {} cannot be read back ({fault}) at log position {} in {}: it is not \
+                 served from here until a peer's copy has taken its place",
+                shard.1,
+                location.position,
+                FileName::Segment(start).to_text()
+            );
+        }
+        self.unreadable += 1;
+    }
+
+    /// Marks a segment as damaged, which schedules its salvage.
+    pub(super) fn note_damaged(&mut self, segment: u64) {
+        if self.segments.note_damaged(segment) {
+            let file = FileName::Segment(segment).to_text();
+            log::warn!("{file} is damaged: what is needed of it and can be read is written anew");
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Opens an engine: replays the log's outlines to rebuild the index.
+//!
+//! Runs once at startup. Shards that have lost records go into [`quarantine`](super::quarantine).
+
+use super::quarantine::Quarantine;
+use super::recover;
+use crate::engine::index::Index;
+use crate::engine::index::outline::{Kind, Location, Outline, Stored, records_of};
+use crate::engine::log::appender::Appender;
+use crate::engine::log::reads::Reads;
+use crate::engine::log::record::{OutlineRecord, RecordOutline};
+use crate::engine::log::segments::Segments;
+use crate::engine::log::valueless::ValuelessRecords;
+use crate::engine::settings::Settings;
+use crate::engine::upkeep::compaction::Compaction;
+use crate::engine::upkeep::emptied::Emptied;
+use crate::engine::upkeep::past::Past;
+use crate::engine::upkeep::salvage::Salvage;
+use crate::engine::upkeep::scrub::Scrub;
+use crate::engine::{Engine, Recovered, RecoveryError, Storage};
+use crate::types::{Dot, Key, Stamp};
+use crate::version::Sibling;
+use std::collections::BTreeMap;
+
+impl Engine {
+    /// Recovers a data directory's log and rebuilds the index.
+    ///
+    /// # Errors
+    /// An I/O error, or a log written in an unknown format.
+    pub fn open(storage: &mut impl Storage, settings: Settings) -> Result<(Self, Recovered), RecoveryError> {
+        let mut engine = Self {
+            settings,
+            index: Index::new(settings.cache_bytes),
+            log: Appender::new((0, 0), settings),
+            segments: Segments::default(),
+            reads: Reads::default(),
+            intents: Vec::new(),
+            valueless: ValuelessRecords::default(),
+            past: Past::new(settings.reap_after_ms),
+            emptied: Emptied::default(),
+            compaction: Compaction::default(),
+            scrub: Scrub::default(),
+            salvage: Salvage::default(),
+            quarantine: Quarantine::default(),
+            shelf_records: BTreeMap::new(),
+            unreadable: 0,
+        };
+        let found =
+            recover(storage, settings.segment_bytes, settings.planted, &mut |record: &RecordOutline| {
+                engine.replay(record);
+            })?;
+        engine.log = Appender::new((found.next_position, found.segment), settings);
+        engine.count_segments(&found);
+        engine.forget_settled();
+        engine.note_damage(&found.damage);
+        if found.owes_manifest && !engine.quarantine.is_unsettled() {
+            engine.write_manifest();
+        }
+        Ok((engine, found))
+    }
+
+    /// Applies one record's outline to the index.
+    fn replay(&mut self, told: &RecordOutline) {
+        match &told.record {
+            OutlineRecord::Merge { keyspace, sector, key, context, kept, added } => {
+                let shard = (*keyspace, *sector);
+                if added.is_empty() {
+                    let is_forgotten = kept.is_empty() && context.is_empty();
+                    self.valueless.insert(shard, key, told.location, is_forgotten);
+                } else {
+                    self.valueless.remove(shard, key);
+                }
+                let spot = self.index.seek(shard, key);
+                let before = self.index.outline_at(spot);
+                if let ([], [sibling]) = (&kept[..], &added[..]) {
+                    // Nearly every record.
+                    let sibling = stored_at(sibling, told.location);
+                    let mut context = context.clone();
+                    context.add(sibling.dot);
+                    return self.index.replace(spot, key, before.as_ref(), (&context, &sibling), None);
+                }
+                let held = |dot: Dot| {
+                    before.as_ref().and_then(|outline| {
+                        outline.siblings().iter().find(|sibling| sibling.dot == dot).cloned()
+                    })
+                };
+                // A kept sibling that is unknown was either rewritten later in the log or lost. It counts as
+                // damaged until its record appears.
+                let unknown = Stored { kind: Kind::Value(0), location: None, slot: None, damaged: true };
+                let mut siblings: Vec<Sibling<Stored>> = kept
+                    .iter()
+                    .map(|&dot| {
+                        let lost = Sibling { dot, stamp: Stamp::default(), expiry: None, content: unknown };
+                        held(dot).unwrap_or(lost)
+                    })
+                    .collect();
+                siblings.extend(added.iter().map(|sibling| stored_at(sibling, told.location)));
+                let after = Outline::from_parts(context.clone(), siblings);
+                match before {
+                    Some(before) if after.is_nothing() => self.index.remove(shard, key, &before),
+                    None if after.is_nothing() => {}
+                    before => self.index.install(shard, key, before.as_ref(), &after),
+                }
+            }
+            OutlineRecord::Shelf(record) => {
+                let shard = (record.keyspace, record.sector);
+                if record.dropped_below > 0 {
+                    let said_at = |key: &Key| self.valueless.get(shard, key);
+                    self.index.drop_older(shard, record.dropped_below, said_at);
+                    self.valueless.remove_older(shard, record.dropped_below);
+                }
+                self.quarantine.replay(record);
+                self.shelf_records.insert(shard, (*record, told.location));
+            }
+            OutlineRecord::Settled(stretch) => self.quarantine.replay_settled(*stretch, told.location),
+            OutlineRecord::Batch { .. } => {}
+        }
+    }
+
+    /// Counts each segment's live bytes after replay.
+    fn count_segments(&mut self, found: &Recovered) {
+        for &(start, end) in &found.sealed {
+            let indexed = !found.unindexed.contains(&start);
+            let damaged = found.damage.iter().any(|damage| damage.segment == start);
+            self.segments.found(start, end, indexed, damaged);
+        }
+        self.segments.note_manifest(found.segment);
+        if found.segment < found.next_position {
+            self.segments.reopen(found.segment, found.next_position);
+        }
+        let headers = self.shelf_records.values().map(|entry| entry.1);
+        for location in headers.chain(self.valueless.iter().map(|(_, location)| location)) {
+            self.segments.add_live(location, None);
+        }
+        self.quarantine.each_settled(|location| self.segments.add_live(location, None));
+        let (segments, emptied) = (&mut self.segments, &mut self.emptied);
+        emptied.look_again();
+        self.index.each(|outline| {
+            emptied.note(outline.siblings());
+            for (location, hour) in records_of(outline) {
+                segments.add_live(location, hour);
+            }
+        });
+    }
+}
+
+/// The index's form of a sibling whose content is in the record at `location`.
+fn stored_at(sibling: &Sibling<Kind>, location: Location) -> Sibling<Stored> {
+    let content = Stored { kind: sibling.content, location: Some(location), slot: None, damaged: false };
+    Sibling { dot: sibling.dot, stamp: sibling.stamp, expiry: sibling.expiry, content }
+}

@@ -1,0 +1,25 @@
+//! The engine's settings, fixed when it is opened.
+
+use crate::mutant::Planted;
+
+/// How an engine is set up.
+#[derive(Clone, Copy, Debug)]
+pub struct Settings {
+    /// Capacity of the value cache, in bytes.
+    pub cache_bytes: usize,
+    /// Segment size in bytes. A segment is sealed at between 75 % and 100 % of it.
+    pub segment_bytes: u64,
+    /// Picks the size within that range, and should differ between nodes. 0 always picks `segment_bytes`.
+    pub segment_salt: u64,
+    /// Bytes of garbage tolerated while the disk has space.
+    pub garbage_bytes: u64,
+    /// Bytes of the disk to keep free. Near this reserve, compaction starts sooner.
+    pub reserve_bytes: u64,
+    /// Grace period before expired data may be dropped, in milliseconds. Only time counts during which this process
+    /// ran and its wall clock showed the data as expired.
+    pub reap_after_ms: u64,
+    /// Read rate of the scrub, which verifies checksums; 0 disables it.
+    pub scrub_bytes_per_second: u64,
+    /// A planted bug, for the simulator.
+    pub planted: Planted,
+}

@@ -1,0 +1,89 @@
+//! Operations on whole shards: listing their keys, reading their hash trees, dropping them.
+
+use super::Engine;
+use super::index::outline::Outline;
+use super::index::tree::LEAVES;
+use super::log::record::{Record, ShelfRecord};
+use crate::types::{Key, KeyspaceId, SectorId, Shard};
+
+impl Engine {
+    /// The keys of a shard after `after`, with their outlines, in index order.
+    pub fn walk(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, Outline)> {
+        self.index.walk(shard, after)
+    }
+
+    /// Like [`walk`](Self::walk), without the outlines.
+    pub fn names(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = &[u8]> {
+        self.index.names(shard, after)
+    }
+
+    /// The number of keys in a shard, including tombstones.
+    #[must_use]
+    pub fn count(&self, shard: Shard) -> u64 {
+        self.index.count(shard)
+    }
+
+    /// The root of a shard's hash tree. Equal copies have equal roots.
+    #[must_use]
+    pub fn tree_root(&self, shard: Shard) -> u64 {
+        self.index.root(shard)
+    }
+
+    /// The leaves of a shard's hash tree.
+    #[must_use]
+    pub fn tree_leaves(&self, shard: Shard) -> [u64; LEAVES] {
+        self.index.leaves(shard)
+    }
+
+    /// The keys under one leaf, each with its object's hash.
+    pub fn tree_leaf(&self, shard: Shard, leaf: u8) -> impl Iterator<Item = (Key, u64)> {
+        self.index.leaf(shard, leaf)
+    }
+
+    /// The non-empty shards, in order, starting at `from`.
+    pub fn places(&self, from: Shard) -> impl Iterator<Item = Shard> {
+        self.index.places(from)
+    }
+
+    /// Drops a whole shard durably. Its memory and disk space are reclaimed in the background.
+    pub fn drop_shelf(&mut self, shard: Shard) {
+        self.drop_shard(shard, false);
+    }
+
+    /// Drops a shard, and records whether it must be rebuilt from the other owners.
+    pub(super) fn drop_shard(&mut self, shard: Shard, needs_rebuild: bool) {
+        let below = self.log.end();
+        let mut record = self.shelf_records.get(&shard).map_or_else(
+            || ShelfRecord {
+                keyspace: shard.0,
+                sector: shard.1,
+                fence: 0,
+                dropped_below: 0,
+                needs_rebuild: false,
+            },
+            |entry| entry.0,
+        );
+        (record.dropped_below, record.needs_rebuild) = (below.max(1), needs_rebuild);
+        self.write_shelf(record, true);
+        self.index.drop_shelf(shard);
+        self.forget_valueless_of_shard(shard);
+    }
+
+    /// Logs a shard's state. Its previous state record becomes garbage.
+    pub(super) fn write_shelf(&mut self, record: ShelfRecord, sync: bool) {
+        let location = self.append(&Record::Shelf(record), sync);
+        self.segments.add_live(location, None);
+        let shard = (record.keyspace, record.sector);
+        if let Some((_, old)) = self.shelf_records.insert(shard, (record, location)) {
+            self.segments.drop_live(old, None);
+        }
+    }
+}
+
+pub(super) fn next_shard(shard: Shard) -> Option<Shard> {
+    match (shard.1.0.checked_add(1), shard.0.0.checked_add(1)) {
+        (Some(sector), _) => Some((shard.0, SectorId(sector))),
+        (None, Some(keyspace)) => Some((KeyspaceId(keyspace), SectorId(0))),
+        (None, None) => None,
+    }
+}

@@ -1,0 +1,109 @@
+//! What the node calls every turn: a slice of background work, and the results of disk requests.
+//!
+//! This file only dispatches; nothing else in the engine calls it.
+
+use super::index::outline::records_of;
+use super::log::reads::Purpose;
+use super::log::record::value_of;
+use super::read::ValueName;
+use super::storage::FileName;
+use super::{DiskEvent, Engine, ReadDone, ReadFault, ReadRequest};
+use crate::limits::{CACHE_CHUNKS_PER_TURN, SWEEP_EVERY_MS, SWEEP_KEYS_PER_TURN};
+use crate::types::{Instant, Now};
+use bytes::Bytes;
+
+impl Engine {
+    /// Does one slice of background work. Call once per turn.
+    pub fn work(&mut self, now: Now) {
+        let segments = &mut self.segments;
+        self.index.clear_dropped(SWEEP_KEYS_PER_TURN, |outline| {
+            for (location, hour) in records_of(outline) {
+                segments.drop_live(location, hour);
+            }
+        });
+        self.index.evict(self.log.written_position(), CACHE_CHUNKS_PER_TURN);
+        self.build_indexes();
+        self.apply_moves();
+        if self.past.look(now) {
+            self.emptied.look_again();
+        }
+        self.find_emptied();
+        self.compact(now);
+        self.scrub_on(now.mono);
+        self.salvage_on();
+    }
+
+    /// When background work is next due if no event arrives first.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Instant> {
+        let clears = self.index.is_dropping().then(|| self.compaction.now().after_ms(SWEEP_EVERY_MS));
+        [self.scrub.deadline(), self.compaction.deadline(), clears].into_iter().flatten().min()
+    }
+
+    /// Records the disk's progress.
+    pub fn on_disk(&mut self, event: DiskEvent) {
+        self.log.on_disk(event);
+        self.end_quarantines();
+        self.apply_moves();
+        self.note_space(event);
+    }
+
+    /// Takes the queued read requests.
+    pub fn take_reads(&mut self) -> impl Iterator<Item = ReadRequest> {
+        self.reads.take_wanted()
+    }
+
+    /// Handles a completed read. Returns the value if a request waits for it, and `None` for background reads.
+    pub fn on_read(&mut self, done: ReadDone) -> Option<(ValueName, Result<Bytes, ReadFault>)> {
+        let purpose = self.reads.done(done.id)?;
+        match purpose {
+            Purpose::Value { location, shard, key, dot, .. } => {
+                let value = done.result.and_then(|bytes| value_of(&bytes, location, shard, &key, dot));
+                match &value {
+                    Ok(value) => self.keep_read(shard, &key, dot, location, value),
+                    // Not a sign of damage: a later read may succeed.
+                    Err(ReadFault::Busy | ReadFault::Failed) => {}
+                    Err(fault @ (ReadFault::Missing | ReadFault::Damaged)) => {
+                        self.note_unreadable(shard, &key, dot, location, *fault);
+                    }
+                }
+                Some(((location.position, dot), value))
+            }
+            Purpose::Compact(stretch) => {
+                self.compact_with(stretch, done.result);
+                None
+            }
+            Purpose::Scrub(stretch) => {
+                self.scrub_with(self.compaction.now(), stretch, done.result);
+                None
+            }
+            Purpose::Salvage { stretch, shard, key } => {
+                self.salvage_with(stretch, shard, &key, done.result);
+                None
+            }
+            Purpose::Index { segment } => {
+                self.index_built(segment, done.result);
+                None
+            }
+        }
+    }
+
+    /// Requests missing index files, one at a time. They must not use the disk reserve, which is for deletes and
+    /// compaction: a missing index file only slows startup.
+    fn build_indexes(&mut self) {
+        let free_min = self.settings.reserve_bytes.saturating_add(self.settings.segment_bytes);
+        if self.reads.is_indexing() || !self.compaction.has_free(free_min) {
+            return;
+        }
+        if let Some((start, end)) = self.segments.take_unindexed(self.log.watermark()) {
+            self.reads.index(start, end);
+        }
+    }
+
+    fn index_built(&mut self, start: u64, result: Result<Bytes, ReadFault>) {
+        if let Err(fault) = result {
+            // Recovery reads the segment instead, which is only slower.
+            log::warn!("no index file for {}: {fault}", FileName::Segment(start).to_text());
+        }
+    }
+}

@@ -1,0 +1,401 @@
+//! Compaction: rewrites a segment's live records at the end of the log, then removes the segment.
+//!
+//! ```text
+//! idle --log over its size limit--> scanning a victim, one stretch at a time
+//!   append a new record for each record that the index still points to
+//!   read the next stretch after a sync and a pause
+//! scanned --new records written--> the index points to them
+//!         --new records synced, no read in flight--> manifest updated, segment removed
+//! ```
+//! A rewritten record states the key's current state, so replay is correct whatever happened since the original.
+//! The index points to the old record until the new one is readable. Values that expired before the [reaping
+//! horizon](super::past) are emptied.
+//!
+//! Client writes wait for the same syncs, so each stretch is followed by a pause proportional to its sync time. The
+//! pause ends early if clients write more or the disk is nearly full. On a nearly full disk the size limit also
+//! drops to just above the live bytes.
+//!
+//! [`salvage`](super::salvage) handles damaged segments. No file changes while damage found by recovery is
+//! unhandled. Segments that may hold the last copy of a shard in
+//! [`quarantine`](crate::engine::recovery::quarantine) are kept until it is lifted.
+
+use crate::engine::index::outline::{Kind, Location, MS_PER_HOUR, Outline, Stored, find};
+use crate::engine::log::reads::Purpose;
+use crate::engine::log::record::{MergeRecord, Record};
+use crate::engine::log::scan::records_in;
+use crate::engine::log::segments::SizeLimit;
+use crate::engine::{DiskEvent, Engine, FileName, Intent, ReadFault, Stretch, Ticket};
+use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, SPACE_PERCENT_TIGHT};
+use crate::mutant::Mutant;
+use crate::ring::Durability;
+use crate::types::{Dot, Instant, Key, Now, Shard};
+use crate::version::{Content, Sibling};
+use bytes::Bytes;
+use std::collections::VecDeque;
+
+/// The interval between searches for a victim while idle.
+const LOOK_MS: u64 = 50;
+/// The delay before retrying a read that failed or found the disk busy.
+const RETRY_MS: u64 = 1000;
+/// The pause after a stretch, as a multiple of the time its sync took.
+const REST_TIMES: u64 = 4;
+/// Log growth that ends a pause early. Compaction thus scans four bytes for each byte that clients write, and
+/// removes garbage faster than it appears.
+const REST_BYTES: u64 = SCAN_BYTES as u64 / 4;
+/// The scan pauses when this number of rewritten records is waiting for the disk.
+const MOVES_MAX: usize = 4096;
+/// Index updates per call, which take under a millisecond of the event loop.
+const MOVES_PER_TURN: usize = 1000;
+/// The most segments removed per manifest update, so that removal does not stall the log for long.
+const REMOVED_AT_ONCE: usize = 8;
+
+/// The compaction under way, if there is one.
+#[derive(Debug, Default)]
+pub(crate) struct Compaction {
+    phase: Phase,
+    /// New records that the index does not point to yet, in log order.
+    moves: VecDeque<Move>,
+    look_at: Instant,
+    now: Instant,
+    /// The next stretch, to be read after the pause.
+    ahead: Option<Stretch>,
+    pause: Pause,
+    /// Free bytes on the disk, as last reported.
+    free: Option<u64>,
+}
+
+impl Compaction {
+    /// The end of the current pause. Waiting for the disk needs no timer, because its progress is an event.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        match self.pause {
+            Pause::Resting { until, .. } => self.ahead.map(|_| until).filter(|&until| until > self.now),
+            Pause::Over | Pause::Syncing { .. } => None,
+        }
+    }
+
+    /// Whether too many rewritten records are waiting for the disk.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.moves.len() >= MOVES_MAX
+    }
+
+    /// Whether at least `bytes` are free on the disk. True if unknown.
+    pub(crate) fn has_free(&self, bytes: u64) -> bool {
+        self.free.is_none_or(|free| free >= bytes)
+    }
+
+    /// Whether the disk has space for `live` bytes, plus a quarter for concurrent writes.
+    pub(crate) fn has_room_for(&self, live: u64) -> bool {
+        self.has_free(live.saturating_mul(5) / 4)
+    }
+
+    /// The time of the last turn.
+    pub(crate) fn now(&self) -> Instant {
+        self.now
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum Phase {
+    #[default]
+    Idle,
+    /// A stretch of the segment is being read.
+    Scanning { segment: u64 },
+    /// All live records were rewritten, the last under `ticket`.
+    Scanned { segment: u64, ticket: Ticket },
+}
+
+/// The pause between two stretches.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum Pause {
+    #[default]
+    Over,
+    /// Waiting for the records rewritten at `since` to be synced, or for the log to reach `end`.
+    Syncing { ticket: Ticket, since: Instant, end: u64 },
+    /// Leaving the disk to clients until `until`, or until the log reaches `end`.
+    Resting { until: Instant, end: u64 },
+}
+
+/// Siblings that were rewritten to a new location.
+#[derive(Debug)]
+struct Move {
+    ticket: Ticket,
+    shard: Shard,
+    key: Key,
+    from: u64,
+    to: Location,
+    kinds: Vec<(Dot, Kind)>,
+}
+
+impl Engine {
+    /// Begins, or ends, a compaction; the steps between are taken as stretches arrive.
+    pub(in crate::engine) fn compact(&mut self, now: Now) {
+        self.compaction.now = now.mono;
+        match self.compaction.phase {
+            Phase::Idle if now.mono >= self.compaction.look_at && !self.quarantine.is_unsettled() => {
+                self.compaction.look_at = now.mono.after_ms(LOOK_MS);
+                if let Some(segment) = self.victim() {
+                    self.begin_compaction(segment);
+                }
+                if self.compaction.phase == Phase::Idle {
+                    self.seal_garbage();
+                }
+            }
+            Phase::Scanning { .. } => self.scan_ahead(now.mono),
+            Phase::Idle => {}
+            Phase::Scanned { segment, ticket } => {
+                let durable = self.is_durable(ticket, Durability::Sync);
+                // A dropped shard's records count as live until its entries are freed.
+                let is_settled = self.compaction.moves.is_empty() && !self.index.is_dropping();
+                if durable && is_settled && !self.reads.touches(segment) {
+                    self.compaction.phase = Phase::Idle;
+                    self.remove_segments(segment);
+                    // Look for the next victim at once, so that throughput does not depend on the segment size.
+                    self.compaction.look_at = now.mono;
+                }
+            }
+        }
+    }
+
+    /// Whether the disk is nearly full, so that compaction must start early.
+    fn is_tight(&self) -> bool {
+        let room = self.settings.reserve_bytes.max(self.settings.segment_bytes);
+        !self.compaction.has_free(room.saturating_mul(2))
+    }
+
+    /// The segment to compact next, if there is too much garbage or too many records of forgotten keys.
+    fn victim(&self) -> Option<u64> {
+        let hour = self.long_past().0 / MS_PER_HOUR;
+        let durable = self.log.watermark();
+        let may = if self.is_tight() {
+            SizeLimit { percent: SPACE_PERCENT_TIGHT, spare_bytes: 0 }
+        } else {
+            SizeLimit { percent: SPACE_PERCENT_MAX, spare_bytes: self.settings.garbage_bytes }
+        };
+        let found = self.segments.victim(durable, may, self.settings.segment_bytes, hour);
+        // Records of forgotten keys can only be dropped from the oldest segment, so that one must be compactable.
+        let has_many_forgotten = self.valueless.are_too_many(self.index.size().0);
+        let oldest = || self.segments.oldest_sound(durable).filter(|&start| self.segments.is_oldest(start));
+        found.or_else(|| if has_many_forgotten { oldest() } else { None })
+    }
+
+    /// Seals the open segment if it is mostly garbage and the disk is nearly full. Only sealed segments can be
+    /// reclaimed.
+    fn seal_garbage(&mut self) {
+        let segment_bytes = self.settings.segment_bytes;
+        let (live, bytes) = self.segments.of_open();
+        if self.is_tight() && live * 4 < bytes && bytes >= segment_bytes / 64 {
+            self.log.seal();
+            self.append(&Record::Batch { watermark: self.log.watermark() }, true);
+        }
+    }
+
+    fn begin_compaction(&mut self, segment: u64) {
+        let Some(found) = self.segments.get(segment) else { return };
+        if found.live > 0 && !self.compaction.has_room_for(found.live) {
+            // No space to rewrite the live records. Segments without any are picked first anyway.
+            return;
+        }
+        if found.live == 0 {
+            self.compaction.phase = Phase::Scanned { segment, ticket: Ticket(0) };
+            return;
+        }
+        self.compaction.phase = Phase::Scanning { segment };
+        self.compaction.pause = Pause::Over;
+        self.scan_on(segment, segment, SCAN_BYTES);
+    }
+
+    /// Continues the scan if the pause has ended.
+    fn scan_ahead(&mut self, now: Instant) {
+        if let Pause::Syncing { ticket, since, end } = self.compaction.pause
+            && self.is_durable(ticket, Durability::Sync)
+        {
+            let took_us = now.micros_since(since).min(RETRY_MS * 1000);
+            let rest_us = if self.is_tight() { 0 } else { took_us * REST_TIMES };
+            self.compaction.pause = Pause::Resting { until: now.after_us(rest_us), end };
+        }
+        let is_over = match self.compaction.pause {
+            Pause::Over => true,
+            Pause::Syncing { end, .. } => self.log.end() >= end || self.is_tight(),
+            Pause::Resting { until, end } => now >= until || self.log.end() >= end,
+        };
+        if is_over
+            && !self.compaction.is_behind()
+            && let Some(stretch) = self.compaction.ahead.take()
+        {
+            self.compaction.pause = Pause::Over;
+            self.scan_on(stretch.segment, stretch.position, stretch.length);
+        }
+    }
+
+    fn scan_on(&mut self, segment: u64, position: u64, length: u32) {
+        self.reads.scan(segment, position, length, Purpose::Compact);
+    }
+
+    /// Processes a stretch read from the victim.
+    pub(in crate::engine) fn compact_with(&mut self, stretch: Stretch, result: Result<Bytes, ReadFault>) {
+        if (self.compaction.phase != Phase::Scanning { segment: stretch.segment }) {
+            return;
+        }
+        let (segment, end) =
+            (stretch.segment, self.segments.get(stretch.segment).map_or(0, |found| found.end));
+        let outcome = result.and_then(|bytes| {
+            records_in(stretch, end, &bytes, |position, record| self.rewrite_record(position, record))
+        });
+        match outcome {
+            Ok(next) if next >= end => {
+                let ticket = self.log.last_record();
+                self.compaction.phase = Phase::Scanned { segment, ticket };
+            }
+            // The next record is larger than a stretch.
+            Ok(next) if next == stretch.position => {
+                self.scan_on(segment, next, stretch.length.saturating_mul(2));
+            }
+            Ok(next) => {
+                let ahead = Stretch { position: next, length: SCAN_BYTES, ..stretch };
+                self.compaction.ahead = Some(ahead);
+            }
+            Err(ReadFault::Busy | ReadFault::Failed) => {
+                let until = self.compaction.now.after_ms(RETRY_MS);
+                self.compaction.pause = Pause::Resting { until, end: u64::MAX };
+                self.compaction.ahead = Some(stretch);
+            }
+            Err(fault @ (ReadFault::Missing | ReadFault::Damaged)) => {
+                log::error!("{} cannot be compacted: {fault}", FileName::Segment(segment).to_text());
+                self.note_damaged(segment);
+                self.compaction.phase = Phase::Idle;
+            }
+        }
+    }
+
+    fn rewrite_record(&mut self, position: u64, record: Record) {
+        match record {
+            Record::Merge(merge) => self.rewrite_merge(position, merge),
+            Record::Shelf(shelf) => {
+                let held = self.shelf_records.get(&(shelf.keyspace, shelf.sector));
+                if held.is_some_and(|(_, location)| location.position == position) {
+                    self.write_shelf(shelf, false);
+                }
+            }
+            Record::Settled(stretch) => self.rewrite_settled(position, stretch),
+            Record::Batch { .. } => {}
+        }
+    }
+
+    /// Appends a valueless record with a key's current state, which may be "forgotten".
+    pub(in crate::engine) fn write_valueless(&mut self, shard: Shard, key: &Key) {
+        let outline = self.outline(shard, key).unwrap_or_default();
+        let location = self.append(&Record::Merge(state(shard, key, &outline, Vec::new())), false);
+        self.note_valueless(shard, key, location, &outline);
+    }
+
+    /// Rewrites the live part of the record at `position`.
+    pub(in crate::engine) fn rewrite_merge(&mut self, position: u64, merge: MergeRecord) {
+        let shard = (merge.keyspace, merge.sector);
+        let held = self.outline(shard, &merge.key);
+        if self.valueless_position(shard, &merge.key) == Some(position) {
+            // A forgotten key needs its record only while an older record could resurrect it.
+            let is_needed = held.is_some() || !self.segments.is_oldest(position);
+            if !is_needed || self.settings.planted.is(Mutant::DropStatements) {
+                return self.forget_valueless(shard, &merge.key);
+            }
+            return self.write_valueless(shard, &merge.key);
+        }
+        let Some(outline) = held else { return };
+        let lies_here = |dot: Dot| {
+            let location = find(&outline, dot).and_then(|sibling| sibling.content.location);
+            location.is_some_and(|location| location.position == position)
+        };
+        let past = self.long_past();
+        let needed: Vec<Sibling> = merge
+            .added
+            .into_iter()
+            .filter(|sibling| lies_here(sibling.dot))
+            .map(|sibling| if sibling.has_expired(past) { emptied(sibling) } else { sibling })
+            .collect();
+        if needed.is_empty() {
+            return;
+        }
+        let kinds = needed.iter().map(|sibling| (sibling.dot, Kind::of(sibling))).collect();
+        let key = Key::copy_from_slice(&merge.key);
+        let to = self.append(&Record::Merge(state(shard, &key, &outline, needed)), true);
+        let ticket = self.log.last_record();
+        self.compaction.pause =
+            Pause::Syncing { ticket, since: self.compaction.now, end: self.log.end() + REST_BYTES };
+        self.compaction.moves.push_back(Move { ticket, shard, key, from: position, to, kinds });
+    }
+
+    /// Points the index to the rewritten records that have become readable.
+    pub(in crate::engine) fn apply_moves(&mut self) {
+        let hasty = self.settings.planted.is(Mutant::MoveBeforeWritten);
+        for _ in 0..MOVES_PER_TURN {
+            if self.compaction.moves.front().is_none_or(|moved| !hasty && !self.log.is_written(moved.ticket))
+            {
+                return;
+            }
+            let Some(moved) = self.compaction.moves.pop_front() else { return };
+            let Some(before) = self.outline(moved.shard, &moved.key) else { continue };
+            let after = before.map(|sibling| {
+                let kind = moved.kinds.iter().find(|entry| entry.0 == sibling.dot).map(|entry| entry.1);
+                let here = sibling.content.location.is_some_and(|location| location.position == moved.from);
+                match kind {
+                    Some(kind) if here => Stored {
+                        kind,
+                        location: Some(moved.to),
+                        slot: sibling.content.slot.filter(|_| kind == sibling.content.kind),
+                        damaged: kind == Kind::Emptied && sibling.content.damaged,
+                    },
+                    Some(_) | None => sibling.content,
+                }
+            });
+            self.account(Some(&before), &after);
+            self.index.install(moved.shard, &moved.key, Some(&before), &after);
+        }
+    }
+
+    /// Records the free disk space.
+    pub(in crate::engine) fn note_space(&mut self, event: DiskEvent) {
+        match event {
+            DiskEvent::Free(bytes) => self.compaction.free = Some(bytes),
+            DiskEvent::Full => self.compaction.free = Some(0),
+            // A `Free` event will report the amount.
+            DiskEvent::Room => self.compaction.free = None,
+            DiskEvent::Written(_) | DiskEvent::Synced(_) => {}
+        }
+    }
+
+    /// Removes a segment without live records, and others like it. The manifest is updated before the files are
+    /// deleted.
+    fn remove_segments(&mut self, segment: u64) {
+        if self.segments.get(segment).is_none_or(|found| found.live > 0) {
+            // Should be impossible; removing the segment would lose data.
+            log::error!("{} is kept: something in it is still needed", FileName::Segment(segment).to_text());
+            return self.note_damaged(segment);
+        }
+        let others = self.segments.useless(self.log.watermark());
+        let others = others.filter(|&start| start != segment && !self.reads.touches(start));
+        let gone: Vec<u64> = std::iter::once(segment).chain(others).take(REMOVED_AT_ONCE).collect();
+        gone.iter().for_each(|&start| self.segments.remove(start));
+        self.forget_settled();
+        self.write_manifest();
+        let files = gone.iter().flat_map(|&start| [FileName::Segment(start), FileName::SegmentIndex(start)]);
+        self.intents.push(Intent::Remove(files.collect()));
+    }
+}
+
+/// A record of a key's current state. It carries the contents of `added` and lists the other siblings as kept.
+fn state(shard: Shard, key: &Key, outline: &Outline, added: Vec<Sibling>) -> MergeRecord {
+    let kept = outline.siblings().iter().map(|sibling| sibling.dot);
+    MergeRecord {
+        keyspace: shard.0,
+        sector: shard.1,
+        key: key.clone(),
+        context: outline.context().clone(),
+        kept: kept.filter(|dot| !added.iter().any(|sibling| sibling.dot == *dot)).collect(),
+        added,
+    }
+}
+
+/// Drops an expired value's bytes, leaving its dot, stamp and expiry.
+fn emptied(sibling: Sibling) -> Sibling {
+    Sibling { content: Content::Tombstone, ..sibling }
+}

@@ -1,0 +1,71 @@
+//! How much memory and disk the engine uses, and whether it can accept more writes.
+
+use super::Engine;
+use crate::ring::Durability;
+
+/// Statistics of an engine.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Figures {
+    /// Keys with at least one value.
+    pub keys: u64,
+    /// Bytes of keys and values.
+    pub bytes: u64,
+    /// Total bytes of the log.
+    pub log_bytes: u64,
+    /// Bytes of log records that are still needed.
+    pub live_bytes: u64,
+    /// Segments of the log.
+    pub segments: usize,
+    /// Bytes of memory: index and cached values.
+    pub memory_bytes: usize,
+    /// Values that could not be read back since the start.
+    pub unreadable: u64,
+}
+
+impl Engine {
+    /// Whether the index ran out of space for a key. The process must then exit, because an accepted write exists
+    /// only in the log.
+    #[must_use]
+    pub fn is_index_full(&self) -> bool {
+        self.index.is_full()
+    }
+
+    /// Whether the disk's backlog is too long to accept writes. Never true for `memory` durability.
+    #[must_use]
+    pub fn is_disk_behind(&self, durability: Durability) -> bool {
+        durability != Durability::Memory && self.log.is_behind()
+    }
+
+    /// Whether new values for memory-only keyspaces must be refused.
+    #[must_use]
+    pub fn is_memory_full(&self) -> bool {
+        self.index.pinned().is_full(self.settings.cache_bytes as u64)
+    }
+
+    /// Whether even replicas of memory-only values must be refused. They have a higher limit than new values.
+    #[must_use]
+    pub fn is_memory_used_up(&self) -> bool {
+        self.index.pinned().is_used_up(self.settings.cache_bytes as u64)
+    }
+
+    /// Keys with at least one value, and bytes of keys and values.
+    #[must_use]
+    pub fn size(&self) -> (u64, u64) {
+        self.index.size()
+    }
+
+    /// Statistics for status output and monitoring.
+    #[must_use]
+    pub fn figures(&self) -> Figures {
+        let ((keys, bytes), (log_bytes, live_bytes)) = (self.index.size(), self.segments.totals());
+        Figures {
+            keys,
+            bytes,
+            log_bytes,
+            live_bytes,
+            segments: self.segments.len(),
+            memory_bytes: self.index.memory_bytes(),
+            unreadable: self.unreadable,
+        }
+    }
+}
