@@ -121,7 +121,7 @@ impl Node {
                         }
                     }
                     (Some(owed_to), Some(_)) => {
-                        replica.store_hint(asker, (place, fence), (key, object), owed_to, base)?
+                        replica.store_hint(asker, (place, fence), (key, object), owed_to, base)?;
                     }
                     (Some(_), None) => log::debug!("a hint from node {from} came after its deadline"),
                 }
@@ -137,14 +137,14 @@ impl Node {
                 }
             }
             PeerRequest::Transfer { role, place, fence, entries } => {
-                replica.store_bulk(asker, (place, fence), &entries, role, base)?
+                replica.store_bulk(asker, (place, fence), &entries, role, base)?;
             }
             PeerRequest::Doubt { place } => replica.inherit_doubt(asker, place, base)?,
             PeerRequest::Settle { reap: false, places, .. } => {
-                replica.confirm_candidates(asker, &places, base)
+                replica.confirm_candidates(asker, &places, base);
             }
             PeerRequest::Settle { reap: true, fence, places } => {
-                replica.reap_candidates(asker, fence, &places, base)
+                replica.reap_candidates(asker, fence, &places, base);
             }
             PeerRequest::RaiseFence { round, step, fence, sectors } => {
                 let (reply, ticket) = replica.raise_fence(from, (round, step, fence), &sectors, base);
@@ -152,15 +152,15 @@ impl Node {
             }
             PeerRequest::Compare { places } => self.env.base.reply(asker, compare_roots(&places, &self.env)),
             PeerRequest::List { place, leaves, listed } => {
-                self.env.base.reply(asker, compare_lists(place, &leaves, &listed, &self.env)?)
+                self.env.base.reply(asker, compare_lists(place, &leaves, &listed, &self.env)?);
             }
             PeerRequest::Fetch { place, keys } => {
-                self.upkeep.fetches.serve(asker, place, &keys, &Loaded::new(), &mut self.env)
+                self.upkeep.fetches.serve(asker, place, &keys, &Loaded::new(), &mut self.env);
             }
             PeerRequest::Introduce { lives } => self.on_introduce(asker, from, &lives),
             PeerRequest::Probe { epoch } => self.on_probe(asker, from, epoch),
             PeerRequest::AskAfter { node } => {
-                base.reply(asker, ClusterReply::Heard { node, ms_ago: peers.heard_ms_ago(node, now) })
+                base.reply(asker, ClusterReply::Heard { node, ms_ago: peers.heard_ms_ago(node, now) });
             }
             PeerRequest::Gossip { rumors } => self.on_gossip(asker, &rumors),
             PeerRequest::FetchTable => self.send_table(asker, None),
@@ -185,7 +185,7 @@ impl Node {
     fn on_cluster_reply(&mut self, from: NodeId, reply: ClusterReply) {
         match reply {
             ClusterReply::Introduced { lives, missed, common, is_sound } => {
-                self.on_introduced(from, &lives, (missed, common), is_sound)
+                self.on_introduced(from, &lives, (missed, common), is_sound);
             }
             ClusterReply::Alive(heartbeat) => {
                 self.env.peers.note_heartbeat(from, heartbeat);
@@ -203,11 +203,11 @@ impl Node {
         let Env { base, replica, peers, .. } = &mut self.env;
         match refusal {
             Refusal::Fenced { fence, epoch } if epoch <= base.view.epoch() => {
-                replica.learn_fence(fence, base)
+                replica.learn_fence(fence, base);
             }
             // The table comes before the fence: this node may no longer be a member.
             Refusal::Stale(epoch) | Refusal::Behind(epoch) | Refusal::Fenced { epoch, .. } => {
-                peers.compare_epoch(peer, epoch, base)
+                peers.compare_epoch(peer, epoch, base);
             }
             Refusal::Overloaded | Refusal::Unreadable | Refusal::Full => {}
         }

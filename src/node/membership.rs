@@ -45,7 +45,7 @@ impl Node {
         match message {
             ManagerToNode::Joined { node, cluster_id } => self.on_joined(node, cluster_id),
             ManagerToNode::Rejected { text } => {
-                self.fail(format!("the manager does not take this node: {text}"))
+                self.fail(format!("the manager does not take this node: {text}"));
             }
             ManagerToNode::Contested { rival } => self.tell_manager(NodeToManager::Here { rival }),
             // Another process is this node. If it may be using this very directory, that must be left alone.

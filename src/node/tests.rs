@@ -4,7 +4,6 @@ mod absence;
 mod contexts;
 mod doubts;
 mod faults;
-mod forward;
 mod hints;
 mod leftovers;
 mod lifetimes;

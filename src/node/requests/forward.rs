@@ -339,3 +339,6 @@ impl Forward {
         matches!(&self.request, DataRequest::Put { write, .. } if write.attempt > 0)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -41,7 +41,7 @@ impl Read {
         let (me, shard) = (env.me(), self.checked.place.shard());
         match env.replica.engine.read(shard, &self.key, |_| true, loaded) {
             Fetched::Absent => {
-                self.count(me, None, env.replica.vouches(shard, self.checked.settings.durability), env)
+                self.count(me, None, env.replica.vouches(shard, self.checked.settings.durability), env);
             }
             Fetched::Whole(object) if !object.lacks_value(env.base.now.wall) => {
                 let (digest, copy) = (env.replica.digest(&object, &self.key), self.copies.add(object));
@@ -73,9 +73,9 @@ impl Read {
         let Own::Loading { digest, same } = before else { return };
         for owner in same {
             if self.own.digest() == Some(digest) {
-                self.on_same(owner, env)
+                self.on_same(owner, env);
             } else {
-                self.ask_again(owner, env)
+                self.ask_again(owner, env);
             }
         }
     }

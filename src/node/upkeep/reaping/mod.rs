@@ -244,7 +244,7 @@ impl Round {
             }
             (Step::Fencing(_), ReapReply::FenceRaised { done: true, stray, .. }) => self.stray.extend(stray),
             (Step::Fencing(_), ReapReply::FenceRaised { fence, .. }) if fence <= self.fence => {
-                self.not_ready.push(from)
+                self.not_ready.push(from);
             }
             // Another leader's round has taken the fence.
             (_, ReapReply::FenceRaised { .. } | ReapReply::Settled { .. }) => self.candidates.clear(),

@@ -1,9 +1,19 @@
 //! A node that hands requests on to one other node, input by input.
 
 use super::*;
-use crate::limits::{FORWARD_GRACE_MS, FORWARD_HOP_MS};
-use crate::ring::Sector;
-use crate::wire::client::Provenance;
+use crate::machine::Machine;
+use crate::node::Node;
+use crate::node::io::{Input, Output};
+use crate::node::tests::introduced;
+use crate::node::tests::options;
+use crate::ring::{Member, MemberState, Sector, Slot, Table};
+use crate::sim::SimDisk;
+use crate::types::{ClusterId, ConnId, DiskUuid, Epoch, Now, OpId, RequestId, Stamp, WallMs};
+use crate::version::{Content, Context};
+use crate::wire::client::{ClientReply, ClientRequest, Terms, Write};
+use crate::wire::encode_table;
+use crate::wire::manager::ManagerToNode;
+use bytes::Bytes;
 
 const ME: NodeId = NodeId(2);
 const OTHER: NodeId = NodeId(1);
@@ -121,7 +131,7 @@ fn a_refusal_of_a_later_attempt_does_not_speak_for_an_earlier_one() {
     // The owner had it in hand when its link broke.
     bench.tell(Input::LinkDown { peer: OTHER, lane: Lane::Foreground });
     bench.link();
-    let sent = handed_on(&bench.tick_after_ms(ROUND_WAIT_MS));
+    let sent = handed_on(&bench.tick_after_ms(PAUSE_MS));
     assert_eq!(sent.iter().map(|sent| sent.1).collect::<Vec<_>>(), [1]);
     let out = bench.answer(sent[0].0, DataResult::Refused(Reason::TooManySiblings { max: 64 }));
     assert_eq!(told(&out), Some(DataResult::Refused(Reason::Unconfirmed)));
@@ -134,7 +144,7 @@ fn a_later_attempts_success_is_success() {
     bench.ask(put());
     bench.tell(Input::LinkDown { peer: OTHER, lane: Lane::Foreground });
     bench.link();
-    let sent = handed_on(&bench.tick_after_ms(ROUND_WAIT_MS));
+    let sent = handed_on(&bench.tick_after_ms(PAUSE_MS));
     let stored = DataResult::Stored { context: Context::default() };
     assert_eq!(told(&bench.answer(sent[0].0, stored.clone())), Some(stored));
 }
@@ -145,7 +155,7 @@ fn a_quorum_that_cannot_be_had_is_refused_after_a_few_tries_and_not_at_the_deadl
     let mut bench = Bench::new(&[ME, OTHER]);
     let mut answer = told(&bench.ask(put()));
     for _ in 0..SENDS_MAX {
-        answer = answer.or_else(|| told(&bench.tick_after_ms(ROUND_WAIT_MS)));
+        answer = answer.or_else(|| told(&bench.tick_after_ms(PAUSE_MS)));
     }
     assert_eq!(answer, Some(DataResult::Refused(Reason::NoQuorum)));
     assert_eq!(bench.node.requests_in_hand(), 0);
