@@ -77,6 +77,12 @@ impl Base {
         self.pending.owed() > REQUESTS_BEFORE_REPAIR && self.now.mono < last.after_ms(REPAIR_STEP_MS_MAX)
     }
 
+    /// Whether the table lists this node at another address than this process has.
+    pub fn has_moved(&self) -> bool {
+        let member = self.view.table().and_then(|table| table.members.get(&self.view.me()));
+        member.is_some_and(|member| member.addr != self.options.addr)
+    }
+
     pub fn is_planted(&self, mutant: Mutant) -> bool {
         self.options.planted.is(mutant)
     }

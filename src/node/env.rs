@@ -22,8 +22,14 @@ pub struct Env {
 }
 
 impl Env {
-    /// Names this node's incarnations to a peer.
+    /// Names this node's incarnations to a peer, which makes the links to it usable.
+    ///
+    /// A process at another address than the table's waits until the manager has admitted it there. It may be a clone:
+    /// peers would record its incarnation, and then tell the original that its directory was restored.
     pub fn introduce(&mut self, to: NodeId) {
+        if self.base.has_moved() {
+            return;
+        }
         let lives = self.replica.incarnations_for(to);
         self.base.notify(to, Lane::Foreground, PeerRequest::Introduce { lives });
     }

@@ -202,10 +202,13 @@ impl Node {
     fn adopt(&mut self, table: Arc<Table>, bytes: Bytes) {
         log::info!("table of epoch {}", table.epoch);
         let Env { base, replica, peers, .. } = &mut self.env;
+        let had_moved = base.has_moved();
         let ticket = replica.replace_file(FileName::Table, bytes.clone(), base);
         peers.follow(&table, base.view.me(), base.now.mono, &mut base.out);
         base.view.adopt(table, bytes, ticket);
         replica.assess(&base.view);
+        let waiting: Vec<NodeId> = peers.all().filter(|&peer| had_moved && peers.is_unmet(peer)).collect();
+        waiting.into_iter().for_each(|peer| self.env.introduce(peer));
         self.route_to_all(|| Event::TableChanged);
     }
 }

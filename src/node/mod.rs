@@ -150,6 +150,11 @@ impl Node {
         env.traffic.statistics.start(env.base.now.wall);
         env.replica.assess(&env.base.view);
         env.replica.count_hints();
+        if env.base.has_moved() {
+            log::info!(
+                "this node has a new address: it contacts its peers once the manager has admitted it there"
+            );
+        }
         self.upkeep.anti_entropy.start(env);
         if let Some(table) = env.base.view.table() {
             env.peers.follow(table, env.base.view.me(), env.base.now.mono, &mut env.base.out);

@@ -174,3 +174,20 @@ fn a_restored_node_is_told_in_which_incarnation_its_snapshot_was_taken() {
     assert_eq!(introduce([6_000_000, 5_000_000, 1]), None);
     assert_eq!(introduce([7_000_000, 5_000_000, 1]), Some(Incarnation(5_000_000)));
 }
+
+#[test]
+fn a_process_at_a_new_address_names_its_incarnation_to_no_peer_before_the_manager_admits_it() {
+    let mut table = table(1, settled(&[1, 2, 3]));
+    let mut stage = Stage::with(&table);
+    stage.node = Node::open(&mut stage.disk, options("clone")).unwrap();
+    let is_introduction =
+        |output: &Output| matches!(output, Output::Peer { message: PeerRequest::Introduce { .. }, .. });
+    stage.tell(Input::LinkUp { peer: NodeId(2), lane: Lane::Foreground });
+    stage.now_us += 1_000_000;
+    stage.tell(Input::Tick);
+    assert!(!stage.out.iter().any(is_introduction));
+    table.epoch = Epoch(2);
+    table.members.get_mut(&NodeId(1)).unwrap().addr = "clone".to_owned();
+    stage.adopt(&table);
+    assert!(stage.out.iter().any(is_introduction));
+}
