@@ -42,6 +42,7 @@
 //! that runs a key's quorum. *Replica*: an owner storing one copy. *Dot*: the name of one write,
 //! (actor, sequence), never used twice. *Context*: the version vector a reader was given.
 
+pub mod cli;
 pub mod client;
 pub mod clock;
 pub mod engine;

@@ -34,7 +34,7 @@ impl Source {
         self.path.starts_with("src/")
             && !self.path.starts_with("src/bin/")
             && !self.path.starts_with("src/shell/")
-            && self.path != "src/shell.rs"
+            && !self.path.starts_with("src/cli/")
     }
 }
 
@@ -188,7 +188,7 @@ fn the_core_touches_nothing_outside() {
     }
     broken.dedup();
     report(
-        "everything under src/ but src/shell/ and src/bin/ is pure: time, randomness and the world come in as \
+        "everything under src/ but shell/, cli/ and bin/ is pure: time, randomness and the world come in as \
          inputs and go out as outputs; maps are ordered, or a Lookup, which cannot be walked",
         &broken,
     );

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     let args: Result<Vec<String>, OsString> = std::env::args_os().map(OsString::into_string).collect();
     match args {
-        Ok(args) => gtstore::shell::cli::main(&args),
+        Ok(args) => gtstore::cli::main(&args),
         // Replacing what is no text would make one key of two.
         Err(arg) => {
             eprintln!(

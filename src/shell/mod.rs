@@ -14,12 +14,10 @@
 //! | `process` | what the system says of the process |
 //! | [`storage`], [`manager`] | the two processes: command line, loop |
 //! | [`blocking`] | the client with real sockets: [`Store`](blocking::Store) |
-//! | [`cli`] | the `gtstore` command line, and `gtstore dev` |
 //! | [`args`], [`clock`], [`random`] | command lines; time; chance |
 
 pub mod args;
 pub mod blocking;
-pub mod cli;
 mod client_conns;
 pub mod clock;
 mod dialer;
@@ -29,7 +27,7 @@ mod log_thread;
 pub mod manager;
 mod memory;
 pub mod net;
-mod process;
+pub(crate) mod process;
 pub mod random;
 mod read_thread;
 mod server;

@@ -25,7 +25,7 @@ pub(super) fn resident_bytes() -> u64 {
 
 /// Whether the process was started so that this signal does nothing to it, as `nohup` does with SIGHUP. To be
 /// asked before the signal is taken over.
-pub(super) fn ignores(signal: i32) -> bool {
+pub(crate) fn ignores(signal: i32) -> bool {
     let ignored = status("SigIgn:").and_then(|text| u64::from_str_radix(&text, 16).ok());
     // The lowest bit is signal 1.
     ignored.is_some_and(|signals| (signals << 1) >> signal & 1 == 1)

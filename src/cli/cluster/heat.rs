@@ -1,0 +1,190 @@
+//! `ring --heat`: what is asked of each sector, and whose it is; and the same as a load to plan by.
+//!
+//! Each node tells what it coordinated lately; together that is what clients asked of the cluster.
+
+use super::{ask_status, ask_table};
+use crate::cli::ask::{ask_all, ask_statuses, members, other_answer};
+use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::options::{Format, Globals};
+use crate::cli::output::{object, plain, print_json, table};
+use crate::client::Store;
+use crate::ring::{Slot, Table};
+use crate::types::{NodeId, SectorId};
+use crate::wire::client::{ClientReply, ClientRequest, SectorLoad};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::io::Write;
+
+/// Sectors that people are shown.
+const SHOWN: usize = 10;
+
+/// What was lately asked of the cluster.
+#[derive(Debug, Default)]
+struct Heat {
+    /// Operations on each sector in a thousand seconds.
+    rates: BTreeMap<SectorId, u64>,
+    /// Nodes that did not say what they coordinated.
+    silent: Vec<NodeId>,
+}
+
+impl Heat {
+    fn add(&mut self, over_ms: u32, loads: &[SectorLoad]) {
+        for load in loads {
+            let rate = u64::from(load.operations) * 1_000_000 / u64::from(over_ms.max(1));
+            *self.rates.entry(load.sector).or_default() += rate.max(1);
+        }
+    }
+
+    /// The sectors of which most is asked first.
+    fn hottest(&self) -> Vec<(SectorId, u64)> {
+        let mut rates: Vec<_> = self.rates.iter().map(|(&sector, &rate)| (sector, rate)).collect();
+        rates.sort_by_key(|&(sector, rate)| (std::cmp::Reverse(rate), sector));
+        rates
+    }
+
+    fn total(&self) -> u64 {
+        self.rates.values().sum()
+    }
+}
+
+fn ask(store: &mut Store) -> Result<Heat, Failure> {
+    let nodes = members(&ask_status(store)?);
+    // An answer does not say whose it is, and a node that joined anew has the address of the one it was.
+    let seen = ask_statuses(store, &nodes);
+    let told = ask_all(store, &seen.present(&nodes), &ClientRequest::Heat, |reply| {
+        if let ClientReply::Heat { over_ms, sectors } = reply {
+            Ok((over_ms, sectors))
+        } else {
+            Err(other_answer(&reply))
+        }
+    });
+    let absent = seen.statuses.iter().filter(|(_, said)| said.is_err()).map(|(&node, _)| node);
+    let mut heat = Heat { silent: absent.collect(), ..Heat::default() };
+    for (node, answer) in told {
+        match answer {
+            Ok((over_ms, sectors)) => heat.add(over_ms, &sectors),
+            Err(_) => heat.silent.push(node),
+        }
+    }
+    if !nodes.is_empty() && heat.silent.len() == nodes.len() {
+        return Err(Failure::new(
+            Exit::Unavailable,
+            "no node says what is asked of it; see `gtstore health`",
+        ));
+    }
+    Ok(heat)
+}
+
+/// The load that sectors are to be spread by.
+pub(super) fn measure(store: &mut Store) -> Result<Vec<SectorLoad>, Failure> {
+    let heat = ask(store)?;
+    if heat.total() == 0 {
+        let text = "nothing was asked of the cluster in the last half minute: there is no load to plan by";
+        return Err(Failure::new(Exit::Conflict, text));
+    }
+    let load = |(&sector, &rate): (&SectorId, &u64)| SectorLoad {
+        sector,
+        operations: u32::try_from(rate).unwrap_or(u32::MAX),
+    };
+    Ok(heat.rates.iter().map(load).collect())
+}
+
+/// `ring --heat`.
+pub(crate) fn heat(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
+    let (heat, table) = (ask(store)?, ask_table(store)?);
+    match globals.format {
+        Format::Json => print_json(out, json(&heat, &table))?,
+        Format::Plain => out.write_all(plain(&rows(&heat, &table, usize::MAX)).as_bytes())?,
+        Format::Table => out.write_all(text(&heat, &table).as_bytes())?,
+    }
+    Ok(())
+}
+
+fn per_second(rate: u64) -> f64 {
+    rate as f64 / 1000.0
+}
+
+fn owners(table: &Table, sector: SectorId) -> Vec<NodeId> {
+    table.sector(sector).slots.iter().map(Slot::holder).collect()
+}
+
+fn rows(heat: &Heat, table: &Table, most: usize) -> Vec<Vec<String>> {
+    let total = heat.total().max(1) as f64;
+    let row = |(sector, rate): (SectorId, u64)| {
+        let owners: Vec<String> = owners(table, sector).iter().map(ToString::to_string).collect();
+        let share = rate as f64 * 100.0 / total;
+        vec![sector.to_string(), format!("{:.1}", per_second(rate)), format!("{share:.1}"), owners.join(" ")]
+    };
+    heat.hottest().into_iter().take(most).map(row).collect()
+}
+
+fn text(heat: &Heat, of: &Table) -> String {
+    let mut text = String::new();
+    if heat.rates.is_empty() {
+        text += "Nothing was asked of the cluster in the last half minute.\n";
+    } else {
+        text += &table(&["Sector", "Operations/s", "%", "Owners"], &[0, 1, 2], rows(heat, of, SHOWN));
+        text += &format!(
+            "\n{:.1} operations a second on {} of {} sectors, over the last half minute or so.\n\
+             Sectors are not split, they are moved: 'gtstore cluster plan --balance load' spreads them by this \
+             load.\n",
+            per_second(heat.total()),
+            heat.rates.len(),
+            of.sectors.len()
+        );
+    }
+    if !heat.silent.is_empty() {
+        let silent: Vec<String> = heat.silent.iter().map(ToString::to_string).collect();
+        text += &format!("Without what went through nodes that do not answer: {}.\n", silent.join(", "));
+    }
+    text
+}
+
+fn json(heat: &Heat, table: &Table) -> serde_json::Map<String, Value> {
+    let ids =
+        |nodes: &[NodeId]| -> Value { nodes.iter().map(|node| node.0.into()).collect::<Vec<Value>>().into() };
+    let sector = |(sector, rate): (SectorId, u64)| -> Value {
+        object([
+            ("sector", sector.0.into()),
+            ("operations_per_second", per_second(rate).into()),
+            ("owners", ids(&owners(table, sector))),
+        ])
+        .into()
+    };
+    object([
+        ("operations_per_second", per_second(heat.total()).into()),
+        ("sectors", heat.hottest().into_iter().map(sector).collect::<Vec<_>>().into()),
+        ("silent", ids(&heat.silent)),
+    ])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ring::Sector;
+    use crate::types::{ClusterId, Epoch};
+
+    fn heat() -> Heat {
+        let load = |sector, operations| SectorLoad { sector: SectorId(sector), operations };
+        let mut heat = Heat { silent: vec![NodeId(4)], ..Heat::default() };
+        heat.add(10_000, &[load(0, 10), load(2, 100)]);
+        heat.add(20_000, &[load(2, 400)]);
+        heat
+    }
+
+    #[test]
+    fn the_hottest_come_first_with_what_all_nodes_coordinated_and_their_owners() {
+        let mut of = Table::new(ClusterId(1), 2, 4);
+        let slots = vec![Slot::Settled(NodeId(3)), Slot::Settled(NodeId(1))];
+        of.sectors[2] = Sector { conf_epoch: Epoch(1), slots };
+        assert_eq!(plain(&rows(&heat(), &of, 9)), "2\t30.0\t96.8\t3 1\n0\t1.0\t3.2\t\n");
+        let text = text(&heat(), &of);
+        assert!(text.contains("31.0 operations a second on 2 of 4 sectors"), "{text}");
+        assert!(text.contains("do not answer: 4."), "{text}");
+        let json = Value::from(json(&heat(), &of));
+        assert_eq!(
+            json["sectors"][0].to_string(),
+            r#"{"sector":2,"operations_per_second":30.0,"owners":[3,1]}"#
+        );
+    }
+}

@@ -1,0 +1,189 @@
+//! What an earlier dev cluster has left in its directory: whose directories there are, and which of them
+//! nodes are started from.
+//!
+//! Reads only. Called once, before anything is started.
+
+use crate::cli::options::DevOptions;
+use crate::engine::FileName;
+use crate::node::identity::Identity;
+use crate::ring::{MemberState, Table};
+use crate::types::NodeId;
+use crate::wire::decode_table;
+use std::path::Path;
+
+/// What is there.
+#[derive(Debug)]
+pub(super) struct Found {
+    /// The numbers of the directories that nodes are to be started from.
+    pub(super) numbers: Vec<u16>,
+    /// The highest number that a directory has, or had.
+    pub(super) last_number: u16,
+    /// Directories whose nodes are members no more.
+    pub(super) former: Vec<Former>,
+}
+
+/// A directory whose node has left, or was given up: it would not be let in again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Former {
+    /// Of the directory.
+    pub(super) number: u16,
+    pub(super) node: NodeId,
+    /// What became of it.
+    pub(super) state: MemberState,
+}
+
+/// How many nodes an old cluster has.
+#[derive(Clone, Copy, Debug, Default)]
+struct Members {
+    /// Those that may run.
+    present: usize,
+    /// Those there ever were.
+    ever: u16,
+}
+
+impl Found {
+    /// Looks at what is there, beside the manager's table if it has one.
+    pub(super) fn look(dir: &Path, table: &Path, options: &DevOptions) -> Self {
+        // One that cannot be read the manager will refuse in words.
+        let table = std::fs::read(table).ok().and_then(|bytes| decode_table(bytes.into()).ok());
+        let former: Vec<Former> = table.iter().flat_map(|table| former(dir, table)).collect();
+        let members = table.as_ref().map_or_else(Members::default, Members::of);
+        let (numbers, last_number) = numbers_to_start(dir, members, &former, options);
+        Self { numbers, last_number, former }
+    }
+}
+
+impl Members {
+    fn of(table: &Table) -> Self {
+        Self {
+            present: table.members.values().filter(|member| !is_over(member.state)).count(),
+            ever: u16::try_from(table.members.len()).unwrap_or(u16::MAX),
+        }
+    }
+}
+
+/// Whether a node of this standing is not let in again.
+fn is_over(state: MemberState) -> bool {
+    match state {
+        MemberState::Left | MemberState::Lost | MemberState::Removed => true,
+        MemberState::Joining | MemberState::Normal | MemberState::Leaving | MemberState::Waiting => false,
+    }
+}
+
+/// The directories of nodes that are members no more. What cannot be read is for its node to complain of.
+fn former(dir: &Path, table: &Table) -> impl Iterator<Item = Former> {
+    node_numbers(dir, "").into_iter().filter_map(move |number| {
+        let path = dir.join(format!("node-{number}")).join(FileName::Identity.to_text());
+        let identity = Identity::decode(&std::fs::read(path).ok()?.into()).ok()?;
+        let member = table.members.get(&identity.node)?;
+        let is_its = identity.cluster_id == table.cluster_id && identity.disk_uuid == member.disk_uuid;
+        (is_its && is_over(member.state)).then_some(Former {
+            number,
+            node: identity.node,
+            state: member.state,
+        })
+    })
+}
+
+/// The numbers of the directories that nodes are to be started from, and the highest number that one
+/// has or had. An old cluster is started with what is there: it gets new nodes, above all old numbers,
+/// only if more were asked for than it has members, missing ones included.
+fn numbers_to_start(
+    dir: &Path,
+    members: Members,
+    former: &[Former],
+    options: &DevOptions,
+) -> (Vec<u16>, u16) {
+    let mut numbers = node_numbers(dir, "");
+    let is_old = members.present > 0;
+    let known = if is_old { node_numbers(dir, ".log").last().copied().max(Some(members.ever)) } else { None };
+    let mut last = numbers.last().copied().max(known).unwrap_or(0);
+    numbers.retain(|&number| former.iter().all(|former| former.number != number));
+    let there = members.present.max(numbers.len());
+    if options.nodes_given || !is_old {
+        for _ in there..options.nodes {
+            last = last.saturating_add(1);
+            numbers.push(last);
+        }
+    }
+    (numbers, last)
+}
+
+/// The numbers of the `node-N` directories, or of the files whose names go on like this, in order.
+fn node_numbers(dir: &Path, ending: &str) -> Vec<u16> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    let wanted =
+        entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir() == ending.is_empty()));
+    let number = |name: String| name.strip_prefix("node-")?.strip_suffix(ending)?.parse().ok();
+    let mut numbers: Vec<u16> =
+        wanted.filter_map(|entry| entry.file_name().into_string().ok()).filter_map(number).collect();
+    numbers.sort_unstable();
+    numbers
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::options::{Command, Globals, Parsed, parse};
+    use crate::ring::Member;
+    use crate::types::{ClusterId, DiskUuid};
+
+    #[test]
+    fn nodes_are_found_again_by_their_directories() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["node-2", "node-10", "node-x", "manager"] {
+            std::fs::create_dir(dir.path().join(name)).unwrap();
+        }
+        std::fs::write(dir.path().join("node-3"), b"a file").unwrap();
+        assert_eq!(node_numbers(dir.path(), ""), [2, 10]);
+    }
+
+    fn options(nodes: &str) -> DevOptions {
+        let args = format!("dev {nodes}").split_whitespace().map(str::to_owned).collect::<Vec<_>>();
+        let Ok(Parsed::Run(_, command)) = parse(&args, &Globals::default()) else { panic!("{nodes}") };
+        let Command::Dev(options) = *command else { panic!("{nodes}") };
+        options
+    }
+
+    #[test]
+    fn no_number_is_given_out_twice_and_new_nodes_come_only_if_asked_for() {
+        let dir = tempfile::tempdir().unwrap();
+        let to_start = |present, ever, nodes: &str| {
+            numbers_to_start(dir.path(), Members { present, ever }, &[], &options(nodes))
+        };
+        assert_eq!(to_start(0, 0, ""), (vec![1, 2, 3], 3));
+        std::fs::create_dir(dir.path().join("node-1")).unwrap();
+        std::fs::create_dir(dir.path().join("node-3")).unwrap();
+        assert_eq!(to_start(3, 3, ""), (vec![1, 3], 3), "node-2 is missing");
+        assert_eq!(to_start(3, 3, "--nodes 3"), (vec![1, 3], 3));
+        assert_eq!(to_start(3, 3, "--nodes 5"), (vec![1, 3, 4, 5], 5));
+        std::fs::remove_dir(dir.path().join("node-3")).unwrap();
+        assert_eq!(to_start(3, 3, "--nodes 4"), (vec![1, 4], 4), "node-3 was there");
+        std::fs::write(dir.path().join("node-6.log"), b"").unwrap();
+        assert_eq!(to_start(3, 3, "--nodes 4"), (vec![1, 7], 7), "node-6 was never a member, and ran");
+        assert_eq!(to_start(1, 3, ""), (vec![1], 6));
+    }
+
+    #[test]
+    fn a_node_that_is_no_member_any_more_is_not_started_whatever_its_directory_is_called() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut table = Table::new(ClusterId(1), 1, 1);
+        // Node 2's directory was emptied, so that it joined again, as node 4.
+        let members = [(1, 1, MemberState::Normal), (3, 3, MemberState::Left), (4, 2, MemberState::Normal)];
+        for (id, number, state) in members {
+            let (node, disk_uuid) = (NodeId(id), DiskUuid(id.into()));
+            let member = Member { addr: String::new(), disk_uuid, zone: String::new(), weight: 100, state };
+            table.members.insert(node, member);
+            let place = dir.path().join(format!("node-{number}"));
+            std::fs::create_dir(&place).unwrap();
+            let identity = Identity { cluster_id: ClusterId(1), node, disk_uuid, ..Identity::default() };
+            std::fs::write(place.join(FileName::Identity.to_text()), identity.encode()).unwrap();
+        }
+        let file = dir.path().join("table");
+        std::fs::write(&file, crate::wire::encode_table(&table)).unwrap();
+        let found = Found::look(dir.path(), &file, &options(""));
+        assert_eq!((found.numbers, found.last_number), (vec![1, 2], 3));
+        assert_eq!(found.former, [Former { number: 3, node: NodeId(3), state: MemberState::Left }]);
+        assert_eq!(Found::look(dir.path(), &file, &options("--nodes 3")).numbers, [1, 2, 4]);
+    }
+}
