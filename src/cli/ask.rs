@@ -1,139 +1,113 @@
-//! One question to every node at once: each sees the cluster in its own way, and keeps its own.
+//! Blocking requests about the cluster, to one server or to many nodes at once.
 //!
-//! Nodes that do not answer are part of the answer, and so is somebody else at a node's address. Called
-//! by `hints`, `health`, `repair`, `export`, `dump --node`, and the shell of `dev`.
+//! This module only sends and waits. [`survey`] decides whom to ask and reads the replies.
 
-use crate::client::{Answer, Call, CallId, Store, Target};
+use super::exit::{Exit, Failure};
+use crate::client::{CallId, Error, ErrorKind, Store, Target};
+use crate::report::survey::{self, Page, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
+use crate::ring::{Keyspace, KeyspaceSettings, Table};
 use crate::shell::blocking::unexpected;
-use crate::types::NodeId;
+use crate::types::{Epoch, NodeId, SectorId};
 use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus};
+use crate::wire::decode_table;
 use std::collections::BTreeMap;
 
-/// Time for an answer: far more than a node needs, and little to wait for one that hangs.
-const ANSWER_MS: u32 = 1000;
-
-/// What each node said, or why it said nothing, in words.
-pub(super) type Answers<T> = BTreeMap<NodeId, Result<T, String>>;
-
-/// The members of a cluster and where they listen.
-pub(super) fn members(status: &ClusterStatus) -> Vec<(NodeId, String)> {
-    status.nodes.iter().map(|node| (node.node, node.addr.clone())).collect()
+/// Asks for the cluster's status.
+pub(crate) fn ask_status(store: &mut Store) -> Result<ClusterStatus, Failure> {
+    let reply = store.ask(Target::Any, ClientRequest::Status)?;
+    let ClientReply::Status(status) = reply else { return Err(unexpected(&reply).into()) };
+    Ok(status)
 }
 
-/// Asks each of these nodes its own question, all at the same time. `read` takes the answer that
-/// was asked for out of a reply.
-pub(super) fn ask_each<T>(
+/// Asks for the table.
+pub(crate) fn ask_table(store: &mut Store) -> Result<Table, Failure> {
+    ask_table_of(store, Target::Any)
+}
+
+/// Asks for the table that a certain server has.
+pub(crate) fn ask_table_of(store: &mut Store, whom: Target) -> Result<Table, Failure> {
+    let reply = store.ask(whom, ClientRequest::Table { known: Epoch(0) })?;
+    if let ClientReply::TableIsCurrent(_) = reply {
+        let text = "the server has no table yet: it has not joined a cluster; try again in a moment";
+        return Err(Failure::new(Exit::Unavailable, text));
+    }
+    let ClientReply::Table(bytes) = reply else { return Err(unexpected(&reply).into()) };
+    decode_table(bytes)
+        .map_err(|error| Failure::new(Exit::Error, format!("the server's table cannot be read: {error}")))
+}
+
+/// One page of what the node at an address holds in the store's keyspace.
+pub(crate) fn dump_page(
     store: &mut Store,
-    questions: impl IntoIterator<Item = (NodeId, String, ClientRequest)>,
-    read: impl Fn(ClientReply) -> Result<T, String>,
-) -> Answers<T> {
-    let limit_ms = match store.options().timeout_ms {
-        0 => ANSWER_MS,
-        ms => ms.min(ANSWER_MS),
+    addr: &str,
+    after: Option<(SectorId, bytes::Bytes)>,
+) -> Result<Page, Failure> {
+    let (keyspace, prefix) = (store.options().keyspace.clone(), bytes::Bytes::new());
+    let request = ClientRequest::Dump { keyspace, prefix, after };
+    let reply = store.ask(Target::Addr(addr.to_owned()), request)?;
+    let ClientReply::Dump { entries, next } = reply else { return Err(unexpected(&reply).into()) };
+    Ok((entries, next))
+}
+
+/// The settings of the store's keyspace. One that is not there, or that cannot answer with so many
+/// copies, is told once, not for every key: there may be none.
+pub(crate) fn settings_in(table: &Table, store: &Store) -> Result<KeyspaceSettings, Failure> {
+    let options = store.options();
+    let name = &options.keyspace;
+    let Some((_, Keyspace { settings, .. })) = table.keyspace(name) else {
+        let text = format!("there is no keyspace {name:?}; see `gtstore keyspace list`");
+        return Err(Failure::new(Exit::Usage, text));
     };
-    let mut waiting: BTreeMap<CallId, NodeId> = store.within_ms(limit_ms, |store| {
-        let submit =
-            |(node, addr, request)| (store.submit(Call::Ask { to: Target::Addr(addr), request }), node);
-        questions.into_iter().map(submit).collect()
-    });
-    let mut answers = Answers::new();
-    while !waiting.is_empty() {
-        match store.next_done() {
-            Ok(Some((call, outcome))) => {
-                let Some(node) = waiting.remove(&call) else { continue };
-                let answer = match outcome {
-                    Ok(Answer::Told(reply)) => read(reply),
-                    Ok(Answer::Stored { .. } | Answer::Found { .. } | Answer::Missing { .. }) => {
-                        Err("its answer fits no question".to_owned())
-                    }
-                    Err(error) => Err(error.to_string()),
-                };
-                answers.insert(node, answer);
-            }
-            // The sockets themselves failed: nobody answers any more.
-            Ok(None) => break,
-            Err(error) => {
-                answers.extend(waiting.into_values().map(|node| (node, Err(error.to_string()))));
-                break;
-            }
-        }
+    if options.r > settings.n || options.w > settings.n {
+        let text = format!("-r and -w are at most {}, the copies that the keyspace has of a key", settings.n);
+        return Err(Failure::usage(text));
     }
-    answers
+    Ok(*settings)
 }
 
-/// Asks all of these nodes the same.
-pub(super) fn ask_all<T>(
+/// Asks one server.
+pub(crate) fn ask_one<T>(store: &mut Store, to: Target, question: &Question<T>) -> Result<T, String> {
+    question.read(store.call(question.call(to)))
+}
+
+/// Asks the nodes of a roster concurrently, and waits until each has replied or timed out.
+pub(crate) fn ask_each<T>(
     store: &mut Store,
-    nodes: &[(NodeId, String)],
-    request: &ClientRequest,
-    read: impl Fn(ClientReply) -> Result<T, String>,
-) -> Answers<T> {
-    let questions = nodes.iter().map(|(node, addr)| (*node, addr.clone(), request.clone()));
-    ask_each(store, questions, read)
-}
-
-/// What the members see, and who is really there.
-#[derive(Debug, Default)]
-pub(super) struct Seen {
-    /// What each member says of the cluster.
-    pub(super) statuses: Answers<ClusterStatus>,
-    /// Members at whose address another one answers, as when the directory was lost and the node joined
-    /// anew; 0 is one that has not joined yet. What it says is not theirs.
-    pub(super) replaced: BTreeMap<NodeId, NodeId>,
-}
-
-impl Seen {
-    /// Sorts the answers by whether they are of whom they were asked.
-    fn of(mut statuses: Answers<ClusterStatus>) -> Self {
-        let mut replaced = BTreeMap::new();
-        for (&node, answer) in &mut statuses {
-            let Some(observer) = answer.as_ref().ok().map(|status| status.observer) else { continue };
-            if observer == node {
-                continue;
+    roster: &Roster,
+    question: impl Fn(NodeId) -> Question<T>,
+) -> Replies<T> {
+    let timeout_ms = match store.options().timeout_ms {
+        0 => REPLY_TIMEOUT_MS,
+        ms => ms.min(REPLY_TIMEOUT_MS),
+    };
+    let (calls, round) = roster.ask(question);
+    let calls: Vec<CallId> =
+        store.within_ms(timeout_ms, |store| calls.into_iter().map(|call| store.submit(call)).collect());
+    let mut done = BTreeMap::new();
+    round.finish(calls.iter().map(|call| {
+        loop {
+            if let Some(outcome) = done.remove(call) {
+                return outcome;
             }
-            replaced.insert(node, observer);
-            *answer = Err(match observer {
-                NodeId(0) => "what answers at its address is no member yet".to_owned(),
-                other => format!("node {other} answers at its address"),
-            });
+            let (other, outcome) =
+                store.next_done()?.ok_or_else(|| Error::new(ErrorKind::Failed, "no reply"))?;
+            done.insert(other, outcome);
         }
-        Self { statuses, replaced }
-    }
-
-    /// Those of these nodes that answered for themselves.
-    pub(super) fn present(&self, nodes: &[(NodeId, String)]) -> Vec<(NodeId, String)> {
-        let answered = |node: &&(NodeId, String)| self.statuses.get(&node.0).is_some_and(Result::is_ok);
-        nodes.iter().filter(answered).cloned().collect()
-    }
+    }))
 }
 
-/// Asks each of these nodes how the cluster is.
-pub(super) fn ask_statuses(store: &mut Store, nodes: &[(NodeId, String)]) -> Seen {
-    Seen::of(ask_all(store, nodes, &ClientRequest::Status, read_status))
+/// Finds out which nodes of a roster are really at their addresses.
+pub(crate) fn roll_call(store: &mut Store, roster: Roster) -> RollCall {
+    let statuses = ask_each(store, &roster, |_| survey::status());
+    RollCall::new(roster, statuses)
 }
 
-/// The status in a reply.
-pub(super) fn read_status(reply: ClientReply) -> Result<ClusterStatus, String> {
-    if let ClientReply::Status(status) = reply { Ok(status) } else { Err(other_answer(&reply)) }
-}
-
-/// What a reply says that is not the one asked for.
-pub(super) fn other_answer(reply: &ClientReply) -> String {
-    if let ClientReply::Error(text) = reply { text.clone() } else { unexpected(reply).to_string() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn whoever_has_the_address_of_another_does_not_answer_for_it() {
-        let said = |id: u32| Ok(ClusterStatus { observer: NodeId(id), ..ClusterStatus::default() });
-        let nodes: Vec<_> = (1..=4).map(|id| (NodeId(id), format!("n{id}"))).collect();
-        let answers = [said(1), said(4), said(0), said(4)];
-        let seen = Seen::of((1..).map(NodeId).zip(answers).collect());
-        assert_eq!(seen.present(&nodes), [nodes[0].clone(), nodes[3].clone()]);
-        assert_eq!(seen.replaced, BTreeMap::from([(NodeId(2), NodeId(4)), (NodeId(3), NodeId(0))]));
-        assert!(seen.statuses[&NodeId(3)].as_ref().unwrap_err().contains("no member yet"));
-    }
+/// Asks every member that passes a roll call. The others count as silent.
+pub(crate) fn ask_members<T>(
+    store: &mut Store,
+    status: &ClusterStatus,
+    question: fn() -> Question<T>,
+) -> Replies<T> {
+    let present = roll_call(store, Roster::all(status)).present;
+    ask_each(store, &present, |_| question())
 }

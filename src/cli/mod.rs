@@ -39,7 +39,7 @@ mod repl;
 
 use crate::client::{ErrorKind, Store};
 use crate::shell::args;
-use cluster::{health, heat, hints, keyspace, membership, query, repair};
+use cluster::{dump, health, heat, hints, keyspace, membership, query, repair, ring, status};
 use exit::{CommandResult, Exit, Failure, exit_of};
 pub(crate) use keys::lines::write_json_line;
 use keys::{export, import, siblings, trace};
@@ -146,11 +146,11 @@ fn execute(store: &mut Store, globals: &Globals, out: &mut dyn Write, command: &
         Command::Resolve { key, choice } => siblings::resolve(store, globals, out, key, choice),
         Command::Import { file, format } => import::import(store, out, globals.format, file, *format),
         Command::Export { file, format } => export::export(store, out, file, *format),
-        Command::Owners { key } => cluster::owners(store, globals, out, key),
-        Command::Dump { node: None } => cluster::dump_table(store, globals, out),
-        Command::Dump { node: Some(node) } => cluster::dump_node(store, globals, out, *node),
-        Command::Status => cluster::status(store, globals, out),
-        Command::Ring => cluster::ring(store, globals, out),
+        Command::Owners { key } => ring::owners(store, globals, out, key),
+        Command::Dump { node: None } => dump::dump_table(store, globals, out),
+        Command::Dump { node: Some(node) } => dump::dump_node(store, globals, out, *node),
+        Command::Status => status::status(store, globals, out),
+        Command::Ring => ring::ring(store, globals, out),
         Command::Heat => heat::heat(store, globals, out),
         Command::Hints => hints::hints(store, globals, out),
         Command::Repair(asked) => repair::repair(store, globals, out, *asked),

@@ -60,6 +60,11 @@ pub(crate) fn bare(format: Format, value: &[u8]) -> Cow<'_, [u8]> {
     }
 }
 
+/// A table cell. An unknown value is shown as `-`, so that it is not mistaken for 0.
+pub(crate) fn cell<T: ToString>(known: Option<T>) -> String {
+    known.map_or("-".to_owned(), |known| known.to_string())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

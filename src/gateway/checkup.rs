@@ -1,91 +1,60 @@
 //! `/v1/cluster/health`, `/healthz`, `/readyz`: whether all is well, whether the process is alive, and
 //! whether requests should be sent to it.
 
-use super::everyone::{Replies, ask_all, ask_status};
+use super::ask::{ask_each, ask_status, ask_table};
 use super::http::Response;
-use super::keys::{ask_table, json};
+use super::keys::json;
 use super::params::Params;
 use super::{Answered, Next};
-use crate::client::{Answer, Call, Outcome, Target};
-use crate::report::diagnosis::{Testimony, diagnose, repairs};
-use crate::report::json::{json_checkup, object};
+use crate::client::Target;
+use crate::report::checkup::Checkup;
+use crate::report::json::object;
 use crate::report::quorum::without_quorum;
+use crate::report::survey::{self, REPLY_TIMEOUT_MS, RollCall, Roster, Survey};
 use crate::ring::{Sector, Table};
 use crate::types::NodeId;
-use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus};
+use crate::wire::client::ClusterStatus;
 use serde_json::Value;
-use std::collections::BTreeMap;
-
-/// Time for the manager's answer.
-const MANAGER_MS: u32 = 1000;
 
 /// `GET /v1/cluster/health`: what `gtstore health` says.
 pub(super) fn health(params: Params) -> Answered {
     params.finish()?;
     ask_status(|_, _, status| {
         if !status.serving {
-            return seen(status, None);
+            return ask_nodes(status, None);
         }
-        ask_table(move |_, _, table| seen(status, Some(table)))
+        ask_table(move |_, _, table| ask_nodes(status, Some(table)))
     })
 }
 
-fn seen(status: ClusterStatus, table: Option<Table>) -> Answered {
+fn ask_nodes(status: ClusterStatus, table: Option<Table>) -> Answered {
     if status.nodes.is_empty() {
-        return tell(Testimony { status, table, ..Testimony::default() });
+        return respond(Survey { status, table, ..Survey::default() });
     }
-    ask_all(
-        &status.clone(),
-        |_| ClientRequest::Status,
-        move |_, _, replies| {
-            let (seen, replaced) = by_observer(&status, replies);
-            ask_all(
-                &status.clone(),
-                |_| ClientRequest::Hints,
-                move |_, _, replies| {
-                    let kept = replies.into_iter().filter_map(|(node, reply)| match reply {
-                        Some(ClientReply::Hints(kept)) if seen.contains_key(&node) => Some((node, kept)),
-                        Some(_) | None => None,
-                    });
-                    let kept = kept.collect();
-                    let call = Call::Ask { to: Target::Manager, request: ClientRequest::Status };
-                    Next::ask(call, MANAGER_MS, move |_, _, outcome| {
-                        let manager = Some(manager_said(outcome));
-                        tell(Testimony { status, table, seen, replaced, kept, manager })
-                    })
-                },
+    let roster = Roster::all(&status);
+    ask_each(
+        &roster.clone(),
+        |_| survey::status(),
+        move |_, _, statuses| {
+            let roll_call = RollCall::new(roster, statuses);
+            ask_each(
+                &roll_call.present.clone(),
+                |_| survey::hints(),
+                move |_, _, hints| ask_manager(Survey::new(status, table, roll_call, hints)),
             )
         },
     )
 }
 
-/// What each member says, and members at whose address another one answers: what that says is not theirs.
-fn by_observer(
-    status: &ClusterStatus,
-    replies: Replies,
-) -> (BTreeMap<NodeId, ClusterStatus>, BTreeMap<NodeId, NodeId>) {
-    let told = replies.into_iter().zip(&status.nodes).filter_map(|((_, reply), row)| match reply {
-        Some(ClientReply::Status(said)) => Some((row.addr.as_str(), said)),
-        Some(_) | None => None,
-    });
-    let told: BTreeMap<&str, ClusterStatus> = told.collect();
-    let observers = status.nodes.iter().filter_map(|row| Some((row.node, told.get(&*row.addr)?.observer)));
-    let (present, replaced): (BTreeMap<_, _>, _) = observers.partition(|(node, observer)| node == observer);
-    let seen = told.into_values().map(|said| (said.observer, said));
-    (seen.filter(|(node, _)| present.contains_key(node)).collect(), replaced)
+fn ask_manager(nodes: Survey) -> Answered {
+    let question = survey::status();
+    Next::ask(question.call(Target::Manager), REPLY_TIMEOUT_MS, move |_, _, outcome| {
+        respond(Survey { manager: Some(question.read(outcome)), ..nodes })
+    })
 }
 
-fn manager_said(outcome: Outcome) -> Result<ClusterStatus, String> {
-    match outcome {
-        Ok(Answer::Told(ClientReply::Status(status))) => Ok(status),
-        Ok(_) => Err("its answer fits no question".to_owned()),
-        Err(error) => Err(error.to_string()),
-    }
-}
-
-fn tell(told: Testimony) -> Answered {
-    let (findings, repairs) = (diagnose(&told), repairs(&told));
-    Ok(Next::Respond(json(200, json_checkup(&told.status, &findings, repairs))))
+fn respond(survey: Survey) -> Answered {
+    Ok(Next::Respond(json(200, Checkup::of(survey).json())))
 }
 
 /// `GET /healthz`: whoever answers is alive.

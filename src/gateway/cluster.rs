@@ -1,20 +1,20 @@
 //! `/v1/cluster/...`, `/v1/keyspaces`, `/v1/about`: what is told of the cluster.
 
-use super::everyone::{Replies, ask_all, ask_status};
+use super::ask::{ask_each, ask_members, ask_status, ask_table};
 use super::http::{Header, Method, Request, Response};
-use super::keys::{ask_table, json, names};
+use super::keys::{json, names};
 use super::params::Params;
 use super::problem::{problem, wrong};
 use super::{Answered, Gateway, Next};
+use crate::report::heat::{Heat, per_second};
 use crate::report::json::{json_hints, json_keyspace, json_shares, json_status, object};
-use crate::ring::{Slot, Table};
+use crate::report::ranges::Owned;
+use crate::report::survey::{self, Replies, Roster, answered};
+use crate::ring::Table;
 use crate::types::{NodeId, SectorId};
-use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus, HintStatus};
+use crate::wire::client::{ClusterStatus, SectorLoad};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
-
-/// Sectors in a row: the first and the last.
-type Ranges = Vec<(u16, u16)>;
+use std::collections::BTreeSet;
 
 /// `GET /v1/about`.
 pub(super) fn about(gateway: &Gateway, params: Params) -> Answered {
@@ -66,7 +66,7 @@ pub(super) fn ring(request: &Request, params: Params) -> Answered {
                 };
                 Ok(Next::Respond(response.with("ETag", &tag)))
             };
-            ask_all(&members, |_| ClientRequest::Heat, move |_, _, replies| tell(heat(sectors, &replies)))
+            ask_members(&members, survey::heat, move |_, _, replies| tell(heat(sectors, &replies)))
         })
     })
 }
@@ -75,76 +75,35 @@ fn json_ring(status: &ClusterStatus, table: &Table, heat: Value) -> serde_json::
     let owners = table.sectors.iter().map(|sector| -> Value {
         sector.slots.iter().map(|slot| Value::from(slot.holder().0)).collect::<Vec<_>>().into()
     });
-    let mut moves: BTreeMap<(NodeId, NodeId), Ranges> = BTreeMap::new();
-    for (sector, at) in table.sectors.iter().zip(0..) {
-        for slot in &sector.slots {
-            if let Slot::Moving { old, new, .. } = *slot {
-                push(moves.entry((old, new)).or_default(), SectorId(at));
-            }
-        }
-    }
-    let moving = |((from, to), ranges): ((NodeId, NodeId), Ranges)| -> Value {
-        let ranges: Vec<Value> = ranges.iter().map(|&(first, last)| vec![first, last].into()).collect();
-        object([("from", from.0.into()), ("to", to.0.into()), ("ranges", ranges.into())]).into()
-    };
     object([
         ("epoch", table.epoch.0.into()),
         ("n", table.n.into()),
         ("sectors", table.sectors.len().into()),
         ("nodes", json_shares(status).into()),
         ("owners", owners.collect::<Vec<_>>().into()),
-        ("moves", moves.into_iter().map(moving).collect::<Vec<_>>().into()),
+        ("moves", Owned::of(table).json_moves()),
         ("heat", heat),
     ])
 }
 
 /// Operations a second on each sector, by those that coordinated them; nothing if nobody says.
-fn heat(sectors: usize, replies: &Replies) -> Value {
-    let (mut rates, mut is_told) = (vec![0.0; sectors], false);
-    for (_, reply) in replies {
-        let Some(ClientReply::Heat { over_ms, sectors }) = reply else { continue };
-        is_told = true;
-        for load in sectors {
-            if let Some(rate) = rates.get_mut(usize::from(load.sector.0)) {
-                *rate += f64::from(load.operations) * 1000.0 / f64::from((*over_ms).max(1));
-            }
-        }
+fn heat(sectors: usize, replies: &Replies<(u32, Vec<SectorLoad>)>) -> Value {
+    if answered(replies).next().is_none() {
+        return Value::Null;
     }
-    let shown = |rate: &f64| Value::from((rate * 10.0).round() / 10.0);
-    if is_told { rates.iter().map(shown).collect::<Vec<_>>().into() } else { Value::Null }
-}
-
-fn push(ranges: &mut Ranges, SectorId(at): SectorId) {
-    match ranges.last_mut() {
-        Some((_, last)) if *last + 1 == at => *last = at,
-        Some(_) | None => ranges.push((at, at)),
-    }
+    let rates = Heat::of(replies).rates;
+    let rate = |sector| per_second(rates.get(&SectorId(sector)).copied().unwrap_or(0));
+    (0..=u16::MAX).take(sectors).map(|sector| (rate(sector) * 10.0).round() / 10.0).collect()
 }
 
 /// `GET /v1/cluster/hints`.
 pub(super) fn hints(params: Params) -> Answered {
     params.finish()?;
     ask_status(|_, _, status| {
-        ask_all(
-            &status,
-            |_| ClientRequest::Hints,
-            |_, _, replies| {
-                let silent = replies.iter().filter(|entry| entry.1.is_none()).map(|entry| entry.0);
-                let kept = |(holder, reply): &(NodeId, Option<ClientReply>)| match reply {
-                    Some(ClientReply::Hints(kept)) => kept.iter().map(|hint| (*holder, *hint)).collect(),
-                    Some(_) | None => Vec::new(),
-                };
-                let kept: Vec<(NodeId, HintStatus)> = replies.iter().flat_map(kept).collect();
-                Ok(Next::Respond(json(200, json_hints(&kept, silent))))
-            },
-        )
+        ask_members(&status, survey::hints, |_, _, replies| {
+            Ok(Next::Respond(json(200, json_hints(&replies))))
+        })
     })
-}
-
-/// Nodes that have not answered.
-pub(super) fn silent(replies: &Replies) -> Value {
-    let silent = replies.iter().filter(|entry| entry.1.is_none()).map(|entry| Value::from(entry.0.0));
-    silent.collect::<Vec<_>>().into()
 }
 
 /// `/v1/cluster/faults`: nodes of different groups do not hear each other; those in none hear all.
@@ -163,19 +122,13 @@ pub(super) fn faults(request: &Request, params: Params) -> Answered {
 /// Whose messages each node drops. Nodes that do not let clients cut them off are not named.
 fn faults_in_force() -> Answered {
     ask_status(|_, _, status| {
-        ask_all(
-            &status,
-            |_| ClientRequest::Dropped,
-            |_, _, replies| {
-                let row = |(node, reply): &(NodeId, Option<ClientReply>)| -> Option<Value> {
-                    let Some(ClientReply::Dropped(from)) = reply else { return None };
-                    let from: Vec<Value> = from.iter().map(|node| node.0.into()).collect();
-                    Some(object([("id", node.0.into()), ("drops", from.into())]).into())
-                };
-                let nodes: Vec<Value> = replies.iter().filter_map(row).collect();
-                Ok(Next::Respond(json(200, object([("nodes", nodes.into())]))))
-            },
-        )
+        ask_members(&status, survey::dropped, |_, _, replies| {
+            let row = |(node, peers): (NodeId, &Vec<NodeId>)| {
+                object([("id", node.0.into()), ("drops", peers.iter().map(|peer| peer.0).collect())])
+            };
+            let nodes: Vec<_> = answered(&replies).map(row).collect();
+            Ok(Next::Respond(json(200, object([("nodes", nodes.into())]))))
+        })
     })
 }
 
@@ -192,14 +145,9 @@ fn set_faults(body: &[u8]) -> Answered {
         if let Some(stranger) = groups.iter().flatten().find(|node| !is_member(node)) {
             return Err(problem(404, "unknown_node", &format!("there is no node {stranger}")));
         }
-        let drop_from = move |node: NodeId| {
-            let is_in_one = groups.iter().any(|group| group.contains(&node));
-            let others = groups.iter().filter(|group| is_in_one && !group.contains(&node));
-            ClientRequest::Faults { drop_from: others.flatten().copied().collect() }
-        };
-        ask_all(&status, drop_from, |_, _, replies| {
-            let is_set = |entry: &&(NodeId, Option<ClientReply>)| entry.1 == Some(ClientReply::FaultsSet);
-            let set: Vec<Value> = replies.iter().filter(is_set).map(|entry| entry.0.0.into()).collect();
+        let question = |node| survey::partition(&groups, node);
+        ask_each(&Roster::presumed(&status), question, |_, _, replies| {
+            let set: Vec<u32> = answered(&replies).map(|(node, ())| node.0).collect();
             if set.is_empty() {
                 let why = "no node lets clients cut it off: they are started with --allow-fault-injection";
                 return Err(problem(403, "refused", why));

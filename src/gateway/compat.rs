@@ -6,15 +6,16 @@
 //! other has `/get`, `/put` and `/health`, and tells siblings and their clocks in JSON. What a browser may
 //! do is the same as everywhere: nothing changes on GET.
 
-use super::everyone::{ask_status, presence};
+use super::ask::{ask_status, ask_table};
 use super::http::{Method, Request, Response};
-use super::keys::{Deleted, ask_table, delete, entry, json, written};
+use super::keys::{Deleted, delete, entry, json, written};
 use super::params::{Params, Terms};
 use super::problem::{failed, wrong};
 use super::{Answered, Next};
 use crate::client::{Answer, Call, Context, Error, Reason, Target, Version};
 use crate::report::json::object;
 use crate::report::quorum::is_served;
+use crate::report::survey::presence;
 use crate::ring::{Change, MemberState};
 use crate::text::{context_hex, json_bytes};
 use crate::types::{Actor, Key, NodeId};

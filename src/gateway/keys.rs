@@ -1,15 +1,14 @@
 //! `/v1/kv`, `/v1/siblings`, `/v1/owners`, `/v1/trace`: one key.
 
+use super::ask::ask_table;
 use super::http::{Header, Method, Request, Response};
 use super::params::{Params, Terms, Use};
 use super::problem::{failed, not_found, problem, wrong};
-use super::{Answered, Gateway, Next, upload};
-use crate::client::{Answer, Call, Context, Entry, Error, ErrorKind, Provenance, Target, Version, Written};
+use super::{Answered, Next, upload};
+use crate::client::{Answer, Call, Context, Entry, Error, ErrorKind, Provenance, Version, Written};
 use crate::report::json::{json_owners, json_provenance, json_siblings, json_steps, object};
 use crate::text::{context_from_hex, context_hex, json_bytes, quoted};
-use crate::types::{Epoch, Key, Now};
-use crate::wire::client::{ClientReply, ClientRequest};
-use crate::wire::decode_table;
+use crate::types::{Key, Now};
 use bytes::Bytes;
 use serde_json::Value;
 use std::time::Duration;
@@ -203,21 +202,6 @@ pub(super) fn owners(key: Key, mut params: Params) -> Answered {
             return Err(problem(404, "unknown_keyspace", "there is no such keyspace"));
         };
         Ok(Next::Respond(json(200, json_owners(&table, keyspace.settings.n, &key))))
-    })
-}
-
-/// Asks the own machine for its table.
-pub(super) fn ask_table(
-    then: impl FnOnce(&mut Gateway, Now, crate::ring::Table) -> Answered + Send + 'static,
-) -> Answered {
-    let call = Call::Ask { to: Target::Any, request: ClientRequest::Table { known: Epoch(0) } };
-    Next::ask(call, 0, move |gateway, now, outcome| {
-        let table = match outcome.map_err(|error| failed(&error))? {
-            Answer::Told(ClientReply::Table(bytes)) => decode_table(bytes).ok(),
-            Answer::Told(_) | Answer::Stored { .. } | Answer::Found { .. } | Answer::Missing { .. } => None,
-        };
-        let table = table.ok_or_else(|| problem(503, "not_serving", "this process has no table yet"))?;
-        then(gateway, now, table)
     })
 }
 

@@ -4,18 +4,18 @@
 //! of them ends. A key is there if the copy with its latest write has a value. That is what nodes hold, not
 //! what a quorum says: to be sure of one key, read it.
 
-use super::everyone::{Replies, ask_some, ask_status};
+use super::ask::{ask_each, ask_status, ask_table};
 use super::http::Response;
-use super::keys::{ask_table, json};
+use super::keys::json;
 use super::params::Params;
 use super::problem::{problem, wrong};
 use super::{Answered, Next};
 use crate::engine::tag_of;
 use crate::report::json::object;
+use crate::report::survey::{self, Page, Replies, Roster, all_silent};
 use crate::text::{from_hex, hex, json_bytes};
 use crate::types::{Instant, Key, NodeId, Now, SectorId};
-use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus, DumpEntry};
-use bytes::Bytes;
+use crate::wire::client::DumpEntry;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,38 +64,29 @@ pub(super) fn keys(now: Now, mut params: Params) -> Answered {
         if table.keyspace(&search.keyspace).is_none() {
             return Err(problem(404, "unknown_keyspace", "there is no such keyspace"));
         }
-        ask_status(move |_, _, status| search.go_on(status))
+        ask_status(move |_, _, status| search.go_on(Roster::presumed(&status)))
     })
 }
 
 impl Search {
-    fn go_on(self, status: ClusterStatus) -> Answered {
-        let (keyspace, after) = (self.keyspace.clone(), self.after.clone());
-        let prefix = Bytes::copy_from_slice(&self.prefix);
-        // One that hangs is waited for once, not in every round.
-        let silent = self.silent.clone();
-        let question = move |node| {
-            let dump = || ClientRequest::Dump {
-                keyspace: keyspace.clone(),
-                prefix: prefix.clone(),
-                after: after.clone(),
-            };
-            (!silent.contains(&node)).then(dump)
-        };
-        ask_some(&status.clone(), question, move |_, now, replies| {
-            if !replies.is_empty() && replies.iter().all(|(_, reply)| reply.is_none()) {
+    fn go_on(self, mut roster: Roster) -> Answered {
+        let (keyspace, prefix, after) = (self.keyspace.clone(), self.prefix.clone(), self.after.clone());
+        let question = |_| survey::keys(&keyspace, &prefix, after.clone());
+        ask_each(&roster.clone(), question, move |_, now, replies| {
+            if all_silent(&replies) {
                 return Err(problem(503, "unavailable", "no node has told its keys"));
             }
-            self.take(now, replies, status)
+            roster.skip_silent(&replies);
+            self.take(now, replies, roster)
         })
     }
 
-    fn take(mut self, now: Now, pages: Replies, status: ClusterStatus) -> Answered {
+    fn take(mut self, now: Now, pages: Replies<Page>, roster: Roster) -> Answered {
         let mut merged: BTreeMap<Place, DumpEntry> = BTreeMap::new();
         // Behind the end of the shortest page that goes on, not all keys are known.
         let mut end: Option<Place> = None;
         for (node, page) in pages {
-            let Some(ClientReply::Dump { entries, next }) = page else {
+            let Ok((entries, next)) = page else {
                 self.silent.insert(node);
                 continue;
             };
@@ -143,7 +134,7 @@ impl Search {
         if is_over {
             return Ok(Next::Respond(self.tell(true)));
         }
-        self.go_on(status)
+        self.go_on(roster)
     }
 
     fn tell(self, goes_on: bool) -> Response {

@@ -27,13 +27,13 @@
 //! | `events`, `metrics` | what happens to it; figures for monitoring |
 //! | `ui` | the page's files |
 
+mod ask;
 mod batch;
 mod body;
 mod checkup;
 mod cluster;
 mod compat;
 mod events;
-mod everyone;
 mod guard;
 pub mod http;
 mod io;
@@ -297,7 +297,7 @@ impl Gateway {
     /// Asks the own machine how things are, for what has changed since.
     fn look(&mut self, now: Now, out: &mut Vec<Output>) {
         self.events.look_at = now.mono.after_ms(events::LOOK_MS);
-        let next = everyone::ask_status(|gateway, now, status| {
+        let next = ask::ask_status(|gateway, now, status| {
             let text = gateway.events.look(now.wall, status);
             Ok(if text.is_empty() { Next::Nothing } else { Next::Tell(text) })
         });
@@ -380,7 +380,7 @@ fn is_about_key(call: &Call) -> bool {
 /// Calls about keys, beside a manager that knew no node so far. The client would wait for the first to come,
 /// as is right for a person at a prompt; here they are refused at once.
 fn if_there_are_nodes(calls: Vec<Call>, ttl_ms: u32, then: Then) -> Answered {
-    everyone::ask_status(move |gateway, now, status| {
+    ask::ask_status(move |gateway, now, status| {
         gateway.has_nodes = !status.nodes.is_empty();
         if gateway.has_nodes {
             return Ok(Next::Ask(calls, ttl_ms, then));

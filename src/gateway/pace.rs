@@ -1,24 +1,16 @@
 //! `/v1/cluster/load` and `/v1/cluster/nodes`: what nodes do, and how fast they answer.
 
-use super::cluster::silent;
-use super::everyone::{Replies, ask_all, ask_status};
+use super::ask::{ask_members, ask_status};
 use super::keys::json;
 use super::params::Params;
 use super::{Answered, Next};
 use crate::limits::FIGURE_STEP_MS;
-use crate::report::json::{json_status, object};
+use crate::report::json::{json_silent, json_status, object};
+use crate::report::survey::{self, answered};
 use crate::types::{NodeId, WallMs};
-use crate::wire::client::{ClientReply, ClientRequest, Figures, Work};
+use crate::wire::client::Work;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
-
-/// What each node said that did.
-fn figures(replies: &Replies) -> impl Iterator<Item = (NodeId, &Figures)> {
-    replies.iter().filter_map(|(node, reply)| match reply {
-        Some(ClientReply::Figures(figures)) => Some((*node, &**figures)),
-        Some(_) | None => None,
-    })
-}
 
 /// `GET /v1/cluster/load?since=MS`: the steps of all nodes, added up.
 pub(super) fn load(mut params: Params) -> Answered {
@@ -28,12 +20,12 @@ pub(super) fn load(mut params: Params) -> Answered {
         // A step that is not over when nodes are asked would be told too low, and never again. Some answer at
         // once, however long others are waited for.
         let over = WallMs(now.wall.0 / FIGURE_STEP_MS * FIGURE_STEP_MS);
-        ask_all(
+        ask_members(
             &status,
-            move |_| ClientRequest::Figures { since },
+            || survey::metrics(since),
             move |_, _, replies| {
                 let mut steps: BTreeMap<WallMs, (Work, Map<String, Value>)> = BTreeMap::new();
-                for (node, figures) in figures(&replies) {
+                for (node, figures) in answered(&replies) {
                     for step in figures.steps.iter().filter(|step| step.end > since && step.end <= over) {
                         let (work, nodes) = steps.entry(step.end).or_default();
                         work.add(&step.work);
@@ -41,8 +33,9 @@ pub(super) fn load(mut params: Params) -> Answered {
                         nodes.insert(node.to_string(), done.into());
                     }
                 }
-                let nodes = figures(&replies).map(|(node, _)| Value::from(node.0));
-                let started = figures(&replies).map(|(node, told)| (node.to_string(), told.started.0.into()));
+                let nodes = answered(&replies).map(|(node, _)| Value::from(node.0));
+                let started =
+                    answered(&replies).map(|(node, told)| (node.to_string(), told.started.0.into()));
                 let points = steps.into_iter().map(|(end, (work, nodes))| point(end, &work, nodes));
                 Ok(Next::Respond(json(
                     200,
@@ -54,7 +47,7 @@ pub(super) fn load(mut params: Params) -> Answered {
                         ("nodes", nodes.collect::<Vec<Value>>().into()),
                         // What a node did in an earlier life is in none either.
                         ("started_ms", started.collect::<Map<String, Value>>().into()),
-                        ("silent", silent(&replies)),
+                        ("silent", json_silent(&replies)),
                     ]),
                 )))
             },
@@ -84,11 +77,11 @@ pub(super) fn nodes(params: Params) -> Answered {
         // The step that was over last.
         let over = now.wall.0 / FIGURE_STEP_MS * FIGURE_STEP_MS;
         let since = WallMs(over.saturating_sub(FIGURE_STEP_MS));
-        ask_all(
+        ask_members(
             &status.clone(),
-            move |_| ClientRequest::Figures { since },
+            || survey::metrics(since),
             move |_, _, replies| {
-                let told: BTreeMap<NodeId, &Figures> = figures(&replies).collect();
+                let told: BTreeMap<NodeId, _> = answered(&replies).collect();
                 let own = told.get(&status.observer);
                 let heard: BTreeMap<NodeId, u32> =
                     own.iter().flat_map(|own| own.heard.iter().copied()).collect();

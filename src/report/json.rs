@@ -3,9 +3,10 @@
 //! Pure translation. Bytes that are no text come as `NAME_base64` instead of `NAME`; a context is hex
 //! that nobody needs to look into.
 
-use super::diagnosis::Finding;
+use super::finding::Finding;
 use super::standing::state_letters;
 use super::status::Known;
+use super::survey::{Replies, answered, silent};
 use crate::client::{Context, Entry, Provenance, Version};
 use crate::ring::{KeyspaceSettings, Slot, Table, hash_slot};
 use crate::text::{context_hex, json_bytes, utc};
@@ -168,11 +169,8 @@ pub(crate) fn json_keyspace(id: u16, name: &str, settings: &KeyspaceSettings) ->
 }
 
 /// What nodes keep for others, and who does not say.
-pub(crate) fn json_hints(
-    kept: &[(NodeId, HintStatus)],
-    silent: impl Iterator<Item = NodeId>,
-) -> Map<String, Value> {
-    let hint = |(holder, hint): &(NodeId, HintStatus)| -> Value {
+pub(crate) fn json_hints(replies: &Replies<Vec<HintStatus>>) -> Map<String, Value> {
+    let row = |holder: NodeId, hint: &HintStatus| -> Value {
         object([
             ("holder", holder.0.into()),
             ("owed_to", hint.owed_to.0.into()),
@@ -185,11 +183,13 @@ pub(crate) fn json_hints(
         ])
         .into()
     };
-    let silent = silent.map(|node| node.0.into());
-    object([
-        ("hints", kept.iter().map(hint).collect::<Vec<_>>().into()),
-        ("silent", silent.collect::<Vec<Value>>().into()),
-    ])
+    let hints = answered(replies).flat_map(|(holder, hints)| hints.iter().map(move |hint| row(holder, hint)));
+    object([("hints", hints.collect()), ("silent", json_silent(replies))])
+}
+
+/// The ids of the nodes that did not reply.
+pub(crate) fn json_silent<T>(replies: &Replies<T>) -> Value {
+    silent(replies).map(|node| node.0).collect()
 }
 
 /// The concurrent versions of a key, in the order of their names.

@@ -1,7 +1,7 @@
 //! What members are to the cluster, in letters and words, and what a person may do about those that are
 //! no ordinary members.
 
-use crate::ring::{MemberState, Table};
+use crate::ring::MemberState;
 use crate::types::Health;
 use crate::wire::client::{ClusterStatus, NodeStatus};
 
@@ -48,17 +48,6 @@ pub(crate) fn joined(status: &ClusterStatus) -> usize {
     status.nodes.iter().filter(joined).count()
 }
 
-/// What a cluster waits for that does not serve yet; its table says of how many members.
-pub(crate) fn serving_advice(status: &ClusterStatus, table: Option<Table>) -> String {
-    let (joined, needed) = (joined(status), table.map_or(status.n.into(), |table| table.members_min));
-    match usize::from(needed).saturating_sub(joined) {
-        0 => "Not serving yet: sectors are being given to nodes; look again in a moment.".to_owned(),
-        more => format!(
-            "Not serving: {joined} of {needed} nodes needed have joined; start {more} more with gtstore-storage."
-        ),
-    }
-}
-
 /// What becomes of members that wait, leave or are given up, and what a person may do about it.
 pub(crate) fn advice(status: &ClusterStatus) -> Option<String> {
     let named = |state: MemberState| {
@@ -77,8 +66,7 @@ pub(crate) fn advice(status: &ClusterStatus) -> Option<String> {
     });
     let lost = named(MemberState::Lost).map(|ids| {
         format!(
-            "Given up: node {ids}: what it had is rebuilt from other copies, as 'gtstore cluster transfers' \
-             shows. It is\nnot let in again; with an empty directory its machine joins as a new node."
+            "Given up: node {ids}: it cannot rejoin; with an empty directory its machine joins as a new node."
         )
     });
     let lines: Vec<String> = [waiting, leaving, lost].into_iter().flatten().collect();
@@ -114,6 +102,6 @@ mod tests {
         assert_eq!(others.iter().map(state_letters).collect::<Vec<_>>(), ["UW", "UW", "UG"]);
         let said = advice(&status(others.to_vec())).unwrap();
         assert!(said.starts_with("Waiting: node 4, 5: owns nothing"), "{said}");
-        assert!(said.contains("\nGiven up: node 2: what it had is rebuilt"), "{said}");
+        assert!(said.contains("\nGiven up: node 2: it cannot rejoin"), "{said}");
     }
 }

@@ -2,24 +2,18 @@
 //!
 //! Asks every node, for they may differ; what it means is [`diagnosis`](crate::report::diagnosis)'s.
 
-use super::hints::ask_hints;
-use super::{ask_status, ask_table};
-use crate::cli::ask::{Answers, ask_statuses, members, read_status};
+use crate::cli::ask::{ask_each, ask_one, ask_status, ask_table, roll_call};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{object, plain, print_json};
 use crate::client::{Store, Target};
-use crate::report::diagnosis::{Finding, Testimony, diagnose, repairs};
-use crate::report::json::json_checkup;
-use crate::types::NodeId;
-use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus, ProcessFigures};
-use serde_json::{Map, Value};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::report::checkup::Checkup;
+use crate::report::survey::{self, REPLY_TIMEOUT_MS, Roster, Survey};
+use crate::wire::client::{ClusterStatus, ProcessFigures};
+use serde_json::Value;
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-/// Time for the manager's answer.
-const MANAGER_MS: u32 = 1000;
 const REFRESH: Duration = Duration::from_secs(1);
 /// To the upper left corner, and nothing left of what was there.
 const CLEAR: &str = "\x1b[H\x1b[2J";
@@ -44,7 +38,7 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
         let seen = store.contact().map_err(Failure::from).and_then(|_| ask(store)).map(Checkup::of);
         match (&seen, globals.format) {
             (Ok(found), Format::Json) => print_json(out, found.json())?,
-            (Ok(found), _) if redraws => write!(out, "{CLEAR}{}", found.report())?,
+            (Ok(found), Format::Table) if redraws => write!(out, "{CLEAR}{}", found.report())?,
             (Ok(found), Format::Table | Format::Plain) => writeln!(out, "{}", found.one_line())?,
             (Err(failure), Format::Json) => {
                 print_json(out, object([("well", Value::Null), ("error", failure.text.clone().into())]))?;
@@ -59,29 +53,23 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
 }
 
 /// Asks everybody.
-fn ask(store: &mut Store) -> Result<Testimony, Failure> {
+fn ask(store: &mut Store) -> Result<Survey, Failure> {
     let status = ask_status(store)?;
     let table = match ask_table(store) {
         Ok(table) => Some(table),
         Err(_) if !status.serving => None,
         Err(failure) => return Err(failure),
     };
-    let nodes = members(&status);
-    let seen = ask_statuses(store, &nodes);
-    let kept = ask_hints(store, &seen.present(&nodes));
-    let named = if has_manager(store, &nodes) { ask_named_manager(store) } else { None };
+    let roll_call = roll_call(store, Roster::all(&status));
+    let hints = ask_each(store, &roll_call.present, |_| survey::hints());
+    let named = if has_manager(store, &status) { ask_named_manager(store) } else { None };
     let manager = named.or_else(|| ask_manager_of_node(store));
-    let (seen, replaced) = (answered(seen.statuses), seen.replaced);
-    Ok(Testimony { status, table, seen, replaced, kept: answered(kept), manager })
-}
-
-fn answered<T>(answers: Answers<T>) -> BTreeMap<NodeId, T> {
-    answers.into_iter().filter_map(|(node, answer)| Some((node, answer.ok()?))).collect()
+    Ok(Survey { manager, ..Survey::new(status, table, roll_call, hints) })
 }
 
 /// Whether an address was given that is no node's: it is taken for a manager's.
-fn has_manager(store: &Store, nodes: &[(NodeId, String)]) -> bool {
-    store.options().addrs.iter().any(|addr| nodes.iter().all(|node| node.1 != *addr))
+fn has_manager(store: &Store, status: &ClusterStatus) -> bool {
+    store.options().addrs.iter().any(|addr| status.nodes.iter().all(|node| node.addr != *addr))
 }
 
 /// What the manager says that was named to us. `None` if all that were asked for it turned out to be nodes:
@@ -94,9 +82,7 @@ fn ask_named_manager(store: &mut Store) -> Option<Result<ClusterStatus, String>>
 /// What the manager says that a node has. `None` if it does not answer here, and that means nothing: the
 /// node is connected to it, and what nodes reach others need not.
 fn ask_manager_of_node(store: &mut Store) -> Option<Result<ClusterStatus, String>> {
-    let ClientReply::Process(process) = store.ask(Target::Any, ClientRequest::Process).ok()? else {
-        return None;
-    };
+    let process = ask_one(store, Target::Any, &survey::process()).ok()?;
     let ProcessFigures { manager, manager_trouble: trouble, .. } = *process;
     if manager.is_empty() {
         return None;
@@ -109,81 +95,5 @@ fn ask_manager_of_node(store: &mut Store) -> Option<Result<ClusterStatus, String
 }
 
 fn ask_manager(store: &mut Store, to: Target) -> Result<ClusterStatus, String> {
-    let asked = store.within_ms(MANAGER_MS, |store| store.ask(to, ClientRequest::Status));
-    asked.map_err(|error| error.to_string()).and_then(read_status)
-}
-
-/// What was found, and what goes on that is no fault.
-struct Checkup {
-    status: ClusterStatus,
-    findings: Vec<Finding>,
-    /// Copies of sectors that are yet to be compared or made equal.
-    repairs: u64,
-}
-
-impl Checkup {
-    fn of(told: Testimony) -> Self {
-        Self { findings: diagnose(&told), repairs: repairs(&told), status: told.status }
-    }
-
-    fn is_well(&self) -> bool {
-        self.findings.is_empty()
-    }
-
-    /// What goes on of itself; nothing: an empty text.
-    fn going_on(&self) -> String {
-        let are = |count: u64, one: &str, many: &str| {
-            if count == 1 { one.to_owned() } else { format!("{count} {many}") }
-        };
-        let moving = are(self.status.moving.into(), "1 of them is moving", "of them are moving");
-        let repairs = are(self.repairs, "1 copy is being repaired", "copies of sectors are being repaired");
-        let going_on = [(u64::from(self.status.moving), moving), (self.repairs, repairs)];
-        going_on.into_iter().filter(|(count, _)| *count > 0).map(|(_, text)| format!("; {text}")).collect()
-    }
-
-    fn all_is_well(&self) -> String {
-        let ClusterStatus { nodes, sectors, n, .. } = &self.status;
-        let going_on = self.going_on();
-        if let ([_], 1) = (nodes.as_slice(), n) {
-            return format!(
-                "All is well: the one node is up, {sectors} sectors have one copy each{going_on}."
-            );
-        }
-        format!(
-            "All is well: {} nodes are up, {sectors} sectors have {n} copies each{going_on}.",
-            nodes.len()
-        )
-    }
-
-    fn report(&self) -> String {
-        if self.is_well() {
-            return self.all_is_well() + "\n";
-        }
-        let advice: BTreeSet<&str> = self.findings.iter().map(Finding::advice).collect();
-        let found: String = self.findings.iter().map(|finding| format!("  {}\n", finding.text())).collect();
-        let advice: String = advice.iter().map(|advice| format!("  {advice}\n")).collect();
-        format!("Not all is well:\n{found}\nWhat to do:\n{advice}")
-    }
-
-    fn one_line(&self) -> String {
-        if self.is_well() {
-            return self.all_is_well();
-        }
-        let found: Vec<String> = self.findings.iter().map(Finding::text).collect();
-        found.join(" | ")
-    }
-
-    /// Kind, node, count and text of each finding; all well: no rows.
-    fn rows(&self) -> Vec<Vec<String>> {
-        let row = |finding: &Finding| {
-            let node = finding.node().map_or("-".to_owned(), |node| node.to_string());
-            let count = finding.count().map_or("-".to_owned(), |count| count.to_string());
-            vec![finding.kind().to_owned(), node, count, finding.text()]
-        };
-        self.findings.iter().map(row).collect()
-    }
-
-    fn json(&self) -> Map<String, Value> {
-        json_checkup(&self.status, &self.findings, self.repairs)
-    }
+    store.within_ms(REPLY_TIMEOUT_MS, |store| ask_one(store, to, &survey::status()))
 }

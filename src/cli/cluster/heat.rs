@@ -2,77 +2,32 @@
 //!
 //! Each node tells what it coordinated lately; together that is what clients asked of the cluster.
 
-use super::{ask_status, ask_table};
-use crate::cli::ask::{ask_all, ask_statuses, members, other_answer};
+use crate::cli::ask::{ask_members, ask_status, ask_table};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{object, plain, print_json, table};
 use crate::client::Store;
+use crate::report::heat::{Heat, per_second};
+use crate::report::survey::{self, all_silent};
 use crate::ring::{Slot, Table};
 use crate::types::{NodeId, SectorId};
-use crate::wire::client::{ClientReply, ClientRequest, SectorLoad};
+use crate::wire::client::SectorLoad;
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::io::Write;
 
 /// Sectors that people are shown.
 const SHOWN: usize = 10;
 
-/// What was lately asked of the cluster.
-#[derive(Debug, Default)]
-struct Heat {
-    /// Operations on each sector in a thousand seconds.
-    rates: BTreeMap<SectorId, u64>,
-    /// Nodes that did not say what they coordinated.
-    silent: Vec<NodeId>,
-}
-
-impl Heat {
-    fn add(&mut self, over_ms: u32, loads: &[SectorLoad]) {
-        for load in loads {
-            let rate = u64::from(load.operations) * 1_000_000 / u64::from(over_ms.max(1));
-            *self.rates.entry(load.sector).or_default() += rate.max(1);
-        }
-    }
-
-    /// The sectors of which most is asked first.
-    fn hottest(&self) -> Vec<(SectorId, u64)> {
-        let mut rates: Vec<_> = self.rates.iter().map(|(&sector, &rate)| (sector, rate)).collect();
-        rates.sort_by_key(|&(sector, rate)| (std::cmp::Reverse(rate), sector));
-        rates
-    }
-
-    fn total(&self) -> u64 {
-        self.rates.values().sum()
-    }
-}
-
 fn ask(store: &mut Store) -> Result<Heat, Failure> {
-    let nodes = members(&ask_status(store)?);
-    // An answer does not say whose it is, and a node that joined anew has the address of the one it was.
-    let seen = ask_statuses(store, &nodes);
-    let told = ask_all(store, &seen.present(&nodes), &ClientRequest::Heat, |reply| {
-        if let ClientReply::Heat { over_ms, sectors } = reply {
-            Ok((over_ms, sectors))
-        } else {
-            Err(other_answer(&reply))
-        }
-    });
-    let absent = seen.statuses.iter().filter(|(_, said)| said.is_err()).map(|(&node, _)| node);
-    let mut heat = Heat { silent: absent.collect(), ..Heat::default() };
-    for (node, answer) in told {
-        match answer {
-            Ok((over_ms, sectors)) => heat.add(over_ms, &sectors),
-            Err(_) => heat.silent.push(node),
-        }
-    }
-    if !nodes.is_empty() && heat.silent.len() == nodes.len() {
+    let status = ask_status(store)?;
+    let replies = ask_members(store, &status, survey::heat);
+    if all_silent(&replies) {
         return Err(Failure::new(
             Exit::Unavailable,
             "no node says what is asked of it; see `gtstore health`",
         ));
     }
-    Ok(heat)
+    Ok(Heat::of(&replies))
 }
 
 /// The load that sectors are to be spread by.
@@ -98,10 +53,6 @@ pub(crate) fn heat(store: &mut Store, globals: &Globals, out: &mut dyn Write) ->
         Format::Table => out.write_all(text(&heat, &table).as_bytes())?,
     }
     Ok(())
-}
-
-fn per_second(rate: u64) -> f64 {
-    rate as f64 / 1000.0
 }
 
 fn owners(table: &Table, sector: SectorId) -> Vec<NodeId> {

@@ -1,42 +1,27 @@
 //! `hints`: what nodes keep for others that are away.
 
-use super::ask_status;
-use crate::cli::ask::{Answers, ask_all, ask_statuses, members, other_answer};
+use crate::cli::ask::{ask_members, ask_status};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{print_json, print_rows};
 use crate::client::Store;
 use crate::report::json::json_hints;
+use crate::report::survey::{self, all_silent};
 use crate::text::human_bytes;
 use crate::types::NodeId;
-use crate::wire::client::{ClientReply, ClientRequest, HintStatus};
+use crate::wire::client::HintStatus;
 use std::io::{self, Write};
-
-/// What one node keeps for each of the others.
-pub(super) type Kept = Vec<HintStatus>;
-
-/// Asks these nodes what they keep. An answer does not say whose it is: ask those alone that are there.
-pub(super) fn ask_hints(store: &mut Store, nodes: &[(NodeId, String)]) -> Answers<Kept> {
-    ask_all(store, nodes, &ClientRequest::Hints, |reply| {
-        if let ClientReply::Hints(kept) = reply { Ok(kept) } else { Err(other_answer(&reply)) }
-    })
-}
 
 /// `hints`.
 pub(crate) fn hints(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
-    let nodes = members(&ask_status(store)?);
-    let seen = ask_statuses(store, &nodes);
-    let mut answers = ask_hints(store, &seen.present(&nodes));
-    answers.extend(seen.statuses.into_iter().filter_map(|(node, said)| Some((node, Err(said.err()?)))));
+    let status = ask_status(store)?;
+    let answers = ask_members(store, &status, survey::hints);
     let kept: Vec<(NodeId, HintStatus)> = answers
         .iter()
         .flat_map(|(&holder, kept)| kept.iter().flatten().map(move |hint| (holder, *hint)))
         .collect();
     match globals.format {
-        Format::Json => {
-            let silent = answers.iter().filter(|entry| entry.1.is_err()).map(|entry| *entry.0);
-            print_json(out, json_hints(&kept, silent))?;
-        }
+        Format::Json => print_json(out, json_hints(&answers))?,
         Format::Table if kept.is_empty() => writeln!(out, "Nothing is kept for other nodes.")?,
         Format::Table | Format::Plain => {
             let rows = kept.iter().map(|(holder, hint)| row(*holder, hint, globals.format)).collect();
@@ -58,7 +43,7 @@ pub(crate) fn hints(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
             writeln!(io::stderr(), "gtstore: node {node} does not say what it keeps: {why}")?;
         }
     }
-    if !answers.is_empty() && answers.values().all(Result::is_err) {
+    if all_silent(&answers) {
         return Err(Failure::new(Exit::Unavailable, "no node answers"));
     }
     Ok(())

@@ -1,6 +1,6 @@
 //! `keyspace create` and `keyspace list`.
 
-use super::{ask_table, ask_table_of};
+use crate::cli::ask::{ask_table, ask_table_of};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals, NewKeyspace};
 use crate::cli::output::{print_json, print_rows};
@@ -38,9 +38,8 @@ pub(crate) fn create(
         }));
     }
     let request = ClientRequest::CreateKeyspace { name: new.name.clone(), settings };
-    let id = match store.ask(Target::Manager, request) {
-        Ok(ClientReply::KeyspaceCreated(id)) => id,
-        Ok(other) => return Err(unexpected(&other).into()),
+    let reply = match store.ask(Target::Manager, request) {
+        Ok(reply) => reply,
         Err(error) if error.kind == ErrorKind::Refused => {
             return Err(other_settings(store, new, &settings).unwrap_or_else(|| error.into()));
         }
@@ -50,6 +49,7 @@ pub(crate) fn create(
             return Err(Failure::new(Exit::Unknown, text));
         }
     };
+    let ClientReply::KeyspaceCreated(id) = reply else { return Err(unexpected(&reply).into()) };
     match globals.format {
         Format::Table => writeln!(out, "OK, keyspace {} ({})", new.name, settings_text(&settings))?,
         Format::Plain => writeln!(out, "OK\t{}\t{}", new.name, id.0)?,

@@ -2,10 +2,10 @@
 //! it is the manager's to do; who is meant, and whether it can be, is looked up in its table first, so
 //! that of several changes all are staged or none.
 
-use super::ask_table_of;
 use super::heat;
 use super::plan::{Outlook, print};
 use super::transfers;
+use crate::cli::ask::ask_table_of;
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Balance, ClusterAction, Format, Globals, Named, Typed};
 use crate::client::{ErrorKind, Store, Target};
@@ -49,10 +49,7 @@ pub(crate) fn run(
 
 /// What is staged, what it would come to, and what stands in its way.
 fn look(store: &mut Store) -> Result<Outlook, Failure> {
-    let plan = match store.ask(Target::Manager, ClientRequest::Cluster(ClusterCommand::Plan))? {
-        ClientReply::Plan(plan) => plan,
-        other => return Err(unexpected(&other).into()),
-    };
+    let plan = plan_in(store.ask(Target::Manager, ClientRequest::Cluster(ClusterCommand::Plan))?)?;
     let table = ask_table_of(store, Target::Manager)?;
     let obstacle = (!plan.obstacle.is_empty()).then(|| ChangeError::Other(plan.obstacle.clone()));
     Ok(Outlook { plan, obstacle, weights: weights(&table), ..Outlook::default() })
@@ -72,14 +69,17 @@ fn weights(table: &Table) -> BTreeMap<NodeId, u16> {
 /// Has the manager do something. It was there a moment ago: if no answer comes now, it may have done it.
 fn command(store: &mut Store, command: ClusterCommand) -> Result<ClusterPlan, Failure> {
     match store.ask(Target::Manager, ClientRequest::Cluster(command)) {
-        Ok(ClientReply::Plan(plan)) => Ok(plan),
-        Ok(other) => Err(unexpected(&other).into()),
+        Ok(reply) => plan_in(reply),
         Err(error) if error.kind == ErrorKind::Refused => Err(refused(&error.text)),
         Err(error) => {
             let text = format!("{error}\nWhether it was done is not known: see 'gtstore cluster plan'.");
             Err(Failure::new(Exit::Unknown, text))
         }
     }
+}
+
+fn plan_in(reply: ClientReply) -> Result<ClusterPlan, Failure> {
+    if let ClientReply::Plan(plan) = reply { Ok(plan) } else { Err(unexpected(&reply).into()) }
 }
 
 fn refused(why: &dyn std::fmt::Display) -> Failure {

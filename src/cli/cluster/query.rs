@@ -1,50 +1,16 @@
 //! `query`: the table by node. Which sectors each node owns, and which are on their way.
 
-use super::{ask_table, range, shortened};
+use crate::cli::ask::ask_table;
 use crate::cli::exit::CommandResult;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{object, plain, print_json, table};
 use crate::client::Store;
+use crate::report::ranges::{Owned, Range, json_ranges, range, shortened};
 use crate::report::standing::word;
-use crate::ring::{Slot, Table};
+use crate::ring::Table;
 use crate::types::NodeId;
 use serde_json::{Map, Value};
-use std::collections::BTreeMap;
 use std::io::Write;
-
-/// Sectors in a row: the first and the last.
-type Range = (u16, u16);
-
-/// What each node owns, and what moves from whom to whom.
-#[derive(Debug, Default)]
-struct Owned {
-    nodes: BTreeMap<NodeId, Vec<Range>>,
-    moves: BTreeMap<(NodeId, NodeId), Vec<Range>>,
-}
-
-impl Owned {
-    fn of(table: &Table) -> Self {
-        let nodes = table.present().map(|(node, _)| (node, Vec::new())).collect();
-        let mut owned = Self { nodes, moves: BTreeMap::new() };
-        for (at, sector) in (0..).zip(&table.sectors) {
-            for slot in &sector.slots {
-                push(owned.nodes.entry(slot.holder()).or_default(), at);
-                if let Slot::Moving { old, new, .. } = *slot {
-                    push(owned.moves.entry((old, new)).or_default(), at);
-                }
-            }
-        }
-        owned
-    }
-}
-
-/// Adds a sector behind those there are.
-fn push(ranges: &mut Vec<Range>, sector: u16) {
-    match ranges.last_mut() {
-        Some((_, last)) if *last + 1 == sector => *last = sector,
-        Some(_) | None => ranges.push((sector, sector)),
-    }
-}
 
 fn count(ranges: &[Range]) -> usize {
     ranges.iter().map(|(first, last)| usize::from(last - first) + 1).sum()
@@ -104,9 +70,6 @@ fn plain_rows(table: &Table, owned: &Owned) -> Vec<Vec<String>> {
 }
 
 fn json(table: &Table, owned: &Owned) -> Map<String, Value> {
-    let ranges = |ranges: &Vec<Range>| -> Value {
-        ranges.iter().map(|&(first, last)| Value::from(vec![first, last])).collect::<Vec<_>>().into()
-    };
     let node = |(&node, sectors): (&NodeId, &Vec<Range>)| -> Value {
         let (addr, state) = addr_and_state(table, node);
         object([
@@ -114,24 +77,21 @@ fn json(table: &Table, owned: &Owned) -> Map<String, Value> {
             ("addr", addr.into()),
             ("state", state.into()),
             ("sectors", count(sectors).into()),
-            ("ranges", ranges(sectors)),
+            ("ranges", json_ranges(sectors)),
         ])
         .into()
-    };
-    let moving = |(&(old, new), sectors): (&(NodeId, NodeId), &Vec<Range>)| -> Value {
-        object([("from", old.0.into()), ("to", new.0.into()), ("ranges", ranges(sectors))]).into()
     };
     object([
         ("epoch", table.epoch.0.into()),
         ("nodes", owned.nodes.iter().map(node).collect::<Vec<_>>().into()),
-        ("moves", owned.moves.iter().map(moving).collect::<Vec<_>>().into()),
+        ("moves", owned.json_moves()),
     ])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ring::{Member, MemberState, Sector};
+    use crate::ring::{Member, MemberState, Sector, Slot};
     use crate::types::{ClusterId, DiskUuid, Epoch};
 
     #[test]

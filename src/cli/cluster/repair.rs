@@ -1,14 +1,15 @@
 //! `repair`: has every node compare its copies with the other owners now, and waits for that.
 
-use super::ask_status;
-use crate::cli::ask::{Answers, ask_all, ask_statuses, members, other_answer};
+use crate::cli::ask::{ask_each, ask_status, roll_call};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{object, print_json, print_rows};
 use crate::cli::progress::Progress;
 use crate::client::Store;
+use crate::report::json::json_silent;
+use crate::report::survey::{self, Replies, Roster, all_silent};
 use crate::types::{NodeId, SectorId};
-use crate::wire::client::{ClientReply, ClientRequest, RepairStatus};
+use crate::wire::client::RepairStatus;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -27,7 +28,7 @@ pub(crate) struct Repair {
 }
 
 /// How far each node is.
-type Rows = Answers<RepairStatus>;
+type Rows = Replies<RepairStatus>;
 
 /// `repair`.
 pub(crate) fn repair(
@@ -42,14 +43,11 @@ pub(crate) fn repair(
         let text = format!("--sector takes a sector of the cluster, 0 to {last}, not {sector}");
         return Err(Failure::usage_of("repair", &text));
     }
-    let nodes = members(&status);
-    let seen = ask_statuses(store, &nodes);
-    let present = seen.present(&nodes);
-    let mut rows = ask(store, &present, true, asked.sector.map(SectorId));
+    let present = roll_call(store, Roster::all(&status)).present;
+    let mut rows = ask_each(store, &present, |_| survey::repair(true, asked.sector.map(SectorId)));
     if asked.waits {
         wait(store, &present, &mut rows);
     }
-    rows.extend(seen.statuses.into_iter().filter_map(|(node, said)| Some((node, Err(said.err()?)))));
     match globals.format {
         Format::Json => print_json(out, json(&rows))?,
         Format::Table | Format::Plain => {
@@ -63,15 +61,8 @@ pub(crate) fn repair(
     conclude(&rows, asked)
 }
 
-/// Asks these nodes to begin, or how far they are.
-fn ask(store: &mut Store, nodes: &[(NodeId, String)], begin: bool, sector: Option<SectorId>) -> Rows {
-    ask_all(store, nodes, &ClientRequest::Repair { begin, sector }, |reply| {
-        if let ClientReply::Repair(status) = reply { Ok(status) } else { Err(other_answer(&reply)) }
-    })
-}
-
 /// Until all nodes are done, or the time is over that was given, if any was.
-fn wait(store: &mut Store, nodes: &[(NodeId, String)], rows: &mut Rows) {
+fn wait(store: &mut Store, nodes: &Roster, rows: &mut Rows) {
     let limit_ms = store.options().timeout_ms;
     let began = Instant::now();
     let sum = |rows: &Rows, count: fn(&RepairStatus) -> u64| rows.values().flatten().map(count).sum::<u64>();
@@ -80,14 +71,13 @@ fn wait(store: &mut Store, nodes: &[(NodeId, String)], rows: &mut Rows) {
         Progress::new("comparing", "places", Some(sum(rows, |row| row.compared + row.missed + row.left)));
     let mut silent: BTreeMap<NodeId, u8> = BTreeMap::new();
     loop {
-        let is_busy = |node: &&(NodeId, String)| matches!(rows.get(&node.0), Some(Ok(row)) if row.left > 0);
-        let busy: Vec<(NodeId, String)> = nodes.iter().filter(is_busy).cloned().collect();
+        let is_busy = |node: NodeId| matches!(rows.get(&node), Some(Ok(row)) if row.left > 0);
         let is_late = limit_ms > 0 && began.elapsed() >= Duration::from_millis(limit_ms.into());
-        if busy.is_empty() || is_late {
+        if !rows.keys().copied().any(is_busy) || is_late {
             break;
         }
         std::thread::sleep(POLL);
-        for (node, answer) in ask(store, &busy, false, None) {
+        for (node, answer) in ask_each(store, &nodes.only(is_busy), |_| survey::repair(false, None)) {
             let before = rows.get(&node).and_then(|row| row.as_ref().ok()).copied().unwrap_or_default();
             let answer = match answer {
                 Ok(row) if done(&row) < done(&before) => {
@@ -128,7 +118,7 @@ fn conclude(rows: &Rows, asked: Repair) -> CommandResult {
             Ok(_) => {}
         }
     }
-    if !rows.is_empty() && rows.values().all(Result::is_err) {
+    if all_silent(rows) {
         return Err(Failure::new(Exit::Unavailable, "no node answers"));
     }
     let left: u64 = rows.values().flatten().map(|row| row.left).sum();
@@ -160,9 +150,8 @@ fn json(rows: &Rows) -> Map<String, Value> {
         ]);
         Some(row.into())
     };
-    let silent = rows.iter().filter(|row| row.1.is_err()).map(|row| row.0.0.into());
     object([
         ("nodes", rows.iter().filter_map(node).collect::<Vec<_>>().into()),
-        ("silent", silent.collect::<Vec<Value>>().into()),
+        ("silent", json_silent(rows)),
     ])
 }

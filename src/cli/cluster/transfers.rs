@@ -2,18 +2,18 @@
 //!
 //! The table says what moves, the givers how far they are. What it comes to is [`Tally`]'s.
 
-use super::{ask_status, ask_table};
-use crate::cli::ask::{Answers, ask_all, ask_statuses, members, other_answer};
+use crate::cli::ask::{ask_members, ask_status, ask_table};
 use crate::cli::exit::{CommandResult, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{plain, print_json, table};
 use crate::cli::progress::bar;
 use crate::client::Store;
+use crate::report::survey::{self, answered};
 use crate::report::tally::{Sums, Tally};
 use crate::ring::MemberState;
 use crate::text::{human_bytes, human_span};
 use crate::types::{self, Health, NodeId};
-use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus, NodeStatus, TransferStatus};
+use crate::wire::client::{ClusterStatus, NodeStatus};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
@@ -89,6 +89,7 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
 }
 
 /// What a look has shown beside the moves.
+#[derive(Default)]
 struct Seen {
     /// Members that are yet to become what they are to be.
     unsettled: BTreeMap<NodeId, MemberState>,
@@ -104,22 +105,14 @@ struct Seen {
 fn look(store: &mut Store, tally: &mut Tally, start: Instant) -> Result<Seen, Failure> {
     let status = ask_status(store)?;
     if !status.serving {
-        return Ok(Seen {
-            unsettled: BTreeMap::new(),
-            silent: BTreeMap::new(),
-            down: Vec::new(),
-            deaf: Vec::new(),
-        });
+        return Ok(Seen::default());
     }
     let table = ask_table(store)?;
-    let nodes = members(&status);
-    let seen = ask_statuses(store, &nodes);
-    let told = ask_transfers(store, &seen.present(&nodes));
+    let replies = ask_members(store, &status, survey::transfers);
     let now = types::Instant::default().after(start.elapsed());
-    tally.add(now, &table, told.iter().filter_map(|(&from, said)| Some((from, &said.as_ref().ok()?[..]))));
-    let failed = told.into_iter().filter_map(|(node, said)| Some((node, said.err()?)));
-    let absent = seen.statuses.into_iter().filter_map(|(node, said)| Some((node, said.err()?)));
-    let silent = absent.chain(failed).filter(|(node, _)| tally.waits_for(*node)).collect();
+    tally.add(now, &table, answered(&replies).map(|(from, copies)| (from, &copies[..])));
+    let failed = replies.into_iter().filter_map(|(node, reply)| Some((node, reply.err()?)));
+    let silent = failed.filter(|(node, _)| tally.waits_for(*node)).collect();
     let is_down = |node: &&NodeStatus| node.health == Health::Down && tally.waits_for(node.node);
     let down = status.nodes.iter().filter(is_down).map(|node| node.node).collect();
     let is_deaf = |node: &&NodeStatus| node.health == Health::Down && tally.waits_to_reach(node.node);
@@ -135,14 +128,6 @@ fn unsettled(status: &ClusterStatus) -> BTreeMap<NodeId, MemberState> {
         MemberState::Normal | MemberState::Waiting | MemberState::Left | MemberState::Removed => false,
     });
     nodes.map(|node| (node.node, node.state)).collect()
-}
-
-/// Asks these nodes what they are sending. An answer does not say whose it is: ask those alone that are
-/// there.
-fn ask_transfers(store: &mut Store, nodes: &[(NodeId, String)]) -> Answers<Vec<TransferStatus>> {
-    ask_all(store, nodes, &ClientRequest::Transfers, |reply| {
-        if let ClientReply::Transfers(copies) = reply { Ok(copies) } else { Err(other_answer(&reply)) }
-    })
 }
 
 /// All of it, for people.

@@ -4,8 +4,9 @@
 //! the cluster is ready.
 
 use super::found::Former;
-use crate::cli::cluster::damage_advice;
 use crate::cli::exit::{CommandResult, Failure};
+use crate::report::diagnosis::diagnose_damage;
+use crate::report::finding::explain;
 use crate::wire::client::{ClusterStatus, NodeStatus};
 use std::io::Write;
 
@@ -23,7 +24,7 @@ pub(super) fn tell(failed: &[(String, Failure)], former: &[Former], status: &Clu
     for (name, failure) in failed {
         writeln!(err, "gtstore: {name} was not started, the others were: {failure}\n")?;
     }
-    for text in lost(status, failed.is_empty()).into_iter().chain(damage_advice(status)) {
+    for text in lost(status, failed.is_empty()).into_iter().chain(explain(&diagnose_damage(status))) {
         writeln!(err, "gtstore: {text}\n")?;
     }
     Ok(())

@@ -14,15 +14,16 @@ mod watch;
 pub(crate) use cluster::DevCluster;
 pub(crate) use watch::{WATCH_NAME, watch};
 
-use super::cluster::ask_status;
 use super::exit::{CommandResult, Exit, Failure};
 use super::options::{DevOptions, Format, Globals};
 use super::output::{object, print_json, print_rows};
 use super::repl;
+use crate::cli::ask::{ask_one, ask_status};
 use crate::client::{Store, StoreOptions, Target};
+use crate::report::survey;
 use crate::ring::MemberState;
 use crate::types::NodeId;
-use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus, NodeStatus};
+use crate::wire::client::{ClusterStatus, NodeStatus};
 use cluster::Server;
 use serde_json::Value;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
@@ -267,10 +268,8 @@ fn all_say(
     holds: impl Fn(NodeId, &ClusterStatus) -> bool,
 ) -> bool {
     status.nodes.iter().filter(|node| node.health.is_up()).all(|node| {
-        match store.ask(Target::Addr(node.addr.clone()), ClientRequest::Status) {
-            Ok(ClientReply::Status(own)) => holds(node.node, &own),
-            Ok(_) | Err(_) => false,
-        }
+        ask_one(store, Target::Addr(node.addr.clone()), &survey::status())
+            .is_ok_and(|own| holds(node.node, &own))
     })
 }
 

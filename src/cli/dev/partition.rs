@@ -4,11 +4,11 @@
 //! nodes); clients and the manager go on reaching all of them.
 
 use super::{SharedCluster, lock};
-use crate::cli::ask::{ask_each, other_answer};
+use crate::cli::ask::ask_each;
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::client::{Store, StoreOptions};
+use crate::report::survey::{self, Roster};
 use crate::types::NodeId;
-use crate::wire::client::{ClientReply, ClientRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
@@ -24,13 +24,13 @@ pub(super) fn part(shared: &SharedCluster, groups: &str, out: &mut dyn Write) ->
             return Err(Failure::usage_of("dev", &format!("no node {node} runs here; see 'processes'")));
         }
     }
-    tell(nodes, |node| dropped_by(&groups, node))?;
+    tell(nodes, &groups)?;
     Ok(writeln!(out, "the groups do not hear each other; 'heal' ends that")?)
 }
 
 /// `heal`.
 pub(super) fn heal(shared: &SharedCluster, out: &mut dyn Write) -> CommandResult {
-    tell(running(shared), |_| Vec::new())?;
+    tell(running(shared), &[])?;
     Ok(writeln!(out, "all nodes hear each other again")?)
 }
 
@@ -43,16 +43,10 @@ fn running(shared: &SharedCluster) -> BTreeMap<NodeId, String> {
 }
 
 /// Tells every node whose messages it is to drop.
-fn tell(nodes: BTreeMap<NodeId, String>, dropped: impl Fn(NodeId) -> Vec<NodeId>) -> CommandResult {
+fn tell(nodes: BTreeMap<NodeId, String>, groups: &[Group]) -> CommandResult {
     let addrs: Vec<String> = nodes.values().cloned().collect();
     let mut store = Store::open(StoreOptions::new(&addrs.join(",")))?;
-    let questions = nodes.into_iter().map(|(node, addr)| {
-        let drop_from = dropped(node);
-        (node, addr, ClientRequest::Faults { drop_from })
-    });
-    let answers = ask_each(&mut store, questions, |reply| {
-        if reply == ClientReply::FaultsSet { Ok(()) } else { Err(other_answer(&reply)) }
-    });
+    let answers = ask_each(&mut store, &Roster::of(nodes), |node| survey::partition(groups, node));
     let failed = answers.into_iter().filter_map(|(node, answer)| Some((node, answer.err()?)));
     let failed: Vec<String> = failed.map(|(node, why)| format!("node {node} was not told: {why}")).collect();
     if failed.is_empty() { Ok(()) } else { Err(Failure::new(Exit::Error, failed.join("\n"))) }
@@ -77,25 +71,14 @@ fn parse(text: &str) -> Result<Vec<Group>, String> {
     if groups.len() < 2 { Err(wrong()) } else { Ok(groups) }
 }
 
-/// Whom a node does not hear: all that are in other groups. One in no group hears everybody.
-fn dropped_by(groups: &[Group], node: NodeId) -> Vec<NodeId> {
-    if !groups.iter().any(|group| group.contains(&node)) {
-        return Vec::new();
-    }
-    groups.iter().filter(|group| !group.contains(&node)).flatten().copied().collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn each_node_hears_its_own_group_and_those_in_none() {
-        let groups = parse("1, 2|3,4|5").unwrap();
-        let dropped =
-            |node| dropped_by(&groups, NodeId(node)).into_iter().map(|id| id.0).collect::<Vec<u32>>();
-        assert_eq!((dropped(1), dropped(5)), (vec![3, 4, 5], vec![1, 2, 3, 4]));
-        assert!(dropped(6).is_empty());
+    fn bars_separate_groups_and_commas_nodes() {
+        let group = |ids: &[u32]| ids.iter().copied().map(NodeId).collect::<Group>();
+        assert_eq!(parse("1, 2|3,4|5").unwrap(), [group(&[1, 2]), group(&[3, 4]), group(&[5])]);
     }
 
     #[test]

@@ -1,15 +1,15 @@
 //! `export`: every key of a keyspace, each read by quorum, with a count at the end.
 
-use super::bulk::{FAILURES_TOLD, settings_in};
+use super::FAILURES_TOLD;
 use super::lines::{format_of_name, write_line};
 use super::target::Target;
-use crate::cli::ask::ask_statuses;
-use crate::cli::cluster::{Page, ask_status, ask_table, dump_page};
+use crate::cli::ask::{ask_status, ask_table, dump_page, roll_call, settings_in};
 use crate::cli::exit::{CommandResult, Exit, Failure, exit_of};
 use crate::cli::options::FileFormat;
 use crate::cli::progress::Progress;
 use crate::client::{Error, Reason, Store};
 use crate::engine::tag_of;
+use crate::report::survey::{Page, Roster};
 use crate::ring::{KeyspaceSettings, Sector, Table};
 use crate::shell::blocking::{IN_FLIGHT, IN_FLIGHT_BYTES};
 use crate::text::quoted;
@@ -209,7 +209,7 @@ pub(crate) fn export(
     let up = status.nodes.into_iter().filter(|node| node.health.is_up());
     let up: Vec<(NodeId, String)> = up.map(|node| (node.node, node.addr)).collect();
     // The list of whoever else is at a node's address would be taken for the node's.
-    let replaced = ask_statuses(store, &up).replaced;
+    let replaced = roll_call(store, Roster::of(up.clone())).replaced;
     let present = up.into_iter().filter(|node| !replaced.contains_key(&node.0));
     let mut sources: Vec<Source> = present.map(|(node, addr)| Source::new(node, addr)).collect();
     let mut target = Target::open(out, file)?;

@@ -1,9 +1,9 @@
 //! `import`: every key of a file, pipelined, with a count at the end.
 
-use super::bulk::{FAILURES_TOLD, settings_in};
+use super::FAILURES_TOLD;
 use super::feed::{Feed, Next};
 use super::lines::{Line, format_of_name, parse_line, sniff};
-use crate::cli::cluster::ask_table;
+use crate::cli::ask::{ask_table, settings_in};
 use crate::cli::exit::{CommandResult, Exit, Failure, exit_of};
 use crate::cli::options::{FileFormat, Format};
 use crate::cli::output::{object, print_json};

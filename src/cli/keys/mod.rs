@@ -1,6 +1,5 @@
 //! `put`, `get`, `del`, `mget`, and the assignment's forms.
 
-pub(super) mod bulk;
 pub(super) mod export;
 mod feed;
 pub(super) mod import;
@@ -19,6 +18,9 @@ use crate::text::{context_hex, escaped, json_bytes, quoted};
 use serde_json::{Map, Value};
 use std::fs::File;
 use std::io::{self, Read, Write};
+
+/// Failures told one by one; the rest is counted.
+const FAILURES_TOLD: usize = 20;
 
 /// `put KEY VALUE`.
 pub(crate) fn put(

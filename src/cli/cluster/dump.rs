@@ -1,0 +1,183 @@
+//! `dump`: the whole table, or the keys that one node holds.
+
+use crate::cli::ask::{ask_table, dump_page, roll_call, settings_in};
+use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::options::{Format, Globals};
+use crate::cli::output::{object, print_json, print_rows};
+use crate::client::Store;
+use crate::report::ranges::{range, shortened};
+use crate::report::standing::{self};
+use crate::report::survey::Roster;
+use crate::ring::{Slot, Table};
+use crate::text::{escaped, json_bytes};
+use crate::types::{NodeId, SectorId};
+use crate::wire::client::DumpEntry;
+use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+use std::io::Write;
+
+/// `dump`: the table.
+pub(crate) fn dump_table(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
+    let table = ask_table(store)?;
+    if globals.format == Format::Json {
+        return Ok(print_json(out, json_table(&table))?);
+    }
+    if globals.format == Format::Table {
+        writeln!(
+            out,
+            "Cluster {}, table epoch {}, {} copies, {} sectors, profile {}\n",
+            table.cluster_id,
+            table.epoch,
+            table.n,
+            table.sectors.len(),
+            table.profile
+        )?;
+    }
+    if globals.format == Format::Table {
+        let rows = by_owners(&table)
+            .into_iter()
+            .map(|(owners, (count, ranges))| vec![owners, count.to_string(), shortened(&ranges)])
+            .collect();
+        return Ok(print_rows(out, Format::Table, &["Owners in order", "Sectors", "Which"], &[1], rows)?);
+    }
+    let rows = runs(&table)
+        .into_iter()
+        .map(|(first, last, slots)| {
+            vec![range(first, last), table.sector(SectorId(first)).conf_epoch.to_string(), owners_text(slots)]
+        })
+        .collect();
+    Ok(print_rows(out, Format::Plain, &[], &[], rows)?)
+}
+
+fn owners_text(slots: &[Slot]) -> String {
+    let owners: Vec<String> = slots.iter().map(slot_text).collect();
+    if owners.is_empty() { "nobody yet".to_owned() } else { owners.join(" ") }
+}
+
+/// How many sectors have the same owners in the same order, and which they are.
+fn by_owners(table: &Table) -> BTreeMap<String, (usize, Vec<String>)> {
+    let mut groups: BTreeMap<String, (usize, Vec<String>)> = BTreeMap::new();
+    for (first, last, slots) in runs(table) {
+        let group = groups.entry(owners_text(slots)).or_default();
+        group.0 += usize::from(last - first) + 1;
+        group.1.push(range(first, last));
+    }
+    groups
+}
+
+fn slot_text(slot: &Slot) -> String {
+    match slot {
+        Slot::Settled(node) => node.to_string(),
+        Slot::Moving { old, new, .. } => format!("{old}>{new}"),
+    }
+}
+
+/// Neighbouring sectors with equal owners, as first, last and slots.
+fn runs(table: &Table) -> Vec<(u16, u16, &[Slot])> {
+    let mut runs: Vec<(u16, u16, &[Slot])> = Vec::new();
+    for (at, sector) in (0..).zip(&table.sectors) {
+        match runs.last_mut() {
+            Some((_, last, slots)) if *slots == sector.slots.as_slice() => *last = at,
+            Some(_) | None => runs.push((at, at, &sector.slots)),
+        }
+    }
+    runs
+}
+
+fn json_table(table: &Table) -> Map<String, Value> {
+    let sectors: Vec<Value> = table
+        .sectors
+        .iter()
+        .map(|sector| sector.slots.iter().map(|slot| Value::from(slot_text(slot))).collect::<Vec<_>>().into())
+        .collect();
+    let members: Vec<Value> = table
+        .members
+        .iter()
+        .map(|(id, member)| {
+            object([
+                ("id", id.0.into()),
+                ("addr", member.addr.clone().into()),
+                ("zone", member.zone.clone().into()),
+                ("weight", member.weight.into()),
+                ("state", standing::word(member.state).into()),
+            ])
+            .into()
+        })
+        .collect();
+    object([
+        ("cluster", table.cluster_id.to_string().into()),
+        ("epoch", table.epoch.0.into()),
+        ("n", table.n.into()),
+        ("profile", table.profile.to_string().into()),
+        ("members", members.into()),
+        ("sectors", sectors.into()),
+    ])
+}
+
+/// `dump --node N`: what a node holds in the keyspace, a page at a time.
+pub(crate) fn dump_node(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    node: u32,
+) -> CommandResult {
+    let table = ask_table(store)?;
+    settings_in(&table, store)?;
+    let Some(member) = table.members.get(&NodeId(node)) else {
+        return Err(Failure::new(Exit::Usage, format!("there is no node {node}; see `gtstore status`")));
+    };
+    let seen = roll_call(store, Roster::of([(NodeId(node), member.addr.clone())]));
+    if let Some(other) = seen.replaced.get(&NodeId(node)) {
+        let text = format!("node {node} is not there: node {other} answers at its address");
+        return Err(Failure::new(Exit::Unavailable, text));
+    }
+    let mut after = None;
+    loop {
+        let (entries, next) = dump_page(store, &member.addr, after)?;
+        for entry in &entries {
+            print_dump_entry(out, globals.format, entry)?;
+        }
+        match next {
+            Some(next) => after = Some(next),
+            None => return Ok(()),
+        }
+    }
+}
+
+fn print_dump_entry(out: &mut dyn Write, format: Format, entry: &DumpEntry) -> CommandResult {
+    let size = |length: &Option<u32>| match length {
+        Some(bytes) => format!("{bytes} bytes"),
+        None => "deleted".to_owned(),
+    };
+    match format {
+        Format::Json => {
+            let sibling = |(dot, stamp, length): &_| -> Value {
+                let (dot, stamp, length): (&crate::types::Dot, &crate::types::Stamp, &Option<u32>) =
+                    (dot, stamp, length);
+                object([
+                    ("dot", dot.to_string().into()),
+                    ("wall_ms", stamp.wall().0.into()),
+                    ("value_bytes", length.map_or(Value::Null, Into::into)),
+                ])
+                .into()
+            };
+            let siblings: Vec<Value> = entry.siblings.iter().map(sibling).collect();
+            let mut line = object([("sector", entry.sector.0.into())]);
+            json_bytes(&mut line, "key", &entry.key);
+            line.insert("siblings".to_owned(), siblings.into());
+            print_json(out, line)?;
+        }
+        Format::Table => {
+            let siblings: Vec<String> =
+                entry.siblings.iter().map(|(dot, _, length)| format!("{dot} ({})", size(length))).collect();
+            writeln!(out, "sector {:<5} {}  {}", entry.sector, escaped(&entry.key), siblings.join(", "))?;
+        }
+        Format::Plain => {
+            for (dot, _, length) in &entry.siblings {
+                let length = length.map_or("-".to_owned(), |bytes| bytes.to_string());
+                writeln!(out, "{}\t{}\t{dot}\t{length}", entry.sector, escaped(&entry.key))?;
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,120 @@
+//! `ring` and `owners`: how sectors and keys are spread over the nodes.
+
+use super::plan::WEIGHT_USUAL;
+use crate::cli::ask::{ask_status, ask_table};
+use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::options::{Format, Globals};
+use crate::cli::output::{cell, object, print_json, print_rows};
+use crate::cli::progress::bar;
+use crate::client::Store;
+use crate::report::diagnosis::diagnose_damage;
+use crate::report::finding::explain;
+use crate::report::json::{json_owners, json_shares, share};
+use crate::report::standing::state_letters;
+use crate::report::status::Known;
+use crate::ring::{Slot, hash_slot};
+use crate::text::quoted;
+use crate::types::NodeId;
+use crate::wire::client::NodeStatus;
+use std::collections::BTreeMap;
+use std::io::Write;
+
+/// `ring`: how evenly sectors and keys lie.
+pub(crate) fn ring(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
+    let status = ask_status(store)?;
+    let sectors: u64 = status.nodes.iter().map(|node| u64::from(node.sectors.0)).sum();
+    let keys_of = |node: &NodeStatus| Known::of(node, status.observer).keys;
+    let told: Vec<u64> = status.nodes.iter().filter_map(keys_of).collect();
+    let keys: u64 = told.iter().sum();
+    if globals.format == Format::Json {
+        return Ok(print_json(out, object([("nodes", json_shares(&status).into())]))?);
+    }
+    // Why some have less than others. Where all weigh the same there is no column to read past.
+    let members = match globals.format {
+        Format::Table => ask_table(store).map(|table| table.members).unwrap_or_default(),
+        Format::Plain | Format::Json => BTreeMap::new(),
+    };
+    let weight = |node: &NodeStatus| members.get(&node.node).map_or(WEIGHT_USUAL, |member| member.weight);
+    let has_weights = status.nodes.iter().any(|node| weight(node) != WEIGHT_USUAL);
+    let row = |node: &NodeStatus| {
+        let mut row = vec![node.node.to_string(), state_letters(node)];
+        if globals.format == Format::Table {
+            row.push(bar(node.sectors.0.into(), sectors, 40));
+        }
+        row.push(node.sectors.0.to_string());
+        row.push(format!("{:.1}", share(node.sectors.0.into(), sectors)));
+        row.push(cell(keys_of(node)));
+        row.push(cell(keys_of(node).map(|own| format!("{:.1}", share(own, keys)))));
+        if globals.format == Format::Plain {
+            row.push(cell(Known::of(node, status.observer).damaged));
+        }
+        row.extend(has_weights.then(|| weight(node).to_string()));
+        row
+    };
+    let rows = status.nodes.iter().map(row).collect();
+    let mut headings = vec!["Node", "State", "Share of sectors", "Sectors", "%", "Keys", "%"];
+    headings.extend(has_weights.then_some("Weight"));
+    print_rows(out, globals.format, &headings, &[0, 3, 4, 5, 6, 7], rows)?;
+    if globals.format == Format::Table {
+        writeln!(out)?;
+        if keys > 0 {
+            let fullest = told.iter().copied().max().unwrap_or(0) as f64;
+            let mean = keys as f64 / told.len() as f64;
+            let ratio = fullest / mean;
+            writeln!(out, "{keys} copies of keys in all; the fullest node holds {ratio:.3} of the mean")?;
+        }
+        writeln!(out, "Keys are as each node last reported them, up to 0.5 s ago; longer if it is down.")?;
+        if let Some(advice) = explain(&diagnose_damage(&status)) {
+            writeln!(out, "\n{advice}")?;
+        }
+    }
+    Ok(())
+}
+
+/// `owners KEY`.
+pub(crate) fn owners(store: &mut Store, globals: &Globals, out: &mut dyn Write, key: &str) -> CommandResult {
+    let table = ask_table(store)?;
+    let name = &store.options().keyspace;
+    let Some((_, keyspace)) = table.keyspace(name) else {
+        let text = format!("there is no keyspace {name:?}; see `gtstore keyspace list`");
+        return Err(Failure::new(Exit::Usage, text));
+    };
+    let sector = table.sector_of(key.as_bytes());
+    let slots = table.slots(sector, keyspace.settings.n);
+    if slots.is_empty() {
+        let text = "sectors have no owners yet: too few nodes have joined; see `gtstore status`";
+        return Err(Failure::new(Exit::Unavailable, text));
+    }
+    let addr = |node: NodeId| table.members.get(&node).map_or("?", |member| member.addr.as_str()).to_owned();
+    let note = |slot: &Slot| match slot {
+        Slot::Settled(_) => String::new(),
+        Slot::Moving { new, .. } => format!("moving to node {new}"),
+    };
+    match globals.format {
+        Format::Json => {
+            print_json(out, json_owners(&table, keyspace.settings.n, key.as_bytes()))?;
+        }
+        Format::Table | Format::Plain => {
+            if globals.format == Format::Table {
+                writeln!(
+                    out,
+                    "{} is in sector {sector} of {} (hash slot {}), table epoch {}\n",
+                    quoted(key.as_bytes()),
+                    table.sectors.len(),
+                    hash_slot(key.as_bytes()),
+                    table.epoch
+                )?;
+            }
+            let rows = slots
+                .iter()
+                .enumerate()
+                .map(|(at, slot)| {
+                    let node = slot.holder();
+                    vec![(at + 1).to_string(), node.to_string(), addr(node), note(slot)]
+                })
+                .collect();
+            print_rows(out, globals.format, &["Owner", "Node", "Address", ""], &[0, 1], rows)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,62 @@
+//! Requests about the cluster, to the local machine or to many nodes at once.
+//!
+//! This module only makes the calls. [`survey`](crate::report::survey) decides whom to ask and reads the replies.
+
+use super::problem::{failed, problem};
+use super::{Answered, Gateway, Next};
+use crate::client::{Answer, Call, Target};
+use crate::report::survey::{Question, REPLY_TIMEOUT_MS, Replies, Roster};
+use crate::types::{Epoch, NodeId, Now};
+use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus};
+use crate::wire::decode_table;
+
+/// The cluster as the own machine sees it.
+pub(super) fn ask_status(
+    then: impl FnOnce(&mut Gateway, Now, ClusterStatus) -> Answered + Send + 'static,
+) -> Answered {
+    let call = Call::Ask { to: Target::Any, request: ClientRequest::Status };
+    Next::ask(call, 0, move |gateway, now, outcome| match outcome.map_err(|error| failed(&error))? {
+        Answer::Told(ClientReply::Status(status)) => then(gateway, now, status),
+        Answer::Told(_) | Answer::Stored { .. } | Answer::Found { .. } | Answer::Missing { .. } => {
+            Err(problem(500, "internal", "the answer fits no question"))
+        }
+    })
+}
+
+/// Asks the own machine for its table.
+pub(super) fn ask_table(
+    then: impl FnOnce(&mut Gateway, Now, crate::ring::Table) -> Answered + Send + 'static,
+) -> Answered {
+    let call = Call::Ask { to: Target::Any, request: ClientRequest::Table { known: Epoch(0) } };
+    Next::ask(call, 0, move |gateway, now, outcome| {
+        let table = match outcome.map_err(|error| failed(&error))? {
+            Answer::Told(ClientReply::Table(bytes)) => decode_table(bytes).ok(),
+            Answer::Told(_) | Answer::Stored { .. } | Answer::Found { .. } | Answer::Missing { .. } => None,
+        };
+        let table = table.ok_or_else(|| problem(503, "not_serving", "this process has no table yet"))?;
+        then(gateway, now, table)
+    })
+}
+
+/// Asks the nodes of a roster concurrently, and continues when each has replied or timed out.
+pub(super) fn ask_each<T: Send + 'static>(
+    roster: &Roster,
+    question: impl Fn(NodeId) -> Question<T>,
+    then: impl FnOnce(&mut Gateway, Now, Replies<T>) -> Answered + Send + 'static,
+) -> Answered {
+    let (calls, round) = roster.ask(question);
+    Ok(Next::Ask(
+        calls,
+        REPLY_TIMEOUT_MS,
+        Box::new(|gateway, now, outcomes| then(gateway, now, round.finish(outcomes))),
+    ))
+}
+
+/// Asks every member that is presumed to be at its address. The others count as silent.
+pub(super) fn ask_members<T: Send + 'static>(
+    status: &ClusterStatus,
+    question: impl Fn() -> Question<T>,
+    then: impl FnOnce(&mut Gateway, Now, Replies<T>) -> Answered + Send + 'static,
+) -> Answered {
+    ask_each(&Roster::presumed(status), |_| question(), then)
+}

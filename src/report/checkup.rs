@@ -1,0 +1,77 @@
+//! The result of a health check, for `gtstore health` and `/v1/cluster/health`.
+
+use super::diagnosis::{diagnose, repairs};
+use super::finding::{Finding, explain};
+use super::json::json_checkup;
+use super::survey::Survey;
+use crate::wire::client::ClusterStatus;
+use serde_json::{Map, Value};
+
+/// What was found, and what goes on that is no fault.
+pub(crate) struct Checkup {
+    status: ClusterStatus,
+    findings: Vec<Finding>,
+    /// Copies of sectors that are yet to be compared or made equal.
+    repairs: u64,
+}
+
+impl Checkup {
+    pub(crate) fn of(survey: Survey) -> Self {
+        Self { findings: diagnose(&survey), repairs: repairs(&survey), status: survey.status }
+    }
+
+    pub(crate) fn is_well(&self) -> bool {
+        self.findings.is_empty()
+    }
+
+    /// What goes on of itself; nothing: an empty text.
+    fn going_on(&self) -> String {
+        let are = |count: u64, one: &str, many: &str| {
+            if count == 1 { one.to_owned() } else { format!("{count} {many}") }
+        };
+        let moving = are(self.status.moving.into(), "1 of them is moving", "of them are moving");
+        let repairs = are(self.repairs, "1 copy is being repaired", "copies of sectors are being repaired");
+        let going_on = [(u64::from(self.status.moving), moving), (self.repairs, repairs)];
+        going_on.into_iter().filter(|(count, _)| *count > 0).map(|(_, text)| format!("; {text}")).collect()
+    }
+
+    fn all_is_well(&self) -> String {
+        let ClusterStatus { nodes, sectors, n, .. } = &self.status;
+        let going_on = self.going_on();
+        if let ([_], 1) = (nodes.as_slice(), n) {
+            return format!(
+                "All is well: the one node is up, {sectors} sectors have one copy each{going_on}."
+            );
+        }
+        format!(
+            "All is well: {} nodes are up, {sectors} sectors have {n} copies each{going_on}.",
+            nodes.len()
+        )
+    }
+
+    pub(crate) fn report(&self) -> String {
+        explain(&self.findings).unwrap_or_else(|| self.all_is_well()) + "\n"
+    }
+
+    pub(crate) fn one_line(&self) -> String {
+        if self.is_well() {
+            return self.all_is_well();
+        }
+        let found: Vec<String> = self.findings.iter().map(Finding::text).collect();
+        found.join(" | ")
+    }
+
+    /// Kind, node, count and text of each finding; all well: no rows.
+    pub(crate) fn rows(&self) -> Vec<Vec<String>> {
+        let row = |finding: &Finding| {
+            let node = finding.node().map_or("-".to_owned(), |node| node.to_string());
+            let count = finding.count().map_or("-".to_owned(), |count| count.to_string());
+            vec![finding.kind().to_owned(), node, count, finding.text()]
+        };
+        self.findings.iter().map(row).collect()
+    }
+
+    pub(crate) fn json(&self) -> Map<String, Value> {
+        json_checkup(&self.status, &self.findings, self.repairs)
+    }
+}

@@ -1,0 +1,47 @@
+//! The recent load on each sector. Each node reports the operations it coordinated; their sum is the client load.
+
+use super::survey::{Replies, answered, silent};
+use crate::types::{NodeId, SectorId};
+use crate::wire::client::SectorLoad;
+use std::collections::BTreeMap;
+
+/// What was lately asked of the cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Heat {
+    /// Operations on each sector in a thousand seconds.
+    pub(crate) rates: BTreeMap<SectorId, u64>,
+    /// Nodes that did not say what they coordinated.
+    pub(crate) silent: Vec<NodeId>,
+}
+
+impl Heat {
+    /// Adds up the nodes' replies.
+    pub(crate) fn of(replies: &Replies<(u32, Vec<SectorLoad>)>) -> Self {
+        let mut heat = Self { rates: BTreeMap::new(), silent: silent(replies).collect() };
+        answered(replies).for_each(|(_, (over_ms, loads))| heat.add(*over_ms, loads));
+        heat
+    }
+
+    pub(crate) fn add(&mut self, over_ms: u32, loads: &[SectorLoad]) {
+        for load in loads {
+            let rate = u64::from(load.operations) * 1_000_000 / u64::from(over_ms.max(1));
+            *self.rates.entry(load.sector).or_default() += rate.max(1);
+        }
+    }
+
+    /// The sectors of which most is asked first.
+    pub(crate) fn hottest(&self) -> Vec<(SectorId, u64)> {
+        let mut rates: Vec<_> = self.rates.iter().map(|(&sector, &rate)| (sector, rate)).collect();
+        rates.sort_by_key(|&(sector, rate)| (std::cmp::Reverse(rate), sector));
+        rates
+    }
+
+    pub(crate) fn total(&self) -> u64 {
+        self.rates.values().sum()
+    }
+}
+
+/// Converts one of [`Heat::rates`] to operations per second.
+pub(crate) fn per_second(rate: u64) -> f64 {
+    rate as f64 / 1000.0
+}
