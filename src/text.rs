@@ -1,11 +1,13 @@
 //! Bytes as text and back: escapes, hex contexts, base64 in JSON.
 
 use crate::client::Context;
+use crate::types::WallMs;
 use crate::wire::codec::{Reader, Writer};
 use crate::wire::{decode_context, encode_context};
 use bytes::Bytes;
 use serde_json::{Map, Value};
 use std::fmt::Write as _;
+use std::io;
 
 /// Stands at the start of a text file from systems that mark their UTF-8, and is no part of the text.
 const BYTE_ORDER_MARK: char = '\u{feff}';
@@ -237,6 +239,23 @@ pub(crate) fn http_date(ms: u64) -> String {
     let day_name = DAYS[(ms / 86_400_000 % 7) as usize];
     let month: usize = utc[5..7].parse().unwrap_or(1);
     format!("{day_name}, {} {} {} {} GMT", &utc[8..10], MONTHS[(month - 1) % 12], &utc[..4], &utc[11..19])
+}
+
+/// In JSON, when the value ceases to be visible, in milliseconds since the Unix epoch.
+pub(crate) const EXPIRY: &str = "expires_ms";
+
+/// Writes one line of JSON Lines.
+pub(crate) fn write_json_line(
+    out: &mut dyn io::Write,
+    key: &[u8],
+    value: &[u8],
+    expiry: Option<WallMs>,
+) -> io::Result<()> {
+    let mut object = Map::new();
+    json_bytes(&mut object, "key", key);
+    json_bytes(&mut object, "value", value);
+    object.extend(expiry.map(|at| (EXPIRY.to_owned(), at.0.into())));
+    writeln!(out, "{}", Value::Object(object))
 }
 
 #[cfg(test)]

@@ -148,6 +148,13 @@ impl fmt::Display for Failure {
     }
 }
 
+/// A failure, on standard error.
+pub(crate) fn tell(failure: &Failure) {
+    if !failure.text.is_empty() {
+        eprintln!("gtstore: {failure}");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

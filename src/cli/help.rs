@@ -1,61 +1,19 @@
 //! Every help text. The formats and exit codes promised here are kept.
 
-mod cluster;
-mod keys;
-mod membership;
-mod trying;
-
+use super::commands::{self, CLUSTER_HELP, COMMANDS};
 use super::exit::Failure;
-use cluster::CLUSTER;
-use keys::KEYS;
-use membership::MEMBERSHIP;
-pub(super) use trying::PROCESSES;
-use trying::TRYING;
 
-const GENERAL: &str = "\
+/// Columns for a command's synopsis in the overview. A longer one gets a line of its own.
+const SYNOPSIS_COLUMNS: usize = 28;
+
+const HEAD: &str = "\
 gtstore - a distributed, replicated key-value store
 
 Usage: gtstore [OPTIONS] COMMAND [ARGUMENTS]
+       gtstore help [COMMAND]
+";
 
-Keys
-  put KEY VALUE       write a value
-  get KEY             read it
-  del KEY             delete it; a key that is not there is said to be missing
-  mget KEY...         read several at once
-  siblings KEY        the concurrent versions of a key, and their context
-  resolve KEY ...     settle them: --keep N, --value V, --latest or --delete
-  import FILE|-       write every key of a file (JSON Lines or tab-separated)
-  export FILE|-       write every key of the keyspace to a file
-  trace get|put ...   read or write one key and show what each node did
-
-Cluster
-  status              one row per node: is it up, what does it hold
-  ring                each node's share of sectors and keys
-  health [--watch]    whether all is well, and what is not
-  hints               writes kept for nodes that are away, by who keeps them
-  repair [--sector S] compare all copies now, and make them equal
-  owners KEY          a key's sector and its owners in order
-  dump [--node N]     the table; or what one node holds
-  keyspace create NAME, keyspace list
-  query               the table by node: the sectors each owns, and which are on their way
-
-Growing, shrinking, replacing ('gtstore help cluster')
-  cluster join NODE...     nodes that wait are to own sectors
-  cluster leave NODE...    nodes are to hand over all they have, and go
-  cluster replace DEAD [NEW]   a dead node's copies are to be rebuilt elsewhere
-  cluster move NODE FIRST LAST   a node is to own these sectors
-  cluster weight NODE W    a node is to have another share of the data
-  cluster plan             what is staged, and what it would come to
-  cluster apply --epoch E  carry it out
-  cluster revert           forget what is staged
-  cluster cancel           call off what is under way
-  cluster transfers [--watch]   copies of sectors on their way, how far, how fast
-
-Trying out
-  dev                 a whole cluster on this machine, and a shell in it
-  shell               type commands without 'gtstore' in front; history, completion
-  help [COMMAND]      more about one command
-
+const TAIL: &str = "
 Options, before or after the command
   -m, --manager HOST:PORT[,...]  managers or storage nodes to begin with, several if
                       you like; or the environment's GTSTORE_MANAGER; else 127.0.0.1:7400.
@@ -79,10 +37,6 @@ Options, before or after the command
                       fastest (ask the owner that lately answered soonest)
   -h, --help   -V, --version   -- (what follows is no option)
 
-The assignment's forms
-  gtstore --put KEY --val VALUE     prints: OK, server3
-  gtstore --get KEY                 prints: KEY, VALUE, server3
-
 Output that programs may rely on
   -o json   one JSON value per line. Keys and values that are not UTF-8 stand as
             \"key_base64\" and \"value_base64\". get: found, key, values[value, dot,
@@ -105,14 +59,20 @@ Exit codes
                             141 whoever read the output has closed it (as SIGPIPE ends others)
 ";
 
-/// Help about each command: its forms, and what to know.
-fn commands() -> impl Iterator<Item = &'static (&'static str, &'static str)> {
-    KEYS.iter().chain(CLUSTER).chain(MEMBERSHIP).chain(TRYING)
-}
-
-/// The names of all commands, for completion.
-pub(crate) fn command_names() -> impl Iterator<Item = &'static str> {
-    commands().map(|entry| entry.0).filter(|name| !name.contains(' '))
+fn overview() -> String {
+    let mut text = HEAD.to_owned();
+    for (heading, specs) in COMMANDS {
+        text += &format!("\n{heading}\n");
+        for spec in specs {
+            let mut synopsis = spec.synopsis();
+            if synopsis.len() > SYNOPSIS_COLUMNS {
+                text += &format!("  {synopsis}\n");
+                synopsis.clear();
+            }
+            text += &format!("  {synopsis:SYNOPSIS_COLUMNS$}  {}\n", spec.summary);
+        }
+    }
+    text + TAIL
 }
 
 /// Help about one command, or about all.
@@ -121,11 +81,14 @@ pub(crate) fn command_names() -> impl Iterator<Item = &'static str> {
 /// There is no such command.
 pub(crate) fn text(about: Option<&str>) -> Result<String, Failure> {
     // Of help itself there is no more to say than what it gives.
-    let Some(about) = about.filter(|about| *about != "help") else { return Ok(GENERAL.to_owned()) };
+    let Some(about) = about.filter(|about| *about != "help") else { return Ok(overview()) };
     let first = about.split(' ').next().unwrap_or(about);
-    let found = |name: &str| commands().find(|entry| entry.0 == name).map(|entry| entry.1.to_owned());
+    let named = |name: &str| {
+        commands::all().find(|spec| spec.name == name || spec.first_word() == name).map(|spec| spec.help)
+    };
+    let found = |name: &str| if name == "cluster" { Some(CLUSTER_HELP) } else { named(name) };
     let text = found(about).or_else(|| found(first)).or_else(|| found(&format!("cluster {first}")));
-    text.ok_or_else(|| Failure::usage(format!("there is no command '{first}'")))
+    text.map(str::to_owned).ok_or_else(|| Failure::usage(format!("there is no command '{first}'")))
 }
 
 #[cfg(test)]
@@ -134,11 +97,12 @@ mod tests {
 
     #[test]
     fn every_command_has_help_and_is_in_the_overview() {
-        for (name, _) in commands() {
-            assert!(GENERAL.contains(&format!("  {name} ")), "{name}");
+        let subcommands = commands::all().map(|spec| spec.name).filter(|name| name.starts_with("cluster "));
+        for name in subcommands.chain(commands::first_words()) {
+            assert!(overview().contains(&format!("  {name} ")), "{name}");
             assert!(text(Some(name)).unwrap().starts_with(&format!("gtstore {name}")), "{name}");
         }
-        assert_eq!(text(Some("help")).unwrap(), GENERAL);
+        assert_eq!(text(Some("help")).unwrap(), overview());
         assert_eq!(text(Some("leave")).unwrap(), text(Some("cluster leave")).unwrap(), "as the shell has it");
         assert_eq!(text(Some("get k")).unwrap(), text(Some("get")).unwrap());
         assert!(text(Some("frobnicate")).is_err());
@@ -146,7 +110,7 @@ mod tests {
 
     #[test]
     fn help_fits_a_terminal() {
-        for (_, text) in commands().chain([&("", GENERAL)]) {
+        for text in commands::all().map(|spec| spec.help).chain([CLUSTER_HELP, &overview()]) {
             for line in text.lines() {
                 assert!(line.chars().count() <= 96, "{line}");
             }

@@ -26,24 +26,28 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "answering the user is the job here")]
 
+mod arguments;
 mod ask;
 mod cluster;
+mod commands;
 mod dev;
+mod execute;
 mod exit;
 mod help;
 mod keys;
 mod options;
 mod output;
+mod parse;
 mod progress;
 mod repl;
 
 use crate::client::{ErrorKind, Store};
 use crate::shell::args;
-use cluster::{dump, health, heat, hints, keyspace, membership, query, repair, ring, status};
-use exit::{CommandResult, Exit, Failure, exit_of};
-pub(crate) use keys::lines::write_json_line;
-use keys::{export, import, siblings, trace};
-use options::{Command, Globals, MANAGER_VARIABLE, Parsed, parse};
+use cluster::health;
+use execute::execute;
+use exit::{CommandResult, Exit, Failure, exit_of, tell};
+use options::{Command, Globals, MANAGER_VARIABLE};
+use parse::{Parsed, parse};
 use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::process::ExitCode;
@@ -85,13 +89,6 @@ fn inherited() -> Result<Globals, Failure> {
     Ok(globals)
 }
 
-/// A failure, on standard error.
-fn tell(failure: &Failure) {
-    if !failure.text.is_empty() {
-        eprintln!("gtstore: {failure}");
-    }
-}
-
 fn run(args: &[String], inherited: &Globals, out: &mut dyn Write) -> CommandResult {
     match parse(args, inherited)? {
         Parsed::Help(about) => Ok(out.write_all(help::text(about.as_deref())?.as_bytes())?),
@@ -100,23 +97,25 @@ fn run(args: &[String], inherited: &Globals, out: &mut dyn Write) -> CommandResu
             eprint!("{}", help::text(None)?);
             Err(Failure::new(Exit::Usage, ""))
         }
-        Parsed::Run(globals, command) => match *command {
-            Command::Dev(options) => dev::run(&globals, &options, out),
-            Command::Shell => {
-                let mut store = Store::open(globals.store.clone())?;
-                // Better to hear now that nobody is there.
-                meet(&mut store)?;
-                repl::run(store, &globals, out, None)
-            }
-            Command::HealthWatch => health::watch(&mut Store::open(globals.store.clone())?, &globals, out),
-            command => {
-                let mut store = Store::open(globals.store.clone())?;
-                meet(&mut store)?;
-                execute(&mut store, &globals, out, &command)?;
-                Ok(store.close()?)
-            }
-        },
+        Parsed::Run(globals, command) => start(&globals, &command, out),
     }
+}
+
+/// Runs a command outside the interactive shell, where it may take over the terminal.
+fn start(globals: &Globals, command: &Command, out: &mut dyn Write) -> CommandResult {
+    if let Command::Dev(options) = command {
+        return dev::run(globals, options, out);
+    }
+    let mut store = Store::open(globals.store.clone())?;
+    if *command == Command::HealthWatch {
+        return health::watch(&mut store, globals, out);
+    }
+    meet(&mut store)?;
+    if *command == Command::Shell {
+        return repl::run(store, globals, out, None);
+    }
+    execute(&mut store, globals, out, command)?;
+    Ok(store.close()?)
 }
 
 /// Finds the cluster. When there is none to be found, whoever types is told how to get one.
@@ -129,48 +128,5 @@ fn meet(store: &mut Store) -> CommandResult {
             Err(Failure::new(exit_of(&error), format!("{error}\n{advice}")))
         }
         Err(error) => Err(error.into()),
-    }
-}
-
-/// Runs one command against a store.
-fn execute(store: &mut Store, globals: &Globals, out: &mut dyn Write, command: &Command) -> CommandResult {
-    match command {
-        Command::Put { key, value } => keys::put(store, globals, out, key, value.as_bytes().to_vec()),
-        Command::PutFile { key, path } => keys::put(store, globals, out, key, keys::read_value(path)?),
-        Command::Get { key } => keys::get(store, globals, out, key),
-        Command::Delete { key } => keys::delete(store, globals, out, key),
-        Command::GetMany { keys } => keys::get_many(store, globals, out, keys),
-        Command::AssignedPut { key, value } => keys::assigned_put(store, globals, out, key, value),
-        Command::AssignedGet { key } => keys::assigned_get(store, globals, out, key),
-        Command::Siblings { key } => siblings::siblings(store, globals, out, key),
-        Command::Resolve { key, choice } => siblings::resolve(store, globals, out, key, choice),
-        Command::Import { file, format } => import::import(store, out, globals.format, file, *format),
-        Command::Export { file, format } => export::export(store, out, file, *format),
-        Command::Owners { key } => ring::owners(store, globals, out, key),
-        Command::Dump { node: None } => dump::dump_table(store, globals, out),
-        Command::Dump { node: Some(node) } => dump::dump_node(store, globals, out, *node),
-        Command::Status => status::status(store, globals, out),
-        Command::Ring => ring::ring(store, globals, out),
-        Command::Heat => heat::heat(store, globals, out),
-        Command::Hints => hints::hints(store, globals, out),
-        Command::Repair(asked) => repair::repair(store, globals, out, *asked),
-        Command::Health => health::health(store, globals, out),
-        Command::Cluster(action) => membership::run(store, globals, out, action),
-        Command::Query => query::query(store, globals, out),
-        Command::TraceGet { key } => trace::get(store, globals, out, key),
-        Command::TracePut { key, value } => trace::put(store, globals, out, key, value),
-        Command::KeyspaceCreate(new) => keyspace::create(store, globals, out, new),
-        Command::KeyspaceList => keyspace::list(store, globals, out),
-        // Leaving the shell of a dev cluster would end that cluster.
-        Command::HealthWatch => {
-            let text = "it watches until Ctrl-C, which has another meaning in the shell: look once with 'health', or \
-                        type this in another terminal:";
-            let program = std::env::args().next().unwrap_or_else(|| "gtstore".to_owned());
-            let addrs = store.options().addrs.join(",");
-            Err(Failure::new(Exit::Usage, format!("{text}\n  {program} health --watch -m {addrs}")))
-        }
-        Command::Shell | Command::Dev(_) => {
-            Err(Failure::usage("this is started from another terminal, not from inside the shell"))
-        }
     }
 }

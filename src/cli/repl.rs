@@ -1,10 +1,11 @@
 //! The interactive shell: lines in, commands out. With a dev cluster at hand, it commands that
 //! too.
 
-use super::dev::{self, SharedCluster};
-use super::exit::{CommandResult, Exit, Failure};
-use super::options::{Globals, Parsed, parse, second_words};
-use super::{execute, help, tell};
+use super::execute::execute;
+use super::exit::{CommandResult, Exit, Failure, tell};
+use super::options::Globals;
+use super::parse::{Parsed, parse};
+use super::{commands, help};
 use crate::client::Store;
 use rustyline::completion::{Completer, Pair};
 use rustyline::error::ReadlineError;
@@ -19,6 +20,19 @@ use std::path::PathBuf;
 
 const HISTORY_LINES: usize = 1000;
 
+/// The commands of its shell, as in help.
+pub(crate) const PROCESS_COMMANDS: &[&str] =
+    &["kill N", "restart N", "pause N", "resume N", "partition 1,2|3,4,5", "heal", "add", "processes"];
+
+/// A cluster whose processes the shell controls. `gtstore dev` provides one.
+pub(crate) trait LocalCluster {
+    /// Runs one of [`PROCESS_COMMANDS`].
+    fn run(&self, words: &[String], out: &mut dyn Write) -> CommandResult;
+
+    /// Whether a termination signal has arrived. If so, all servers have stopped when this returns.
+    fn is_stopping(&self) -> bool;
+}
+
 /// Reads and runs lines until the user leaves.
 ///
 /// From a terminal a failed command is told and that is all; from a script the first failure is
@@ -29,7 +43,7 @@ pub(crate) fn run(
     mut store: Store,
     globals: &Globals,
     out: &mut dyn Write,
-    cluster: Option<&SharedCluster>,
+    cluster: Option<&dyn LocalCluster>,
 ) -> CommandResult {
     let interactive = std::io::stdin().is_terminal();
     let mut editor: Editor<Words, DefaultHistory> = Editor::new().map_err(|error| broken(&error))?;
@@ -62,7 +76,7 @@ pub(crate) fn run(
         };
         let _ = editor.add_history_entry(line.as_str());
         let next = run_line(&mut store, globals, out, cluster, &line);
-        if cluster.is_some_and(dev::is_stopping) {
+        if cluster.is_some_and(LocalCluster::is_stopping) {
             // Ctrl-C while it ran: what it came to is of no interest, and there is no next line.
             break;
         }
@@ -101,7 +115,7 @@ fn run_line(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    cluster: Option<&SharedCluster>,
+    cluster: Option<&dyn LocalCluster>,
     line: &str,
 ) -> Result<Next, Failure> {
     let words = words(line).map_err(Failure::usage)?;
@@ -114,9 +128,9 @@ fn run_line(
         Some(_) => {}
     }
     if let Some(cluster) = cluster
-        && dev::is_command(words)
+        && is_process_command(words)
     {
-        dev::run_command(cluster, words, out)?;
+        cluster.run(words, out)?;
         return Ok(Next::Read);
     }
     match parse(&in_full(words), globals)? {
@@ -131,19 +145,25 @@ fn run_line(
         Parsed::Help(about) => {
             let about = about.as_deref();
             // What is typed only here.
-            if cluster.is_some() && about.is_some_and(|about| dev::is_command(&[first_word(about)])) {
-                writeln!(out, "In this shell alone:\n\n{}More: help dev", help::PROCESSES)?;
+            if cluster.is_some() && about.is_some_and(|about| is_process_command(&[first_word(about)])) {
+                writeln!(out, "In this shell alone:\n\n{}More: help dev", commands::PROCESSES)?;
                 return Ok(Next::Read);
             }
             out.write_all(help::text(about)?.as_bytes())?;
             if cluster.is_some() && about.is_none() {
-                writeln!(out, "\nIn this shell, too: {}", dev::COMMANDS.join(", "))?;
+                writeln!(out, "\nIn this shell, too: {}", PROCESS_COMMANDS.join(", "))?;
             }
         }
         Parsed::Version => writeln!(out, "gtstore {}", env!("CARGO_PKG_VERSION"))?,
         Parsed::Nothing => return Err(Failure::usage("options alone are no command")),
     }
     Ok(Next::Read)
+}
+
+/// Whether a line is a command to the processes.
+fn is_process_command(words: &[String]) -> bool {
+    let mut firsts = PROCESS_COMMANDS.iter().filter_map(|form| form.split(' ').next());
+    words.first().is_some_and(|word| firsts.any(|first| first == word))
 }
 
 fn first_word(line: &str) -> String {
@@ -234,11 +254,11 @@ struct Words {
 impl Words {
     fn new(with_dev: bool) -> Self {
         let mut firsts: Vec<_> =
-            help::command_names().filter(|name| !matches!(*name, "shell" | "dev")).collect();
+            commands::first_words().into_iter().filter(|name| !matches!(*name, "shell" | "dev")).collect();
         firsts.extend(SHORT);
         firsts.extend(["help", "exit"]);
         if with_dev {
-            firsts.extend(dev::COMMANDS.iter().filter_map(|form| form.split(' ').next()));
+            firsts.extend(PROCESS_COMMANDS.iter().filter_map(|form| form.split(' ').next()));
         }
         firsts.sort_unstable();
         Self { firsts, typing: Cell::new(false) }
@@ -248,11 +268,9 @@ impl Words {
     fn candidates(&self, before: &[&str]) -> Vec<&'static str> {
         match before {
             [] => self.firsts.clone(),
-            ["help"] => help::command_names().collect(),
-            ["trace"] => vec!["get", "put"],
-            ["keyspace"] => vec!["create", "list"],
-            ["cluster"] | ["help", "cluster"] => second_words().collect(),
+            ["help"] => commands::first_words(),
             ["kill" | "restart" | "pause" | "resume"] => vec!["manager"],
+            ["help", first] | [first] => commands::second_words(first),
             [..] => Vec::new(),
         }
     }

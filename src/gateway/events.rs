@@ -207,7 +207,7 @@ fn node_changes(
         (Room::Low | Room::Full, Room::Enough) => {
             tell("disk", Level::Good, node, format!("the disk of node {id} has room again"));
         }
-        (_, _) => {}
+        (Room::Enough, Room::Enough) | (Room::Low | Room::Full, Room::Low | Room::Full) => {}
     }
     match (before.vitals.refused, now.vitals.refused) {
         (0, 1..) => {

@@ -63,14 +63,14 @@ fn terms(item: Item) -> Terms {
 
 /// What an answer means to a call.
 pub(super) fn outcome(intent: Intent, reply: ClientReply) -> Outcome {
-    match reply {
-        ClientReply::Data(DataReply { by, result }) => match result {
-            DataResult::Stored { context } => Ok(Answer::Stored { context, by }),
-            DataResult::Found { values, context } => Ok(Answer::Found { values, context, by }),
-            DataResult::Missing { context } => Ok(Answer::Missing { context, by }),
-            DataResult::Refused(reason) => Err(Error::refused(intent, reason, &by)),
-        },
-        ClientReply::Error(text) => Err(Error::new(ErrorKind::Refused, text)),
-        other => Ok(Answer::Told(other)),
+    if let ClientReply::Error(text) = reply {
+        return Err(Error::new(ErrorKind::Refused, text));
+    }
+    let ClientReply::Data(DataReply { by, result }) = reply else { return Ok(Answer::Told(reply)) };
+    match result {
+        DataResult::Stored { context } => Ok(Answer::Stored { context, by }),
+        DataResult::Found { values, context } => Ok(Answer::Found { values, context, by }),
+        DataResult::Missing { context } => Ok(Answer::Missing { context, by }),
+        DataResult::Refused(reason) => Err(Error::refused(intent, reason, &by)),
     }
 }

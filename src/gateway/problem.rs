@@ -1,11 +1,14 @@
 //! Refusals as HTTP says them: `application/problem+json` (RFC 9457) with a word for programs.
 
 use super::http::{Fault, Response};
-use super::room::NO_ROOM;
 use crate::client::{Error, ErrorKind, Reason};
 use crate::report::json::object;
 use crate::wire::client::Provenance;
 use serde_json::Value;
+
+/// What a read is told whose values have no room.
+pub(super) const NO_ROOM: &str =
+    "answers on their way to clients fill the memory for them; nothing was done: ask again in a moment";
 
 /// An error, its code being a word for programs.
 pub(super) fn problem(status: u16, code: &str, detail: &str) -> Response {

@@ -5,17 +5,13 @@
 //! whatever others leave unread.
 
 use super::http::Response;
-use super::problem::no_room;
+use super::problem::{NO_ROOM, no_room};
 use super::{Asker, Gateway, Output};
 use crate::client::{Answer, Error, ErrorKind, Outcome, Reason};
 use crate::limits::{HTTP_HEAD_BYTES_MAX, HTTP_VALUE_BYTES_MAX};
 use crate::text::json_bytes_len_max;
 use crate::types::Now;
 use bytes::Bytes;
-
-/// What a read is told whose values have no room.
-pub(super) const NO_ROOM: &str =
-    "answers on their way to clients fill the memory for them; nothing was done: ask again in a moment";
 
 impl Gateway {
     /// So many bytes more may all connections hold: told before every step.

@@ -2,7 +2,7 @@
 
 use crate::cli::ask::{ask_each, ask_status, roll_call};
 use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::options::{Format, Globals};
+use crate::cli::options::{Format, Globals, Repair};
 use crate::cli::output::{object, print_json, print_rows};
 use crate::cli::progress::Progress;
 use crate::client::Store;
@@ -19,13 +19,6 @@ use std::time::{Duration, Instant};
 const POLL: Duration = Duration::from_millis(100);
 /// Times in a row that a node may not answer before it is given up.
 const SILENT_MAX: u8 = 3;
-
-/// `repair`: of which sector if not of all, and whether to wait for its end.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Repair {
-    pub(crate) sector: Option<u16>,
-    pub(crate) waits: bool,
-}
 
 /// How far each node is.
 type Rows = Replies<RepairStatus>;

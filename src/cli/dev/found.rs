@@ -124,7 +124,8 @@ fn node_numbers(dir: &Path, ending: &str) -> Vec<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::options::{Command, Globals, Parsed, parse};
+    use crate::cli::options::{Command, Globals};
+    use crate::cli::parse::{Parsed, parse};
     use crate::ring::Member;
     use crate::types::{ClusterId, DiskUuid};
 

@@ -17,7 +17,7 @@ pub(crate) use watch::{WATCH_NAME, watch};
 use super::exit::{CommandResult, Exit, Failure};
 use super::options::{DevOptions, Format, Globals};
 use super::output::{object, print_json, print_rows};
-use super::repl;
+use super::repl::{self, LocalCluster, PROCESS_COMMANDS};
 use crate::cli::ask::{ask_one, ask_status};
 use crate::client::{Store, StoreOptions, Target};
 use crate::report::survey;
@@ -36,10 +36,6 @@ use std::time::{Duration, Instant};
 
 /// The cluster, shared with the thread that waits for signals.
 pub(crate) type SharedCluster = Arc<Mutex<DevCluster>>;
-
-/// The commands of its shell, as in help.
-pub(crate) const COMMANDS: &[&str] =
-    &["kill N", "restart N", "pause N", "resume N", "partition 1,2|3,4,5", "heal", "add", "processes"];
 
 const READY_PATIENCE: Duration = Duration::from_secs(60);
 const SEEN_PATIENCE: Duration = Duration::from_secs(5);
@@ -103,7 +99,7 @@ fn start_and_serve(
     let mut own = globals.clone();
     own.store.addrs = addrs;
     let result = repl::run(Store::open(own.store.clone())?, &own, out, Some(cluster));
-    if !is_stopping(cluster) {
+    if !cluster.is_stopping() {
         // Else the thread that got the signal has said so.
         writeln!(out, "Stopping ...")?;
         out.flush()?;
@@ -337,19 +333,18 @@ fn print_processes(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResu
     Ok(print_rows(out, Format::Table, &["Process", "Address", "PID", "Is", "Log"], &[2], rows)?)
 }
 
-/// Whether a signal has come. If so, all is stopped when this returns.
-pub(crate) fn is_stopping(shared: &SharedCluster) -> bool {
-    lock(shared).stopping.load(Ordering::Relaxed)
-}
+impl LocalCluster for SharedCluster {
+    fn run(&self, words: &[String], out: &mut dyn Write) -> CommandResult {
+        run_command(self, words, out)
+    }
 
-/// Whether a line is a command to the processes.
-pub(crate) fn is_command(words: &[String]) -> bool {
-    let mut firsts = COMMANDS.iter().filter_map(|form| form.split(' ').next());
-    words.first().is_some_and(|word| firsts.any(|first| first == word))
+    fn is_stopping(&self) -> bool {
+        lock(self).stopping.load(Ordering::Relaxed)
+    }
 }
 
 /// Runs a command to the processes.
-pub(crate) fn run_command(shared: &SharedCluster, words: &[String], out: &mut dyn Write) -> CommandResult {
+fn run_command(shared: &SharedCluster, words: &[String], out: &mut dyn Write) -> CommandResult {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     lock(shared).learn_ids();
     match words[..] {
@@ -406,7 +401,7 @@ pub(crate) fn run_command(shared: &SharedCluster, words: &[String], out: &mut dy
             writeln!(out, "{} goes on", label(name))?;
         }
         _ => {
-            let form = COMMANDS.iter().find(|form| form.split(' ').next() == words.first().copied());
+            let form = PROCESS_COMMANDS.iter().find(|form| form.split(' ').next() == words.first().copied());
             return Err(Failure::usage_of("dev", &format!("usage: {}", form.unwrap_or(&""))));
         }
     }

@@ -1,7 +1,7 @@
 //! Lines of keys and values: JSON Lines and tab-separated.
 
 use crate::cli::options::FileFormat;
-use crate::text::{bytes_of_json, escaped, json_bytes, unescaped};
+use crate::text::{EXPIRY, bytes_of_json, escaped, unescaped, write_json_line};
 use crate::types::WallMs;
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
@@ -39,9 +39,6 @@ pub(crate) struct Line {
     /// When the value ceases to be visible; none for never. Tab-separated lines do not say.
     pub(crate) expiry: Option<WallMs>,
 }
-
-/// In JSON, when the value ceases to be visible, in milliseconds since the Unix epoch.
-const EXPIRY: &str = "expires_ms";
 
 /// One line, without its end.
 ///
@@ -129,20 +126,6 @@ pub(crate) fn write_line(
         FileFormat::JsonLines => write_json_line(out, key, value, expiry),
         FileFormat::Tabs => writeln!(out, "{}\t{}", escaped(key), escaped(value)),
     }
-}
-
-/// Writes one line of JSON Lines.
-pub(crate) fn write_json_line(
-    out: &mut dyn Write,
-    key: &[u8],
-    value: &[u8],
-    expiry: Option<WallMs>,
-) -> io::Result<()> {
-    let mut object = Map::new();
-    json_bytes(&mut object, "key", key);
-    json_bytes(&mut object, "value", value);
-    object.extend(expiry.map(|at| (EXPIRY.to_owned(), at.0.into())));
-    writeln!(out, "{}", Value::Object(object))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 pub(super) mod export;
 mod feed;
 pub(super) mod import;
-pub(super) mod lines;
+mod lines;
 pub(super) mod siblings;
 mod target;
 pub(super) mod trace;
@@ -235,7 +235,7 @@ fn print_entry(out: &mut dyn Write, format: Format, key: &str, entry: &Entry) ->
 }
 
 /// The assignment's `--put K --val V`: prints `OK, server3`.
-pub(crate) fn assigned_put(
+pub(crate) fn short_put(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
@@ -247,7 +247,7 @@ pub(crate) fn assigned_put(
 }
 
 /// The assignment's `--get K`: prints `K, V, server3`, a line for each value.
-pub(crate) fn assigned_get(
+pub(crate) fn short_get(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,

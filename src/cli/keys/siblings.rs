@@ -6,7 +6,7 @@
 
 use super::{not_found, stood_behind};
 use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::options::{Format, Globals};
+use crate::cli::options::{Choice, Format, Globals};
 use crate::cli::output::{json_provenance, object, print_json, print_rows};
 use crate::client::{Call, Context, Entry, Error, Store, Version, Written};
 use crate::report::json::json_siblings;
@@ -18,21 +18,6 @@ use std::io::{self, Write};
 
 /// Letters of a value that a table has room for.
 const SHOWN_LETTERS: usize = 40;
-
-/// What is to become of the versions.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Choice {
-    /// The one of this number, from 1.
-    KeepNumber(usize),
-    /// The one of this name.
-    KeepDot(String),
-    /// A value that takes the place of all.
-    Value(String),
-    /// The one with the highest stamp.
-    Latest,
-    /// None.
-    Delete,
-}
 
 /// `siblings KEY`.
 pub(crate) fn siblings(

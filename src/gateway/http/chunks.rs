@@ -4,7 +4,7 @@
 //! Size -> Data -> End -> Size ... a size of 0 -> Trailer -> done
 //! ```
 
-use super::decoder::Fault;
+use super::fault::Fault;
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX};
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -15,14 +15,14 @@ const SIZE_LINE_MAX: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct Chunks {
     body: BytesMut,
-    at: Shard,
+    at: Expected,
     /// Bytes of trailers read over so far.
     trailer_bytes: usize,
 }
 
 /// What comes next.
 #[derive(Clone, Copy, Debug, Default)]
-enum Shard {
+enum Expected {
     /// A line with the size of a chunk.
     #[default]
     Size,
@@ -44,32 +44,32 @@ impl Chunks {
     pub(super) fn take(&mut self, buffer: &mut BytesMut) -> Result<Option<Bytes>, Fault> {
         loop {
             match self.at {
-                Shard::Size => {
+                Expected::Size => {
                     let Some(line) = line(buffer, SIZE_LINE_MAX)? else { return Ok(None) };
                     let size = size(&line)?;
                     if size > HTTP_BODY_BYTES_MAX - self.body.len() {
                         return Err(Fault::BODY_TOO_LARGE);
                     }
-                    self.at = if size == 0 { Shard::Trailer } else { Shard::Data(size) };
+                    self.at = if size == 0 { Expected::Trailer } else { Expected::Data(size) };
                 }
-                Shard::Data(left) => {
+                Expected::Data(left) => {
                     let count = left.min(buffer.len());
                     self.body.extend_from_slice(&buffer.split_to(count));
                     if count < left {
-                        self.at = Shard::Data(left - count);
+                        self.at = Expected::Data(left - count);
                         return Ok(None);
                     }
-                    self.at = Shard::End;
+                    self.at = Expected::End;
                 }
-                Shard::End => match buffer.get(..2) {
+                Expected::End => match buffer.get(..2) {
                     Some(b"\r\n") => {
                         buffer.advance(2);
-                        self.at = Shard::Size;
+                        self.at = Expected::Size;
                     }
                     Some(_) => return Err(Fault::bad("a chunk is longer than its size")),
                     None => return Ok(None),
                 },
-                Shard::Trailer => {
+                Expected::Trailer => {
                     let Some(line) = line(buffer, HTTP_HEAD_BYTES_MAX)? else { return Ok(None) };
                     if line.is_empty() {
                         return Ok(Some(std::mem::take(&mut self.body).freeze()));

@@ -14,13 +14,15 @@
 
 mod chunks;
 mod decoder;
+mod fault;
 mod request;
 mod response;
 #[cfg(test)]
 mod tests;
 mod uri;
 
-pub use decoder::{Decoder, Fault, Part};
+pub use decoder::{Decoder, Part};
+pub use fault::Fault;
 pub use request::{Header, Method, Request};
 pub use response::Response;
 pub use uri::{decoded, encoded, pairs};

@@ -3,13 +3,13 @@
 #![allow(clippy::print_stdout, clippy::print_stderr)] // What is found is printed: it is the job here.
 
 use super::NAME;
-use crate::cli::write_json_line;
 use crate::engine::inspect::{Report, check, dump, values};
 use crate::engine::{FileName, Location, MergeRecord, Record, Recovered, Storage};
 use crate::node::fence_fault;
 use crate::node::identity::Identity;
 use crate::node::lives_fault;
 use crate::shell::files::Files;
+use crate::text::write_json_line;
 use crate::text::{human_bytes, json_bytes};
 use crate::types::{Dot, KeyspaceId, SectorId};
 use crate::version::{Content, Sibling};

@@ -1,9 +1,185 @@
-//! Help about the commands for keys, and for files of them.
+//! Commands about keys: table entries, argument parsers and help texts.
 
-pub(super) const KEYS: &[(&str, &str)] = &[
-    (
-        "put",
-        "\
+use super::{KEYSPACE, Opt, R, STRICT, Spec, W, flag, value};
+use crate::cli::arguments::Arguments;
+use crate::cli::exit::Failure;
+use crate::cli::options::{Choice, Command};
+
+const CONTEXT: Opt = value("context");
+const TTL: Opt = value("ttl");
+
+pub(super) const COMMANDS: &[Spec] = &[
+    Spec {
+        name: "put",
+        usage: "KEY VALUE",
+        summary: "write a value",
+        options: &[KEYSPACE, STRICT, W, TTL, CONTEXT, value("file")],
+        parse: put,
+        help: PUT_HELP,
+    },
+    Spec {
+        name: "get",
+        usage: "KEY",
+        summary: "read it",
+        options: &[KEYSPACE, STRICT, R],
+        parse: |given| given.exactly().map(|[key]| Command::Get { key }),
+        help: GET_HELP,
+    },
+    Spec {
+        name: "del",
+        usage: "KEY",
+        summary: "delete it; a missing key is reported as not found",
+        options: &[KEYSPACE, STRICT, W, CONTEXT],
+        parse: |given| given.exactly().map(|[key]| Command::Delete { key }),
+        help: DEL_HELP,
+    },
+    Spec {
+        name: "mget",
+        usage: "KEY...",
+        summary: "read several keys at once",
+        options: &[KEYSPACE, STRICT, R],
+        parse: |given| Ok(Command::GetMany { keys: given.some()?.to_vec() }),
+        help: MGET_HELP,
+    },
+    Spec {
+        name: "siblings",
+        usage: "KEY",
+        summary: "the concurrent versions of a key, and their context",
+        options: &[KEYSPACE, STRICT, R],
+        parse: |given| given.exactly().map(|[key]| Command::Siblings { key }),
+        help: SIBLINGS_HELP,
+    },
+    Spec {
+        name: "resolve",
+        usage: "KEY (--keep N | --value V | --latest | --delete)",
+        summary: "replace the concurrent versions with one",
+        options: &[
+            KEYSPACE,
+            STRICT,
+            R,
+            W,
+            CONTEXT,
+            value("keep"),
+            value("value"),
+            flag("latest"),
+            flag("delete"),
+        ],
+        parse: resolve,
+        help: RESOLVE_HELP,
+    },
+    Spec {
+        name: "import",
+        usage: "FILE|-",
+        summary: "write every key of a file (JSON Lines or tab-separated)",
+        options: &[KEYSPACE, STRICT, R, W, TTL, value("format")],
+        parse: import,
+        help: IMPORT_HELP,
+    },
+    Spec {
+        name: "export",
+        usage: "FILE|-",
+        summary: "write every key of the keyspace to a file",
+        options: &[KEYSPACE, STRICT, R, value("format")],
+        parse: export,
+        help: EXPORT_HELP,
+    },
+    Spec {
+        name: "trace get",
+        usage: "KEY",
+        summary: "read a key and show what each node did",
+        options: &[KEYSPACE, STRICT, R],
+        parse: |given| given.exactly().map(|[key]| Command::TraceGet { key }),
+        help: TRACE_HELP,
+    },
+    Spec {
+        name: "trace put",
+        usage: "KEY VALUE",
+        summary: "write a key and show what each node did",
+        options: &[KEYSPACE, STRICT, W, TTL, CONTEXT],
+        parse: |given| given.exactly().map(|[key, value]| Command::TracePut { key, value }),
+        help: TRACE_HELP,
+    },
+];
+
+pub(super) const SHORT_FORMS: &[Spec] = &[
+    Spec {
+        name: "--put",
+        usage: "KEY --val VALUE",
+        summary: "prints: OK, server3",
+        options: &[KEYSPACE, STRICT, W, TTL, CONTEXT, value("put"), value("val")],
+        parse: short_put,
+        help: PUT_HELP,
+    },
+    Spec {
+        name: "--get",
+        usage: "KEY",
+        summary: "prints: KEY, VALUE, server3",
+        options: &[KEYSPACE, STRICT, R, value("get")],
+        parse: |given| given.exactly().map(|[key]| Command::ShortGet { key }),
+        help: GET_HELP,
+    },
+];
+
+fn put(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let Some(path) = given.text("file") else {
+        return given.exactly().map(|[key, value]| Command::Put { key, value });
+    };
+    let [key] = Arguments { usage: "KEY --file PATH", ..*given }.exactly()?;
+    Ok(Command::PutFile { key, path })
+}
+
+fn short_put(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let value = given.text("val").ok_or_else(|| Failure::usage("--put KEY goes with --val VALUE"))?;
+    given.exactly().map(|[key]| Command::ShortPut { key, value })
+}
+
+fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [file] = given.exactly()?;
+    Ok(Command::Import { file, format: given.value("format", "jsonl or tsv")? })
+}
+
+fn export(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [file] = given.exactly()?;
+    Ok(Command::Export { file, format: given.value("format", "jsonl or tsv")? })
+}
+
+fn resolve(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [key] = given.exactly()?;
+    Ok(Command::Resolve { key, choice: choice(given)? })
+}
+
+/// What `resolve` is to make of the versions: just one thing.
+fn choice(given: &Arguments<'_>) -> Result<Choice, Failure> {
+    let keep = given.text("keep").map(|text| kept(&text)).transpose()?;
+    let latest = given.has("latest").then_some(Choice::Latest);
+    let delete = given.has("delete").then_some(Choice::Delete);
+    let choices = [keep, given.text("value").map(Choice::Value), latest, delete];
+    let mut choices = choices.into_iter().flatten();
+    match (choices.next(), choices.next()) {
+        (Some(choice), None) => Ok(choice),
+        (None | Some(_), _) => {
+            Err(Failure::usage_of("resolve", &format!("usage: gtstore resolve {}, one of them", given.usage)))
+        }
+    }
+}
+
+/// A version by its number, or by its name.
+fn kept(text: &str) -> Result<Choice, Failure> {
+    let is_dot = || {
+        let (actor, seq) = text.split_once(':')?;
+        let (node, life) = actor.split_once('.')?;
+        Some(node.parse::<u32>().is_ok() && life.parse::<u32>().is_ok() && seq.parse::<u64>().is_ok())
+    };
+    match text.parse() {
+        Ok(number @ 1..) => Ok(Choice::KeepNumber(number)),
+        Err(_) if is_dot() == Some(true) => Ok(Choice::KeepDot(text.to_owned())),
+        Ok(_) | Err(_) => Err(Failure::usage(format!(
+            "--keep takes a version's number, from 1, or its name, as 2.1:7, not '{text}'"
+        ))),
+    }
+}
+
+const PUT_HELP: &str = "\
 gtstore put KEY VALUE
 gtstore put KEY --file PATH
 
@@ -19,11 +195,9 @@ a later put starts anew. Nodes whose clocks differ end it so much earlier or lat
   gtstore put photo:7 --file 7.jpg
   gtstore put greeting hello --strict    (W owners must have it; no fallback counts)
   gtstore -k carts put ann 'apples, pears' --context 00f0...   (from get -o json)
-",
-    ),
-    (
-        "get",
-        "\
+";
+
+const GET_HELP: &str = "\
 gtstore get KEY
 
 Prints the value and a newline. Into a pipe or file, and with -o plain, the value is its bytes
@@ -38,29 +212,23 @@ have been missed; else the answer is an error.
   gtstore get greeting
   gtstore get greeting -o json
   gtstore get greeting -r 1        (one replica is enough: fast, perhaps old)
-",
-    ),
-    (
-        "del",
-        "\
+";
+
+const DEL_HELP: &str = "\
 gtstore del KEY
 
 Reads the key, and deletes just what was read. A key that is not there: exit code 3, and
 nothing is written. With --context it deletes what was read with that context.
-",
-    ),
-    (
-        "mget",
-        "\
+";
+
+const MGET_HELP: &str = "\
 gtstore mget KEY...
 
 Reads several keys at once: a line for each, in the order asked, keys and values escaped as get
 does on a terminal. Exit code 3 if any of them was not found.
-",
-    ),
-    (
-        "siblings",
-        "\
+";
+
+const SIBLINGS_HELP: &str = "\
 gtstore siblings KEY
 
 Every version that the key has: its number, its name (node.life:write, of the node that
@@ -76,11 +244,9 @@ context.
 get gives of the answer, context among it.
 
   gtstore -k carts siblings ann
-",
-    ),
-    (
-        "resolve",
-        "\
+";
+
+const RESOLVE_HELP: &str = "\
 gtstore resolve KEY (--keep N | --value V | --latest | --delete) [--context HEX]
 
 Settles a key's concurrent versions: reads it, and writes with the context that was read, so
@@ -100,11 +266,9 @@ versions (how many there were), key, and what put gives of the answer.
 
   gtstore -k carts resolve ann --keep 2
   gtstore -k carts resolve ann --value 'apples, pears'
-",
-    ),
-    (
-        "import",
-        "\
+";
+
+const IMPORT_HELP: &str = "\
 gtstore import FILE|-  [--format jsonl|tsv]
 
 Writes every key of a file, many at a time. The format is told by the name (.jsonl .json
@@ -132,11 +296,9 @@ server has answered for 512 keys in a row, and says from which line to go on. Ov
 less than 20 Mbit/s give large values more time, as with --timeout-ms 10000.
 
   dpkg-query -W -f='${Package}\\t${Version}\\n' | gtstore import -
-",
-    ),
-    (
-        "export",
-        "\
+";
+
+const EXPORT_HELP: &str = "\
 gtstore export FILE|-  [--format jsonl|tsv]
 
 Writes every key of the keyspace, in sector order, each read by quorum. The formats are those
@@ -150,11 +312,9 @@ and the exit code is 4: FILE.partial is kept, and an earlier FILE is left as it 
 when too few owners answer for 512 keys in a row. With -r 1 a single copy of each key is enough,
 perhaps an old one.
 Over a link of less than 20 Mbit/s give large values more time, as with --timeout-ms 10000.
-",
-    ),
-    (
-        "trace",
-        "\
+";
+
+const TRACE_HELP: &str = "\
 gtstore trace get KEY
 gtstore trace put KEY VALUE
 
@@ -163,6 +323,4 @@ coordinator that ran the quorum, each replica, when it was asked and when it ans
 asker's clock, from its start), and the versions it holds or stored. A version is named
 node.life:write; it is never used twice. No such key: 3, as of get. When the request fails, the
 steps known are shown all the same; with nobody reached there are none.
-",
-    ),
-];
+";

@@ -1,9 +1,172 @@
-//! Help about changes of who the members are and what they own.
+//! Commands about members and the sectors they own: table entries, argument parsers and help texts.
 
-pub(super) const MEMBERSHIP: &[(&str, &str)] = &[
-    (
-        "cluster",
-        "\
+use super::{Spec, flag, value};
+use crate::cli::arguments::Arguments;
+use crate::cli::exit::Failure;
+use crate::cli::options::{ClusterAction, Command, Named, Typed};
+use crate::shell::args;
+use crate::types::{Epoch, SectorId};
+
+pub(super) const COMMANDS: &[Spec] = &[
+    Spec {
+        name: "cluster join",
+        usage: "NODE...",
+        summary: "give sectors to waiting nodes",
+        options: &[flag("apply")],
+        parse: |given| for_each_node(given, Typed::Join),
+        help: JOIN_HELP,
+    },
+    Spec {
+        name: "cluster leave",
+        usage: "NODE...",
+        summary: "have nodes hand over their data and leave",
+        options: &[flag("apply")],
+        parse: |given| for_each_node(given, Typed::Leave),
+        help: LEAVE_HELP,
+    },
+    Spec {
+        name: "cluster replace",
+        usage: "DEAD [NEW]",
+        summary: "rebuild a dead node's copies elsewhere",
+        options: &[flag("apply")],
+        parse: replace,
+        help: REPLACE_HELP,
+    },
+    Spec {
+        name: "cluster move",
+        usage: "NODE FIRST LAST",
+        summary: "give a range of sectors to a node",
+        options: &[flag("apply")],
+        parse: move_sectors,
+        help: MOVE_HELP,
+    },
+    Spec {
+        name: "cluster weight",
+        usage: "NODE W",
+        summary: "change a node's share of the data",
+        options: &[flag("apply")],
+        parse: weight,
+        help: WEIGHT_HELP,
+    },
+    Spec {
+        name: "cluster plan",
+        usage: "",
+        summary: "the staged changes and their effect",
+        options: &[value("balance"), value("bytes-per-second")],
+        parse: plan,
+        help: PLAN_HELP,
+    },
+    Spec {
+        name: "cluster apply",
+        usage: "--epoch E",
+        summary: "carry out the staged changes",
+        options: &[value("epoch")],
+        parse: apply,
+        help: APPLY_HELP,
+    },
+    Spec {
+        name: "cluster revert",
+        usage: "",
+        summary: "discard the staged changes",
+        options: &[],
+        parse: |given| given.none().map(|()| Command::Cluster(ClusterAction::Revert)),
+        help: REVERT_HELP,
+    },
+    Spec {
+        name: "cluster cancel",
+        usage: "",
+        summary: "cancel the moves in progress",
+        options: &[],
+        parse: |given| given.none().map(|()| Command::Cluster(ClusterAction::Cancel)),
+        help: CANCEL_HELP,
+    },
+    Spec {
+        name: "cluster transfers",
+        usage: "[--watch]",
+        summary: "progress and speed of the moves",
+        options: &[flag("watch")],
+        parse: |given| {
+            given.none().map(|()| Command::Cluster(ClusterAction::Transfers { watches: given.has("watch") }))
+        },
+        help: TRANSFERS_HELP,
+    },
+    Spec {
+        name: "query",
+        usage: "",
+        summary: "the sectors that each node owns, and those that are moving",
+        options: &[],
+        parse: |given| given.none().map(|()| Command::Query),
+        help: QUERY_HELP,
+    },
+];
+
+fn stage(given: &Arguments<'_>, changes: Vec<Typed>) -> Command {
+    Command::Cluster(ClusterAction::Stage { changes, applies: given.has("apply") })
+}
+
+fn for_each_node(given: &Arguments<'_>, change: fn(Named) -> Typed) -> Result<Command, Failure> {
+    let changes = given.some()?.iter().map(|word| node(word).map(change));
+    Ok(stage(given, changes.collect::<Result<_, _>>()?))
+}
+
+fn replace(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let (dead, by) = match given.words {
+        [dead] => (node(dead)?, None),
+        [dead, by] => (node(dead)?, Some(node(by)?)),
+        [..] => return Err(given.wrong()),
+    };
+    Ok(stage(given, vec![Typed::Replace { dead, by }]))
+}
+
+fn move_sectors(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [to, first, last] = given.exactly()?;
+    Ok(stage(given, vec![Typed::Move { to: node(&to)?, first: sector(&first)?, last: sector(&last)? }]))
+}
+
+fn weight(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [of, weight] = given.exactly()?;
+    Ok(stage(given, vec![Typed::Weight { node: node(&of)?, weight: share(&weight)? }]))
+}
+
+fn plan(given: &Arguments<'_>) -> Result<Command, Failure> {
+    given.none()?;
+    let balance = given.value("balance", "load or count")?;
+    Ok(Command::Cluster(ClusterAction::Plan { bytes_per_second: bytes_per_second(given)?, balance }))
+}
+
+fn apply(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let given = Arguments { usage: "--epoch E, as 'gtstore cluster plan' shows it", ..*given };
+    let [] = given.exactly()?;
+    let epoch = given.value("epoch", "the number that 'gtstore cluster plan' shows")?;
+    Ok(Command::Cluster(ClusterAction::Apply { epoch: Epoch(epoch.ok_or_else(|| given.wrong())?) }))
+}
+
+fn node(word: &str) -> Result<Named, Failure> {
+    let text = "NODE is a node's number, as in 'gtstore status', or its address, HOST:PORT";
+    word.parse().map_err(|()| Failure::usage_of("cluster", &format!("{text}, not '{word}'")))
+}
+
+fn sector(word: &str) -> Result<SectorId, Failure> {
+    let text = format!("FIRST and LAST are sectors' numbers, as in 'gtstore query', not '{word}'");
+    word.parse().map(SectorId).map_err(|_| Failure::usage_of("cluster", &text))
+}
+
+fn share(word: &str) -> Result<u16, Failure> {
+    let text = format!("W is a share of the data, 100 being usual, 0 none, 65535 the most, not '{word}'");
+    word.parse().map_err(|_| Failure::usage_of("cluster", &text))
+}
+
+fn bytes_per_second(given: &Arguments<'_>) -> Result<Option<u64>, Failure> {
+    let given = given.text("bytes-per-second").map(|text| args::size(&text)).transpose();
+    match given {
+        Ok(Some(0)) => Err(Failure::usage_of("cluster", "--bytes-per-second is 1 or more, as 50MiB")),
+        Ok(given) => Ok(given),
+        Err(error) => Err(Failure::usage_of("cluster", &format!("--bytes-per-second: {error}"))),
+    }
+}
+
+/// The help for `cluster` as a whole.
+pub(in crate::cli) const CLUSTER_HELP: &str = "\
 gtstore cluster join NODE...      gtstore cluster plan
 gtstore cluster leave NODE...     gtstore cluster apply --epoch E
 gtstore cluster replace DEAD [NEW]    gtstore cluster revert
@@ -44,21 +207,17 @@ obstacle. staged: change, node, then by, or first and last, or weight. node: the
 in order.
 In the shell 'join NODE...', 'leave NODE...' and 'move NODE FIRST LAST' are the same with
 --apply.
-",
-    ),
-    (
-        "cluster join",
-        "\
+";
+
+const JOIN_HELP: &str = "\
 gtstore cluster join NODE... [--apply]
 
 Stages that nodes are to own sectors: nodes that wait, being started with --manual or left over
 when a join was called off; and nodes that are leaving, which stay then. Nothing moves before
 'cluster apply'. Several nodes in one plan move less data than one after the other.
-",
-    ),
-    (
-        "cluster leave",
-        "\
+";
+
+const LEAVE_HELP: &str = "\
 gtstore cluster leave NODE... [--apply]
 
 Stages that nodes are to hand over all they have, sectors and hints, and go. A node that has
@@ -67,11 +226,9 @@ nothing depends on it, and its process can be stopped in any way. Its number is 
 to have the machine back, start it with an empty directory. Refused (6) where fewer nodes would
 be left than each sector has copies.
 A node that is down cannot hand over: see 'gtstore help cluster replace'.
-",
-    ),
-    (
-        "cluster replace",
-        "\
+";
+
+const REPLACE_HELP: &str = "\
 gtstore cluster replace DEAD [NEW] [--apply]
 
 Stages that a node which is lost for good is given up, and its copies rebuilt from those of the
@@ -82,33 +239,27 @@ first.
 Sectors of which every copy is on dead nodes are lost; the plan says how many ('orphans').
 Alone among changes it can be applied while sectors are moving; what the dead node owns beside
 those that move is planned for when the moves are over.
-",
-    ),
-    (
-        "cluster move",
-        "\
+";
+
+const MOVE_HELP: &str = "\
 gtstore cluster move NODE FIRST LAST [--apply]
 
 Stages that a node is to own the sectors FIRST to LAST, each in place of one of its owners;
 which sectors nodes own is shown by 'gtstore query', and a key's by 'gtstore owners KEY'. A
 later plan may move them again, to even out what nodes have: for lasting shares see 'cluster
 weight'.
-",
-    ),
-    (
-        "cluster weight",
-        "\
+";
+
+const WEIGHT_HELP: &str = "\
 gtstore cluster weight NODE W [--apply]
 
 Stages that a node is to have another share of the data: W relative to the others', 100 being
 usual, and 0 nothing at all, while it stays a member. It replaces the --weight that the node
 was started with. What nodes weigh is shown by 'gtstore ring' and 'cluster plan', unless all
 weigh 100.
-",
-    ),
-    (
-        "cluster plan",
-        "\
+";
+
+const PLAN_HELP: &str = "\
 gtstore cluster plan [--balance load|count] [--bytes-per-second SIZE]
 
 What is staged, and what it would come to: a row for each node with its state, sectors and
@@ -126,30 +277,24 @@ node's whole share stays hot. A later plan, as for a join, goes by number again 
 told the same. --balance count stages just that: by number.
 'WARNING' names sectors whose every copy is on dead nodes ('orphans'): applying gives up what
 was in them. Where nothing is staged: what is under way.
-",
-    ),
-    (
-        "cluster apply",
-        "\
+";
+
+const APPLY_HELP: &str = "\
 gtstore cluster apply --epoch E
 
 Carries out what is staged, if the table is still of epoch E, as 'cluster plan' has shown it.
 Refused (6) if it is not, and while sectors are moving: one plan at a time, but for dead nodes
 that are given up ('replace'). When it returns the
 moves have begun: 'gtstore cluster transfers --watch' waits for their end.
-",
-    ),
-    (
-        "cluster revert",
-        "\
+";
+
+const REVERT_HELP: &str = "\
 gtstore cluster revert
 
 Forgets what is staged. What was applied goes on: see 'gtstore help cluster cancel'.
-",
-    ),
-    (
-        "cluster cancel",
-        "\
+";
+
+const CANCEL_HELP: &str = "\
 gtstore cluster cancel
 
 Calls off the moves that are under way: what has not arrived stays where it is. Nodes that were
@@ -157,11 +302,9 @@ leaving stay members; nodes that were joining and own nothing yet wait for 'clus
 that were weighed anew weigh what they did (unless the manager was started again since: its plan
 shows what they weigh). What has arrived is not moved back, and what is rebuilt for nodes that
 are given up goes on.
-",
-    ),
-    (
-        "cluster transfers",
-        "\
+";
+
+const TRANSFERS_HELP: &str = "\
 gtstore cluster transfers [--watch]
 
 Copies of sectors on their way, by who sends them and who gets them: how many have arrived,
@@ -175,11 +318,9 @@ is not in its counts. Works without the manager.
 seconds left. -o json: moving, copies, done, keys, keys_total, bytes, bytes_per_second,
 seconds_left, pairs[from, to and the same], silent (nodes that are to send something, and do
 not answer).
-",
-    ),
-    (
-        "query",
-        "\
+";
+
+const QUERY_HELP: &str = "\
 gtstore query
 
 The table by node: how many sectors each owns a whole copy of, and which; and those on their
@@ -187,6 +328,4 @@ way, by the node they come from and the one they go to. In a table for people lo
 cut short; the whole is in -o plain (node: number, address, state, sectors, ranges; moving:
 from, to, sectors, ranges) and -o json (epoch, nodes[id, addr, state, sectors, ranges],
 moves[from, to, ranges]).
-",
-    ),
-];
+";

@@ -1,6 +1,9 @@
 //! Command lines that are understood, and those that are not.
 
 use super::*;
+use crate::cli::options::{Choice, ClusterAction, Named, Typed};
+use crate::limits::KEY_BYTES_MAX;
+use crate::ring::{Conflict, Durability};
 use crate::types::{Epoch, NodeId, SectorId};
 
 fn parsed(line: &str) -> Result<Parsed, Failure> {
@@ -25,10 +28,10 @@ fn globals_may_stand_before_or_after_the_command() {
 }
 
 #[test]
-fn the_assignments_forms_are_commands() {
+fn the_short_forms_are_commands() {
     let (key, value) = ("K".to_owned(), "V".to_owned());
-    assert_eq!(run("--put K --val V").1, Command::AssignedPut { key: key.clone(), value });
-    assert_eq!(run("--get K").1, Command::AssignedGet { key });
+    assert_eq!(run("--put K --val V").1, Command::ShortPut { key: key.clone(), value });
+    assert_eq!(run("--get K").1, Command::ShortGet { key });
     assert!(parsed("--put K").is_err());
     assert!(parsed("--put K --val V --get K").is_err());
     assert!(parsed("--put K --val V extra").is_err());

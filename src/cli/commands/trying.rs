@@ -1,4 +1,76 @@
-//! Help about the shell, and about clusters to try things out with.
+//! `dev` and `shell`: table entries, argument parsers and help texts.
+
+use super::{KEYSPACE, R, STRICT, Spec, W, flag, value};
+use crate::cli::arguments::Arguments;
+use crate::cli::exit::Failure;
+use crate::cli::options::{Command, DevOptions};
+use crate::limits::REPLICAS_MAX;
+use crate::shell::args;
+
+pub(super) const COMMANDS: &[Spec] = &[
+    Spec {
+        name: "dev",
+        usage: "",
+        summary: "a whole cluster on this machine, and a shell in it",
+        options: &[
+            KEYSPACE,
+            STRICT,
+            R,
+            W,
+            value("nodes"),
+            value("rep"),
+            value("profile"),
+            value("data-dir"),
+            value("cache-bytes"),
+            flag("any-ports"),
+            flag("no-shell"),
+        ],
+        parse: dev,
+        help: DEV_HELP,
+    },
+    Spec {
+        name: "shell",
+        usage: "",
+        summary: "type commands without 'gtstore' in front; history, completion",
+        options: &[KEYSPACE, STRICT, R, W],
+        parse: |given| given.none().map(|()| Command::Shell),
+        help: SHELL_HELP,
+    },
+];
+
+fn dev(given: &Arguments<'_>) -> Result<Command, Failure> {
+    given.none()?;
+    let nodes: usize = given.value("nodes", "a number of nodes")?.unwrap_or(3);
+    if !(1..=64).contains(&nodes) {
+        return Err(Failure::usage("--nodes takes 1 to 64 nodes: they all run on this machine"));
+    }
+    // With fewer nodes than copies nothing could ever be served.
+    let usual = u8::try_from(nodes.min(3)).unwrap_or(3);
+    let rep: u8 = given.value("rep", "a number of copies")?.unwrap_or(usual);
+    if rep == 0 || usize::from(rep) > REPLICAS_MAX {
+        let text = format!("--rep takes 1 to {REPLICAS_MAX} copies");
+        return Err(Failure::usage(text));
+    }
+    if usize::from(rep) > nodes {
+        let text = format!("{rep} copies need at least {rep} nodes: use --nodes {rep} or a smaller --rep");
+        return Err(Failure::usage(text));
+    }
+    let cache_bytes = given.text("cache-bytes");
+    if let Some(Err(error)) = cache_bytes.as_deref().map(args::size) {
+        return Err(Failure::usage(format!("--cache-bytes: {error}")));
+    }
+    Ok(Command::Dev(DevOptions {
+        nodes,
+        nodes_given: given.has("nodes"),
+        rep,
+        rep_given: given.has("rep"),
+        profile: given.value("profile", "default or gtstore")?,
+        data_dir: given.text("data-dir"),
+        any_ports: given.has("any-ports"),
+        cache_bytes,
+        shell: !given.has("no-shell"),
+    }))
+}
 
 /// What the shell of `dev` has beside all other commands; a macro, as it is a part of a longer text.
 macro_rules! processes {
@@ -18,22 +90,17 @@ N is a node's number, or 'manager'.
 /// The same alone, for those who ask after one of them.
 pub(in crate::cli) const PROCESSES: &str = processes!();
 
-pub(super) const TRYING: &[(&str, &str)] = &[
-    (
-        "shell",
-        "\
+const SHELL_HELP: &str = "\
 gtstore shell
 
 Commands without 'gtstore' in front. Quotes and backslashes work as in sh. Tab completes
 commands; history is kept in ~/.gtstore_history. Leave with exit [CODE], Ctrl-D, or Ctrl-C on
 an empty line; on any other line Ctrl-C takes back what was typed. A script (standard input
 is no terminal) ends with the exit code of its first failure, unless exit names one.
-",
-    ),
-    (
-        "dev",
-        concat!(
-            "\
+";
+
+const DEV_HELP: &str = concat!(
+    "\
 gtstore dev [--nodes 3] [--rep 3] [--profile NAME] [--data-dir DIR] [--any-ports]
             [--cache-bytes SIZE] [--no-shell] [-o json]
 
@@ -41,8 +108,8 @@ Starts a manager and storage nodes on this machine, waits until they serve, and 
 in which, beside all other commands,
 
 ",
-            processes!(),
-            "\
+    processes!(),
+    "\
 Leaving the shell (see 'help shell') stops everything it started, and so does Ctrl-C while a
 command runs.
 
@@ -69,6 +136,4 @@ then never meet a client of another cluster that was on the usual ports.
 The servers are the same programs as gtstore-manager and gtstore-storage: this executable,
 started under those names, is them.
 ",
-        ),
-    ),
-];
+);

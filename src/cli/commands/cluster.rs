@@ -1,9 +1,123 @@
-//! Help about the commands that look at the cluster.
+//! Commands that inspect the cluster: table entries, argument parsers and help texts.
 
-pub(super) const CLUSTER: &[(&str, &str)] = &[
-    (
-        "status",
-        "\
+use super::{KEYSPACE, R, Spec, W, flag, letter, value};
+use crate::cli::arguments::Arguments;
+use crate::cli::exit::Failure;
+use crate::cli::options::{Command, NewKeyspace, Repair};
+use crate::limits::KEY_BYTES_MAX;
+use crate::ring::{Conflict, Durability};
+
+pub(super) const COMMANDS: &[Spec] = &[
+    Spec {
+        name: "status",
+        usage: "",
+        summary: "one row per node: is it up, what does it hold",
+        options: &[],
+        parse: |given| given.none().map(|()| Command::Status),
+        help: STATUS_HELP,
+    },
+    Spec {
+        name: "ring",
+        usage: "[--heat]",
+        summary: "each node's share of sectors and keys",
+        options: &[flag("heat")],
+        parse: |given| given.none().map(|()| if given.has("heat") { Command::Heat } else { Command::Ring }),
+        help: RING_HELP,
+    },
+    Spec {
+        name: "health",
+        usage: "[--watch]",
+        summary: "check the cluster and list its problems",
+        options: &[flag("watch")],
+        parse: |given| {
+            given.none().map(|()| if given.has("watch") { Command::HealthWatch } else { Command::Health })
+        },
+        help: HEALTH_HELP,
+    },
+    Spec {
+        name: "hints",
+        usage: "",
+        summary: "writes kept for unreachable nodes, by holder",
+        options: &[],
+        parse: |given| given.none().map(|()| Command::Hints),
+        help: HINTS_HELP,
+    },
+    Spec {
+        name: "repair",
+        usage: "[--sector S]",
+        summary: "compare all copies now, and make them equal",
+        options: &[value("sector"), flag("no-wait")],
+        parse: repair,
+        help: REPAIR_HELP,
+    },
+    Spec {
+        name: "owners",
+        usage: "KEY",
+        summary: "a key's sector and its owners in order",
+        options: &[KEYSPACE],
+        parse: owners,
+        help: OWNERS_HELP,
+    },
+    Spec {
+        name: "dump",
+        usage: "[--node N]",
+        summary: "the table, or the keys that one node holds",
+        options: &[KEYSPACE, value("node")],
+        parse: dump,
+        help: DUMP_HELP,
+    },
+    Spec {
+        name: "keyspace create",
+        usage: "NAME",
+        summary: "create a keyspace with its own quorums and durability",
+        options: &[letter("n"), R, W, value("conflict"), value("durability")],
+        parse: create_keyspace,
+        help: KEYSPACE_HELP,
+    },
+    Spec {
+        name: "keyspace list",
+        usage: "",
+        summary: "the keyspaces and their settings",
+        options: &[],
+        parse: |given| given.none().map(|()| Command::KeyspaceList),
+        help: KEYSPACE_HELP,
+    },
+];
+
+fn repair(given: &Arguments<'_>) -> Result<Command, Failure> {
+    given.none()?;
+    let sector = given.value("sector", "a sector's number")?;
+    Ok(Command::Repair(Repair { sector, waits: !given.has("no-wait") }))
+}
+
+fn owners(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [key] = given.exactly()?;
+    if key.is_empty() || key.len() > KEY_BYTES_MAX {
+        let text = format!("a key has 1 to {KEY_BYTES_MAX} bytes, not {}", key.len());
+        return Err(Failure::usage_of("owners", &text));
+    }
+    Ok(Command::Owners { key })
+}
+
+fn dump(given: &Arguments<'_>) -> Result<Command, Failure> {
+    given.none()?;
+    Ok(Command::Dump { node: given.value("node", "a node's number")? })
+}
+
+fn create_keyspace(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [name] = given.exactly()?;
+    Ok(Command::KeyspaceCreate(NewKeyspace {
+        name,
+        n: given.value("n", "a number of copies")?,
+        // R and W are checked against N later, since N defaults to the cluster's.
+        r: given.value("r", "a number of copies")?,
+        w: given.value("w", "a number of copies")?,
+        conflict: given.value("conflict", "lww or siblings")?.unwrap_or(Conflict::Lww),
+        durability: given.value("durability", "sync, os or memory")?.unwrap_or(Durability::Sync),
+    }))
+}
+
+const STATUS_HELP: &str = "\
 gtstore status
 
 One row per node. The first letter says how it is to whoever is asked, as does the word (U up;
@@ -34,11 +148,9 @@ works on nothing, and one that the manager has not heard of since its own start 
 With -o json each node also says how its process does (null if it does not answer within a
 second): turns of its loop and how long they took, stalls, events, bytes received, sent and
 waiting, syncs; beside them stands the same of whoever is asked.
-",
-    ),
-    (
-        "ring",
-        "\
+";
+
+const RING_HELP: &str = "\
 gtstore ring [--heat]
 
 A bar per node with its share of sectors, and its keys (copies counted). Keys are as each node
@@ -53,11 +165,9 @@ others make room for it: see --balance load in 'gtstore help cluster plan'.
 -o json, with --heat: operations_per_second, sectors[sector, operations_per_second, owners],
 silent (nodes that do not answer). -o plain: sector, operations a second, percent, owners; of
 all sectors of which anything was asked.
-",
-    ),
-    (
-        "health",
-        "\
+";
+
+const HEALTH_HELP: &str = "\
 gtstore health [--watch]
 
 Asks every node, and the manager, also one that the nodes alone know of, and says 'All is
@@ -75,11 +185,9 @@ not for use inside the shell, where Ctrl-C has another meaning.
 given_up, manager, manager_disk, no_quorum, short, lost, disk, hints, hints_dropped, damaged,
 refilling, overloaded or not_serving; given_up, no_quorum, short and lost count sectors.
 -o plain: kind, node, count, text of each finding; nothing where all is well.
-",
-    ),
-    (
-        "hints",
-        "\
+";
+
+const HINTS_HELP: &str = "\
 gtstore hints
 
 A write whose owner is away is kept for it by a fallback, or noted by another owner, and handed
@@ -97,11 +205,9 @@ Nodes that do not answer are named on standard error ('silent' in json); when no
 code 4.
 -o plain: holder, owed to, hints, bytes, missed, delivered, dropped. -o json has
 beside them how many copies of sectors the holder has yet to compare with its own (lacking).
-",
-    ),
-    (
-        "repair",
-        "\
+";
+
+const REPAIR_HELP: &str = "\
 gtstore repair [--sector S] [--no-wait]
 
 Every node compares its copies with each other owner at once, and exchanges what differs: of all
@@ -124,30 +230,24 @@ answer or could not compare all of theirs (both are named on standard error), or
 over. With --no-wait: 4 only when no node answers. A sector that there is not: 2.
 -o plain: node, compared, sent, fetched, left, missed. -o json: nodes[node, compared, sent,
 fetched, left, missed], silent.
-",
-    ),
-    (
-        "owners",
-        "\
+";
+
+const OWNERS_HELP: &str = "\
 gtstore owners KEY
 
 The key's sector, its Redis Cluster hash slot, and the nodes that own it, the preferred one
 first. Keys with the same {tag} are in the same sector.
-",
-    ),
-    (
-        "dump",
-        "\
+";
+
+const DUMP_HELP: &str = "\
 gtstore dump             the table: who owns which sectors ('2>4': moving from node 2 to 4)
 gtstore dump --node N    what node N itself holds of the keyspace: sector, key, versions
                          (deleted keys included, until they can be forgotten)
 
 -o json gives the table as one object, and a line per key with --node.
-",
-    ),
-    (
-        "keyspace",
-        "\
+";
+
+const KEYSPACE_HELP: &str = "\
 gtstore keyspace create NAME [--n N --r R --w W --conflict lww|siblings
                               --durability sync|os|memory]
 gtstore keyspace list
@@ -157,6 +257,4 @@ acknowledgements a write needs (W), what becomes of concurrent writes (lww: the 
 siblings: readers see all), and durability. What is not given follows the cluster: its N, a
 majority for R and W, lww, sync. Creating one needs the manager; doing so twice with equal
 settings is harmless. One that is there with other settings: exit code 6, and it stays as it is.
-",
-    ),
-];
+";

@@ -1,0 +1,81 @@
+//! Reads a command's positional arguments and option values, with a usage error for each way they can be wrong.
+
+use super::exit::Failure;
+use getopts::Matches;
+use std::fmt::Display;
+use std::str::FromStr;
+
+/// The arguments given to one command.
+pub(super) struct Arguments<'a> {
+    /// The command's name, for error messages.
+    pub(super) name: &'static str,
+    /// The command's synopsis, for error messages.
+    pub(super) usage: &'static str,
+    /// The positional arguments after the name.
+    pub(super) words: &'a [String],
+    pub(super) matches: &'a Matches,
+}
+
+impl Arguments<'_> {
+    /// The usage error that shows the command's synopsis.
+    pub(super) fn wrong(&self) -> Failure {
+        Failure::usage_of(self.name, &format!("usage: gtstore {} {}", self.name, self.usage))
+    }
+
+    /// Requires that there are no positional arguments.
+    pub(super) fn none(&self) -> Result<(), Failure> {
+        let Some(word) = self.words.first() else { return Ok(()) };
+        Err(Failure::usage_of(self.name, &format!("'{}' takes no arguments, but got '{word}'", self.name)))
+    }
+
+    /// Requires exactly `N` positional arguments.
+    pub(super) fn exactly<const N: usize>(&self) -> Result<[String; N], Failure> {
+        self.words.to_vec().try_into().map_err(|_| self.wrong())
+    }
+
+    /// Requires at least one positional argument.
+    pub(super) fn some(&self) -> Result<&[String], Failure> {
+        if self.words.is_empty() { Err(self.wrong()) } else { Ok(self.words) }
+    }
+
+    /// Whether the option was given.
+    pub(super) fn has(&self, option: &str) -> bool {
+        self.matches.opt_present(option)
+    }
+
+    /// The option's value as typed.
+    pub(super) fn text(&self, option: &str) -> Option<String> {
+        self.matches.opt_str(option)
+    }
+
+    /// The option's parsed value. `what` describes the valid values, for the error message.
+    pub(super) fn value<T: FromStr>(&self, option: &str, what: &str) -> Result<Option<T>, Failure> {
+        let dashes = dashes(option);
+        match self.text(option) {
+            None => Ok(None),
+            Some(text) => match text.parse() {
+                Ok(value) => Ok(Some(value)),
+                Err(_) => Err(Failure::usage(format!("{dashes}{option} takes {what}, not '{text}'"))),
+            },
+        }
+    }
+
+    /// A number from 1 to `max`: 0 would be taken for "not given", and more for the most there is.
+    pub(super) fn within<T>(&self, option: &str, what: &str, max: T) -> Result<Option<T>, Failure>
+    where
+        T: FromStr + PartialOrd + From<u8> + Display,
+    {
+        let what = format!("1 to {max} {what}");
+        let Some(number) = self.value(option, &what)? else { return Ok(None) };
+        if number >= T::from(1) && number <= max {
+            return Ok(Some(number));
+        }
+        let dashes = dashes(option);
+        Err(Failure::usage(format!("{dashes}{option} takes {what}, not {number}")))
+    }
+}
+
+/// The prefix with which an option is typed.
+pub(super) fn dashes(option: &str) -> &'static str {
+    if option.len() == 1 { "-" } else { "--" }
+}

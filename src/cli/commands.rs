@@ -1,0 +1,134 @@
+//! The table of commands. Parsing, the check for misplaced options, help and completion all read it.
+//!
+//! A new command needs a [`Spec`] in one of the sections, a variant of [`Command`], and an arm in `execute`.
+
+mod cluster;
+mod keys;
+mod membership;
+mod trying;
+
+pub(super) use membership::CLUSTER_HELP;
+pub(super) use trying::PROCESSES;
+
+use super::arguments::Arguments;
+use super::exit::Failure;
+use super::options::Command;
+
+/// All commands, under the headings of `gtstore help`.
+pub(super) const COMMANDS: [(&str, &[Spec]); 5] = [
+    ("Keys", keys::COMMANDS),
+    ("Cluster", cluster::COMMANDS),
+    ("Growing, shrinking, replacing ('gtstore help cluster')", membership::COMMANDS),
+    ("Trying out", trying::COMMANDS),
+    ("Short forms", keys::SHORT_FORMS),
+];
+
+/// The options that every command accepts.
+pub(super) const GLOBAL_OPTIONS: [Opt; 6] = [
+    value("manager").or("m"),
+    value("output").or("o"),
+    value("timeout-ms"),
+    value("routing"),
+    flag("help").or("h"),
+    flag("version").or("V"),
+];
+
+const KEYSPACE: Opt = value("keyspace").or("k");
+const STRICT: Opt = flag("strict");
+const R: Opt = letter("r");
+const W: Opt = letter("w");
+
+/// One command.
+pub(super) struct Spec {
+    /// One or two words.
+    pub(super) name: &'static str,
+    /// Its arguments, as the overview and usage errors show them.
+    pub(super) usage: &'static str,
+    /// Its line in the overview.
+    pub(super) summary: &'static str,
+    /// The options it accepts in addition to [`GLOBAL_OPTIONS`].
+    pub(super) options: &'static [Opt],
+    pub(super) parse: fn(&Arguments<'_>) -> Result<Command, Failure>,
+    /// The text of `gtstore help NAME`.
+    pub(super) help: &'static str,
+}
+
+impl Spec {
+    pub(super) fn first_word(&self) -> &'static str {
+        self.name.split(' ').next().unwrap_or(self.name)
+    }
+
+    pub(super) fn second_word(&self) -> Option<&'static str> {
+        self.name.split(' ').nth(1)
+    }
+
+    /// The name followed by the usage.
+    pub(super) fn synopsis(&self) -> String {
+        format!("{} {}", self.name, self.usage).trim_end().to_owned()
+    }
+}
+
+/// One option. Either of its names may be empty.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Opt {
+    pub(super) long: &'static str,
+    pub(super) short: &'static str,
+    pub(super) takes_value: bool,
+}
+
+impl Opt {
+    /// Adds a one-letter alias.
+    const fn or(self, short: &'static str) -> Self {
+        Self { short, ..self }
+    }
+
+    pub(super) fn name(&self) -> &'static str {
+        if self.long.is_empty() { self.short } else { self.long }
+    }
+}
+
+/// `--long`.
+const fn flag(long: &'static str) -> Opt {
+    Opt { long, short: "", takes_value: false }
+}
+
+/// `--long VALUE`.
+const fn value(long: &'static str) -> Opt {
+    Opt { long, short: "", takes_value: true }
+}
+
+/// `-s VALUE`.
+const fn letter(short: &'static str) -> Opt {
+    value("").or(short)
+}
+
+/// Every command, in the order of the overview.
+pub(super) fn all() -> impl Iterator<Item = &'static Spec> {
+    COMMANDS.into_iter().flat_map(|(_, specs)| specs)
+}
+
+/// The words that start a command, for completion.
+pub(super) fn first_words() -> Vec<&'static str> {
+    let mut words: Vec<_> = all().map(Spec::first_word).filter(|word| !word.starts_with('-')).collect();
+    words.dedup();
+    words
+}
+
+/// The subcommands of `first`, for completion.
+pub(super) fn second_words(first: &str) -> Vec<&'static str> {
+    all().filter(|spec| spec.first_word() == first).filter_map(Spec::second_word).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn commands_that_share_an_option_declare_it_alike() {
+        let mut seen = BTreeMap::new();
+        for option in all().flat_map(|spec| spec.options).chain(&GLOBAL_OPTIONS) {
+            assert_eq!(*seen.entry(option.name()).or_insert(option), option);
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Dispatches a parsed command to its implementation, for the command line and the interactive shell alike.
+
+use super::cluster::{dump, health, heat, hints, keyspace, membership, query, repair, ring, status};
+use super::exit::{CommandResult, Exit, Failure};
+use super::keys::{self, export, import, siblings, trace};
+use super::options::{Command, Globals};
+use crate::client::Store;
+use std::io::Write;
+
+/// Runs one command against a store.
+pub(super) fn execute(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    command: &Command,
+) -> CommandResult {
+    match command {
+        Command::Put { key, value } => keys::put(store, globals, out, key, value.as_bytes().to_vec()),
+        Command::PutFile { key, path } => keys::put(store, globals, out, key, keys::read_value(path)?),
+        Command::Get { key } => keys::get(store, globals, out, key),
+        Command::Delete { key } => keys::delete(store, globals, out, key),
+        Command::GetMany { keys } => keys::get_many(store, globals, out, keys),
+        Command::ShortPut { key, value } => keys::short_put(store, globals, out, key, value),
+        Command::ShortGet { key } => keys::short_get(store, globals, out, key),
+        Command::Siblings { key } => siblings::siblings(store, globals, out, key),
+        Command::Resolve { key, choice } => siblings::resolve(store, globals, out, key, choice),
+        Command::Import { file, format } => import::import(store, out, globals.format, file, *format),
+        Command::Export { file, format } => export::export(store, out, file, *format),
+        Command::Owners { key } => ring::owners(store, globals, out, key),
+        Command::Dump { node: None } => dump::dump_table(store, globals, out),
+        Command::Dump { node: Some(node) } => dump::dump_node(store, globals, out, *node),
+        Command::Status => status::status(store, globals, out),
+        Command::Ring => ring::ring(store, globals, out),
+        Command::Heat => heat::heat(store, globals, out),
+        Command::Hints => hints::hints(store, globals, out),
+        Command::Repair(asked) => repair::repair(store, globals, out, *asked),
+        Command::Health => health::health(store, globals, out),
+        Command::Cluster(action) => membership::run(store, globals, out, action),
+        Command::Query => query::query(store, globals, out),
+        Command::TraceGet { key } => trace::get(store, globals, out, key),
+        Command::TracePut { key, value } => trace::put(store, globals, out, key, value),
+        Command::KeyspaceCreate(new) => keyspace::create(store, globals, out, new),
+        Command::KeyspaceList => keyspace::list(store, globals, out),
+        // Leaving the shell of a dev cluster would end that cluster.
+        Command::HealthWatch => {
+            let text = "it watches until Ctrl-C, which has another meaning in the shell: look once with 'health', or \
+                        type this in another terminal:";
+            let program = std::env::args().next().unwrap_or_else(|| "gtstore".to_owned());
+            let addrs = store.options().addrs.join(",");
+            Err(Failure::new(Exit::Usage, format!("{text}\n  {program} health --watch -m {addrs}")))
+        }
+        Command::Shell | Command::Dev(_) => {
+            Err(Failure::usage("this is started from another terminal, not from inside the shell"))
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Parses a command line with `getopts`, driven by the table in [`commands`].
+
+use super::arguments::{Arguments, dashes};
+use super::commands::{self, Opt, Spec};
+use super::exit::Failure;
+use super::options::{Command, Globals};
+use crate::client::Routing;
+use crate::limits::{KEYSPACE_NAME_BYTES_MAX, REPLICAS_MAX, REQUEST_TTL_MS_MAX};
+use crate::shell::args;
+use crate::text::context_from_hex;
+use getopts::{Fail, HasArg, Matches, Occur, Options};
+use std::collections::BTreeSet;
+
+/// A command line that was understood.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Parsed {
+    /// Do this.
+    Run(Globals, Box<Command>),
+    /// Print the help of this command, or of all.
+    Help(Option<String>),
+    /// Print the version.
+    Version,
+    /// Nothing was said.
+    Nothing,
+}
+
+/// Reads a command line. `inherited` are the globals of the shell it was typed in, or those of
+/// the environment.
+///
+/// # Errors
+/// What cannot be understood, in words.
+pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Failure> {
+    let specific: BTreeSet<Opt> = commands::all().flat_map(|spec| spec.options).copied().collect();
+    let matches = getopts(&specific).parse(lengthened(args)).map_err(|fail| not_understood(&fail))?;
+    let mut words = matches.free.iter().cloned();
+    let name = words.next();
+    if matches.opt_present("help") || name.as_deref() == Some("help") {
+        let name = name.filter(|name| name != "help");
+        // Of a few commands the second word is a command too.
+        let about: Vec<String> = name.into_iter().chain(words).take(2).collect();
+        return Ok(Parsed::Help((!about.is_empty()).then(|| about.join(" "))));
+    }
+    if matches.opt_present("version") {
+        return Ok(Parsed::Version);
+    }
+    let words = command_words(&matches)?;
+    let Some((first, rest)) = words.split_first() else { return Ok(Parsed::Nothing) };
+    let (spec, words) = find(first, rest)?;
+    let given = Arguments { name: spec.name, usage: spec.usage, words, matches: &matches };
+    let command = (spec.parse)(&given)?;
+    let mut foreign = specific.iter().filter(|option| !spec.options.contains(option)).map(Opt::name);
+    if let Some(option) = foreign.find(|option| given.has(option)) {
+        let dashes = dashes(option);
+        return Err(Failure::usage(format!("{dashes}{option} is not an option of '{}'", spec.name)));
+    }
+    let mut globals = globals(&given, inherited)?;
+    if !matches!(command, Command::KeyspaceCreate(_)) {
+        // Those of `keyspace create` are the keyspace's own, and no terms of the request.
+        globals.store.r = replicas(&given, "r")?.unwrap_or(globals.store.r);
+        globals.store.w = replicas(&given, "w")?.unwrap_or(globals.store.w);
+    }
+    Ok(Parsed::Run(globals, Box::new(command)))
+}
+
+/// Options may precede the command, so `getopts` has to know those of all commands.
+fn getopts(specific: &BTreeSet<Opt>) -> Options {
+    let mut options = Options::new();
+    for option in commands::GLOBAL_OPTIONS.iter().chain(specific) {
+        let has_arg = if option.takes_value { HasArg::Yes } else { HasArg::No };
+        options.opt(option.short, option.long, "", "", has_arg, Occur::Optional);
+    }
+    options
+}
+
+/// The command's name and positional arguments. A short form is named by its option.
+fn command_words(matches: &Matches) -> Result<Vec<String>, Failure> {
+    match (matches.free.first(), matches.opt_str("put"), matches.opt_str("get")) {
+        (None, None, None) if matches.opt_present("val") => {
+            Err(Failure::usage("--val VALUE goes with --put KEY"))
+        }
+        (_, None, None) => Ok(matches.free.clone()),
+        (None, Some(key), None) => Ok(vec!["--put".to_owned(), key]),
+        (None, None, Some(key)) => Ok(vec!["--get".to_owned(), key]),
+        (None, Some(_), Some(_)) => Err(Failure::usage("--put and --get are two commands")),
+        (Some(word), ..) => Err(Failure::usage(format!("unexpected '{word}' beside --put or --get"))),
+    }
+}
+
+/// Looks up the command that starts with `first`. Returns it with the words after its name.
+fn find<'a>(first: &str, rest: &'a [String]) -> Result<(&'static Spec, &'a [String]), Failure> {
+    let mut forms = Vec::new();
+    for spec in commands::all().filter(|spec| spec.first_word() == first) {
+        match (spec.second_word(), rest) {
+            (None, _) => return Ok((spec, rest)),
+            (Some(second), [word, rest @ ..]) if word == second => return Ok((spec, rest)),
+            (Some(_), _) => forms.push(format!("gtstore {}", spec.synopsis())),
+        }
+    }
+    if forms.is_empty() {
+        return Err(Failure::usage(format!("there is no command '{first}'")));
+    }
+    let unknown =
+        rest.first().map(|word| format!("there is no command '{first} {word}'\n")).unwrap_or_default();
+    Err(Failure::usage_of(first, &format!("{unknown}usage: {}", forms.join("\n  or: "))))
+}
+
+/// What the option reader does not take.
+fn not_understood(fail: &Fail) -> Failure {
+    match fail {
+        Fail::UnrecognizedOption(name) => {
+            let dashes = dashes(name);
+            Failure::usage(format!(
+                "there is no option '{dashes}{name}'; a key or value that begins with '-' goes after '--', \
+                 as in: put -- KEY {dashes}{name}"
+            ))
+        }
+        Fail::ArgumentMissing(_)
+        | Fail::OptionMissing(_)
+        | Fail::OptionDuplicated(_)
+        | Fail::UnexpectedArgument(_) => Failure::usage(fail.to_string()),
+    }
+}
+
+/// `--n 3` as well as `-n 3`, and so for r and w: the option reader knows one-letter names with
+/// one dash alone. What follows `--` is left as it is.
+fn lengthened(args: &[String]) -> Vec<String> {
+    let mut literal = false;
+    let one = |arg: &String| {
+        literal |= arg == "--";
+        match arg.strip_prefix("--") {
+            Some(rest) if !literal && matches!(rest.split('=').next(), Some("n" | "r" | "w")) => {
+                format!("-{}", rest.replacen('=', "", 1))
+            }
+            Some(_) | None => arg.clone(),
+        }
+    };
+    args.iter().map(one).collect()
+}
+
+/// R or W. Whether the keyspace has so many copies is known to the cluster alone.
+fn replicas(given: &Arguments<'_>, option: &str) -> Result<Option<u8>, Failure> {
+    given.within(option, "replicas", REPLICAS_MAX as u8)
+}
+
+fn globals(given: &Arguments<'_>, inherited: &Globals) -> Result<Globals, Failure> {
+    let mut globals = Globals { context: None, ..inherited.clone() };
+    if let Some(text) = given.text("manager") {
+        globals.store.addrs =
+            args::addr_list(&text).map_err(|why| Failure::usage(format!("--manager: {why}")))?;
+    }
+    if let Some(name) = given.text("keyspace") {
+        if name.is_empty() || name.len() > KEYSPACE_NAME_BYTES_MAX {
+            let text = format!("-k takes a keyspace's name, of 1 to {KEYSPACE_NAME_BYTES_MAX} bytes");
+            return Err(Failure::usage(text));
+        }
+        globals.store.keyspace = name;
+    }
+    if let Some(format) = given.value("output", "table, json or plain")? {
+        globals.format = format;
+    }
+    if let Some(ms) = given.within("timeout-ms", "milliseconds", REQUEST_TTL_MS_MAX)? {
+        globals.store.timeout_ms = ms;
+    }
+    if let Some(routing) = given.value::<Routing>("routing", "forwarder, direct or fastest")? {
+        globals.store.routing = routing;
+    }
+    globals.store.strict |= given.has("strict");
+    if let Some(text) = given.text("ttl") {
+        let ttl_ms = args::span_ms(&text).map_err(|why| Failure::usage(format!("--ttl: {why}")))?;
+        globals.store.ttl_ms = Some(ttl_ms);
+    }
+    if let Some(text) = given.text("context") {
+        let context = context_from_hex(&text).ok_or_else(|| {
+            Failure::usage("--context takes the hex that `get -o json` gives as \"context\"")
+        })?;
+        globals.context = Some(context);
+    }
+    Ok(globals)
+}
+
+#[cfg(test)]
+mod tests;
