@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use std::fmt::Write as _;
 use std::io;
 
-/// Stands at the start of a text file from systems that mark their UTF-8, and is no part of the text.
+/// Some systems start UTF-8 files with this mark. It is not part of the text.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// A key for a message: quoted, on one line, shortened if it is long.
@@ -21,9 +21,9 @@ pub(crate) fn quoted(key: &[u8]) -> String {
     }
 }
 
-/// Bytes as one field on one line, the only such form there is: UTF-8 as it stands; backslash,
-/// tab, newline and carriage return as `\\ \t \n \r`; the bytes of other control characters, which
-/// a terminal would obey, of byte order marks and those that are not UTF-8 as `\xNN`.
+/// Escapes bytes as a single-line field. UTF-8 is kept; backslash, tab, newline and carriage return become `\\ \t
+/// \n \r`; other control characters (which a terminal would interpret), byte order marks and invalid UTF-8 become
+/// `\xNN`.
 pub(crate) fn escaped(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
@@ -33,7 +33,7 @@ pub(crate) fn escaped(bytes: &[u8]) -> String {
                 '\t' => text.push_str("\\t"),
                 '\n' => text.push_str("\\n"),
                 '\r' => text.push_str("\\r"),
-                // A key that begins with the mark may be the first of a file.
+                // An import would strip an unescaped mark from the first key of a file.
                 other if other.is_control() || other == BYTE_ORDER_MARK => {
                     push_hex(&mut text, other.encode_utf8(&mut [0; 4]).as_bytes());
                 }
@@ -90,7 +90,7 @@ pub(crate) fn from_hex(text: &[u8]) -> Option<Vec<u8>> {
     text.chunks(2).map(|pair| Some(digit(pair[0])? << 4 | digit(pair[1])?)).collect()
 }
 
-/// A context as it is handed about on the command line.
+/// A context in the hex form that the command line and HTTP use.
 pub(crate) fn context_hex(context: &Context) -> String {
     let mut out = Writer::default();
     encode_context(context, &mut out);
@@ -152,7 +152,7 @@ pub(crate) fn json_bytes(object: &mut Map<String, Value>, name: &str, bytes: &[u
     };
 }
 
-/// Bytes that [`json_bytes`] makes of so many in the text, at most.
+/// Upper bound on the serialised length of the value that [`json_bytes`] inserts.
 pub(crate) fn json_bytes_len_max(bytes: &[u8]) -> usize {
     if std::str::from_utf8(bytes).is_err() {
         return bytes.len().div_ceil(3) * 4;
@@ -165,7 +165,7 @@ pub(crate) fn json_bytes_len_max(bytes: &[u8]) -> usize {
     bytes.iter().map(escaped).sum()
 }
 
-/// Takes what [`json_bytes`] put.
+/// The inverse of [`json_bytes`].
 pub(crate) fn bytes_of_json(object: &Map<String, Value>, name: &str) -> Result<Vec<u8>, String> {
     match (object.get(name), object.get(&format!("{name}_base64"))) {
         (Some(Value::String(text)), None) => Ok(text.clone().into_bytes()),
@@ -241,10 +241,10 @@ pub(crate) fn http_date(ms: u64) -> String {
     format!("{day_name}, {} {} {} {} GMT", &utc[8..10], MONTHS[(month - 1) % 12], &utc[..4], &utc[11..19])
 }
 
-/// In JSON, when the value ceases to be visible, in milliseconds since the Unix epoch.
+/// The JSON Lines field for a value's expiry time, in milliseconds since the Unix epoch.
 pub(crate) const EXPIRY: &str = "expires_ms";
 
-/// Writes one line of JSON Lines.
+/// Writes a key and value as one line of JSON Lines, the format that `gtstore import` reads.
 pub(crate) fn write_json_line(
     out: &mut dyn io::Write,
     key: &[u8],

@@ -9,7 +9,7 @@ fn main() -> ExitCode {
     let args: Result<Vec<String>, OsString> = std::env::args_os().map(OsString::into_string).collect();
     match args {
         Ok(args) => gtstore::cli::main(&args),
-        // Replacing what is no text would make one key of two.
+        // Lossy conversion could map two different keys to one.
         Err(arg) => {
             eprintln!(
                 "gtstore: the argument {arg:?} is not UTF-8 text; \

@@ -60,7 +60,7 @@ impl Arguments<'_> {
         }
     }
 
-    /// A number from 1 to `max`: 0 would be taken for "not given", and more for the most there is.
+    /// A number from 1 to `max`. The client would read 0 as "not given" and silently clamp a larger number.
     pub(super) fn within<T>(&self, option: &str, what: &str, max: T) -> Result<Option<T>, Failure>
     where
         T: FromStr + PartialOrd + From<u8> + Display,

@@ -24,7 +24,7 @@ pub(crate) fn ask_table(store: &mut Store) -> Result<Table, Failure> {
     ask_table_of(store, Target::Any)
 }
 
-/// Asks for the table that a certain server has.
+/// Asks a specific server for its table.
 pub(crate) fn ask_table_of(store: &mut Store, whom: Target) -> Result<Table, Failure> {
     let reply = store.ask(whom, ClientRequest::Table { known: Epoch(0) })?;
     if let ClientReply::TableIsCurrent(_) = reply {
@@ -49,8 +49,8 @@ pub(crate) fn dump_page(
     Ok((entries, next))
 }
 
-/// The settings of the store's keyspace. One that is not there, or that cannot answer with so many
-/// copies, is told once, not for every key: there may be none.
+/// The settings of the store's keyspace. Checking them up front reports an unknown keyspace or an oversized
+/// quorum once rather than per key, and even if there are no keys.
 pub(crate) fn settings_in(table: &Table, store: &Store) -> Result<KeyspaceSettings, Failure> {
     let options = store.options();
     let name = &options.keyspace;

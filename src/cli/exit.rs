@@ -1,4 +1,4 @@
-//! Exit codes, and failures on their way to one.
+//! Exit codes, and the failures that map to them.
 
 use crate::client::{Error, ErrorKind, Reason};
 use std::fmt;
@@ -10,7 +10,7 @@ use std::process::ExitCode;
 pub(crate) enum Exit {
     /// 0: done.
     Ok,
-    /// 1: an error that is none of the others.
+    /// 1: any other error.
     Error,
     /// 2: the command, an option or an argument is wrong.
     Usage,
@@ -20,14 +20,13 @@ pub(crate) enum Exit {
     Unavailable,
     /// 5: a write may or may not have been applied.
     Unknown,
-    /// 6: not applied, because of what is there already.
+    /// 6: not applied, because it conflicts with the current state.
     Conflict,
-    /// 7: `health` has found something that is not well.
+    /// 7: `health` found a problem.
     NotWell,
-    /// 141: whoever read our output has closed it. Other programs die of SIGPIPE there, which shells
-    /// tell as this.
+    /// 141: the reader closed our output. Shells report this code for programs that die of SIGPIPE.
     NoReader,
-    /// What `exit CODE` in the shell says.
+    /// The code given to `exit CODE` in the shell.
     Asked(u8),
 }
 
@@ -53,15 +52,15 @@ impl Exit {
 pub(crate) struct Failure {
     /// How the process ends.
     pub(crate) exit: Exit,
-    /// For stderr; empty when everything has been said.
+    /// The message for standard error; empty if the failure has been reported already.
     pub(crate) text: String,
 }
 
-/// What a command comes to.
+/// The result of a command.
 pub(crate) type CommandResult = Result<(), Failure>;
 
 impl Failure {
-    /// A failure of this kind, in words.
+    /// A failure with this exit code and message.
     pub(crate) fn new(exit: Exit, text: impl Into<String>) -> Self {
         Self { exit, text: text.into() }
     }
@@ -71,12 +70,12 @@ impl Failure {
         Self::new(Exit::Usage, format!("{}\nTry 'gtstore help'.", text.into()))
     }
 
-    /// Arguments that a command cannot be given.
+    /// A usage error that points to the command's own help.
     pub(crate) fn usage_of(command: &str, text: &str) -> Self {
         Self::new(Exit::Usage, format!("{text}\nTry 'gtstore help {command}'."))
     }
 
-    /// A failed call, with what it was about.
+    /// A failed call, prefixed with the operation.
     pub(crate) fn of(what: &str, error: &Error) -> Self {
         Self::new(exit_of(error), format!("{what}: {error}"))
     }
@@ -114,7 +113,7 @@ pub(crate) fn exit_of(error: &Error) -> Exit {
                 | Reason::BadQuorum { .. }
                 | Reason::NotOnDataPath,
             ) => Exit::Error,
-            // Nobody could be asked.
+            // No server could be reached.
             None => Exit::Unavailable,
         },
     }
@@ -133,7 +132,7 @@ impl From<Error> for Failure {
 }
 
 impl From<io::Error> for Failure {
-    /// Whoever read our output has had enough: that is no failure worth words.
+    /// A broken pipe ends the command without a message.
     fn from(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {
             return Self::new(Exit::NoReader, "");
@@ -148,7 +147,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// A failure, on standard error.
+/// Prints a failure on standard error.
 pub(crate) fn tell(failure: &Failure) {
     if !failure.text.is_empty() {
         eprintln!("gtstore: {failure}");

@@ -1,4 +1,4 @@
-//! Every help text. The formats and exit codes promised here are kept.
+//! `gtstore help`, assembled from the table of commands. The formats and exit codes documented here are stable.
 
 use super::commands::{self, CLUSTER_HELP, COMMANDS};
 use super::exit::Failure;
@@ -24,13 +24,13 @@ Options, before or after the command
   -o, --output FORMAT table (for people), json or plain (stable, see below)
   -r R, -w W          replicas that must answer a read, or acknowledge a write,
                       instead of the keyspace's numbers; for commands that read, or write
-  --strict            count owners alone toward R and W; usually, for an owner that is away,
-                      a fallback counts that stands in for it
+  --strict            count owners alone toward R and W; usually, a fallback counts in
+                      place of an unreachable owner
   --ttl SPAN          for put, trace put and import: the value is missing to readers after
                       this time: 1500ms, 10s, 5m, 2h or 1d
   --context HEX       for put, del and trace put: this replaces what was read with that
                       context; what came between is kept beside it. For resolve: see there
-  --timeout-ms MS     how long a request is worth waiting for, 1 to 60000; 2000 if not given.
+  --timeout-ms MS     the timeout of each request, 1 to 60000; 2000 if not given.
                       Nothing is wrong with 1 where all is well, but below about 10 a busy
                       machine alone can use the time up
   --routing MODE      forwarder (one contact node relays), direct (ask an owner),
@@ -54,9 +54,9 @@ Output that programs may rely on
 Exit codes
   0 done                    4 too few nodes reached or in time; nothing applied
   1 another error           5 a write or change of unknown outcome: look before repeating
-  2 usage                   6 conflict with what is there; not applied (of 'resolve': see there)
-  3 no such key             7 'health' has found something that is not well
-                            141 whoever read the output has closed it (as SIGPIPE ends others)
+  2 usage                   6 conflict; not applied (but see 'help resolve')
+  3 no such key             7 'health' found a problem
+                            141 the reader closed the output (as with SIGPIPE)
 ";
 
 fn overview() -> String {
@@ -80,7 +80,7 @@ fn overview() -> String {
 /// # Errors
 /// There is no such command.
 pub(crate) fn text(about: Option<&str>) -> Result<String, Failure> {
-    // Of help itself there is no more to say than what it gives.
+    // `help help` shows the overview.
     let Some(about) = about.filter(|about| *about != "help") else { return Ok(overview()) };
     let first = about.split(' ').next().unwrap_or(about);
     let named = |name: &str| {

@@ -1,28 +1,20 @@
-//! The `gtstore` command line: keys, files of keys, the cluster, a shell, and a cluster of one's
-//! own for trying things out.
+//! The `gtstore` command line. Like [`crate::shell`] it is impure: it uses sockets, files, clocks and processes.
 //!
-//! Owns arguments, output formats and exit codes. It decides nothing about the store: every
-//! command is a few calls of the [`Store`]. Called by `src/bin/gtstore.rs`.
+//! Owns arguments, output formats and exit codes. Every command is a few calls of the [`Store`]. Called by
+//! `src/bin/gtstore.rs`. Reports that HTTP serves too are built in `report`.
 //!
-//! | file | owns |
+//! | module | owns |
 //! |---|---|
-//! | `options` | the command line as a value |
-//! | `help` | every `--help` |
-//! | `keys`, `trace` | put, get, del, mget; the protocol at work |
-//! | `siblings` | concurrent versions, and how they are settled |
-//! | `import`, `export` | files of keys; `bulk`, `feed`, `lines`, `progress`, `target` serve them |
-//! | `cluster`, `keyspace` | status, ring, owners, dump; keyspaces |
-//! | `heat` | what is asked of each sector |
-//! | `health`, `hints` | whether all is well; what is kept for nodes that are away |
-//! | `repair` | comparing all copies now |
-//! | `membership`, `plan` | who the members are and what they own: staged, shown, carried out |
-//! | `transfers`, `query` | sectors on their way; the table by node |
-//! | `everyone` | one question to all nodes at once |
-//! | `shell` | the interactive shell |
+//! | `commands` | the table of commands: names, options, argument parsers, help texts |
+//! | `parse`, `arguments`, `options` | turning a command line into a `Command` |
+//! | `help` | `gtstore help` |
+//! | `execute` | dispatch of a `Command` |
+//! | `keys` | put, get, del, siblings, trace, import, export |
+//! | `cluster` | status, health, repair, keyspaces, membership changes |
 //! | `dev` | a whole cluster on this machine |
-//! | `output`, `exit` | tables and JSON; exit codes |
-//!
-//! What is told of a cluster over HTTP too is in `report`.
+//! | `repl` | the interactive shell |
+//! | `ask` | requests about the cluster |
+//! | `output`, `progress`, `exit` | tables and JSON; progress bars; exit codes |
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "answering the user is the job here")]
 
@@ -52,8 +44,8 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
-/// The whole program. Under the name `gtstore-manager` or `gtstore-storage` it is that server:
-/// so `gtstore dev` finds the servers wherever it was built or copied to, even alone.
+/// The program's entry point. Invoked as `gtstore-manager` or `gtstore-storage` it runs that server, so `gtstore
+/// dev` needs no other executable.
 #[must_use]
 pub fn main(args: &[String]) -> ExitCode {
     let (name, rest) = args.split_first().map_or(("gtstore", args), |(name, rest)| (name.as_str(), rest));
@@ -63,7 +55,7 @@ pub fn main(args: &[String]) -> ExitCode {
         Some(dev::WATCH_NAME) => return dev::watch(),
         Some(_) | None => {}
     }
-    // Warnings of the socket layer are for servers; here every failure is told in its place.
+    // Logging is off by default: socket warnings are meant for servers, and commands report their own failures.
     env_logger::Builder::from_env(env_logger::Env::default().default_filter_or("off")).init();
     let mut out = BufWriter::new(std::io::stdout().lock());
     let result = inherited().and_then(|globals| run(rest, &globals, &mut out));
@@ -77,7 +69,7 @@ pub fn main(args: &[String]) -> ExitCode {
     }
 }
 
-/// What the environment says.
+/// The defaults, with the manager's address from the environment.
 fn inherited() -> Result<Globals, Failure> {
     let mut globals = Globals::default();
     if let Ok(text) = std::env::var(MANAGER_VARIABLE)
@@ -118,7 +110,7 @@ fn start(globals: &Globals, command: &Command, out: &mut dyn Write) -> CommandRe
     Ok(store.close()?)
 }
 
-/// Finds the cluster. When there is none to be found, whoever types is told how to get one.
+/// Contacts the cluster. If there is none, the error says how to start one.
 fn meet(store: &mut Store) -> CommandResult {
     match store.contact() {
         Ok(_) => Ok(()),

@@ -1,4 +1,4 @@
-//! The command line as a value: what is to be done, and on which terms.
+//! The parsed form of a command line: the command and the options of its requests.
 
 mod cluster;
 
@@ -8,9 +8,9 @@ use crate::client::{Context, StoreOptions};
 use crate::ring::{Conflict, Durability, Profile};
 use std::str::FromStr;
 
-/// Where a manager listens unless told otherwise.
+/// The manager's default address.
 pub(crate) const MANAGER_DEFAULT: &str = "127.0.0.1:7400";
-/// The environment's `--manager`.
+/// The environment variable that provides a default for `--manager`.
 pub(crate) const MANAGER_VARIABLE: &str = "GTSTORE_MANAGER";
 
 /// How results are printed.
@@ -34,7 +34,7 @@ pub(crate) enum FileFormat {
     Tabs,
 }
 
-/// Options that every command takes, before or after it.
+/// Options shared between commands.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Globals {
     pub(crate) store: StoreOptions,
@@ -42,7 +42,7 @@ pub(crate) struct Globals {
     pub(crate) context: Option<Context>,
 }
 
-/// What is to be done.
+/// A command with its arguments.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Command {
     Put {
@@ -70,12 +70,12 @@ pub(crate) enum Command {
         key: String,
         choice: Choice,
     },
-    /// The assignment's `--put K --val V`.
+    /// The short form `--put K --val V`.
     ShortPut {
         key: String,
         value: String,
     },
-    /// The assignment's `--get K`.
+    /// The short form `--get K`.
     ShortGet {
         key: String,
     },
@@ -101,7 +101,7 @@ pub(crate) enum Command {
     Health,
     /// `health --watch`.
     HealthWatch,
-    /// Who the members are and what they own.
+    /// `cluster ...`.
     Cluster(ClusterAction),
     Query,
     TraceGet {
@@ -117,29 +117,29 @@ pub(crate) enum Command {
     Dev(DevOptions),
 }
 
-/// What is to become of the versions.
+/// How `resolve` replaces the versions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Choice {
-    /// The one of this number, from 1.
+    /// Keep the version with this number, counted from 1.
     KeepNumber(usize),
-    /// The one of this name.
+    /// Keep the version with this dot.
     KeepDot(String),
-    /// A value that takes the place of all.
+    /// Write a new value.
     Value(String),
-    /// The one with the highest stamp.
+    /// Keep the version with the highest stamp.
     Latest,
-    /// None.
+    /// Delete the key.
     Delete,
 }
 
-/// `repair`: of which sector if not of all, and whether to wait for its end.
+/// `repair`: the sector (`None` for all), and whether to wait for completion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Repair {
     pub(crate) sector: Option<u16>,
     pub(crate) waits: bool,
 }
 
-/// `keyspace create`: what is left out follows the cluster.
+/// `keyspace create`. N defaults to the cluster's, R and W to a majority.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct NewKeyspace {
     pub(crate) name: String,
@@ -154,17 +154,17 @@ pub(crate) struct NewKeyspace {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct DevOptions {
     pub(crate) nodes: usize,
-    /// Whether that was said, and an old cluster of fewer is to have more.
+    /// Whether `--nodes` was given, in which case a smaller existing cluster grows.
     pub(crate) nodes_given: bool,
     /// Copies of each key in a new cluster.
     pub(crate) rep: u8,
-    /// Whether that was said, and must be so in an existing one too.
+    /// Whether `--rep` was given, in which case an existing cluster must match it.
     pub(crate) rep_given: bool,
     pub(crate) profile: Option<Profile>,
     pub(crate) data_dir: Option<String>,
-    /// For each node, as it was typed.
+    /// Passed to each node as typed.
     pub(crate) cache_bytes: Option<String>,
-    /// Every port is the system's choice.
+    /// Whether the OS chooses all ports.
     pub(crate) any_ports: bool,
     pub(crate) shell: bool,
 }

@@ -1,4 +1,4 @@
-//! Where results go: standard output, in the format asked for, and notes on standard error.
+//! Output formats: tables, tab-separated rows and JSON.
 
 use super::options::Format;
 pub(crate) use crate::report::json::{json_provenance, json_version, object};
@@ -8,8 +8,7 @@ use serde_json::Value;
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
 
-/// A table without lines: columns set apart by two spaces, headings on top. `right` are the
-/// columns with numbers.
+/// A borderless table with two spaces between columns. `right` lists the right-aligned columns.
 pub(crate) fn table(headings: &[&str], right: &[usize], rows: Vec<Vec<String>>) -> String {
     let mut table = Table::new();
     table.load_style(comfy_table::presets::NOTHING);
@@ -36,7 +35,7 @@ pub(crate) fn print_json(out: &mut dyn Write, value: impl Into<Value>) -> io::Re
     writeln!(out, "{}", value.into())
 }
 
-/// Prints rows as a table or as plain lines; JSON is the caller's.
+/// Prints rows as a table or as plain lines. Callers handle JSON themselves.
 pub(crate) fn print_rows(
     out: &mut dyn Write,
     format: Format,
@@ -50,8 +49,7 @@ pub(crate) fn print_rows(
     }
 }
 
-/// A value that stands alone, as it goes to standard output: just its bytes, for a file or a
-/// program; on a terminal, which would obey some of them, escaped.
+/// A value for standard output: raw for a file or pipe, escaped for a terminal, which would interpret control bytes.
 pub(crate) fn bare(format: Format, value: &[u8]) -> Cow<'_, [u8]> {
     if format == Format::Table && io::stdout().is_terminal() {
         Cow::Owned(escaped(value).into_bytes())

@@ -11,24 +11,23 @@ use crate::text::context_from_hex;
 use getopts::{Fail, HasArg, Matches, Occur, Options};
 use std::collections::BTreeSet;
 
-/// A command line that was understood.
+/// A valid command line.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Parsed {
-    /// Do this.
+    /// Run this command.
     Run(Globals, Box<Command>),
     /// Print the help of this command, or of all.
     Help(Option<String>),
     /// Print the version.
     Version,
-    /// Nothing was said.
+    /// No command was given.
     Nothing,
 }
 
-/// Reads a command line. `inherited` are the globals of the shell it was typed in, or those of
-/// the environment.
+/// Parses a command line. `inherited` holds the options of the interactive shell or of the environment.
 ///
 /// # Errors
-/// What cannot be understood, in words.
+/// A usage error.
 pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Failure> {
     let specific: BTreeSet<Opt> = commands::all().flat_map(|spec| spec.options).copied().collect();
     let matches = getopts(&specific).parse(lengthened(args)).map_err(|fail| not_understood(&fail))?;
@@ -36,7 +35,7 @@ pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Fail
     let name = words.next();
     if matches.opt_present("help") || name.as_deref() == Some("help") {
         let name = name.filter(|name| name != "help");
-        // Of a few commands the second word is a command too.
+        // Command names have up to two words.
         let about: Vec<String> = name.into_iter().chain(words).take(2).collect();
         return Ok(Parsed::Help((!about.is_empty()).then(|| about.join(" "))));
     }
@@ -55,7 +54,7 @@ pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Fail
     }
     let mut globals = globals(&given, inherited)?;
     if !matches!(command, Command::KeyspaceCreate(_)) {
-        // Those of `keyspace create` are the keyspace's own, and no terms of the request.
+        // For `keyspace create`, -r and -w are the keyspace's settings rather than this request's quorums.
         globals.store.r = replicas(&given, "r")?.unwrap_or(globals.store.r);
         globals.store.w = replicas(&given, "w")?.unwrap_or(globals.store.w);
     }
@@ -104,7 +103,7 @@ fn find<'a>(first: &str, rest: &'a [String]) -> Result<(&'static Spec, &'a [Stri
     Err(Failure::usage_of(first, &format!("{unknown}usage: {}", forms.join("\n  or: "))))
 }
 
-/// What the option reader does not take.
+/// Turns a `getopts` error into a usage error.
 fn not_understood(fail: &Fail) -> Failure {
     match fail {
         Fail::UnrecognizedOption(name) => {
@@ -121,8 +120,8 @@ fn not_understood(fail: &Fail) -> Failure {
     }
 }
 
-/// `--n 3` as well as `-n 3`, and so for r and w: the option reader knows one-letter names with
-/// one dash alone. What follows `--` is left as it is.
+/// Rewrites `--n`, `--r` and `--w` with a single dash, which `getopts` requires of one-letter names. Arguments
+/// after `--` are unchanged.
 fn lengthened(args: &[String]) -> Vec<String> {
     let mut literal = false;
     let one = |arg: &String| {
@@ -137,7 +136,7 @@ fn lengthened(args: &[String]) -> Vec<String> {
     args.iter().map(one).collect()
 }
 
-/// R or W. Whether the keyspace has so many copies is known to the cluster alone.
+/// R or W. Only the cluster can check it against the keyspace's N.
 fn replicas(given: &Arguments<'_>, option: &str) -> Result<Option<u8>, Failure> {
     given.within(option, "replicas", REPLICAS_MAX as u8)
 }

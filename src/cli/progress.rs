@@ -1,5 +1,4 @@
-//! How far an import or export has come: a bar that redraws itself on a terminal, a line now and
-//! then elsewhere.
+//! Progress of a long command: a bar on a terminal, otherwise a periodic line.
 
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -12,9 +11,9 @@ const LINE: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct Progress {
     verb: &'static str,
-    /// What is counted as done.
+    /// The unit of `done`.
     unit: &'static str,
-    /// What is all, in whatever `at` counts; none if that is not known.
+    /// The final value of `at`, if known.
     total: Option<u64>,
     is_terminal: bool,
     started: Instant,
@@ -28,7 +27,7 @@ impl Progress {
         Self { verb, unit, total: total.filter(|&total| total > 0), is_terminal, started: now, drawn: now }
     }
 
-    /// `done` of what is counted are finished, `at` of the total is behind us.
+    /// Redraws if due. `done` is the count to print and `at` the position within `total`.
     pub(crate) fn show(&mut self, done: u64, at: u64) {
         let every = if self.is_terminal { REDRAW } else { LINE };
         if self.drawn.elapsed() < every {
@@ -38,11 +37,11 @@ impl Progress {
         let text =
             line(self.verb, (done, self.unit), self.total.map(|total| (at, total)), self.started.elapsed());
         let (before, after) = if self.is_terminal { ("\r\x1b[K", "") } else { ("", "\n") };
-        // Progress that cannot be shown is no reason to stop.
+        // A failure to show progress does not stop the command.
         let _ = write!(std::io::stderr(), "{before}{text}{after}");
     }
 
-    /// Takes the bar away; the final count is the caller's to print.
+    /// Erases the bar. The caller prints the final count.
     pub(crate) fn clear(&self) {
         if self.is_terminal {
             let _ = write!(std::io::stderr(), "\r\x1b[K");
@@ -54,7 +53,7 @@ impl Progress {
         self.started.elapsed().as_secs_f64().max(0.001)
     }
 
-    /// Time taken, and how many each second, for the final line.
+    /// Elapsed time and rate, for the final line.
     pub(crate) fn rate(&self, done: u64) -> String {
         let seconds = self.seconds();
         format!("{seconds:.1} s, {:.0} {}/s", done as f64 / seconds, self.unit)
@@ -75,7 +74,7 @@ fn line(verb: &str, (done, unit): (u64, &str), share: Option<(u64, u64)>, elapse
     }
 }
 
-/// A bar of so many cells, `at` of `total` of them full.
+/// A bar of `cells` characters, filled in the ratio of `at` to `total`.
 pub(crate) fn bar(at: u64, total: u64, cells: usize) -> String {
     let full = at.saturating_mul(cells as u64).checked_div(total).unwrap_or(0);
     let full = usize::try_from(full).unwrap_or(cells).min(cells);

@@ -1,5 +1,4 @@
-//! The interactive shell: lines in, commands out. With a dev cluster at hand, it commands that
-//! too.
+//! The interactive shell. Under `gtstore dev` it also controls the server processes.
 
 use super::execute::execute;
 use super::exit::{CommandResult, Exit, Failure, tell};
@@ -20,7 +19,7 @@ use std::path::PathBuf;
 
 const HISTORY_LINES: usize = 1000;
 
-/// The commands of its shell, as in help.
+/// The extra commands of a shell with a [`LocalCluster`], as help shows them.
 pub(crate) const PROCESS_COMMANDS: &[&str] =
     &["kill N", "restart N", "pause N", "resume N", "partition 1,2|3,4,5", "heal", "add", "processes"];
 
@@ -35,10 +34,10 @@ pub(crate) trait LocalCluster {
 
 /// Reads and runs lines until the user leaves.
 ///
-/// From a terminal a failed command is told and that is all; from a script the first failure is
-/// the shell's. `exit CODE` has the last word.
+/// On a terminal a failure is only printed; in a script the first failure becomes the exit code. `exit CODE`
+/// overrides both.
 ///
-/// Ctrl-C takes a line back that is being typed; on an empty line it leaves, as Ctrl-D does.
+/// Ctrl-C discards the line being typed. On an empty line it leaves, as Ctrl-D does.
 pub(crate) fn run(
     mut store: Store,
     globals: &Globals,
@@ -50,7 +49,7 @@ pub(crate) fn run(
     editor.set_helper(Some(Words::new(cluster.is_some())));
     let history = history_file().filter(|_| interactive);
     if let Some(path) = &history {
-        // There is none the first time.
+        // The file does not exist on the first run.
         let _ = editor.load_history(path);
     }
     if interactive {
@@ -66,7 +65,7 @@ pub(crate) fn run(
                 continue;
             }
             Err(ReadlineError::Interrupted) => {
-                // A dev cluster's end is told by whoever ends it.
+                // `dev` prints its own message when it stops the cluster.
                 if cluster.is_none() {
                     writeln!(out, "Leaving. The cluster goes on.")?;
                 }
@@ -77,7 +76,7 @@ pub(crate) fn run(
         let _ = editor.add_history_entry(line.as_str());
         let next = run_line(&mut store, globals, out, cluster, &line);
         if cluster.is_some_and(LocalCluster::is_stopping) {
-            // Ctrl-C while it ran: what it came to is of no interest, and there is no next line.
+            // Ctrl-C during the command has stopped the cluster, so the result does not matter.
             break;
         }
         match next {
@@ -104,7 +103,7 @@ pub(crate) fn run(
     }
 }
 
-/// What comes after a line.
+/// What the shell does after a line.
 enum Next {
     Read,
     /// With this exit code, if one was asked for.
@@ -119,7 +118,7 @@ fn run_line(
     line: &str,
 ) -> Result<Next, Failure> {
     let words = words(line).map_err(Failure::usage)?;
-    // What the prompt is for is often typed all the same.
+    // Users often type the program's name out of habit.
     let words = if words.first().is_some_and(|word| word == "gtstore") { &words[1..] } else { &words[..] };
     match words.first().map(String::as_str) {
         None => return Ok(Next::Read),
@@ -138,13 +137,13 @@ fn run_line(
             execute(store, &own, out, &command)?;
         }
         Parsed::Run(own, command) => {
-            // Options of its own: a store of its own.
+            // A command with different options needs its own store.
             let mut other = Store::open(own.store.clone())?;
             execute(&mut other, &own, out, &command)?;
         }
         Parsed::Help(about) => {
             let about = about.as_deref();
-            // What is typed only here.
+            // Process commands exist only in this shell.
             if cluster.is_some() && about.is_some_and(|about| is_process_command(&[first_word(about)])) {
                 writeln!(out, "In this shell alone:\n\n{}More: help dev", commands::PROCESSES)?;
                 return Ok(Next::Read);
@@ -160,7 +159,7 @@ fn run_line(
     Ok(Next::Read)
 }
 
-/// Whether a line is a command to the processes.
+/// Whether a line is one of [`PROCESS_COMMANDS`].
 fn is_process_command(words: &[String]) -> bool {
     let mut firsts = PROCESS_COMMANDS.iter().filter_map(|form| form.split(' ').next());
     words.first().is_some_and(|word| firsts.any(|first| first == word))
@@ -170,10 +169,10 @@ fn first_word(line: &str) -> String {
     line.split(' ').next().unwrap_or(line).to_owned()
 }
 
-/// Short forms of an older system: changes of the membership that take effect at once.
+/// Short forms from an older system: membership changes that are applied at once.
 const SHORT: &[&str] = &["join", "leave", "move"];
 
-/// The same in full, if a line has such a form.
+/// Expands a short form to `cluster NAME --apply`.
 fn in_full(words: &[String]) -> Vec<String> {
     match words.split_first() {
         Some((name, rest)) if SHORT.contains(&name.as_str()) => {
@@ -246,8 +245,8 @@ fn trim_and_save(editor: &mut Editor<Words, DefaultHistory>, path: &std::path::P
 /// Completion of commands and of their second words.
 struct Words {
     firsts: Vec<&'static str>,
-    /// Whether there is anything on the line. What Ctrl-C ends does not say so itself, but every
-    /// change of the line is shown to the hinter.
+    /// Whether the line is non-empty. `rustyline` does not report that on Ctrl-C, but it calls the hinter on
+    /// every edit.
     typing: Cell<bool>,
 }
 
@@ -264,7 +263,7 @@ impl Words {
         Self { firsts, typing: Cell::new(false) }
     }
 
-    /// What may stand where the last word is being typed.
+    /// The words that may follow `before`.
     fn candidates(&self, before: &[&str]) -> Vec<&'static str> {
         match before {
             [] => self.firsts.clone(),

@@ -10,7 +10,7 @@ use crate::types::{Epoch, NodeId, Now};
 use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus};
 use crate::wire::decode_table;
 
-/// The cluster as the own machine sees it.
+/// Asks the local machine for its view of the cluster.
 pub(super) fn ask_status(
     then: impl FnOnce(&mut Gateway, Now, ClusterStatus) -> Answered + Send + 'static,
 ) -> Answered {
@@ -23,7 +23,7 @@ pub(super) fn ask_status(
     })
 }
 
-/// Asks the own machine for its table.
+/// Asks the local machine for its table.
 pub(super) fn ask_table(
     then: impl FnOnce(&mut Gateway, Now, crate::ring::Table) -> Answered + Send + 'static,
 ) -> Answered {

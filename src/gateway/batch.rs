@@ -1,5 +1,4 @@
-//! `/v1/batch`: many keys at once, each for itself. It is no transaction: some may succeed where others
-//! fail, and each says how it went.
+//! `/v1/batch`: many independent operations in one request. It is not a transaction: each has its own result.
 
 use super::http::Response;
 use super::keys::{entry, json, not_deleted, written};
@@ -14,13 +13,13 @@ use crate::types::Key;
 use bytes::Bytes;
 use serde_json::{Map, Value};
 
-/// What is to be done with a key.
+/// The kind of one operation.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Get,
     Put,
     Delete,
-    /// What is there is read first.
+    /// A delete without a context, which reads the key first.
     DeleteUnseen,
 }
 
@@ -107,7 +106,7 @@ fn read(operation: &Value, terms: &Terms) -> Result<(Kind, Key, Call), String> {
     Ok((kind, key, call))
 }
 
-/// How one went, in the words of its own route.
+/// One operation's result, with the status that its single-key route would give.
 fn row(kind: Kind, key: &Key, outcome: Outcome) -> Value {
     let outcome = if kind == Kind::DeleteUnseen { outcome.map_err(not_deleted) } else { outcome };
     let told = match kind {

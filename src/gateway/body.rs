@@ -1,13 +1,13 @@
-//! JSON that clients send: an object with one list in it.
+//! Parses JSON request bodies: an object that holds one list.
 //!
-//! A value of two bytes, as `0,`, takes some hundred as a [`Value`]: they are counted before any is made.
+//! Two bytes of input such as `0,` become a [`Value`] of about a hundred, so values are counted before parsing.
 
 use super::http::Response;
 use super::problem::wrong;
 use crate::limits::HTTP_JSON_VALUES_MAX;
 use serde_json::Value;
 
-/// The list of this name.
+/// Extracts the list `name`, which must be the only field.
 pub(super) fn list(body: &[u8], name: &str) -> Result<Vec<Value>, Response> {
     if values_at_most(body) > HTTP_JSON_VALUES_MAX {
         return Err(wrong(&format!("the body has more than {HTTP_JSON_VALUES_MAX} values")));
@@ -22,7 +22,7 @@ pub(super) fn list(body: &[u8], name: &str) -> Result<Vec<Value>, Response> {
     Err(wrong(&format!("the body is an object with a list of \"{name}\", and nothing else")))
 }
 
-/// As many values as a text can have: each but the first is behind a comma or inside of something.
+/// Upper bound on the number of JSON values: each but the first follows a comma or an opening bracket.
 fn values_at_most(text: &[u8]) -> usize {
     let (mut count, mut is_string, mut is_escaped) = (1, false, false);
     for &byte in text {

@@ -1,5 +1,4 @@
-//! `/v1/cluster/health`, `/healthz`, `/readyz`: whether all is well, whether the process is alive, and
-//! whether requests should be sent to it.
+//! `/v1/cluster/health`, `/healthz`, `/readyz`: cluster health, liveness and readiness.
 
 use super::ask::{ask_each, ask_status, ask_table};
 use super::http::Response;
@@ -57,14 +56,14 @@ fn respond(survey: Survey) -> Answered {
     Ok(Next::Respond(json(200, Checkup::of(survey).json())))
 }
 
-/// `GET /healthz`: whoever answers is alive.
+/// `GET /healthz`: succeeds whenever the process can respond.
 pub(super) fn alive(params: Params) -> Answered {
     params.finish()?;
     Ok(Next::Respond(Response::new(200, "text/plain; charset=utf-8", "ok\n")))
 }
 
-/// `GET /readyz`: whether requests can be done that are sent here, and else why not. The manager does none
-/// itself, and hands those of HTTP to nodes: it is ready when the cluster is.
+/// `GET /readyz`: whether this process can serve requests, and if not, why. The manager forwards HTTP requests to
+/// nodes, so it is ready when the cluster is.
 pub(super) fn ready(params: Params) -> Answered {
     params.finish()?;
     ask_status(|gateway, _, status| {

@@ -1,4 +1,4 @@
-//! `/v1/cluster/...`, `/v1/keyspaces`, `/v1/about`: what is told of the cluster.
+//! `/v1/cluster/...`, `/v1/keyspaces`, `/v1/about`: reports about the cluster, and fault injection.
 
 use super::ask::{ask_each, ask_members, ask_status, ask_table};
 use super::http::{Header, Method, Request, Response};
@@ -86,7 +86,7 @@ fn json_ring(status: &ClusterStatus, table: &Table, heat: Value) -> serde_json::
     ])
 }
 
-/// Operations a second on each sector, by those that coordinated them; nothing if nobody says.
+/// Operations per second for each sector, to one decimal; null if no node replied.
 fn heat(sectors: usize, replies: &Replies<(u32, Vec<SectorLoad>)>) -> Value {
     if answered(replies).next().is_none() {
         return Value::Null;
@@ -119,7 +119,7 @@ pub(super) fn faults(request: &Request, params: Params) -> Answered {
     }
 }
 
-/// Whose messages each node drops. Nodes that do not let clients cut them off are not named.
+/// Lists the peers that each node drops. Nodes that do not allow fault injection are omitted.
 fn faults_in_force() -> Answered {
     ask_status(|_, _, status| {
         ask_members(&status, survey::dropped, |_, _, replies| {

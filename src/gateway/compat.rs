@@ -1,10 +1,9 @@
-//! The routes of two earlier key-value stores, so that what was written for them goes on working.
+//! The routes of two earlier key-value stores, so that their clients keep working.
 //!
-//! One has keys in the query of `/`, answers errors with status 500 and one of six texts, and lets storage
-//! nodes ask the coordinator in with `/register`; its `/commit` and `/abort` come with transactions. Methods
-//! that it never had are refused with status 405 and the same text. The
-//! other has `/get`, `/put` and `/health`, and tells siblings and their clocks in JSON. What a browser may
-//! do is the same as everywhere: nothing changes on GET.
+//! The first takes keys in the query of `/`, reports errors as status 500 with one of six texts, and joins
+//! storage nodes through `/register`. Its `/commit` and `/abort` need transactions and are not implemented.
+//! Methods it never had get status 405. The second has `/get`, `/put` and `/health`, and returns siblings and
+//! their clocks as JSON. The usual browser rules apply: GET never changes anything.
 
 use super::ask::{ask_status, ask_table};
 use super::http::{Method, Request, Response};
@@ -48,7 +47,7 @@ fn failure(why: &Error) -> Response {
     })
 }
 
-/// A parameter that must be there.
+/// A required parameter.
 fn needed(params: &mut Params, name: &str) -> Result<bytes::Bytes, Response> {
     params.take(name).ok_or_else(|| error(INVALID))
 }
@@ -97,8 +96,8 @@ pub(super) fn transactions(request: &Request) -> Answered {
     Err(if request.method == Method::Post { error(NOT_IMPLEMENTED) } else { other_method("POST") })
 }
 
-/// `POST /register?key=HOST&val=PORT`: the node there is to own sectors. One that does so already may
-/// ask again; one that the manager has never heard of has to be started first, and to find it.
+/// `POST /register?key=HOST&val=PORT`: joins the node at that address. Idempotent. The node must already be
+/// running and known to the manager.
 pub(super) fn register(request: &Request, params: Result<Params, Response>) -> Answered {
     if request.method != Method::Post {
         return Err(other_method("POST"));
@@ -120,7 +119,7 @@ pub(super) fn register(request: &Request, params: Result<Params, Response>) -> A
     })
 }
 
-/// An address in which this machine has its number, whatever it was called.
+/// Replaces `localhost` with `127.0.0.1`, so that addresses can be compared.
 fn by_number(addr: &[u8]) -> Vec<u8> {
     let port = addr.strip_prefix(b"localhost:");
     port.map_or_else(|| addr.to_vec(), |port| [b"127.0.0.1:", port].concat())
@@ -135,7 +134,7 @@ fn stage(node: NodeId) -> Answered {
     Next::ask(command(ClusterCommand::Stage(Change::Join(node))), 0, move |_, _, outcome| {
         let Ok(Answer::Told(ClientReply::Plan(plan))) = outcome else { return Err(error(UNABLE)) };
         if plan.staged != [Change::Join(node)] {
-            // An operator is at work: what else is staged is theirs to apply, and this with it.
+            // An operator has staged other changes. Leave it to them to apply those, and this join with them.
             return Err(error(UNABLE));
         }
         Next::ask(command(ClusterCommand::Apply { epoch: plan.epoch }), 0, |_, _, outcome| match outcome {
@@ -184,7 +183,7 @@ pub(super) fn put(request: &Request, mut params: Params) -> Answered {
     })
 }
 
-/// The writes that were seen, by node and life, and the same in the form that is handed back.
+/// The version vector keyed by `node.incarnation`, and the context in hex for the next write.
 fn clock(context: &Context) -> Map<String, Value> {
     let entry =
         |(actor, seq): &(Actor, u64)| (format!("{}.{}", actor.node, actor.incarnation.0), (*seq).into());

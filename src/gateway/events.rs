@@ -1,8 +1,8 @@
-//! `/v1/events`: what happens to the cluster, as this process sees it.
+//! `/v1/events`: changes in the cluster, as this process sees them.
 //!
-//! Once a second the own machine is asked how things are; what differs from the time before is an event.
-//! The latest are kept, for whoever comes later. Who cannot keep a connection for them asks again and again
-//! what is new: a browser has few connections to a server, and each of its windows would need one.
+//! The local status is polled once a second, and each difference becomes an event. Recent events are kept for
+//! late subscribers. Clients may poll instead of streaming, because a browser allows few connections per server
+//! and each window would hold one.
 
 use super::http::{Header, Request, Response};
 use super::keys::json;
@@ -16,11 +16,11 @@ use crate::wire::client::{ClusterStatus, NodeStatus};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// How often it is looked, in milliseconds.
+/// Interval between status polls, in milliseconds.
 pub(super) const LOOK_MS: u64 = 1000;
-/// Looks between two signs of life to those who listen: whoever is gone is found out by them.
+/// Polls between heartbeats to subscribers. The writes detect dead connections.
 const LOOKS_PER_BEAT: u32 = 15;
-/// A line that means nothing.
+/// The heartbeat: a comment line, which clients ignore.
 const BEAT: &str = ": still here\n\n";
 
 /// Whether it is good news.
@@ -31,7 +31,7 @@ enum Level {
     Info,
 }
 
-/// Something that has happened.
+/// One change in the cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Event {
     kind: &'static str,
@@ -40,20 +40,20 @@ struct Event {
     text: String,
 }
 
-/// See the module.
+/// The recent events and their subscribers.
 #[derive(Debug, Default)]
 pub(super) struct Events {
-    /// When it is looked next.
+    /// When the next poll is due.
     pub(super) look_at: Instant,
     seen: Option<ClusterStatus>,
-    /// Events by their numbers, which rise with the time.
+    /// Recent events with their ids, which increase with wall time.
     log: VecDeque<(u64, Value)>,
     listeners: BTreeSet<ConnId>,
     looks: u32,
 }
 
 impl Events {
-    /// What the own machine says now. Returns what is to be sent to whoever listens.
+    /// Records the current status. Returns the text to send to subscribers.
     pub(super) fn look(&mut self, wall: WallMs, status: ClusterStatus) -> String {
         let found = self.seen.as_ref().map(|before| changes(before, &status)).unwrap_or_default();
         self.seen = Some(status);
@@ -74,7 +74,7 @@ impl Events {
         text
     }
 
-    /// The answer to somebody who wants to listen: what they have missed.
+    /// The start of a new subscriber's stream: the events it has missed.
     fn open(&self, request: &Request) -> Result<Response, Response> {
         if self.listeners.len() >= HTTP_STREAMS_MAX {
             return Err(super::problem::problem(503, "too_many_listeners", "too many listen already"));
@@ -87,7 +87,7 @@ impl Events {
         Ok(Response { streams: true, ..response })
     }
 
-    /// `GET /v1/events`: without end, or with `?since=NUMBER` a list.
+    /// `GET /v1/events`: a stream or, with `?since=NUMBER`, a list.
     pub(super) fn answer(&self, request: &Request, mut params: Params) -> Answered {
         let since = params.parsed("since")?;
         params.finish()?;
@@ -97,7 +97,7 @@ impl Events {
         })
     }
 
-    /// What has happened after the event of this number, and the number to ask with the next time.
+    /// The events after id `since`, and the id to pass next time.
     fn list(&self, since: u64) -> Response {
         let news = self.log.iter().filter(|entry| entry.0 > since).map(|entry| entry.1.clone());
         let until = self.log.back().map_or(0, |last| last.0);
@@ -117,9 +117,9 @@ impl Events {
     }
 }
 
-/// An event as it is sent to those who listen.
+/// An event in server-sent events format.
 fn line(number: u64, data: &Value) -> String {
-    // JSON has no line ends of its own.
+    // Compact JSON contains no line breaks.
     format!("id: {number}\ndata: {data}\n\n")
 }
 
@@ -139,7 +139,7 @@ fn data(wall: WallMs, event: &Event) -> Value {
     .into()
 }
 
-/// What has happened between two looks.
+/// The events between two polls.
 fn changes(before: &ClusterStatus, now: &ClusterStatus) -> Vec<Event> {
     let mut events = Vec::new();
     let mut tell = |kind, level, node, text: String| events.push(Event { kind, level, node, text });

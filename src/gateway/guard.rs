@@ -1,34 +1,32 @@
-//! Who may ask: a port on this machine is one that every page in its browser can reach.
+//! Protects against other web sites: any page in a browser can reach a port on the browser's machine.
 //!
-//! - *Whom they mean.* A site can have its own name point here (DNS rebinding), and its page is then of
-//!   one origin with us. Its requests still carry that name in `Host`, so only known names are answered.
-//!   Addresses are fine: no name was resolved to come here. So is a request without `Host`, as HTTP/1.0 allows and
-//!   load balancers send it to see whether a server is well: every browser says whom it asks.
-//! - *Where they are from.* What another site's page asks for is refused; following a link to our page
-//!   is not.
-//! - *Changes* from a browser need a header that no form and no link can set, and that a script of
-//!   another site may set only after asking, which is never granted.
+//! - *Host.* A site can point its own name here (DNS rebinding) and so share our origin. Its requests still carry
+//!   that name in `Host`, so only known names are accepted. IP addresses are safe, since no name was resolved. So
+//!   is a missing `Host`, as in HTTP/1.0 health checks of load balancers: browsers always send it.
+//! - *Origin.* Cross-site requests are refused, except for following a link to our page.
+//! - *Changes* from a browser need a header that forms and links cannot set. A cross-site script could set it
+//!   only after a CORS preflight, which is never granted.
 
 use super::http::Response;
 use super::http::{Header, Method, Request};
 use super::problem::problem;
 use core::net::IpAddr;
 
-/// Names, beside addresses, under which a process may be asked for.
+/// The names accepted in `Host`, in addition to IP addresses.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Hosts {
     names: Vec<String>,
 }
 
 impl Hosts {
-    /// `localhost` and these.
+    /// Accepts `names` and `localhost`.
     #[must_use]
     pub fn new(names: impl IntoIterator<Item = String>) -> Self {
         let names = names.into_iter().chain(["localhost".to_owned()]);
         Self { names: names.map(|name| name.to_ascii_lowercase()).collect() }
     }
 
-    /// And the name in this `HOST:PORT`.
+    /// Also accepts the host of this `HOST:PORT`.
     #[must_use]
     pub fn and(mut self, addr: &str) -> Self {
         self.names.push(host_of(addr).to_ascii_lowercase());
@@ -50,7 +48,7 @@ fn host_of(authority: &str) -> &str {
     }
 }
 
-/// Whether a request may be answered. `is_page`: it is for a file of the page, which holds no data.
+/// Checks that a request is allowed. `is_page` marks the page's static files, which hold no data.
 pub(super) fn check(request: &Request, hosts: &Hosts, is_page: bool) -> Result<(), Response> {
     let text = |header| request.header(header).map(|value| String::from_utf8_lossy(&value).into_owned());
     let host = text(Header::Host);

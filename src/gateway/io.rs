@@ -1,4 +1,4 @@
-//! What can happen to the gateway, and what it can ask for.
+//! The gateway's inputs and outputs.
 
 use super::http::{Fault, Request, Response};
 use crate::client;
@@ -6,60 +6,60 @@ use crate::types::{ConnId, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest};
 use bytes::Bytes;
 
-/// What can happen to the gateway.
+/// An event for the gateway.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Input {
-    /// A connection has asked something. It is answered by exactly one [`Output::Respond`].
+    /// A request arrived. It gets exactly one [`Output::Respond`].
     Asked {
         /// The connection.
         conn: ConnId,
-        /// The request, or why there is none.
+        /// The request, or why it could not be read.
         request: Result<Request, Fault>,
-        /// How long it may have waited to be read, in microseconds.
+        /// Upper bound, in microseconds, on how long the request waited to be read.
         waited_us: u64,
     },
-    /// A connection is gone.
+    /// A connection closed.
     Gone {
         /// The connection.
         conn: ConnId,
     },
-    /// The process's own machine answers.
+    /// A reply from the local node or manager.
     Told {
-        /// Our name for the request.
+        /// The gateway's id for the request.
         request: RequestId,
-        /// The answer.
+        /// The response to a request.
         message: ClientReply,
     },
-    /// Something has happened to the client that asks other processes.
+    /// An event for the embedded client, which talks to other processes.
     Client(client::Input),
     /// The deadline has passed.
     Tick,
 }
 
-/// What the gateway can ask for. Carried out in order.
+/// An effect for the shell to carry out, in order.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Output {
-    /// Answer a connection.
+    /// Send a response.
     Respond {
         /// The connection.
         conn: ConnId,
-        /// The answer.
+        /// The reply.
         response: Response,
     },
-    /// Send more of an answer without end.
+    /// Continue a streaming response.
     Stream {
         /// The connection.
         conn: ConnId,
-        /// What comes next.
+        /// The bytes to append.
         bytes: Bytes,
     },
-    /// Ask the process's own machine, as a client does.
+    /// Send a client request to the local node or manager.
     Ask {
-        /// Our name for the request.
+        /// The gateway's id for the request.
         request: RequestId,
-        /// What is asked.
+        /// The request.
         message: ClientRequest,
     },
-    /// What the client wants that asks other processes; never [`client::Output::Done`].
+    /// An effect of the embedded client; never [`client::Output::Done`].
     Client(client::Output),
 }

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use serde_json::Value;
 use std::time::Duration;
 
-/// Bytes of no known kind.
+/// The media type of values.
 const RAW: &str = "application/octet-stream";
 
 /// `GET`, `PUT` or `DELETE` of `/v1/kv/KEY`.
@@ -58,7 +58,7 @@ pub(super) fn kv(request: &Request, key: Key, mut params: Params) -> Answered {
     }
 }
 
-/// A write that is to be done only if something holds must not be done whatever holds.
+/// Rejects conditional writes. They are unsupported, and must not silently become unconditional.
 fn has_no_condition(request: &Request) -> Result<(), Response> {
     if [Header::IfMatch, Header::IfNoneMatch].into_iter().any(|header| request.header(header).is_some()) {
         return Err(wrong("there is no compare-and-swap: say what you saw with X-GTStore-Context"));
@@ -66,17 +66,17 @@ fn has_no_condition(request: &Request) -> Result<(), Response> {
     Ok(())
 }
 
-/// What came of deleting a key.
+/// The outcome of a delete.
 pub(super) enum Deleted {
-    /// It is deleted.
+    /// The key was deleted.
     Done(Written),
-    /// There was nothing, as this read says.
+    /// The preceding read found no value.
     Missing(Entry),
-    /// It is not, or not known to be.
+    /// The delete failed, or its outcome is unknown.
     Failed(Error),
 }
 
-/// Deletes a key. Without a context it is read first, so that a key that is not there is said to be missing.
+/// Deletes a key. Without a context the key is read first, so that a missing key is reported as such.
 pub(super) fn delete(
     key: Key,
     terms: Terms,
@@ -100,7 +100,7 @@ pub(super) fn delete(
     })
 }
 
-/// The read that a delete begins with has failed: of the delete, that says more.
+/// The error for a failed read before a delete: nothing was deleted.
 pub(super) fn not_deleted(error: Error) -> Error {
     Error { text: format!("nothing was deleted: {}", error.text), ..error }
 }
@@ -132,13 +132,13 @@ fn read(request: &Request, key: Key, terms: &Terms, latest: bool) -> Answered {
     })
 }
 
-/// The versions by the order of their names, which is the same for whoever looks.
+/// Sorts the versions by dot, so that every client sees the same order.
 fn in_order(mut entry: Entry) -> Entry {
     entry.values.sort_by_key(|version| version.dot);
     entry
 }
 
-/// An entity tag: the names of the writes that made what is there.
+/// An entity tag made of the dots of the current versions.
 fn tag(values: &[Version]) -> String {
     if let [one] = values {
         return format!("\"{}\"", one.dot);
@@ -155,7 +155,7 @@ pub(super) fn names(list: &Bytes, tag: &str) -> bool {
     tags.any(|listed| listed == b"*" || listed.strip_prefix(b"W/").unwrap_or(listed) == tag.as_bytes())
 }
 
-/// What the client saw of a key.
+/// The causal context from `X-GTStore-Context`, if sent.
 fn context(request: &Request) -> Result<Option<Context>, Response> {
     let Some(text) = request.header(Header::Context) else { return Ok(None) };
     let context = std::str::from_utf8(&text).ok().and_then(context_from_hex);
@@ -166,15 +166,14 @@ fn missing(entry: &Entry) -> Response {
     known_by(not_found(&entry.by), &entry.by, &entry.context)
 }
 
-/// Says what every answer about a key does, whatever its body is: how many fallbacks it counted, and the
-/// context for the next write.
+/// Adds the headers of every response about a key: the fallback count and the context for the next write.
 fn known_by(response: Response, by: &Provenance, context: &Context) -> Response {
     response
         .with("X-GTStore-Fallbacks", &by.fallbacks.to_string())
         .with("X-GTStore-Context", &context_hex(context))
 }
 
-/// What came of a write, as the command line has it.
+/// A write's result, in the JSON form of the command line.
 fn told_written(verb: &str, key: &Key, written: &Written) -> Response {
     let mut line = object([("result", verb.into())]);
     json_bytes(&mut line, "key", key);
@@ -226,12 +225,12 @@ pub(super) fn trace(now: Now, key: Key, mut params: Params) -> Answered {
     })
 }
 
-/// A JSON answer, on a line of its own for whoever reads it at a prompt.
+/// A JSON response. It ends with a newline for the sake of terminals.
 pub(super) fn json(status: u16, body: impl Into<Value>) -> Response {
     Response::new(status, "application/json", format!("{}\n", body.into()))
 }
 
-/// What a read's answer says, its values in the order of their stamps.
+/// The result of a read, with its values sorted by stamp.
 pub(super) fn entry(answer: Answer) -> Result<Entry, Error> {
     match answer {
         Answer::Found { mut values, context, by } => {
@@ -243,7 +242,7 @@ pub(super) fn entry(answer: Answer) -> Result<Entry, Error> {
     }
 }
 
-/// What a write's answer says.
+/// The result of a write.
 pub(super) fn written(answer: Answer) -> Result<Written, Error> {
     match answer {
         Answer::Stored { context, by } => Ok(Written { written: true, context, by }),

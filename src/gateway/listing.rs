@@ -1,8 +1,7 @@
-//! `/v1/keys`: the keys that there are, a page at a time.
+//! `/v1/keys`: lists keys page by page.
 //!
-//! Every node lists what it holds, by sector, then by a hash; the lists are merged up to where the shortest
-//! of them ends. A key is there if the copy with its latest write has a value. That is what nodes hold, not
-//! what a quorum says: to be sure of one key, read it.
+//! Every node lists its keys by sector and hash, and the pages are merged up to the end of the shortest. A key is
+//! listed if its newest copy has a value. This is not a quorum read: to be sure of a key, read it.
 
 use super::ask::{ask_each, ask_status, ask_table};
 use super::http::Response;
@@ -21,28 +20,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const KEYS_DEFAULT: u32 = 100;
 const KEYS_MAX: u32 = 1000;
-/// Rounds of questions after which a request comes back with fewer keys than asked for, if it has any, and
-/// the place to go on from.
+/// Rounds after which a request that has found some keys returns a short page and a cursor.
 const ROUNDS_MAX: u16 = 20;
-/// The same as long as nothing is found, which may take so many milliseconds. Each round looks at
-/// [`DUMP_LOOKED_MAX`](crate::limits::DUMP_LOOKED_MAX) keys of each node.
+/// Limit on rounds while no key has been found; [`IN_VAIN_MS`] limits the time. Each round scans
+/// [`DUMP_LOOKED_MAX`](crate::limits::DUMP_LOOKED_MAX) keys per node.
 const ROUNDS_IN_VAIN_MAX: u16 = 1000;
 const IN_VAIN_MS: u64 = 2000;
 
-/// Where a key stands in every node's list.
+/// The sort key of every node's listing: sector, key hash, key.
 type Place = (SectorId, u32, Key);
 
-/// A request on its way.
+/// A listing in progress.
 struct Search {
     keyspace: String,
     prefix: Vec<u8>,
     limit: usize,
     after: Option<(SectorId, Key)>,
     found: Vec<Value>,
-    /// Nodes that have not answered: what they alone hold is missing.
+    /// Nodes that did not reply. Keys that only they hold are missing.
     silent: BTreeSet<NodeId>,
     rounds: u16,
-    /// When it is over though nothing is found.
+    /// When to return an empty page.
     deadline: Instant,
 }
 
@@ -83,7 +81,7 @@ impl Search {
 
     fn take(mut self, now: Now, pages: Replies<Page>, roster: Roster) -> Answered {
         let mut merged: BTreeMap<Place, DumpEntry> = BTreeMap::new();
-        // Behind the end of the shortest page that goes on, not all keys are known.
+        // The merge is complete only up to the earliest end of a page that has a successor.
         let mut end: Option<Place> = None;
         for (node, page) in pages {
             let Ok((entries, next)) = page else {
@@ -147,7 +145,7 @@ impl Search {
     }
 }
 
-/// What [`Search::tell`] gave out.
+/// Parses a cursor made by [`Search::tell`].
 fn read_cursor(text: &[u8]) -> Result<(SectorId, Key), Response> {
     let bytes = from_hex(text).ok_or_else(|| wrong("the cursor is none that was given out here"))?;
     match &bytes[..] {

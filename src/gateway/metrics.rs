@@ -1,7 +1,6 @@
-//! `/metrics`: figures for a monitoring system, in the text format of Prometheus.
+//! `/metrics`, in the Prometheus text format.
 //!
-//! Base units, one prefix, help for each. Figures of the process itself have the names that all programs
-//! give them.
+//! Metrics have base units, a common prefix and a help text. Process metrics use the standard `process_` names.
 
 use super::http::Response;
 use super::params::Params;
@@ -50,7 +49,7 @@ pub(super) fn metrics(params: Params) -> Answered {
                     Ok(Answer::Told(ClientReply::Figures(figures))) => text.figures(&figures),
                     Ok(Answer::Told(ClientReply::Hints(hints))) => text.hints(&hints),
                     Ok(Answer::Told(ClientReply::Transfers(copies))) => text.transfers(&copies),
-                    // The manager has no keys, and so none of the last three.
+                    // The manager holds no keys, so it has no request metrics, hints or transfers.
                     Outcome::Ok(_) | Outcome::Err(_) => {}
                 }
             }
@@ -59,7 +58,7 @@ pub(super) fn metrics(params: Params) -> Answered {
     ))
 }
 
-/// What is told, line by line.
+/// The response body being built.
 #[derive(Default)]
 struct Text(String);
 
@@ -92,7 +91,7 @@ impl Text {
         let (mut below, comma) = (0, if label.is_empty() { "" } else { "," });
         for (at, count) in times.counts().iter().enumerate() {
             below += count;
-            // Of the two buckets to a doubling, the one that ends with it: half the lines say enough.
+            // There are two buckets per doubling. Exporting only the powers of two halves the output.
             if let Some(end) = end_us(at).filter(|end| end.is_power_of_two()) {
                 let end = seconds(end);
                 let _ = writeln!(self.0, "{name}_bucket{{{label}{comma}le=\"{end}\"}} {below}");

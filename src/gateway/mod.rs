@@ -1,30 +1,29 @@
-//! The gateway: HTTP on the one side, a client's requests on the other.
+//! The gateway translates HTTP into client requests.
 //!
 //! ```text
-//! shell::net --Asked--> guard -> routes -> own machine, or a client of other processes
+//! shell::net --Asked--> guard -> routes -> local machine, or a client of other processes
 //!            <-Respond- keys, cluster, compat, ... <------------ outcomes
 //! ```
-//! [`Gateway`] is a pure machine like the node and the manager beside which it runs. A storage node's own
-//! machine answers what is asked about keys, without a socket in between; beside the manager, which holds
-//! none, a [`Client`] asks the nodes. What only the others know (hints, copies on their way, load) that
-//! client asks each of them.
+//! [`Gateway`] is a pure machine that runs beside a node or the manager, its *local machine*. On a node, requests
+//! for keys go to the local machine without a socket. The manager holds no keys, so there an embedded [`Client`]
+//! forwards them. That client also collects hints, transfers and load from the nodes.
 //!
-//! It must never write for a request that only reads, answer a request twice, or decide what an outcome
-//! is: that is the node's, and the client's.
+//! The gateway must never write for a read-only request, respond twice, or decide an outcome: the node and the
+//! client do that.
 //!
 //! | file | owns |
 //! |---|---|
 //! | `http` | requests and responses as bytes |
-//! | `guard` | who may ask at all |
-//! | `routes`, `params` | what is asked |
-//! | `own`, `problem` | calls that the own machine answers; refusals |
-//! | `upload`, `body` | whether a body is what its sender means; JSON that clients send |
-//! | `room` | what answers may take of the memory |
+//! | `guard` | host and cross-site checks |
+//! | `routes`, `params` | paths, methods and query parameters |
+//! | `own`, `problem` | calls to the local machine; error responses |
+//! | `upload`, `body` | checks on request bodies; JSON bodies |
+//! | `room` | the memory cap on responses |
 //! | `keys`, `listing`, `batch` | reading and writing keys |
 //! | `compat` | the routes of two earlier systems |
-//! | `everyone` | one question to all nodes |
-//! | `cluster`, `moves`, `pace`, `checkup` | what is told of the cluster |
-//! | `events`, `metrics` | what happens to it; figures for monitoring |
+//! | `ask` | requests about the cluster |
+//! | `cluster`, `moves`, `pace`, `checkup` | reports about the cluster |
+//! | `events`, `metrics` | the event stream; Prometheus metrics |
 //! | `ui` | the page's files |
 
 mod ask;
@@ -69,25 +68,25 @@ use own::Own;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The connection on which the own machine is asked: none that the shell has.
+/// The pseudo-connection for requests to the local machine. The shell never uses this id.
 pub const OWN: ConnId = ConnId(0);
 
-/// How a gateway is made.
+/// The gateway's configuration.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The process: `gtstore-storage` or `gtstore-manager`.
     pub program: &'static str,
     /// Whether the process's machine reads and writes keys.
     pub holds_keys: bool,
-    /// Whom other processes are found by, `HOST:PORT`: managers, or this process itself.
+    /// `HOST:PORT` seeds for finding other processes: managers, or this process itself.
     pub seeds: Vec<String>,
-    /// Names under which the process may be asked for.
+    /// The names accepted in `Host`.
     pub hosts: Hosts,
     /// 128 random bits.
     pub id: ClientId,
 }
 
-/// See the module.
+/// The HTTP gateway's state machine.
 #[derive(Debug)]
 pub struct Gateway {
     options: Options,
@@ -95,51 +94,51 @@ pub struct Gateway {
     client: Client,
     works: BTreeMap<u64, Work>,
     last_work: u64,
-    /// Calls that are not answered yet.
+    /// Calls in flight.
     calls: BTreeMap<u64, Asked>,
     last_call: u64,
-    /// The time as HTTP writes it, and its second.
+    /// A Unix second and its cached `Date` header.
     date: (u64, String),
     events: Events,
-    /// Copies on their way, as long as somebody asks for them.
+    /// Progress of moving sectors, kept while clients poll for it.
     moves: Tally,
-    /// Answers given, by status.
+    /// Responses sent, by status.
     responses: BTreeMap<u16, u64>,
-    /// Keys can be asked for: there was a storage node once, at least.
+    /// Whether a storage node has ever been seen.
     has_nodes: bool,
-    /// Bytes that connections may hold beside what they do.
+    /// Bytes that the connections may still buffer.
     free_bytes: usize,
-    /// Bytes of values that were read for requests in hand.
+    /// Bytes of values read for requests in flight.
     value_bytes: usize,
 }
 
-/// To whom an answer goes, and how.
+/// Where and how to send a response.
 #[derive(Clone, Copy, Debug)]
 struct Asker {
     conn: ConnId,
     head_only: bool,
     closes: bool,
-    /// It is a GET: nothing is done by it that must be told.
+    /// GET or HEAD: the request has no effect that must be reported.
     only_reads: bool,
-    /// How long it may have waited to be read.
+    /// Upper bound, in microseconds, on how long the request waited to be read.
     waited_us: u64,
-    /// Bytes of values that were read for it, as they will stand in its answer.
+    /// Bytes that the values read so far will take in the response.
     value_bytes: usize,
 }
 
 impl Asker {
-    /// Whether what it wants changed may have been changed by others since it asked, or by itself once more.
+    /// Whether a write waited so long that a newer write, or its own retry, may have been applied since.
     fn is_late(&self, ttl_ms: u32) -> bool {
         let ttl_ms = if ttl_ms == 0 { REQUEST_TTL_MS } else { ttl_ms };
         !self.only_reads && is_late(self.waited_us, u64::from(ttl_ms) * 1000)
     }
 }
 
-/// A request that waits for answers.
+/// A request that waits for its calls.
 struct Work {
-    /// Who is owed a response; none if the gateway itself wants to know.
+    /// The recipient of the response; `None` for the gateway's own status polls.
     asker: Option<Asker>,
-    /// By place of their calls.
+    /// In the order of the calls.
     outcomes: Vec<Option<Outcome>>,
     left: usize,
     then: Then,
@@ -151,7 +150,7 @@ impl fmt::Debug for Work {
     }
 }
 
-/// A call that is out.
+/// A call in flight.
 #[derive(Clone, Copy, Debug)]
 struct Asked {
     work: u64,
@@ -159,23 +158,23 @@ struct Asked {
     intent: Intent,
 }
 
-/// What is done with the outcomes, in the order of their calls.
+/// A continuation that receives the outcomes in the order of their calls.
 type Then = Box<dyn FnOnce(&mut Gateway, Now, Vec<Outcome>) -> Answered + Send>;
 
-/// What a step comes to: something next, or a refusal.
+/// The result of a step: the next action, or an error response.
 type Answered = Result<Next, Response>;
 
-/// What is next for a request.
+/// The next action for a request.
 enum Next {
-    /// It is answered.
+    /// Send this response.
     Respond(Response),
-    /// It is answered with what has happened, and then with what happens.
+    /// Send these past events and subscribe the connection to new ones.
     Listen(Response),
-    /// Something has happened: whoever listens is told.
+    /// Send this text to all event subscribers.
     Tell(String),
-    /// Nobody is.
+    /// Do nothing.
     Nothing,
-    /// These calls are made, each worth so many milliseconds (0 for the usual), and then it goes on.
+    /// Make these calls with a timeout in milliseconds (0 for the default), then continue.
     Ask(Vec<Call>, u32, Then),
 }
 
@@ -195,7 +194,7 @@ impl Next {
 }
 
 impl Gateway {
-    /// A gateway that has been asked nothing yet.
+    /// An idle gateway.
     #[must_use]
     pub fn new(options: Options) -> Self {
         let seed = u64::try_from(options.id.0 & u128::from(u64::MAX)).unwrap_or(0);
@@ -224,7 +223,7 @@ impl Gateway {
         }
     }
 
-    /// Who the client is that asks other processes.
+    /// The id of the embedded client.
     #[must_use]
     pub fn client_id(&self) -> ClientId {
         client_id(self.options.id)
@@ -238,7 +237,7 @@ impl Gateway {
         out: &mut Vec<Output>,
     ) {
         let (head_only, closes, only_reads, next) = match &request {
-            // What many operations have come to is told in any case: none is begun without room for that.
+            // A batch's results must always be sent, so it starts only if there is memory for them.
             Ok(request) if request.method == Method::Post && self.free_bytes < HTTP_BODY_BYTES_MAX => {
                 (false, !request.keeps, false, Err(problem::no_room()))
             }
@@ -282,7 +281,7 @@ impl Gateway {
                 return out.extend(self.events.listeners().map(stream));
             }
             Ok(Next::Listen(response)) => {
-                // Whoever wants the head alone gets nothing behind it.
+                // A HEAD request does not subscribe.
                 let listener = asker.iter().find(|asker| !asker.head_only);
                 listener.into_iter().for_each(|asker| self.events.listen(asker.conn));
                 response
@@ -294,7 +293,7 @@ impl Gateway {
         }
     }
 
-    /// Asks the own machine how things are, for what has changed since.
+    /// Polls the local status for events.
     fn look(&mut self, now: Now, out: &mut Vec<Output>) {
         self.events.look_at = now.mono.after_ms(events::LOOK_MS);
         let next = ask::ask_status(|gateway, now, status| {
@@ -304,7 +303,7 @@ impl Gateway {
         self.go_on(now, None, next, out);
     }
 
-    /// Makes a call of the own machine if it can answer it, else by way of the client.
+    /// Sends a call to the local machine if that can serve it, otherwise through the embedded client.
     fn call(&mut self, now: Now, work: u64, place: usize, call: Call, ttl_ms: u32, out: &mut Vec<Output>) {
         self.last_call += 1;
         let name = self.last_call;
@@ -327,7 +326,7 @@ impl Gateway {
         self.done(now, name, own::outcome(intent, message), out);
     }
 
-    /// A call is answered; its request goes on when it was the last.
+    /// Records a call's outcome, and continues its request after the last one.
     fn done(&mut self, now: Now, name: u64, outcome: Outcome, out: &mut Vec<Output>) {
         let Some(Asked { work: id, place, .. }) = self.calls.remove(&name) else { return };
         let Some(mut work) = self.works.remove(&id) else { return };
@@ -377,8 +376,8 @@ fn is_about_key(call: &Call) -> bool {
     }
 }
 
-/// Calls about keys, beside a manager that knew no node so far. The client would wait for the first to come,
-/// as is right for a person at a prompt; here they are refused at once.
+/// Handles calls for keys at a manager that has seen no node yet. The client would wait for a node to join, which
+/// suits the command line; HTTP fails at once.
 fn if_there_are_nodes(calls: Vec<Call>, ttl_ms: u32, then: Then) -> Answered {
     ask::ask_status(move |gateway, now, status| {
         gateway.has_nodes = !status.nodes.is_empty();
@@ -390,7 +389,7 @@ fn if_there_are_nodes(calls: Vec<Call>, ttl_ms: u32, then: Then) -> Answered {
     })
 }
 
-/// Whoever asks the own machine is another client than the one that asks the others.
+/// Derives the embedded client's id, which must differ from the id used for the local machine.
 fn client_id(id: ClientId) -> ClientId {
     ClientId(id.0.rotate_left(64))
 }

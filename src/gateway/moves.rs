@@ -1,7 +1,7 @@
-//! `/v1/cluster/transfers`: copies of sectors on their way, as `gtstore cluster transfers` tells them.
+//! `/v1/cluster/transfers`: the report of `gtstore cluster transfers`.
 //!
-//! The table says what moves, the givers how far they are. What that comes to, and how fast it goes, follows
-//! from one look after another: they are kept as long as somebody goes on asking.
+//! The table lists the moves and the source nodes report progress. Totals and rates come from successive polls,
+//! which are kept while clients keep asking.
 
 use super::ask::{ask_members, ask_status, ask_table};
 use super::keys::json;
@@ -11,7 +11,7 @@ use crate::report::json::json_silent;
 use crate::report::survey::{self, answered};
 use crate::report::tally::Tally;
 
-/// What a look longer ago says nothing of any more.
+/// After a longer gap between polls, in microseconds, the earlier ones are discarded.
 const LOOKS_APART_US_MAX: u64 = 30_000_000;
 
 /// `GET /v1/cluster/transfers`.
@@ -27,7 +27,7 @@ pub(super) fn transfers(params: Params) -> Answered {
                 }
                 tally.add(now.mono, &table, answered(&replies).map(|(from, copies)| (from, &copies[..])));
                 if !tally.is_moving() {
-                    // All have arrived: the next ones are counted from nothing.
+                    // All copies have arrived, so the next moves are counted from zero.
                     *tally = Tally::default();
                 }
                 let mut line = tally.json();

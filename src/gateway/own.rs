@@ -1,4 +1,4 @@
-//! Calls that the process's own machine answers: as a client's requests, but without a socket between.
+//! Calls to the local node or manager: client requests without a socket.
 
 use crate::client::{Answer, Call, Error, ErrorKind, Intent, Item, Outcome};
 use crate::clock::HybridClock;
@@ -8,7 +8,7 @@ use crate::version::{Content, Context};
 use crate::wire::client::{ClientReply, ClientRequest, DataReply, DataRequest, DataResult, Terms, Write};
 use crate::wire::peer::TimeLeft;
 
-/// Whoever asks the own machine: a client of its own, with names for its writes.
+/// The gateway's client identity toward the local machine. It assigns ids and stamps to writes.
 #[derive(Debug)]
 pub(super) struct Own {
     id: ClientId,
@@ -21,7 +21,7 @@ impl Own {
         Self { id, writes: 0, clock: HybridClock::default() }
     }
 
-    /// A call as a request, and what its answer will mean.
+    /// Turns a call into a request, with the intent needed to interpret a refusal.
     pub(super) fn request(&mut self, now: Now, call: Call, ttl_ms: u32) -> (ClientRequest, Intent) {
         let ttl_ms = if ttl_ms == 0 { REQUEST_TTL_MS } else { ttl_ms.min(REQUEST_TTL_MS_MAX) };
         let time_left = TimeLeft { ttl_ms, sent_us: now.mono.0 };
@@ -61,7 +61,7 @@ fn terms(item: Item) -> Terms {
     Terms { keyspace, key, quorum, direct: false, strict, trace }
 }
 
-/// What an answer means to a call.
+/// Turns a reply into the call's outcome.
 pub(super) fn outcome(intent: Intent, reply: ClientReply) -> Outcome {
     if let ClientReply::Error(text) = reply {
         return Err(Error::new(ErrorKind::Refused, text));

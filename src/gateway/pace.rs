@@ -1,4 +1,4 @@
-//! `/v1/cluster/load` and `/v1/cluster/nodes`: what nodes do, and how fast they answer.
+//! `/v1/cluster/load` and `/v1/cluster/nodes`: throughput and latency.
 
 use super::ask::{ask_members, ask_status};
 use super::keys::json;
@@ -12,13 +12,13 @@ use crate::wire::client::Work;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
-/// `GET /v1/cluster/load?since=MS`: the steps of all nodes, added up.
+/// `GET /v1/cluster/load?since=MS`: the metrics of each interval, summed over the nodes.
 pub(super) fn load(mut params: Params) -> Answered {
     let since = WallMs(params.parsed("since")?.unwrap_or(0));
     params.finish()?;
     ask_status(move |_, now, status| {
-        // A step that is not over when nodes are asked would be told too low, and never again. Some answer at
-        // once, however long others are waited for.
+        // Report only intervals that ended before we ask: fast nodes reply at once, so a later interval would be
+        // undercounted, and the client would not fetch it again.
         let over = WallMs(now.wall.0 / FIGURE_STEP_MS * FIGURE_STEP_MS);
         ask_members(
             &status,
@@ -43,9 +43,9 @@ pub(super) fn load(mut params: Params) -> Answered {
                         ("until_ms", over.0.max(since.0).into()),
                         ("step_ms", FIGURE_STEP_MS.into()),
                         ("points", points.collect::<Vec<Value>>().into()),
-                        // Whoever did nothing is in none of them.
+                        // Idle nodes appear in no point.
                         ("nodes", nodes.collect::<Vec<Value>>().into()),
-                        // What a node did in an earlier life is in none either.
+                        // The points lack the work of a node's earlier incarnations.
                         ("started_ms", started.collect::<Map<String, Value>>().into()),
                         ("silent", json_silent(&replies)),
                     ]),
@@ -70,11 +70,11 @@ fn point(end: WallMs, work: &Work, nodes: Map<String, Value>) -> Value {
     .into()
 }
 
-/// `GET /v1/cluster/nodes`: the rows of the status, with what each node says of its work.
+/// `GET /v1/cluster/nodes`: the status rows, with each node's throughput and latency.
 pub(super) fn nodes(params: Params) -> Answered {
     params.finish()?;
     ask_status(|_, now, status| {
-        // The step that was over last.
+        // The end of the last complete interval.
         let over = now.wall.0 / FIGURE_STEP_MS * FIGURE_STEP_MS;
         let since = WallMs(over.saturating_sub(FIGURE_STEP_MS));
         ask_members(

@@ -1,5 +1,5 @@
-//! What a query says, each name once and none that the route does not know: a misspelt `quorum` must
-//! not pass for a weaker promise.
+//! Query parameters. Duplicate and unknown names are errors, so that a misspelt `quorum` cannot silently weaken a
+//! guarantee.
 
 use super::http::{Response, decoded, pairs};
 use super::problem::wrong;
@@ -8,7 +8,7 @@ use crate::types::Key;
 use bytes::Bytes;
 use std::str::FromStr;
 
-/// More names than any route knows: each is compared with those before it.
+/// More parameters than any route takes. Bounds the quadratic check for duplicates.
 const PARAMS_MAX: usize = 16;
 
 /// Names and values, decoded.
@@ -17,26 +17,25 @@ pub(super) struct Params {
     pairs: Vec<(Bytes, Bytes)>,
 }
 
-/// What is done with keys, and so which quorums can be named: one that is not needed would be taken for a
-/// promise.
+/// Which of `r` and `w` a route accepts. Accepting an unused quorum would suggest a guarantee that is not given.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Use {
-    /// They are read.
+    /// Only `r`.
     Reads,
-    /// They are written.
+    /// Only `w`.
     Writes,
-    /// Both, as when a key that nobody has looked at is deleted.
+    /// Both, as for a delete without a context, which reads first.
     Both,
 }
 
-/// On what terms a key is read or written.
+/// The options of a read or write.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Terms {
     keyspace: String,
     r: u8,
     w: u8,
     strict: bool,
-    /// Milliseconds that the request is worth; 0 for the usual.
+    /// The timeout in milliseconds; 0 for the default.
     pub(super) timeout_ms: u32,
 }
 
@@ -61,13 +60,13 @@ impl Params {
         Ok(Self { pairs: all })
     }
 
-    /// The value of this name, if it is there.
+    /// Removes a parameter and returns its value.
     pub(super) fn take(&mut self, name: &str) -> Option<Bytes> {
         let at = self.pairs.iter().position(|pair| pair.0 == name)?;
         Some(self.pairs.swap_remove(at).1)
     }
 
-    /// The same, as text or a number.
+    /// Removes a parameter and parses its value.
     pub(super) fn parsed<T: FromStr>(&mut self, name: &str) -> Result<Option<T>, Response> {
         let Some(value) = self.take(name) else { return Ok(None) };
         let parsed = std::str::from_utf8(&value).ok().and_then(|text| text.parse().ok());
@@ -83,14 +82,14 @@ impl Params {
         Ok(number)
     }
 
-    /// What every request about keys can say.
+    /// Takes the parameters common to all requests for keys.
     pub(super) fn terms(&mut self, of: Use) -> Result<Terms, Response> {
         if self.pairs.is_empty() {
             return Ok(Terms::default());
         }
         let most = u32::try_from(crate::limits::REPLICAS_MAX).unwrap_or(u32::MAX);
         let mut quorum = |name: &str, other: Use| -> Result<u8, Response> {
-            // What is left is refused as unknown.
+            // An unused quorum stays in the list, and `finish` rejects it.
             let number = if of == other { None } else { self.number(name, 1, most)? };
             Ok(number.and_then(|number| u8::try_from(number).ok()).unwrap_or(0))
         };
@@ -108,7 +107,7 @@ impl Params {
         })
     }
 
-    /// Nothing may be left.
+    /// Rejects any parameter that was not taken.
     pub(super) fn finish(self) -> Result<(), Response> {
         match self.pairs.first() {
             None => Ok(()),
@@ -133,7 +132,7 @@ impl Terms {
     }
 }
 
-/// Something a client sent, short and on one line.
+/// Quotes and shortens client input for an error message.
 fn shown(bytes: &[u8]) -> String {
     crate::text::quoted(bytes)
 }

@@ -1,4 +1,4 @@
-//! Refusals as HTTP says them: `application/problem+json` (RFC 9457) with a word for programs.
+//! Error responses: `application/problem+json` (RFC 9457) with a machine-readable code.
 
 use super::http::{Fault, Response};
 use crate::client::{Error, ErrorKind, Reason};
@@ -6,11 +6,11 @@ use crate::report::json::object;
 use crate::wire::client::Provenance;
 use serde_json::Value;
 
-/// What a read is told whose values have no room.
+/// The message for a read whose values do not fit in memory.
 pub(super) const NO_ROOM: &str =
     "answers on their way to clients fill the memory for them; nothing was done: ask again in a moment";
 
-/// An error, its code being a word for programs.
+/// An error response. `code` is the machine-readable identifier.
 pub(super) fn problem(status: u16, code: &str, detail: &str) -> Response {
     json_problem(status, code, detail, Vec::new())
 }
@@ -25,35 +25,35 @@ fn json_problem(status: u16, code: &str, detail: &str, more: Vec<(&str, Value)>)
     ]);
     fields.extend(more.into_iter().map(|(name, value)| (name.to_owned(), value)));
     let response = Response::new(status, "application/problem+json", format!("{}\n", Value::from(fields)));
-    // What may pass is worth another try, a little later.
+    // These errors are transient.
     if matches!(status, 429 | 503) { response.with("Retry-After", "1") } else { response }
 }
 
-/// A request that is wrong.
+/// 400: an invalid request.
 pub(super) fn wrong(detail: &str) -> Response {
     problem(400, "bad_request", detail)
 }
 
-/// What was read has no room among the answers on their way.
+/// 429: unsent responses leave no memory for this one.
 pub(super) fn no_room() -> Response {
     problem(429, "overloaded", NO_ROOM)
 }
 
-/// What was asked is no longer what is wanted, for all that can be known.
+/// 503: the process stalled, and the client may no longer want the write.
 pub(super) fn too_late() -> Response {
     let text =
         "this process stood still, and the request may have waited too long: nothing was done; ask again";
     problem(503, "stood_still", text)
 }
 
-/// Nobody can do anything with keys yet.
+/// The cluster has no storage nodes yet.
 pub(super) fn no_nodes() -> Error {
     let text = "the cluster has no storage nodes yet; nothing was done: start some with gtstore-storage";
     let reason = Some(Reason::NotServing { members: 0, needed: 1 });
     Error { reason, ..Error::new(ErrorKind::Failed, text) }
 }
 
-/// Bytes that are no request.
+/// The response to a request that could not be decoded.
 pub(super) fn unreadable(fault: &Fault) -> Response {
     let code = match fault.status {
         408 => "too_slow",
@@ -65,7 +65,7 @@ pub(super) fn unreadable(fault: &Fault) -> Response {
     problem(fault.status, code, fault.what)
 }
 
-/// There is no such key, as so many say.
+/// 404 for a missing key, with the quorum counts.
 pub(super) fn not_found(by: &Provenance) -> Response {
     json_problem(
         404,
@@ -75,23 +75,23 @@ pub(super) fn not_found(by: &Provenance) -> Response {
     )
 }
 
-/// Why a call failed, and how many answered.
+/// The response to a failed call, with the quorum counts.
 pub(super) fn failed(error: &Error) -> Response {
     let (status, code) = status_of(error);
     let Error { answered, fallbacks, needed, slots, .. } = *error;
     json_problem(status, code, &error.text, counted([answered, fallbacks, needed, slots]))
 }
 
-/// How many copies answered, fallbacks among them, of how many; nothing if none was asked.
+/// The quorum counts as fields; empty if no replica was asked.
 fn counted([answered, fallbacks, needed, slots]: [u8; 4]) -> Vec<(&'static str, Value)> {
     let counts = [("answered", answered), ("fallbacks", fallbacks), ("needed", needed), ("replicas", slots)];
     if slots == 0 { Vec::new() } else { counts.map(|(name, count)| (name, count.into())).to_vec() }
 }
 
-/// The status and the word for a failed call.
+/// The HTTP status and error code of a failed call.
 pub(super) fn status_of(error: &Error) -> (u16, &'static str) {
     match (error.kind, error.reason) {
-        // Whatever was said last: an earlier attempt may have been applied.
+        // Regardless of the last reason, an earlier attempt may have been applied.
         (ErrorKind::Unknown, _) => (504, "unknown_outcome"),
         (ErrorKind::Timeout, _) => (504, "timeout"),
         (_, Some(reason)) => status_of_reason(reason),

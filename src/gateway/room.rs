@@ -1,8 +1,7 @@
-//! What answers may take of the memory: values are let in while there is room for them, so that whatever was
-//! begun can be answered.
+//! Caps the memory of responses. Values are admitted only while they fit, so every started request can be answered.
 //!
-//! A read that finds no room is told to ask again. A write never is: what it has come to is small, and told
-//! whatever others leave unread.
+//! A read that does not fit gets 429. A write's result is small and is always sent, however much other clients
+//! leave unread.
 
 use super::http::Response;
 use super::problem::{NO_ROOM, no_room};
@@ -14,13 +13,13 @@ use crate::types::Now;
 use bytes::Bytes;
 
 impl Gateway {
-    /// So many bytes more may all connections hold: told before every step.
+    /// Sets how many more bytes the connections may buffer. The shell calls this before every step.
     pub fn make_room(&mut self, free_bytes: usize) {
         self.free_bytes = free_bytes;
     }
 
-    /// Answers a request. Who has only read may be told to ask again instead, when there is no room for what
-    /// was read. What a write has come to is always told: it takes little, beside values that were let in.
+    /// Sends a response. A read-only one that does not fit becomes 429. A write's result is always sent, since it
+    /// is small apart from values that were already admitted.
     pub(super) fn respond(&mut self, now: Now, asker: Asker, response: Response, out: &mut Vec<Output>) {
         self.value_bytes -= asker.value_bytes;
         let has_room = asker.head_only || self.has_room(0, response.body.len());
@@ -35,22 +34,22 @@ impl Gateway {
         out.push(Output::Respond { conn: asker.conn, response });
     }
 
-    /// Whether an answer that has so many bytes may have so many more. Small ones always have room.
+    /// Whether a response of `held` bytes may grow by `more`. Small responses always fit.
     fn has_room(&self, held: usize, more: usize) -> bool {
         held + more <= HTTP_HEAD_BYTES_MAX || self.value_bytes + more <= self.free_bytes
     }
 
-    /// Lets a read's outcome in if its values have room: in their own answer, and beside all others.
+    /// Admits a read's values if they fit both the cap per response and the shared cap.
     pub(super) fn weigh(&mut self, asker: &mut Asker, outcome: Outcome) -> Outcome {
         let Ok(Answer::Found { values, context, .. }) = &outcome else { return outcome };
         if asker.value_bytes > HTTP_VALUE_BYTES_MAX {
             let what = "the values before this one fill the answer: ask for it again, with fewer others";
             return Err(Error::new(ErrorKind::Failed, what));
         }
-        // Only a batch tells values as JSON that could not be told to ask again: see `respond`.
+        // A batch cannot be turned into 429 later by `respond`, so reserve the full JSON size now.
         let size = |value: &Bytes| if asker.only_reads { value.len() } else { json_bytes_len_max(value) };
         let values: usize = values.iter().map(|version| size(&version.value)).sum();
-        // In hex. That of a few writers is small.
+        // Add the context in hex, which is negligible for up to 16 writers.
         let bytes = values + context.vector.entries().len().saturating_sub(16) * 32;
         if !self.has_room(asker.value_bytes, bytes) {
             return Err(Error { reason: Some(Reason::Overloaded), ..Error::new(ErrorKind::Failed, NO_ROOM) });

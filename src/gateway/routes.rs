@@ -1,4 +1,4 @@
-//! Paths and methods: what is asked for.
+//! Dispatches a request by path and method.
 
 use super::http::{Method, Request, Response, decoded};
 
@@ -11,7 +11,7 @@ use super::{
 use crate::types::{Key, Now};
 use bytes::Bytes;
 
-/// What can be asked here, for programs. `gateway::tests` keeps it true.
+/// The API description. `gateway::tests` checks it against the routes.
 pub(super) const OPENAPI: &str = include_str!("openapi.json");
 
 /// Begins to answer a request.
@@ -48,7 +48,7 @@ pub(super) fn begin(gateway: &mut Gateway, now: Now, request: &Request) -> Answe
     }
 }
 
-/// Everything that changes nothing.
+/// The read-only routes.
 fn read(gateway: &Gateway, now: Now, request: &Request, path: &Bytes, mut params: Params) -> Answered {
     type OfKey = fn(Now, Key, Params) -> Answered;
     const OF_KEYS: [(&[u8], OfKey); 3] = [
@@ -70,7 +70,7 @@ fn read(gateway: &Gateway, now: Now, request: &Request, path: &Bytes, mut params
         b"/v1/about" => |gateway, _, params| cluster::about(gateway, params),
         b"/v1/keyspaces" => |_, _, params| cluster::keyspaces(params),
         b"/v1/events" => |gateway, request, params| {
-            // Without end, or a list.
+            // A stream or a list.
             gateway.events.answer(request, params)
         },
         b"/v1/openapi.json" => |_, _, params| {
@@ -95,8 +95,8 @@ fn read(gateway: &Gateway, now: Now, request: &Request, path: &Bytes, mut params
     answer(gateway, request, params)
 }
 
-/// The key behind a prefix, if the path has it. Where nothing is behind it, the query may name the key: whoever
-/// follows the rules of URLs takes `.` and `..` out of a path, percent-encoded or not.
+/// The key after `prefix`, if the path starts with it. The query may name the key instead, because URL
+/// normalisation removes `.` and `..` from paths even when they are percent-encoded.
 fn key_in(path: &Bytes, prefix: &[u8], params: &mut Params) -> Result<Option<Key>, Response> {
     if !path.starts_with(prefix) {
         return Ok(None);
@@ -105,11 +105,11 @@ fn key_in(path: &Bytes, prefix: &[u8], params: &mut Params) -> Result<Option<Key
         none if none.is_empty() => params.take("key").unwrap_or_default(),
         coded => decoded(&coded).ok_or_else(|| wrong("the key has a % without two digits"))?,
     };
-    // Kept until the answer: it must not pin the receive buffer.
+    // The key lives until the response, so it must not pin the receive buffer.
     Ok(Some(Key::copy_from_slice(&key)))
 }
 
-/// Only reading is possible here.
+/// Rejects all methods but GET and HEAD.
 fn reads(request: &Request) -> Result<(), Response> {
     match request.method {
         Method::Get | Method::Head => Ok(()),

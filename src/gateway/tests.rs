@@ -1,4 +1,4 @@
-//! The gateway on its own: a machine that answers as the test wants, and no sockets.
+//! The gateway with a mock node and no sockets.
 
 use super::http::{Decoder, Part, Response};
 use super::*;
@@ -17,21 +17,21 @@ use crate::wire::{Vitals, encode_table};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// What the node has, or what it says of every request.
+/// How the mock node behaves.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Node {
-    /// So many concurrent values of every key.
+    /// Every key has this many concurrent values.
     Holds(u64),
     /// A mebibyte under every key.
     IsLarge,
     Refuses(Reason),
-    /// Too few members have joined, and nobody lets itself be cut off.
+    /// Too few members have joined, and fault injection is off.
     Waits,
     /// It lost its directory, joined anew as node 4, and waits to own something.
     IsAnew,
-    /// There is another one, which takes connections and says nothing.
+    /// A second node accepts connections but never replies.
     IsBesideSilence,
-    /// The only key that is looked for is behind many others.
+    /// The only matching key comes after many others.
     HoldsOneBehindMany,
 }
 
@@ -144,7 +144,7 @@ impl Node {
                 ClientReply::Dump { entries: vec![entry], next: None }
             }
             ClientRequest::Dump { .. } => {
-                // There are always more, and none that is looked for.
+                // Every page has a successor and no matching key.
                 let next = (self == Node::IsBesideSilence).then(|| (SectorId(0), Key::from_static(b"k")));
                 ClientReply::Dump { entries: Vec::new(), next }
             }
@@ -161,7 +161,7 @@ impl Node {
     }
 }
 
-/// Where nobody says anything.
+/// The address of the node that never replies.
 const SILENT: &str = "n2:1";
 
 /// A gateway beside one node, which is its whole cluster.
@@ -169,7 +169,7 @@ struct Bench {
     gateway: Gateway,
     node: Node,
     now: Now,
-    /// Time that passes until a question over the network is answered.
+    /// Latency of replies over the network, in milliseconds.
     answer_ms: u64,
     silent: BTreeSet<client::ServerId>,
     /// How long requests may have waited.
@@ -209,7 +209,7 @@ impl Bench {
         let mut responses = Vec::new();
         for _ in 0..10_000 {
             if out.is_empty() && responses.is_empty() {
-                // Somebody is waited for: time goes on.
+                // A reply is outstanding: jump to the next deadline.
                 self.now.mono =
                     self.gateway.client.deadline().expect("something to wait for").max(self.now.mono);
                 self.gateway.handle(self.now, Input::Tick, &mut out);
@@ -253,7 +253,7 @@ impl Bench {
     }
 }
 
-/// Method and path as they are in the file, what is asked in their place, the body, the node, the status.
+/// Method and path as in `openapi.json`, the actual target, the body, the mock node, the expected status.
 type Case = (&'static str, &'static str, &'static str, &'static str, Node, u16);
 
 const ONE: Node = Node::Holds(1);
@@ -409,7 +409,7 @@ fn head(method: &str, target: &str) -> String {
     if target.contains(" HTTP/1.1") { line } else { line + " HTTP/1.1" }
 }
 
-/// All that the file promises is done here once, and what is done here is in the file.
+/// The cases cover exactly the responses that `openapi.json` documents.
 #[test]
 fn the_api_is_what_its_file_says() {
     let mut done = BTreeSet::new();
@@ -492,7 +492,7 @@ fn a_node_that_joined_anew_is_not_counted_for_the_one_that_it_was() {
     );
     let rows = json_of(&mut bench, "/v1/cluster/nodes");
     assert_eq!((&rows["nodes"][0]["answers"], &rows["nodes"][1]["answers"]), (&false.into(), &true.into()));
-    // It is the one to be staged, which this manager refuses; the other owns sectors already.
+    // The new node is staged, which this manager refuses. The old one owns sectors and would have succeeded.
     assert_eq!(bench.ask("POST /register?key=n1&val=1 HTTP/1.1", "").status, 500);
 }
 

@@ -1,4 +1,4 @@
-//! The page: files that are part of the program.
+//! Serves the page's files, which are embedded in the program.
 
 use super::http::{Header, Request, Response};
 use super::keys::names;
@@ -6,8 +6,8 @@ use super::problem::problem;
 use super::{Answered, Next};
 use bytes::Bytes;
 
-/// What the page may do: run and fetch what comes from here, and nothing else. No script, style or
-/// handler inside its HTML is obeyed, so that a value shown by mistake as HTML stays harmless.
+/// The content security policy: same-origin resources only, and no inline scripts, styles or handlers, so that a
+/// value rendered as HTML by mistake is harmless.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; \
                       font-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
                       frame-ancestors 'none'";

@@ -1,7 +1,7 @@
-//! Whether the body of a request is what its sender means: headers can say that it is a part, or wrapped.
+//! Rejects partial and multipart request bodies.
 //!
-//! Stored or carried out as it is, such a body would replace a value by a piece of it, or by its envelope. So it is
-//! refused. How a body is coded (`Content-Encoding`) is no reason to: its bytes are what is stored.
+//! Taken literally, such a body would replace a value with a fragment or with its envelope. `Content-Encoding` is
+//! accepted: the bytes are stored as sent.
 
 use super::http::{Header, Request, Response};
 use super::problem::{problem, wrong};
@@ -10,7 +10,7 @@ use bytes::Bytes;
 /// The body of a request, if it is whole and not wrapped.
 pub(super) fn body(request: &Request) -> Result<&Bytes, Response> {
     if request.header(Header::ContentRange).is_some() {
-        // RFC 9110, section 14.5: a server that does not take parts must not take one for the whole.
+        // RFC 9110, section 14.5: a server without partial PUT must not treat a part as the whole.
         return Err(wrong("the body is only a part (Content-Range): send all of it; nothing was done"));
     }
     let kind = request.header(Header::ContentType).unwrap_or_default().to_ascii_lowercase();

@@ -7,11 +7,11 @@ use super::survey::Survey;
 use crate::wire::client::ClusterStatus;
 use serde_json::{Map, Value};
 
-/// What was found, and what goes on that is no fault.
+/// The findings of a survey, and the background work in progress.
 pub(crate) struct Checkup {
     status: ClusterStatus,
     findings: Vec<Finding>,
-    /// Copies of sectors that are yet to be compared or made equal.
+    /// Sector copies that await comparison or repair.
     repairs: u64,
 }
 
@@ -24,7 +24,7 @@ impl Checkup {
         self.findings.is_empty()
     }
 
-    /// What goes on of itself; nothing: an empty text.
+    /// Clauses about moves and repairs in progress; empty if there are none.
     fn going_on(&self) -> String {
         let are = |count: u64, one: &str, many: &str| {
             if count == 1 { one.to_owned() } else { format!("{count} {many}") }
@@ -61,7 +61,7 @@ impl Checkup {
         found.join(" | ")
     }
 
-    /// Kind, node, count and text of each finding; all well: no rows.
+    /// One row per finding: kind, node, count and text.
     pub(crate) fn rows(&self) -> Vec<Vec<String>> {
         let row = |finding: &Finding| {
             let node = finding.node().map_or("-".to_owned(), |node| node.to_string());

@@ -1,4 +1,4 @@
-//! What is not well with a cluster, out of what everybody says. Pure: no questions, no output.
+//! Derives findings from a survey, or from a single status.
 
 use super::finding::{Debt, Finding, MANAGER, Sight, WaitsFor};
 use super::quorum::{is_served, without_quorum};
@@ -9,7 +9,7 @@ use crate::types::{Health, NodeId, Room};
 use crate::wire::client::{ClusterStatus, NodeStatus};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Everything that is not well, the worst first within a kind.
+/// All problems that a survey shows, the worst first within a kind.
 pub(crate) fn diagnose(survey: &Survey) -> Vec<Finding> {
     let mut findings = Vec::from_iter(not_serving(&survey.status, survey.table.as_ref()));
     let no_quorum = survey.table.as_ref().and_then(|table| no_quorum(&survey.status, table));
@@ -73,7 +73,7 @@ fn not_serving(status: &ClusterStatus, table: Option<&Table>) -> Option<Finding>
     (!status.serving).then(|| Finding::NotServing { members: joined(status), needed })
 }
 
-/// By the view of whoever was asked first: others may reach owners that this one does not.
+/// Uses the view of the server that was asked first; others may reach more owners.
 fn no_quorum(status: &ClusterStatus, table: &Table) -> Option<Finding> {
     let sectors = without_quorum(status, table).count();
     let stood_in = is_served(status, table);
@@ -90,18 +90,18 @@ fn sight(survey: &Survey, node: NodeId) -> Sight {
         }
     }
     let answers = survey.views.contains_key(&node);
-    // What has not joined yet may still turn out to be the node itself.
+    // A process that has not joined yet may turn out to be the node itself.
     let replaced_by = survey.replaced.get(&node).copied().filter(|&other| other != NodeId(0));
     Sight { node, answers, replaced_by, seen }
 }
 
-/// Members that are given up, and the sectors that still count on them.
+/// Evicted members, and how many sectors each still owns.
 fn given_up(status: &ClusterStatus) -> impl Iterator<Item = (NodeId, u16)> {
     let lost = status.nodes.iter().filter(|row| row.state == MemberState::Lost);
     lost.map(|row| (row.node, row.sectors.0))
 }
 
-/// How many sectors have fewer copies on nodes that are up than they should.
+/// Finds the sectors that have too few copies, or none, on live nodes.
 fn copies(n: u8, sectors: &[Sector], up: &BTreeSet<NodeId>) -> Vec<Finding> {
     let (mut short, mut fewest, mut lost, mut owners) = (0, usize::MAX, 0, BTreeSet::new());
     for sector in sectors.iter().filter(|sector| !sector.slots.is_empty()) {
@@ -133,7 +133,7 @@ fn owed(
             debt.holders.insert(holder);
         }
     }
-    // What has not joined yet may still turn out to be the node itself.
+    // A process that has not joined yet may turn out to be the node itself.
     let has_successor = |node| survey.replaced.get(&node).is_some_and(|&other| other != NodeId(0));
     owed.into_iter().map(move |(node, debt)| {
         let waits_for = if survey.table.as_ref().is_some_and(|table| table.is_lost(node)) {
@@ -149,7 +149,7 @@ fn owed(
     })
 }
 
-/// By what those say that dropped the hints.
+/// Nodes that lack writes, as reported by the holders that dropped their hints.
 fn lacking(survey: &Survey) -> impl Iterator<Item = Finding> {
     let mut lacking: BTreeMap<NodeId, u64> = BTreeMap::new();
     for hint in survey.hints.values().flatten().filter(|hint| hint.lacking > 0) {
@@ -158,7 +158,7 @@ fn lacking(survey: &Survey) -> impl Iterator<Item = Finding> {
     lacking.into_iter().map(|(node, copies)| Finding::Lacking { node, copies })
 }
 
-/// Whether a sector moves from or to this node, and the other node of the two is away.
+/// Whether this node shares a moving slot with an unreachable node.
 fn shares_with_absent(survey: &Survey, node: NodeId, up: &BTreeSet<NodeId>) -> bool {
     let Some(table) = &survey.table else { return false };
     let waits = |slot: &Slot| {
@@ -168,7 +168,7 @@ fn shares_with_absent(survey: &Survey, node: NodeId, up: &BTreeSet<NodeId>) -> b
     table.sectors.iter().flat_map(|sector| &sector.slots).any(waits)
 }
 
-/// What each node says of itself, for it knows best; of one that does not answer, what was last heard.
+/// Each node's row from its own status, which is the freshest; for a silent node, the last known row.
 fn self_reports(survey: &Survey) -> impl Iterator<Item = &NodeStatus> {
     survey.status.nodes.iter().map(|row| {
         let own = survey.views.get(&row.node);

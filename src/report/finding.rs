@@ -6,45 +6,44 @@ use crate::text::human_bytes;
 use crate::types::{Health, NodeId, Room};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Who the manager is among observers.
+/// The manager's id as an observer.
 pub(super) const MANAGER: NodeId = NodeId(0);
 
-/// One thing that is not well.
+/// One problem of the cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Finding {
-    /// Too few nodes have joined for anything to be served, or sectors are being given out.
+    /// Too few nodes have joined, or sectors are still being assigned.
     NotServing { members: usize, needed: usize },
-    /// Sectors with too few owners that are up, as this observer sees them: their keys are refused, unless
-    /// others stand in.
+    /// Sectors without a quorum of live owners in the observer's view. Requests for their keys are refused unless
+    /// fallbacks are available (`stood_in`).
     NoQuorum { sectors: usize, observer: NodeId, stood_in: bool },
     /// The manager does not answer.
     NoManager { why: String },
     /// The manager cannot store a new table.
     ManagerFull,
-    /// A node is not up to everybody.
+    /// At least one observer cannot reach a node.
     Node(Sight),
-    /// A node is given up, and what it had in so many sectors is yet to be rebuilt elsewhere.
+    /// A node was evicted, and its copies of `sectors` sectors remain to be rebuilt.
     GivenUp { node: NodeId, sectors: u16 },
     /// Sectors with some copies, but not all, on nodes that are up.
     Short { sectors: usize, n: u8, fewest: usize },
-    /// Sectors without a copy on a node that is up, and who has them.
+    /// Sectors without a copy on a live node, and their owners.
     Lost { sectors: usize, owners: BTreeSet<NodeId> },
-    /// Writes are kept for a node that has missed them.
+    /// Hints are waiting for a node.
     Owed { node: NodeId, debt: Debt, waits_for: WaitsFor },
-    /// A node lacks writes for which hints had no room: so many of its copies of sectors are yet to be compared
-    /// with another owner's.
+    /// Hints for a node were dropped for lack of space; `copies` of its sector copies await anti-entropy.
     Lacking { node: NodeId, copies: u64 },
-    /// The disk of a node that is up has no room for more values, or for anything.
+    /// A live node's disk is below its reserve, or full.
     NoRoom { node: NodeId, room: Room },
     /// A node found its log damaged.
     Damaged { node: NodeId, sectors: u16 },
-    /// A node was away, or others were, and its copies are being compared with theirs.
+    /// A node is running anti-entropy after its own outage or a peer's.
     Forgetful { node: NodeId, copies: u32 },
-    /// A node cannot keep up with what it is asked, and has refused so many requests.
+    /// A node is overloaded and recently refused `refused` requests.
     Overloaded { node: NodeId, refused: u32 },
 }
 
-/// What all holders together keep for a node.
+/// The hints for one node, summed over all holders.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Debt {
     pub(super) hints: u64,
@@ -52,39 +51,57 @@ pub(crate) struct Debt {
     pub(super) holders: BTreeSet<NodeId>,
 }
 
-/// Why writes that are owed to a node have not been handed over.
+/// Why a node's hints have not been delivered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum WaitsFor {
-    /// It is away, or has just come back.
+    /// The node is unreachable, or has only just returned.
     Return,
-    /// It is up, and its disk has no room.
+    /// The node is up, but its disk is full.
     Room,
-    /// An operator's word. Either it is up, and shares sectors that are on their way with a node that is
-    /// away, for what is written then is for both; or its directory was lost, and it will not be back.
+    /// An operator must decide. Either the node lost its directory and will not return, or it shares a moving
+    /// slot with an unreachable node, and writes to that slot are for both.
     Operator,
-    /// Nothing: it was given up, and the other owners are to have them.
+    /// The node was evicted, so the hints go to the other owners.
     Heirs,
 }
 
-/// How a node is to the others.
+/// One node's health as the others see it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Sight {
     pub(crate) node: NodeId,
-    /// Whether it answered our own question.
+    /// Whether it is known to answer requests.
     pub(crate) answers: bool,
-    /// Who answered in its place.
+    /// The node that answered at its address instead.
     pub(crate) replaced_by: Option<NodeId>,
-    /// Who sees it how; the manager is 0.
+    /// The observers, grouped by the health they report. The manager is 0.
     pub(crate) seen: BTreeMap<Health, BTreeSet<NodeId>>,
 }
 
+impl WaitsFor {
+    fn advice(self) -> &'static str {
+        match self {
+            WaitsFor::Return => "Hints are handed over without your doing, once their node is back.",
+            WaitsFor::Operator => {
+                "Hints that wait for a node whose directory was lost, or whose sectors are on their way, are handed \
+                 over when that node is back, or is given up: see 'gtstore help cluster replace'."
+            }
+            WaitsFor::Heirs => {
+                "Hints for a node that was given up go to the other owners, without your doing."
+            }
+            WaitsFor::Room => {
+                "Hints owed to a node whose disk is full are handed over without your doing, once it has room."
+            }
+        }
+    }
+}
+
 impl Sight {
-    /// Whether its copies can be had, by us or by others.
+    /// Whether we or any observer can reach the node.
     pub(super) fn is_up(&self) -> bool {
         self.answers || self.seen.contains_key(&Health::Up)
     }
 
-    /// Whether everybody finds it up.
+    /// Whether we and all observers can reach the node.
     pub(super) fn is_well(&self) -> bool {
         self.answers && self.seen.keys().all(|health| health.is_up())
     }
@@ -92,6 +109,20 @@ impl Sight {
     fn text(&self) -> String {
         let instead = self.replaced_by.map(|other| format!("; node {other} is at its address now"));
         self.how_it_is() + &instead.unwrap_or_default()
+    }
+
+    fn advice(&self) -> &'static str {
+        if self.is_up() {
+            "A node that some reach and others do not: look again in a moment, then at the network \
+             between them."
+        } else if self.replaced_by.is_some() {
+            "A node whose directory was lost has joined as a new one; the old one stays down, and what \
+             it had stays a copy short until it is rebuilt: see 'gtstore help cluster replace'."
+        } else {
+            "A node that is down: if its process has ended, start it again from its data directory; the \
+             log there says why it ended. If it runs, it stands still, or the network to it is cut. If it \
+             is lost for good, have its copies rebuilt: see 'gtstore help cluster replace'."
+        }
     }
 
     fn how_it_is(&self) -> String {
@@ -113,7 +144,7 @@ impl Sight {
 }
 
 impl Finding {
-    /// A word for programs.
+    /// The stable identifier in JSON and plain output.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
             Finding::NotServing { .. } => "not_serving",
@@ -153,7 +184,7 @@ impl Finding {
         }
     }
 
-    /// Sectors, hints or requests, where it counts some.
+    /// The number of sectors, hints or requests affected, if the finding has one.
     pub(crate) fn count(&self) -> Option<u64> {
         match self {
             Finding::NoQuorum { sectors, .. }
@@ -173,7 +204,7 @@ impl Finding {
         }
     }
 
-    /// What is not well.
+    /// Describes the problem.
     pub(crate) fn text(&self) -> String {
         match self {
             Finding::NotServing { members, needed } if members < needed => {
@@ -265,19 +296,7 @@ impl Finding {
             Finding::ManagerFull => {
                 "Free some space on the manager's disk: what was asked of it is done then. Reads and writes go on."
             }
-            Finding::Node(sight) if sight.is_up() => {
-                "A node that some reach and others do not: look again in a moment, then at the network \
-                 between them."
-            }
-            Finding::Node(Sight { replaced_by: Some(_), .. }) => {
-                "A node whose directory was lost has joined as a new one; the old one stays down, and what \
-                 it had stays a copy short until it is rebuilt: see 'gtstore help cluster replace'."
-            }
-            Finding::Node(_) => {
-                "A node that is down: if its process has ended, start it again from its data directory; the \
-                 log there says why it ended. If it runs, it stands still, or the network to it is cut. If it \
-                 is lost for good, have its copies rebuilt: see 'gtstore help cluster replace'."
-            }
+            Finding::Node(sight) => sight.advice(),
             Finding::GivenUp { .. } => {
                 "What was given up is rebuilt from other copies without your doing: 'gtstore cluster transfers' \
                  shows how far that is."
@@ -288,19 +307,7 @@ impl Finding {
             Finding::Lost { .. } => {
                 "What has no copy on a node that is up cannot be read until one of its owners is back."
             }
-            Finding::Owed { waits_for: WaitsFor::Return, .. } => {
-                "Hints are handed over without your doing, once their node is back."
-            }
-            Finding::Owed { waits_for: WaitsFor::Operator, .. } => {
-                "Hints that wait for a node whose directory was lost, or whose sectors are on their way, are handed \
-                 over when that node is back, or is given up: see 'gtstore help cluster replace'."
-            }
-            Finding::Owed { waits_for: WaitsFor::Heirs, .. } => {
-                "Hints for a node that was given up go to the other owners, without your doing."
-            }
-            Finding::Owed { waits_for: WaitsFor::Room, .. } => {
-                "Hints owed to a node whose disk is full are handed over without your doing, once it has room."
-            }
+            Finding::Owed { waits_for, .. } => waits_for.advice(),
             Finding::Lacking { .. } => {
                 "What hints had no room for ('--hint-bytes') comes when owners compare their copies, without your \
                  doing, once the node is back. While hints are full a write that needs others to stand in for two \

@@ -5,12 +5,12 @@ use crate::types::{NodeId, SectorId};
 use crate::wire::client::SectorLoad;
 use std::collections::BTreeMap;
 
-/// What was lately asked of the cluster.
+/// The cluster's recent load.
 #[derive(Debug, Default)]
 pub(crate) struct Heat {
-    /// Operations on each sector in a thousand seconds.
+    /// Operations per 1000 seconds, by sector.
     pub(crate) rates: BTreeMap<SectorId, u64>,
-    /// Nodes that did not say what they coordinated.
+    /// Nodes that did not report their load.
     pub(crate) silent: Vec<NodeId>,
 }
 
@@ -29,7 +29,7 @@ impl Heat {
         }
     }
 
-    /// The sectors of which most is asked first.
+    /// The rates in descending order.
     pub(crate) fn hottest(&self) -> Vec<(SectorId, u64)> {
         let mut rates: Vec<_> = self.rates.iter().map(|(&sector, &rate)| (sector, rate)).collect();
         rates.sort_by_key(|&(sector, rate)| (std::cmp::Reverse(rate), sector));

@@ -1,7 +1,6 @@
-//! What is told of keys and clusters, as JSON: one vocabulary for the command line and for HTTP.
+//! JSON for keys and clusters, shared by the command line and HTTP.
 //!
-//! Pure translation. Bytes that are no text come as `NAME_base64` instead of `NAME`; a context is hex
-//! that nobody needs to look into.
+//! Bytes that are not UTF-8 appear as `NAME_base64` instead of `NAME`. A context is opaque hex.
 
 use super::finding::Finding;
 use super::standing::state_letters;
@@ -20,7 +19,7 @@ pub(crate) fn object<const N: usize>(fields: [(&str, Value); N]) -> Map<String, 
     fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
-/// Who answered a request, into its JSON.
+/// Adds the coordinator, the quorum counts and the context to a result.
 pub(crate) fn json_provenance(object: &mut Map<String, Value>, by: &Provenance, context: &Context) {
     object.insert("coordinator".to_owned(), by.coordinator.0.into());
     object.insert("answered".to_owned(), by.answered.into());
@@ -57,7 +56,7 @@ pub(crate) fn json_status(status: &ClusterStatus) -> Map<String, Value> {
             ("bytes", known.bytes.into()),
             ("pending", known.pending.into()),
             ("epoch", known.epoch.into()),
-            ("incarnation", known.life.into()),
+            ("incarnation", known.incarnation.into()),
             ("damaged", known.damaged.into()),
             ("health", node.health.to_string().into()),
             ("hint_bytes", known.hint_bytes.into()),
@@ -80,7 +79,7 @@ pub(crate) fn json_status(status: &ClusterStatus) -> Map<String, Value> {
     ])
 }
 
-/// How a process is. Counts are since its start.
+/// A process's metrics. Counters run from its start.
 pub(crate) fn json_process(process: &ProcessFigures) -> Map<String, Value> {
     let ProcessFigures { turns, syncs, events, .. } = process;
     let a_turn = (*events as f64 * 100.0 / turns.count().max(1) as f64).round() / 100.0;
@@ -126,12 +125,12 @@ pub(crate) fn json_shares(status: &ClusterStatus) -> Vec<Value> {
     status.nodes.iter().map(row).collect()
 }
 
-/// A part of all, in percent.
+/// `part` as a percentage of `all`.
 pub(crate) fn share(part: u64, all: u64) -> f64 {
     if all == 0 { 0.0 } else { part as f64 * 100.0 / all as f64 }
 }
 
-/// Who owns a key of a keyspace with so many copies.
+/// The owners of a key in a keyspace with `n` replicas.
 pub(crate) fn json_owners(table: &Table, n: u8, key: &[u8]) -> Map<String, Value> {
     let sector = table.sector_of(key);
     let addr = |node: NodeId| table.members.get(&node).map_or("?", |member| member.addr.as_str()).to_owned();
@@ -168,7 +167,7 @@ pub(crate) fn json_keyspace(id: u16, name: &str, settings: &KeyspaceSettings) ->
     ])
 }
 
-/// What nodes keep for others, and who does not say.
+/// The hints that nodes hold, and the nodes that did not reply.
 pub(crate) fn json_hints(replies: &Replies<Vec<HintStatus>>) -> Map<String, Value> {
     let row = |holder: NodeId, hint: &HintStatus| -> Value {
         object([
@@ -192,7 +191,7 @@ pub(crate) fn json_silent<T>(replies: &Replies<T>) -> Value {
     silent(replies).map(|node| node.0).collect()
 }
 
-/// The concurrent versions of a key, in the order of their names.
+/// The concurrent versions of a key, which the caller has sorted by dot.
 pub(crate) fn json_siblings(key: &[u8], entry: &Entry) -> Map<String, Value> {
     let mut line = object([("found", (!entry.values.is_empty()).into())]);
     json_bytes(&mut line, "key", key);
@@ -247,7 +246,7 @@ fn json_step(step: &TraceStep) -> Value {
     .into()
 }
 
-/// What is not well, and what goes on that is no fault.
+/// The findings of a health check, and the background work in progress.
 pub(crate) fn json_checkup(status: &ClusterStatus, findings: &[Finding], repairs: u64) -> Map<String, Value> {
     let finding = |finding: &Finding| -> Value {
         object([

@@ -1,7 +1,14 @@
-//! What is told of a cluster, to people and to programs: the command line and HTTP tell it in the same
-//! words.
+//! Reports about a cluster, shared by the command line, HTTP and the page.
 //!
-//! Pure translation of what processes say; it asks nobody. Called by `shell::cli` and `gateway`.
+//! Pure: `cli` and `gateway` send the requests and print the results.
+//!
+//! | module | owns |
+//! |---|---|
+//! | `survey` | which nodes are asked what, and how replies are read |
+//! | `diagnosis`, `finding`, `checkup` | detecting problems; their text and advice; the health report |
+//! | `status`, `standing`, `quorum` | reading one status: vitals, member states, quorums |
+//! | `heat`, `tally`, `ranges` | load per sector; progress of moves; the table as ranges |
+//! | `json` | the JSON forms |
 
 pub(crate) mod checkup;
 pub(crate) mod diagnosis;

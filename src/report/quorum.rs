@@ -5,24 +5,24 @@ use crate::types::{Health, NodeId};
 use crate::wire::client::{ClusterStatus, NodeStatus};
 use std::collections::BTreeSet;
 
-/// Sectors that too few owners are up for, for what the default keyspace's reads and writes need.
+/// Sectors with fewer live owners than the default keyspace's R or W.
 pub(crate) fn without_quorum<'a>(
     status: &ClusterStatus,
     table: &'a Table,
 ) -> impl Iterator<Item = &'a Sector> {
     let needed = needed(table);
     let there: BTreeSet<NodeId> = there(status).map(|row| row.node).collect();
-    // Those that nobody owns yet are told of otherwise.
+    // Sectors without owners are reported as "not serving" instead.
     table.sectors.iter().filter(|sector| !sector.slots.is_empty()).filter(move |sector| {
         let owners = sector.slots.iter().filter(|slot| slot.nodes().all(|node| there.contains(&node)));
         owners.count() < needed
     })
 }
 
-/// Whether as many nodes are up as a read or a write needs, owners or others that stand in for them. If not,
-/// all are refused that need more than one copy.
+/// Whether enough nodes are up for a quorum, counting fallbacks. If not, every request that needs more than one
+/// copy is refused.
 pub(crate) fn is_served(status: &ClusterStatus, table: &Table) -> bool {
-    // One that waits to be let in owns nothing, and stands in for nobody.
+    // A node that waits to join is neither an owner nor a fallback.
     there(status).filter(|row| row.sectors.0 > 0).count() >= needed(table)
 }
 

@@ -6,10 +6,10 @@ use crate::types::NodeId;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Sectors in a row: the first and the last.
+/// The first and last of a run of consecutive sectors.
 pub(crate) type Range = (u16, u16);
 
-/// What each node owns, and what moves from whom to whom.
+/// Owned ranges by node, and moving ranges by source and target.
 #[derive(Debug, Default)]
 pub(crate) struct Owned {
     pub(crate) nodes: BTreeMap<NodeId, Vec<Range>>,
@@ -40,7 +40,7 @@ impl Owned {
     }
 }
 
-/// Adds a sector behind those there are.
+/// Appends a sector, extending the last range if it is adjacent.
 fn push(ranges: &mut Vec<Range>, sector: u16) {
     match ranges.last_mut() {
         Some((_, last)) if *last + 1 == sector => *last = sector,

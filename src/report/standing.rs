@@ -1,11 +1,10 @@
-//! What members are to the cluster, in letters and words, and what a person may do about those that are
-//! no ordinary members.
+//! Member states as letters and words, and notes on waiting, leaving and evicted members.
 
 use crate::ring::MemberState;
 use crate::types::Health;
 use crate::wire::client::{ClusterStatus, NodeStatus};
 
-/// What the letters mean, on a line.
+/// The legend for [`state_letters`].
 pub(crate) const LETTERS: &str = "State: U up, S suspected, C cut off, D down; \
                                   N normal, J joining, L leaving, W waiting, G given up";
 
@@ -29,7 +28,7 @@ pub(crate) fn state_letters(node: &NodeStatus) -> String {
     [health, state].iter().collect()
 }
 
-/// A standing in a word, for programs.
+/// A member state's stable name in JSON and plain output.
 pub(crate) fn word(state: MemberState) -> &'static str {
     match state {
         MemberState::Joining => "joining",
@@ -42,13 +41,13 @@ pub(crate) fn word(state: MemberState) -> &'static str {
     }
 }
 
-/// Members that own sectors, or are to.
+/// Counts the normal and joining members.
 pub(crate) fn joined(status: &ClusterStatus) -> usize {
     let joined = |node: &&NodeStatus| matches!(node.state, MemberState::Joining | MemberState::Normal);
     status.nodes.iter().filter(joined).count()
 }
 
-/// What becomes of members that wait, leave or are given up, and what a person may do about it.
+/// Explains what happens next to waiting, leaving and evicted members.
 pub(crate) fn advice(status: &ClusterStatus) -> Option<String> {
     let named = |state: MemberState| {
         let nodes = status.nodes.iter().filter(|node| node.state == state);

@@ -1,7 +1,7 @@
-//! Copies of sectors on their way, added up over one look after another. Pure: no questions, no output.
+//! Accumulates the progress of moving sector copies over successive polls.
 //!
-//! A copy that has arrived is soon gone from its giver's list; to whoever has seen it on its way it counts
-//! as done as long as the table has it where it went.
+//! A source node soon stops listing a finished copy. A copy that was seen moving counts as done as long as the
+//! table names its target as an owner.
 
 use super::json::object;
 use crate::ring::{Slot, Table};
@@ -10,10 +10,10 @@ use crate::wire::client::TransferStatus;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Looks back over which rates are measured: ten seconds. Nodes send more slowly and faster by turns.
+/// Polls over which rates are averaged (ten seconds), since sending speed fluctuates.
 const LOOKS_MEASURED: usize = 20;
 
-/// From whom, to whom.
+/// Source and target node.
 type Pair = (NodeId, NodeId);
 
 /// Keys that have arrived and bytes that were sent, by pair.
@@ -23,7 +23,7 @@ type Arrived = BTreeMap<Pair, (u64, u64)>;
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     copies: BTreeMap<(Pair, SectorId), Copy>,
-    /// How far each pair was at the latest looks, the oldest first.
+    /// Each pair's progress at the recent polls, oldest first.
     looks: VecDeque<(Instant, Arrived)>,
 }
 
@@ -37,7 +37,7 @@ struct Copy {
     is_gone: bool,
 }
 
-/// What copies come to.
+/// Totals over a set of copies.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Sums {
     pub(crate) copies: u64,
@@ -45,14 +45,14 @@ pub(crate) struct Sums {
     pub(crate) keys: u64,
     pub(crate) keys_total: u64,
     pub(crate) bytes: u64,
-    /// None as long as there was one look.
+    /// `None` until there have been two polls.
     pub(crate) bytes_per_second: Option<u64>,
-    /// None if nothing has come between looks. Of all: until the last node has sent what it has to send.
+    /// `None` if no progress was seen. In the overall total, the time of the slowest source.
     pub(crate) seconds_left: Option<u64>,
 }
 
 impl Tally {
-    /// Adds what was seen at a look: the table, and what each node says that it sends.
+    /// Adds one poll: the table, and the transfers that each source reports.
     pub(crate) fn add<'a>(
         &mut self,
         now: Instant,
@@ -81,7 +81,7 @@ impl Tally {
             if there.contains(id) {
                 return true;
             }
-            // Arrived, or else called off. What came since the last look took as many bytes as other keys.
+            // Finished or cancelled. The bytes since the last poll are estimated from the mean bytes per key.
             let bytes = copy.bytes + copy.keys_total.saturating_sub(copy.keys) * bytes_per_key;
             *copy = Copy { keys: copy.keys_total, bytes, done: true, is_gone: true, ..*copy };
             let ((_, to), sector) = *id;
@@ -98,27 +98,27 @@ impl Tally {
             .push_back((now, sums.into_iter().map(|(pair, sum)| (pair, (sum.keys, sum.bytes))).collect()));
     }
 
-    /// Whether any is on its way, be it that its arrival is yet to be taken note of.
+    /// Whether any copy is moving, including one that has arrived but is not settled in the table yet.
     pub(crate) fn is_moving(&self) -> bool {
         self.copies.values().any(|copy| !copy.is_gone)
     }
 
-    /// When it was last looked.
+    /// The time of the last poll.
     pub(crate) fn looked_at(&self) -> Option<Instant> {
         self.looks.back().map(|look| look.0)
     }
 
-    /// Whether a node is to send something yet.
+    /// Whether the node is the source of an unfinished copy.
     pub(crate) fn waits_for(&self, node: NodeId) -> bool {
         self.copies.iter().any(|(((from, _), _), copy)| *from == node && !copy.done)
     }
 
-    /// Whether a node has something to get yet.
+    /// Whether the node is the target of an unfinished copy.
     pub(crate) fn waits_to_reach(&self, node: NodeId) -> bool {
         self.copies.iter().any(|(((_, to), _), copy)| *to == node && !copy.done)
     }
 
-    /// By pair, with rates.
+    /// Totals and rates for each pair.
     pub(crate) fn pairs(&self) -> BTreeMap<Pair, Sums> {
         let mut pairs = self.added_up();
         for (pair, sums) in &mut pairs {
@@ -127,7 +127,7 @@ impl Tally {
         pairs
     }
 
-    /// All of them.
+    /// Totals and rates over all pairs.
     pub(crate) fn sums(&self) -> Sums {
         let mut givers: BTreeMap<NodeId, Sums> = BTreeMap::new();
         let mut all = Sums::default();
@@ -136,7 +136,7 @@ impl Tally {
             all.add(&sums);
         }
         self.measure(&mut all, |_| true);
-        // They send side by side, and one may have more to send than another.
+        // Sources send in parallel, so the slowest determines the time left.
         let left = givers.iter_mut().map(|(&giver, sums)| {
             self.measure(sums, |(from, _)| from == giver);
             sums.seconds_left
@@ -145,7 +145,7 @@ impl Tally {
         all
     }
 
-    /// All of it, and each pair.
+    /// The overall totals and those of each pair.
     pub(crate) fn json(&self) -> Map<String, Value> {
         let pair = |((from, to), sums): (&Pair, &Sums)| -> Value {
             let mut row = object([("from", from.0.into()), ("to", to.0.into())]);
@@ -172,8 +172,7 @@ impl Tally {
         pairs
     }
 
-    /// What came in a second between the oldest look and the latest, of the pairs that are meant, and when
-    /// the rest will have come.
+    /// Fills in the rate and the time left of the selected pairs, from the oldest and the latest poll.
     fn measure(&self, sums: &mut Sums, is_meant: impl Fn(Pair) -> bool) {
         let at = |(when, look): &(Instant, Arrived)| {
             let meant = look.iter().filter(|entry| is_meant(*entry.0));
@@ -189,8 +188,7 @@ impl Tally {
         if sums.done == sums.copies || (keys_left == 0 && sums.keys > 0) {
             sums.seconds_left = Some(0);
         } else if keys_per_second > 0.0 {
-            // Nodes begin slowly, and send more as long as clients do not notice: then the rate of now counts, if
-            // that is higher than that of all looks.
+            // Nodes start slowly and speed up while clients are unaffected, so use the recent rate if it is higher.
             let middle = self.looks.get(self.looks.len() / 2).map(at);
             let lately = middle.and_then(|middle| last.since(&middle)).map_or(0.0, |(keys, _)| keys);
             let seconds = keys_left as f64 / keys_per_second.max(lately);
@@ -199,7 +197,7 @@ impl Tally {
     }
 }
 
-/// How far the pairs that are meant were at a look.
+/// The progress of the selected pairs at one poll.
 struct Look {
     when: Instant,
     keys: u64,
@@ -207,7 +205,7 @@ struct Look {
 }
 
 impl Look {
-    /// Keys and bytes that came in a second since an earlier one.
+    /// Keys and bytes per second since an earlier poll.
     fn since(&self, earlier: &Self) -> Option<(f64, f64)> {
         let seconds = self.when.micros_since(earlier.when) as f64 / 1e6;
         let rate = |now: u64, then: u64| now.saturating_sub(then) as f64 / seconds;
@@ -236,7 +234,7 @@ impl Sums {
         self.bytes += other.bytes;
     }
 
-    /// How much of it has arrived, by keys; by copies, where there are no keys.
+    /// Progress by keys, or by copies if there are no keys.
     pub(crate) fn progress_percent(&self) -> u64 {
         let by_copies = || (self.done * 100).checked_div(self.copies).unwrap_or(100);
         (self.keys * 100).checked_div(self.keys_total).unwrap_or_else(by_copies)
@@ -249,7 +247,7 @@ mod tests {
     use crate::ring::Sector;
     use crate::types::{ClusterId, Epoch};
 
-    /// Sectors that move from node 1 to node 2, of two there are.
+    /// A table of two sectors, of which `moving` move from node 1 to node 2.
     fn table(moving: usize) -> Table {
         let slot = |at: usize| match at {
             at if at < moving => Slot::Moving { old: NodeId(1), new: NodeId(2), since: Epoch(1) },
@@ -291,7 +289,7 @@ mod tests {
 
     #[test]
     fn what_is_left_is_reckoned_by_the_rate_of_now() {
-        // A quarter more in every two seconds, until clients notice.
+        // The rate grows by a quarter every two seconds, then levels off.
         let (mut tally, mut rate, mut came, mut second) = (Tally::default(), 10.0, 0.0, 0);
         let mut said = Vec::new();
         while came < 1000.0 {

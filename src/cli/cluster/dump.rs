@@ -54,7 +54,7 @@ fn owners_text(slots: &[Slot]) -> String {
     if owners.is_empty() { "nobody yet".to_owned() } else { owners.join(" ") }
 }
 
-/// How many sectors have the same owners in the same order, and which they are.
+/// Groups sectors by their ordered list of owners: the count and the ranges of each group.
 fn by_owners(table: &Table) -> BTreeMap<String, (usize, Vec<String>)> {
     let mut groups: BTreeMap<String, (usize, Vec<String>)> = BTreeMap::new();
     for (first, last, slots) in runs(table) {

@@ -1,6 +1,6 @@
-//! `health`: at one glance, whether all is well, and what is not.
+//! `health`: lists the cluster's problems.
 //!
-//! Asks every node, for they may differ; what it means is [`diagnosis`](crate::report::diagnosis)'s.
+//! Asks every node, since their views may differ. [`diagnosis`](crate::report::diagnosis) interprets the replies.
 
 use crate::cli::ask::{ask_each, ask_one, ask_status, ask_table, roll_call};
 use crate::cli::exit::{CommandResult, Exit, Failure};
@@ -15,7 +15,7 @@ use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 const REFRESH: Duration = Duration::from_secs(1);
-/// To the upper left corner, and nothing left of what was there.
+/// Moves the cursor home and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[2J";
 
 /// `health`.
@@ -29,12 +29,12 @@ pub(crate) fn health(store: &mut Store, globals: &Globals, out: &mut dyn Write) 
     if found.is_well() { Ok(()) } else { Err(Failure::new(Exit::NotWell, "")) }
 }
 
-/// `health --watch`: until its process is ended, or nobody reads it.
+/// `health --watch`: runs until it is interrupted or its output is closed.
 pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
     let redraws = globals.format == Format::Table && io::stdout().is_terminal();
     loop {
         let began = Instant::now();
-        // Which cluster is ours is known from contacts: a manager that has nobody would tell of itself.
+        // Contact first, which identifies our cluster: a manager without nodes would report on its own empty one.
         let seen = store.contact().map_err(Failure::from).and_then(|_| ask(store)).map(Checkup::of);
         match (&seen, globals.format) {
             (Ok(found), Format::Json) => print_json(out, found.json())?,
@@ -52,7 +52,7 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
     }
 }
 
-/// Asks everybody.
+/// Surveys all nodes and the manager.
 fn ask(store: &mut Store) -> Result<Survey, Failure> {
     let status = ask_status(store)?;
     let table = match ask_table(store) {
@@ -67,20 +67,20 @@ fn ask(store: &mut Store) -> Result<Survey, Failure> {
     Ok(Survey { manager, ..Survey::new(status, table, roll_call, hints) })
 }
 
-/// Whether an address was given that is no node's: it is taken for a manager's.
+/// Whether a seed address belongs to no node, and is therefore presumed to be a manager's.
 fn has_manager(store: &Store, status: &ClusterStatus) -> bool {
     store.options().addrs.iter().any(|addr| status.nodes.iter().all(|node| node.addr != *addr))
 }
 
-/// What the manager says that was named to us. `None` if all that were asked for it turned out to be nodes:
-/// those have more than one address, as `localhost` and `127.0.0.1`.
+/// The status of the manager among the seeds. `None` if all seeds turn out to be nodes under another name, such
+/// as `localhost` for `127.0.0.1`.
 fn ask_named_manager(store: &mut Store) -> Option<Result<ClusterStatus, String>> {
     let answer = ask_manager(store, Target::Manager);
     (answer.is_ok() || store.has_manager()).then_some(answer)
 }
 
-/// What the manager says that a node has. `None` if it does not answer here, and that means nothing: the
-/// node is connected to it, and what nodes reach others need not.
+/// The status of the manager that the contacted node uses. `None` if the node reaches it and we cannot connect,
+/// which is no fault: clients need not have a route to the manager.
 fn ask_manager_of_node(store: &mut Store) -> Option<Result<ClusterStatus, String>> {
     let process = ask_one(store, Target::Any, &survey::process()).ok()?;
     let ProcessFigures { manager, manager_trouble: trouble, .. } = *process;

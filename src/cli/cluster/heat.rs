@@ -1,6 +1,4 @@
-//! `ring --heat`: what is asked of each sector, and whose it is; and the same as a load to plan by.
-//!
-//! Each node tells what it coordinated lately; together that is what clients asked of the cluster.
+//! `ring --heat`: the load and the owners of each sector. Also measures the load for `cluster plan --balance load`.
 
 use crate::cli::ask::{ask_members, ask_status, ask_table};
 use crate::cli::exit::{CommandResult, Exit, Failure};
@@ -15,7 +13,7 @@ use crate::wire::client::SectorLoad;
 use serde_json::Value;
 use std::io::Write;
 
-/// Sectors that people are shown.
+/// Sectors shown in table output.
 const SHOWN: usize = 10;
 
 fn ask(store: &mut Store) -> Result<Heat, Failure> {
@@ -30,7 +28,7 @@ fn ask(store: &mut Store) -> Result<Heat, Failure> {
     Ok(Heat::of(&replies))
 }
 
-/// The load that sectors are to be spread by.
+/// Measures the load to balance by.
 pub(super) fn measure(store: &mut Store) -> Result<Vec<SectorLoad>, Failure> {
     let heat = ask(store)?;
     if heat.total() == 0 {

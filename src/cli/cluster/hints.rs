@@ -1,4 +1,4 @@
-//! `hints`: what nodes keep for others that are away.
+//! `hints`: the writes that nodes hold for unreachable owners.
 
 use crate::cli::ask::{ask_members, ask_status};
 use crate::cli::exit::{CommandResult, Exit, Failure};
@@ -28,7 +28,7 @@ pub(crate) fn hints(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
             let headings = ["Holder", "Owed to", "Hints", "Bytes", "Missed", "Delivered", "Dropped"];
             print_rows(out, globals.format, &headings, &[0, 1, 2, 3, 4, 5, 6], rows)?;
             if globals.format == Format::Table {
-                // A holder that was restarted may have dropped many before.
+                // The counters miss hints that were dropped before a restart.
                 writeln!(
                     out,
                     "\nMissed, delivered and dropped are counted since the holder was last started."
@@ -36,7 +36,7 @@ pub(crate) fn hints(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
             }
         }
     }
-    // The table first, wherever the two go.
+    // Flush, so that the result precedes any message on standard error.
     out.flush()?;
     for (node, answer) in &answers {
         if let Err(why) = answer {

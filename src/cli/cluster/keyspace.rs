@@ -19,7 +19,7 @@ pub(crate) fn create(
     out: &mut dyn Write,
     new: &NewKeyspace,
 ) -> CommandResult {
-    // The manager's table: if that is not there, nothing has been asked for yet.
+    // Ask the manager first, so that its absence is noticed before any change is requested.
     let n_max = ask_table_of(store, Target::Manager)?.n;
     let usual = KeyspaceSettings::majority(new.n.unwrap_or(n_max));
     let settings = KeyspaceSettings {
@@ -43,7 +43,7 @@ pub(crate) fn create(
         Err(error) if error.kind == ErrorKind::Refused => {
             return Err(other_settings(store, new, &settings).unwrap_or_else(|| error.into()));
         }
-        // It was there a moment ago: if no answer comes now, it may have made it.
+        // The manager just replied, so it may have created the keyspace even though this reply is missing.
         Err(error) => {
             let text = format!("{error}\nWhether it was made is not known: see 'gtstore keyspace list'.");
             return Err(Failure::new(Exit::Unknown, text));
@@ -58,7 +58,7 @@ pub(crate) fn create(
     Ok(())
 }
 
-/// Which of the numbers is wrong, and what it can be.
+/// Names the one of N, R and W that is out of range, and its range.
 fn bad_quorum(asked: &KeyspaceSettings, n_max: u8) -> String {
     if !(1..=n_max).contains(&asked.n) {
         return format!("--n takes 1 to {n_max}, the copies that the cluster keeps, not {}", asked.n);
@@ -67,8 +67,8 @@ fn bad_quorum(asked: &KeyspaceSettings, n_max: u8) -> String {
     format!("--{name} takes 1 to {}, the copies of this keyspace, not {wrong}", asked.n)
 }
 
-/// Why a keyspace was not made, if it is there with other settings; the manager's refusal is
-/// words alone.
+/// The conflict to report if the keyspace exists with other settings. The manager's refusal is only text, so the
+/// table has to be checked.
 fn other_settings(store: &mut Store, new: &NewKeyspace, asked: &KeyspaceSettings) -> Option<Failure> {
     let table = ask_table(store).ok()?;
     let (_, Keyspace { settings: there, .. }) = table.keyspace(&new.name)?;

@@ -1,6 +1,7 @@
-//! `cluster join` and its like: changes of the membership are staged, carried out and called off. All of
-//! it is the manager's to do; who is meant, and whether it can be, is looked up in its table first, so
-//! that of several changes all are staged or none.
+//! `cluster join` and its relatives: stages, applies and cancels membership changes.
+//!
+//! The manager makes the changes. They are first resolved and validated against its table here, so that a command
+//! stages all of its changes or none.
 
 use super::heat;
 use super::plan::{Outlook, print};
@@ -47,7 +48,7 @@ pub(crate) fn run(
     }
 }
 
-/// What is staged, what it would come to, and what stands in its way.
+/// Fetches the staged changes, their effect, and any obstacle to applying them.
 fn look(store: &mut Store) -> Result<Outlook, Failure> {
     let plan = plan_in(store.ask(Target::Manager, ClientRequest::Cluster(ClusterCommand::Plan))?)?;
     let table = ask_table_of(store, Target::Manager)?;
@@ -55,7 +56,7 @@ fn look(store: &mut Store) -> Result<Outlook, Failure> {
     Ok(Outlook { plan, obstacle, weights: weights(&table), ..Outlook::default() })
 }
 
-/// What the members weigh, or are to, as far as that is staged.
+/// The members' weights, including staged changes.
 fn weights(table: &Table) -> BTreeMap<NodeId, u16> {
     let mut weights: BTreeMap<_, _> = table.present().map(|(node, member)| (node, member.weight)).collect();
     for change in &table.staged {
@@ -66,7 +67,7 @@ fn weights(table: &Table) -> BTreeMap<NodeId, u16> {
     weights
 }
 
-/// Has the manager do something. It was there a moment ago: if no answer comes now, it may have done it.
+/// Sends a command to the manager. It replied a moment ago, so a missing reply means that the outcome is unknown.
 fn command(store: &mut Store, command: ClusterCommand) -> Result<ClusterPlan, Failure> {
     match store.ask(Target::Manager, ClientRequest::Cluster(command)) {
         Ok(reply) => plan_in(reply),
@@ -86,7 +87,7 @@ fn refused(why: &dyn std::fmt::Display) -> Failure {
     Failure::new(Exit::Conflict, format!("refused, and nothing was changed: {why}"))
 }
 
-/// What is wrong with a change that was typed, or what it conflicts with.
+/// Classifies a rejected change as a usage error or a conflict.
 fn cannot(error: &ChangeError) -> Failure {
     match error {
         ChangeError::Unknown(_) | ChangeError::NoSuchSectors { .. } => {
@@ -104,7 +105,7 @@ fn cannot(error: &ChangeError) -> Failure {
     }
 }
 
-/// Whom a person means.
+/// Resolves a node number or address to a member.
 fn find(table: &Table, named: &Named) -> Result<NodeId, Failure> {
     let at: Vec<NodeId> = match named {
         Named::Id(node) => table.members.get(node).map(|_| *node).into_iter().collect(),
@@ -124,7 +125,7 @@ fn find(table: &Table, named: &Named) -> Result<NodeId, Failure> {
     }
 }
 
-/// Whether these changes can be staged beside what is staged, and carried out if they are to be.
+/// Checks that the changes can be added to those already staged and, if `applies`, applied.
 fn check(table: &Table, changes: &[Change], applies: bool) -> Result<(), Failure> {
     let mut next = table.clone();
     for &change in changes {
@@ -167,7 +168,7 @@ fn stage_all(
             _ => Failure::new(failure.exit, format!("{failure}\nStaged before that: {at} of the changes.")),
         })?;
     }
-    // Not what staging was answered with: what is staged again makes no new table.
+    // Fetch the plan rather than use the staging reply: staging a change twice creates no new table.
     let mut outlook = look(store)?;
     if !applies {
         return print(out, globals.format, &outlook, |out, outlook| {
@@ -183,11 +184,11 @@ fn stage_all(
     print_applied(out, globals.format, outlook)
 }
 
-/// What was to be staged and carried out at once is refused: it is not left staged either, where it would
-/// stand in the way of the next such command. `before` was staged before this one.
+/// Unstages the changes of a refused `--apply`, which would block the next one. `before` holds the changes that
+/// were staged before this command.
 fn take_back(store: &mut Store, failure: Failure, before: &[Change], changes: &[Change]) -> Failure {
     if failure.exit != Exit::Conflict {
-        // Without an answer it may be under way as well as staged.
+        // Without a reply, the changes may already be applied.
         return failure;
     }
     let staged = look(store).map(|outlook| outlook.plan.staged);
@@ -205,8 +206,7 @@ fn take_back(store: &mut Store, failure: Failure, before: &[Change], changes: &[
     Failure::new(failure.exit, format!("{failure}\n{text}"))
 }
 
-/// Whether all that is staged comes from one command, with these changes. Then it can be forgotten: there is
-/// no way to forget a part.
+/// Whether this command staged everything that is staged. Only then may it revert, which discards all changes.
 fn is_of_one(staged: &[Change], before: &[Change], changes: &[Change]) -> bool {
     staged.iter().all(|change| changes.contains(change) && !before.contains(change))
 }
@@ -241,7 +241,7 @@ fn cancel(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandR
     print(out, globals.format, &look(store)?, |out, _| write!(out, "{}", called_off(&before, &after)))
 }
 
-/// What calling off has come to, a line each.
+/// Describes the effects of `cluster cancel`, one per line.
 fn called_off(before: &Table, after: &Table) -> String {
     let slots = |table: &Table| table.sectors.iter().map(|sector| sector.slots.clone()).collect::<Vec<_>>();
     let pairs = slots(before).into_iter().flatten().zip(slots(after).into_iter().flatten());

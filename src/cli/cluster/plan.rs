@@ -1,4 +1,4 @@
-//! What is staged and what it would come to, as people and programs are shown it.
+//! Prints the staged membership changes and their effect.
 
 use crate::cli::exit::CommandResult;
 use crate::cli::options::Format;
@@ -12,24 +12,24 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-/// Of a node that nobody weighed.
+/// A node's default weight.
 pub(super) const WEIGHT_USUAL: u16 = 100;
 
-/// A plan, and what else is known of it.
+/// A plan with the context needed to print it.
 #[derive(Debug, Default)]
 pub(super) struct Outlook {
     pub(super) plan: ClusterPlan,
-    /// Why what is staged cannot be carried out now.
+    /// Why the staged changes cannot be applied now.
     pub(super) obstacle: Option<ChangeError>,
-    /// It was just carried out.
+    /// Whether this command applied the plan.
     pub(super) is_applied: bool,
-    /// What moves in a second, in the whole cluster, as a person says.
+    /// The cluster-wide transfer rate that the user gave for the time estimate.
     pub(super) bytes_per_second: Option<u64>,
-    /// What members weigh, with what is staged.
+    /// The members' weights, including staged changes.
     pub(super) weights: BTreeMap<NodeId, u16>,
 }
 
-/// Prints it as a value, as rows, or as `text` has it for people.
+/// Prints the plan as JSON, as plain rows, or through `text` for table output.
 pub(super) fn print(
     out: &mut dyn Write,
     format: Format,
@@ -45,7 +45,7 @@ pub(super) fn print(
 }
 
 impl Outlook {
-    /// All of it.
+    /// The full output of `cluster plan`.
     pub(super) fn text(&self) -> String {
         let plan = &self.plan;
         if plan.staged.is_empty() {
@@ -65,16 +65,16 @@ impl Outlook {
         format!("{}{}{hint}\n{}", self.staged_text(), self.rows_text(), self.what_next(false))
     }
 
-    /// What is staged, a line each.
+    /// The staged changes, one per line.
     pub(super) fn staged_text(&self) -> String {
         let staged: String = self.plan.staged.iter().map(|change| format!("  {change}\n")).collect();
         format!("Staged, at epoch {}:\n{staged}\n", self.plan.epoch)
     }
 
-    /// A row for each node, and what all of it comes to.
+    /// One row per node, then the totals.
     pub(super) fn rows_text(&self) -> String {
         let mut headings = vec!["Node", "State", "Sectors", "First in", "Copies to get", "Bytes to get"];
-        // Where all weigh the same there is no column to read past.
+        // The column is omitted if all nodes have the default weight.
         let has_weights = self.weights.values().any(|&weight| weight != WEIGHT_USUAL);
         headings.extend(has_weights.then_some("Weight"));
         let weight = |row: &PlanRow| has_weights.then(|| self.weight(row.node).to_string());
@@ -101,7 +101,7 @@ impl Outlook {
         text
     }
 
-    /// How to go on from what is staged; with a look at what it comes to, if that was not had yet.
+    /// The commands to type next. `looks` adds `cluster plan`, for a user who has not seen the plan yet.
     pub(super) fn what_next(&self, looks: bool) -> String {
         if let Some(why) = &self.obstacle {
             return format!("It cannot be carried out now: {why}.\nTo forget it: gtstore cluster revert\n");
@@ -114,7 +114,7 @@ impl Outlook {
         )
     }
 
-    /// What moves, of a plan that was carried out.
+    /// Summarises the moves of an applied plan.
     pub(super) fn under_way(&self) -> String {
         match self.plan.moves {
             0 => "No copy of a sector has to move.\n".to_owned(),
@@ -138,13 +138,13 @@ impl Outlook {
         self.bytes_per_second.map(|each| self.bytes().div_ceil(each.max(1)))
     }
 
-    /// How long it takes, if it was said what moves in a second.
+    /// The time estimate, if a transfer rate was given.
     fn time(&self) -> Option<String> {
         let (seconds, each) = (self.seconds()?, self.bytes_per_second?);
         Some(format!(" At {} a second that takes {}.", human_bytes(each), human_span(seconds)))
     }
 
-    /// Rows whose first field says what they are.
+    /// Plain output. The first field is the kind of row.
     fn plain_rows(&self) -> Vec<Vec<String>> {
         let plan = &self.plan;
         let seconds = self.seconds().map_or("-".to_owned(), |seconds| seconds.to_string());
@@ -205,10 +205,10 @@ impl Outlook {
     }
 }
 
-/// A number with its name; none for one that is left to the planner.
+/// A named parameter of a change; `None` if the planner chooses it.
 type Named = (&'static str, Option<u32>);
 
-/// A change in a word, whom it is about if it is about one, and its further numbers.
+/// A change's kind, its node if it has one, and its other parameters.
 fn parts(change: &Change) -> (&'static str, Option<u32>, Vec<Named>) {
     match *change {
         Change::Join(node) => ("join", Some(node.0), Vec::new()),

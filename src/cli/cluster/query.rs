@@ -1,4 +1,4 @@
-//! `query`: the table by node. Which sectors each node owns, and which are on their way.
+//! `query`: the sectors that each node owns, and those that are moving.
 
 use crate::cli::ask::ask_table;
 use crate::cli::exit::CommandResult;
@@ -55,7 +55,7 @@ fn text(of: &Table, owned: &Owned) -> String {
     text
 }
 
-/// Rows whose first field says what they are.
+/// Plain output. The first field is the kind of row.
 fn plain_rows(table: &Table, owned: &Owned) -> Vec<Vec<String>> {
     let node = |(&node, ranges): (&NodeId, &Vec<Range>)| {
         let (addr, state) = addr_and_state(table, node);

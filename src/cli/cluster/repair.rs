@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
-/// How often nodes are asked how far they are.
+/// Interval between progress requests.
 const POLL: Duration = Duration::from_millis(100);
-/// Times in a row that a node may not answer before it is given up.
+/// Consecutive missed replies after which a node is no longer polled.
 const SILENT_MAX: u8 = 3;
 
-/// How far each node is.
+/// Each node's progress.
 type Rows = Replies<RepairStatus>;
 
 /// `repair`.
@@ -49,19 +49,19 @@ pub(crate) fn repair(
             print_rows(out, globals.format, &headings, &[0, 1, 2, 3, 4, 5], told.collect())?;
         }
     }
-    // The table first, wherever the two go.
+    // Flush, so that the result precedes any message on standard error.
     out.flush()?;
     conclude(&rows, asked)
 }
 
-/// Until all nodes are done, or the time is over that was given, if any was.
+/// Polls until all nodes are done or `--timeout-ms`, if given, has passed.
 fn wait(store: &mut Store, nodes: &Roster, rows: &mut Rows) {
     let limit_ms = store.options().timeout_ms;
     let began = Instant::now();
     let sum = |rows: &Rows, count: fn(&RepairStatus) -> u64| rows.values().flatten().map(count).sum::<u64>();
     let done = |row: &RepairStatus| row.compared + row.missed;
     let mut progress =
-        Progress::new("comparing", "places", Some(sum(rows, |row| row.compared + row.missed + row.left)));
+        Progress::new("comparing", "shards", Some(sum(rows, |row| row.compared + row.missed + row.left)));
     let mut silent: BTreeMap<NodeId, u8> = BTreeMap::new();
     loop {
         let is_busy = |node: NodeId| matches!(rows.get(&node), Some(Ok(row)) if row.left > 0);
@@ -97,7 +97,7 @@ fn wait(store: &mut Store, nodes: &Roster, rows: &mut Rows) {
     progress.clear();
 }
 
-/// What is to be said beside the rows, and how the command ends.
+/// Reports incomplete repairs on standard error and chooses the exit code.
 fn conclude(rows: &Rows, asked: Repair) -> CommandResult {
     for (node, said) in rows {
         match said {
@@ -116,10 +116,10 @@ fn conclude(rows: &Rows, asked: Repair) -> CommandResult {
     }
     let left: u64 = rows.values().flatten().map(|row| row.left).sum();
     if asked.waits && left > 0 {
-        let text = format!("{left} places are left when the time is over; the nodes go on with them");
+        let text = format!("{left} shards are left when the time is over; the nodes go on with them");
         return Err(Failure::new(Exit::Unavailable, text));
     }
-    // Whoever waits wants to know that all copies are equal now. What is missing has been said.
+    // After waiting, success promises that all copies are equal. The gaps were reported above.
     let is_short = rows.values().any(|said| said.as_ref().is_ok_and(|row| row.missed > 0) || said.is_err());
     if asked.waits && is_short { Err(Failure::new(Exit::Unavailable, "")) } else { Ok(()) }
 }

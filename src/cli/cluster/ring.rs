@@ -29,7 +29,7 @@ pub(crate) fn ring(store: &mut Store, globals: &Globals, out: &mut dyn Write) ->
     if globals.format == Format::Json {
         return Ok(print_json(out, object([("nodes", json_shares(&status).into())]))?);
     }
-    // Why some have less than others. Where all weigh the same there is no column to read past.
+    // Weights explain uneven shares. The column is omitted if all nodes have the default weight.
     let members = match globals.format {
         Format::Table => ask_table(store).map(|table| table.members).unwrap_or_default(),
         Format::Plain | Format::Json => BTreeMap::new(),

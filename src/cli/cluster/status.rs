@@ -93,7 +93,7 @@ pub(crate) fn status(store: &mut Store, globals: &Globals, out: &mut dyn Write) 
     Ok(())
 }
 
-/// The status, with how the process of whoever tells it is, and each node's; null if it does not answer.
+/// The status as JSON, with the process metrics of the contacted server and of each node (null if it is silent).
 fn with_processes(store: &mut Store, status: &ClusterStatus) -> Map<String, Value> {
     let json = |process: Box<_>| Value::from(json_process(&process));
     let own = ask_one(store, Target::Any, &survey::process());
@@ -159,7 +159,7 @@ fn status_row(node: &NodeStatus, known: &Known, bytes: String) -> Vec<String> {
         bytes,
         cell(known.pending),
         cell(known.epoch),
-        cell(known.life),
+        cell(known.incarnation),
     ]
 }
 
@@ -192,7 +192,7 @@ mod tests {
         }
     }
 
-    /// Keys, data, working on, epoch and life, as plain output has them.
+    /// The plain-output cells for keys, bytes, requests in flight, epoch and incarnation.
     fn shown(node: &NodeStatus, observer: u32) -> Vec<String> {
         let known = Known::of(node, NodeId(observer));
         status_row(node, &known, cell(known.bytes)).split_off(6)

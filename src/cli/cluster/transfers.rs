@@ -1,6 +1,6 @@
-//! `cluster transfers`: copies of sectors on their way, from whom to whom, how far, how fast.
+//! `cluster transfers`: progress and speed of moving sector copies.
 //!
-//! The table says what moves, the givers how far they are. What it comes to is [`Tally`]'s.
+//! The table lists the moves, the source nodes report progress, and [`Tally`] adds it up.
 
 use crate::cli::ask::{ask_members, ask_status, ask_table};
 use crate::cli::exit::{CommandResult, Failure};
@@ -19,14 +19,14 @@ use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-/// How often is looked; also the time over which a single look measures.
+/// The polling interval; without `--watch` also the window for measuring rates.
 const POLL: Duration = Duration::from_millis(500);
-/// To the upper left corner, and nothing left of what was there.
+/// Moves the cursor home and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[2J";
 const BAR_CELLS: usize = 20;
-/// Looks in a row that may fail before it is given up.
+/// Consecutive failed polls that `--watch` tolerates.
 const FAILURES_MAX: u8 = 6;
-/// Looks without any move after which a watch ends, even if a member has not yet become what it is to be.
+/// Polls without a move after which `--watch` ends, even if a member is still changing state.
 const QUIET_LOOKS_MAX: u8 = 20;
 
 /// `cluster transfers`.
@@ -42,7 +42,7 @@ pub(crate) fn transfers(store: &mut Store, globals: &Globals, out: &mut dyn Writ
         Format::Plain => out.write_all(plain(&rows(&tally, Format::Plain)).as_bytes())?,
         Format::Table => out.write_all(report(&tally, &seen).as_bytes())?,
     }
-    // The table first, wherever the two go.
+    // Flush, so that the result precedes any message on standard error.
     out.flush()?;
     for (node, why) in &seen.silent {
         writeln!(io::stderr(), "gtstore: node {node} does not say how far it is: {why}")?;
@@ -79,7 +79,7 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
             out.flush()?;
             said = text;
         }
-        // Once is not enough: the table may be older than what was just asked for.
+        // One quiet poll is not enough: its table may predate a change that was just applied.
         if (quiet >= 2 && seen.unsettled.is_empty()) || quiet >= QUIET_LOOKS_MAX {
             break;
         }
@@ -88,20 +88,20 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
     Ok(())
 }
 
-/// What a look has shown beside the moves.
+/// The results of a poll other than progress.
 #[derive(Default)]
 struct Seen {
-    /// Members that are yet to become what they are to be.
+    /// Members that are still joining, leaving or being replaced.
     unsettled: BTreeMap<NodeId, MemberState>,
-    /// Givers that do not say how far they are, and why.
+    /// Source nodes that did not report progress, and why.
     silent: BTreeMap<NodeId, String>,
-    /// Givers that are down: nothing comes from them.
+    /// Source nodes that are down.
     down: Vec<NodeId>,
-    /// Nodes that are down and are to get something.
-    deaf: Vec<NodeId>,
+    /// Target nodes that are down.
+    down_targets: Vec<NodeId>,
 }
 
-/// Looks once more; times are taken from `start` on.
+/// Polls once. Times are measured from `start`.
 fn look(store: &mut Store, tally: &mut Tally, start: Instant) -> Result<Seen, Failure> {
     let status = ask_status(store)?;
     if !status.serving {
@@ -115,22 +115,22 @@ fn look(store: &mut Store, tally: &mut Tally, start: Instant) -> Result<Seen, Fa
     let silent = failed.filter(|(node, _)| tally.waits_for(*node)).collect();
     let is_down = |node: &&NodeStatus| node.health == Health::Down && tally.waits_for(node.node);
     let down = status.nodes.iter().filter(is_down).map(|node| node.node).collect();
-    let is_deaf = |node: &&NodeStatus| node.health == Health::Down && tally.waits_to_reach(node.node);
-    let deaf = status.nodes.iter().filter(is_deaf).map(|node| node.node).collect();
-    Ok(Seen { unsettled: unsettled(&status), silent, down, deaf })
+    let is_down_target = |node: &&NodeStatus| node.health == Health::Down && tally.waits_to_reach(node.node);
+    let down_targets = status.nodes.iter().filter(is_down_target).map(|node| node.node).collect();
+    Ok(Seen { unsettled: unsettled(&status), silent, down, down_targets })
 }
 
 fn unsettled(status: &ClusterStatus) -> BTreeMap<NodeId, MemberState> {
     let nodes = status.nodes.iter().filter(|node| match node.state {
         MemberState::Lost => true,
-        // One that is away gets nothing, and hands over nothing.
+        // An unreachable node makes no progress, so do not wait for it.
         MemberState::Joining | MemberState::Leaving => node.health.is_up(),
         MemberState::Normal | MemberState::Waiting | MemberState::Left | MemberState::Removed => false,
     });
     nodes.map(|node| (node.node, node.state)).collect()
 }
 
-/// All of it, for people.
+/// The table and the summary line.
 fn report(tally: &Tally, seen: &Seen) -> String {
     let mut text = String::new();
     if tally.sums().copies > 0 {
@@ -140,7 +140,7 @@ fn report(tally: &Tally, seen: &Seen) -> String {
     text + &line(tally, seen) + "\n"
 }
 
-/// All of it in a line.
+/// The summary line.
 fn line(tally: &Tally, seen: &Seen) -> String {
     let sums = tally.sums();
     let Sums { copies, done, bytes, .. } = sums;
@@ -162,7 +162,7 @@ fn line(tally: &Tally, seen: &Seen) -> String {
             "; node {node} is down, and has some of them to send: start it, or see 'gtstore help cluster replace'"
         );
     }
-    for node in &seen.deaf {
+    for node in &seen.down_targets {
         text += &format!(
             "; node {node} is down, and is to get some of them: start it, or see 'gtstore help cluster replace'"
         );

@@ -120,7 +120,7 @@ fn create_keyspace(given: &Arguments<'_>) -> Result<Command, Failure> {
 const STATUS_HELP: &str = "\
 gtstore status
 
-One row per node. The first letter says how it is to whoever is asked, as does the word (U up;
+One row per node. The first letter is its health as the contacted server sees it (U up;
 S suspected: silent for a moment; C cut off: others hear it; D down: nobody does), the second
 its standing: N normal; J joining, being given its first sectors; L leaving, handing over all
 it has; W waiting, owning nothing until 'cluster join', as a node that is started with --manual
@@ -133,21 +133,21 @@ that have moved away. 'Life' counts starts.
 These columns are there only when a node has something to say in them:
   Damaged     sectors in which its log was found damaged: their other owners serve them, and
               fill them again
-  Hints kept  what it has in store for nodes that are away; see 'gtstore help hints'
+  Hints kept  bytes of hints that it holds for other nodes; see 'gtstore help hints'
   To repair   copies of sectors that are known to differ from another owner's, and those that a
-              'repair' has yet to compare: they are seen to without your doing
+              'repair' has yet to compare: they are repaired automatically
   Disk        'low' where less is free than the node's reserve, so that it refuses puts; 'full'
               where it can write nothing
   Refused     requests that it could not keep up with in the last five to ten seconds, and
               refused with nothing done
 
-Whoever is asked tells what it sees: name a node with --manager to see the cluster from there.
-What that one does not know of the others is shown as '-' (null in json): a node that is down
+This is one server's view: name a node with --manager to see the cluster from there.
+Values that this server does not know are shown as '-' (null in json): a node that is down
 works on nothing, and one that the manager has not heard of since its own start has no keys.
 
 With -o json each node also says how its process does (null if it does not answer within a
 second): turns of its loop and how long they took, stalls, events, bytes received, sent and
-waiting, syncs; beside them stands the same of whoever is asked.
+waiting, syncs; the contacted server reports these metrics too.
 ";
 
 const RING_HELP: &str = "\
@@ -158,28 +158,28 @@ last reported them, up to half a second ago, so that just after an import some a
 a node that is down they may be older, and '-' stands for those never heard of. Where nodes are
 weighed (see 'gtstore help cluster weight') there is a column for that.
 
---heat: the ten sectors of which most is asked, with operations a second over the last half
+--heat: the ten sectors with the highest load, with operations a second over the last half
 minute or so, their share of all, and their owners, the first one first. Every node tells what
 it coordinated itself. The number of sectors is fixed: a hot one is not split, it is moved, or
 others make room for it: see --balance load in 'gtstore help cluster plan'.
 -o json, with --heat: operations_per_second, sectors[sector, operations_per_second, owners],
 silent (nodes that do not answer). -o plain: sector, operations a second, percent, owners; of
-all sectors of which anything was asked.
+all sectors with any load.
 ";
 
 const HEALTH_HELP: &str = "\
 gtstore health [--watch]
 
-Asks every node, and the manager, also one that the nodes alone know of, and says 'All is
-well' (exit code 0), or what is not (7): nodes that are suspected, cut off or down, and to
-whom, for nodes may differ; sectors with fewer copies than they should have on nodes that are
-up, sectors with none, and those with too few for reads and writes, as whoever was asked first
-sees it; disks without room, whose nodes refuse puts; writes that are owed to nodes which
-missed them; damaged sectors; nodes that were restarted, and have yet to take from others what
-they had in memory alone; nodes that refuse requests because they cannot keep up; and what can
-be done about it. When nobody answers at all: 4. --watch looks again each second until Ctrl-C,
-in place on a terminal, else a line each time; how it ends says nothing of the cluster. It is
-not for use inside the shell, where Ctrl-C has another meaning.
+Asks every node, and the manager, also one that the nodes alone know of, and says 'All is well'
+(exit code 0), or what is not (7): nodes that are suspected, cut off or down, and to whom, for
+nodes may differ; sectors with fewer copies than they should have on nodes that are up, sectors
+with none, and those with too few for reads and writes, as the contacted server sees it; disks
+without room, whose nodes refuse puts; writes that are owed to nodes which missed them; damaged
+sectors; nodes that were restarted, and have yet to take from others what they had in memory
+alone; nodes that refuse requests because they cannot keep up; and what can be done about it.
+When nobody answers at all: 4. --watch looks again each second until Ctrl-C, in place on a
+terminal, else a line each time; how it ends says nothing of the cluster. It is not for use
+inside the shell, where Ctrl-C has another meaning.
 
 -o json: well, nodes, moving, repairs, findings[kind, node, count, text, advice]; kind is node,
 given_up, manager, manager_disk, no_quorum, short, lost, disk, hints, hints_dropped, damaged,
@@ -216,18 +216,17 @@ themselves when one was away, and every ten seconds, one other owner at a time; 
 being sure now, or where they were told not to (--compare-every 0). Requests of clients come
 first, as always.
 
-A row per node: places compared (a place is a sector of a keyspace, shared with one other
-owner), keys sent to other owners and fetched from them since this began, places left, and
-places missed, whose other owner is away or cannot do it: those are tried again for some
+A row per node: shards compared (a shard is one keyspace's keys in one sector, per other
+owner), keys sent to other owners and fetched from them since this began, shards left, and
+shards missed, whose other owner is away or cannot do it: those are tried again for some
 seconds. Copies in quarantine are missed, too, and filled all the same: see 'gtstore health'.
 Waits until nothing is left, with its progress on standard error; --timeout-ms sets an end to
-that, and so does Ctrl-C. The nodes go on all the same.
---no-wait only begins. Asked again while it is under way it begins anew, and of all sectors if
-they differ.
+that, and so does Ctrl-C. The nodes go on all the same. --no-wait only begins. Asked again
+while it is under way it begins anew, and of all sectors if they differ.
 
 Exit code 0: every copy was compared with every other. 4: some were not, because nodes do not
 answer or could not compare all of theirs (both are named on standard error), or the time was
-over. With --no-wait: 4 only when no node answers. A sector that there is not: 2.
+over. With --no-wait: 4 only when no node answers. No such sector: 2.
 -o plain: node, compared, sent, fetched, left, missed. -o json: nodes[node, compared, sent,
 fetched, left, missed], silent.
 ";

@@ -148,7 +148,7 @@ fn resolve(given: &Arguments<'_>) -> Result<Command, Failure> {
     Ok(Command::Resolve { key, choice: choice(given)? })
 }
 
-/// What `resolve` is to make of the versions: just one thing.
+/// Requires exactly one of `--keep`, `--value`, `--latest` and `--delete`.
 fn choice(given: &Arguments<'_>) -> Result<Choice, Failure> {
     let keep = given.text("keep").map(|text| kept(&text)).transpose()?;
     let latest = given.has("latest").then_some(Choice::Latest);
@@ -163,7 +163,7 @@ fn choice(given: &Arguments<'_>) -> Result<Choice, Failure> {
     }
 }
 
-/// A version by its number, or by its name.
+/// Parses the value of `--keep`: a version's number or its dot.
 fn kept(text: &str) -> Result<Choice, Failure> {
     let is_dot = || {
         let (actor, seq) = text.split_once(':')?;
@@ -187,7 +187,7 @@ Writes a value, or what a file holds (- for standard input), up to 1 MiB. It is 
 once W replicas have it durably. In an 'lww' keyspace it replaces what is there; in a 'siblings'
 keyspace it stands beside it, unless --context says what it replaces. Exit code 4: nothing was
 written. 5: it may have been; read the key.
-With --ttl the value is missing to every reader once that time is over; nobody deletes it, and
+With --ttl the value is missing to every reader once it has expired; nobody deletes it, and
 a later put starts anew. Nodes whose clocks differ end it so much earlier or later.
 
   gtstore put greeting hello
@@ -206,7 +206,7 @@ backslash, tab, newline, carriage return, other control characters and bytes tha
 stand as \\\\ \\t \\n \\r \\xNN, as everywhere. Several concurrent values (in a 'siblings' keyspace)
 are printed one after the other, with a note and the context on standard error; that is exit
 code 0. No such key: 3.
-'Not found' is only said when so many owners have nothing that no acknowledged write can
+'Not found' is reported only when enough owners lack the key that no acknowledged write can
 have been missed; else the answer is an error.
 
   gtstore get greeting
@@ -285,15 +285,15 @@ wins. In a 'siblings' keyspace lines with one key are its concurrent values, as 
 them. There each key is read first, and a value it has is not written again: it ends with the
 values of the file beside those it had, and the same import once more changes nothing. To go
 back to just what is in the file, import into a keyspace of its own. The last line printed
-counts values: lines that were written, that failed, that were there already, and whose time
-was over, which are not written; with -o json it is an object (imported, failed, already_there,
-expired, seconds), with -o plain four numbers. --ttl is for the lines that do not say themselves
-how long they are to be visible.
-A line that fails because nodes are away or overloaded is tried again for ten seconds. Lines
-that failed are told on standard error, and the exit code is that of the first failure.
-At a line of more than 8 MiB, which no key and value need, the import stops. So it does when no
-server has answered for 512 keys in a row, and says from which line to go on. Over a link of
-less than 20 Mbit/s give large values more time, as with --timeout-ms 10000.
+counts values: lines that were written, that failed, that were there already, and that had
+expired, which are not written; with -o json it is an object (imported, failed, already_there,
+expired, seconds), with -o plain four numbers. --ttl is for the lines that do not say
+themselves how long they are to be visible. A line that fails because nodes are away or
+overloaded is tried again for ten seconds. Lines that failed are told on standard error, and
+the exit code is that of the first failure. At a line of more than 8 MiB, which no key and
+value need, the import stops. So it does when no server has answered for 512 keys in a row, and
+says from which line to go on. Over a link of less than 20 Mbit/s give large values more time,
+as with --timeout-ms 10000.
 
   dpkg-query -W -f='${Package}\\t${Version}\\n' | gtstore import -
 ";

@@ -173,7 +173,7 @@ gtstore cluster replace DEAD [NEW]    gtstore cluster revert
 gtstore cluster move NODE FIRST LAST  gtstore cluster cancel
 gtstore cluster weight NODE W     gtstore cluster transfers [--watch]
 
-Who the members are and what they own is changed in three steps: changes are staged, looked at
+Membership and ownership are changed in three steps: changes are staged, looked at
 together, and carried out together, with the least data moved that brings it about. Reads and
 writes go on all the while. More about each: 'gtstore help cluster join' and so on.
 
@@ -195,7 +195,7 @@ when it ends; told a second time it stops at once, and stays a member. A manager
 of a new cluster's manager has nothing served, and no sectors given out, before K nodes have
 joined: so that the first do not get all.
 
-Exit codes: 2 there is no such node or sector; 6 refused, for what there is, and nothing was
+Exit codes: 2 there is no such node or sector; 6 refused as a conflict, and nothing was
 changed; 4 the manager does not answer; 5 it may have done it: look at the plan.
 -o json, of all but transfers: epoch, applied, staged[change, node (null where it is about
 none) and, of some, by, first, last, weight], obstacle (why it cannot be carried out now, else
@@ -262,9 +262,9 @@ weigh 100.
 const PLAN_HELP: &str = "\
 gtstore cluster plan [--balance load|count] [--bytes-per-second SIZE]
 
-What is staged, and what it would come to: a row for each node with its state, sectors and
+The staged changes and their effect: a row for each node with its state, sectors and
 those it is first in, now and after it; the copies and bytes that it gets, as far as it is
-known what their givers hold, and with what is rebuilt only when present moves are over; and the
+known what the sources hold, and with what is rebuilt only when present moves are over; and the
 command that carries it out, which names the table's epoch: if the table changes before that, so
 may the plan, and it is to be looked at again. With --bytes-per-second, as 50MiB, how long it
 takes if so much moves in a second in the whole cluster (--transfer-bytes-per-second of storage

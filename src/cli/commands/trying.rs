@@ -72,7 +72,7 @@ fn dev(given: &Arguments<'_>) -> Result<Command, Failure> {
     }))
 }
 
-/// What the shell of `dev` has beside all other commands; a macro, as it is a part of a longer text.
+/// Help for the extra commands of the `dev` shell. A macro, so that `concat!` can embed it.
 macro_rules! processes {
     () => {
         "  kill N      ends node N at once, as kill -9 does       add        starts one more node
@@ -87,7 +87,7 @@ N is a node's number, or 'manager'.
     };
 }
 
-/// The same alone, for those who ask after one of them.
+/// Shown in the `dev` shell for `help kill` and the like.
 pub(in crate::cli) const PROCESSES: &str = processes!();
 
 const SHELL_HELP: &str = "\

@@ -1,4 +1,4 @@
-//! The processes of a dev cluster, together.
+//! Starts, restarts and stops the servers of a dev cluster.
 
 use super::found::{Former, Found};
 use super::process::{Process, ask_to_stop, listening_addr, page_addr, page_url, ready_node};
@@ -17,7 +17,7 @@ use std::time::Duration;
 
 const MANAGER: &str = "manager";
 const MANAGER_PORT: u16 = 7400;
-/// Time for an earlier life of a server to end.
+/// Time for a server's previous process to release its port and directory.
 const LET_GO: Duration = Duration::from_millis(500);
 const ANY_PORT: &str = "127.0.0.1:0";
 
@@ -27,44 +27,43 @@ pub(super) struct Server {
     pub(super) process: Process,
     /// 0 for the manager, and for a node that has not joined yet.
     pub(super) id: u32,
-    /// Empty until it was first started.
+    /// Empty until the first start.
     pub(super) addr: String,
-    /// Where a browser finds its page; empty likewise.
+    /// URL of its web page; empty until the first start.
     pub(super) page: String,
 }
 
-/// All of them.
+/// The manager and the nodes of a dev cluster.
 #[derive(Debug)]
 pub(crate) struct DevCluster {
-    /// What all servers are started from.
+    /// The program that every server runs.
     executable: PathBuf,
     pub(super) dir: PathBuf,
-    /// Whether the directory goes when the cluster does.
+    /// Whether the directory is removed when the cluster stops.
     pub(super) temporary: bool,
-    /// Whether ports are left to the system from the start.
+    /// Whether the OS chooses all ports.
     any_ports: bool,
     pub(super) manager: Server,
-    /// What every node is started with beside its own.
+    /// Arguments common to all nodes.
     node_args: Vec<String>,
-    /// The numbers of the directories that nodes are to be started from.
+    /// The numbers of the `node-N` directories to start nodes from.
     pub(super) numbers: Vec<u16>,
-    /// The highest number that a directory has, or had: none is given out twice, for whoever is
-    /// missing must find its place free.
+    /// The highest directory number ever used. Numbers are not reused, so that a missing directory can be restored.
     last_number: u16,
-    /// Directories that are not started from, for their nodes are members no more.
+    /// Directories that are skipped because their nodes are no longer members.
     pub(super) former: Vec<Former>,
-    /// By number of directory.
+    /// Ordered by directory number.
     pub(super) nodes: Vec<Server>,
-    /// Why nodes did not start, by the names of their directories.
+    /// Directory name and failure of each node that did not start.
     pub(super) failed: Vec<(String, Failure)>,
     watch: Watch,
     stopped: bool,
-    /// A signal has come: whoever waits for a server gives up.
+    /// Set on a termination signal; aborts any wait for a server.
     pub(super) stopping: Arc<AtomicBool>,
 }
 
 impl DevCluster {
-    /// Finds or makes the directory and what is to run in it; starts nothing yet.
+    /// Opens or creates the directory and decides which servers to run. Starts none of them.
     pub(super) fn prepare(options: &DevOptions) -> Result<Self, Failure> {
         let failed =
             |what: &str, error: std::io::Error| Failure::new(Exit::Error, format!("{what}: {error}"));
@@ -88,7 +87,8 @@ impl DevCluster {
         }
         let manager_dir = dir.join(MANAGER);
         let mut args = vec!["--data-dir".to_owned(), manager_dir.display().to_string()];
-        // The manager refuses what its cluster is not: of an old one, only what was said is said on.
+        // The manager rejects settings that differ from its cluster's, so an existing cluster gets only explicit
+        // ones.
         let table = manager_dir.join(FileName::Table.to_text());
         let is_new = !table.exists();
         let Found { numbers, last_number, former } = Found::look(&dir, &table, options);
@@ -123,11 +123,11 @@ impl DevCluster {
         })
     }
 
-    /// Starts the manager, then the nodes. One that does not start is left out and noted: the others
-    /// may serve without it.
+    /// Starts the manager, then the nodes. A node that fails is recorded and skipped: the others may serve
+    /// without it.
     ///
     /// # Errors
-    /// The manager or every node did not start, or a signal has come.
+    /// The manager did not start, no node started, or a termination signal arrived.
     pub(super) fn start(&mut self) -> Result<(), Failure> {
         if self.numbers.is_empty() {
             let dir = self.dir.display();
@@ -161,7 +161,7 @@ impl DevCluster {
         Err(Failure::new(Exit::Error, all.join("\n")))
     }
 
-    /// A node did not start: whatever is left of it is ended.
+    /// Records that a node did not start, and kills its process if it still runs.
     fn note_failed(&mut self, at: usize, failure: Failure) -> Result<(), Failure> {
         if self.stopping.load(Ordering::Relaxed) {
             return Err(failure);
@@ -174,7 +174,7 @@ impl DevCluster {
         Ok(())
     }
 
-    /// Starts one more node. Returns where it is in the list.
+    /// Starts one more node. Returns its index in `nodes`.
     pub(super) fn add(&mut self) -> Result<usize, Failure> {
         self.last_number = self.last_number.saturating_add(1);
         let at = self.add_server(self.last_number)?;
@@ -192,12 +192,12 @@ impl DevCluster {
         Ok(at)
     }
 
-    /// Takes note of nodes that have joined since they were waited for.
+    /// Picks up the ids of nodes that joined after the wait for them had ended.
     pub(super) fn learn_ids(&mut self) {
         self.nodes.iter_mut().for_each(Server::learn_id);
     }
 
-    /// Where a server is to listen whose port is this one if all is well.
+    /// The listen address of a server that prefers `port`.
     fn listen(&self, port: u16) -> String {
         if self.any_ports { ANY_PORT.to_owned() } else { preferred(port) }
     }
@@ -224,7 +224,7 @@ impl DevCluster {
         find(&mut self.manager, &mut self.nodes, name)
     }
 
-    /// Ends a server at once.
+    /// Kills the server with SIGKILL.
     pub(super) fn kill(&mut self, name: &str) -> Result<(), Failure> {
         let server = find(&mut self.manager, &mut self.nodes, name)?;
         let pid = server.process.pid();
@@ -233,8 +233,8 @@ impl DevCluster {
         Ok(())
     }
 
-    /// Starts a server again where it was, stopping it first if it runs. Returns its number, which is
-    /// another one if its directory was emptied.
+    /// Restarts a server at its old address, stopping it first if it runs. Returns its node id, which is new if
+    /// its directory was emptied.
     pub(super) fn restart(&mut self, name: &str) -> Result<u32, Failure> {
         let server = find(&mut self.manager, &mut self.nodes, name)?;
         if let Some(pid) = server.process.pid() {
@@ -250,7 +250,7 @@ impl DevCluster {
         Ok(server.id)
     }
 
-    /// Stops everything, nodes first, and removes what was temporary. Once.
+    /// Stops the nodes, then the manager, and removes a temporary directory. Idempotent.
     pub(super) fn stop(&mut self) {
         if std::mem::replace(&mut self.stopped, true) {
             return;
@@ -273,8 +273,7 @@ impl DevCluster {
 }
 
 impl Server {
-    /// Takes note of its number if it has one by now: it has joined only after nobody waited any more,
-    /// the manager having been away.
+    /// Picks up the node's id if it joined late, for example because the manager was down.
     fn learn_id(&mut self) {
         if self.id == 0
             && let Some(id) = self.process.heard(ready_node)
@@ -283,9 +282,9 @@ impl Server {
         }
     }
 
-    /// Starts it and waits until it listens; a page that is open finds it where it was. If somebody has taken
-    /// a port meanwhile, or an earlier life of it has not quite let go of its directory, it is started once
-    /// more, on ports that the system chooses.
+    /// Starts the server and waits until it listens. It keeps its HTTP port, so an open page reconnects. If a
+    /// port is taken, or the previous process still locks the directory, it is retried once on ports chosen by
+    /// the OS.
     fn start(&mut self, listen: &str, watch: &mut Watch, stopping: &AtomicBool) -> Result<(), Failure> {
         let page = RefCell::default();
         let hear = |line: &str| {
@@ -306,7 +305,7 @@ impl Server {
     }
 }
 
-/// Whether a server that ended while starting may do better at once: by what it said last.
+/// Whether the server's last log lines suggest that an immediate retry may succeed.
 fn may_pass(failure: &Failure) -> bool {
     ["cannot listen on", "cannot listen for HTTP", "in use by another process"]
         .iter()

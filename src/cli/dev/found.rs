@@ -1,7 +1,6 @@
-//! What an earlier dev cluster has left in its directory: whose directories there are, and which of them
-//! nodes are started from.
+//! Inspects the directory of an earlier dev cluster to decide which nodes to start.
 //!
-//! Reads only. Called once, before anything is started.
+//! Read-only. Called once, before anything is started.
 
 use crate::cli::options::DevOptions;
 use crate::engine::FileName;
@@ -11,40 +10,40 @@ use crate::types::NodeId;
 use crate::wire::decode_table;
 use std::path::Path;
 
-/// What is there.
+/// The result of the inspection.
 #[derive(Debug)]
 pub(super) struct Found {
-    /// The numbers of the directories that nodes are to be started from.
+    /// The numbers of the `node-N` directories to start nodes from.
     pub(super) numbers: Vec<u16>,
-    /// The highest number that a directory has, or had.
+    /// The highest directory number ever used.
     pub(super) last_number: u16,
-    /// Directories whose nodes are members no more.
+    /// Directories that are skipped because their nodes are no longer members.
     pub(super) former: Vec<Former>,
 }
 
-/// A directory whose node has left, or was given up: it would not be let in again.
+/// A directory whose node has left or was evicted, and therefore cannot rejoin.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Former {
-    /// Of the directory.
+    /// The `N` of `node-N`.
     pub(super) number: u16,
     pub(super) node: NodeId,
-    /// What became of it.
+    /// The node's state in the table.
     pub(super) state: MemberState,
 }
 
-/// How many nodes an old cluster has.
+/// Member counts of an existing cluster.
 #[derive(Clone, Copy, Debug, Default)]
 struct Members {
-    /// Those that may run.
+    /// Members that are allowed to run.
     present: usize,
-    /// Those there ever were.
+    /// Current and former members.
     ever: u16,
 }
 
 impl Found {
-    /// Looks at what is there, beside the manager's table if it has one.
+    /// Compares the directory with the manager's table, if there is one.
     pub(super) fn look(dir: &Path, table: &Path, options: &DevOptions) -> Self {
-        // One that cannot be read the manager will refuse in words.
+        // The manager itself reports an unreadable table.
         let table = std::fs::read(table).ok().and_then(|bytes| decode_table(bytes.into()).ok());
         let former: Vec<Former> = table.iter().flat_map(|table| former(dir, table)).collect();
         let members = table.as_ref().map_or_else(Members::default, Members::of);
@@ -62,7 +61,7 @@ impl Members {
     }
 }
 
-/// Whether a node of this standing is not let in again.
+/// Whether a node in this state cannot rejoin.
 fn is_over(state: MemberState) -> bool {
     match state {
         MemberState::Left | MemberState::Lost | MemberState::Removed => true,
@@ -70,7 +69,7 @@ fn is_over(state: MemberState) -> bool {
     }
 }
 
-/// The directories of nodes that are members no more. What cannot be read is for its node to complain of.
+/// The directories of former members. An unreadable identity is left for its node to report.
 fn former(dir: &Path, table: &Table) -> impl Iterator<Item = Former> {
     node_numbers(dir, "").into_iter().filter_map(move |number| {
         let path = dir.join(format!("node-{number}")).join(FileName::Identity.to_text());
@@ -85,9 +84,8 @@ fn former(dir: &Path, table: &Table) -> impl Iterator<Item = Former> {
     })
 }
 
-/// The numbers of the directories that nodes are to be started from, and the highest number that one
-/// has or had. An old cluster is started with what is there: it gets new nodes, above all old numbers,
-/// only if more were asked for than it has members, missing ones included.
+/// The directory numbers to start nodes from, and the highest number ever used. An existing cluster gets new
+/// nodes, numbered above all earlier ones, only if `--nodes` exceeds its member count, missing members included.
 fn numbers_to_start(
     dir: &Path,
     members: Members,
@@ -109,7 +107,7 @@ fn numbers_to_start(
     (numbers, last)
 }
 
-/// The numbers of the `node-N` directories, or of the files whose names go on like this, in order.
+/// The sorted numbers of the `node-N` directories or, given an `ending`, of the `node-N{ending}` files.
 fn node_numbers(dir: &Path, ending: &str) -> Vec<u16> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let wanted =

@@ -1,7 +1,6 @@
-//! What a dev cluster lacks when it has started all the same, and what can be done about it.
+//! Warnings for a dev cluster that started incomplete.
 //!
-//! Words only, on standard error: standard output is for the processes that run. Called once, when
-//! the cluster is ready.
+//! They go to standard error, since standard output lists the running processes. Called once the cluster is ready.
 
 use super::found::Former;
 use crate::cli::exit::{CommandResult, Failure};
@@ -10,12 +9,12 @@ use crate::report::finding::explain;
 use crate::wire::client::{ClusterStatus, NodeStatus};
 use std::io::Write;
 
-/// Members of the cluster that no process here is.
+/// Members that are not up.
 pub(super) fn members(status: &ClusterStatus) -> impl Iterator<Item = &NodeStatus> {
     status.nodes.iter().filter(|node| !node.health.is_up())
 }
 
-/// Tells everything that is not as it should be, and what was left out because it is.
+/// Reports skipped directories, failed starts, missing members and damaged logs.
 pub(super) fn tell(failed: &[(String, Failure)], former: &[Former], status: &ClusterStatus) -> CommandResult {
     let mut err = std::io::stderr().lock();
     if !former.is_empty() {
@@ -30,7 +29,7 @@ pub(super) fn tell(failed: &[(String, Failure)], former: &[Former], status: &Clu
     Ok(())
 }
 
-/// Directories that nothing was started from.
+/// Names the directories of former members.
 fn left_out(former: &[Former]) -> String {
     let all: Vec<String> = former
         .iter()
@@ -42,7 +41,7 @@ fn left_out(former: &[Former]) -> String {
     )
 }
 
-/// What it means that members are missing. Those that are here and did not start have had their say.
+/// Explains the effect of missing members. Nodes that failed to start have been reported already.
 fn lost(status: &ClusterStatus, all_started: bool) -> Option<String> {
     let missing: Vec<String> = members(status).map(|node| format!("node {}", node.node)).collect();
     if missing.is_empty() {

@@ -49,7 +49,7 @@ pub(crate) fn run(globals: &Globals, options: &DevOptions, out: &mut dyn Write) 
     let stopping = Arc::clone(&lock(&cluster).stopping);
     let result = start_and_serve(globals, options, out, &cluster);
     if stopping.load(Ordering::Relaxed) {
-        // A signal has come: the thread that got it ends the process when all is stopped.
+        // The signal thread exits the process once all servers have stopped.
         loop {
             std::thread::park();
         }
@@ -78,7 +78,7 @@ fn start_and_serve(
     match globals.format {
         Format::Json => {
             print_json(out, json_ready(&mut lock(cluster), &status))?;
-            // Standard output is one line of JSON, and this is always said.
+            // On standard error, because standard output is a single line of JSON.
             writeln!(std::io::stderr(), "export GTSTORE_MANAGER={manager}")?;
         }
         Format::Table | Format::Plain => print_ready(out, &mut lock(cluster))?,
@@ -93,14 +93,14 @@ fn start_and_serve(
             std::thread::park();
         }
     }
-    // Also from the nodes, so that commands work while the manager is killed.
+    // The nodes are seeds too, so that commands work while the manager is killed.
     let mut addrs = vec![manager];
     addrs.extend(lock(cluster).nodes.iter().filter(|node| node.id != 0).map(|node| node.addr.clone()));
     let mut own = globals.clone();
     own.store.addrs = addrs;
     let result = repl::run(Store::open(own.store.clone())?, &own, out, Some(cluster));
     if !cluster.is_stopping() {
-        // Else the thread that got the signal has said so.
+        // After a signal, the signal thread has printed this.
         writeln!(out, "Stopping ...")?;
         out.flush()?;
         lock(cluster).stop();
@@ -108,7 +108,7 @@ fn start_and_serve(
     result
 }
 
-/// Stops everything however `run` is left.
+/// Stops the cluster on every way out of `run`.
 struct StopGuard(SharedCluster);
 
 impl Drop for StopGuard {
@@ -117,20 +117,20 @@ impl Drop for StopGuard {
     }
 }
 
-/// The cluster; also after a panic, for what is left to do then is to stop it.
+/// Locks the cluster. Ignores poisoning, because the servers must still be stopped after a panic.
 fn lock(cluster: &SharedCluster) -> MutexGuard<'_, DevCluster> {
     cluster.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn stop_on_signals(cluster: &SharedCluster) -> CommandResult {
-    // With `nohup` it outlives its terminal.
+    // Under `nohup` SIGHUP stays ignored, so the cluster outlives its terminal.
     let is_meant = |signal: &i32| *signal != SIGHUP || !crate::shell::process::ignores(SIGHUP);
     let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP].iter().filter(|signal| is_meant(signal)))?;
     let cluster = Arc::clone(cluster);
     let stopping = Arc::clone(&lock(&cluster).stopping);
     std::thread::spawn(move || {
         if signals.forever().next().is_some() {
-            // Standard output may be somebody's data, and is locked.
+            // Standard output is locked, and a program may be parsing it.
             let _ = writeln!(std::io::stderr(), "Stopping ...");
             stopping.store(true, Ordering::Relaxed);
             lock(&cluster).stop();
@@ -148,9 +148,9 @@ fn restore_terminal() {
     }
 }
 
-/// Waits until every node is up and normal, or waits to join, and all sectors have settled. With members missing that
-/// are not among the started, sectors may never settle: then until the others serve. Also a little until `health` is
-/// well of those that were started again.
+/// Waits until every node is up and normal or waiting, and no sector is moving. With members missing, moves may
+/// never finish, so it is enough that the started nodes serve. Also waits briefly for restarted nodes to finish
+/// anti-entropy, so that `health` finds nothing.
 fn wait_ready(
     store: &mut Store,
     cluster: &SharedCluster,
@@ -194,11 +194,11 @@ fn wait_ready(
     }
 }
 
-/// Waits a little until the manager sees every node that runs, so that the next `status` shows what was
-/// just done. A killed manager sees nothing, and that is no error here.
+/// Waits briefly until the manager sees every running node, so that the next `status` reflects the restart. A
+/// killed manager is not an error here.
 ///
 /// # Errors
-/// The server of this name, which was just started, is not there.
+/// The restarted server has exited, or the manager does not hear it.
 fn wait_back(shared: &SharedCluster, name: &str) -> CommandResult {
     let mut store = Store::open(StoreOptions::new(&lock(shared).manager.addr))?;
     let deadline = Instant::now() + SEEN_PATIENCE;
@@ -206,7 +206,7 @@ fn wait_back(shared: &SharedCluster, name: &str) -> CommandResult {
         let (wanted, running) = {
             let mut cluster = lock(shared);
             let server = cluster.find(name)?;
-            // It is said to be ready by its last table; the manager may not let it in by the latest.
+            // A node reports ready based on its stored table; the manager may still reject it based on a newer one.
             if let Some(failure) = server.process.ended() {
                 return Err(failure);
             }
@@ -232,7 +232,7 @@ fn wait_back(shared: &SharedCluster, name: &str) -> CommandResult {
     }
 }
 
-/// Whether these nodes are up, those that have left apart.
+/// Whether these nodes are up, ignoring any that have left.
 fn are_up(status: &ClusterStatus, nodes: &[NodeId]) -> bool {
     status.nodes.iter().all(|node| node.health.is_up() || !nodes.contains(&node.node))
 }
@@ -244,20 +244,20 @@ fn is_ready(status: &ClusterStatus, started: &[NodeId]) -> bool {
     status.serving && are_up(status, started) && (is_short || (is_whole && status.moving == 0))
 }
 
-/// Whether every node that is up says that it reaches all the others that are: the manager, which
-/// is connected to all of them, cannot know. Before that a first write may find too few owners.
+/// Whether the live nodes reach each other, which the manager cannot know. Until they do, a write may find too
+/// few owners.
 fn see_each_other(store: &mut Store, status: &ClusterStatus, started: &[NodeId]) -> bool {
     all_say(store, status, |_, own| is_ready(own, started) && own.epoch == status.epoch)
 }
 
-/// Whether no node that is up has copies yet to be compared with others', since it was away or they were.
+/// Whether every live node has finished the anti-entropy that follows an outage.
 fn have_compared(store: &mut Store, status: &ClusterStatus) -> bool {
     all_say(store, status, |id, own| {
         own.nodes.iter().all(|node| node.node != id || node.vitals.forgetful == 0)
     })
 }
 
-/// Whether this holds of what every node that is up says itself.
+/// Whether `holds` is true for the status that each live node reports.
 fn all_say(
     store: &mut Store,
     status: &ClusterStatus,
@@ -343,7 +343,7 @@ impl LocalCluster for SharedCluster {
     }
 }
 
-/// Runs a command to the processes.
+/// Runs a command that controls the server processes.
 fn run_command(shared: &SharedCluster, words: &[String], out: &mut dyn Write) -> CommandResult {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     lock(shared).learn_ids();
@@ -408,10 +408,10 @@ fn run_command(shared: &SharedCluster, words: &[String], out: &mut dyn Write) ->
     Ok(())
 }
 
-/// Whether it runs or stands still.
+/// Returns `running` or `paused`.
 ///
 /// # Errors
-/// It does neither: nothing is said to be done to a process that is not there.
+/// The process has stopped, so a command must not claim to have acted on it.
 fn must_run(cluster: &mut DevCluster, name: &str) -> Result<&'static str, Failure> {
     match cluster.find(name)?.process.condition() {
         "stopped" => {

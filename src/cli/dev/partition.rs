@@ -34,7 +34,7 @@ pub(super) fn heal(shared: &SharedCluster, out: &mut dyn Write) -> CommandResult
     Ok(writeln!(out, "all nodes hear each other again")?)
 }
 
-/// The nodes that run, and where they listen.
+/// The running nodes and their addresses.
 fn running(shared: &SharedCluster) -> BTreeMap<NodeId, String> {
     let mut cluster = lock(shared);
     let nodes = cluster.nodes.iter_mut();
@@ -42,7 +42,7 @@ fn running(shared: &SharedCluster) -> BTreeMap<NodeId, String> {
     running.map(|node| (NodeId(node.id), node.addr.clone())).collect()
 }
 
-/// Tells every node whose messages it is to drop.
+/// Makes every node drop the messages of the other groups.
 fn tell(nodes: BTreeMap<NodeId, String>, groups: &[Group]) -> CommandResult {
     let addrs: Vec<String> = nodes.values().cloned().collect();
     let mut store = Store::open(StoreOptions::new(&addrs.join(",")))?;

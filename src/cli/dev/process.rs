@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-/// How long a server may take to say that it is there.
+/// How long a server may take to report that it is ready.
 const START_PATIENCE: Duration = Duration::from_secs(30);
-/// How long a server may take to finish what is in hand.
+/// How long a stopping server may take to finish its requests in flight.
 const STOP_PATIENCE: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(10);
 /// Lines of its log that are shown when a server ends unexpectedly.
@@ -21,14 +21,14 @@ const LOG_TAIL: usize = 8;
 /// A server process, running or not.
 #[derive(Debug)]
 pub(super) struct Process {
-    /// `manager`, `node-1`: also its directory and log.
+    /// `manager` or `node-N`; also names its directory and its log.
     pub(super) name: String,
-    /// This executable's path, from before it could be built anew: the system then calls it deleted.
+    /// This executable's path, resolved at startup: after a rebuild the OS reports the running one as deleted.
     executable: PathBuf,
     program: &'static str,
     args: Vec<String>,
     pub(super) log: PathBuf,
-    /// How long the log was before the last start.
+    /// Length of the log in bytes before the last start.
     log_start: u64,
     state: State,
 }
@@ -40,7 +40,7 @@ enum State {
 }
 
 impl Process {
-    /// Not started yet.
+    /// Describes a process without starting it.
     pub(super) fn new(
         executable: &Path,
         dir: &Path,
@@ -53,8 +53,8 @@ impl Process {
         Self { name, executable, program, args, log, log_start: 0, state: State::Stopped }
     }
 
-    /// Starts it: this executable under the server's name, in a process group of its own, so that
-    /// Ctrl-C in the terminal is ours alone. It listens on `listen`, and for HTTP on `http` or where it chooses.
+    /// Runs this executable under the server's name, in its own process group so that Ctrl-C does not reach it.
+    /// It listens on `listen`, and for HTTP on `http` or a port of its choice.
     pub(super) fn start(&mut self, listen: &str, http: Option<&str>) -> Result<u32, Failure> {
         let failed = |error: std::io::Error| {
             Failure::new(Exit::Error, format!("cannot start {}: {error}", self.program))
@@ -74,7 +74,7 @@ impl Process {
             .map_err(failed)?;
         let (sender, lines) = channel();
         if let Some(stdout) = child.stdout.take() {
-            // Ends with the process. What nobody waits for any more is in the log all the same.
+            // The thread ends with the process. Lines reach the log even if the receiver is gone.
             std::thread::spawn(move || copy_lines(stdout, log, |line| drop(sender.send(line))));
         }
         let pid = child.id();
@@ -82,7 +82,7 @@ impl Process {
         Ok(pid)
     }
 
-    /// Waits until it prints a line that `wanted` makes something of.
+    /// Waits until the process prints a line for which `wanted` returns a value.
     pub(super) fn wait_for<T>(
         &mut self,
         wanted: impl Fn(&str) -> Option<T>,
@@ -107,7 +107,7 @@ impl Process {
         Err(Failure::new(Exit::Error, format!("{} did not get ready; see {}", self.name, self.log.display())))
     }
 
-    /// What `wanted` makes of the lines that nobody has waited for.
+    /// Searches the unread output with `wanted`, without waiting.
     pub(super) fn heard<T>(&self, wanted: impl Fn(&str) -> Option<T>) -> Option<T> {
         match &self.state {
             State::Running { lines, .. } => lines.try_iter().find_map(|line| wanted(&line)),
@@ -115,7 +115,7 @@ impl Process {
         }
     }
 
-    /// Why it has ended, if it has since it was started.
+    /// The failure to report if the process has exited since it was started.
     pub(super) fn ended(&mut self) -> Option<Failure> {
         let has_ended = match &mut self.state {
             State::Running { child, .. } => !matches!(child.try_wait(), Ok(None)),
@@ -167,17 +167,17 @@ impl Process {
         }
     }
 
-    /// Ends it at once, as `kill -9` does.
+    /// Kills the server with SIGKILL.
     pub(super) fn kill(&mut self) {
         if let State::Running { child, .. } = &mut self.state {
-            // One that has ended already needs no killing.
+            // An error means that it has already exited.
             let _ = child.kill();
             let _ = child.wait();
         }
         self.state = State::Stopped;
     }
 
-    /// Stops its work where it stands, or lets it go on.
+    /// Pauses the process with SIGSTOP, or resumes it with SIGCONT.
     pub(super) fn set_paused(&mut self, pause: bool) {
         if let State::Running { child, paused, .. } = &mut self.state {
             signal(if pause { "STOP" } else { "CONT" }, &[child.id()]);
@@ -185,7 +185,7 @@ impl Process {
         }
     }
 
-    /// Waits until it has ended after being asked to; ends it at once if it takes too long.
+    /// Waits for the process to exit after [`ask_to_stop`], and kills it after [`STOP_PATIENCE`].
     pub(super) fn wait_stopped(&mut self) {
         let deadline = Instant::now() + STOP_PATIENCE;
         while self.pid().is_some() && Instant::now() < deadline {
@@ -195,7 +195,7 @@ impl Process {
     }
 }
 
-/// Asks processes to finish what is in hand and end, paused ones too.
+/// Asks processes, paused ones included, to shut down gracefully.
 pub(super) fn ask_to_stop(pids: &[u32]) {
     signal("TERM", pids);
     signal("CONT", pids);
@@ -220,7 +220,7 @@ pub(super) fn signal(name: &str, pids: &[u32]) -> bool {
 fn copy_lines(from: impl std::io::Read, mut log: File, mut tell: impl FnMut(String)) {
     for line in BufReader::new(from).lines() {
         let Ok(line) = line else { return };
-        // A log that cannot be written is no reason to stop listening.
+        // Keep reading even if the log cannot be written.
         let _ = writeln!(log, "{line}");
         tell(line);
     }
@@ -236,7 +236,7 @@ pub(super) fn page_addr(url: &str) -> Option<&str> {
     url.strip_prefix("http://")?.strip_suffix('/')
 }
 
-/// Where its page is, in `...: HTTP at http://HOST:PORT/`.
+/// The URL in `...: HTTP at http://HOST:PORT/`.
 pub(super) fn page_url(line: &str) -> Option<String> {
     line.split_once(": HTTP at ").map(|(_, url)| url.trim().to_owned())
 }
@@ -276,7 +276,7 @@ mod tests {
         let args = ["-c", "echo it runs"].map(str::to_owned).to_vec();
         let mut process = Process::new(&program, dir.path(), "node-1", "gtstore-storage", args);
         for _ in 0..2 {
-            // The old one is gone, as a build leaves it.
+            // A rebuild unlinks the old executable.
             let _ = std::fs::remove_file(&program);
             std::os::unix::fs::symlink("/bin/sh", &program).unwrap();
             process.start("127.0.0.1:0", None).unwrap();

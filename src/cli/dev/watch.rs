@@ -1,9 +1,8 @@
-//! What ends a dev cluster whose `gtstore dev` was killed: a small process that holds the other
-//! end of a pipe.
+//! A watchdog process that stops a dev cluster if `gtstore dev` is killed.
 //!
-//! `gtstore dev` tells it each server it starts (`+PID`), each that it has ended (`-PID`), the
-//! temporary directory (`rmPATH`), and after an orderly end that all is done (`done`). When the
-//! pipe ends, for whatever reason, it stops what is left and removes the directory.
+//! `gtstore dev` writes to a pipe: each server it starts (`+PID`) or stops (`-PID`), the temporary directory
+//! (`rmPATH`), and `done` after a clean shutdown. If the pipe closes before that, the watchdog stops the
+//! remaining servers and removes the directory.
 
 use super::process::{ask_to_stop, signal};
 use std::collections::BTreeSet;
@@ -13,11 +12,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
-/// The name under which this executable is the watch.
+/// The program name under which this executable runs as the watchdog.
 pub(crate) const WATCH_NAME: &str = "gtstore-dev-watch";
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// The pipe to the watch.
+/// The pipe to the watchdog.
 #[derive(Debug)]
 pub(super) struct Watch {
     child: Child,
@@ -25,7 +24,7 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// Starts the watch, out of reach of the terminal's Ctrl-C.
+    /// Starts the watchdog, out of reach of the terminal's Ctrl-C.
     pub(super) fn start() -> std::io::Result<Self> {
         let mut child = Command::new(std::env::current_exe()?)
             .arg0(WATCH_NAME)
@@ -58,7 +57,7 @@ impl Watch {
         }
     }
 
-    /// All is stopped: lets it end, and waits for it.
+    /// Reports a clean shutdown and waits for the watchdog to exit.
     pub(super) fn finish(&mut self) {
         self.tell("done");
         self.pipe = None;
@@ -66,7 +65,7 @@ impl Watch {
     }
 }
 
-/// The watch itself.
+/// The watchdog's main function.
 pub(crate) fn watch() -> ExitCode {
     let mut pids = BTreeSet::new();
     let mut temporary: Option<PathBuf> = None;
@@ -96,8 +95,7 @@ pub(crate) fn watch() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Whether this is still the server that was started, and not another process to which the
-/// system has given its number. One that has ended but was not waited for has no command line.
+/// Whether `pid` is still a server and has not been reused. A zombie has an empty command line.
 fn is_server(pid: u32) -> bool {
     match std::fs::read(format!("/proc/{pid}/cmdline")) {
         Ok(line) => line.starts_with(b"gtstore-"),

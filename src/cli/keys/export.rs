@@ -21,15 +21,15 @@ use std::io::{self, Write};
 
 /// Keys an export reads at once.
 const EXPORT_BATCH: usize = 2 * IN_FLIGHT;
-/// After so many keys in a row that too few owners answered for, the rest would only fail one by one,
-/// each for the whole of its time. Those of one sector, whose owners alone are away, are seldom so many.
+/// The export stops after this many consecutive keys without a quorum, since each further key would probably use
+/// up its whole timeout too. A single sector whose owners are down rarely has this many keys.
 const UNAVAILABLE_KEYS_MAX: u64 = 2 * IN_FLIGHT as u64;
 
-/// Where a key stands in the list of every node: by sector, then by the hash that orders a sector's
-/// keys, then by key. Lists that are merged by anything else give a key once for each list.
+/// The sort key of every node's listing: sector, key hash, key. Merging in any other order would yield a key once
+/// per node.
 type Place = (SectorId, u32, Bytes);
 
-/// One node's keys, in the order of their places, a page at a time.
+/// One node's keys in listing order, fetched page by page.
 struct Source {
     node: NodeId,
     addr: String,
@@ -37,20 +37,20 @@ struct Source {
     listing: Listing,
 }
 
-/// A key, as one node has it.
+/// A key in one node's listing.
 struct Listed {
     place: Place,
-    /// Bytes of its values; none if it has but a tombstone.
+    /// Total bytes of its values; `None` for a tombstone.
     value_bytes: Option<usize>,
 }
 
 /// How far a node's keys have been listed.
 enum Listing {
-    /// There is more, after this place.
+    /// More keys follow this cursor.
     After(Cursor),
-    /// To the end.
+    /// The listing is complete.
     Whole,
-    /// The node has failed: what was listed before that is used, the rest is not known.
+    /// The node failed. The keys listed so far are used; the rest are unknown.
     Broken,
 }
 
@@ -67,8 +67,8 @@ impl Source {
         Self { node, addr, page: VecDeque::new(), listing: Listing::After(None) }
     }
 
-    /// The next place, left where it is. A node that fails is left out from there on: its keys
-    /// are on other nodes too, as far as they have copies.
+    /// The position of the next key, without consuming it. A node that fails is skipped from then on; other
+    /// replicas list its keys.
     fn peek(&mut self, fetch: &mut Fetch<'_>) -> Option<&Place> {
         while self.page.is_empty()
             && let Listing::After(after) = &mut self.listing
@@ -89,13 +89,13 @@ impl Source {
     }
 }
 
-/// The key after which a node's list goes on; none to begin.
+/// The key after which a listing continues; `None` for the first page.
 type Cursor = Option<(SectorId, Bytes)>;
 
-/// Asks the node at an address for its keys after one.
+/// Fetches the page after a cursor from the node at an address.
 type Fetch<'a> = dyn FnMut(&str, Cursor) -> Result<Page, Failure> + 'a;
 
-/// The keys of a page and where the next one begins, if they stand in the order that merging needs.
+/// Checks that a page is in the order that merging needs. Returns its keys and the next cursor.
 fn in_order(before: Cursor, (entries, next): Page) -> Result<(VecDeque<Listed>, Cursor), Failure> {
     let listed: VecDeque<Listed> = entries.into_iter().map(Listed::of).collect();
     let before = before.map(|(sector, key)| (sector, tag_of(&key), key));
@@ -106,9 +106,9 @@ fn in_order(before: Cursor, (entries, next): Page) -> Result<(VecDeque<Listed>, 
     Err(Failure::new(Exit::Error, "they are not in the order of this version of gtstore"))
 }
 
-/// Sectors of which so few owners have listed their keys that some acknowledged write may be
-/// known to none of them: fewer than N - W + 1 slots. Only an owner that had a whole copy from the first
-/// table to the last counts: one that got it meanwhile may have been asked before, one that gave it away after.
+/// Counts the sectors that fewer than N - W + 1 owners listed, where an acknowledged write may have been missed.
+/// An owner counts only if it holds the sector in both tables: otherwise it may have been listed before it
+/// received the sector or after it gave it away.
 fn uncertain_sectors(
     (first, last): (&Table, &Table),
     settings: KeyspaceSettings,
@@ -123,7 +123,7 @@ fn uncertain_sectors(
     first.sectors.len() - first.sectors.iter().zip(&last.sectors).filter(is_certain).count()
 }
 
-/// The keys that are read next: as many as can be answered in time, however large their values are.
+/// The next keys to read, bounded by count and by bytes so that the reads finish within their timeout.
 fn next_batch(sources: &mut [Source], fetch: &mut Fetch<'_>) -> Vec<Bytes> {
     let (mut keys, mut bytes) = (Vec::new(), 0);
     while keys.len() < EXPORT_BATCH
@@ -136,8 +136,7 @@ fn next_batch(sources: &mut [Source], fetch: &mut Fetch<'_>) -> Vec<Bytes> {
     keys
 }
 
-/// The next key of all nodes together, each once, and the bytes of its values. Only those that some node
-/// holds a value of.
+/// The next distinct key of the merged listings, with its value bytes. Skips keys that have only tombstones.
 fn next_key(sources: &mut [Source], fetch: &mut Fetch<'_>) -> Option<(Bytes, usize)> {
     loop {
         let mut least: Option<Place> = None;
@@ -161,18 +160,18 @@ fn next_key(sources: &mut [Source], fetch: &mut Fetch<'_>) -> Option<(Bytes, usi
     }
 }
 
-/// What came of the keys that were read.
+/// Counters of an export.
 #[derive(Default)]
 struct Tally {
     done: u64,
-    /// Values of these keys, which are the lines written.
+    /// Values exported, one per line.
     values: u64,
-    /// Of these, values with a time to live.
+    /// Exported values that have a time to live.
     expiring: usize,
     failed: u64,
-    /// How the first failed read would end a command.
+    /// The exit code of the first failed read.
     exit: Option<Exit>,
-    /// Keys in a row that too few owners answered for.
+    /// Consecutive keys without a quorum.
     unavailable: u64,
 }
 
@@ -181,12 +180,12 @@ impl Tally {
         self.failed += 1;
         let exit = exit_of(error);
         self.exit.get_or_insert(exit);
-        // A copy that cannot be read says nothing of the next key.
+        // An unreadable copy affects this key only.
         let is_lost = exit == Exit::Unavailable && !matches!(error.reason, Some(Reason::Unreadable { .. }));
         self.unavailable = if is_lost { self.unavailable + 1 } else { 0 };
     }
 
-    /// Whether there is no use in going on.
+    /// Whether the export should stop.
     fn is_hopeless(&self) -> bool {
         self.unavailable >= UNAVAILABLE_KEYS_MAX
     }
@@ -200,7 +199,7 @@ pub(crate) fn export(
     format: Option<FileFormat>,
 ) -> CommandResult {
     let format = format.or_else(|| format_of_name(file)).unwrap_or(FileFormat::JsonLines);
-    // The table first: what was acknowledged before this is on the owners that it names.
+    // Fetch the table first: every write acknowledged before now is on the owners it names.
     let table = ask_table(store)?;
     let settings = settings_in(&table, store)?;
     let status = ask_status(store)?;
@@ -208,7 +207,7 @@ pub(crate) fn export(
     let expected = copies / u64::from(status.n.max(1));
     let up = status.nodes.into_iter().filter(|node| node.health.is_up());
     let up: Vec<(NodeId, String)> = up.map(|node| (node.node, node.addr)).collect();
-    // The list of whoever else is at a node's address would be taken for the node's.
+    // Another node at a member's address must not be counted as that member.
     let replaced = roll_call(store, Roster::of(up.clone())).replaced;
     let present = up.into_iter().filter(|node| !replaced.contains_key(&node.0));
     let mut sources: Vec<Source> = present.map(|(node, addr)| Source::new(node, addr)).collect();
@@ -241,7 +240,7 @@ pub(crate) fn export(
     let count = format!("exported {done} keys{values}, {failed} failed{but} ({rate})");
     if is_whole {
         target.finish()?;
-        // On standard output the count would be taken for a key.
+        // On standard output the summary would be mistaken for a key.
         return Ok(writeln!(io::stderr(), "{count}")?);
     }
     writeln!(io::stderr(), "{count}")?;
@@ -255,7 +254,7 @@ pub(crate) fn export(
     })
 }
 
-/// Reads every key by quorum and writes it. Fails only where it cannot write.
+/// Reads every key by quorum and writes it to `target`. Only a write error is returned.
 fn copy(
     store: &mut Store,
     sources: &mut [Source],
@@ -297,7 +296,7 @@ fn copy(
     }
 }
 
-/// Why an export has stopped, and what else there is to do than to wait.
+/// The message for an export that stopped early.
 fn stopped(tally: &Tally) -> String {
     format!(
         "too few owners answered for {} keys in a row: the export has stopped. Try again when more nodes are \
@@ -306,8 +305,7 @@ fn stopped(tally: &Tally) -> String {
     )
 }
 
-/// Why keys may be missing, if they may: nodes that nobody could ask, or sectors that went elsewhere between
-/// the first table and the last.
+/// Why keys may be missing, if so: nodes could not be listed, or sectors moved between the two tables.
 fn lack(tables: (&Table, &Table), settings: KeyspaceSettings, sources: &[Source]) -> Option<String> {
     let whole = sources.iter().filter(|source| matches!(source.listing, Listing::Whole));
     let listed: BTreeSet<NodeId> = whole.map(|source| source.node).collect();
@@ -334,7 +332,7 @@ mod tests {
     use crate::types::{ClusterId, Dot, Epoch, Stamp};
     use std::collections::BTreeMap;
 
-    /// What nodes hold, by address: the places of their keys, and whether they have a value.
+    /// By node address: the positions of its keys, and whether each has a value.
     type Nodes = BTreeMap<String, BTreeMap<Place, bool>>;
 
     /// Pages of three, as a node gives them.

@@ -1,8 +1,7 @@
-//! Reads the lines of a file or a pipe on a thread of its own, so that an import can take answers while its next line
-//! has not come.
+//! Reads a file or pipe on a separate thread, so that an import can process replies while it waits for input.
 //!
-//! The thread wakes the import when it has read something. It reads one buffer, and the next one only when that has
-//! been used up: what is not imported stays in the pipe, but for one buffer.
+//! The thread wakes the import after each read. It reads the next buffer only when the last is used up, so at
+//! most one buffer is taken from the pipe without being imported.
 
 use crate::limits::IMPORT_LINE_BYTES_MAX;
 use std::io::{self, ErrorKind, Read};
@@ -11,17 +10,17 @@ use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
 /// Bytes read at once.
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// See the module.
+/// A non-blocking source of lines.
 pub(crate) struct Feed {
     /// Buffers for the thread to fill, one at a time.
     empty: SyncSender<Vec<u8>>,
-    /// What it has read; nothing at the end.
+    /// Filled buffers; an empty one marks the end of the input.
     filled: Receiver<io::Result<Vec<u8>>>,
     state: State,
     buffer: Vec<u8>,
-    /// Bytes of the buffer that were given out.
+    /// Bytes of `buffer` already consumed.
     taken: usize,
-    /// The beginning of a line whose end is not there yet.
+    /// The incomplete current line.
     line: Vec<u8>,
 }
 
@@ -29,21 +28,21 @@ pub(crate) struct Feed {
 enum State {
     /// The thread is idle.
     Idle,
-    /// It has a buffer to fill.
+    /// The thread is filling a buffer.
     Reading,
     Ended,
 }
 
-/// What is there of the next line.
+/// The result of asking for the next line.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum Next {
-    /// All of it, without its line feed.
+    /// A complete line, without its line feed.
     Line(Vec<u8>),
-    /// Not its end. The waker tells when there is more.
+    /// The line is incomplete. The waker fires when more input arrives.
     NotYet,
-    /// More than [`IMPORT_LINE_BYTES_MAX`] without an end.
+    /// The line exceeds [`IMPORT_LINE_BYTES_MAX`].
     TooLong,
-    /// There is none.
+    /// End of input.
     End,
 }
 
@@ -57,7 +56,7 @@ impl Feed {
         let (tell, filled) = sync_channel(1);
         std::thread::Builder::new().name("input".to_owned()).spawn(move || {
             for buffer in to_fill {
-                // Nobody waits for it any more when the command has ended.
+                // The receiver is gone if the command has ended.
                 let _ = tell.send(fill(&mut input, buffer));
                 wake();
             }
@@ -66,7 +65,7 @@ impl Feed {
         Ok(Self { empty, filled, state, buffer, taken: 0, line })
     }
 
-    /// The next line, as far as it is there. Never waits.
+    /// The next line, if it is complete. Never blocks.
     ///
     /// # Errors
     /// The input cannot be read.
@@ -93,7 +92,7 @@ impl Feed {
         }
     }
 
-    /// Has the thread fill the buffer, which is used up. Whether that is done.
+    /// Has the thread refill the exhausted buffer. Returns whether new bytes are available.
     fn read_on(&mut self) -> io::Result<bool> {
         let gone = || io::Error::other("the thread that reads it has ended");
         if self.state == State::Idle {
@@ -112,7 +111,7 @@ impl Feed {
     }
 }
 
-/// As much as is there, once something is.
+/// One blocking read, retried if a signal interrupts it.
 fn fill(input: &mut impl Read, mut buffer: Vec<u8>) -> io::Result<Vec<u8>> {
     buffer.resize(BUFFER_BYTES, 0);
     loop {
@@ -133,7 +132,7 @@ mod tests {
     use std::io::Write;
     use std::sync::mpsc::channel;
 
-    /// A feed, and what tells that there is more.
+    /// A feed, and a channel that receives its wake-ups.
     fn feed(input: impl Read + Send + 'static) -> (Feed, Receiver<()>) {
         let (tell, woken) = channel();
         (Feed::start(input, move || tell.send(()).unwrap_or_default()).unwrap(), woken)

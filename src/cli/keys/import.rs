@@ -19,11 +19,10 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read, Write};
 
-/// After so many keys in a row that no server answered for, nobody is there, and the rest of the file
-/// would only fail line by line. What is in flight when one server is lost fails in a row too: it
-/// takes more than that.
+/// The import stops after this many consecutive keys without a reply from any server. It exceeds the number in
+/// flight, since those all fail together when a single server is lost.
 const SILENT_KEYS_MAX: u64 = 2 * IN_FLIGHT as u64;
-/// Stands at the start of a text file from systems that mark their UTF-8.
+/// Some systems start UTF-8 files with this mark. It is not part of the text.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// An import under way.
@@ -32,9 +31,9 @@ struct Import {
     waiting: BTreeMap<CallId, Waiting>,
     waiting_bytes: usize,
     stored: u64,
-    /// Values that needed no writing.
+    /// Values skipped because the key already had them.
     there: u64,
-    /// Values whose time was over.
+    /// Values skipped because they had expired.
     expired: u64,
     clock: Clock,
     failed: u64,
@@ -43,11 +42,11 @@ struct Import {
     silence: Option<Silence>,
 }
 
-/// Keys in a row that no server answered for.
+/// A run of consecutive keys without a reply from any server.
 #[derive(Clone, Copy)]
 struct Silence {
     keys: u64,
-    /// The first of their lines.
+    /// The lowest line number in the run.
     from_line: u64,
 }
 
@@ -58,17 +57,17 @@ struct Waiting {
     line: u64,
     /// Bytes of key and value.
     size: usize,
-    /// When the value ceases to be visible.
+    /// When the value expires.
     expiry: Option<WallMs>,
     step: Step,
 }
 
-/// How far a line has come.
+/// The request that a line waits for.
 enum Step {
-    /// In a `siblings` keyspace the key is read first: a blind put would stand beside an equal value,
-    /// once more with every import. The value is written if the key does not have it.
+    /// In a `siblings` keyspace the key is read first, and the value written only if it is missing. A blind put
+    /// would add a duplicate sibling with every import.
     Looking { value: Vec<u8> },
-    /// The value is on its way.
+    /// The put is in flight.
     Writing,
 }
 
@@ -92,10 +91,10 @@ pub(crate) fn import(
     let format = format.or_else(|| format_of_name(file));
     let mut progress = Progress::new("importing", "values", total);
     let waker = store.waker();
-    // A system that cannot wake us has no poll either, which fails by itself.
+    // If waking fails, the poll is broken too and reports the error.
     let mut feed = Feed::start(input, move || drop(waker.wake()))?;
     let mut import = Import::new(conflict);
-    // However far it came: what is on its way is waited for, and counted.
+    // Even after an error, the requests in flight are awaited and counted.
     let name = if file == "-" { "standard input" } else { file };
     let ended = store.insisting(|store| {
         let ended = import.read(store, &mut feed, name, format, &mut progress);
@@ -104,7 +103,7 @@ pub(crate) fn import(
     let ended = ended.and(import.silent().map_or(Ok(()), |silence| Err(silence.failure(name))));
     progress.clear();
     import.tell_count(out, output, &progress)?;
-    // Before the words on how it ended, wherever the two go.
+    // Flush, so that the result precedes any message on standard error.
     out.flush()?;
     if import.failed as usize > FAILURES_TOLD {
         writeln!(io::stderr(), "gtstore: {} more failed", import.failed as usize - FAILURES_TOLD)?;
@@ -132,20 +131,19 @@ impl Import {
         }
     }
 
-    /// Somebody is there. If the import has stopped already, it goes on from where it did, whatever is
-    /// heard of the lines that were on their way.
+    /// A server replied. Once the import has stopped, late replies must not erase the line to resume from.
     fn end_silence(&mut self) {
         if self.silent().is_none() {
             self.silence = None;
         }
     }
 
-    /// The silence that is long enough to stop for.
+    /// The current run of unanswered keys, if it is long enough to stop the import.
     fn silent(&self) -> Option<Silence> {
         self.silence.filter(|silence| silence.keys >= SILENT_KEYS_MAX)
     }
 
-    /// Reads the input to its end, or until nobody is there any more.
+    /// Imports lines until the input ends or the servers stop replying.
     fn read(
         &mut self,
         store: &mut Store,
@@ -177,8 +175,7 @@ impl Import {
         Ok(())
     }
 
-    /// Waits for the next line of the input; none at its end. What is on its way goes on meanwhile, however long
-    /// that takes.
+    /// Waits for the next line, processing replies meanwhile. `None` at the end of the input.
     fn next_line(
         &mut self,
         store: &mut Store,
@@ -195,7 +192,7 @@ impl Import {
                     }
                 }
                 Ok(Next::TooLong) => {
-                    // Looking for its end may take forever.
+                    // Do not skip to the end of the line: it may never come.
                     let text = format!(
                         "line {number} of {name} is longer than {IMPORT_LINE_BYTES_MAX} bytes, which no key \
                          and value need; nothing from there on was imported"
@@ -219,7 +216,7 @@ impl Import {
 
     fn submit(&mut self, store: &mut Store, line: u64, parsed: Line) -> CommandResult {
         let Line { key, value, expiry } = parsed;
-        // A file may name a key twice, and its last line must win, or see the others: they are waited for.
+        // Lines with the same key run one at a time, so that the last one wins or sees the earlier ones.
         while self.waiting.len() >= IN_FLIGHT
             || self.waiting_bytes >= IN_FLIGHT_BYTES
             || self.waiting.values().any(|waiting| waiting.key == key)
@@ -243,7 +240,7 @@ impl Import {
     fn put(&mut self, store: &mut Store, writing: Waiting, value: Vec<u8>, context: Option<Context>) {
         let mut item = store.item(&writing.key, store.options().w);
         if let Some(at) = writing.expiry {
-            // 0 would be for good.
+            // A TTL of 0 would mean no expiry.
             item.ttl_ms = Some(at.0.saturating_sub(self.clock.now().wall.0).max(1));
         }
         let call = store.submit(Call::Put { item, value: value.into(), context });
@@ -258,7 +255,7 @@ impl Import {
         Ok(())
     }
 
-    /// Something has come of a line.
+    /// Handles the outcome of a line's request.
     fn take(&mut self, store: &mut Store, call: CallId, outcome: Outcome) {
         let Some(Waiting { key, line, size, expiry, step }) = self.waiting.remove(&call) else { return };
         let outcome = match step {
@@ -268,7 +265,7 @@ impl Import {
                     Ok(())
                 }
                 Ok(entry) => {
-                    // A deleted key is written anew. Values that are there stay: nobody has settled them.
+                    // Replace a tombstone, but keep existing values: they have not been resolved.
                     let context = entry.values.is_empty().then_some(entry.context);
                     let writing = Waiting { key, line, size, expiry, step: Step::Writing };
                     return self.put(store, writing, value, context);
@@ -287,7 +284,7 @@ impl Import {
         }
     }
 
-    /// A refusal is an answer, too; without a reason there was none.
+    /// Tracks unanswered keys. A refusal counts as a reply; an error without a reason means there was none.
     fn note_answer(&mut self, line: u64, error: &Error) {
         let was_answered = match error.kind {
             ErrorKind::Failed | ErrorKind::Unknown | ErrorKind::Timeout => error.reason.is_some(),
@@ -333,14 +330,14 @@ impl Import {
             self.exit = exit;
         }
         if self.failed as usize <= FAILURES_TOLD {
-            // Whoever closed stderr does not want to know.
+            // A closed standard error does not stop the import.
             let _ = writeln!(io::stderr(), "gtstore: {what} not imported: {why}");
         }
     }
 }
 
 impl Silence {
-    /// Why the import of this file stopped, and where it can go on.
+    /// Says why the import stopped and at which line to resume.
     fn failure(self, name: &str) -> Failure {
         let (keys, line) = (self.keys, self.from_line);
         let text = format!(
@@ -371,7 +368,7 @@ mod tests {
             assert!(import.silent().is_none(), "somebody was there");
             import.note_answer(line + 10, &nobody);
         }
-        // What was on its way when it stopped: one is refused, one stored, one from further up lost.
+        // Requests in flight at the stop: one is refused, one is stored, and one from an earlier line is lost.
         import.note_answer(900, &refusal);
         import.end_silence();
         import.note_answer(9, &nobody);

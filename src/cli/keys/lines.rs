@@ -8,19 +8,19 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::path::Path;
 
-/// The format a file's name gives away.
+/// The format implied by a file's extension.
 pub(crate) fn format_of_name(file: &str) -> Option<FileFormat> {
     Path::new(file).extension()?.to_str()?.parse().ok()
 }
 
-/// The format of a file whose name says nothing, by its first line.
+/// Guesses the format from the first line.
 pub(crate) fn sniff(line: &[u8]) -> FileFormat {
     let Some(inside) = line.trim_ascii_start().strip_prefix(b"{") else { return FileFormat::Tabs };
     if parse_line(FileFormat::JsonLines, line).is_ok() {
         return FileFormat::JsonLines;
     }
-    // A key may begin with a brace, too, as in `{tag}key`, or be JSON itself; behind it comes a tab. JSON with
-    // a fault in it, such as a tab in a string, is to be refused as what it is.
+    // A tab-separated key may start with a brace (`{tag}key`) or be JSON itself. But malformed JSON, such as a
+    // string with a raw tab, must be rejected as JSON.
     match line.iter().position(|&byte| byte == b'\t').map(|tab| &line[..tab]) {
         Some(key) if !inside.trim_ascii_start().starts_with(b"\"") || is_json(key) => FileFormat::Tabs,
         Some(_) | None => FileFormat::JsonLines,
@@ -31,19 +31,19 @@ fn is_json(text: &[u8]) -> bool {
     serde_json::from_slice::<serde_json::Value>(text).is_ok()
 }
 
-/// A key and a value of it.
+/// A key and one of its values.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Line {
     pub(crate) key: Vec<u8>,
     pub(crate) value: Vec<u8>,
-    /// When the value ceases to be visible; none for never. Tab-separated lines do not say.
+    /// When the value expires; `None` for never, and always in tab-separated lines.
     pub(crate) expiry: Option<WallMs>,
 }
 
-/// One line, without its end.
+/// Parses one line without its line ending.
 ///
 /// # Errors
-/// What is wrong with it, in words.
+/// A message that says why the line is malformed.
 pub(crate) fn parse_line(format: FileFormat, line: &[u8]) -> Result<Line, String> {
     match format {
         FileFormat::JsonLines => match serde_json::from_slice(line) {
@@ -76,8 +76,8 @@ fn expiry_of_json(object: &Map<String, Value>) -> Result<Option<WallMs>, String>
     }
 }
 
-/// A name that a JSON object has twice, as it is written there; the reader of JSON takes the last
-/// and says nothing. The line is known to be an object.
+/// Finds a duplicate field name in a valid JSON object, comparing names as written. `serde_json` would silently
+/// keep the last.
 fn doubled_name(line: &[u8]) -> Option<String> {
     let (mut depth, mut names) = (0usize, BTreeSet::new());
     let mut rest = line;
@@ -101,7 +101,7 @@ fn doubled_name(line: &[u8]) -> Option<String> {
     None
 }
 
-/// Where the string that begins here has its closing quote.
+/// The offset of the closing quote, given the bytes after the opening one.
 fn end_of_string(bytes: &[u8]) -> usize {
     let mut at = 0;
     while let Some(&byte) = bytes.get(at) {

@@ -1,4 +1,7 @@
-//! `put`, `get`, `del`, `mget`, and the assignment's forms.
+//! Commands about keys. This file has `put`, `get`, `del`, `mget` and the short forms.
+//!
+//! `siblings`, `trace`, `import` and `export` are named after their commands. `feed` (input), `lines` (formats)
+//! and `target` (output) serve the last two.
 
 pub(super) mod export;
 mod feed;
@@ -19,7 +22,7 @@ use serde_json::{Map, Value};
 use std::fs::File;
 use std::io::{self, Read, Write};
 
-/// Failures told one by one; the rest is counted.
+/// How many failures an import or export prints individually; the rest are only counted.
 const FAILURES_TOLD: usize = 20;
 
 /// `put KEY VALUE`.
@@ -34,8 +37,8 @@ pub(crate) fn put(
     print_written(out, globals.format, "stored", key, &written)
 }
 
-/// What a file holds, or standard input, which is `-`. No more is read than a value can have, and a byte
-/// that makes it too large.
+/// Reads a value from a file, or from standard input for `-`. Reads at most one byte over the value limit, which
+/// is enough to have it rejected.
 pub(crate) fn read_value(path: &str) -> Result<Vec<u8>, Failure> {
     let mut value = Vec::new();
     let mut read = |file: &mut dyn Read| file.take(VALUE_BYTES_MAX as u64 + 1).read_to_end(&mut value);
@@ -122,7 +125,7 @@ pub(crate) fn get(store: &mut Store, globals: &Globals, out: &mut dyn Write, key
                 say_concurrent(&entry)?;
             }
             if entry.by.fallbacks > 0 {
-                // Beside the value, which may go to a file.
+                // On standard error, since the value may be redirected to a file.
                 writeln!(io::stderr(), "({})", stood_behind(&entry.by))?;
             }
         }
@@ -153,7 +156,7 @@ fn json_entry(key: &str, entry: &Entry) -> Map<String, Value> {
     line
 }
 
-/// Says that a key is not there: in JSON on standard output, else on standard error.
+/// Reports a missing key: as JSON on standard output, otherwise on standard error.
 pub(crate) fn not_found(
     out: &mut dyn Write,
     format: Format,
@@ -166,7 +169,7 @@ pub(crate) fn not_found(
             Ok(Failure::new(Exit::NotFound, ""))
         }
         Format::Table | Format::Plain => {
-            // An owner that is away may have it.
+            // Mention fallbacks, since an unreachable owner may have the key.
             let by = if entry.by.fallbacks > 0 {
                 format!(" ({})", stood_behind(&entry.by))
             } else {
@@ -177,8 +180,7 @@ pub(crate) fn not_found(
     }
 }
 
-/// `mget KEY...`: a line per key, in the order asked; those that are not there are said to be
-/// missing.
+/// `mget KEY...`: one line per key, in the order given. Missing keys are reported.
 pub(crate) fn get_many(
     store: &mut Store,
     globals: &Globals,
@@ -234,7 +236,7 @@ fn print_entry(out: &mut dyn Write, format: Format, key: &str, entry: &Entry) ->
     }
 }
 
-/// The assignment's `--put K --val V`: prints `OK, server3`.
+/// The short form `--put K --val V`: prints `OK, server3`.
 pub(crate) fn short_put(
     store: &mut Store,
     globals: &Globals,
@@ -246,7 +248,7 @@ pub(crate) fn short_put(
     Ok(writeln!(out, "OK, server{}", written.by.coordinator)?)
 }
 
-/// The assignment's `--get K`: prints `K, V, server3`, a line for each value.
+/// The short form `--get K`: prints `K, V, server3` for each value.
 pub(crate) fn short_get(
     store: &mut Store,
     globals: &Globals,
@@ -266,7 +268,7 @@ pub(crate) fn short_get(
     Ok(())
 }
 
-/// `trace put`'s call: a put that tells what each node did.
+/// A put with tracing enabled.
 pub(crate) fn traced_put(
     store: &mut Store,
     globals: &Globals,
@@ -279,7 +281,7 @@ pub(crate) fn traced_put(
     store.call(Call::Put { item, value, context: globals.context.clone() }).and_then(blocking::written)
 }
 
-/// `trace get`'s call.
+/// A get with tracing enabled.
 pub(crate) fn traced_get(store: &mut Store, key: &str) -> Result<Entry, crate::client::Error> {
     let mut item = store.item(key, store.options().r);
     item.trace = true;

@@ -1,8 +1,7 @@
-//! `siblings` and `resolve`: the concurrent versions of a key, and how a person settles them.
+//! `siblings` and `resolve`: shows and resolves the concurrent versions of a key.
 //!
-//! Versions are numbered from 1 in the order of their names (dots), which is the same for whoever
-//! looks. A settling write carries the context of the read before it: what it replaces is what was
-//! there then, and nothing else.
+//! Versions are numbered from 1 in dot order, so every client sees the same numbers. The resolving write carries
+//! the context of the preceding read, and replaces only the versions that this read returned.
 
 use super::{not_found, stood_behind};
 use crate::cli::exit::{CommandResult, Exit, Failure};
@@ -16,7 +15,7 @@ use crate::text::{context_hex, escaped, json_bytes, quoted, utc};
 use crate::types::WallMs;
 use std::io::{self, Write};
 
-/// Letters of a value that a table has room for.
+/// Characters of a value shown in table output.
 const SHOWN_LETTERS: usize = 40;
 
 /// `siblings KEY`.
@@ -60,7 +59,7 @@ pub(crate) fn siblings(
     Ok(())
 }
 
-/// Reads a key, its versions in the order of their names.
+/// Reads a key and sorts its versions by dot.
 fn read(store: &mut Store, command: &str, key: &str) -> Result<Entry, Failure> {
     let mut entry = store.get(key).map_err(|error| failed(command, key, &error))?;
     entry.values.sort_by_key(|version| version.dot);
@@ -71,7 +70,7 @@ fn failed(command: &str, key: &str, error: &Error) -> Failure {
     Failure::of(&format!("{command} {}", quoted(key.as_bytes())), error)
 }
 
-/// Number, name, when, until when, bytes, value.
+/// Number, dot, write time, expiry, length and value.
 fn row(format: Format, number: usize, version: &Version) -> Vec<String> {
     let time = |at: WallMs| match format {
         Format::Table => utc(at.0),
@@ -93,7 +92,7 @@ fn row(format: Format, number: usize, version: &Version) -> Vec<String> {
 
 /// A value on one line of a table.
 fn shortened(value: &[u8]) -> String {
-    // So many bytes have at least so many letters, unless letters are long.
+    // A UTF-8 character has at most 4 bytes.
     let start = value.get(..4 * SHOWN_LETTERS).unwrap_or(value);
     let text = escaped(start);
     match text.char_indices().nth(SHOWN_LETTERS) {
@@ -145,7 +144,7 @@ pub(crate) fn resolve(
     };
     let written = written.map_err(|error| failed("resolve", key, &error))?;
     print_settled(out, globals.format, key, seen.values.len(), &said, &written)?;
-    // The answer first, wherever the two go.
+    // Flush, so that the result precedes any message on standard error.
     out.flush()?;
     match read(store, "resolve", key) {
         Ok(after) => match come_between(&after.values, &seen.context, *choice == Choice::Delete) {
@@ -165,7 +164,7 @@ pub(crate) fn resolve(
     }
 }
 
-/// The version that is to stay, if one is. `versions` are in the order of their names.
+/// The version to keep, if the choice keeps one. `versions` is sorted by dot.
 fn chosen<'a>(versions: &'a [Version], choice: &Choice) -> Result<Option<&'a Version>, String> {
     let kept = match choice {
         Choice::KeepNumber(number) => number.checked_sub(1).and_then(|at| versions.get(at)),
@@ -183,7 +182,7 @@ fn chosen<'a>(versions: &'a [Version], choice: &Choice) -> Result<Option<&'a Ver
     kept.map(Some).ok_or_else(text)
 }
 
-/// Writes a version anew, for the time that it had left.
+/// Rewrites a version with its remaining time to live.
 fn keep(store: &mut Store, key: &str, version: &Version, context: &Context) -> Result<Written, Error> {
     let mut item = store.item(key, store.options().w);
     let now = Clock::start().now().wall;
@@ -192,7 +191,7 @@ fn keep(store: &mut Store, key: &str, version: &Version, context: &Context) -> R
     store.call(Call::Put { item, value, context }).and_then(blocking::written)
 }
 
-/// How many versions stand there that the settling write had not seen, itself not counted.
+/// Counts the versions that are concurrent with the resolving write.
 fn come_between(after: &[Version], seen: &Context, deleted: bool) -> usize {
     let unseen = after.iter().filter(|version| !seen.vector.covers(version.dot)).count();
     if deleted { unseen } else { unseen.saturating_sub(1) }

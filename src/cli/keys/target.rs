@@ -1,5 +1,5 @@
-//! Where an export goes. A file is written beside its place and takes it only when it is whole:
-//! whatever happens, an earlier file of that name is either there as it was, or replaced.
+//! The destination of an export. A file is written as `FILE.partial` and renamed when complete, so an existing
+//! file is either untouched or fully replaced.
 
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use std::ffi::OsString;
@@ -10,20 +10,20 @@ use std::path::{Path, PathBuf};
 
 /// An export's destination, being written.
 pub(crate) enum Target<'a> {
-    /// Standard output, or what is no plain file (a device, a pipe): there is nothing to replace.
+    /// Standard output, a device or a pipe, which is written directly.
     Straight { out: Box<dyn Write + 'a>, name: String },
     /// A plain file.
     Beside {
         file: BufWriter<File>,
-        /// Where it is written.
+        /// The temporary path.
         partial: PathBuf,
-        /// Where it belongs.
+        /// The final path.
         path: PathBuf,
     },
 }
 
 impl<'a> Target<'a> {
-    /// Opens a file by name, or standard output, which is `out`, as `-`.
+    /// Opens the named file, or `out` for `-`.
     pub(crate) fn open(out: &'a mut dyn Write, name: &str) -> Result<Self, Failure> {
         if name == "-" {
             return Ok(Target::Straight { out: Box::new(out), name: "standard output".to_owned() });
@@ -36,10 +36,10 @@ impl<'a> Target<'a> {
             let out = Box::new(BufWriter::new(there));
             Ok(Target::Straight { out, name: name.to_owned() })
         };
-        // Through a symbolic link the file is meant, not the link.
+        // Replace the target of a symbolic link, not the link.
         let (path, there) = match OpenOptions::new().write(true).open(name) {
             Ok(there) if !there.metadata()?.is_file() => return straight(there),
-            // A file that somebody writes to is continued, not replaced: their descriptor would keep the old one.
+            // Append to an open descriptor: after a rename its holder would keep the old file.
             Ok(_) if is_descriptor(Path::new(name)) => {
                 return straight(OpenOptions::new().append(true).open(name)?);
             }
@@ -52,7 +52,7 @@ impl<'a> Target<'a> {
         let partial = PathBuf::from(partial);
         let file = alone(&partial)?;
         if let Some(there) = there {
-            // Who may not read the old one may not read the new one.
+            // The new file must not be more widely readable than the old one.
             file.set_permissions(there.permissions())?;
         }
         Ok(Target::Beside { file: BufWriter::new(file), partial, path })
@@ -65,7 +65,7 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// All is written: durably, before it takes its place.
+    /// Completes the export. A file is synced, then renamed.
     pub(crate) fn finish(mut self) -> CommandResult {
         let done = match &mut self {
             Target::Straight { out, .. } => out.flush(),
@@ -76,14 +76,14 @@ impl<'a> Target<'a> {
         done.map_err(|error| self.discard(error))
     }
 
-    /// It cannot be written on.
+    /// Abandons the export after a write error.
     pub(crate) fn discard(self, error: io::Error) -> Failure {
         match self {
-            // Whoever read it has had enough.
+            // The reader closed the pipe.
             Target::Straight { .. } if error.kind() == io::ErrorKind::BrokenPipe => error.into(),
             Target::Straight { name, .. } => cannot_write(Path::new(&name), &error),
             Target::Beside { partial, path, .. } => {
-                // What is left of it is of no use; that it cannot be removed either helps nobody.
+                // The write error matters more than a failure to clean up.
                 let _ = fs::remove_file(&partial);
                 let Failure { exit, text } = cannot_write(&partial, &error);
                 Failure::new(exit, format!("{text}; it was removed{}", old(&path)))
@@ -91,7 +91,7 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// It is not whole, and kept for what it is; says where.
+    /// Keeps an incomplete export. Returns a clause that says where it is.
     pub(crate) fn keep_partial(mut self) -> Result<String, Failure> {
         if let Err(error) = self.writer().flush() {
             return Err(self.discard(error));
@@ -105,8 +105,7 @@ impl<'a> Target<'a> {
     }
 }
 
-/// A path and, if it is a symbolic link, the paths that it leads to, one after the other. Only for links that the
-/// system has just followed: others may go round in circles.
+/// A path followed by its chain of link targets. Use it only on links that the OS has just resolved: others may loop.
 fn link_steps(path: &Path) -> impl Iterator<Item = PathBuf> {
     std::iter::successors(Some(path.to_owned()), |path| {
         let target = fs::read_link(path).ok()?;
@@ -114,7 +113,7 @@ fn link_steps(path: &Path) -> impl Iterator<Item = PathBuf> {
     })
 }
 
-/// Where a symbolic link without a file behind it leads; a path that is no link, itself.
+/// The final target of a dangling symbolic link, or the path itself if it is no link.
 fn behind_links(path: &Path) -> PathBuf {
     link_steps(path).last().unwrap_or_else(|| path.to_owned())
 }
@@ -131,7 +130,7 @@ fn is_descriptor(path: &Path) -> bool {
     })
 }
 
-/// A new, empty file that no other export writes to, as long as this one has it open.
+/// Opens an empty file and locks it against other exports while it stays open.
 fn alone(partial: &Path) -> io::Result<File> {
     loop {
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(partial)?;
@@ -143,7 +142,7 @@ fn alone(partial: &Path) -> io::Result<File> {
             }
             Err(TryLockError::Error(error)) => return Err(error),
         }
-        // Another export may have finished in between: then this is what it has put in its place.
+        // Another export may have renamed this file between our open and our lock.
         let is_still_there =
             fs::metadata(partial).is_ok_and(|now| file.metadata().is_ok_and(|ours| now.ino() == ours.ino()));
         if is_still_there {

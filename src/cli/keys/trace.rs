@@ -12,7 +12,7 @@ use crate::wire::client::TraceStep;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-/// Connecting may take one part in so many of a trace's time.
+/// Connecting may use the timeout divided by this.
 const MEET_SHARE: u32 = 4;
 
 /// `trace get KEY`.
@@ -65,8 +65,8 @@ pub(crate) fn put(
     print(out, globals.format, &what, "stored", &written.by, &written.context, took)
 }
 
-/// Connects first, or the first request would carry the time of finding the cluster. Returns the
-/// milliseconds left for that one: both together take no longer than one request may.
+/// Connects first, so that the trace does not include finding the cluster. Returns the milliseconds of the
+/// timeout that remain for the traced request.
 fn meet(store: &mut Store) -> u32 {
     let whole_ms = match store.options().timeout_ms {
         0 => REQUEST_TTL_MS,
@@ -74,7 +74,7 @@ fn meet(store: &mut Store) -> u32 {
     };
     let started = Instant::now();
     let item = store.item("trace", 1);
-    // Whatever comes of it, the traced request will say better.
+    // The traced request reports any failure in more detail.
     let _ = store.within_ms(whole_ms / MEET_SHARE, |store| store.call(Call::Get { item }));
     let took_ms = u32::try_from(started.elapsed().as_millis()).unwrap_or(u32::MAX);
     whole_ms.saturating_sub(took_ms)
@@ -97,8 +97,7 @@ fn print(
     print_steps(out, format, &format!("{what}: {said} ({})", stood_behind(by)), &by.trace, took)
 }
 
-/// Prints the steps known of a request that failed, in which a reader looks for the reason. With
-/// none known there is nothing to print: nobody was reached, or nobody answered.
+/// Prints the known steps of a failed request, which help to find the cause. There are none if no server replied.
 fn failed(
     out: &mut dyn Write,
     format: Format,
@@ -121,7 +120,7 @@ fn failed(
                 print_steps(out, format, &format!("{what}: {}", error.kind), &error.trace, took)?;
             }
         }
-        // The table first, wherever the two go.
+        // Flush, so that the result precedes any message on standard error.
         out.flush()?;
     }
     Ok(Failure::of(&format!("trace {what}"), error))

@@ -1,4 +1,4 @@
-//! `cluster ...`: changes of the membership, as they were typed.
+//! The parsed form of the `cluster` subcommands.
 
 use crate::cli::exit::Failure;
 use crate::ring::Change;
@@ -7,19 +7,19 @@ use crate::types::{Epoch, NodeId, SectorId};
 use std::fmt;
 use std::str::FromStr;
 
-/// What is to be done about the membership.
+/// A `cluster` subcommand.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum ClusterAction {
     /// Stage changes.
     Stage {
         changes: Vec<Typed>,
-        /// And carry them out at once.
+        /// Also apply them at once.
         applies: bool,
     },
     /// Show what is staged.
     Plan {
         bytes_per_second: Option<u64>,
-        /// Have sectors spread anew, first.
+        /// Stage a rebalance first.
         balance: Option<Balance>,
     },
     Apply {
@@ -32,7 +32,7 @@ pub(crate) enum ClusterAction {
     },
 }
 
-/// By what sectors are to be spread.
+/// The quantity that a rebalance evens out.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Balance {
     Count,
@@ -68,7 +68,7 @@ pub(crate) enum Typed {
 }
 
 impl Typed {
-    /// The change, once it is known who is meant.
+    /// The change with its nodes resolved by `find`.
     ///
     /// # Errors
     /// Those of `find`.

@@ -1,4 +1,4 @@
-//! Command lines that are understood, and those that are not.
+//! Valid and invalid command lines.
 
 use super::*;
 use crate::cli::options::{Choice, ClusterAction, Named, Typed};

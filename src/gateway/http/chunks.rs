@@ -8,39 +8,39 @@ use super::fault::Fault;
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX};
 use bytes::{Buf, Bytes, BytesMut};
 
-/// Longest line with a size: sixteen digits would do, the rest is for extensions, which nobody uses.
+/// Longest chunk-size line in bytes: sixteen digits plus room for the rarely used extensions.
 const SIZE_LINE_MAX: usize = 256;
 
-/// A body on its way.
+/// A partly received body.
 #[derive(Debug, Default)]
 pub(super) struct Chunks {
     body: BytesMut,
     at: Expected,
-    /// Bytes of trailers read over so far.
+    /// Trailer bytes skipped so far.
     trailer_bytes: usize,
 }
 
-/// What comes next.
+/// The next element of the encoding.
 #[derive(Clone, Copy, Debug, Default)]
 enum Expected {
     /// A line with the size of a chunk.
     #[default]
     Size,
-    /// So many bytes more of a chunk.
+    /// The given number of remaining chunk bytes.
     Data(usize),
-    /// The end of its line.
+    /// The CRLF after a chunk.
     End,
-    /// Headers behind the last chunk, which mean nothing here, and an empty line.
+    /// Trailer fields, which are ignored, and the final empty line.
     Trailer,
 }
 
 impl Chunks {
-    /// Bytes put together so far.
+    /// Body bytes received so far.
     pub(super) fn held(&self) -> usize {
         self.body.len()
     }
 
-    /// Takes what it can from the buffer. The whole body once it is there.
+    /// Consumes bytes from the buffer. Returns the body once it is complete.
     pub(super) fn take(&mut self, buffer: &mut BytesMut) -> Result<Option<Bytes>, Fault> {
         loop {
             match self.at {
@@ -84,7 +84,7 @@ impl Chunks {
     }
 }
 
-/// The next line without its end, if it is whole.
+/// The next complete line, without its CRLF.
 fn line(buffer: &mut BytesMut, max: usize) -> Result<Option<BytesMut>, Fault> {
     let start = buffer.get(..max.min(buffer.len())).unwrap_or_default();
     let Some(end) = start.iter().position(|&byte| byte == b'\n') else {

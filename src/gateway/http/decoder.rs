@@ -1,4 +1,4 @@
-//! Collects received bytes and gives out whole requests.
+//! Buffers received bytes and yields complete requests.
 
 use super::chunks::Chunks;
 use super::fault::Fault;
@@ -6,34 +6,34 @@ use super::request::{Header, Method, Place, Places, Request};
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX, HTTP_HEADERS_MAX};
 use bytes::{Buf, BytesMut};
 
-/// What ends a head.
+/// The empty line that ends the headers.
 const HEAD_END: &[u8] = b"\r\n\r\n";
 
-/// What can come of received bytes.
+/// An item that the decoder yields.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Part {
-    /// The client wants to hear `100 Continue` before it sends the body.
+    /// The client waits for `100 Continue` before it sends the body.
     Expects,
     /// A whole request.
     Request(Request),
 }
 
-/// Collects received bytes and gives out whole requests.
+/// Buffers received bytes and yields complete requests.
 #[derive(Debug, Default)]
 pub struct Decoder {
     buffer: BytesMut,
-    /// Bytes known not to begin the end of a head.
+    /// Bytes already searched for [`HEAD_END`].
     searched: usize,
     body: Body,
 }
 
-/// How far the request at hand has come.
+/// The state of the request being decoded.
 #[derive(Debug, Default)]
 enum Body {
-    /// Its head is not whole.
+    /// The head is incomplete.
     #[default]
     NotYet,
-    /// So many bytes follow the head.
+    /// A body of the given length follows.
     Sized(Request, usize),
     /// Chunks follow.
     Chunked(Request, Chunks),
@@ -47,28 +47,28 @@ enum Framing {
 }
 
 impl Decoder {
-    /// Takes in bytes as they came.
+    /// Appends received bytes.
     pub fn extend(&mut self, bytes: &[u8]) {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// Whether part of a request is here.
+    /// Whether part of a request has been received.
     #[must_use]
     pub fn has_begun(&self) -> bool {
         !self.buffer.is_empty() || !matches!(self.body, Body::NotYet)
     }
 
-    /// Bytes that are here.
+    /// Bytes buffered.
     #[must_use]
     pub fn held(&self) -> usize {
         let chunks = if let Body::Chunked(_, chunks) = &self.body { chunks.held() } else { 0 };
         self.buffer.len() + chunks
     }
 
-    /// What is next, or `None` until more has come.
+    /// The next item, or `None` until more bytes arrive.
     ///
     /// # Errors
-    /// After any error nothing more can be read: answer it and close the connection.
+    /// Any error is final: respond to it and close the connection.
     pub fn next_part(&mut self) -> Result<Option<Part>, Fault> {
         if matches!(self.body, Body::NotYet) {
             let Some((request, framing, expects)) = self.head()? else { return Ok(None) };
@@ -98,15 +98,15 @@ impl Decoder {
         Ok(Some(Part::Request(Request { body, ..request })))
     }
 
-    /// The next head, if it is whole, and whether the client waits for a word before it goes on.
+    /// The next complete head, its framing, and whether the client expects `100 Continue`.
     fn head(&mut self) -> Result<Option<(Request, Framing, bool)>, Fault> {
-        // Empty lines before a request are read over (RFC 9112, section 2.2).
+        // Empty lines before a request are skipped (RFC 9112, section 2.2).
         while self.buffer.starts_with(b"\r\n") {
             self.buffer.advance(2);
             self.searched = 0;
         }
         if self.buffer.first().is_some_and(|byte| !byte.is_ascii_alphabetic() && *byte != b'\r') {
-            // Another protocol, as TLS for a link with https: nobody there waits for a whole head to end.
+            // Another protocol, such as TLS from an https link. Fail now, since the end of a head will never come.
             return Err(Fault::bad("this is no HTTP request"));
         }
         let unsearched = self.buffer.get(self.searched..).unwrap_or_default();
@@ -129,7 +129,7 @@ impl Decoder {
     }
 }
 
-/// The parser would take a lone line feed for the end of a line; not everybody does.
+/// Rejects bare line feeds: `httparse` accepts them as line endings, but other parsers may not.
 fn has_whole_ends(lines: &[u8]) -> Result<(), Fault> {
     if lines.windows(2).any(|pair| matches!(pair, [before, b'\n'] if *before != b'\r')) {
         return Err(Fault::bad("a line ends without a carriage return"));
@@ -137,7 +137,7 @@ fn has_whole_ends(lines: &[u8]) -> Result<(), Fault> {
     Ok(())
 }
 
-/// What a head says; its bytes are put in by the caller.
+/// Parses a head. The caller fills in the request's `head` bytes.
 fn read_head(head: &[u8]) -> Result<(Request, Framing, bool), Fault> {
     has_whole_ends(head)?;
     let mut headers = [httparse::EMPTY_HEADER; HTTP_HEADERS_MAX];
@@ -183,7 +183,7 @@ fn read_head(head: &[u8]) -> Result<(Request, Framing, bool), Fault> {
     Ok((request, framing, found.expects && !is_old))
 }
 
-/// What the headers say.
+/// The headers parsed so far.
 #[derive(Default)]
 struct Found {
     places: Places,

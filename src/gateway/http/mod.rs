@@ -1,16 +1,14 @@
-//! HTTP/1.1 as bytes: requests in, responses out.
+//! The HTTP/1.1 codec: requests in, responses out.
 //!
-//! Pure translation. It knows nothing of keys and clusters, and must never panic on, nor allocate
-//! for, what it has not checked against a cap. [`Decoder`] is fed by `shell::net`, which also writes
-//! what [`Response::write`] gives; the requests between the two are answered by
-//! [`Gateway`](super::Gateway).
+//! It knows nothing of keys and clusters. It must never panic on input, nor allocate for a length it has not
+//! checked against a cap. `shell::net` feeds the [`Decoder`] and sends the output of [`Response::write`];
+//! [`Gateway`](super::Gateway) handles the requests.
 //!
-//! A connection has one request in hand at a time: the next one waits in the decoder until the
-//! answer is out, so that answers are in order, and a connection holds one request at most.
+//! A connection has one request in flight. The next waits in the decoder until the response is sent, which keeps
+//! responses in order and bounds memory.
 //!
-//! What two readers could understand in two ways is refused (RFC 9112, section 11.2, "request
-//! smuggling"): two lengths, a length beside chunks, folded headers, a line that ends without its
-//! carriage return, a second `Host`.
+//! Ambiguous requests are refused (RFC 9112, section 11.2, "request smuggling"): two lengths, a length with
+//! chunks, folded headers, a bare line feed, a second `Host`.
 
 mod chunks;
 mod decoder;

@@ -1,9 +1,9 @@
-//! A whole request: slices of what was received.
+//! A complete request, as slices of the received bytes.
 
 use crate::limits::HTTP_HEAD_BYTES_MAX;
 use bytes::Bytes;
 
-/// What is to be done.
+/// The request method.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Method {
     /// Read.
@@ -12,41 +12,41 @@ pub enum Method {
     Head,
     /// Write.
     Put,
-    /// Do something.
+    /// Run an action, such as a batch.
     Post,
     /// Delete.
     Delete,
-    /// Another one, which no route has.
+    /// Any other method; no route accepts it.
     Other,
 }
 
-/// Headers that mean something here. Others are read over.
+/// The headers that the gateway uses. Others are ignored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Header {
-    /// Whom the client believes to talk to.
+    /// The server name that the client used.
     Host,
     /// The site whose page has made the request.
     Origin,
-    /// How that site is to this one.
+    /// The relation of the requesting site to this one.
     FetchSite,
     /// Set by our own page: a form or a link of another site cannot.
     Page,
-    /// What the client saw of the key, and means to replace.
+    /// The causal context of the versions that a write replaces.
     Context,
     /// Entity tags that the client has.
     IfNoneMatch,
-    /// An entity tag that must still be there.
+    /// An entity tag that must still match.
     IfMatch,
     /// The last event that a client of the event stream has seen.
     LastEvent,
-    /// The part of something larger that the body is.
+    /// Marks the body as part of a larger one.
     ContentRange,
-    /// What the body is.
+    /// The body's media type.
     ContentType,
 }
 
 impl Header {
-    /// All of them.
+    /// Every variant.
     pub const ALL: [Header; 10] = [
         Header::Host,
         Header::Origin,
@@ -77,15 +77,14 @@ impl Header {
         }
     }
 
-    /// The one of this name.
+    /// Looks a header up by name, ignoring case.
     #[must_use]
     pub fn of(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|header| header.name().eq_ignore_ascii_case(name))
     }
 }
 
-/// Where a part of the head stands in it: heads are far shorter than 64 KiB, and nothing but the method
-/// stands at 0, which is thus none.
+/// A byte range in the head, which is far shorter than 64 KiB. A start of 0 means absent, since the method is there.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Place {
     start: u16,
@@ -94,11 +93,11 @@ pub(super) struct Place {
 
 const _: () = assert!(HTTP_HEAD_BYTES_MAX <= u16::MAX as usize, "a place in a head must fit");
 
-/// Where headers stand in the head.
+/// The range of each known header's value.
 pub(super) type Places = [Place; Header::ALL.len()];
 
 impl Place {
-    /// Where a part of `whole` stands in it.
+    /// The range of the subslice `part` in `whole`.
     pub(super) fn of(whole: &[u8], part: &[u8]) -> Self {
         let start = part.as_ptr().addr().saturating_sub(whole.as_ptr().addr());
         let small = |at: usize| u16::try_from(at).unwrap_or(0);
@@ -110,14 +109,14 @@ impl Place {
     }
 }
 
-/// A whole request. Nothing of it is copied: what is kept past its turn must be.
+/// A complete request. It shares the receive buffer, so copy any part that outlives this turn of the event loop.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Request {
-    /// What is to be done.
+    /// The request method.
     pub method: Method,
     /// Its body; empty if it has none.
     pub body: Bytes,
-    /// The connection is to stay open after the answer.
+    /// Whether the connection stays open after the response.
     pub keeps: bool,
     pub(super) head: Bytes,
     pub(super) target: Place,
@@ -125,7 +124,7 @@ pub struct Request {
 }
 
 impl Request {
-    /// What is asked for: path and query, as they were sent.
+    /// The path and query, as sent.
     #[must_use]
     pub fn target(&self) -> Bytes {
         self.part(self.target).unwrap_or_default()

@@ -1,42 +1,41 @@
-//! An answer, and its bytes.
+//! A response and its encoding.
 
 use crate::wire::codec::Writer;
 use bytes::Bytes;
 use std::fmt::Write as _;
 
-/// What every answer says to browsers: take it for nothing but what it is said to be, keep it out of
-/// other sites' pages, and ask again before it is used again: an old value must not pass for a read.
+/// Sent with every response: no type sniffing, no embedding in other sites, and revalidation before reuse, so
+/// that a cached value cannot pass for a read.
 const GUARDS: &str = "X-Content-Type-Options: nosniff\r\nCross-Origin-Resource-Policy: same-origin\r\n\
                       Cache-Control: no-cache\r\n";
 
-/// An answer.
+/// The response to a request.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Response {
     /// The status code.
     pub status: u16,
     /// Its body's type; empty if there is no body.
     pub content_type: &'static str,
-    /// Further header lines, each with its end.
+    /// Extra header lines, each ending in CRLF.
     pub headers: String,
     /// The body.
     pub body: Bytes,
-    /// Only the head is sent, as a HEAD request wants it.
+    /// Omit the body, for a HEAD request.
     pub head_only: bool,
-    /// The connection ends after it.
+    /// Close the connection after this response.
     pub closes: bool,
-    /// The body has no end yet: more is sent as it comes. Its connection ends with it.
+    /// The body is a stream that lasts until the connection closes.
     pub streams: bool,
 }
 
 impl Response {
-    /// One with a body.
+    /// A response with a body.
     #[must_use]
     pub fn new(status: u16, content_type: &'static str, body: impl Into<Bytes>) -> Self {
         Self { status, content_type, body: body.into(), ..Self::default() }
     }
 
-    /// The same with a further header. Neither name nor value may hold the end of a line: they are
-    /// ours, never a client's.
+    /// Adds a header. Name and value must not contain line breaks, and must never come from a client.
     #[must_use]
     pub fn with(mut self, name: &str, value: &str) -> Self {
         debug_assert!(!value.contains(['\r', '\n']));
@@ -44,7 +43,7 @@ impl Response {
         self
     }
 
-    /// Appends it to what is to be sent. A large body is not copied.
+    /// Encodes the response into `out`. A large body is not copied.
     pub fn write(&self, out: &mut Writer) {
         let (status, reason) = (self.status, reason(self.status));
         let mut head = String::with_capacity(256 + self.headers.len());
@@ -67,7 +66,7 @@ impl Response {
     }
 }
 
-/// The words beside a status code. Nobody reads them but people.
+/// The reason phrase of a status code.
 fn reason(status: u16) -> &'static str {
     match status {
         200 => "OK",
@@ -96,7 +95,7 @@ fn reason(status: u16) -> &'static str {
 }
 
 impl Response {
-    /// What a status code means, in words.
+    /// The reason phrase of a status code.
     #[must_use]
     pub fn title(status: u16) -> &'static str {
         reason(status)

@@ -1,4 +1,4 @@
-//! The decoder against every cut, and against what two readers could understand in two ways.
+//! The decoder against input split at every position, and against ambiguous requests.
 
 use super::{Decoder, Fault, Header, Method, Part, Request};
 use bytes::Bytes;
@@ -9,7 +9,7 @@ const PUT: &[u8] = b"PUT /v1/kv/a%20b?w=2 HTTP/1.1\r\nHost: localhost:8401\r\nX-
 const CHUNKED: &[u8] = b"POST /v1/batch HTTP/1.1\r\nhost: [::1]\r\nTransfer-Encoding: Chunked\r\n\r\n\
                          5;x=y\r\nhello\r\n1\r\n!\r\n0\r\nTrailer: 1\r\n\r\n";
 
-/// Everything that comes of these pieces.
+/// Feeds the pieces in order and returns all decoded requests.
 fn decode(pieces: &[&[u8]]) -> Result<Vec<Request>, Fault> {
     let (mut decoder, mut requests) = (Decoder::default(), Vec::new());
     for piece in pieces {
@@ -83,7 +83,7 @@ fn what_could_be_read_in_two_ways_is_refused() {
         ("POST / HTTP/2.0\r\nHost: a\r\n\r\n".to_owned(), 505),
         ("GET http://a/ HTTP/1.1\r\nHost: a\r\n\r\n".to_owned(), 400),
         ("CONNECT a:1 HTTP/1.1\r\nHost: a\r\n\r\n".to_owned(), 400),
-        // Neither has an end that would be waited for.
+        // These two must fail at once: their heads never end.
         ("\u{16}\u{3}\u{1}".to_owned(), 400),
         ("GET / HTTP/1.1\nHost: a\n\n".to_owned(), 400),
         (with(&"X: a\r\n".repeat(70)), 431),

@@ -6,8 +6,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encod
 /// Everything but the unreserved letters of RFC 3986.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
-/// The bytes that a part of a path or query stands for; none if a `%` is not followed by two digits.
-/// What has nothing encoded is not copied.
+/// Percent-decodes part of a path or query; `None` if a `%` lacks two hex digits. Copies only if there is an escape.
 #[must_use]
 pub fn decoded(part: &Bytes) -> Option<Bytes> {
     let mut rest = &part[..];
@@ -23,7 +22,7 @@ pub fn decoded(part: &Bytes) -> Option<Bytes> {
     Some(if has_any { percent_decode(part).collect::<Vec<u8>>().into() } else { part.clone() })
 }
 
-/// Bytes as a part of a path or query.
+/// Percent-encodes bytes for a path or query.
 #[must_use]
 pub fn encoded(bytes: &[u8]) -> String {
     percent_encode(bytes, RESERVED).to_string()

@@ -1,6 +1,6 @@
 // Requests to the server that the page came from, and to no other.
 
-/** An answer that says no, in words for a person. `status` 0: there was no answer. */
+/** An error response, with a message for the user. `status` is 0 if there was no response. */
 export class Refusal extends Error {
   constructor(status, text, problem = {}) {
     super(text);
@@ -28,7 +28,7 @@ async function request(method, path, { body, headers = {} } = {}) {
   }
 }
 
-/** The JSON of an answer. Throws a `Refusal` for any other than 2xx. */
+/** The JSON of a response. Throws a `Refusal` unless the status is 2xx. */
 export async function ask(method, path, options) {
   const { response, text } = await request(method, path, options);
   let answer = {};
@@ -43,7 +43,7 @@ export async function ask(method, path, options) {
 
 export const get = (path) => ask("GET", path);
 
-/** Status and text as they came, whatever they are: for the console. */
+/** The raw status and body of any response, for the console. */
 export async function raw(method, path) {
   const { response, text } = await request(method, path);
   return { status: response.status, ok: response.ok, text };

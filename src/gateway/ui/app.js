@@ -14,7 +14,7 @@ import { overview } from "./view-overview.js";
 import { ring } from "./view-ring.js";
 import { transfers } from "./view-transfers.js";
 
-/** By the first part of the address behind `#/`. */
+/** The views, by the first URL segment after `#/`. */
 const VIEWS = {
   "": { title: "Overview", open: overview },
   ring: { title: "Ring", open: ring },
@@ -29,12 +29,12 @@ const VIEWS = {
 
 const main = document.getElementById("main");
 const tabs = document.getElementById("tabs");
-/** How to end what the open view follows. */
+/** Functions that cancel the open view's subscriptions. */
 let endings = [];
-/** The open view: its name, and what it does when only the rest of the address changes. */
+/** The open view's name, and its handler for changes to the rest of the URL. */
 let opened = { name: null, go: null };
 
-/** What a view is given: `root` to fill, `path` and `query` of its address, and things to follow while it is open. */
+/** A view's context: the `root` element, the URL's `path` and `query`, and subscriptions that end with the view. */
 function page(root, path, query) {
   const until = (end) => endings.push(end);
   return {
@@ -50,7 +50,7 @@ function page(root, path, query) {
   };
 }
 
-/** Says in a view why something in it cannot be shown, as long as that is so. */
+/** Shows an error in a view for as long as its data is unavailable. */
 function refusals(root) {
   const box = el("div");
   root.before(box);
@@ -58,7 +58,7 @@ function refusals(root) {
     box.replaceChildren(...(reason ? [notice("warn", `Part of this cannot be shown: ${reason}.`)] : []));
 }
 
-/** Opens what the address names. A view that is open already is told the rest of the address, and stays. */
+/** Opens the view that the URL names. If it is already open, it only receives the rest of the URL. */
 function show() {
   const [address, search] = location.hash.replace(/^#\/?/, "").split("?");
   const [first, ...rest] = address.split("/");
@@ -88,7 +88,7 @@ function markTab() {
       continue;
     }
     link.setAttribute("aria-current", "page");
-    // Only the tabs: the page may have gone to what its address names.
+    // Scroll only the tabs: the page may have scrolled to the URL's target.
     tabs.scrollLeft = link.offsetLeft - tabs.offsetLeft - (tabs.clientWidth - link.offsetWidth) / 2;
   }
 }
@@ -155,7 +155,7 @@ function watchContact() {
   });
 }
 
-/** Asks who serves the page. Another cluster or program at the same address has a page of its own. */
+/** Identifies the server. A different cluster or program at this address needs its own page. */
 async function introduce() {
   let answer;
   try {
@@ -178,7 +178,7 @@ addEventListener("hashchange", () => {
   main.focus({ preventScroll: true });
   scrollTo(0, 0);
 });
-// Behind the # is the view's address here: the link would open another one.
+// The fragment selects the view, so following this link would open another view.
 document.querySelector(".skip").addEventListener("click", (event) => {
   event.preventDefault();
   main.focus();

@@ -4,9 +4,9 @@ import { colour } from "./palette.js";
 import { clock, minute } from "./format.js";
 
 const { uPlot } = window;
-/** Between the lines of the grid: whole numbers, for no two of them may read the same. */
+/** Grid steps. Whole numbers, so that no two labels are equal. */
 const STEPS = Array.from({ length: 30 }, (_, at) => [1, 2, 5][at % 3] * 10 ** Math.floor(at / 3));
-/** Of a line. */
+/** Line width in pixels. */
 const WIDTH = 1.75;
 const FONT = "12px system-ui, sans-serif";
 
@@ -34,7 +34,7 @@ export function chart(box, { lines, format, height = 190, bare = false, sync = n
         },
       },
       cursor: { show: !bare, y: false, sync: sync && { key: sync }, points: { size: 7 } },
-      // Never below the first line of the grid, or nothing would say how high the lines are.
+      // The scale reaches at least the first grid line, so that the axis has a label.
       scales: { y: { range: (_, __, most) => [0, Math.max(most * 1.1, 1)] } },
       axes: [
         {
@@ -88,7 +88,7 @@ export function chart(box, { lines, format, height = 190, bare = false, sync = n
   };
 }
 
-/** Values without a neighbour: no line leads to them, so that they would not be seen. */
+/** Isolated values, which no line would make visible. */
 function lonely({ data }, line) {
   const values = data[line];
   const isLonely = (at) => values[at] != null && values[at - 1] == null && values[at + 1] == null;

@@ -1,13 +1,13 @@
-// What the page knows of the cluster: one place asks, and everyone who shows it is told.
+// The page's cluster data: polled in one place and passed to every subscriber.
 //
-// A subject is asked for only while somebody follows it and the page can be seen: a page that nobody
-// looks at costs the node nothing.
+// A subject is polled only while it has a subscriber and the page is visible, so a hidden page
+// costs the node nothing.
 
 import { get } from "./api.js";
 
 /**
- * How often each subject is asked for, in milliseconds. One with `merge` is asked only for what is new, and that is
- * added to what is known. Events come out of the server's own memory: nothing costs it less.
+ * Polling intervals in milliseconds. A subject with `merge` fetches only new data and adds it to the old.
+ * Events are the cheapest subject, since they come from the server's own memory.
  */
 const SUBJECTS = {
   status: { path: "/v1/cluster/status", every: 2000 },
@@ -26,18 +26,18 @@ const HISTORY_MS = 15 * 60 * 1000;
 const EVENTS_MAX = 1000;
 
 const NO_TIMES = { read_p50_us: null, read_p99_us: null, write_p50_us: null, write_p99_us: null };
-/** A step of the load in which nobody asked for anything, and one of which no node can tell. */
+/** Load points for an idle interval, and for an interval without data. */
 const IDLE = { reads: 0, writes: 0, failed: 0, ...NO_TIMES, nodes: {} };
 const UNKNOWN = { reads: null, writes: null, failed: null, ...NO_TIMES, nodes: {} };
 
-/** By subject: its last answer, who follows it, and the timer for the next question. */
+/** By subject: the last response, the subscribers, and the timer for the next poll. */
 const known = new Map(Object.keys(SUBJECTS).map((name) => [name, { value: null, followers: new Set() }]));
 
 const contact = { lostAt: null, heardAt: null, followers: new Set() };
 
 /**
- * Follows a subject until the returned function is called. What is known already comes at once. `refused`
- * is told why an answer was none, and null when there is one again.
+ * Subscribes to a subject until the returned function is called. Cached data is delivered at once. `refused`
+ * receives the error of a failed poll, and null on recovery.
  */
 export function follow(name, show, refused) {
   const subject = known.get(name);
@@ -85,8 +85,8 @@ async function question(name, { value: before }) {
 }
 
 /**
- * One point for every step of the last 15 minutes: the server leaves out those in which nothing was asked. `since`
- * says by node from when on it is known what it did: it forgets that when it ends.
+ * One point per interval of the last 15 minutes; the server omits idle intervals. `since` gives the start
+ * of each node's data, since a restart clears its metrics.
  */
 function everyStep(news, before) {
   const { until_ms: until, step_ms: step, nodes, started_ms: started } = news;
@@ -114,8 +114,8 @@ function refreshAll() {
 }
 
 /**
- * Whether the server that the page came from answers: `{lostAt, heardAt}`, told when it changes. Some tabs ask for
- * nothing by themselves: the events are asked for on all of them, so that each finds out.
+ * Reports changes in the server's reachability as `{lostAt, heardAt}`. Some tabs poll nothing themselves,
+ * so events are polled on every tab to detect an outage.
  */
 export function followContact(show) {
   contact.followers.add(show);
@@ -132,7 +132,7 @@ function heard() {
   refreshAll();
 }
 
-/** A question was not answered. If another one was, meanwhile, the server is there. */
+/** A request got no response. The server still counts as reachable if another one succeeded meanwhile. */
 function missed(askedAt) {
   if (contact.lostAt || contact.heardAt > askedAt) return;
   contact.lostAt = Date.now();

@@ -25,7 +25,7 @@ export function setText(node, text) {
   if (node.textContent !== text) node.textContent = text;
 }
 
-/** One of the signs in index.html: good, bad, warn or info. Always beside a word. */
+/** One of the icons in index.html: good, bad, warn or info. Always shown with a label. */
 export function sign(level) {
   const svg = document.createElementNS(SVG, "svg");
   svg.setAttribute("class", `sign ${level}`);
@@ -36,22 +36,22 @@ export function sign(level) {
   return svg;
 }
 
-/** A sign and its words. */
+/** An icon with its label. */
 export function state(level, words) {
   return el("span.state", null, sign(level), el("span", null, words));
 }
 
-/** Something to be told, beside its sign. */
+/** A message with an icon. */
 export function notice(level, ...words) {
   return el(`p.notice.${level}`, null, sign(level), el("span", null, ...words));
 }
 
-/** How far something is, in a bar that says it in words too. */
+/** A progress bar with a text label. */
 export function progress(done, total, words) {
   return el("progress", { value: done, max: Math.max(total, 1), "aria-label": words, title: words });
 }
 
-/** What stands where there is nothing to show, and why that is so. */
+/** A placeholder that explains why there is nothing to show. */
 export function empty(title, ...words) {
   return el("div.empty", null, el("p.title", null, title), el("p", null, ...words));
 }
@@ -59,7 +59,7 @@ export function empty(title, ...words) {
 /**
  * A table that keeps its rows. Each column has `head`, `text(row)`, and where more than text is shown
  * `build(row)`, which is called only when the text has changed; `number` aligns it to the right. One that is
- * `optional` goes while no row has anything in it. A table of many columns becomes `cards` on a narrow screen.
+ * `optional` is hidden while it is empty in all rows. A wide table becomes `cards` on a narrow screen.
  */
 export function table(caption, columns, keyOf) {
   const head = columns.map(({ head, number, hint }) =>

@@ -11,12 +11,12 @@ export function count(value) {
   return value == null ? UNKNOWN : COUNT.format(value);
 }
 
-/** How much in a second, with a tenth where that matters: 0.2, 3, 1,204 */
+/** A rate per second, with one decimal where it matters: 0.2, 3, 1,204 */
 export function rate(value) {
   return value == null || value >= 10 ? count(value) : `${Number(value.toFixed(1))}`;
 }
 
-/** What was counted in a step of so many milliseconds, for a second; null stays unknown. */
+/** Converts a count per interval (in milliseconds) to a rate per second; null stays null. */
 export function perSecond(value, step) {
   return value == null ? null : (value * 1000) / step;
 }
@@ -26,7 +26,7 @@ export function counted(value, one, many = `${one}s`) {
   return `${count(value)}${NEAR}${value === 1 ? one : many}`;
 }
 
-/** Three figures, so that digits stay below digits: 0.21, 3.40, 12.4, 310. */
+/** Three significant digits, so that columns align: 0.21, 3.40, 12.4, 310. */
 function threeFigures(value) {
   return value < 10 ? value.toFixed(2) : value < 100 ? value.toFixed(1) : COUNT.format(value);
 }
@@ -72,7 +72,7 @@ export function clock(ms) {
   return new Date(ms).toLocaleTimeString("en-GB");
 }
 
-/** The same with the date in front, unless it is today. */
+/** The time of day, preceded by the date unless it is today. */
 export function moment(ms) {
   const date = new Date(ms);
   const isToday = date.toDateString() === new Date().toDateString();
@@ -96,25 +96,25 @@ export function nodes(ids) {
   return `${ids.length === 1 ? "node" : "nodes"} ${list(ids)}`;
 }
 
-/** Bytes out of their base64. */
+/** Decodes base64. */
 export function fromBase64(text) {
   return Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
 }
 
-/** Bytes that are no text, as hexadecimal pairs; at most so many. */
+/** Binary data as hexadecimal pairs, up to a limit. */
 export function hex(data, most = 64) {
   const pairs = Array.from(data.subarray(0, most), (byte) => byte.toString(16).padStart(2, "0"));
   return pairs.join(" ") + (data.length > most ? " …" : "");
 }
 
-/** A key as it stands in an address, whether it is text or not. */
+/** A text or binary key, encoded for a URL. */
 export function keyPath({ key, key_base64 }) {
   if (key != null) return encodeURIComponent(key);
   return Array.from(fromBase64(key_base64), (byte) => `%${byte.toString(16).padStart(2, "0")}`).join("");
 }
 
 /**
- * Where a route of keys, as `kv`, answers for the key of this path. The key goes into the query: browsers take
+ * The URL of a key under a route such as `kv`. The key goes into the query, because browsers take
  * `.` and `..` out of paths, however they are encoded.
  */
 export function keyRoute(route, path, ...query) {
@@ -122,7 +122,7 @@ export function keyRoute(route, path, ...query) {
   return `/v1/${route}/?${[`key=${key}`, ...query].filter(Boolean).join("&")}`;
 }
 
-/** A key out of an address, to be read: what is no text shows as \xNN. */
+/** Decodes a key from a URL for display. Bytes that are not text appear as \xNN. */
 export function keyText(path) {
   try {
     return decodeURIComponent(path);

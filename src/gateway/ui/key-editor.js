@@ -6,13 +6,13 @@ import { bytes, counted, fromBase64, hex, keyRoute, keyText, moment } from "./fo
 import { drawTrace } from "./trace.js";
 
 const SURE_MS = 5000;
-/** The second of two quick clicks is no answer to what the first one has raised. */
+/** The second click of a double click must not confirm the prompt that the first one opened. */
 const DOUBLE_CLICK_MS = 700;
 
-/** By a key's address: what somebody has typed and not saved, `{text, ttl, dots}` with the versions that it was to replace. */
+/** Unsaved drafts by key URL: `{text, ttl, dots}`, where `dots` names the versions to be replaced. */
 const drafts = new Map();
 
-/** Links to the keys that have something typed and not saved. */
+/** Links to the keys that have unsaved drafts. */
 export function unsavedKeys() {
   return Array.from(drafts.keys(), (name) => el("a", { href: `#/keys/${name}` }, keyText(name.split("?")[0])));
 }
@@ -22,7 +22,7 @@ export async function openKey(box, path, keyspace, changed) {
   const query = keyspace === "default" ? "" : `keyspace=${encodeURIComponent(keyspace)}`;
   const name = query ? `${path}?${query}` : path;
   box.opened = name;
-  /** Whether another key was opened while an answer was waited for. */
+  /** Whether another key was opened while a request was in flight. */
   const isLeft = () => box.opened !== name;
   const title = el("h2.key", { tabindex: -1 }, keyText(path));
   const answer = el("output", { role: "status" });
@@ -44,7 +44,7 @@ export async function openKey(box, path, keyspace, changed) {
     try {
       const latest = await read();
       if (dots(latest) !== dots(found)) {
-        // Whoever is told, and does it again, means to replace this.
+        // A user who repeats the change after the warning intends to replace this version.
         found = latest;
         answer.replaceChildren(overtaken(latest));
         return;
@@ -57,7 +57,7 @@ export async function openKey(box, path, keyspace, changed) {
       await openKey(box, path, keyspace, changed);
       if (isLeft()) return;
       box.querySelector("output")?.prepend(notice("good", doneText(done)));
-      // The button that was pressed is gone, and the keyboard's place with it. Whoever has typed on can go on.
+      // The pressed button is gone, and the focus with it. Restore it so that the user can keep typing.
       box.querySelector(drafts.has(name) ? "textarea" : "h2")?.focus({ preventScroll: true });
     } catch (refusal) {
       answer.replaceChildren(notice("bad", `${refusal.message}.`.replace("..", ".")));
@@ -94,12 +94,12 @@ function doneText({ result, coordinator, answered, replicas, needed }) {
   return `${word} by node ${coordinator}: ${answered} of ${replicas} copies confirmed, ${needed} needed.`;
 }
 
-/** The names of the writes that made what was found. */
+/** The dots of the versions that were read. */
 function dots({ versions }) {
   return versions.map(({ dot }) => dot).join(" ");
 }
 
-/** Says that the text in the form was typed before, and what it would replace if that was never seen. */
+/** Notes that the form holds an earlier draft, and warns if it would replace an unseen version. */
 function unsaved({ versions }, draft, drop) {
   const isSame = dots({ versions }) === draft.dots;
   return notice(
@@ -111,7 +111,7 @@ function unsaved({ versions }, draft, drop) {
   );
 }
 
-/** A button that gives its place to the values. What has been typed stays. */
+/** A button that reveals the values. The draft is kept. */
 function shower(versions) {
   const show = ({ target }) => target.replaceWith(...versions.map(valueOf));
   return versions.length ? el("button", { type: "button", click: show }, "Show what it has now") : null;
@@ -121,7 +121,7 @@ function valueOf(version) {
   return el("pre", { tabindex: 0 }, version.value ?? hex(bytesOf(version)));
 }
 
-/** Says that a change was not made, for what it would have replaced was never seen. */
+/** Reports that a change was not made because it would have replaced an unseen version. */
 function overtaken({ versions }) {
   const [version] = versions;
   const now =
@@ -143,7 +143,7 @@ function facts(version) {
   return el("p.note", null, `${bytes(version.bytes)}, written ${moment(version.wall_ms)}${until}`);
 }
 
-/** A value as text, or null where it is none that a text field gives back as it was: that knows one line end. */
+/** A value as text, or null if a text field would alter it, as it does by normalising line endings. */
 function asText({ value }) {
   if (value == null) return null;
   const others = value.replaceAll("\r\n", "");
@@ -151,12 +151,12 @@ function asText({ value }) {
   return isMixed || /[\r\0]/.test(others) ? null : value;
 }
 
-/** Seconds until a value ends; an empty text for one that does not. */
+/** Seconds until a value expires; an empty string if it never does. */
 function secondsLeft({ expires_ms: until }) {
   return until == null ? "" : `${Math.max(Math.ceil((until - Date.now()) / 1000), 1)}`;
 }
 
-/** The parameter that has a value end after so many seconds, if it is to end. */
+/** The query parameter for a TTL in seconds, if there is one. */
 function lifetime(seconds) {
   return seconds && `ttl=${seconds}`;
 }
@@ -198,9 +198,9 @@ function bytesOf(version) {
   return version.value == null ? fromBase64(version.value_base64) : new TextEncoder().encode(version.value);
 }
 
-/** `draft` is what was typed before, if anything; `keep` is told what is typed now, or nothing where it is as it was. */
+/** `draft` is the earlier draft, if any. `keep` receives the current draft, or nothing if the value is unchanged. */
 function form(versions, change, draft, keep) {
-  // What there is to be changed; nothing of a new key, and none of several concurrent values.
+  // The value to edit. There is none for a new key or for concurrent values.
   const only = versions.length === 1 ? versions[0] : null;
   const text = only ? asText(only) : "";
   const value = el("textarea", {
@@ -255,7 +255,7 @@ function form(versions, change, draft, keep) {
   );
 }
 
-/** A button that asks back once, and looks as if it took no answer as long as it takes none. */
+/** A button that asks for confirmation, and looks disabled while it ignores clicks. */
 function remover(remove) {
   let isAsked = false;
   const press = () => {
@@ -263,7 +263,7 @@ function remover(remove) {
     if (isAsked) return remove();
     isAsked = true;
     button.textContent = "Yes, delete it";
-    // Really disabled, it would lose the keyboard.
+    // A button that is really disabled would lose the focus.
     button.ariaDisabled = "true";
     setTimeout(() => (button.ariaDisabled = "false"), DOUBLE_CLICK_MS);
     return setTimeout(() => {

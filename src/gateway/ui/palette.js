@@ -1,8 +1,8 @@
-// Colours for pictures. They live in style.css; a canvas has to be told them.
+// Colours for canvases, which cannot read style.css themselves.
 
 const NODE_COLOURS = 9;
 
-/** What a custom property of style.css is now, as a canvas takes it. */
+/** The current value of a CSS custom property, in a form that a canvas accepts. */
 export function colour(name) {
   const probe = document.createElement("i");
   probe.style.color = `var(--${name})`;

@@ -5,15 +5,15 @@
 import { colour, nodeColour } from "./palette.js";
 
 const TURN = 2 * Math.PI;
-/** Parts of the picture's radius. */
+/** Fractions of the picture's radius. */
 const TRACKS = { inner: 0.42, outer: 0.85 };
 /** More tracks than this are too thin to tell one from its neighbours. */
 const TRACKS_SEEN = 24;
-/** Of a track's thickness. */
+/** A fraction of a track's thickness. */
 const GAP = 0.16;
 const HEAT = { inner: 0.865, longest: 0.115 };
 const FADE_MS = 1600;
-/** How strong a mark is where the node is the first owner, where it is a further one, and beside a chosen node. */
+/** Opacity of a mark: for the first owner, for other owners, and while another node is selected. */
 const STRENGTH = { first: 1, further: 0.36, faint: 0.1 };
 
 export class RingPicture {
@@ -58,7 +58,7 @@ export class RingPicture {
     this.redraw();
   }
 
-  /** Draws what stands still once, and then only what moves. */
+  /** Draws the static parts once, and then only the animation. */
   redraw() {
     const side = Math.round(this.canvas.clientWidth * devicePixelRatio);
     if (!this.ring || !side) return;
@@ -100,7 +100,7 @@ export class RingPicture {
     return [(outer - thickness * (1 - GAP)) * this.radius, outer * this.radius];
   }
 
-  /** Whether a chosen node has the whole picture: among many, nobody would see its track. */
+  /** Whether the selected node fills the picture, because its track would be lost among many. */
   isAlone() {
     return this.chosen.node != null && this.tracks.size > TRACKS_SEEN;
   }
@@ -108,7 +108,7 @@ export class RingPicture {
   mark(pen, sector, owner, strength) {
     if (!this.tracks.has(owner) || (this.isAlone() && owner !== this.chosen.node)) return;
     const [inner, outer] = this.edges(owner);
-    // A hair wider than it is, or the ground shines through between neighbours.
+    // Slightly too wide, so that the background does not show between neighbours.
     const [start, end] = [this.angle(sector), this.angle(sector + 1) + 0.4 / this.radius];
     const isFaint = this.chosen.node != null && this.chosen.node !== owner;
     pen.globalAlpha = strength * (isFaint ? STRENGTH.faint : 1);
@@ -137,7 +137,7 @@ export class RingPicture {
     pen.stroke();
   }
 
-  /** The ground that a node's marks stand on. */
+  /** The background of a node's track. */
   drawTrack(pen, id) {
     const [inner, outer] = this.edges(id);
     pen.globalAlpha = 1;

@@ -1,8 +1,8 @@
-// How a node stands, in a sign and words.
+// A node's state as an icon and a label.
 
 import { el, empty, state } from "./dom.js";
 
-/** By the first letter of a node's state: what it is to the others. */
+/** Health, by the first letter of a node's state. */
 const HEALTH = {
   U: { level: "good", words: "up" },
   S: { level: "warn", words: "suspected" },
@@ -10,10 +10,10 @@ const HEALTH = {
   D: { level: "bad", words: "down" },
 };
 
-/** By the second letter: what it is in the table, unless it is simply a member. */
+/** Membership state, by the second letter. Normal members have no label. */
 const MEMBERSHIP = { J: "joining", L: "leaving", W: "waiting", G: "given up" };
 
-/** Whether others hear it, and nothing speaks against that. */
+/** Whether the node is up. */
 export function isUp({ state }) {
   return state[0] === "U";
 }
@@ -26,13 +26,13 @@ export function standing({ state }) {
   return { level, words: membership ? both : words };
 }
 
-/** The same, as a table shows it. */
+/** A node's state as a table cell. */
 export function standingSign(node) {
   const { level, words } = standing(node);
   return state(level, words);
 }
 
-/** What stands where nodes would be. */
+/** The placeholder for a cluster without nodes. */
 export function noNodes() {
   return empty("No node has joined yet.", "Start one with ", el("code", null, "gtstore-storage"), ".");
 }

@@ -12,7 +12,7 @@ const ROLES = {
   fallback: "stands in",
 };
 
-/** Who is to have a whole copy. */
+/** The roles that should hold a complete copy. */
 const HOLDERS = new Set(["coordinator", "replica"]);
 
 /** Fills `box` for the key at `path`. `found` is what a read answered: the versions that there should be. */
@@ -43,8 +43,8 @@ export async function drawTrace(box, path, query, found) {
 }
 
 /**
- * Waits for every copy whose node is up. To wait for more would be in vain, and count as a request that failed; so
- * might be a read of fewer copies than are needed, which is left to decide for itself.
+ * Waits for every replica that is up. Waiting for more would count as a failed request. Without a majority
+ * of owners up, the read uses its default quorum.
  */
 async function traceAll(path, query, owners) {
   const { nodes } = await get("/v1/cluster/status");
@@ -52,7 +52,7 @@ async function traceAll(path, query, owners) {
   const there = owners.filter(({ id }) => up.has(id)).length;
   const byDefault = () => get(keyRoute("trace", path, query));
   if (there <= owners.length / 2) return byDefault();
-  // One may have gone a moment ago, and nobody knows yet.
+  // A replica may have just failed without being detected yet.
   return get(keyRoute("trace", path, `r=${there}`, query)).catch((refusal) => {
     if (!refusal.status) throw refusal;
     return byDefault();
@@ -87,8 +87,8 @@ function traceTable() {
 }
 
 /**
- * What copies should hold: the versions that were found, and what most have beside them. That is how a value that
- * was deleted, or whose time is over, is held: a read says nothing of it.
+ * The versions that replicas should hold: those that the read returned, plus those that most replicas have.
+ * The latter are tombstones and expired values, which a read does not return.
  */
 function currentOf(steps, { versions }) {
   const found = versions.map(({ dot }) => dot);
@@ -107,7 +107,7 @@ function inOrder(dots) {
 }
 
 function differs({ answered_us: answered, role, dots }, current) {
-  // Who stands in for an owner has only what was written while the owner was away.
+  // A fallback has only the writes made while the owner was unreachable.
   if (answered == null || role === "forwarder" || (role === "fallback" && !dots.length)) return false;
   return inOrder(dots) !== current;
 }

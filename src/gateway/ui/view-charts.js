@@ -6,7 +6,7 @@ import { counted, latency, minute, nodes as named, perSecond, rate as shown } fr
 import { nodeColour } from "./palette.js";
 
 const DASH = [5, 4];
-/** More lines than this nobody tells apart. */
+/** More lines than this cannot be told apart. */
 const LINES_MAX = 12;
 /** More nodes than this are counted and not named. */
 const NAMES_MAX = 5;
@@ -64,7 +64,7 @@ export function charts(page) {
       byNode?.remove();
       byNode = nodesPanel(page, ids);
     }
-    // What a node did before it was started anew may have been told in time.
+    // The page may have fetched a node's metrics before it restarted.
     const done = (id, { at_ms: end, nodes }) => nodes[id] ?? (end > since[id] ? 0 : null);
     byNode?.draw(
       times,
@@ -114,7 +114,7 @@ function nodesPanel(page, ids) {
 function rateText({ points, step_ms: step, silent, since }) {
   const totals = points.map(({ reads, writes }) => perSecond(reads + writes, step));
   const failed = points.reduce((sum, point) => sum + point.failed, 0);
-  // Whoever was started within the time that is shown tells nothing of what was before.
+  // A node that started within the window has no data for the time before.
   const young = Object.keys(since).filter((id) => since[id] > points[0].at_ms);
   const known = young.length || silent.length ? " that is known of" : "";
   const parts = [

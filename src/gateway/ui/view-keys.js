@@ -1,4 +1,4 @@
-// Keys: what is stored, by the beginning of its name, and one key at a time to be read and changed.
+// Keys: a listing by prefix, and an editor for one key.
 
 import { get } from "./api.js";
 import { el, empty, notice, setText } from "./dom.js";
@@ -8,7 +8,7 @@ import { openKey, unsavedKeys } from "./key-editor.js";
 const TYPING_MS = 250;
 const KEYS_AT_ONCE = 100;
 const KEYS_MAX = 1000;
-/** Answers with few keys or none, each a search through thousands, after which a person says whether to go on. */
+/** Sparse pages (each scans thousands of keys) after which the user is asked whether to continue. */
 const SEARCHES_MAX = 20;
 
 export function keys(page) {
@@ -32,7 +32,7 @@ export function keys(page) {
   const keyspaces = el("select", {
     change: () => {
       keyspace = keyspaces.value;
-      // Into the address, so that it is there after the page is loaded anew. An open key is of another one.
+      // Keep the keyspace in the URL, so that it survives a reload. An open key belongs to the old keyspace.
       location.hash = address("");
       list();
     },
@@ -66,7 +66,7 @@ export function keys(page) {
   const address = (path) =>
     `#/keys/${path}${keyspace === "default" ? "" : `?keyspace=${encodeURIComponent(keyspace)}`}`;
 
-  /** Lists from the start, or goes on from a cursor. An answer that was overtaken by another question is dropped. */
+  /** Lists from the start or from a cursor. The response to a superseded request is dropped. */
   async function list(cursor = null) {
     const question = ++asked;
     if (!cursor) searches = 0;
@@ -136,7 +136,7 @@ export function keys(page) {
       return;
     }
     await Promise.all([openKey(editor, path, keyspace, () => list()), listed]);
-    // On a narrow screen it stands below the list, where nobody sees that it has opened.
+    // On a narrow screen the editor opens below the list, out of sight.
     if (editor.getBoundingClientRect().top > innerHeight / 2) editor.scrollIntoView();
   }
 

@@ -1,4 +1,4 @@
-// Nodes: one row for each, with what it is, does and holds.
+// Nodes: one row each, with state, load and data.
 
 import { el, table } from "./dom.js";
 import { bytes, count, latency, span } from "./format.js";

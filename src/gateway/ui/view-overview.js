@@ -1,11 +1,11 @@
-// Overview: is all well, what is going on, and how much there is.
+// Overview: health, activity and data size.
 
 import { chart } from "./chart.js";
 import { el, setText, sign } from "./dom.js";
 import { bytes, count, counted, latency, perSecond, rate } from "./format.js";
 import { noNodes, standing } from "./standing.js";
 
-/** One figure with its name above and what it means below. */
+/** One statistic, with its name above and its explanation below. */
 function tile(name, href) {
   const value = el("p.value", null, "–");
   const note = el("p.note");
@@ -60,7 +60,7 @@ export function overview(page) {
     drawVerdict(verdict, health);
     const counted = (...kinds) =>
       health.findings.reduce((sum, { kind, count }) => sum + (kinds.includes(kind) ? count : 0), 0);
-    // A node that is cut off sees which lack a quorum, and not which lack a copy.
+    // A node that is cut off knows which sectors lack a quorum, but not which lack a copy.
     const sectors = Math.max(counted("short", "lost"), counted("no_quorum"));
     const isServed = !health.findings.some(({ kind }) => kind === "not_serving");
     if (!isServed) tiles.short.set("–", "none has an owner yet");
@@ -170,7 +170,7 @@ function drawLoad(tiles, { points, step_ms: step }) {
   return undefined;
 }
 
-/** A node that is up to whoever serves the page may be none to others: `doubted` are those. */
+/** `doubted` are the nodes that are up for the page's server but not for some other observer. */
 function drawNodes(box, { status, doubted = [] }) {
   if (!status) return undefined;
   const heardBySome = { level: "warn", words: "heard by some only" };

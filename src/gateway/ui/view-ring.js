@@ -53,7 +53,7 @@ export function ring(page) {
 
   let shown = null;
   let sector = null;
-  /** The address that is still to be gone to. */
+  /** The URL target that has not been selected yet. */
   let asked = page.path;
 
   function describe(at) {

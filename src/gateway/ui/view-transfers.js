@@ -67,7 +67,7 @@ function moves(page) {
 }
 
 /**
- * How many sectors' worth has arrived. A node that does not answer says nothing of its keys: they are missing
+ * Progress in sectors. A silent node reports no keys, so they are missing
  * in the sum of keys, and its sectors are not done.
  */
 function sectorsDone(pairs) {

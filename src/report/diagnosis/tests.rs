@@ -217,7 +217,7 @@ fn a_disk_without_room_is_told_as_its_node_finds_it_and_explains_what_is_owed_to
         lacking: 0,
     };
     survey.hints.insert(NodeId(1), vec![hint]);
-    // Of a disk whose node is down nothing is known.
+    // The disk state of a node that is down is stale.
     survey.status.nodes[2].vitals.room = Room::Full;
     let expected = [
         "node 3 is down, as seen by nodes 1, 2",
