@@ -104,6 +104,8 @@ pub mod client {
 }
 
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
+pub mod cli;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod clock;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod engine;

@@ -1,20 +1,19 @@
 //! `/v1/kv`, `/v1/siblings`, `/v1/owners`, `/v1/trace`: one key.
 
+use super::ask::ask_table;
 use super::http::{Header, Method, Request, Response};
 use super::params::{Params, Terms, Use};
 use super::problem::{failed, not_found, problem, wrong};
-use super::{Answered, Gateway, Next, upload};
-use crate::client::{Answer, Call, Context, Entry, Error, ErrorKind, Provenance, Target, Version, Written};
+use super::{Answered, Next, upload};
+use crate::client::{Answer, Call, Context, Entry, Error, ErrorKind, Provenance, Version, Written};
 use crate::report::json::{json_owners, json_provenance, json_siblings, json_steps, object};
 use crate::text::{context_from_hex, context_hex, json_bytes, quoted};
-use crate::types::{Epoch, Key, Now};
-use crate::wire::client::{ClientReply, ClientRequest};
-use crate::wire::decode_table;
+use crate::types::{Key, Now};
 use bytes::Bytes;
 use serde_json::Value;
 use std::time::Duration;
 
-/// Bytes of no known kind.
+/// The media type of values.
 const RAW: &str = "application/octet-stream";
 
 /// `GET`, `PUT` or `DELETE` of `/v1/kv/KEY`.
@@ -59,7 +58,7 @@ pub(super) fn kv(request: &Request, key: Key, mut params: Params) -> Answered {
     }
 }
 
-/// A write that is to be done only if something holds must not be done whatever holds.
+/// Rejects conditional writes. They are unsupported, and must not silently become unconditional.
 fn has_no_condition(request: &Request) -> Result<(), Response> {
     if [Header::IfMatch, Header::IfNoneMatch].into_iter().any(|header| request.header(header).is_some()) {
         return Err(wrong("there is no compare-and-swap: say what you saw with X-GTStore-Context"));
@@ -67,17 +66,17 @@ fn has_no_condition(request: &Request) -> Result<(), Response> {
     Ok(())
 }
 
-/// What came of deleting a key.
+/// The outcome of a delete.
 pub(super) enum Deleted {
-    /// It is deleted.
+    /// The key was deleted.
     Done(Written),
-    /// There was nothing, as this read says.
+    /// The preceding read found no value.
     Missing(Entry),
-    /// It is not, or not known to be.
+    /// The delete failed, or its outcome is unknown.
     Failed(Error),
 }
 
-/// Deletes a key. Without a context it is read first, so that a key that is not there is said to be missing.
+/// Deletes a key. Without a context the key is read first, so that a missing key is reported as such.
 pub(super) fn delete(
     key: Key,
     terms: Terms,
@@ -101,7 +100,7 @@ pub(super) fn delete(
     })
 }
 
-/// The read that a delete begins with has failed: of the delete, that says more.
+/// The error for a failed read before a delete: nothing was deleted.
 pub(super) fn not_deleted(error: Error) -> Error {
     Error { text: format!("nothing was deleted: {}", error.text), ..error }
 }
@@ -133,13 +132,13 @@ fn read(request: &Request, key: Key, terms: &Terms, latest: bool) -> Answered {
     })
 }
 
-/// The versions by the order of their names, which is the same for whoever looks.
+/// Sorts the versions by dot, so that every client sees the same order.
 fn in_order(mut entry: Entry) -> Entry {
     entry.values.sort_by_key(|version| version.dot);
     entry
 }
 
-/// An entity tag: the names of the writes that made what is there.
+/// An entity tag made of the dots of the current versions.
 fn tag(values: &[Version]) -> String {
     if let [one] = values {
         return format!("\"{}\"", one.dot);
@@ -156,7 +155,7 @@ pub(super) fn names(list: &Bytes, tag: &str) -> bool {
     tags.any(|listed| listed == b"*" || listed.strip_prefix(b"W/").unwrap_or(listed) == tag.as_bytes())
 }
 
-/// What the client saw of a key.
+/// The causal context from `X-GTStore-Context`, if sent.
 fn context(request: &Request) -> Result<Option<Context>, Response> {
     let Some(text) = request.header(Header::Context) else { return Ok(None) };
     let context = std::str::from_utf8(&text).ok().and_then(context_from_hex);
@@ -167,15 +166,14 @@ fn missing(entry: &Entry) -> Response {
     known_by(not_found(&entry.by), &entry.by, &entry.context)
 }
 
-/// Says what every answer about a key does, whatever its body is: how many fallbacks it counted, and the
-/// context for the next write.
+/// Adds the headers of every response about a key: the fallback count and the context for the next write.
 fn known_by(response: Response, by: &Provenance, context: &Context) -> Response {
     response
         .with("X-GTStore-Fallbacks", &by.fallbacks.to_string())
         .with("X-GTStore-Context", &context_hex(context))
 }
 
-/// What came of a write, as the command line has it.
+/// A write's result, in the JSON form of the command line.
 fn told_written(verb: &str, key: &Key, written: &Written) -> Response {
     let mut line = object([("result", verb.into())]);
     json_bytes(&mut line, "key", key);
@@ -206,21 +204,6 @@ pub(super) fn owners(key: Key, mut params: Params) -> Answered {
     })
 }
 
-/// Asks the own machine for its table.
-pub(super) fn ask_table(
-    then: impl FnOnce(&mut Gateway, Now, crate::ring::Table) -> Answered + Send + 'static,
-) -> Answered {
-    let call = Call::Ask { to: Target::Any, request: ClientRequest::Table { known: Epoch(0) } };
-    Next::ask(call, 0, move |gateway, now, outcome| {
-        let table = match outcome.map_err(|error| failed(&error))? {
-            Answer::Told(ClientReply::Table(bytes)) => decode_table(bytes).ok(),
-            Answer::Told(_) | Answer::Stored { .. } | Answer::Found { .. } | Answer::Missing { .. } => None,
-        };
-        let table = table.ok_or_else(|| problem(503, "not_serving", "this process has no table yet"))?;
-        then(gateway, now, table)
-    })
-}
-
 /// `GET /v1/trace/KEY`: a read that says what each node did.
 pub(super) fn trace(now: Now, key: Key, mut params: Params) -> Answered {
     let terms = params.terms(Use::Reads)?;
@@ -242,12 +225,12 @@ pub(super) fn trace(now: Now, key: Key, mut params: Params) -> Answered {
     })
 }
 
-/// A JSON answer, on a line of its own for whoever reads it at a prompt.
+/// A JSON response. It ends with a newline for the sake of terminals.
 pub(super) fn json(status: u16, body: impl Into<Value>) -> Response {
     Response::new(status, "application/json", format!("{}\n", body.into()))
 }
 
-/// What a read's answer says, its values in the order of their stamps.
+/// The result of a read, with its values sorted by stamp.
 pub(super) fn entry(answer: Answer) -> Result<Entry, Error> {
     match answer {
         Answer::Found { mut values, context, by } => {
@@ -259,7 +242,7 @@ pub(super) fn entry(answer: Answer) -> Result<Entry, Error> {
     }
 }
 
-/// What a write's answer says.
+/// The result of a write.
 pub(super) fn written(answer: Answer) -> Result<Written, Error> {
     match answer {
         Answer::Stored { context, by } => Ok(Written { written: true, context, by }),

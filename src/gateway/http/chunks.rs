@@ -4,72 +4,72 @@
 //! Size -> Data -> End -> Size ... a size of 0 -> Trailer -> done
 //! ```
 
-use super::decoder::Fault;
+use super::fault::Fault;
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX};
 use bytes::{Buf, Bytes, BytesMut};
 
-/// Longest line with a size: sixteen digits would do, the rest is for extensions, which nobody uses.
+/// Longest chunk-size line in bytes: sixteen digits plus room for the rarely used extensions.
 const SIZE_LINE_MAX: usize = 256;
 
-/// A body on its way.
+/// A partly received body.
 #[derive(Debug, Default)]
 pub(super) struct Chunks {
     body: BytesMut,
-    at: Shard,
-    /// Bytes of trailers read over so far.
+    at: Expected,
+    /// Trailer bytes skipped so far.
     trailer_bytes: usize,
 }
 
-/// What comes next.
+/// The next element of the encoding.
 #[derive(Clone, Copy, Debug, Default)]
-enum Shard {
+enum Expected {
     /// A line with the size of a chunk.
     #[default]
     Size,
-    /// So many bytes more of a chunk.
+    /// The given number of remaining chunk bytes.
     Data(usize),
-    /// The end of its line.
+    /// The CRLF after a chunk.
     End,
-    /// Headers behind the last chunk, which mean nothing here, and an empty line.
+    /// Trailer fields, which are ignored, and the final empty line.
     Trailer,
 }
 
 impl Chunks {
-    /// Bytes put together so far.
+    /// Body bytes received so far.
     pub(super) fn held(&self) -> usize {
         self.body.len()
     }
 
-    /// Takes what it can from the buffer. The whole body once it is there.
+    /// Consumes bytes from the buffer. Returns the body once it is complete.
     pub(super) fn take(&mut self, buffer: &mut BytesMut) -> Result<Option<Bytes>, Fault> {
         loop {
             match self.at {
-                Shard::Size => {
+                Expected::Size => {
                     let Some(line) = line(buffer, SIZE_LINE_MAX)? else { return Ok(None) };
                     let size = size(&line)?;
                     if size > HTTP_BODY_BYTES_MAX - self.body.len() {
                         return Err(Fault::BODY_TOO_LARGE);
                     }
-                    self.at = if size == 0 { Shard::Trailer } else { Shard::Data(size) };
+                    self.at = if size == 0 { Expected::Trailer } else { Expected::Data(size) };
                 }
-                Shard::Data(left) => {
+                Expected::Data(left) => {
                     let count = left.min(buffer.len());
                     self.body.extend_from_slice(&buffer.split_to(count));
                     if count < left {
-                        self.at = Shard::Data(left - count);
+                        self.at = Expected::Data(left - count);
                         return Ok(None);
                     }
-                    self.at = Shard::End;
+                    self.at = Expected::End;
                 }
-                Shard::End => match buffer.get(..2) {
+                Expected::End => match buffer.get(..2) {
                     Some(b"\r\n") => {
                         buffer.advance(2);
-                        self.at = Shard::Size;
+                        self.at = Expected::Size;
                     }
                     Some(_) => return Err(Fault::bad("a chunk is longer than its size")),
                     None => return Ok(None),
                 },
-                Shard::Trailer => {
+                Expected::Trailer => {
                     let Some(line) = line(buffer, HTTP_HEAD_BYTES_MAX)? else { return Ok(None) };
                     if line.is_empty() {
                         return Ok(Some(std::mem::take(&mut self.body).freeze()));
@@ -84,7 +84,7 @@ impl Chunks {
     }
 }
 
-/// The next line without its end, if it is whole.
+/// The next complete line, without its CRLF.
 fn line(buffer: &mut BytesMut, max: usize) -> Result<Option<BytesMut>, Fault> {
     let start = buffer.get(..max.min(buffer.len())).unwrap_or_default();
     let Some(end) = start.iter().position(|&byte| byte == b'\n') else {

@@ -8,8 +8,8 @@ use crate::engine::{FileName, Location, MergeRecord, Record, Recovered, Storage}
 use crate::node::fence_fault;
 use crate::node::identity::Identity;
 use crate::node::lives_fault;
-use crate::shell::cli::write_json_line;
 use crate::shell::files::Files;
+use crate::text::write_json_line;
 use crate::text::{human_bytes, json_bytes};
 use crate::types::{Dot, KeyspaceId, SectorId};
 use crate::version::{Content, Sibling};

@@ -1,0 +1,113 @@
+//! Blocking requests about the cluster, to one server or to many nodes at once.
+//!
+//! This module only sends and waits. [`survey`] decides whom to ask and reads the replies.
+
+use super::exit::{Exit, Failure};
+use crate::client::{CallId, Error, ErrorKind, Store, Target};
+use crate::report::survey::{self, Page, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
+use crate::ring::{Keyspace, KeyspaceSettings, Table};
+use crate::shell::blocking::unexpected;
+use crate::types::{Epoch, NodeId, SectorId};
+use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus};
+use crate::wire::decode_table;
+use std::collections::BTreeMap;
+
+/// Asks for the cluster's status.
+pub(crate) fn ask_status(store: &mut Store) -> Result<ClusterStatus, Failure> {
+    let reply = store.ask(Target::Any, ClientRequest::Status)?;
+    let ClientReply::Status(status) = reply else { return Err(unexpected(&reply).into()) };
+    Ok(status)
+}
+
+/// Asks for the table.
+pub(crate) fn ask_table(store: &mut Store) -> Result<Table, Failure> {
+    ask_table_of(store, Target::Any)
+}
+
+/// Asks a specific server for its table.
+pub(crate) fn ask_table_of(store: &mut Store, whom: Target) -> Result<Table, Failure> {
+    let reply = store.ask(whom, ClientRequest::Table { known: Epoch(0) })?;
+    if let ClientReply::TableIsCurrent(_) = reply {
+        let text = "the server has no table yet: it has not joined a cluster; try again in a moment";
+        return Err(Failure::new(Exit::Unavailable, text));
+    }
+    let ClientReply::Table(bytes) = reply else { return Err(unexpected(&reply).into()) };
+    decode_table(bytes)
+        .map_err(|error| Failure::new(Exit::Error, format!("the server's table cannot be read: {error}")))
+}
+
+/// One page of what the node at an address holds in the store's keyspace.
+pub(crate) fn dump_page(
+    store: &mut Store,
+    addr: &str,
+    after: Option<(SectorId, bytes::Bytes)>,
+) -> Result<Page, Failure> {
+    let (keyspace, prefix) = (store.options().keyspace.clone(), bytes::Bytes::new());
+    let request = ClientRequest::Dump { keyspace, prefix, after };
+    let reply = store.ask(Target::Addr(addr.to_owned()), request)?;
+    let ClientReply::Dump { entries, next } = reply else { return Err(unexpected(&reply).into()) };
+    Ok((entries, next))
+}
+
+/// The settings of the store's keyspace. Checking them up front reports an unknown keyspace or an oversized
+/// quorum once rather than per key, and even if there are no keys.
+pub(crate) fn settings_in(table: &Table, store: &Store) -> Result<KeyspaceSettings, Failure> {
+    let options = store.options();
+    let name = &options.keyspace;
+    let Some((_, Keyspace { settings, .. })) = table.keyspace(name) else {
+        let text = format!("there is no keyspace {name:?}; see `gtstore keyspace list`");
+        return Err(Failure::new(Exit::Usage, text));
+    };
+    if options.r > settings.n || options.w > settings.n {
+        let text = format!("-r and -w are at most {}, the copies that the keyspace has of a key", settings.n);
+        return Err(Failure::usage(text));
+    }
+    Ok(*settings)
+}
+
+/// Asks one server.
+pub(crate) fn ask_one<T>(store: &mut Store, to: Target, question: &Question<T>) -> Result<T, String> {
+    question.read(store.call(question.call(to)))
+}
+
+/// Asks the nodes of a roster concurrently, and waits until each has replied or timed out.
+pub(crate) fn ask_each<T>(
+    store: &mut Store,
+    roster: &Roster,
+    question: impl Fn(NodeId) -> Question<T>,
+) -> Replies<T> {
+    let timeout_ms = match store.options().timeout_ms {
+        0 => REPLY_TIMEOUT_MS,
+        ms => ms.min(REPLY_TIMEOUT_MS),
+    };
+    let (calls, round) = roster.ask(question);
+    let calls: Vec<CallId> =
+        store.within_ms(timeout_ms, |store| calls.into_iter().map(|call| store.submit(call)).collect());
+    let mut done = BTreeMap::new();
+    round.finish(calls.iter().map(|call| {
+        loop {
+            if let Some(outcome) = done.remove(call) {
+                return outcome;
+            }
+            let (other, outcome) =
+                store.next_done()?.ok_or_else(|| Error::new(ErrorKind::Failed, "no reply"))?;
+            done.insert(other, outcome);
+        }
+    }))
+}
+
+/// Finds out which nodes of a roster are really at their addresses.
+pub(crate) fn roll_call(store: &mut Store, roster: Roster) -> RollCall {
+    let statuses = ask_each(store, &roster, |_| survey::status());
+    RollCall::new(roster, statuses)
+}
+
+/// Asks every member that passes a roll call. The others count as silent.
+pub(crate) fn ask_members<T>(
+    store: &mut Store,
+    status: &ClusterStatus,
+    question: fn() -> Question<T>,
+) -> Replies<T> {
+    let present = roll_call(store, Roster::all(status)).present;
+    ask_each(store, &present, |_| question())
+}

@@ -1,0 +1,99 @@
+//! `health`: lists the cluster's problems.
+//!
+//! Asks every node, since their views may differ. [`diagnosis`](crate::report::diagnosis) interprets the replies.
+
+use crate::cli::ask::{ask_each, ask_one, ask_status, ask_table, roll_call};
+use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::options::{Format, Globals};
+use crate::cli::output::{object, plain, print_json};
+use crate::client::{Store, Target};
+use crate::report::checkup::Checkup;
+use crate::report::survey::{self, REPLY_TIMEOUT_MS, Roster, Survey};
+use crate::wire::client::{ClusterStatus, ProcessFigures};
+use serde_json::Value;
+use std::io::{self, IsTerminal, Write};
+use std::time::{Duration, Instant};
+
+const REFRESH: Duration = Duration::from_secs(1);
+/// Moves the cursor home and clears the screen.
+const CLEAR: &str = "\x1b[H\x1b[2J";
+
+/// `health`.
+pub(crate) fn health(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
+    let found = Checkup::of(ask(store)?);
+    match globals.format {
+        Format::Json => print_json(out, found.json())?,
+        Format::Plain => out.write_all(plain(&found.rows()).as_bytes())?,
+        Format::Table => write!(out, "{}", found.report())?,
+    }
+    if found.is_well() { Ok(()) } else { Err(Failure::new(Exit::NotWell, "")) }
+}
+
+/// `health --watch`: runs until it is interrupted or its output is closed.
+pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
+    let redraws = globals.format == Format::Table && io::stdout().is_terminal();
+    loop {
+        let began = Instant::now();
+        // Contact first, which identifies our cluster: a manager without nodes would report on its own empty one.
+        let seen = store.contact().map_err(Failure::from).and_then(|_| ask(store)).map(Checkup::of);
+        match (&seen, globals.format) {
+            (Ok(found), Format::Json) => print_json(out, found.json())?,
+            (Ok(found), Format::Table) if redraws => write!(out, "{CLEAR}{}", found.report())?,
+            (Ok(found), Format::Table | Format::Plain) => writeln!(out, "{}", found.one_line())?,
+            (Err(failure), Format::Json) => {
+                print_json(out, object([("well", Value::Null), ("error", failure.text.clone().into())]))?;
+            }
+            (Err(failure), Format::Table | Format::Plain) => {
+                writeln!(out, "{}nobody can be asked: {failure}", if redraws { CLEAR } else { "" })?;
+            }
+        }
+        out.flush()?;
+        std::thread::sleep(REFRESH.saturating_sub(began.elapsed()));
+    }
+}
+
+/// Surveys all nodes and the manager.
+fn ask(store: &mut Store) -> Result<Survey, Failure> {
+    let status = ask_status(store)?;
+    let table = match ask_table(store) {
+        Ok(table) => Some(table),
+        Err(_) if !status.serving => None,
+        Err(failure) => return Err(failure),
+    };
+    let roll_call = roll_call(store, Roster::all(&status));
+    let hints = ask_each(store, &roll_call.present, |_| survey::hints());
+    let named = if has_manager(store, &status) { ask_named_manager(store) } else { None };
+    let manager = named.or_else(|| ask_manager_of_node(store));
+    Ok(Survey { manager, ..Survey::new(status, table, roll_call, hints) })
+}
+
+/// Whether a seed address belongs to no node, and is therefore presumed to be a manager's.
+fn has_manager(store: &Store, status: &ClusterStatus) -> bool {
+    store.options().addrs.iter().any(|addr| status.nodes.iter().all(|node| node.addr != *addr))
+}
+
+/// The status of the manager among the seeds. `None` if all seeds turn out to be nodes under another name, such
+/// as `localhost` for `127.0.0.1`.
+fn ask_named_manager(store: &mut Store) -> Option<Result<ClusterStatus, String>> {
+    let answer = ask_manager(store, Target::Manager);
+    (answer.is_ok() || store.has_manager()).then_some(answer)
+}
+
+/// The status of the manager that the contacted node uses. `None` if the node reaches it and we cannot connect,
+/// which is no fault: clients need not have a route to the manager.
+fn ask_manager_of_node(store: &mut Store) -> Option<Result<ClusterStatus, String>> {
+    let process = ask_one(store, Target::Any, &survey::process()).ok()?;
+    let ProcessFigures { manager, manager_trouble: trouble, .. } = *process;
+    if manager.is_empty() {
+        return None;
+    }
+    let answer = ask_manager(store, Target::Addr(manager.clone()));
+    if answer.is_err() && !trouble.is_empty() {
+        return Some(Err(format!("{manager}: {trouble}")));
+    }
+    (answer.is_ok() || store.hangs(&manager)).then_some(answer)
+}
+
+fn ask_manager(store: &mut Store, to: Target) -> Result<ClusterStatus, String> {
+    store.within_ms(REPLY_TIMEOUT_MS, |store| ask_one(store, to, &survey::status()))
+}

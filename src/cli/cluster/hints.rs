@@ -1,0 +1,66 @@
+//! `hints`: the writes that nodes hold for unreachable owners.
+
+use crate::cli::ask::{ask_members, ask_status};
+use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::options::{Format, Globals};
+use crate::cli::output::{print_json, print_rows};
+use crate::client::Store;
+use crate::report::json::json_hints;
+use crate::report::survey::{self, all_silent};
+use crate::text::human_bytes;
+use crate::types::NodeId;
+use crate::wire::client::HintStatus;
+use std::io::{self, Write};
+
+/// `hints`.
+pub(crate) fn hints(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
+    let status = ask_status(store)?;
+    let answers = ask_members(store, &status, survey::hints);
+    let kept: Vec<(NodeId, HintStatus)> = answers
+        .iter()
+        .flat_map(|(&holder, kept)| kept.iter().flatten().map(move |hint| (holder, *hint)))
+        .collect();
+    match globals.format {
+        Format::Json => print_json(out, json_hints(&answers))?,
+        Format::Table if kept.is_empty() => writeln!(out, "Nothing is kept for other nodes.")?,
+        Format::Table | Format::Plain => {
+            let rows = kept.iter().map(|(holder, hint)| row(*holder, hint, globals.format)).collect();
+            let headings = ["Holder", "Owed to", "Hints", "Bytes", "Missed", "Delivered", "Dropped"];
+            print_rows(out, globals.format, &headings, &[0, 1, 2, 3, 4, 5, 6], rows)?;
+            if globals.format == Format::Table {
+                // The counters miss hints that were dropped before a restart.
+                writeln!(
+                    out,
+                    "\nMissed, delivered and dropped are counted since the holder was last started."
+                )?;
+            }
+        }
+    }
+    // Flush, so that the result precedes any message on standard error.
+    out.flush()?;
+    for (node, answer) in &answers {
+        if let Err(why) = answer {
+            writeln!(io::stderr(), "gtstore: node {node} does not say what it keeps: {why}")?;
+        }
+    }
+    if all_silent(&answers) {
+        return Err(Failure::new(Exit::Unavailable, "no node answers"));
+    }
+    Ok(())
+}
+
+fn row(holder: NodeId, hint: &HintStatus, format: Format) -> Vec<String> {
+    let bytes = match format {
+        Format::Table => human_bytes(hint.bytes),
+        Format::Plain | Format::Json => hint.bytes.to_string(),
+    };
+    vec![
+        holder.to_string(),
+        hint.owed_to.to_string(),
+        hint.hints.to_string(),
+        bytes,
+        hint.missed.to_string(),
+        hint.delivered.to_string(),
+        hint.dropped.to_string(),
+    ]
+}

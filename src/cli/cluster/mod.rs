@@ -1,0 +1,15 @@
+//! Commands that inspect or change the cluster. Most files are named after their command;
+//! `membership` has `cluster join` and its relatives, and `plan` prints their result.
+
+pub(super) mod dump;
+pub(super) mod health;
+pub(super) mod heat;
+pub(super) mod hints;
+pub(super) mod keyspace;
+pub(super) mod membership;
+mod plan;
+pub(super) mod query;
+pub(super) mod repair;
+pub(super) mod ring;
+pub(super) mod status;
+pub(super) mod transfers;

@@ -1,0 +1,199 @@
+//! `cluster transfers`: progress and speed of moving sector copies.
+//!
+//! The table lists the moves, the source nodes report progress, and [`Tally`] adds it up.
+
+use crate::cli::ask::{ask_members, ask_status, ask_table};
+use crate::cli::exit::{CommandResult, Failure};
+use crate::cli::options::{Format, Globals};
+use crate::cli::output::{plain, print_json, table};
+use crate::cli::progress::bar;
+use crate::client::Store;
+use crate::report::survey::{self, answered};
+use crate::report::tally::{Sums, Tally};
+use crate::ring::MemberState;
+use crate::text::{human_bytes, human_span};
+use crate::types::{self, Health, NodeId};
+use crate::wire::client::{ClusterStatus, NodeStatus};
+use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+use std::io::{self, IsTerminal, Write};
+use std::time::{Duration, Instant};
+
+/// The polling interval; without `--watch` also the window for measuring rates.
+const POLL: Duration = Duration::from_millis(500);
+/// Moves the cursor home and clears the screen.
+const CLEAR: &str = "\x1b[H\x1b[2J";
+const BAR_CELLS: usize = 20;
+/// Consecutive failed polls that `--watch` tolerates.
+const FAILURES_MAX: u8 = 6;
+/// Polls without a move after which `--watch` ends, even if a member is still changing state.
+const QUIET_LOOKS_MAX: u8 = 20;
+
+/// `cluster transfers`.
+pub(crate) fn transfers(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
+    let (mut tally, start) = (Tally::default(), Instant::now());
+    let mut seen = look(store, &mut tally, start)?;
+    if tally.is_moving() {
+        std::thread::sleep(POLL);
+        seen = look(store, &mut tally, start)?;
+    }
+    match globals.format {
+        Format::Json => print_json(out, json(&tally, &seen))?,
+        Format::Plain => out.write_all(plain(&rows(&tally, Format::Plain)).as_bytes())?,
+        Format::Table => out.write_all(report(&tally, &seen).as_bytes())?,
+    }
+    // Flush, so that the result precedes any message on standard error.
+    out.flush()?;
+    for (node, why) in &seen.silent {
+        writeln!(io::stderr(), "gtstore: node {node} does not say how far it is: {why}")?;
+    }
+    Ok(())
+}
+
+/// `cluster transfers --watch`: until nothing moves any more.
+pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
+    let redraws = globals.format == Format::Table && io::stdout().is_terminal();
+    let (mut tally, mut said) = (Tally::default(), String::new());
+    let (mut failures, mut quiet, start) = (0, 0, Instant::now());
+    loop {
+        let began = Instant::now();
+        let seen = match look(store, &mut tally, start) {
+            Ok(seen) => seen,
+            Err(failure) if failures >= FAILURES_MAX => return Err(failure),
+            Err(_) => {
+                failures += 1;
+                std::thread::sleep(POLL);
+                continue;
+            }
+        };
+        failures = 0;
+        quiet = if tally.is_moving() { 0 } else { quiet + 1 };
+        let text = match globals.format {
+            Format::Json => Value::from(json(&tally, &seen)).to_string() + "\n",
+            Format::Plain => plain(&rows(&tally, Format::Plain)),
+            Format::Table if redraws => format!("{CLEAR}{}", report(&tally, &seen)),
+            Format::Table => line(&tally, &seen) + "\n",
+        };
+        if text != said {
+            out.write_all(text.as_bytes())?;
+            out.flush()?;
+            said = text;
+        }
+        // One quiet poll is not enough: its table may predate a change that was just applied.
+        if (quiet >= 2 && seen.unsettled.is_empty()) || quiet >= QUIET_LOOKS_MAX {
+            break;
+        }
+        std::thread::sleep(POLL.saturating_sub(began.elapsed()));
+    }
+    Ok(())
+}
+
+/// The results of a poll other than progress.
+#[derive(Default)]
+struct Seen {
+    /// Members that are still joining, leaving or being replaced.
+    unsettled: BTreeMap<NodeId, MemberState>,
+    /// Source nodes that did not report progress, and why.
+    silent: BTreeMap<NodeId, String>,
+    /// Source nodes that are down.
+    down: Vec<NodeId>,
+    /// Target nodes that are down.
+    down_targets: Vec<NodeId>,
+}
+
+/// Polls once. Times are measured from `start`.
+fn look(store: &mut Store, tally: &mut Tally, start: Instant) -> Result<Seen, Failure> {
+    let status = ask_status(store)?;
+    if !status.serving {
+        return Ok(Seen::default());
+    }
+    let table = ask_table(store)?;
+    let replies = ask_members(store, &status, survey::transfers);
+    let now = types::Instant::default().after(start.elapsed());
+    tally.add(now, &table, answered(&replies).map(|(from, copies)| (from, &copies[..])));
+    let failed = replies.into_iter().filter_map(|(node, reply)| Some((node, reply.err()?)));
+    let silent = failed.filter(|(node, _)| tally.waits_for(*node)).collect();
+    let is_down = |node: &&NodeStatus| node.health == Health::Down && tally.waits_for(node.node);
+    let down = status.nodes.iter().filter(is_down).map(|node| node.node).collect();
+    let is_down_target = |node: &&NodeStatus| node.health == Health::Down && tally.waits_to_reach(node.node);
+    let down_targets = status.nodes.iter().filter(is_down_target).map(|node| node.node).collect();
+    Ok(Seen { unsettled: unsettled(&status), silent, down, down_targets })
+}
+
+fn unsettled(status: &ClusterStatus) -> BTreeMap<NodeId, MemberState> {
+    let nodes = status.nodes.iter().filter(|node| match node.state {
+        MemberState::Lost => true,
+        // An unreachable node makes no progress, so do not wait for it.
+        MemberState::Joining | MemberState::Leaving => node.health.is_up(),
+        MemberState::Normal | MemberState::Waiting | MemberState::Left | MemberState::Removed => false,
+    });
+    nodes.map(|node| (node.node, node.state)).collect()
+}
+
+/// The table and the summary line.
+fn report(tally: &Tally, seen: &Seen) -> String {
+    let mut text = String::new();
+    if tally.sums().copies > 0 {
+        let headings = ["From", "To", "Copies", "", "Keys", "Sent", "A second", "Time left"];
+        text = table(&headings, &[0, 1, 2, 4, 5, 6, 7], rows(tally, Format::Table)) + "\n";
+    }
+    text + &line(tally, seen) + "\n"
+}
+
+/// The summary line.
+fn line(tally: &Tally, seen: &Seen) -> String {
+    let sums = tally.sums();
+    let Sums { copies, done, bytes, .. } = sums;
+    let mut text = if copies == 0 {
+        "Nothing is moving".to_owned()
+    } else if copies == done {
+        format!("All {copies} copies have arrived, {} sent", human_bytes(bytes))
+    } else {
+        let rate = sums.bytes_per_second.map(|rate| format!(", {} a second", human_bytes(rate)));
+        let left = sums.seconds_left.map(|seconds| format!(", about {} left", human_span(seconds)));
+        let (rate, left) = (rate.unwrap_or_default(), left.unwrap_or_default());
+        format!("{done} of {copies} copies have arrived, {} sent{rate}{left}", human_bytes(bytes))
+    };
+    for (node, state) in &seen.unsettled {
+        text += &format!("; node {node} is {state}");
+    }
+    for node in &seen.down {
+        text += &format!(
+            "; node {node} is down, and has some of them to send: start it, or see 'gtstore help cluster replace'"
+        );
+    }
+    for node in &seen.down_targets {
+        text += &format!(
+            "; node {node} is down, and is to get some of them: start it, or see 'gtstore help cluster replace'"
+        );
+    }
+    text
+}
+
+/// A row for each pair of nodes.
+fn rows(tally: &Tally, format: Format) -> Vec<Vec<String>> {
+    let row = |((from, to), sums): (&(NodeId, NodeId), &Sums)| -> Vec<String> {
+        let mut row = vec![from.to_string(), to.to_string()];
+        let (rate, left) = (sums.bytes_per_second, sums.seconds_left);
+        let dash = || "-".to_owned();
+        if format == Format::Table {
+            let share = bar(sums.progress_percent(), 100, BAR_CELLS);
+            row.extend([format!("{}/{}", sums.done, sums.copies), share]);
+            row.extend([format!("{}/{}", sums.keys, sums.keys_total), human_bytes(sums.bytes)]);
+            row.extend([rate.map_or_else(dash, human_bytes), left.map_or_else(dash, human_span)]);
+        } else {
+            let counts = [sums.done, sums.copies, sums.keys, sums.keys_total, sums.bytes];
+            row.extend(counts.map(|count| count.to_string()));
+            row.extend([rate, left].map(|number| number.map_or_else(dash, |number| number.to_string())));
+        }
+        row
+    };
+    tally.pairs().iter().map(row).collect()
+}
+
+fn json(tally: &Tally, seen: &Seen) -> Map<String, Value> {
+    let silent: Vec<Value> = seen.silent.keys().map(|node| node.0.into()).collect();
+    let mut all = tally.json();
+    all.insert("silent".to_owned(), silent.into());
+    all
+}

@@ -1,0 +1,259 @@
+//! Commands that inspect the cluster: table entries, argument parsers and help texts.
+
+use super::{KEYSPACE, R, Spec, W, flag, letter, value};
+use crate::cli::arguments::Arguments;
+use crate::cli::exit::Failure;
+use crate::cli::options::{Command, NewKeyspace, Repair};
+use crate::limits::KEY_BYTES_MAX;
+use crate::ring::{Conflict, Durability};
+
+pub(super) const COMMANDS: &[Spec] = &[
+    Spec {
+        name: "status",
+        usage: "",
+        summary: "one row per node: is it up, what does it hold",
+        options: &[],
+        parse: |given| given.none().map(|()| Command::Status),
+        help: STATUS_HELP,
+    },
+    Spec {
+        name: "ring",
+        usage: "[--heat]",
+        summary: "each node's share of sectors and keys",
+        options: &[flag("heat")],
+        parse: |given| given.none().map(|()| if given.has("heat") { Command::Heat } else { Command::Ring }),
+        help: RING_HELP,
+    },
+    Spec {
+        name: "health",
+        usage: "[--watch]",
+        summary: "check the cluster and list its problems",
+        options: &[flag("watch")],
+        parse: |given| {
+            given.none().map(|()| if given.has("watch") { Command::HealthWatch } else { Command::Health })
+        },
+        help: HEALTH_HELP,
+    },
+    Spec {
+        name: "hints",
+        usage: "",
+        summary: "writes kept for unreachable nodes, by holder",
+        options: &[],
+        parse: |given| given.none().map(|()| Command::Hints),
+        help: HINTS_HELP,
+    },
+    Spec {
+        name: "repair",
+        usage: "[--sector S]",
+        summary: "compare all copies now, and make them equal",
+        options: &[value("sector"), flag("no-wait")],
+        parse: repair,
+        help: REPAIR_HELP,
+    },
+    Spec {
+        name: "owners",
+        usage: "KEY",
+        summary: "a key's sector and its owners in order",
+        options: &[KEYSPACE],
+        parse: owners,
+        help: OWNERS_HELP,
+    },
+    Spec {
+        name: "dump",
+        usage: "[--node N]",
+        summary: "the table, or the keys that one node holds",
+        options: &[KEYSPACE, value("node")],
+        parse: dump,
+        help: DUMP_HELP,
+    },
+    Spec {
+        name: "keyspace create",
+        usage: "NAME",
+        summary: "create a keyspace with its own quorums and durability",
+        options: &[letter("n"), R, W, value("conflict"), value("durability")],
+        parse: create_keyspace,
+        help: KEYSPACE_HELP,
+    },
+    Spec {
+        name: "keyspace list",
+        usage: "",
+        summary: "the keyspaces and their settings",
+        options: &[],
+        parse: |given| given.none().map(|()| Command::KeyspaceList),
+        help: KEYSPACE_HELP,
+    },
+];
+
+fn repair(given: &Arguments<'_>) -> Result<Command, Failure> {
+    given.none()?;
+    let sector = given.value("sector", "a sector's number")?;
+    Ok(Command::Repair(Repair { sector, waits: !given.has("no-wait") }))
+}
+
+fn owners(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [key] = given.exactly()?;
+    if key.is_empty() || key.len() > KEY_BYTES_MAX {
+        let text = format!("a key has 1 to {KEY_BYTES_MAX} bytes, not {}", key.len());
+        return Err(Failure::usage_of("owners", &text));
+    }
+    Ok(Command::Owners { key })
+}
+
+fn dump(given: &Arguments<'_>) -> Result<Command, Failure> {
+    given.none()?;
+    Ok(Command::Dump { node: given.value("node", "a node's number")? })
+}
+
+fn create_keyspace(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [name] = given.exactly()?;
+    Ok(Command::KeyspaceCreate(NewKeyspace {
+        name,
+        n: given.value("n", "a number of copies")?,
+        // R and W are checked against N later, since N defaults to the cluster's.
+        r: given.value("r", "a number of copies")?,
+        w: given.value("w", "a number of copies")?,
+        conflict: given.value("conflict", "lww or siblings")?.unwrap_or(Conflict::Lww),
+        durability: given.value("durability", "sync, os or memory")?.unwrap_or(Durability::Sync),
+    }))
+}
+
+const STATUS_HELP: &str = "\
+gtstore status
+
+One row per node. The first letter is its health as the contacted server sees it (U up;
+S suspected: silent for a moment; C cut off: others hear it; D down: nobody does), the second
+its standing: N normal; J joining, being given its first sectors; L leaving, handing over all
+it has; W waiting, owning nothing until 'cluster join', as a node that is started with --manual
+does; G given up, its copies being rebuilt on other nodes, and not let in again. A node that
+has left is no longer shown. The manager asks no others: it knows up and down.
+'First in' counts the sectors whose preferred coordinator it is. Keys and data are as each node
+last reported them, up to half a second ago; a node keeps, and counts, its old copies of sectors
+that have moved away. 'Life' counts starts.
+
+These columns are there only when a node has something to say in them:
+  Damaged     sectors in which its log was found damaged: their other owners serve them, and
+              fill them again
+  Hints kept  bytes of hints that it holds for other nodes; see 'gtstore help hints'
+  To repair   copies of sectors that are known to differ from another owner's, and those that a
+              'repair' has yet to compare: they are repaired automatically
+  Disk        'low' where less is free than the node's reserve, so that it refuses puts; 'full'
+              where it can write nothing
+  Refused     requests that it could not keep up with in the last five to ten seconds, and
+              refused with nothing done
+
+This is one server's view: name a node with --manager to see the cluster from there.
+Values that this server does not know are shown as '-' (null in json): a node that is down
+works on nothing, and one that the manager has not heard of since its own start has no keys.
+
+With -o json each node also says how its process does (null if it does not answer within a
+second): turns of its loop and how long they took, stalls, events, bytes received, sent and
+waiting, syncs; the contacted server reports these metrics too.
+";
+
+const RING_HELP: &str = "\
+gtstore ring [--heat]
+
+A bar per node with its share of sectors, and its keys (copies counted). Keys are as each node
+last reported them, up to half a second ago, so that just after an import some are missing; of
+a node that is down they may be older, and '-' stands for those never heard of. Where nodes are
+weighed (see 'gtstore help cluster weight') there is a column for that.
+
+--heat: the ten sectors with the highest load, with operations a second over the last half
+minute or so, their share of all, and their owners, the first one first. Every node tells what
+it coordinated itself. The number of sectors is fixed: a hot one is not split, it is moved, or
+others make room for it: see --balance load in 'gtstore help cluster plan'.
+-o json, with --heat: operations_per_second, sectors[sector, operations_per_second, owners],
+silent (nodes that do not answer). -o plain: sector, operations a second, percent, owners; of
+all sectors with any load.
+";
+
+const HEALTH_HELP: &str = "\
+gtstore health [--watch]
+
+Asks every node, and the manager, also one that the nodes alone know of, and says 'All is well'
+(exit code 0), or what is not (7): nodes that are suspected, cut off or down, and to whom, for
+nodes may differ; sectors with fewer copies than they should have on nodes that are up, sectors
+with none, and those with too few for reads and writes, as the contacted server sees it; disks
+without room, whose nodes refuse puts; writes that are owed to nodes which missed them; damaged
+sectors; nodes that were restarted, and have yet to take from others what they had in memory
+alone; nodes that refuse requests because they cannot keep up; and what can be done about it.
+When nobody answers at all: 4. --watch looks again each second until Ctrl-C, in place on a
+terminal, else a line each time; how it ends says nothing of the cluster. It is not for use
+inside the shell, where Ctrl-C has another meaning.
+
+-o json: well, nodes, moving, repairs, findings[kind, node, count, text, advice]; kind is node,
+given_up, manager, manager_disk, no_quorum, short, lost, disk, hints, hints_dropped, damaged,
+refilling, overloaded or not_serving; given_up, no_quorum, short and lost count sectors.
+-o plain: kind, node, count, text of each finding; nothing where all is well.
+";
+
+const HINTS_HELP: &str = "\
+gtstore hints
+
+A write whose owner is away is kept for it by a fallback, or noted by another owner, and handed
+over when it is back. Every node is asked what it keeps: for whom, of how many keys ('hints'),
+of how many bytes; and of how many keys it was to keep one ('missed'): each of them is kept yet,
+or was handed over ('delivered'), or dropped for want of room. What was dropped reaches its
+owner when copies are compared, which is begun once it answers, or when a read finds it missing
+there: 'gtstore health' says how much of that is left to do.
+
+Missed, delivered and dropped are counted since the holder's own start. One that is restarted
+begins with the hints it finds on its disk, as missed, and with nothing delivered or dropped:
+what it had dropped before is no longer counted anywhere.
+
+Nodes that do not answer are named on standard error ('silent' in json); when none does: exit
+code 4.
+-o plain: holder, owed to, hints, bytes, missed, delivered, dropped. -o json has
+beside them how many copies of sectors the holder has yet to compare with its own (lacking).
+";
+
+const REPAIR_HELP: &str = "\
+gtstore repair [--sector S] [--no-wait]
+
+Every node compares its copies with each other owner at once, and exchanges what differs: of all
+sectors and keyspaces, or of one sector ('gtstore owners KEY' names a key's). Nodes do so by
+themselves when one was away, and every ten seconds, one other owner at a time; this is for
+being sure now, or where they were told not to (--compare-every 0). Requests of clients come
+first, as always.
+
+A row per node: shards compared (a shard is one keyspace's keys in one sector, per other
+owner), keys sent to other owners and fetched from them since this began, shards left, and
+shards missed, whose other owner is away or cannot do it: those are tried again for some
+seconds. Copies in quarantine are missed, too, and filled all the same: see 'gtstore health'.
+Waits until nothing is left, with its progress on standard error; --timeout-ms sets an end to
+that, and so does Ctrl-C. The nodes go on all the same. --no-wait only begins. Asked again
+while it is under way it begins anew, and of all sectors if they differ.
+
+Exit code 0: every copy was compared with every other. 4: some were not, because nodes do not
+answer or could not compare all of theirs (both are named on standard error), or the time was
+over. With --no-wait: 4 only when no node answers. No such sector: 2.
+-o plain: node, compared, sent, fetched, left, missed. -o json: nodes[node, compared, sent,
+fetched, left, missed], silent.
+";
+
+const OWNERS_HELP: &str = "\
+gtstore owners KEY
+
+The key's sector, its Redis Cluster hash slot, and the nodes that own it, the preferred one
+first. Keys with the same {tag} are in the same sector.
+";
+
+const DUMP_HELP: &str = "\
+gtstore dump             the table: who owns which sectors ('2>4': moving from node 2 to 4)
+gtstore dump --node N    what node N itself holds of the keyspace: sector, key, versions
+                         (deleted keys included, until they can be forgotten)
+
+-o json gives the table as one object, and a line per key with --node.
+";
+
+const KEYSPACE_HELP: &str = "\
+gtstore keyspace create NAME [--n N --r R --w W --conflict lww|siblings
+                              --durability sync|os|memory]
+gtstore keyspace list
+
+A keyspace is a named set of keys with its own copies (N), answers a read needs (R),
+acknowledgements a write needs (W), what becomes of concurrent writes (lww: the latest wins;
+siblings: readers see all), and durability. What is not given follows the cluster: its N, a
+majority for R and W, lww, sync. Creating one needs the manager; doing so twice with equal
+settings is harmless. One that is there with other settings: exit code 6, and it stays as it is.
+";

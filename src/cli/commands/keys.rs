@@ -1,0 +1,326 @@
+//! Commands about keys: table entries, argument parsers and help texts.
+
+use super::{KEYSPACE, Opt, R, STRICT, Spec, W, flag, value};
+use crate::cli::arguments::Arguments;
+use crate::cli::exit::Failure;
+use crate::cli::options::{Choice, Command};
+
+const CONTEXT: Opt = value("context");
+const TTL: Opt = value("ttl");
+
+pub(super) const COMMANDS: &[Spec] = &[
+    Spec {
+        name: "put",
+        usage: "KEY VALUE",
+        summary: "write a value",
+        options: &[KEYSPACE, STRICT, W, TTL, CONTEXT, value("file")],
+        parse: put,
+        help: PUT_HELP,
+    },
+    Spec {
+        name: "get",
+        usage: "KEY",
+        summary: "read it",
+        options: &[KEYSPACE, STRICT, R],
+        parse: |given| given.exactly().map(|[key]| Command::Get { key }),
+        help: GET_HELP,
+    },
+    Spec {
+        name: "del",
+        usage: "KEY",
+        summary: "delete it; a missing key is reported as not found",
+        options: &[KEYSPACE, STRICT, W, CONTEXT],
+        parse: |given| given.exactly().map(|[key]| Command::Delete { key }),
+        help: DEL_HELP,
+    },
+    Spec {
+        name: "mget",
+        usage: "KEY...",
+        summary: "read several keys at once",
+        options: &[KEYSPACE, STRICT, R],
+        parse: |given| Ok(Command::GetMany { keys: given.some()?.to_vec() }),
+        help: MGET_HELP,
+    },
+    Spec {
+        name: "siblings",
+        usage: "KEY",
+        summary: "the concurrent versions of a key, and their context",
+        options: &[KEYSPACE, STRICT, R],
+        parse: |given| given.exactly().map(|[key]| Command::Siblings { key }),
+        help: SIBLINGS_HELP,
+    },
+    Spec {
+        name: "resolve",
+        usage: "KEY (--keep N | --value V | --latest | --delete)",
+        summary: "replace the concurrent versions with one",
+        options: &[
+            KEYSPACE,
+            STRICT,
+            R,
+            W,
+            CONTEXT,
+            value("keep"),
+            value("value"),
+            flag("latest"),
+            flag("delete"),
+        ],
+        parse: resolve,
+        help: RESOLVE_HELP,
+    },
+    Spec {
+        name: "import",
+        usage: "FILE|-",
+        summary: "write every key of a file (JSON Lines or tab-separated)",
+        options: &[KEYSPACE, STRICT, R, W, TTL, value("format")],
+        parse: import,
+        help: IMPORT_HELP,
+    },
+    Spec {
+        name: "export",
+        usage: "FILE|-",
+        summary: "write every key of the keyspace to a file",
+        options: &[KEYSPACE, STRICT, R, value("format")],
+        parse: export,
+        help: EXPORT_HELP,
+    },
+    Spec {
+        name: "trace get",
+        usage: "KEY",
+        summary: "read a key and show what each node did",
+        options: &[KEYSPACE, STRICT, R],
+        parse: |given| given.exactly().map(|[key]| Command::TraceGet { key }),
+        help: TRACE_HELP,
+    },
+    Spec {
+        name: "trace put",
+        usage: "KEY VALUE",
+        summary: "write a key and show what each node did",
+        options: &[KEYSPACE, STRICT, W, TTL, CONTEXT],
+        parse: |given| given.exactly().map(|[key, value]| Command::TracePut { key, value }),
+        help: TRACE_HELP,
+    },
+];
+
+pub(super) const SHORT_FORMS: &[Spec] = &[
+    Spec {
+        name: "--put",
+        usage: "KEY --val VALUE",
+        summary: "prints: OK, server3",
+        options: &[KEYSPACE, STRICT, W, TTL, CONTEXT, value("put"), value("val")],
+        parse: short_put,
+        help: PUT_HELP,
+    },
+    Spec {
+        name: "--get",
+        usage: "KEY",
+        summary: "prints: KEY, VALUE, server3",
+        options: &[KEYSPACE, STRICT, R, value("get")],
+        parse: |given| given.exactly().map(|[key]| Command::ShortGet { key }),
+        help: GET_HELP,
+    },
+];
+
+fn put(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let Some(path) = given.text("file") else {
+        return given.exactly().map(|[key, value]| Command::Put { key, value });
+    };
+    let [key] = Arguments { usage: "KEY --file PATH", ..*given }.exactly()?;
+    Ok(Command::PutFile { key, path })
+}
+
+fn short_put(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let value = given.text("val").ok_or_else(|| Failure::usage("--put KEY goes with --val VALUE"))?;
+    given.exactly().map(|[key]| Command::ShortPut { key, value })
+}
+
+fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [file] = given.exactly()?;
+    Ok(Command::Import { file, format: given.value("format", "jsonl or tsv")? })
+}
+
+fn export(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [file] = given.exactly()?;
+    Ok(Command::Export { file, format: given.value("format", "jsonl or tsv")? })
+}
+
+fn resolve(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [key] = given.exactly()?;
+    Ok(Command::Resolve { key, choice: choice(given)? })
+}
+
+/// Requires exactly one of `--keep`, `--value`, `--latest` and `--delete`.
+fn choice(given: &Arguments<'_>) -> Result<Choice, Failure> {
+    let keep = given.text("keep").map(|text| kept(&text)).transpose()?;
+    let latest = given.has("latest").then_some(Choice::Latest);
+    let delete = given.has("delete").then_some(Choice::Delete);
+    let choices = [keep, given.text("value").map(Choice::Value), latest, delete];
+    let mut choices = choices.into_iter().flatten();
+    match (choices.next(), choices.next()) {
+        (Some(choice), None) => Ok(choice),
+        (None | Some(_), _) => {
+            Err(Failure::usage_of("resolve", &format!("usage: gtstore resolve {}, one of them", given.usage)))
+        }
+    }
+}
+
+/// Parses the value of `--keep`: a version's number or its dot.
+fn kept(text: &str) -> Result<Choice, Failure> {
+    let is_dot = || {
+        let (actor, seq) = text.split_once(':')?;
+        let (node, life) = actor.split_once('.')?;
+        Some(node.parse::<u32>().is_ok() && life.parse::<u32>().is_ok() && seq.parse::<u64>().is_ok())
+    };
+    match text.parse() {
+        Ok(number @ 1..) => Ok(Choice::KeepNumber(number)),
+        Err(_) if is_dot() == Some(true) => Ok(Choice::KeepDot(text.to_owned())),
+        Ok(_) | Err(_) => Err(Failure::usage(format!(
+            "--keep takes a version's number, from 1, or its name, as 2.1:7, not '{text}'"
+        ))),
+    }
+}
+
+const PUT_HELP: &str = "\
+gtstore put KEY VALUE
+gtstore put KEY --file PATH
+
+Writes a value, or what a file holds (- for standard input), up to 1 MiB. It is acknowledged
+once W replicas have it durably. In an 'lww' keyspace it replaces what is there; in a 'siblings'
+keyspace it stands beside it, unless --context says what it replaces. Exit code 4: nothing was
+written. 5: it may have been; read the key.
+With --ttl the value is missing to every reader once it has expired; nobody deletes it, and
+a later put starts anew. Nodes whose clocks differ end it so much earlier or later.
+
+  gtstore put greeting hello
+  gtstore put session:7 open --ttl 30m
+  gtstore put photo:7 --file 7.jpg
+  gtstore put greeting hello --strict    (W owners must have it; no fallback counts)
+  gtstore -k carts put ann 'apples, pears' --context 00f0...   (from get -o json)
+";
+
+const GET_HELP: &str = "\
+gtstore get KEY
+
+Prints the value and a newline. Into a pipe or file, and with -o plain, the value is its bytes
+as they are ('| head -c -1' takes the newline off again). On a terminal it is one line, in which
+backslash, tab, newline, carriage return, other control characters and bytes that are not UTF-8
+stand as \\\\ \\t \\n \\r \\xNN, as everywhere. Several concurrent values (in a 'siblings' keyspace)
+are printed one after the other, with a note and the context on standard error; that is exit
+code 0. No such key: 3.
+'Not found' is reported only when enough owners lack the key that no acknowledged write can
+have been missed; else the answer is an error.
+
+  gtstore get greeting
+  gtstore get greeting -o json
+  gtstore get greeting -r 1        (one replica is enough: fast, perhaps old)
+";
+
+const DEL_HELP: &str = "\
+gtstore del KEY
+
+Reads the key, and deletes just what was read. A key that is not there: exit code 3, and
+nothing is written. With --context it deletes what was read with that context.
+";
+
+const MGET_HELP: &str = "\
+gtstore mget KEY...
+
+Reads several keys at once: a line for each, in the order asked, keys and values escaped as get
+does on a terminal. Exit code 3 if any of them was not found.
+";
+
+const SIBLINGS_HELP: &str = "\
+gtstore siblings KEY
+
+Every version that the key has: its number, its name (node.life:write, of the node that
+coordinated the write), when it was written by its writer's clock (UTC), until when it is
+visible if not for good, its bytes and value, and the context that covers all of them, for
+'resolve' and 'put --context'. Numbers are in the order of the names. In an 'lww' keyspace there
+is one version at most; in a 'siblings' keyspace as many as were written concurrently and are
+not settled. One version: there is nothing to settle. No such key: 3.
+
+-o plain: number, name, written (ms since 1970), expires (the same, or '-'), bytes, value,
+context.
+-o json: found, key, versions[number, bytes, written, value, dot, wall_ms, expires_ms], and what
+get gives of the answer, context among it.
+
+  gtstore -k carts siblings ann
+";
+
+const RESOLVE_HELP: &str = "\
+gtstore resolve KEY (--keep N | --value V | --latest | --delete) [--context HEX]
+
+Settles a key's concurrent versions: reads it, and writes with the context that was read, so
+that nothing unseen is replaced. --keep leaves the version of that number, or of that name, as
+'siblings' shows them (a name stays what it is when other versions come and go); --latest the
+one with the highest stamp, --value a value of yours, --delete none. A version that is kept is
+written anew, with the time to live that it had left. With one version there is nothing to
+settle, and nothing is changed. No such key: 3.
+
+Exit code 6, nothing written: there is no such version any more; or, with the --context that
+'siblings' gave, the key's versions are no longer those. Without it a number is one of the
+versions that there are now: give both, or the name, where others write too.
+Exit code 6, settled: a write that came in between stands beside the new one.
+
+-o plain: OK (or NOTHING), coordinator, context. -o json: result (settled, nothing_to_settle),
+versions (how many there were), key, and what put gives of the answer.
+
+  gtstore -k carts resolve ann --keep 2
+  gtstore -k carts resolve ann --value 'apples, pears'
+";
+
+const IMPORT_HELP: &str = "\
+gtstore import FILE|-  [--format jsonl|tsv]
+
+Writes every key of a file, many at a time. The format is told by the name (.jsonl .json
+.ndjson; .tsv .tab .txt), else by the first line.
+
+  jsonl   one object per line: {\"key\":\"k\",\"value\":\"v\"}; bytes that are not UTF-8 as
+          \"key_base64\" and \"value_base64\"; \"expires_ms\", where a value is to be visible for a
+          while: until when, in milliseconds since 1970
+  tsv     key, tab, value. In both, \\\\ \\t \\n \\r and \\xNN stand for backslash, tab, newline,
+          carriage return and any byte; any other backslash stands for itself
+
+In an 'lww' keyspace a line replaces what is there, and of two lines with one key the later one
+wins. In a 'siblings' keyspace lines with one key are its concurrent values, as export writes
+them. There each key is read first, and a value it has is not written again: it ends with the
+values of the file beside those it had, and the same import once more changes nothing. To go
+back to just what is in the file, import into a keyspace of its own. The last line printed
+counts values: lines that were written, that failed, that were there already, and that had
+expired, which are not written; with -o json it is an object (imported, failed, already_there,
+expired, seconds), with -o plain four numbers. --ttl is for the lines that do not say
+themselves how long they are to be visible. A line that fails because nodes are away or
+overloaded is tried again for ten seconds. Lines that failed are told on standard error, and
+the exit code is that of the first failure. At a line of more than 8 MiB, which no key and
+value need, the import stops. So it does when no server has answered for 512 keys in a row, and
+says from which line to go on. Over a link of less than 20 Mbit/s give large values more time,
+as with --timeout-ms 10000.
+
+  dpkg-query -W -f='${Package}\\t${Version}\\n' | gtstore import -
+";
+
+const EXPORT_HELP: &str = "\
+gtstore export FILE|-  [--format jsonl|tsv]
+
+Writes every key of the keyspace, in sector order, each read by quorum. The formats are those
+of import, jsonl if the name says nothing. Keys written meanwhile may be in it or not.
+Concurrent values are written as several lines. How long a value is to be visible goes along in
+jsonl; tsv cannot carry it, and it is said how many values have lost it so. The count goes to
+standard error: keys, and values where there are more of them.
+It is written to FILE.partial, which replaces FILE when it is whole and on disk. If so many
+nodes are down that keys may be missing, or keys cannot be read within ten seconds, it says so
+and the exit code is 4: FILE.partial is kept, and an earlier FILE is left as it was. It stops
+when too few owners answer for 512 keys in a row. With -r 1 a single copy of each key is enough,
+perhaps an old one.
+Over a link of less than 20 Mbit/s give large values more time, as with --timeout-ms 10000.
+";
+
+const TRACE_HELP: &str = "\
+gtstore trace get KEY
+gtstore trace put KEY VALUE
+
+Reads or writes one key and shows each node's part: the forwarder that took the request, the
+coordinator that ran the quorum, each replica, when it was asked and when it answered (on the
+asker's clock, from its start), and the versions it holds or stored. A version is named
+node.life:write; it is never used twice. No such key: 3, as of get. When the request fails, the
+steps known are shown all the same; with nobody reached there are none.
+";

@@ -1,0 +1,179 @@
+//! Exit codes, and the failures that map to them.
+
+use crate::client::{Error, ErrorKind, Reason};
+use std::fmt;
+use std::io;
+use std::process::ExitCode;
+
+/// How a command ends. The numbers are part of the command line's contract.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Exit {
+    /// 0: done.
+    Ok,
+    /// 1: any other error.
+    Error,
+    /// 2: the command, an option or an argument is wrong.
+    Usage,
+    /// 3: no such key.
+    NotFound,
+    /// 4: too few nodes could be reached or answered in time, and nothing was applied.
+    Unavailable,
+    /// 5: a write may or may not have been applied.
+    Unknown,
+    /// 6: not applied, because it conflicts with the current state.
+    Conflict,
+    /// 7: `health` found a problem.
+    NotWell,
+    /// 141: the reader closed our output. Shells report this code for programs that die of SIGPIPE.
+    NoReader,
+    /// The code given to `exit CODE` in the shell.
+    Asked(u8),
+}
+
+impl Exit {
+    fn code(self) -> u8 {
+        match self {
+            Exit::Ok => 0,
+            Exit::Error => 1,
+            Exit::Usage => 2,
+            Exit::NotFound => 3,
+            Exit::Unavailable => 4,
+            Exit::Unknown => 5,
+            Exit::Conflict => 6,
+            Exit::NotWell => 7,
+            Exit::NoReader => 141,
+            Exit::Asked(code) => code,
+        }
+    }
+}
+
+/// A command that did not succeed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Failure {
+    /// How the process ends.
+    pub(crate) exit: Exit,
+    /// The message for standard error; empty if the failure has been reported already.
+    pub(crate) text: String,
+}
+
+/// The result of a command.
+pub(crate) type CommandResult = Result<(), Failure>;
+
+impl Failure {
+    /// A failure with this exit code and message.
+    pub(crate) fn new(exit: Exit, text: impl Into<String>) -> Self {
+        Self { exit, text: text.into() }
+    }
+
+    /// A command line that cannot be understood.
+    pub(crate) fn usage(text: impl Into<String>) -> Self {
+        Self::new(Exit::Usage, format!("{}\nTry 'gtstore help'.", text.into()))
+    }
+
+    /// A usage error that points to the command's own help.
+    pub(crate) fn usage_of(command: &str, text: &str) -> Self {
+        Self::new(Exit::Usage, format!("{text}\nTry 'gtstore help {command}'."))
+    }
+
+    /// A failed call, prefixed with the operation.
+    pub(crate) fn of(what: &str, error: &Error) -> Self {
+        Self::new(exit_of(error), format!("{what}: {error}"))
+    }
+}
+
+/// The exit code of a failed call.
+pub(crate) fn exit_of(error: &Error) -> Exit {
+    match error.kind {
+        ErrorKind::Unknown => Exit::Unknown,
+        ErrorKind::Conflict => Exit::Conflict,
+        ErrorKind::Usage => Exit::Usage,
+        ErrorKind::Timeout => Exit::Unavailable,
+        ErrorKind::Refused => Exit::Error,
+        ErrorKind::Failed => match error.reason {
+            Some(
+                Reason::NotServing { .. }
+                | Reason::NoQuorum
+                | Reason::HintsFull
+                | Reason::Unconfirmed
+                | Reason::Overloaded
+                | Reason::Expired
+                | Reason::HistoryFull { .. }
+                | Reason::NotOwner(_)
+                | Reason::Stopping
+                | Reason::DiskFull { .. }
+                | Reason::Unreadable { .. },
+            ) => Exit::Unavailable,
+            Some(
+                Reason::EmptyKey
+                | Reason::ForeignContext
+                | Reason::KeyTooLong { .. }
+                | Reason::ValueTooLarge { .. }
+                | Reason::TooManySiblings { .. }
+                | Reason::UnknownKeyspace
+                | Reason::BadQuorum { .. }
+                | Reason::NotOnDataPath,
+            ) => Exit::Error,
+            // No server could be reached.
+            None => Exit::Unavailable,
+        },
+    }
+}
+
+impl From<Exit> for ExitCode {
+    fn from(exit: Exit) -> Self {
+        ExitCode::from(exit.code())
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::new(exit_of(&error), error.to_string())
+    }
+}
+
+impl From<io::Error> for Failure {
+    /// A broken pipe ends the command without a message.
+    fn from(error: io::Error) -> Self {
+        if error.kind() == io::ErrorKind::BrokenPipe {
+            return Self::new(Exit::NoReader, "");
+        }
+        Self::new(Exit::Error, error.to_string())
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+/// Prints a failure on standard error.
+pub(crate) fn tell(failure: &Failure) {
+    if !failure.text.is_empty() {
+        eprintln!("gtstore: {failure}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::NodeId;
+
+    #[test]
+    fn each_outcome_has_its_own_code() {
+        let failed = |kind, reason| {
+            let mut error = Error::new(kind, "");
+            error.reason = reason;
+            exit_of(&error).code()
+        };
+        assert_eq!(failed(ErrorKind::Failed, Some(Reason::NoQuorum)), 4);
+        assert_eq!(failed(ErrorKind::Failed, Some(Reason::NotServing { members: 1, needed: 3 })), 4);
+        assert_eq!(failed(ErrorKind::Failed, Some(Reason::DiskFull { node: NodeId(2) })), 4);
+        assert_eq!(failed(ErrorKind::Timeout, None), 4);
+        assert_eq!(failed(ErrorKind::Unknown, Some(Reason::Unconfirmed)), 5);
+        assert_eq!(failed(ErrorKind::Conflict, Some(Reason::TooManySiblings { max: 64 })), 6);
+        assert_eq!(failed(ErrorKind::Usage, Some(Reason::EmptyKey)), 2);
+        assert_eq!(failed(ErrorKind::Failed, None), 4);
+        assert_eq!(failed(ErrorKind::Refused, None), 1);
+    }
+}

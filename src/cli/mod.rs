@@ -1,0 +1,124 @@
+//! The `gtstore` command line. Like [`crate::shell`] it is impure: it uses sockets, files, clocks and processes.
+//!
+//! Owns arguments, output formats and exit codes. Every command is a few calls of the [`Store`]. Called by
+//! `src/bin/gtstore.rs`. Reports that HTTP serves too are built in `report`.
+//!
+//! | module | owns |
+//! |---|---|
+//! | `commands` | the table of commands: names, options, argument parsers, help texts |
+//! | `parse`, `arguments`, `options` | turning a command line into a `Command` |
+//! | `help` | `gtstore help` |
+//! | `execute` | dispatch of a `Command` |
+//! | `keys` | put, get, del, siblings, trace, import, export |
+//! | `cluster` | status, health, repair, keyspaces, membership changes |
+//! | `dev` | a whole cluster on this machine |
+//! | `repl` | the interactive shell |
+//! | `ask` | requests about the cluster |
+//! | `output`, `progress`, `exit` | tables and JSON; progress bars; exit codes |
+
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "answering the user is the job here")]
+
+mod arguments;
+mod ask;
+mod cluster;
+mod commands;
+mod dev;
+mod execute;
+mod exit;
+mod help;
+mod keys;
+mod options;
+mod output;
+mod parse;
+mod progress;
+mod repl;
+
+use crate::client::{ErrorKind, Store};
+use crate::shell::args;
+use cluster::health;
+use execute::execute;
+use exit::{CommandResult, Exit, Failure, exit_of, tell};
+use options::{Command, Globals, MANAGER_VARIABLE};
+use parse::{Parsed, parse};
+use std::io::{BufWriter, Write};
+use std::path::Path;
+use std::process::ExitCode;
+
+/// The program's entry point. Invoked as `gtstore-manager` or `gtstore-storage` it runs that server, so `gtstore
+/// dev` needs no other executable.
+#[must_use]
+pub fn main(args: &[String]) -> ExitCode {
+    let (name, rest) = args.split_first().map_or(("gtstore", args), |(name, rest)| (name.as_str(), rest));
+    match Path::new(name).file_name().and_then(|name| name.to_str()) {
+        Some("gtstore-manager") => return crate::shell::manager::main(rest),
+        Some("gtstore-storage") => return crate::shell::storage::main(rest),
+        Some(dev::WATCH_NAME) => return dev::watch(),
+        Some(_) | None => {}
+    }
+    // Logging is off by default: socket warnings are meant for servers, and commands report their own failures.
+    env_logger::Builder::from_env(env_logger::Env::default().default_filter_or("off")).init();
+    let mut out = BufWriter::new(std::io::stdout().lock());
+    let result = inherited().and_then(|globals| run(rest, &globals, &mut out));
+    let result = result.and_then(|()| Ok(out.flush()?));
+    match result {
+        Ok(()) => Exit::Ok.into(),
+        Err(failure) => {
+            tell(&failure);
+            failure.exit.into()
+        }
+    }
+}
+
+/// The defaults, with the manager's address from the environment.
+fn inherited() -> Result<Globals, Failure> {
+    let mut globals = Globals::default();
+    if let Ok(text) = std::env::var(MANAGER_VARIABLE)
+        && !text.is_empty()
+    {
+        globals.store.addrs = args::addr_list(&text)
+            .map_err(|why| Failure::usage(format!("the environment's {MANAGER_VARIABLE}: {why}")))?;
+    }
+    Ok(globals)
+}
+
+fn run(args: &[String], inherited: &Globals, out: &mut dyn Write) -> CommandResult {
+    match parse(args, inherited)? {
+        Parsed::Help(about) => Ok(out.write_all(help::text(about.as_deref())?.as_bytes())?),
+        Parsed::Version => Ok(writeln!(out, "gtstore {}", env!("CARGO_PKG_VERSION"))?),
+        Parsed::Nothing => {
+            eprint!("{}", help::text(None)?);
+            Err(Failure::new(Exit::Usage, ""))
+        }
+        Parsed::Run(globals, command) => start(&globals, &command, out),
+    }
+}
+
+/// Runs a command outside the interactive shell, where it may take over the terminal.
+fn start(globals: &Globals, command: &Command, out: &mut dyn Write) -> CommandResult {
+    if let Command::Dev(options) = command {
+        return dev::run(globals, options, out);
+    }
+    let mut store = Store::open(globals.store.clone())?;
+    if *command == Command::HealthWatch {
+        return health::watch(&mut store, globals, out);
+    }
+    meet(&mut store)?;
+    if *command == Command::Shell {
+        return repl::run(store, globals, out, None);
+    }
+    execute(&mut store, globals, out, command)?;
+    Ok(store.close()?)
+}
+
+/// Contacts the cluster. If there is none, the error says how to start one.
+fn meet(store: &mut Store) -> CommandResult {
+    match store.contact() {
+        Ok(_) => Ok(()),
+        Err(error) if error.kind == ErrorKind::Failed => {
+            let advice =
+                "Name another address with --manager HOST:PORT, or start a cluster with 'gtstore dev'.";
+            Err(Failure::new(exit_of(&error), format!("{error}\n{advice}")))
+        }
+        Err(error) => Err(error.into()),
+    }
+}

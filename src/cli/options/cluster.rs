@@ -1,0 +1,106 @@
+//! The parsed form of the `cluster` subcommands.
+
+use crate::cli::exit::Failure;
+use crate::ring::Change;
+use crate::shell::args;
+use crate::types::{Epoch, NodeId, SectorId};
+use std::fmt;
+use std::str::FromStr;
+
+/// A `cluster` subcommand.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum ClusterAction {
+    /// Stage changes.
+    Stage {
+        changes: Vec<Typed>,
+        /// Also apply them at once.
+        applies: bool,
+    },
+    /// Show what is staged.
+    Plan {
+        bytes_per_second: Option<u64>,
+        /// Stage a rebalance first.
+        balance: Option<Balance>,
+    },
+    Apply {
+        epoch: Epoch,
+    },
+    Revert,
+    Cancel,
+    Transfers {
+        watches: bool,
+    },
+}
+
+/// The quantity that a rebalance evens out.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Balance {
+    Count,
+    Load,
+}
+
+impl FromStr for Balance {
+    type Err = ();
+    fn from_str(text: &str) -> Result<Self, ()> {
+        match text {
+            "count" => Ok(Balance::Count),
+            "load" => Ok(Balance::Load),
+            _ => Err(()),
+        }
+    }
+}
+
+/// A node, as it was typed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Named {
+    Id(NodeId),
+    Addr(String),
+}
+
+/// A change whose nodes are yet to be looked up.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Typed {
+    Join(Named),
+    Leave(Named),
+    Replace { dead: Named, by: Option<Named> },
+    Move { to: Named, first: SectorId, last: SectorId },
+    Weight { node: Named, weight: u16 },
+}
+
+impl Typed {
+    /// The change with its nodes resolved by `find`.
+    ///
+    /// # Errors
+    /// Those of `find`.
+    pub(crate) fn meant(&self, find: impl Fn(&Named) -> Result<NodeId, Failure>) -> Result<Change, Failure> {
+        Ok(match self {
+            Typed::Join(node) => Change::Join(find(node)?),
+            Typed::Leave(node) => Change::Leave(find(node)?),
+            Typed::Replace { dead, by } => {
+                Change::Replace { dead: find(dead)?, by: by.as_ref().map(find).transpose()? }
+            }
+            Typed::Move { to, first, last } => Change::Move { to: find(to)?, first: *first, last: *last },
+            Typed::Weight { node, weight } => Change::Weight { node: find(node)?, weight: *weight },
+        })
+    }
+}
+
+impl FromStr for Named {
+    type Err = ();
+    fn from_str(text: &str) -> Result<Self, ()> {
+        match text.parse() {
+            Ok(0) => Err(()),
+            Ok(id) => Ok(Named::Id(NodeId(id))),
+            Err(_) => args::check_addr(text).map(Named::Addr).map_err(|_| ()),
+        }
+    }
+}
+
+impl fmt::Display for Named {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Named::Id(node) => write!(f, "node {node}"),
+            Named::Addr(addr) => write!(f, "node at {addr}"),
+        }
+    }
+}

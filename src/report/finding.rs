@@ -1,0 +1,365 @@
+//! The problems that a cluster can have, each with its description and its advice.
+//!
+//! This is the only copy of that advice: `health`, `status`, `ring`, `dev`, HTTP and the page all show it.
+
+use crate::text::human_bytes;
+use crate::types::{Health, NodeId, Room};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The manager's id as an observer.
+pub(super) const MANAGER: NodeId = NodeId(0);
+
+/// One problem of the cluster.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Finding {
+    /// Too few nodes have joined, or sectors are still being assigned.
+    NotServing { members: usize, needed: usize },
+    /// Sectors without a quorum of live owners in the observer's view. Requests for their keys are refused unless
+    /// fallbacks are available (`stood_in`).
+    NoQuorum { sectors: usize, observer: NodeId, stood_in: bool },
+    /// The manager does not answer.
+    NoManager { why: String },
+    /// The manager cannot store a new table.
+    ManagerFull,
+    /// At least one observer cannot reach a node.
+    Node(Sight),
+    /// A node was evicted, and its copies of `sectors` sectors remain to be rebuilt.
+    GivenUp { node: NodeId, sectors: u16 },
+    /// Sectors with some copies, but not all, on nodes that are up.
+    Short { sectors: usize, n: u8, fewest: usize },
+    /// Sectors without a copy on a live node, and their owners.
+    Lost { sectors: usize, owners: BTreeSet<NodeId> },
+    /// Hints are waiting for a node.
+    Owed { node: NodeId, debt: Debt, waits_for: WaitsFor },
+    /// Hints for a node were dropped for lack of space; `copies` of its sector copies await anti-entropy.
+    Lacking { node: NodeId, copies: u64 },
+    /// A live node's disk is below its reserve, or full.
+    NoRoom { node: NodeId, room: Room },
+    /// A node found its log damaged.
+    Damaged { node: NodeId, sectors: u16 },
+    /// A node is running anti-entropy after its own outage or a peer's.
+    Forgetful { node: NodeId, copies: u32 },
+    /// A node is overloaded and recently refused `refused` requests.
+    Overloaded { node: NodeId, refused: u32 },
+}
+
+/// The hints for one node, summed over all holders.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Debt {
+    pub(super) hints: u64,
+    pub(super) bytes: u64,
+    pub(super) holders: BTreeSet<NodeId>,
+}
+
+/// Why a node's hints have not been delivered.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum WaitsFor {
+    /// The node is unreachable, or has only just returned.
+    Return,
+    /// The node is up, but its disk is full.
+    Room,
+    /// An operator must decide. Either the node lost its directory and will not return, or it shares a moving
+    /// slot with an unreachable node, and writes to that slot are for both.
+    Operator,
+    /// The node was evicted, so the hints go to the other owners.
+    Heirs,
+}
+
+/// One node's health as the others see it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Sight {
+    pub(crate) node: NodeId,
+    /// Whether it is known to answer requests.
+    pub(crate) answers: bool,
+    /// The node that answered at its address instead.
+    pub(crate) replaced_by: Option<NodeId>,
+    /// The observers, grouped by the health they report. The manager is 0.
+    pub(crate) seen: BTreeMap<Health, BTreeSet<NodeId>>,
+}
+
+impl WaitsFor {
+    fn advice(self) -> &'static str {
+        match self {
+            WaitsFor::Return => "Hints are handed over without your doing, once their node is back.",
+            WaitsFor::Operator => {
+                "Hints that wait for a node whose directory was lost, or whose sectors are on their way, are handed \
+                 over when that node is back, or is given up: see 'gtstore help cluster replace'."
+            }
+            WaitsFor::Heirs => {
+                "Hints for a node that was given up go to the other owners, without your doing."
+            }
+            WaitsFor::Room => {
+                "Hints owed to a node whose disk is full are handed over without your doing, once it has room."
+            }
+        }
+    }
+}
+
+impl Sight {
+    /// Whether we or any observer can reach the node.
+    pub(super) fn is_up(&self) -> bool {
+        self.answers || self.seen.contains_key(&Health::Up)
+    }
+
+    /// Whether we and all observers can reach the node.
+    pub(super) fn is_well(&self) -> bool {
+        self.answers && self.seen.keys().all(|health| health.is_up())
+    }
+
+    fn text(&self) -> String {
+        let instead = self.replaced_by.map(|other| format!("; node {other} is at its address now"));
+        self.how_it_is() + &instead.unwrap_or_default()
+    }
+
+    fn advice(&self) -> &'static str {
+        if self.is_up() {
+            "A node that some reach and others do not: look again in a moment, then at the network \
+             between them."
+        } else if self.replaced_by.is_some() {
+            "A node whose directory was lost has joined as a new one; the old one stays down, and what \
+             it had stays a copy short until it is rebuilt: see 'gtstore help cluster replace'."
+        } else {
+            "A node that is down: if its process has ended, start it again from its data directory; the \
+             log there says why it ended. If it runs, it stands still, or the network to it is cut. If it \
+             is lost for good, have its copies rebuilt: see 'gtstore help cluster replace'."
+        }
+    }
+
+    fn how_it_is(&self) -> String {
+        let node = self.node;
+        let mut seen = self.seen.iter().rev();
+        match (seen.next(), seen.next()) {
+            (None, _) => format!("node {node} does not answer"),
+            (Some((health, by)), None) if !self.answers && !health.is_up() => {
+                format!("node {node} is {health}, as seen by {}", names(by))
+            }
+            (Some(_), _) => {
+                let by = self.seen.iter().rev().map(|(health, by)| format!("{health} to {}", names(by)));
+                let silent = (!self.answers).then(|| "it does not answer here".to_owned());
+                let all: Vec<String> = by.chain(silent).collect();
+                format!("node {node} is {}", all.join("; "))
+            }
+        }
+    }
+}
+
+impl Finding {
+    /// The stable identifier in JSON and plain output.
+    pub(crate) fn kind(&self) -> &'static str {
+        match self {
+            Finding::NotServing { .. } => "not_serving",
+            Finding::NoQuorum { .. } => "no_quorum",
+            Finding::NoManager { .. } => "manager",
+            Finding::ManagerFull => "manager_disk",
+            Finding::Node(_) => "node",
+            Finding::GivenUp { .. } => "given_up",
+            Finding::Short { .. } => "short",
+            Finding::Lost { .. } => "lost",
+            Finding::Owed { .. } => "hints",
+            Finding::Lacking { .. } => "hints_dropped",
+            Finding::NoRoom { .. } => "disk",
+            Finding::Damaged { .. } => "damaged",
+            Finding::Forgetful { .. } => "refilling",
+            Finding::Overloaded { .. } => "overloaded",
+        }
+    }
+
+    /// The node it is about, if it is about one.
+    pub(crate) fn node(&self) -> Option<NodeId> {
+        match self {
+            Finding::Node(Sight { node, .. })
+            | Finding::GivenUp { node, .. }
+            | Finding::Owed { node, .. }
+            | Finding::Lacking { node, .. }
+            | Finding::NoRoom { node, .. }
+            | Finding::Damaged { node, .. }
+            | Finding::Forgetful { node, .. }
+            | Finding::Overloaded { node, .. } => Some(*node),
+            Finding::NotServing { .. }
+            | Finding::NoQuorum { .. }
+            | Finding::NoManager { .. }
+            | Finding::ManagerFull
+            | Finding::Short { .. }
+            | Finding::Lost { .. } => None,
+        }
+    }
+
+    /// The number of sectors, hints or requests affected, if the finding has one.
+    pub(crate) fn count(&self) -> Option<u64> {
+        match self {
+            Finding::NoQuorum { sectors, .. }
+            | Finding::Short { sectors, .. }
+            | Finding::Lost { sectors, .. } => Some(*sectors as u64),
+            Finding::Owed { debt, .. } => Some(debt.hints),
+            Finding::Lacking { copies, .. } => Some(*copies),
+            Finding::Overloaded { refused: count, .. } | Finding::Forgetful { copies: count, .. } => {
+                Some(u64::from(*count))
+            }
+            Finding::Damaged { sectors, .. } | Finding::GivenUp { sectors, .. } => Some(u64::from(*sectors)),
+            Finding::NotServing { .. }
+            | Finding::NoManager { .. }
+            | Finding::ManagerFull
+            | Finding::Node(_)
+            | Finding::NoRoom { .. } => None,
+        }
+    }
+
+    /// Describes the problem.
+    pub(crate) fn text(&self) -> String {
+        match self {
+            Finding::NotServing { members, needed } if members < needed => {
+                format!("nothing is served: {members} of the {needed} nodes needed have joined")
+            }
+            Finding::NotServing { .. } => {
+                "nothing is served yet: sectors are being given to nodes".to_owned()
+            }
+            Finding::NoQuorum { sectors, observer, stood_in } => {
+                let what = if *stood_in {
+                    "other nodes stand in, but not for strict reads and writes"
+                } else {
+                    "reads and writes of their keys are refused"
+                };
+                let observer = names(&BTreeSet::from([*observer]));
+                format!("{} no quorum of owners that are up, as seen by {observer}: {what}", have(*sectors))
+            }
+            Finding::NoManager { why } => format!("the manager does not answer ({why})"),
+            Finding::ManagerFull => "the manager can change nothing: its disk is full".to_owned(),
+            Finding::Node(sight) => sight.text(),
+            Finding::GivenUp { node, sectors } => {
+                format!("node {node} is given up as dead: its copies of {sectors} sectors are being rebuilt")
+            }
+            Finding::Short { sectors, n, fewest } => {
+                format!(
+                    "{} fewer than {n} copies on nodes that are up (the fewest: {fewest})",
+                    have(*sectors)
+                )
+            }
+            Finding::Lost { sectors, owners } => {
+                format!("{} no copy on a node that is up; their owners: {}", have(*sectors), names(owners))
+            }
+            Finding::Owed { node, debt: Debt { hints, bytes, holders }, .. } => {
+                let (bytes, holders) = (human_bytes(*bytes), names(holders));
+                let writes = if *hints == 1 { "write" } else { "writes" };
+                format!("node {node} is owed {hints} {writes} ({bytes} of hints, kept by {holders})")
+            }
+            Finding::Lacking { node, copies } => {
+                let copies = if *copies == 1 { "1 copy".to_owned() } else { format!("{copies} copies") };
+                format!(
+                    "node {node} lacks writes for which hints had no room: {copies} of sectors to compare with its own"
+                )
+            }
+            Finding::NoRoom { node, room: Room::Full } => {
+                format!("node {node} refuses every write: its disk is full, or no file can be opened")
+            }
+            Finding::NoRoom { node, room: Room::Low | Room::Enough } => {
+                format!("node {node} refuses puts: less is free on its disk than its reserve")
+            }
+            Finding::Damaged { node, sectors } => {
+                format!(
+                    "node {node} has found its log damaged: {} in quarantine, to be filled again",
+                    are(*sectors)
+                )
+            }
+            Finding::Forgetful { node, copies } => {
+                let copies = if *copies == 1 { "1 copy".to_owned() } else { format!("{copies} copies") };
+                format!(
+                    "node {node} was away, or others were, and compares its copies with theirs: {copies} of sectors \
+                     to go"
+                )
+            }
+            Finding::Overloaded { node, refused } => {
+                let requests = if *refused == 1 { "request" } else { "requests" };
+                format!("node {node} cannot keep up: it has just refused {refused} {requests}")
+            }
+        }
+    }
+
+    /// What the operator can do about it.
+    pub(crate) fn advice(&self) -> &'static str {
+        match self {
+            Finding::NotServing { members, needed } if members < needed => {
+                "Start more nodes with gtstore-storage."
+            }
+            Finding::NotServing { .. } => "Look again in a moment.",
+            Finding::NoQuorum { stood_in: true, .. } => {
+                "Most reads and writes go on: other nodes stand in. Those of keys without any owner that is up, and \
+                 with '--strict', wait until owners are back."
+            }
+            Finding::NoQuorum { .. } => {
+                "Reads and writes go on once enough owners are back. Until then a key that has one copy on a node \
+                 that is up can be read with '-r 1'."
+            }
+            Finding::NoManager { .. } => {
+                "Start the manager again. Reads and writes go on without it; no node can join, and no \
+                 keyspace be made."
+            }
+            Finding::ManagerFull => {
+                "Free some space on the manager's disk: what was asked of it is done then. Reads and writes go on."
+            }
+            Finding::Node(sight) => sight.advice(),
+            Finding::GivenUp { .. } => {
+                "What was given up is rebuilt from other copies without your doing: 'gtstore cluster transfers' \
+                 shows how far that is."
+            }
+            Finding::Short { .. } => {
+                "Sectors have all their copies again when their owners are back, or their copies rebuilt."
+            }
+            Finding::Lost { .. } => {
+                "What has no copy on a node that is up cannot be read until one of its owners is back."
+            }
+            Finding::Owed { waits_for, .. } => waits_for.advice(),
+            Finding::Lacking { .. } => {
+                "What hints had no room for ('--hint-bytes') comes when owners compare their copies, without your \
+                 doing, once the node is back. While hints are full a write that needs others to stand in for two \
+                 owners may fail: have the node back soon, or have it replaced."
+            }
+            Finding::NoRoom { .. } => {
+                "A node whose disk is full: free some space there, or add a node. If there is space, its log \
+                 says which limit it has met. Writes are taken again without a restart; reads go on."
+            }
+            Finding::Damaged { .. } => {
+                "Other owners serve what is damaged, and fill it again: keep them up, all of them. What \
+                 stays in quarantine has another damaged copy, or no other: get it out with 'gtstore-storage \
+                 --dump DIR --keyspace NAME' and with export ('-r 1' reads a single copy), and import both, in \
+                 this order, into a new cluster."
+            }
+            Finding::Forgetful { .. } => {
+                "Stop no other node before one that is back has compared its copies: what it has missed, or had in \
+                 memory alone, may be on the other nodes only. That takes a moment."
+            }
+            Finding::Overloaded { .. } => {
+                "Nodes that cannot keep up refuse what has waited for too long, with nothing done, and go on with \
+                 the rest: ask less, or add nodes. If all of it comes to one node, 'gtstore ring --heat' shows \
+                 what is asked for most."
+            }
+        }
+    }
+}
+
+/// Lists the findings, then each piece of their advice once. `None` if there are no findings.
+pub(crate) fn explain(findings: &[Finding]) -> Option<String> {
+    let advice: BTreeSet<&str> = findings.iter().map(Finding::advice).collect();
+    let advice: String = advice.iter().map(|advice| format!("\n  {advice}")).collect();
+    let found: String = findings.iter().map(|finding| format!("  {}\n", finding.text())).collect();
+    (!findings.is_empty()).then(|| format!("Not all is well:\n{found}\nWhat to do:{advice}"))
+}
+
+fn have(sectors: usize) -> String {
+    if sectors == 1 { "1 sector has".to_owned() } else { format!("{sectors} sectors have") }
+}
+
+fn are(sectors: u16) -> String {
+    if sectors == 1 { "1 sector is".to_owned() } else { format!("{sectors} sectors are") }
+}
+
+/// `node 1`, or `nodes 1, 2`, or `nodes 1, 2 and the manager`.
+fn names(observers: &BTreeSet<NodeId>) -> String {
+    let nodes: Vec<String> =
+        observers.iter().filter(|&&node| node != MANAGER).map(ToString::to_string).collect();
+    let plural = if nodes.len() == 1 { "" } else { "s" };
+    match (nodes.is_empty(), observers.contains(&MANAGER)) {
+        (true, _) => "the manager".to_owned(),
+        (false, true) => format!("node{plural} {} and the manager", nodes.join(", ")),
+        (false, false) => format!("node{plural} {}", nodes.join(", ")),
+    }
+}
