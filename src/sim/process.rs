@@ -160,6 +160,8 @@ impl Process {
     /// Replaces the data directory.
     pub(super) fn replace_disk(&mut self, disk: SimDisk) {
         self.disk = disk;
+        // A planned failure belongs to the machine that the image was taken of.
+        self.disk.fail_no_more();
         self.has_dropped = false;
     }
 
