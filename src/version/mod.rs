@@ -6,15 +6,13 @@
 //! blindly, so a concurrent write is detected rather than lost. This module knows nothing of
 //! messages, disks or quorums.
 
-mod digest;
 mod mark;
 mod object;
 #[cfg(test)]
 mod tests;
 mod vector;
 
-pub(crate) use digest::Digest;
 pub use mark::{key_mark, new_cluster_id};
-pub(crate) use object::Parts;
 pub use object::{Content, Few, Object, Replaces, Sibling};
+pub(crate) use object::{Digest, Parts};
 pub use vector::{Context, VersionVector};

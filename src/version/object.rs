@@ -3,7 +3,10 @@
 //! The sibling's content is a type parameter. Messages carry the values as [`Content`]; the engine's index carries
 //! their locations. Merging ignores the content, so it never waits for a disk.
 
-use super::Digest;
+mod digest;
+
+pub(crate) use digest::Digest;
+
 use super::vector::{Context, VersionVector};
 use crate::types::{Actor, Dot, Stamp, WallMs};
 use bytes::Bytes;

@@ -1,0 +1,58 @@
+//! Reads, writes and administers a cluster.
+//!
+//! | to | use |
+//! |---|---|
+//! | connect, get, put and delete | [`Store`], [`StoreOptions`] |
+//! | inspect results | [`Entry`], [`Written`], [`Error`] |
+//! | pipeline mixed calls, or set options for one call | [`Store::submit`], [`Call`], [`Item`] |
+//! | get the status, create keyspaces, change members | [`Store::ask`], [`ClientRequest`] |
+//! | run the client in your own event loop | [`Client`] |
+//!
+//! # Routing, retries and timeouts
+//! - By default the client asks a seed address for contact nodes, and uses the first until it fails. With the
+//!   other kinds of [`Routing`] it fetches the table and sends each request to an owner of the key.
+//! - A write gets an operation id and a stamp when it is first sent. Every attempt carries the same id, stamp and
+//!   context, so that nodes can recognise a repeat.
+//! - A request that is lost with its connection is sent to another node. One that was refused without effect may
+//!   be retried after a pause, within a budget of a tenth of all requests. A write is not repeated while its reply
+//!   may still come.
+//! - At its deadline a read fails with [`ErrorKind::Timeout`]. A write fails with [`ErrorKind::Failed`] if no
+//!   attempt can have been applied, and with [`ErrorKind::Unknown`] otherwise. Time for which the client itself
+//!   was paused does not count.
+
+mod entry;
+mod error;
+mod io;
+mod machine;
+
+#[doc(inline)]
+pub use crate::shell::blocking::{Store, StoreOptions};
+pub use entry::{Entry, Written};
+pub(crate) use error::Intent;
+pub use error::{Error, ErrorKind};
+pub use io::{Answer, Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, Target};
+pub use machine::{Client, Options};
+
+// Everything that the signatures above use, directly or through fields.
+#[doc(inline)]
+pub use crate::{
+    histogram::Histogram,
+    machine::Machine,
+    ring::{Change, Conflict, Durability, KeyspaceSettings, MemberState},
+    types::{
+        Actor, ClientId, ClusterId, Dot, Epoch, Health, Incarnation, Instant, Key, KeyspaceId, NodeId, Now,
+        OpId, RequestId, Room, SectorId, Stamp, WallMs,
+    },
+    version::{Content, Context, VersionVector},
+    wire::Vitals,
+    wire::client::{
+        ClientReply, ClientRequest, ClusterCommand, ClusterPlan, ClusterStatus, ContactInfo, DataReply,
+        DataRequest, DataResult, DumpEntry, FigureStep, Figures, HintStatus, NodeStatus,
+        Outcome as WriteOutcome, PlanRow, ProcessFigures, Provenance, Reason, RepairStatus, SectorLoad,
+        Terms, TraceRole, TraceStep, TransferStatus, Version, Work, Write,
+    },
+    wire::hello::Server,
+    wire::peer::TimeLeft,
+};
+#[doc(no_inline)]
+pub use bytes::Bytes;
