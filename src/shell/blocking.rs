@@ -371,23 +371,18 @@ impl Store {
             if waiting.is_empty() {
                 return results;
             }
-            match self.next_done() {
-                Ok(Some((call, outcome))) => {
-                    if let Some((at, size)) = waiting.remove(&call) {
-                        bytes -= size;
-                        if let Some(result) = results.get_mut(at) {
-                            *result = outcome.and_then(&result_of);
-                        }
-                    }
-                }
-                Ok(None) => return results,
-                Err(error) => {
-                    for (at, _) in waiting.into_values() {
-                        if let Some(result) = results.get_mut(at) {
-                            *result = Err(error.clone());
-                        }
-                    }
-                    return results;
+            if let Err(error) = self.turn() {
+                waiting.into_values().for_each(|(at, _)| results[at] = Err(error.clone()));
+                results.extend(things.map(|_| Err(error.clone())));
+                return results;
+            }
+            for (call, outcome) in std::mem::take(&mut self.done) {
+                if let Some((at, size)) = waiting.remove(&call) {
+                    bytes -= size;
+                    results[at] = outcome.and_then(&result_of);
+                } else {
+                    // The caller submitted it before, and has yet to collect it.
+                    self.done.push_back((call, outcome));
                 }
             }
         }

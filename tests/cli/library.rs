@@ -27,3 +27,12 @@ fn calls_lose_no_time_while_nobody_waits_for_them() {
     }
     assert!(store.next_done().unwrap().is_none());
 }
+
+#[test]
+fn a_batch_leaves_the_outcomes_of_submitted_calls_to_their_caller() {
+    let dev = Dev::start(1, 1, None);
+    let mut store = Store::open(StoreOptions::new(dev.manager())).unwrap();
+    let refused = store.submit(Call::Put { item: store.item("", 0), value: "v".into(), context: None });
+    assert!(store.put_many([("a", "1"), ("b", "2")]).iter().all(Result::is_ok));
+    assert!(matches!(store.next_done(), Ok(Some((call, Err(_)))) if call == refused));
+}
