@@ -107,18 +107,29 @@ impl Browser {
         wait_until(xpath, || id(&self.post("/elements", &query)))
     }
 
+    /// Acts on an element. If the page has redrawn it since it was found, nothing was done, and it is found again.
+    fn act_on(&self, xpath: &str, action: &str, body: &Value) {
+        wait_until(xpath, || {
+            let path = format!("{}/element/{}/{action}", self.session, self.element(xpath));
+            let (status, answer) = exchange(self.port, "POST", &path, &body.to_string()).unwrap();
+            assert!(
+                status == "200" || answer.contains("stale element reference"),
+                "{action} {xpath}: {answer}"
+            );
+            (status == "200").then_some(())
+        });
+    }
+
     /// Presses the button, link or label with this text, as a person's mouse would.
     pub fn press(&self, text: &str) {
-        let element =
-            self.element(&format!("//*[self::a or self::button or self::label][normalize-space()='{text}']"));
-        self.post(&format!("/element/{element}/click"), &json!({}));
+        let xpath = format!("//*[self::a or self::button or self::label][normalize-space()='{text}']");
+        self.act_on(&xpath, "click", &json!({}));
     }
 
     /// Types into the field of this XPath, in the place of what it holds.
     pub fn fill(&self, xpath: &str, text: &str) {
-        let element = self.element(xpath);
-        self.post(&format!("/element/{element}/clear"), &json!({}));
-        self.post(&format!("/element/{element}/value"), &json!({ "text": text }));
+        self.act_on(xpath, "clear", &json!({}));
+        self.act_on(xpath, "value", &json!({ "text": text }));
     }
 
     /// Runs a script in every page from now on, before its own.
