@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# The whole gate: format, lints, documentation, tests, simulation sweep. Run it before every push.
+# The whole gate: format, lints, documentation, tests with their simulator sweep. Run it before every push.
 #
 #   tools/check.sh            everything
 #   tools/check.sh --no-test  without `cargo test`, for a caller that has just run it
-#   tools/check.sh --seeds N  a longer sweep of the simulator (default 300)
+#   tools/check.sh --seeds N  also N seeds of the simulator in a release build (the tests run 300)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-seeds=300
+seeds=0
 test=yes
 while [ $# -gt 0 ]; do
   case "$1" in
@@ -23,9 +23,9 @@ step() { printf '\n== %s\n' "$1"; }
 step "format"
 cargo fmt --all -- --check
 step "lints"
+cargo clippy --locked -- -D warnings
+step "lints, with tests, benches and planted bugs"
 cargo clippy --all-targets --locked -- -D warnings
-step "lints, with planted bugs"
-cargo clippy --all-targets --locked --features planted-bugs -- -D warnings
 step "documentation"
 RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --locked --lib
 # rustdoc checks neither the links nor the missing docs of hidden modules.
@@ -35,6 +35,8 @@ if [ "$test" = yes ]; then
   step "tests"
   cargo test --locked
 fi
-step "simulator: $seeds seeds"
-cargo run --release --locked --bin gtstore-sim -- --seeds "0..$seeds"
+if [ "$seeds" != 0 ]; then
+  step "simulator: $seeds seeds"
+  cargo run --release --locked --bin gtstore-sim -- --seeds "0..$seeds"
+fi
 step "all is well"
