@@ -1,8 +1,7 @@
-//! Faults on purpose: peers from and to which every message is dropped, for demonstrations.
+//! Fault injection for demonstrations: drops every message from and to chosen peers.
 //!
-//! The links stay open, as they do when a network loses packets: what is known of a peer must come
-//! from its silence. Off unless the operator has allowed it; nothing but a client's wish, or the
-//! process's end, changes what is dropped.
+//! Links stay open, as under packet loss, so the failure detector has to notice the silence. Injection is off unless
+//! the operator allows it. The set of peers lasts until a client changes it or the process ends.
 
 use super::io::{Input, Output};
 use crate::limits::CONNECTIONS_MAX;
@@ -11,12 +10,12 @@ use crate::types::{ConnId, NodeId};
 use crate::wire::client::ClientReply;
 use std::collections::BTreeSet;
 
-/// What is dropped.
+/// The peers whose messages are dropped.
 #[derive(Debug)]
 pub(super) struct Faults {
     is_allowed: bool,
     dropped: BTreeSet<NodeId>,
-    /// Whose the links are that were dialed to us: answers go to a link.
+    /// The peer on each accepted link, because a reply names only its connection.
     askers: Lookup<ConnId, NodeId>,
 }
 
@@ -25,7 +24,7 @@ impl Faults {
         Self { is_allowed, dropped: BTreeSet::new(), askers: Lookup::new(CONNECTIONS_MAX) }
     }
 
-    /// Whether the node is to be told of this.
+    /// Whether an input may reach the node.
     pub(super) fn admit(&mut self, input: &Input) -> bool {
         if !self.is_allowed {
             return true;
@@ -51,7 +50,7 @@ impl Faults {
         }
     }
 
-    /// Takes back what is asked for, from the output `first` on, that must not reach its peer.
+    /// Removes messages to dropped peers from `out[first..]`.
     pub(super) fn withhold(&self, first: usize, out: &mut Vec<Output>) {
         if self.dropped.is_empty() {
             return;
@@ -90,7 +89,7 @@ impl Faults {
         }
     }
 
-    /// A client wants messages from and to these nodes dropped, and no others.
+    /// Replaces the set of peers whose messages are dropped.
     pub(super) fn inject(&mut self, me: NodeId, drop_from: &[NodeId]) -> ClientReply {
         if !self.is_allowed {
             return not_allowed();
@@ -107,7 +106,7 @@ impl Faults {
         ClientReply::FaultsSet
     }
 
-    /// A client wants to know whose messages are dropped.
+    /// Lists the peers whose messages are dropped.
     pub(super) fn status(&self) -> ClientReply {
         if !self.is_allowed {
             return not_allowed();

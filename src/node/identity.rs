@@ -1,22 +1,23 @@
-//! Who a data directory is: cluster, node, disk, and which life this is.
+//! The identity of a data directory: its cluster, node id, disk id and incarnations.
 //!
-//! Each start begins a life with a number of its own, drawn at random and durable before the first write is
-//! named after it: so no write gets the name of another one, whatever the disk has lost. A number that is counted
-//! up would come again in a directory that was put back from a snapshot, and in two that were made from one image.
-//! The directory remembers its former lives, and how far the log had got in each. Another node that knows one which
-//! is not among them, or has heard of more of it, has met a later state of this directory: see `lives`.
+//! Each start draws a random incarnation and makes it durable before it issues a dot. So no two writes share a dot,
+//! whatever the disk has lost. A counter would repeat in a directory restored from a snapshot, and in two directories
+//! cloned from one image.
+//!
+//! The directory lists its former incarnations with their final log positions. A peer that knows an unlisted one, or a
+//! later position, has met a later state of this directory: see `peers::incarnations`.
 //!
 //! ```text
 //! file    | block | the same block again |
 //! block   | slot | past | zeros |
 //! slot    | magic u64 | cluster u128 | node u32 | disk u128 | incarnation u32 | boot u64 | starts u32
 //!         | lacks synced writes u32 (0, 1) | crc32c u32 |
-//! past    | count u32 | of each former life, the latest first: incarnation u32, log position u64 | crc32c u32 |
+//! past    | count u32 | former incarnations, the latest first: incarnation u32, log position u64 | crc32c u32 |
 //! ```
-//! That is done on a full disk, too, which may be read from: the two blocks are overwritten in place, one after the
-//! other, and the one of more starts counts. A life begins when both are durable, so that whichever is lost
-//! later the other is of the last life there was. The second block of the first format ended with its slot. Where
-//! there is no room for more it still does.
+//! A node must be able to start on a full disk, to serve reads. So the two blocks are overwritten in place, one after
+//! the other, and the block with more starts wins. An incarnation begins when both are durable: if one is lost later,
+//! the other is still current. In format 1 the file ended after the second slot. It keeps that length while the disk
+//! has no room to extend it.
 
 use crate::engine::{FileName, Storage, is_full, replace};
 use crate::limits::FORMER_LIVES_MAX;
@@ -28,17 +29,17 @@ use std::io;
 use twox_hash::XxHash3_64;
 
 const MAGIC: u64 = u64::from_le_bytes(*b"GTSID002");
-/// Of the first format: lives were counted from 1, the boot had 16 bytes, and no former life was listed.
+/// Format 1 counted incarnations from 1, had a 16-byte boot id, and listed no former incarnations.
 const MAGIC_1: u64 = u64::from_le_bytes(*b"GTSID001");
 const SLOT_BYTES: usize = 68;
-/// What a disk writes at once is not larger: a write that is cut off damages one of the two.
+/// At least the disk's unit of writing, so that a torn write damages only one block.
 const BLOCK_BYTES: usize = 4096;
 const _: () = assert!(SLOT_BYTES + 8 + 12 * FORMER_LIVES_MAX <= BLOCK_BYTES);
-/// The end of a life that nothing is missing of.
+/// The final log position of an incarnation that has lost nothing.
 pub(super) const ALL: u64 = u64::MAX;
-/// The end of a life whose log has not been read back yet.
+/// The final log position of an incarnation whose log has not been recovered yet.
 const UNREAD: u64 = 0;
-/// Numbers up to this one were counted, not drawn: a directory that has had one of them has had all below it.
+/// Incarnations up to this number come from format 1's counter, so each implies all lower ones.
 const COUNTED_MAX: u32 = 1 << 20;
 
 /// The content of the identity file.
@@ -48,39 +49,38 @@ pub struct Identity {
     pub cluster_id: ClusterId,
     /// The node; 0 before the first join.
     pub node: NodeId,
-    /// The directory.
+    /// The directory's random id.
     pub disk_uuid: DiskUuid,
-    /// Its present life.
+    /// The present incarnation.
     pub incarnation: Incarnation,
-    /// Lives there have been, this one included: the higher is the later.
+    /// The number of incarnations so far, including this one. It orders them.
     pub starts: u32,
-    /// The machine's last boot in which nothing was in doubt: as long as it lasts, nothing that was
-    /// written is lost, synced or not.
+    /// The machine's last boot in which no shard was in doubt. Until a reboot, even unsynced writes are intact.
     pub boot_id: u64,
-    /// The directory was put back to an earlier state, and has not been compared with all others since: even what
-    /// was synced may be missing.
+    /// Even synced writes may be missing, until the shards have been compared with all other owners. The directory was
+    /// restored from a snapshot, or was sent a `sync` shard that is in doubt.
     pub lacks_synced: bool,
-    /// Earlier lives, the latest first.
+    /// Former incarnations, the latest first.
     pub former: Vec<Lived>,
 }
 
-/// An identity just raised, and what its earlier lives may have lost.
+/// An identity with a new incarnation, and the data that earlier incarnations may have lost.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Raised {
-    /// The present life.
+    /// The new identity.
     pub identity: Identity,
-    /// There was an earlier life: what it held in memory alone is gone.
+    /// This is a restart, so data held only in memory is gone.
     pub lost_memory: bool,
-    /// The machine has been started since, or a sync has failed: what was written and not synced may be gone.
+    /// The machine has rebooted or a sync has failed, so unsynced writes may be gone.
     pub lost_unsynced: bool,
 }
 
 impl Raised {
-    /// The log has been read back up to `end`, and was whole or not. What it lacked is cut off by now, and could not
-    /// be found missing once more: only if it was whole does the directory say again that nothing is in doubt.
+    /// Records that the log was recovered up to `end`. Recovery truncates a torn tail, so a later start would not
+    /// notice the loss. The identity therefore names the present boot again only if the log `is_whole`.
     ///
     /// # Errors
-    /// In words: the disk fails.
+    /// A message, if the disk fails.
     pub fn log_read(
         &mut self,
         storage: &mut impl Storage,
@@ -97,7 +97,7 @@ impl Raised {
     }
 }
 
-/// Whether a directory that has had these lives goes on from one, up to where that was known to be.
+/// Whether `lives` includes the incarnation of `from`, at least up to its log position.
 pub(super) fn goes_on(lives: &[Lived], from: Lived) -> bool {
     let is_it = |own: &Lived| own.life == from.life && own.until >= from.until;
     lives.iter().any(|own| is_it(own) || (own.life.0 <= COUNTED_MAX && from.life < own.life))
@@ -107,7 +107,7 @@ fn cannot_write(error: &io::Error) -> String {
     format!("the identity file cannot be written: {error}")
 }
 
-/// Appends the checksum of what there is.
+/// Appends the CRC-32C of `body`.
 pub(super) fn sealed(body: Writer) -> Bytes {
     let body = body.into_bytes();
     let mut out = Writer::default();
@@ -117,24 +117,24 @@ pub(super) fn sealed(body: Writer) -> Bytes {
 }
 
 impl Identity {
-    /// The writer of dots that this life is.
+    /// The actor in the dots that this incarnation issues.
     #[must_use]
     pub fn actor(&self) -> Actor {
         Actor { node: self.node, incarnation: self.incarnation }
     }
 
-    /// Whether a life was one of this directory's.
+    /// Whether this directory has had the incarnation.
     #[must_use]
     pub fn has_lived(&self, life: Incarnation) -> bool {
         goes_on(&self.lives().collect::<Vec<_>>(), Lived { life, until: UNREAD })
     }
 
-    /// All lives, the present one first.
+    /// All incarnations, the present one first.
     pub(super) fn lives(&self) -> impl Iterator<Item = Lived> + '_ {
         std::iter::once(Lived { life: self.incarnation, until: ALL }).chain(self.former.iter().copied())
     }
 
-    /// This directory has caught up with what others knew of a life.
+    /// Records a missed incarnation, or a later position in a known one, once the directory has caught up with it.
     pub(super) fn learn(&mut self, lived: Lived) {
         match self.former.iter_mut().find(|known| known.life == lived.life) {
             Some(known) => known.until = known.until.max(lived.until),
@@ -143,8 +143,8 @@ impl Identity {
         self.former.truncate(FORMER_LIVES_MAX);
     }
 
-    /// Goes on as another life, with a number that none before it had. `chance` is another one in each process.
-    /// `until` says how much there is of the last one.
+    /// Begins an incarnation with an unused number. `chance` is the process's random seed, and `until` the final log
+    /// position of the incarnation that ends.
     fn begin(&mut self, chance: u128, until: u64) {
         let draw = |salt| {
             let mut seed = chance.to_le_bytes().to_vec();
@@ -161,7 +161,7 @@ impl Identity {
         self.starts = self.starts.saturating_add(1);
     }
 
-    /// Goes on as another life in the same process.
+    /// Begins a new incarnation without a restart.
     pub fn begin_life(&mut self, chance: u128) {
         self.begin(chance, ALL);
     }
@@ -200,10 +200,10 @@ impl Identity {
         sealed(out)
     }
 
-    /// Reads the file. (One that ends after the first slot was written before there was a second.)
+    /// Decodes the file. Early versions wrote only one slot, which is accepted too.
     ///
     /// # Errors
-    /// It is damaged or of another format.
+    /// The file is damaged or has an unknown format.
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let [first, second] = blocks(bytes).map(|block| Self::decode_block(&block));
         match (first, second) {
@@ -232,7 +232,7 @@ impl Identity {
         let (disk_uuid, incarnation) = (DiskUuid(reader.u128()?), Incarnation(reader.u32()?));
         let boot_id = reader.u64()?;
         let (starts, lacks_synced) = match (reader.u32()?, reader.u32()?) {
-            // The boot's second half.
+            // In format 1 these bytes are the second half of the boot id.
             _ if magic == MAGIC_1 => (incarnation.0, false),
             (starts, flag) => (starts, flag != 0),
         };
@@ -245,7 +245,7 @@ impl Identity {
         Ok(Self { cluster_id, node, disk_uuid, incarnation, starts, boot_id, lacks_synced, former })
     }
 
-    /// Writes it over that of a file which has two slots at least.
+    /// Overwrites the file in place. It must already have both slots.
     fn overwrite(&self, storage: &mut impl Storage) -> io::Result<()> {
         let (block, second) = (self.encode_block(), BLOCK_BYTES as u64);
         let room = storage.read_at(FileName::Identity, second, block.len())?.map_or(0, |there| there.len());
@@ -254,22 +254,22 @@ impl Identity {
         storage.overwrite(FileName::Identity, second, &if is_short { self.encode_slot() } else { block })
     }
 
-    /// A sync has failed: the system may have dropped what it was to write, and where segments have room ahead
-    /// nothing tells that from room. So the next start is to doubt all that was not synced.
+    /// Makes the next start doubt all unsynced data. After a failed sync the kernel may have dropped dirty pages, and
+    /// the holes look just like a segment's preallocated space.
     ///
     /// # Errors
-    /// The disk does not take this either.
+    /// This write fails too.
     pub fn doubt_unsynced(&mut self, storage: &mut impl Storage, boot_id: u64) -> io::Result<()> {
         self.boot_id = !boot_id;
-        // A disk that damages the first one has said enough, and must not have the second.
+        // Stops at the first error. One damaged block also causes the doubt, and the other must stay intact.
         self.overwrite(storage)
     }
 
-    /// Reads the identity of a directory, or gives an empty one a new identity, and begins a new
-    /// life: it is durable when this returns. [`Raised::log_read`] is to follow. `chance` is a random number.
+    /// Reads a directory's identity, or creates one for an empty directory, and durably begins a new incarnation. Call
+    /// [`Raised::log_read`] after recovery. `chance` is a random seed.
     ///
     /// # Errors
-    /// In words: the file is damaged, gone from a directory that has data, or the disk fails.
+    /// A message, if the file is damaged, is missing from a directory with data, or the disk fails.
     pub fn raise(
         storage: &mut impl Storage,
         chance: u128,
@@ -301,11 +301,11 @@ impl Identity {
         let lost_unsynced = before.as_ref().is_some_and(|old| old.boot_id != boot_id || is_worn);
         let mut identity = match before {
             None => Self { disk_uuid: DiskUuid(chance), boot_id, ..Self::default() },
-            // What has damaged one of the two may have taken more.
+            // The fault that damaged one block may have destroyed other data.
             Some(old) if is_worn => Self { boot_id: !boot_id, ..old },
-            // Should this life end while the log is being mended, the next is to doubt it.
+            // If the process dies during recovery, the next start must doubt the log.
             Some(old) if old.boot_id == boot_id => Self { boot_id: !boot_id, ..old },
-            // The boot of the lost data stays: that it is lost must not be forgotten with the next start.
+            // Keep the old boot id, so that the next start still knows of the loss.
             Some(old) => old,
         };
         if planted.is(Mutant::CountLives) {
@@ -327,17 +327,17 @@ impl Identity {
     }
 }
 
-/// The two of a file.
+/// Splits the file into its two blocks.
 fn blocks(file: &Bytes) -> [Bytes; 2] {
     [0, BLOCK_BYTES].map(|from| file.slice(from.min(file.len())..(from + BLOCK_BYTES).min(file.len())))
 }
 
-/// Whether one of the two is not what was written.
+/// Whether either block is damaged.
 fn is_worn(file: &Bytes) -> bool {
     blocks(file).iter().any(|block| Identity::decode_block(block).is_err())
 }
 
-/// The former lives.
+/// Decodes the list of former incarnations.
 fn decode_past(bytes: &Bytes) -> Result<Vec<Lived>, DecodeError> {
     let mut reader = Reader::new(bytes.clone());
     let count = reader.u32()? as usize;
@@ -385,7 +385,7 @@ mod tests {
         }
     }
 
-    /// A start whose random number is `chance`: how many there have been.
+    /// Starts with the random seed `chance`, and returns the new identity.
     fn raise_with(disk: &mut SimDisk, chance: u128) -> Result<Identity, String> {
         Identity::raise(disk, chance, 1, Planted::NONE).map(|raised| raised.identity)
     }
@@ -440,7 +440,7 @@ mod tests {
         let read = |disk: &mut SimDisk| Identity::decode(&disk.read(FileName::Identity).unwrap().unwrap());
         assert_eq!(read(&mut disk).unwrap().former, [Lived { life: Incarnation(4), until: UNREAD }]);
         assert_eq!(disk.length(FileName::Identity), Some(2 * BLOCK_BYTES as u64));
-        // On a full disk it is written over as it is.
+        // On a full disk the file keeps its length.
         let mut disk = SimDisk::default();
         disk.append(FileName::Identity, &file).unwrap();
         disk.set_capacity(Some(0));
@@ -469,7 +469,7 @@ mod tests {
                     crashed.flip(FileName::Identity, block, 1);
                     Identity::decode(&crashed.read(FileName::Identity).unwrap().unwrap()).is_err()
                 });
-                // A crash and a lost block at once are too much, and are told.
+                // A torn block together with a lost block is reported as an error.
                 let next = raise(&mut crashed);
                 assert!(
                     is_torn || next.as_ref().is_ok_and(|&next| next > lived),

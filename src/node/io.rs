@@ -1,4 +1,4 @@
-//! What can happen to a storage node, and what it can ask for.
+//! The inputs and outputs of a storage node.
 
 use crate::engine::{DiskEvent, DiskRequest, ReadDone, ReadRequest};
 use crate::types::{ConnId, Dot, Key, NodeId, RequestId, Shard};
@@ -8,53 +8,53 @@ use crate::wire::manager::{ManagerToNode, NodeToManager};
 use crate::wire::peer::{PeerReply, PeerRequest};
 use smallvec::SmallVec;
 
-/// What can happen to a storage node.
+/// An event that the shell passes to a storage node.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Input {
-    /// Somebody has opened a connection, and may ask on it.
+    /// A client or peer has opened a connection for its requests.
     Opened {
         /// The connection.
         conn: ConnId,
-        /// When that was said, by the dialer's monotonic clock, in microseconds.
+        /// When its Hello was sent, in microseconds by the dialer's monotonic clock.
         sent_us: u64,
     },
-    /// A client asks something.
+    /// A client's request.
     Client {
         /// Its connection.
         conn: ConnId,
-        /// Its name for the request.
+        /// The client's id for the request.
         request: RequestId,
-        /// What it asks.
+        /// The request.
         message: ClientRequest,
     },
-    /// A peer asks something, on a link that it dialed.
+    /// A peer's request, on a link that the peer dialed.
     Peer {
         /// The link.
         conn: ConnId,
         /// The peer.
         from: NodeId,
-        /// Its name for the request.
+        /// The peer's id for the request.
         request: RequestId,
-        /// What it asks.
+        /// The request.
         message: PeerRequest,
     },
-    /// A peer answers, on a link that we dialed.
+    /// A peer's reply, on a link that this node dialed.
     PeerReply {
         /// The peer.
         from: NodeId,
-        /// Our name for the request.
+        /// This node's id for the request.
         request: RequestId,
-        /// Its answer.
+        /// The reply.
         message: PeerReply,
     },
-    /// Our link to a peer, of this lane, is open for requests.
+    /// A link that this node dialed is open.
     LinkUp {
         /// The peer.
         peer: NodeId,
         /// Which of the two links.
         lane: Lane,
     },
-    /// Our link to a peer is gone, and whatever was asked on it will not be answered there.
+    /// A link that this node dialed has closed. Its requests in flight get no reply.
     LinkDown {
         /// The peer.
         peer: NodeId,
@@ -65,82 +65,79 @@ pub enum Input {
     ManagerUp,
     /// The connection to the manager is gone.
     ManagerDown,
-    /// The manager says something.
+    /// A message from the manager.
     Manager(ManagerToNode),
-    /// The disk has got on with its writes.
+    /// Progress of disk writes, or a change in free space.
     Disk(DiskEvent),
-    /// Something has been read from the disk, or could not be.
+    /// A disk read has finished or failed.
     Read(ReadDone),
-    /// Everything that had happened has been told: what is to reach the disk can go as one write.
+    /// The end of a turn of the event loop. The turn's records can go to the disk as one write.
     TurnEnd {
-        /// The turn took no time to speak of and has left nothing unread: what comes next has not waited
-        /// here.
+        /// The turn was short and drained all sockets, so the next messages have not queued here.
         is_calm: bool,
     },
     /// The deadline has passed.
     Tick,
-    /// The operator wants the process to end: finish what is in hand.
+    /// The operator stops the process. Requests in flight are finished first.
     Stop,
 }
 
-/// What a storage node can ask for. Carried out in order.
+/// An effect that a storage node requests. The shell carries them out in order.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Output {
-    /// Answer a client. A connection that is gone is no error.
+    /// Reply to a client. A closed connection is not an error.
     Reply {
         /// Its connection.
         conn: ConnId,
-        /// Its name for the request.
+        /// The client's id for the request.
         request: RequestId,
-        /// The answer.
+        /// The reply.
         message: ClientReply,
     },
-    /// Answer a peer on the link that it dialed.
+    /// Reply to a peer on the link that it dialed.
     PeerReply {
         /// The link.
         conn: ConnId,
-        /// Its name for the request.
+        /// The peer's id for the request.
         request: RequestId,
-        /// The answer.
+        /// The reply.
         message: PeerReply,
     },
-    /// Ask a peer, on a link of ours. Only asked while the link is up.
+    /// Send a request to a peer, on an open link that this node dialed.
     Peer {
         /// The peer.
         to: NodeId,
         /// Which of the two links.
         lane: Lane,
-        /// Our name for the request.
+        /// This node's id for the request.
         request: RequestId,
-        /// What is asked.
+        /// The request.
         message: PeerRequest,
     },
-    /// Ask several peers one and the same, each on its foreground link, which is up.
+    /// Send one request to several peers, on their open foreground links.
     Peers {
         /// The peers.
         to: SmallVec<[NodeId; 4]>,
-        /// Our name for the request.
+        /// This node's id for the request.
         request: RequestId,
-        /// What is asked.
+        /// The request.
         message: PeerRequest,
     },
-    /// Keep links of both lanes open to this peer, dialing again whenever they break. A second
-    /// wish with another address replaces the first.
+    /// Keep both links to this peer open, and redial when they break. A later `Connect` replaces the address.
     Connect {
         /// The peer.
         peer: NodeId,
         /// Where it listens.
         addr: String,
     },
-    /// Close the links to this peer and dial it no more.
+    /// Close the links to this peer and stop dialing it.
     Disconnect {
         /// The peer.
         peer: NodeId,
     },
-    /// Tell the manager. Only asked while its connection is up.
+    /// Send a message to the manager. Emitted only while connected.
     Manager(NodeToManager),
-    /// A key was let go of, or its context trimmed: for the simulator's checkers, which look for what
-    /// was acknowledged.
+    /// A key was reaped or its context trimmed. The simulator needs this to account for acknowledged writes.
     Reaped {
         /// Keyspace and sector.
         at: Shard,
@@ -148,21 +145,20 @@ pub enum Output {
         key: Key,
         /// The context it had.
         context: VersionVector,
-        /// The siblings left of it.
+        /// The remaining siblings.
         left: Vec<Dot>,
     },
-    /// Something for the disk to write.
+    /// Write to the disk.
     Disk(DiskRequest),
-    /// Something to be read from the disk.
+    /// Read from the disk.
     Read(ReadRequest),
-    /// Who this node is has changed (it has joined): the Hello of links and listeners follows.
+    /// The node has joined or begun a new incarnation. Links and listeners must update their Hello.
     IdentityChanged,
-    /// Everything in hand is finished: the process may end.
+    /// All requests in flight are finished, and the process may exit.
     Stopped,
     /// The process must end at once, with this message and a failing exit code.
     Fatal(String),
-    /// Another process, at this address, is this node and answers: this one is to begin as a new node, and what is in
-    /// its directory is to be put by.
+    /// A live process at this address has this node's id. Set the directory's contents aside and start as a new node.
     Taken(String),
     /// This node has left the cluster: nothing depends on its process or its data any more.
     Left,
@@ -171,8 +167,8 @@ pub enum Output {
 /// Which of the two links to a peer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Lane {
-    /// Requests that people wait for.
+    /// Requests that clients wait for.
     Foreground,
-    /// Transfer and repair, which never sit in front of a request.
+    /// Transfer and repair, kept apart so that client requests never queue behind them.
     Bulk,
 }

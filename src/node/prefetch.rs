@@ -1,11 +1,10 @@
-//! Looks ahead: fetches from memory what a group of inputs will need, for all of them at once.
+//! Loads the memory that a group of inputs will need into the processor's cache.
 //!
-//! With many keys hardly anything that a request begins with is in the processor's cache: its sector in
-//! the table, its key's place in the index, the entry, the row that an answer belongs to. Worked on one
-//! by one, requests wait for each of these in turn. Here a little of each is read for one request after
-//! the other; as no such read depends on another's, the processor has many of them under way together.
+//! With many keys, a request starts with several cache misses: its sector in the table, its index slot, its entry, or
+//! the row of a reply. Handled one by one, requests wait for each miss in turn. Here one step is taken for all requests
+//! before the next step. These loads are independent, so the processor overlaps them.
 //!
-//! Nothing is changed by it and nothing depends on it. Called by the process's loop.
+//! Prefetching changes no state and is optional. The event loop calls it.
 
 use super::Node;
 use super::io::Input;
@@ -19,12 +18,11 @@ use crate::wire::peer::PeerRequest;
 use smallvec::SmallVec;
 use std::hint::black_box;
 
-/// Inputs to look at together: enough to hide the wait, few enough that the first is not pushed out again
-/// by the last.
+/// Inputs prefetched together: enough to hide memory latency, and few enough to stay in the cache.
 pub const GROUP: usize = 32;
 
 impl Node {
-    /// See the module. `inputs` are about to be handled, in this order, [`GROUP`] of them at most.
+    /// Prefetches for up to [`GROUP`] inputs that are about to be handled in this order.
     pub fn look_ahead(&self, now: Now, inputs: &[Input]) {
         if inputs.len() < 2 {
             return;
@@ -47,14 +45,14 @@ impl Node {
         black_box(seen ^ self.engine().look_ahead(&mut keys));
     }
 
-    /// What an input is about, if that is a key; and the write's name, if it is one.
+    /// The key that an input refers to, if any, and the name of its write.
     fn aim(&self, now: Now, input: &Input) -> Option<(Ahead, Option<WriteName>)> {
         if let Input::Peer { message: PeerRequest::Store { place, key, write, .. }, .. } = input {
             let write = write.map(|(op, _)| WriteName::new(op, place.keyspace, key));
             return Some((Ahead::new(place.shard(), key, Prefetch::Leaf), write));
         }
         if let Input::Peer { message: PeerRequest::Read { place, key, .. }, .. } = input {
-            // Nearly always it holds the same, which takes no look at the value.
+            // The digests nearly always match, so the value is not needed.
             return Some((Ahead::new(place.shard(), key, Prefetch::Outline), None));
         }
         let Input::Client { conn, message: ClientRequest::Data { time_left, request }, .. } = input else {
@@ -64,7 +62,7 @@ impl Node {
             self.env.traffic.freshness.estimate_wait_us(*conn, now.mono, *time_left),
             u64::from(time_left.ttl_ms) * 1000,
         ) {
-            // It will be refused, and nothing of it looked at.
+            // Admission will refuse it without a lookup.
             return None;
         }
         let (table, terms) = (self.table()?, request.terms());

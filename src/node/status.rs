@@ -1,4 +1,4 @@
-//! What a node reports of itself and the cluster: to clients, and in heartbeats. None of it needs the manager.
+//! Status reports on the node and the cluster, for clients and heartbeats. They do not need the manager.
 
 use super::Node;
 use super::env::Env;
@@ -48,7 +48,7 @@ impl Node {
         (self.env.peers.health(node), self.env.peers.heartbeat(node))
     }
 
-    /// Begins a repair if that is asked, and reports on the latest.
+    /// Begins a repair if `begin` is set, and returns the status of the latest repair.
     pub(super) fn repair(&mut self, begin: bool, sector: Option<SectorId>) -> ClientReply {
         let Some(sectors) = self.table().map(|table| table.sectors.len()) else { return not_joined() };
         if sector.is_some_and(|sector| usize::from(sector.0) >= sectors) {
@@ -60,7 +60,7 @@ impl Node {
         ClientReply::Repair(self.upkeep.anti_entropy.repair_status())
     }
 
-    /// This node first, then the others that it reaches.
+    /// Lists the nodes that a client can use: this one first, then its reachable peers.
     pub(super) fn contact(&mut self) -> ClientReply {
         self.clients = self.clients.wrapping_add(1);
         let Some(table) = self.table() else {
@@ -133,8 +133,8 @@ impl Node {
         self.env.replica.ledger.all().map(row).collect()
     }
 
-    /// A page of what is held of a keyspace, by sector, then as the index orders a sector's keys. It ends
-    /// after so many keys that were looked at: however few begin as is asked, others are waiting.
+    /// One page of a keyspace's local keys, by sector and then in index order. It examines at most [`DUMP_LOOKED_MAX`]
+    /// keys, so that a rare prefix does not hold up other requests.
     pub(super) fn dump(&self, keyspace: &str, prefix: &[u8], after: Option<(SectorId, Key)>) -> ClientReply {
         let Some((id, _)) = self.table().and_then(|table| table.keyspace(keyspace)) else {
             return ClientReply::Error(format!(
@@ -173,7 +173,7 @@ fn not_joined() -> ClientReply {
 fn dump_entry(sector: SectorId, key: &[u8], outline: &Outline, wall: WallMs) -> DumpEntry {
     let siblings = outline.siblings().iter().map(|sibling| {
         let length = match sibling.content.kind {
-            // What nobody sees any more is as good as deleted.
+            // An expired value is shown as deleted.
             Kind::Value(bytes) => Some(bytes).filter(|_| !sibling.has_expired(wall)),
             Kind::Tombstone | Kind::Emptied => None,
         };

@@ -131,8 +131,8 @@ pub struct Context {
     pub own: Option<Dot>,
     /// The highest stamp seen. A write with this context gets a higher one.
     pub stamp: Stamp,
-    /// Identifies the key and cluster: see [`key_mark`](super::key_mark). Dots are numbered per node, not per key,
-    /// so on another key this context would cover writes that nobody has seen.
+    /// A hash that identifies the key and cluster. Dots are numbered per node, not per key, so on another key this
+    /// context would cover writes that nobody has seen.
     pub key_mark: u32,
 }
 

@@ -1,4 +1,4 @@
-//! Between nodes. Requests go from the dialer of a link to its listener, answers come back.
+//! Messages between storage nodes. A link's dialer sends the requests, and its listener replies.
 
 mod encoding;
 
@@ -16,7 +16,7 @@ use crate::types::{
 use crate::version::{Object, VersionVector};
 use bytes::Bytes;
 
-/// Where a data message belongs: keyspace, sector, and the configuration it was sent under.
+/// The shard of a data message, and the configuration under which it was sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Place {
     /// The keyspace.
@@ -35,42 +35,42 @@ impl Place {
     }
 }
 
-/// What a node says of itself, as others pass it on.
+/// A node's report on itself, which gossip spreads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Heartbeat {
-    /// How often it has been started: the higher is the later life.
+    /// The node's number of incarnations so far. It orders heartbeats across restarts.
     pub starts: u32,
-    /// Counts what it has said in that life: the higher is the later.
+    /// A counter that orders heartbeats with equal `starts`.
     pub beat: u32,
-    /// That life, and up to where its log is durable.
+    /// The node's incarnation and durable log position.
     pub lived: Lived,
-    /// How it stands.
+    /// The node's metrics.
     pub vitals: Vitals,
 }
 
-/// What a node asks of a peer.
+/// A request from one node to another.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PeerRequest {
-    /// Who asks on this link, before it asks for anything else.
+    /// Introduces the dialer. It is the first request on a foreground link.
     Introduce {
-        /// The lives of its data directory, the present one first.
+        /// The incarnations of the sender's directory, the present one first.
         lives: Vec<Lived>,
     },
     /// Coordinate a client's request.
     Forward {
-        /// How long it is worth.
+        /// The request's remaining time.
         time_left: TimeLeft,
-        /// Milliseconds after sending within which it is to be begun or not at all: after them
-        /// the forwarder asks another owner.
+        /// The request must begin within this many milliseconds of sending, or not at all. After that the forwarder
+        /// tries another owner.
         begin_ms: u32,
-        /// The request as the client sent it, its attempt counted up.
+        /// The client's request, with its attempt number updated.
         request: DataRequest,
     },
     /// Merge this object and acknowledge once it is durable.
     Store {
-        /// How long it is worth.
+        /// The request's remaining time.
         time_left: TimeLeft,
-        /// Where it belongs.
+        /// The shard and its configuration.
         place: Place,
         /// The sender's fence when it read the object.
         fence: Fence,
@@ -78,161 +78,160 @@ pub enum PeerRequest {
         key: Key,
         /// The coordinator's merged object.
         object: Object,
-        /// The client's write that this is, and the dot it was given; none for repair.
+        /// The id and dot of the client's write; `None` for a read repair.
         write: Option<(OpId, Dot)>,
-        /// The owner that is away, for which a node that is no owner is to keep it.
+        /// If the receiver is a fallback: the absent owner for which it keeps the hint.
         owed_to: Option<NodeId>,
     },
-    /// Say what you hold.
+    /// Return the object of a key.
     Read {
-        /// How long it is worth.
+        /// The request's remaining time.
         time_left: TimeLeft,
-        /// Where it belongs.
+        /// The shard and its configuration.
         place: Place,
         /// The key.
         key: Key,
-        /// The asker's digest: an equal object is answered in a few bytes.
+        /// The digest of the sender's copy. If it matches, the reply omits the object.
         digest: Option<u64>,
-        /// You are no owner: say what you keep for owners that are away.
+        /// The receiver is a fallback, and reads its hints.
         kept: bool,
-        /// The asker's fence: it will hand on what it is told as read behind it.
+        /// The fence under which the sender will pass the object on.
         fence: Fence,
     },
     /// Merge these objects, and acknowledge once they are durable.
     Transfer {
-        /// What the receiver is to take them as.
+        /// The receiver's role.
         role: TransferRole,
-        /// Where they belong.
+        /// The shard and its configuration.
         place: Place,
         /// The sender's fence when it read the objects.
         fence: Fence,
         /// Keys and objects.
         entries: Vec<(Key, Object)>,
     },
-    /// This copy, which is on its way to you, may lack writes that were acknowledged with it: what you do not
-    /// hold of it proves nothing before you have compared it with its other owners.
+    /// A shard that is moving to the receiver may lack acknowledged writes. The receiver must not vouch for absence
+    /// until it has compared the shard with the other owners.
     Doubt {
-        /// The place.
+        /// The shard and its configuration.
         place: Place,
     },
-    /// Do you hold the very same of these keys? Or, once that is known and a fence round is behind us:
-    /// let them go.
+    /// Confirm that these keys have identical objects at the receiver or, after the fence round, reap them.
     Settle {
-        /// Whether they are to go.
+        /// Whether to reap the keys rather than confirm them.
         reap: bool,
         /// The fence of the round.
         fence: Fence,
-        /// By place.
+        /// The keys, by shard.
         places: Vec<(Place, Vec<ReapCandidate>)>,
     },
     /// A step of a fence round.
     RaiseFence {
         /// Names the round.
         round: RoundId,
-        /// What is asked for.
+        /// The step to take.
         step: FenceStep,
         /// The round's fence.
         fence: Fence,
-        /// Sectors that it is about.
+        /// The sectors in which the round reaps.
         sectors: Vec<SectorId>,
     },
-    /// Are you there? And which table have you?
+    /// Checks that the receiver is alive, and compares table epochs.
     Probe {
-        /// Epoch of the asker's table.
+        /// The epoch of the sender's table.
         epoch: Epoch,
     },
-    /// Send your table.
+    /// Return the whole table.
     FetchTable,
-    /// Send what has changed in your table since mine, or all of it.
+    /// Return the table's changes since an epoch, or the whole table if they are unknown.
     FetchChanges {
-        /// Epoch of the asker's.
+        /// The epoch of the sender's table.
         since: Epoch,
     },
-    /// Take these changes: you said that your table is older.
+    /// Changes for a receiver that reported an older table.
     PushChanges(Changes),
-    /// Take my table: you said that yours is older.
+    /// The whole table, for a receiver that reported an older one.
     PushTable(Bytes),
-    /// How long ago did this node answer you? It does not answer me.
+    /// An indirect probe: asks when the receiver last heard a node that is silent to the sender.
     AskAfter {
         /// The silent node.
         node: NodeId,
     },
-    /// Which of these places differ from your copy?
+    /// Report which of these shards differ.
     Compare {
-        /// Places, and the root of the asker's hash tree of each.
+        /// Shards, each with the root of the sender's hash tree.
         places: Vec<(Place, u64)>,
     },
-    /// Which keys under these leaves differ from yours?
+    /// Report which keys differ under these leaves.
     List {
-        /// The place.
+        /// The shard and its configuration.
         place: Place,
         /// Leaves of its hash tree.
         leaves: Vec<u8>,
-        /// All that the asker holds under them.
+        /// All of the sender's keys under these leaves.
         listed: Vec<Listed>,
     },
     /// Send these objects.
     Fetch {
-        /// Where they belong.
+        /// The shard and its configuration.
         place: Place,
         /// Their keys.
         keys: Vec<Key>,
     },
-    /// What I know of all nodes; tell me what you know.
+    /// Exchange the known heartbeats.
     Gossip {
-        /// Nodes, and what each last said of itself.
+        /// The latest known heartbeat of each node.
         rumors: Vec<(NodeId, Heartbeat)>,
     },
 }
 
-/// What a node is to take transferred objects as.
+/// The role in which a node receives transferred objects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TransferRole {
     /// An owner that lacks them.
     Owner,
-    /// The node that a copy moves to, of which they are a piece: once all of it has come the old one goes.
+    /// The new owner in a move. The old copy is dropped after all chunks have arrived.
     NewOwner,
-    /// No owner, but one that keeps them for this owner, which is away.
+    /// A fallback that keeps them as hints for this absent owner.
     Fallback(NodeId),
 }
 
-/// A key of which nothing is left but what says so, or whose context has grown.
+/// A key that has only tombstones and expired values, or whose context has grown.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReapCandidate {
     /// The key.
     pub key: Key,
-    /// Of the object, as in reads.
+    /// The object's digest, as in reads.
     pub digest: u64,
     /// The object's context.
     pub context: VersionVector,
-    /// Only its context is trimmed. The leader's word: by their own clocks some would forget the key, and the
-    /// others bring it back.
+    /// Only the context is trimmed. The leader decides this: if each owner used its own clock, some would reap the key
+    /// and the others would bring it back.
     pub stays: bool,
 }
 
-/// Names a fence round: of two that ask for the same fence only one gets it.
+/// Identifies a fence round. If two rounds ask for the same fence, only one gets it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RoundId {
-    /// The table's epoch: it holds for these members and no others.
+    /// The table's epoch. The round is valid only for that table's members.
     pub epoch: Epoch,
-    /// Who leads it.
+    /// The leader.
     pub leader: NodeId,
-    /// In which life.
+    /// The leader's incarnation.
     pub incarnation: Incarnation,
-    /// Which of its rounds.
+    /// The leader's count of rounds.
     pub number: u32,
 }
 
-/// What a member is asked for in a fence round.
+/// A member's step in a fence round.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FenceStep {
-    /// Mark with the fence whatever is read from now on.
+    /// Mark objects read from now on with the fence.
     Adopt,
-    /// Refuse whatever was read before it.
+    /// Refuse objects read under an older fence.
     Enforce,
 }
 
-/// One key in a list of what an owner holds.
+/// One key in an anti-entropy listing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Listed {
     /// XXH3-64 of the key.
@@ -241,7 +240,7 @@ pub struct Listed {
     pub object: u64,
 }
 
-/// How a write stands at an owner that has stored it.
+/// How a stored write ranks among an owner's siblings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Standing {
     /// Nothing concurrent has a higher stamp.
@@ -252,14 +251,14 @@ pub enum Standing {
     Repeated,
 }
 
-/// What a peer answers.
+/// A reply from one node to another.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PeerReply {
     /// The coordinator's answer to a forwarded request.
     Forwarded(DataReply),
     /// Merged and durable.
     Stored {
-        /// How the write stands among what is held.
+        /// How the write ranks among the stored siblings.
         standing: Standing,
     },
     /// The reply to a read.
@@ -277,11 +276,11 @@ pub enum PeerReply {
 /// The reply to a read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReadReply {
-    /// What is held is just what the digest says.
+    /// The stored object matches the digest.
     Same,
-    /// What is held.
+    /// The stored object.
     Held(Object),
-    /// Nothing is held.
+    /// The key is not stored here.
     Absent {
         /// Whether that can be relied on: a node that lost unsynced data does not vouch.
         vouched: bool,
@@ -291,35 +290,35 @@ pub enum ReadReply {
 /// A reply in anti-entropy.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum CompareReply {
-    /// Which places differ.
+    /// The shards that differ.
     Differ {
-        /// So many of the places asked for were looked at, from the first on.
+        /// How many of the requested shards were examined, from the first on.
         compared: u16,
-        /// Those of them that cannot be compared, by their places in the question: another table is
-        /// in force here, or what is held is not known to be whole.
+        /// Indexes into the request of shards that cannot be compared, because the configuration differs or the copy
+        /// here is incomplete.
         apart: Vec<u16>,
-        /// Those that differ, each with the leaves of the hash tree here.
+        /// The differing shards, each with the leaves of the hash tree here.
         places: Vec<(Place, Vec<u64>)>,
     },
-    /// Which keys differ.
+    /// The keys that differ.
     Listing {
-        /// So many of the leaves asked for were looked at, from the first on. None although something
-        /// is offered: the first has more than one answer takes.
+        /// How many of the requested leaves were examined, from the first on. If it is 0 and keys are offered, the
+        /// first leaf has more keys than fit in one reply.
         done: u16,
-        /// Keys that the asker lacks, or has otherwise.
+        /// Keys that are missing or different at the requester.
         offered: Vec<Key>,
-        /// Keys that are lacking here, or are otherwise, by their hashes.
+        /// Hashes of keys that are missing or different here.
         wanted: Vec<u64>,
     },
-    /// Objects asked for.
+    /// The requested objects.
     Objects {
-        /// So many of the keys asked for were looked at, from the first on.
+        /// How many of the requested keys were examined, from the first on.
         taken: u16,
-        /// So many of these are held and cannot be given: they cannot be read.
+        /// How many of those are left out because they are unreadable or their shard is incomplete.
         lacking: u16,
-        /// The teller's fence when it read them.
+        /// The sender's fence when it read the objects.
         fence: Fence,
-        /// What is held of them.
+        /// Keys and objects.
         entries: Vec<(Key, Object)>,
     },
 }
@@ -327,19 +326,18 @@ pub enum CompareReply {
 /// A reply in a round that reaps tombstones.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReapReply {
-    /// Which keys were not held as told, by their places in the whole list.
+    /// The candidates that were not confirmed, or not reaped.
     Settled {
-        /// In order.
+        /// Their indexes among all candidates of the request, ascending.
         differ: Vec<u16>,
     },
-    /// What a member has done in a fence round.
+    /// The result of a member's step in a fence round.
     FenceRaised {
         /// Whether the step is done, and nothing read under an older fence is left here.
         done: bool,
         /// The fence adopted here; one above that if another round has taken the one that was asked for.
         fence: Fence,
-        /// Sectors of the round of which this node holds something and is no owner, or whose copy here
-        /// is damaged.
+        /// The round's sectors in which this node has data that it does not own, or an incomplete copy.
         stray: Vec<SectorId>,
     },
 }
@@ -347,30 +345,31 @@ pub enum ReapReply {
 /// A reply about nodes or tables. No request in flight waits for it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClusterReply {
-    /// Who answers on this link.
+    /// Introduces the listener.
     Introduced {
-        /// The lives of its data directory, the present one first.
+        /// The incarnations of the sender's directory, the present one first.
         lives: Vec<Lived>,
-        /// A life of the asker of which more is known here than it named: its directory was put back to an earlier
-        /// state.
+        /// An incarnation of the dialer that it did not name, or named with too low a log position. This means that the
+        /// dialer's directory was restored from a snapshot.
         missed: Option<Lived>,
-        /// The latest of the asker's incarnations that is known here as part of its history.
+        /// The latest incarnation named by the dialer that the listener knows. A restored dialer keeps the writes that
+        /// it coordinated in later ones.
         common: Option<Incarnation>,
-        /// Nothing that was acknowledged here is missing, as far as is known.
+        /// The listener lacks no synced write, as far as it knows.
         is_sound: bool,
     },
-    /// Alive; and what it says of itself.
+    /// The reply to a probe.
     Alive(Heartbeat),
-    /// How long ago the node that was asked after answered.
+    /// The reply to an indirect probe.
     Heard {
         /// The node.
         node: NodeId,
-        /// In milliseconds; none if it does not answer here either.
+        /// Milliseconds since its last reply; `None` if there is no link to it.
         ms_ago: Option<u32>,
     },
-    /// What is known of all nodes.
+    /// The reply to gossip.
     Gossip {
-        /// Nodes, and what each last said of itself.
+        /// The latest known heartbeat of each node.
         rumors: Vec<(NodeId, Heartbeat)>,
     },
     /// The table asked for.
@@ -382,22 +381,22 @@ pub enum ClusterReply {
 /// Why a request about data was not served.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    /// Your configuration of this sector is older than mine, of this table epoch.
+    /// The requester's configuration of the sector is outdated. Carries the epoch of the refusing node's table.
     Stale(Epoch),
-    /// My table is older than yours: push it.
+    /// The refusing node has an older table, of this epoch. The requester should push its own.
     Behind(Epoch),
-    /// What was to be merged was read before the fence that this node enforces.
+    /// The objects were read before the fence that this node enforces.
     Fenced {
         /// That fence.
         fence: Fence,
         /// The table's epoch under which it was raised.
         epoch: Epoch,
     },
-    /// Too busy to take it.
+    /// The node is too busy.
     Overloaded,
-    /// What is held cannot be read from the disk, or is not known to be whole.
+    /// The stored object is unreadable, or its shard is incomplete.
     Unreadable,
-    /// No room for it, or not yet: what is kept of it for another comes first.
+    /// There is no room, or the node must first pass on its hints for this data.
     Full,
 }
 

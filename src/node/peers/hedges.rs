@@ -1,30 +1,27 @@
-//! When a read asks one owner more because one is slow, and how often it may: the delay comes from
-//! the peers that answer fast, and a budget bounds the further load.
+//! Hedged reads: when a read asks an extra owner because one is slow (Dean and Barroso, "The Tail at Scale", 2013).
 //!
-//! Hedged requests as in Dean and Barroso, "The Tail at Scale" (2013). Were the delay taken from all
-//! peers, one slow peer would put off the very hedges that are to make up for it. Were there no
-//! budget, a cluster that is slow as a whole would be asked for half as much again just then. No
-//! messages; time comes in as an argument.
+//! The delay follows the fastest peer. If it followed all peers, a slow one would delay the hedges against it. A budget
+//! bounds the extra load, which would otherwise be 50% just when the whole cluster is slow. This module takes the time
+//! as an argument and sends no messages.
 
 use crate::limits::{HEDGE_DELAY_US, HEDGES_KEPT_MAX, READS_PER_HEDGE};
 use crate::types::{Instant, NodeId};
 use std::collections::BTreeMap;
 
-/// For how long a delay is used once it was found.
+/// How long a computed delay is cached.
 const DELAY_HOLDS_MS: u64 = 1;
 
 /// See the module.
 #[derive(Debug)]
 pub struct Hedges {
     paces: BTreeMap<NodeId, Pace>,
-    /// What the budget holds, in shares of a hedge that one read adds.
+    /// The budget. A read adds one share, and a hedge costs [`READS_PER_HEDGE`].
     shares: u32,
-    /// The delay that was last found, and until when it is good enough: there may be many peers.
+    /// The cached delay in microseconds, and its expiry. Computing it walks all peers.
     delay: (u64, Instant),
 }
 
-/// How long a peer takes to answer, in microseconds: a smoothed mean, and the mean deviation from it
-/// (as TCP estimates round trips, RFC 6298).
+/// A peer's latency in microseconds: smoothed mean and mean deviation, as in TCP's estimator (RFC 6298).
 #[derive(Clone, Copy, Debug)]
 struct Pace {
     mean_us: u32,
@@ -42,31 +39,31 @@ impl Pace {
         self.mean_us = self.mean_us - self.mean_us / 8 + took_us / 8;
     }
 
-    /// Few answers take longer than this.
+    /// A latency that few replies exceed.
     fn late_us(self) -> u32 {
         self.mean_us.saturating_add(self.deviation_us.saturating_mul(4))
     }
 }
 
 impl Hedges {
-    /// The budget is full.
+    /// Starts with a full budget.
     pub fn new() -> Self {
         Self { paces: BTreeMap::new(), shares: HEDGES_KEPT_MAX * READS_PER_HEDGE, delay: (0, Instant(0)) }
     }
 
-    /// A peer has answered a question of a read after so long.
+    /// Records the latency of a peer's reply to a read.
     pub fn answered(&mut self, peer: NodeId, took_us: u64) {
         let took_us = u32::try_from(took_us).unwrap_or(u32::MAX);
         self.paces.entry(peer).and_modify(|pace| pace.take(took_us)).or_insert(Pace::new(took_us));
     }
 
-    /// These are the peers there are; what is known of others is forgotten.
+    /// Forgets nodes that are no longer peers.
     pub fn follow(&mut self, is_peer: impl Fn(NodeId) -> bool) {
         self.paces.retain(|&peer, _| is_peer(peer));
     }
 
-    /// How long a read waits before it asks one owner more: until the fastest peer that is well would
-    /// be late. (One that went down would go on being the fastest.)
+    /// How long a read waits before it hedges: until the fastest healthy peer would be late. Other peers are skipped,
+    /// because a dead one would keep its last estimate.
     pub fn delay_us(&mut self, now: Instant, is_well: impl Fn(NodeId) -> bool) -> u64 {
         if now >= self.delay.1 {
             let (least, most) = HEDGE_DELAY_US;
@@ -77,7 +74,7 @@ impl Hedges {
         self.delay.0
     }
 
-    /// A read begins: the budget grows by its share.
+    /// Adds one read's share to the budget.
     pub fn read_begins(&mut self) {
         self.shares = (self.shares + 1).min(HEDGES_KEPT_MAX * READS_PER_HEDGE);
     }
@@ -87,7 +84,7 @@ impl Hedges {
         self.shares >= READS_PER_HEDGE
     }
 
-    /// Takes one from it.
+    /// Spends one hedge.
     pub fn take(&mut self) {
         self.shares = self.shares.saturating_sub(READS_PER_HEDGE);
     }

@@ -1,27 +1,28 @@
-//! Which life of each other node this one goes by, and whether the others still know this one.
+//! Each peer's last known incarnation, by which a restored directory is detected.
 //!
-//! A data directory can be put back from a snapshot or a backup. It then lacks what the node has acknowledged since,
-//! and has what was deleted since and is forgotten by now. The node cannot tell that from its own disk, but the
-//! others can: each keeps the last life that it has met of every other node, and how far that one has said that its
-//! log was durable. A directory remembers its [former lives](crate::node::identity), and how far the log had got in each.
+//! A directory restored from a snapshot or backup lacks the writes acknowledged since, and has keys that were deleted
+//! and reaped since. The node cannot see that on its own disk, but its peers can. Each remembers the node's last
+//! incarnation and the durable log position that it reported. The directory lists its [former
+//! incarnations](crate::node::identity) with their final log positions.
 //!
 //! ```text
-//! a link opens   dialer --Introduce(lives)--> listener            the present life first
-//!                       <--Introduced(lives, missed)--
-//! missed         a life of which the listener knows more than the dialer's directory has:
-//!                the dialer's copies are behind the listener's, and it catches up (`upkeep::restored`)
-//! none missed    the present life is the one to go by from now on, and the link is used
+//! a link opens   dialer --Introduce(lives)--> listener            the present incarnation first
+//!                       <--Introduced(lives, missed, common)--
+//! missed         an incarnation of which the listener knows more than the dialer's directory has:
+//!                the dialer's copies are outdated, and it catches up (`upkeep::restored`)
+//! common         the dialer's latest incarnation that the listener knows; writes of later ones are kept
+//! none missed    the listener records the present incarnation, and the link is used
 //! ```
-//! A node whose directory is behind is asked for nothing until it names the life that it had missed. Of two
-//! processes that are one node (a cloned machine, a directory on two hosts) the second is refused here while the
-//! first answers; the manager tells it why.
+//! A restored node is sent no data requests until it names the missed incarnation. If two processes have one node id (a
+//! cloned machine, a directory on two hosts), the second is refused while the first replies. The manager gives it the
+//! reason.
 //!
-//! How far a log is goes round with gossip, once a second. So what a node wrote in the last seconds before its
-//! directory was put back may be missing unnoticed, if it had written nothing else since the snapshot.
+//! Log positions are gossiped once a second. So a restore can go unnoticed if the node's only writes since the snapshot
+//! were in its last seconds.
 //!
 //! ```text
-//! file | magic u64 | count u32 | of each node: node u32, life u32, log position u64, own life u32,
-//!                                              its 8 lives before that u32 | crc32c u32 |
+//! file | magic u64 | count u32 | peer ... | crc32c u32 |
+//! peer | node u32 | its incarnation u32 | log position u64 | ours that it met u32 | 8 x its former incarnation u32 |
 //! ```
 
 use crate::engine::{FileName, Storage};
@@ -38,34 +39,34 @@ const MAGIC: u64 = u64::from_le_bytes(*b"GTSLIV01");
 /// Former incarnations remembered of each peer. For an older snapshot the restored node relies on its own record.
 const FORMER_KEPT: usize = 8;
 
-/// What is known of each other node's lives.
+/// The known incarnations of all peers.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Incarnations {
     known: BTreeMap<NodeId, Known>,
-    /// The file lacks a life.
+    /// An incarnation has changed since the file was written.
     is_changed: bool,
-    /// The file lacks how far some log is. For that alone it is not written before then.
+    /// A log position has advanced since the file was written. That alone is not saved before `keep_at`.
     is_older: bool,
     keep_at: Instant,
 }
 
-/// What is known of one node.
+/// The record of one peer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 struct Known {
-    /// Its last life that went on from those known before, and how far its log was durable when last heard of.
+    /// Its latest incarnation that continued the known history, and its last reported durable log position.
     theirs: Lived,
     /// The incarnations before that one, the latest first; 0 where there were fewer.
     former: [Incarnation; FORMER_KEPT],
-    /// The last life of this directory that it has met.
+    /// This directory's latest incarnation that the peer is known to have met.
     met: Incarnation,
 }
 
 impl Incarnations {
-    /// Reads the file of a data directory. Without it the others are taken as they come: a node that was put
-    /// back is then known to be behind by other owners alone.
+    /// Reads the `lives` file. If it is missing or damaged, each peer's first introduction is trusted, and only other
+    /// nodes can detect that a peer was restored.
     ///
     /// # Errors
-    /// In words: the disk fails.
+    /// A message, if the disk fails.
     pub fn read(storage: &mut impl Storage) -> Result<Self, String> {
         let read = storage.read(FileName::Lives).map_err(|error| format!("the lives file: {error}"))?;
         let lives = read.map(|bytes| Self::decode(&bytes)).transpose();
@@ -113,7 +114,7 @@ impl Incarnations {
         Ok(Self { known, ..Self::default() })
     }
 
-    /// A node has told how far its log is.
+    /// Records the durable log position in a peer's heartbeat.
     pub(super) fn hear(&mut self, node: NodeId, said: Lived) {
         if let Some(known) = self.known.get_mut(&node).filter(|known| known.theirs.life == said.life) {
             self.is_older |= said.until > known.theirs.until;
@@ -176,7 +177,7 @@ impl Incarnations {
     }
 }
 
-/// Why bytes are no lives file, if they are none.
+/// The error in a `lives` file, if it is invalid.
 #[must_use]
 pub fn lives_fault(bytes: &Bytes) -> Option<DecodeError> {
     Incarnations::decode(bytes).err()

@@ -1,4 +1,4 @@
-//! Whether one peer answers, as this node sees it. Time comes in as an argument; no messages.
+//! The failure detector for one peer. It takes the time as an argument and sends no messages.
 //!
 //! ```text
 //!            silent for PEER_SILENT_MS, or link lost
@@ -7,79 +7,77 @@
 //!     |                                                    v
 //!     '---- any answer of its own ---- cut off <--one of them hears it--+--nobody does--> down
 //! ```
-//! What counts is an *answer*: bytes that arrive say nothing of a link that is dead the other way.
-//! The first time others are asked they may still have heard it a moment ago; the second time, half
-//! a second later, only somebody who hears it *now* can say so. The verdict is this node's own, it
-//! steers routing and hints alone, and it is never final: others are asked again for as long as the
-//! silence lasts, and one answer ends it.
+//! Only *replies* count, because incoming requests say nothing about the other direction. In the first round of
+//! indirect probes, other nodes may report a reply from just before the failure. In the second, half a second later,
+//! only a node that still hears the peer can. The verdict is local and steers only routing and hints. It is never
+//! final: rounds continue while the silence lasts, and one reply ends it.
 //!
-//! Time in which this node itself stood still proves nothing of others: `Liveness::forgive`.
+//! A stall of this node does not count as the peer's silence: see `Liveness::forgive`.
 
 use crate::limits::{PEER_ASK_AGAIN_MS, PEER_ASK_MS, PEER_SILENT_MS};
 use crate::types::{Health, Instant};
 
-/// What this node knows of a peer's answers.
+/// The failure detector's state for one peer.
 #[derive(Clone, Copy, Debug)]
 pub struct Liveness {
     heard: Instant,
-    /// When it was last asked whether it is there.
+    /// When the peer was last probed.
     probed: Instant,
     silence: Option<Silence>,
 }
 
-/// A silence that has lasted long enough for others to be asked.
+/// A silence long enough for indirect probes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Silence {
-    /// Rounds of questions that have begun.
+    /// Rounds of indirect probes begun.
     rounds: u32,
     next_round: Instant,
-    /// Somebody hears it: in this round, and in the one before.
+    /// Whether another node heard the peer in this round, and in the previous one.
     hears: bool,
     heard_before: bool,
 }
 
-/// What is to be done about a peer.
+/// The action that is due for a peer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Next {
     /// Nothing.
     Nothing,
-    /// Ask it whether it is there.
+    /// Probe the peer.
     Probe,
-    /// Ask others whether they hear it. `verdict`: this node has just now given it up.
+    /// Ask other nodes whether they hear the peer.
     AskOthers {
-        /// Requests that wait for it are to go elsewhere.
+        /// The peer has just been declared down or cut off, so requests must stop waiting for it.
         verdict: bool,
     },
 }
 
 impl Liveness {
-    /// Of a peer first heard of now: it has the usual time to answer.
+    /// A new peer counts as just heard, so it has the usual time to reply.
     pub fn new(now: Instant) -> Self {
         Self { heard: now, probed: now, silence: None }
     }
 
-    /// It has answered. Returns whether that ends a silence.
+    /// Records a reply. Returns whether it ends a silence.
     pub fn hear(&mut self, now: Instant) -> bool {
         self.heard = now;
         self.silence.take().is_some()
     }
 
-    /// The link to it is gone: the silence begins at once.
+    /// The link has closed, so the peer is suspected at once.
     pub fn lose(&mut self, now: Instant) {
         if self.silence.is_none() {
             self.silence = Some(Silence { rounds: 0, next_round: now, hears: false, heard_before: false });
         }
     }
 
-    /// Another node says how long ago it heard the peer.
+    /// Records how long ago another node heard the peer.
     pub fn told(&mut self, heard_ms_ago: Option<u32>) {
         if let Some(silence) = &mut self.silence {
             silence.hears |= heard_ms_ago.is_some_and(|ago| u64::from(ago) < PEER_SILENT_MS);
         }
     }
 
-    /// This node stood still for so long, and heard nobody. What came in just now, after the
-    /// stall, is no later than now.
+    /// Discounts a stall of this node. A reply that came after the stall must not be moved into the future.
     pub fn forgive(&mut self, now: Instant, stalled_us: u64) {
         self.heard = Instant(self.heard.0.saturating_add(stalled_us)).min(now);
         if let Some(silence) = &mut self.silence {
@@ -87,7 +85,7 @@ impl Liveness {
         }
     }
 
-    /// Looks at the clock. `idle_ms`: an answer this old calls for a probe.
+    /// Returns the action that is due. A peer is probed after `idle_ms` without a reply.
     pub fn tick(&mut self, now: Instant, idle_ms: u64) -> Next {
         if self.silence.is_none() && now >= self.heard.after_ms(PEER_SILENT_MS) {
             self.lose(now);
@@ -104,7 +102,7 @@ impl Liveness {
         }
     }
 
-    /// When it next wants to be looked at.
+    /// When [`tick`](Self::tick) is next due.
     pub fn wake(&self, idle_ms: u64) -> Instant {
         let silent_at = self.heard.after_ms(PEER_SILENT_MS);
         self.silence.map_or_else(|| self.probe_at(idle_ms).min(silent_at), |silence| silence.next_round)
@@ -114,7 +112,7 @@ impl Liveness {
         self.heard.max(self.probed).after_ms(idle_ms)
     }
 
-    /// How it is.
+    /// The peer's health.
     pub fn health(&self) -> Health {
         match self.silence {
             None => Health::Up,
@@ -124,24 +122,24 @@ impl Liveness {
         }
     }
 
-    /// Whether it has answered since then.
+    /// Whether the peer has replied after `since`.
     pub fn is_heard_since(&self, since: Instant) -> bool {
         self.heard > since
     }
 
-    /// How long ago it answered, in milliseconds.
+    /// Milliseconds since the peer's last reply.
     pub fn heard_ms_ago(&self, now: Instant) -> u32 {
         u32::try_from(now.micros_since(self.heard) / 1000).unwrap_or(u32::MAX)
     }
 }
 
 impl Silence {
-    /// After the second round had its time, there is a verdict.
+    /// There is a verdict once the second round has ended.
     fn is_decided(&self) -> bool {
         self.rounds > 2
     }
 
-    /// Begins the next round. Returns whether the verdict falls with it.
+    /// Begins the next round. Returns whether the verdict has just been reached.
     fn next(&mut self, now: Instant) -> bool {
         self.rounds = self.rounds.saturating_add(1);
         self.heard_before = std::mem::take(&mut self.hears);
@@ -160,7 +158,7 @@ mod tests {
         Instant(ms * 1000)
     }
 
-    /// Looks at the clock every 100 ms; `hears` is what others say when they are asked.
+    /// Ticks every 100 ms and returns the time of the verdict. `hears` gives the replies to indirect probes.
     fn watch(peer: &mut Liveness, from_ms: u64, to_ms: u64, hears: impl Fn(u64) -> Option<u32>) -> u64 {
         for ms in (from_ms..to_ms).step_by(100) {
             match peer.tick(at(ms), PROBE_MS) {
@@ -195,7 +193,7 @@ mod tests {
         let mut peer = Liveness::new(at(0));
         watch(&mut peer, 0, 10_000, |_| Some(100));
         assert_eq!(peer.health(), Health::CutOff);
-        // Nor is that the last word: it may die later.
+        // The verdict changes if the peer dies later.
         watch(&mut peer, 10_000, 20_000, |_| None);
         assert_eq!(peer.health(), Health::Down);
     }

@@ -46,21 +46,21 @@ pub struct Peers {
     pub full_fallbacks: FullFallbacks,
 }
 
-/// One of them.
+/// The state of one peer.
 #[derive(Debug)]
 struct Peer {
     addr: String,
     foreground_up: bool,
     bulk_up: bool,
-    /// When it left a request unanswered: passed over in routing for a while, and until it answers.
+    /// When it last left a request unanswered: see [`Peers::pass_over`].
     passed_over: Option<Instant>,
     liveness: Liveness,
     heartbeat: Heartbeat,
-    /// The life that answers on the foreground link, once it has said so.
+    /// The incarnation on the foreground link, once the peer has introduced itself.
     life: Option<Incarnation>,
-    /// A life whose directory was put back, as far as that was said in the log.
+    /// The last incarnation that was logged as restored, so that the warning appears once.
     restored: Option<Incarnation>,
-    /// The foreground link is open, and its listener is yet to say who it is.
+    /// The foreground link is open, but no introduction has been accepted on it yet.
     is_unmet: bool,
 }
 
@@ -88,7 +88,7 @@ impl Peer {
         self.foreground_up && (lane == Lane::Foreground || self.bulk_up)
     }
 
-    /// Requests sent to it may be answered.
+    /// Whether the peer is neither down nor cut off.
     fn answers(&self) -> bool {
         match self.liveness.health() {
             Health::Up | Health::Suspected => true,
@@ -109,7 +109,7 @@ impl Peers {
         self.hedges.delay_us(now, |node| self.peers.get(&node).is_some_and(Peer::is_well))
     }
 
-    /// Follows the table: links to new members and new addresses, none to those that left.
+    /// Connects to a table's new members and changed addresses, and disconnects from members that have left.
     pub fn follow(&mut self, table: &Table, me: NodeId, now: Instant, out: &mut Vec<Output>) {
         let present: BTreeMap<NodeId, &str> = table
             .present()
@@ -133,12 +133,12 @@ impl Peers {
         self.hedges.follow(|node| self.peers.contains_key(&node));
     }
 
-    /// A link opened or broke. Returns whether the peer is one we know.
+    /// Records that a link opened or closed. Returns whether the peer is known.
     pub fn set_link(&mut self, node: NodeId, lane: Lane, up: bool, now: Instant) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else { return false };
         match lane {
             Lane::Foreground => {
-                // One that opens is used once both sides have said who they are.
+                // A new link is used only after the introductions.
                 (peer.foreground_up, peer.is_unmet, peer.life) = (false, up, None);
                 peer.passed_over = None;
                 if !up {
@@ -150,7 +150,7 @@ impl Peers {
         true
     }
 
-    /// The listener of a foreground link has said who it is: the link is used from now on. False if it was before.
+    /// Accepts a peer's introduction and starts using its foreground link. Returns false if none was awaited.
     pub fn open(&mut self, node: NodeId, life: Incarnation, now: Instant) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else { return false };
         peer.life = Some(life);
@@ -162,7 +162,7 @@ impl Peers {
         true
     }
 
-    /// Whether a foreground link is open whose listener is yet to say who it is.
+    /// Whether a peer's foreground link is open and awaits its introduction.
     pub fn is_unmet(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.is_unmet)
     }
@@ -188,65 +188,64 @@ impl Peers {
         first.is_some_and(|life| !goes_on(named, Lived { life, until: 0 }))
     }
 
-    /// A peer has answered. Returns whether that ends a silence.
+    /// Records a reply from a peer. Returns whether it ends a silence.
     pub fn hear(&mut self, node: NodeId, now: Instant) -> bool {
         self.peers.get_mut(&node).is_some_and(|peer| peer.liveness.hear(now))
     }
 
-    /// Another node says how long ago it heard a peer; none: it does not hear it either.
+    /// Records how long ago another node heard a peer; `None` if that node does not hear it either.
     pub fn told_of(&mut self, node: NodeId, heard_ms_ago: Option<u32>) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.liveness.told(heard_ms_ago);
         }
     }
 
-    /// This node stood still for so long.
+    /// Discounts a stall of this node from every peer's silence.
     pub fn forgive(&mut self, now: Instant, stalled_us: u64) {
         self.peers.values_mut().for_each(|peer| peer.liveness.forgive(now, stalled_us));
     }
 
-    /// Looks at the clock for every peer, and says what is to be done.
+    /// Advances each peer's failure detector, and returns the actions that are due.
     pub fn tick(&mut self, now: Instant) -> Vec<(NodeId, Next)> {
         let next = self.peers.iter_mut().map(|(&id, peer)| (id, peer.liveness.tick(now, PROBE_MS)));
         next.filter(|entry| entry.1 != Next::Nothing).collect()
     }
 
-    /// When one of them next wants to be looked at.
+    /// When [`tick`](Self::tick) is next due.
     pub fn next_look(&self) -> Option<Instant> {
         self.peers.values().map(|peer| peer.liveness.wake(PROBE_MS)).min()
     }
 
-    /// Whether requests of this lane can be sent to a node: its link is open, and it answers.
+    /// Whether requests can be sent on a lane: its link is open, and the peer is neither down nor cut off.
     pub fn is_up(&self, node: NodeId, lane: Lane) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.has_link(lane) && peer.answers())
     }
 
-    /// Whether a node answers, as far as is known, and its link of this lane is open. It may be
-    /// slow: that is for those to mind who have somebody else to ask.
+    /// Whether a lane's link is open and the peer is not even suspected. It may still be slow, so callers with a choice
+    /// of peers use [`is_trusted`](Self::is_trusted).
     pub fn is_well(&self, node: NodeId, lane: Lane) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.has_link(lane) && peer.is_well())
     }
 
-    /// Whether the link to a node is open; it may be silent all the same.
+    /// Whether a lane's link is open, even if the peer is silent.
     pub fn has_link(&self, node: NodeId, lane: Lane) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.has_link(lane))
     }
 
-    /// A node left a request unanswered: others are asked first for a while, and for as long as it
-    /// answers nothing at all. (After the while alone, a node that stands still would be asked again
-    /// and again until there is a verdict.)
+    /// Records that a peer left a request unanswered. Routing avoids it until [`PEER_SUSPECT_MS`] have passed and it
+    /// has replied again. With the timeout alone, a stalled peer would be retried until it is declared down.
     pub fn pass_over(&mut self, node: NodeId, now: Instant) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.passed_over = Some(now);
         }
     }
 
-    /// Whether a node has answered anything since then.
+    /// Whether a peer has sent any reply after `since`.
     pub fn is_heard_since(&self, node: NodeId, since: Instant) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.liveness.is_heard_since(since))
     }
 
-    /// Whether a node answers, and soon, as far as is known.
+    /// Whether a peer is expected to reply promptly.
     pub fn is_trusted(&self, node: NodeId, now: Instant) -> bool {
         self.peers.get(&node).is_some_and(|peer| {
             let is_back =
@@ -255,28 +254,25 @@ impl Peers {
         })
     }
 
-    /// How a node is, to this one. One to which there is no link is suspected at least, even before
-    /// it has been silent for long.
+    /// A peer's health as seen from here. Without a link it is at least suspected, however short its silence.
     pub fn health(&self, node: NodeId) -> Health {
         let Some(peer) = self.peers.get(&node) else { return Health::Down };
         let at_best = if peer.foreground_up { Health::Up } else { Health::Suspected };
         peer.liveness.health().max(at_best)
     }
 
-    /// How long ago a node answered, in milliseconds; none if it is no peer or does not answer.
+    /// Milliseconds since a peer's last reply; `None` if it is unknown or has no foreground link.
     pub fn heard_ms_ago(&self, node: NodeId, now: Instant) -> Option<u32> {
         let peer = self.peers.get(&node).filter(|peer| peer.foreground_up)?;
         Some(peer.liveness.heard_ms_ago(now))
     }
 
-    /// For how many milliseconds a peer has said nothing, whether it answers or not; since this process
-    /// has begun at most.
+    /// Milliseconds since a peer's last reply, with or without a link. At most the age of this process.
     pub fn silent_ms(&self, node: NodeId, now: Instant) -> Option<u32> {
         self.peers.get(&node).map(|peer| peer.liveness.heard_ms_ago(now))
     }
 
-    /// Takes note of what a peer says of itself, unless something later is known. Returns whether
-    /// it is news.
+    /// Stores a peer's heartbeat if it is newer than the known one. Returns whether it was.
     pub fn note_heartbeat(&mut self, node: NodeId, heartbeat: Heartbeat) -> bool {
         self.incarnations.hear(node, heartbeat.lived);
         let Some(peer) = self.peers.get_mut(&node) else { return false };
@@ -287,7 +283,7 @@ impl Peers {
         is_news
     }
 
-    /// What a peer last said of itself, as far as it has come here.
+    /// A peer's latest known heartbeat.
     pub fn heartbeat(&self, node: NodeId) -> Heartbeat {
         self.peers.get(&node).map(|peer| peer.heartbeat).unwrap_or_default()
     }

@@ -1,18 +1,17 @@
-//! The fence: which copies on their way may still be merged, and a member's part in raising it.
+//! Fences, which decide whether an object in transit may still be merged, and a member's part in raising them.
 //!
 //! ```text
-//! round of a leader      Adopt --> what is read from now on is marked with the new fence
-//! (reaping)              Enforce --> what was read before it is refused
+//! a leader's round       Adopt --> objects read from now on are marked with the new fence
+//! (reaping)              Enforce --> objects read under an older fence are refused
 //! ```
-//! Whatever carries an object from node to node says under which fence it was read. Once every member
-//! has adopted a fence while it kept nothing for others, has ended what it began before, and refuses
-//! what is older, no copy read before the round is left anywhere but with the owners. On that alone
-//! rests that a tombstone may go (`docs/protocol.md`, "Tombstones and fences"). One fence serves the whole cluster,
-//! since a round needs every member anyway.
+//! An object sent to be stored carries the fence under which it was read. In a round, every member adopts the new fence
+//! while it has no hinted copies, finishes its older requests, and then refuses older objects. After that, only the
+//! owners have data from before the round, which makes reaping safe (`docs/protocol.md`, "Tombstones and fences"). One
+//! fence serves the whole cluster, since a round needs every member anyway.
 //!
-//! A node that is told by one that enforces a fence that its own is older was no member when that
-//! fence was raised, for each of them had adopted it durably before any enforced it. It joined later,
-//! what it has was read behind the fence, and it may adopt it at once.
+//! Every member adopts a fence durably before any enforces it. So a node that is refused for an older fence joined
+//! after that round. Its data was read after the round too, and it may adopt the fence at once. The exception is a
+//! restored directory, whose stale data `upkeep::restored` must drop.
 
 use super::Replica;
 use crate::engine::{FileName, Storage, Ticket};
@@ -30,18 +29,18 @@ const MAGIC: u64 = u64::from_le_bytes(*b"GTSFEN01");
 /// The fences of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Fences {
-    /// What is read here is marked with this one.
+    /// Objects read here are marked with this fence.
     adopted: Fence,
-    /// What was read before this one is refused here.
+    /// Objects read under a lower fence are refused.
     enforced: Fence,
-    /// The table's epoch when that was raised.
+    /// The table's epoch when `enforced` was raised.
     epoch: Epoch,
-    /// The highest stamp of what has been let go of here: a new write of a key of which nothing is held
-    /// goes above it, as it would above the tombstone, which another owner may still have.
+    /// The highest stamp reaped here. A write to an absent key is stamped above it, because another owner may still
+    /// have the tombstone.
     reaped_stamp: Stamp,
-    /// The round in which `adopted` was; unknown after a restart.
+    /// The round that set `adopted`; unknown after a restart.
     round: RoundId,
-    /// When all of this is durable.
+    /// The disk request that makes this state durable.
     ticket: Ticket,
 }
 
@@ -49,7 +48,7 @@ impl Fences {
     /// Reads the file of a data directory.
     ///
     /// # Errors
-    /// In words: it is damaged, or the disk fails.
+    /// A message, if the file is damaged or the disk fails.
     pub(super) fn read(storage: &mut impl Storage) -> Result<Self, String> {
         let read = storage.read(FileName::Fence).map_err(|error| format!("the fence file: {error}"))?;
         let Some(bytes) = read else { return Ok(Self::default()) };
@@ -67,20 +66,19 @@ impl Fences {
         self.reaped_stamp = self.reaped_stamp.max(stamp);
     }
 
-    /// What is taken in now may have been read before the fence that was adopted last: the round in
-    /// which that was comes to nothing here.
+    /// Makes the present round fail here, because this node may have data that was read before the adopted fence.
     pub(super) fn void_round(&mut self) {
         self.round = RoundId::default();
     }
 
-    /// Whether a fence may be the next: one bad number must not use them all up. A node that has never
-    /// had one joins where the others are.
+    /// Whether a fence may be adopted next. The step is bounded so that one bad number cannot exhaust the counter. A
+    /// node without a fence accepts any.
     fn is_near(&self, fence: Fence) -> bool {
         let is_first = self.adopted == Fence::default();
         fence > self.adopted && (is_first || fence.0 - self.adopted.0 <= FENCE_STEP_MAX)
     }
 
-    /// Whether what was read before a fence is refused here.
+    /// Whether objects read before `fence` are refused here.
     pub(super) fn enforces(&self, fence: Fence) -> bool {
         self.enforced >= fence
     }
@@ -99,10 +97,10 @@ impl Fences {
         out.into_bytes()
     }
 
-    /// The content of the file.
+    /// Decodes the `fence` file.
     ///
     /// # Errors
-    /// It is damaged or of another format.
+    /// The file is damaged or has an unknown format.
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes.clone());
         if reader.u64()? != MAGIC {
@@ -120,7 +118,7 @@ impl Fences {
     }
 }
 
-/// Why bytes are no fence file, if they are none.
+/// The error in a `fence` file, if it is invalid.
 #[must_use]
 pub fn fence_fault(bytes: &Bytes) -> Option<DecodeError> {
     Fences::decode(bytes).err()
@@ -172,7 +170,7 @@ impl Replica {
             };
         let is_stray = |&sector: &SectorId| done && self.has_stray_copy(sector, &base.view);
         let stray = sectors.iter().copied().filter(is_stray).collect();
-        // Of two rounds for the same fence the second is sent a higher one, which ends it.
+        // If another round has taken this fence, reply with a higher one, which ends the sender's round.
         let is_taken = fence == self.fences.adopted && round != self.fences.round;
         let adopted = Fence(self.fences.adopted.0.saturating_add(u32::from(is_taken)));
         (ReapReply::FenceRaised { done, fence: adopted, stray }, self.fences.ticket)

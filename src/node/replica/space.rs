@@ -1,4 +1,4 @@
-//! Whether there is room on the disk for more: what is refused so that it never runs out.
+//! Refuses writes in stages as free disk space shrinks, so that the disk does not fill up.
 //!
 //! ```text
 //! Enough --free below the reserve--> Low: no puts; deletes, copies from peers and reads go on
@@ -7,8 +7,8 @@
 //!    '---free a quarter above it------'
 //!                                     Full, whatever is free: nothing can be written
 //! ```
-//! Deletes need the reserve: without it a full disk could never be emptied. So does compaction, which
-//! writes anew what is needed of a segment before that can go.
+//! The reserve is for deletes, without which a full disk could never be emptied, and for compaction, which rewrites a
+//! segment's live records before it removes the segment.
 
 use super::Replica;
 use crate::engine::DiskEvent;
@@ -17,13 +17,13 @@ use crate::types::{Dot, Room};
 use crate::version::{Content, Object};
 use crate::wire::client::Reason;
 
-/// The disk's room, as it was last told.
+/// The disk's free space, as last reported.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Space {
     /// Bytes that puts must leave free.
     reserve: u64,
     is_low: bool,
-    /// Not even half of the reserve is left; not even an eighth.
+    /// Less than half of the reserve is free; less than an eighth is free.
     is_scarce: bool,
     is_last: bool,
     is_full: bool,
@@ -43,7 +43,7 @@ impl Space {
         }
     }
 
-    /// Not at every byte around the reserve is it to be told another way.
+    /// Updates the state from the free bytes. `is_low` has hysteresis, so that it does not flip with every byte.
     fn look(&mut self, free: u64) {
         (self.is_scarce, self.is_last) = (free < self.reserve / 2, free < self.reserve / 8);
         let enough = self.reserve.saturating_add(self.reserve / 4);
@@ -60,12 +60,12 @@ impl Space {
         }
     }
 
-    /// Whether a write of values, or of tombstones alone, is taken.
+    /// Whether a put or a delete is accepted.
     fn takes(self, is_delete: bool) -> bool {
         !self.is_full && (is_delete || !self.is_low)
     }
 
-    /// What the node says of it.
+    /// The state that the node reports.
     pub(super) fn room(self) -> Room {
         match (self.is_full, self.is_low) {
             (true, _) => Room::Full,
@@ -74,8 +74,8 @@ impl Space {
         }
     }
 
-    /// Whether the disk has room for a copy that a peer brings for a move, a hint or a repair. Tombstones make
-    /// room, but only once compaction has had some.
+    /// Whether the disk has room for an object from a move, a hint or a repair. Tombstones free space only through
+    /// compaction, so they must leave it some room.
     fn takes_copy(self, object: &Object) -> bool {
         !self.is_full && (!self.is_scarce || !self.is_last && is_deleted(object))
     }
@@ -91,15 +91,15 @@ impl Replica {
         self.space.room()
     }
 
-    /// Whether a copy is taken that a peer brings for a move, a hint or a repair: on the disk, and where a
-    /// keyspace lives in memory alone, in that. Both have more room for copies than for puts.
+    /// Whether an object from a move, a hint or a repair fits on the disk and, for a `memory` keyspace, in memory. Both
+    /// limits are more generous than for puts.
     pub fn takes_copy(&self, object: &Object, durability: Durability) -> bool {
         let has_memory =
             || durability != Durability::Memory || !self.engine.is_memory_used_up() || is_deleted(object);
         self.space.takes_copy(object) && has_memory()
     }
 
-    /// Refuses a client's write for which there is no room, while nothing has been done about it.
+    /// Refuses a client's write that has no room, before anything is stored.
     pub fn check_space(&self, content: &Content, durability: Durability) -> Result<(), Reason> {
         if self.engine.is_disk_behind(durability) {
             return Err(Reason::Overloaded);
@@ -111,7 +111,7 @@ impl Replica {
         if self.space.takes(is_delete) { Ok(()) } else { Err(Reason::DiskFull { node: self.identity.node }) }
     }
 
-    /// Whether there is room for a copy that a peer brings: of the write `dot`, or for repair.
+    /// Whether there is room for a coordinator's write `dot`, or for the whole object if there is no dot.
     pub(super) fn has_space_for(&self, object: &Object, dot: Option<Dot>, durability: Durability) -> bool {
         let brings = |sibling_dot| dot.is_none_or(|dot| dot == sibling_dot);
         let is_delete = object

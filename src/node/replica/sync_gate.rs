@@ -1,7 +1,7 @@
-//! Holds acknowledgements until the disk has caught up with what they promise.
+//! Holds acknowledgements until their writes are durable.
 //!
-//! Tickets only rise, so each durability is a queue; the gate releases from the front. (The ticket of a table
-//! may come behind later ones, and then waits for these.)
+//! Tickets increase, so there is one FIFO queue per durability. A table's ticket may be queued behind later tickets,
+//! and then waits for them.
 
 use crate::engine::{Engine, Ticket};
 use crate::ring::Durability;
@@ -21,7 +21,7 @@ impl<A> Default for SyncGate<A> {
 }
 
 impl<A> SyncGate<A> {
-    /// Holds an acknowledgement, unless it may go at once: then it is given back.
+    /// Holds an acknowledgement, or returns it if its write is already durable.
     pub fn hold(&mut self, engine: &Engine, ticket: Ticket, durability: Durability, ack: A) -> Option<A> {
         if engine.is_durable(ticket, durability) {
             return Some(ack);
@@ -34,7 +34,7 @@ impl<A> SyncGate<A> {
         None
     }
 
-    /// The next acknowledgement that may go.
+    /// The next acknowledgement whose write is durable.
     pub fn release(&mut self, engine: &Engine) -> Option<A> {
         let ready = |queue: &VecDeque<(Ticket, A)>, durability| {
             queue.front().is_some_and(|held| engine.is_durable(held.0, durability))

@@ -1,16 +1,16 @@
-//! Who did what for a request, as its coordinator tells it with the answer: how many copies answered,
-//! always; and each node's part with its times, where the client has asked for that.
+//! The provenance that a coordinator sends with its reply: how many copies answered and, if the client asked for a
+//! trace, each node's role and timing.
 
 use crate::quorum::Tally;
 use crate::types::{Dot, Instant, NodeId};
 use crate::wire::client::{Provenance, TraceRole, TraceStep};
 
-/// What a coordinator notes of a request.
+/// A coordinator's record of one request.
 #[derive(Debug)]
 pub(super) struct Trace {
     coordinator: NodeId,
     started: Instant,
-    /// None if nobody wants to know.
+    /// `None` unless the client asked for a trace.
     steps: Option<Vec<TraceStep>>,
 }
 
@@ -35,7 +35,7 @@ impl Trace {
         self.push(node, role, self.micros(now));
     }
 
-    /// A node has said which writes it stored, or holds.
+    /// Records a node's reply, with the dots that it stored or holds.
     pub(super) fn answered(&mut self, now: Instant, node: NodeId, dots: impl Iterator<Item = Dot>) {
         let at = self.micros(now);
         let Some(steps) = &mut self.steps else { return };
@@ -46,7 +46,7 @@ impl Trace {
         }
     }
 
-    /// What goes with the answer.
+    /// The provenance for the reply.
     pub(super) fn provenance(&self, tally: &Tally) -> Provenance {
         let small = |count: usize| u8::try_from(count).unwrap_or(u8::MAX);
         Provenance {

@@ -1,14 +1,14 @@
-//! Which of clients' requests a node begins when it cannot keep up with them.
+//! Admission control: decides which client requests an overloaded node begins.
 //!
-//! The one signal is how long a request has waited before it was read. It is as good with few clients
-//! that ask too often as with too many that each wait for their answers, and knows nothing of what a
-//! request costs or how fast the machine is. What waits does so in the clients' sockets: the shell reads
-//! new work last, and so much in a turn (`limits::CLIENT_REQUESTS_PER_TURN`), so that what has begun
-//! meets no queue. A request that has waited for too long is refused before anything is spent on it, and
-//! those behind it have waited less for that: the queue stays as long as the wait that is allowed, and
-//! what is begun is done in time.
+//! The only signal is how long a request waited before it was read. That works for open-loop and closed-loop clients
+//! alike, and needs no model of request cost or machine speed.
 //!
-//! Called for each request of a client, and by nobody else: work that has begun is never refused here.
+//! The queue is in the clients' sockets. The shell reads new requests last, and a limited number per turn
+//! (`limits::CLIENT_REQUESTS_PER_TURN`), so requests in flight do not queue. A request that waited too long is refused
+//! before any work is done, which shortens the wait of those behind it. So queueing delay stays within the limit, and
+//! admitted requests finish in time.
+//!
+//! Only new client requests are checked. Work in flight is never refused here.
 
 use super::freshness::Arrival;
 use crate::limits::{
@@ -22,13 +22,13 @@ use crate::types::Instant;
 #[derive(Debug)]
 pub struct Admission {
     planted: Planted,
-    /// When the present stretch of [`ADMISSION_TOLD_MS`] began.
+    /// The start of the present window of [`ADMISSION_TOLD_MS`].
     since: Instant,
-    /// Requests refused in it, and in the one before.
+    /// Requests refused in the present window and in the previous one.
     refused: (u32, u32),
-    /// Requests have been refused from then until then, with no long pause.
+    /// The first and last time of the latest run of refusals without a long pause.
     series: (Instant, Instant),
-    /// Requests read in this turn of the loop, and those of them that were refused.
+    /// Requests read in this turn of the loop, and how many of them were refused.
     turn: (usize, usize),
     requests_to_read: usize,
 }
@@ -39,7 +39,7 @@ impl Admission {
         Self { planted, since, refused, series, turn: (0, 0), requests_to_read: CLIENT_REQUESTS_PER_TURN }
     }
 
-    /// The turn is over: how many requests the next one may read, so that as many are begun as usual.
+    /// Scales the next turn's read limit by this turn's refusals, so that the usual number of requests is admitted.
     pub fn end_turn(&mut self) {
         let (read, refused) = std::mem::take(&mut self.turn);
         let requests_to_read = (CLIENT_REQUESTS_PER_TURN * read).checked_div(read - refused);
@@ -48,20 +48,20 @@ impl Admission {
             requests_to_read.unwrap_or(most).clamp(CLIENT_REQUESTS_PER_TURN, STALE_REQUESTS_PER_TURN);
     }
 
-    /// See [`end_turn`](Self::end_turn).
+    /// How many client requests the next turn may read.
     pub fn requests_to_read(&self) -> usize {
         self.requests_to_read
     }
 
-    /// Whether a request that has just been read has waited for too long to be begun.
+    /// Whether a request that was just read has waited too long to be admitted.
     pub fn refuses(&mut self, arrival: Arrival) -> bool {
         let refuses = is_late(arrival.waited_us, arrival.ttl_us) && !self.planted.is(Mutant::AdmitAll);
         self.turn = (self.turn.0 + 1, self.turn.1 + usize::from(refuses));
         refuses
     }
 
-    /// A client was told that there is too much to do. The first second of that does not count: after a process
-    /// has stood still it refuses what has waited meanwhile, and keeps up all the same.
+    /// Counts a refusal for overload. The first second of a run is ignored: after a stall the node refuses its backlog
+    /// although it is not overloaded.
     pub fn count(&mut self, now: Instant) {
         if now >= self.series.1.after_ms(ADMISSION_BURST_MS) {
             self.series.0 = now;
@@ -80,13 +80,13 @@ impl Admission {
         self.refused = (refused.0.saturating_add(1), refused.1);
     }
 
-    /// Requests refused because of that in the last [`ADMISSION_TOLD_MS`], or up to twice as long.
+    /// Refusals for overload in the last one to two windows of [`ADMISSION_TOLD_MS`].
     pub fn lately(&self, now: Instant) -> u32 {
         let (present, before) = self.by(now);
         present.saturating_add(before)
     }
 
-    /// The counts as they are now.
+    /// The counts of the present and the previous window at `now`.
     fn by(&self, now: Instant) -> (u32, u32) {
         match now.micros_since(self.since) / (ADMISSION_TOLD_MS * 1000) {
             0 => self.refused,
@@ -96,7 +96,7 @@ impl Admission {
     }
 }
 
-/// Whether a request that was worth so much time has waited for too long to be begun.
+/// Whether a request with a time limit of `ttl_us` has waited too long to be admitted.
 pub fn is_late(waited_us: u64, ttl_us: u64) -> bool {
     waited_us > (ADMISSION_WAIT_MS * 1000).min(ttl_us / 2)
 }

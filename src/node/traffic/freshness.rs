@@ -1,25 +1,21 @@
-//! How much of a request's time is left when it is read, counting its wait in a socket.
+//! Estimates how long a request waited in a socket, and so how much of its time limit is left. A put that starts late
+//! would replace writes made since, including its own retry.
 //!
-//! A message carries the milliseconds it had left and its sender's monotonic clock at sending.
-//! The two clocks have nothing in common, but the smallest (arrival - sent) that a connection has
-//! shown is as good as no wait at all; what is above it is time the message spent waiting, and is
-//! taken off. The first to show it is the Hello: the first request may have waited for seconds, on a connection
-//! that was opened long before. A put that is begun so late takes the place of what was written since, by others
-//! or by its own second attempt. (Where the Hello itself was read late, as much of the first wait is not seen.)
+//! A message carries its remaining milliseconds and the sender's monotonic clock. Its *offset* is its arrival time
+//! minus its send time. The clocks are unrelated, so a connection's smallest offset is the *baseline* that counts as no
+//! wait, and any excess is waiting time. The Hello sets the first baseline, because even the first request may have
+//! waited for seconds. If the Hello itself was read late, the first wait is underestimated by that delay.
 //!
-//! Clocks drift apart (50 ppm is 4 s a day), and one stands still while its machine is suspended or moved.
-//! So the smallest is looked for anew every two seconds, among the messages that are known not to have
-//! waited here: those that came when all sockets had just been read to their ends. If all of these come
-//! later than before, all by the same, and from one message to the next, a clock stood still. Had they waited
-//! at their sender or on a slow link, some would have waited longer than others; and where a client asks for
-//! more than is done, what waits there grows by and by.
+//! Clocks drift (50 ppm is 4 s a day), and they pause while a machine is suspended or migrated. So the baseline is
+//! revised every two seconds from *calm* messages: those that arrived just after all sockets were drained, and cannot
+//! have queued here. If their offsets all rose by the same amount in one step, a clock has paused. Delays at the sender
+//! or on a slow link would vary, and the backlog of an overloading client would grow gradually.
 //!
-//! Where there is always more to read, even the smallest has waited: it may rise by as much as clocks drift,
-//! and no further. Only if all of a minute's messages, and they are several, seem to have waited for longer than
-//! anything that is begun, then it was a clock there, too.
+//! Under constant load every message has waited, so the baseline may rise only as fast as clocks drift. The exception
+//! is a minute with several messages that all seem too late for admission. That also counts as a paused clock.
 //!
-//! Nothing at all is learnt of clocks from what is found by a loop that has overslept: the process was stopped, and
-//! all of it may have waited as long. So may what it reads next, until all sockets have been read to their ends.
+//! If the loop wakes much later than planned, the process was stalled, and any message may have waited that long. The
+//! baselines then stay unchanged until all sockets have been drained.
 
 use crate::limits::{ADMISSION_WAIT_MS, CONNECTIONS_MAX, REQUEST_TTL_MS_MAX};
 use crate::lookup::Lookup;
@@ -27,47 +23,47 @@ use crate::types::{ConnId, Instant};
 use crate::wire::peer::TimeLeft;
 
 const WINDOW_US: u64 = 60_000_000;
-/// Long enough that not every message of it was held up in the network.
+/// Long enough that a network delay does not affect all of a window's messages.
 const CALM_WINDOW_US: u64 = 2_000_000;
-/// A loop that goes on so much later than it was to has been stopped.
+/// A loop that wakes this much later than planned was stalled.
 const OVERSLEPT_MS: u64 = 100;
-/// By then it has read what had waited, even if it never comes to the end of all sockets.
+/// The backlog of a stall counts as read after this time, even if the sockets are never drained.
 const BEHIND_MS_MAX: u64 = 10_000;
-/// How long it is remembered that messages came later from one to the next.
+/// How long a rise in offset between two consecutive messages is remembered.
 const STEP_WINDOW_US: u64 = 10_000_000;
-/// Messages by which it can be told that a clock has jumped.
+/// Messages needed in a window to conclude that a clock has jumped.
 const WINDOW_MESSAGES_MIN: u32 = 3;
-/// What clocks may drift apart in a window: 200 ppm.
+/// The clock drift allowed per window: 200 ppm.
 const DRIFT_US: i64 = 12_000;
-/// Later than any clock says, and so early that what is reckoned with such times fits.
+/// A cap on clock readings: above any real one, and low enough that offset arithmetic cannot overflow.
 const FAR_US: u64 = 1 << 60;
 
 /// The smallest offsets seen on each accepted connection.
 #[derive(Debug)]
 pub struct Freshness {
     links: Lookup<ConnId, Offsets>,
-    /// Whether what is read now has come just now.
+    /// The last turn drained all sockets, so messages read now have not queued here.
     is_calm: bool,
-    /// After it, the loop has overslept.
+    /// If the loop wakes after this time, it was stalled.
     awake_until: Instant,
-    /// Until then what it finds may have waited for it.
+    /// Until this time, messages may belong to the backlog of a stall.
     behind_until: Instant,
 }
 
 #[derive(Debug)]
 struct Offsets {
     window_began: Instant,
-    /// Messages of the present window.
+    /// The number of messages in the present window.
     count: u32,
-    /// The smallest of the present window.
+    /// The smallest offset in the present window, in microseconds.
     current: i64,
-    /// What counted as the smallest when it began.
+    /// The baseline at the start of the window.
     before: i64,
-    /// Of those that had just come: when the first did, the smallest and the greatest of them.
+    /// For calm messages: the arrival of the first, and the smallest and largest offset.
     calm: Option<(Instant, i64, i64)>,
-    /// That of the last message.
+    /// The offset of the last message.
     last: i64,
-    /// The greatest rise from one message to the next of the last [`STEP_WINDOW_US`], and when it was.
+    /// The time and size of the largest rise between consecutive messages in the last [`STEP_WINDOW_US`].
     step: (Instant, i64),
 }
 
@@ -78,25 +74,25 @@ impl Default for Freshness {
     }
 }
 
-/// A request as it is when it is read.
+/// A request's timing at the moment it is read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Arrival {
     /// How long it has waited since it was sent, in microseconds.
     pub waited_us: u64,
-    /// The time it was worth when it was sent, in microseconds.
+    /// Its time limit when it was sent, in microseconds.
     pub ttl_us: u64,
-    /// The instant after which it is not worth working on; `None` if that has passed.
+    /// Its deadline by this node's clock; `None` if that has passed.
     pub deadline: Option<Instant>,
 }
 
 impl Freshness {
-    /// A connection is open; by its dialer's clock it said Hello at `sent_us`.
+    /// Sets a new connection's baseline from its Hello, sent at `sent_us` by the dialer's clock.
     pub fn opened(&mut self, conn: ConnId, now: Instant, sent_us: u64) {
         self.waited_us(conn, now, sent_us);
     }
 
-    /// The loop has come round. `is_calm`: it took no time to speak of, and has left nothing unread. It goes on at
-    /// `wake` at the latest, unless the process is stopped.
+    /// Ends a turn of the loop. `is_calm`: it was short and drained all sockets. The next turn begins by `wake`, unless
+    /// the process stalls.
     pub fn turn_ended(&mut self, now: Instant, is_calm: bool, wake: Option<Instant>) {
         self.look_at_clock(now);
         self.is_calm = is_calm;
@@ -106,7 +102,7 @@ impl Freshness {
         self.awake_until = wake.map_or(Instant(u64::MAX), |wake| wake.after_ms(OVERSLEPT_MS));
     }
 
-    /// What has become of a request's time on its way.
+    /// Computes a request's wait and deadline, and updates the connection's baseline.
     pub fn arrival(&mut self, conn: ConnId, now: Instant, time_left: TimeLeft) -> Arrival {
         let waited_us = self.waited_us(conn, now, time_left.sent_us);
         let ttl_us = u64::from(time_left.ttl_ms.min(REQUEST_TTL_MS_MAX)) * 1000;
@@ -114,18 +110,18 @@ impl Freshness {
         Arrival { waited_us, ttl_us, deadline: left_us.map(|left| Instant(now.0.saturating_add(left))) }
     }
 
-    /// The instant after which the request is not worth working on; `None` if that has passed.
+    /// A request's deadline by this node's clock; `None` if that has passed.
     pub fn deadline(&mut self, conn: ConnId, now: Instant, time_left: TimeLeft) -> Option<Instant> {
         self.arrival(conn, now, time_left).deadline
     }
 
-    /// About how long a request has waited since it was sent, in microseconds. Nothing is learnt from it.
+    /// Estimates a request's wait in microseconds, without updating the baseline.
     pub fn estimate_wait_us(&self, conn: ConnId, now: Instant, time_left: TimeLeft) -> u64 {
         let offset = offset(now, time_left.sent_us);
         self.links.get(&conn).map_or(0, |offsets| offsets.waited_us(offset))
     }
 
-    /// Whether the loop has overslept.
+    /// Detects a stall of the loop.
     fn look_at_clock(&mut self, now: Instant) {
         if now > self.awake_until {
             self.behind_until = now.after_ms(BEHIND_MS_MAX);
@@ -162,7 +158,7 @@ impl Freshness {
         let (window_us, risen) = (now.micros_since(offsets.window_began), offsets.current - offsets.before);
         let seems_jumped = risen > ADMISSION_WAIT_MS as i64 * 1000;
         if window_us > WINDOW_US && (!seems_jumped || offsets.count > WINDOW_MESSAGES_MIN) {
-            // Where little is asked a window may last for hours.
+            // On a quiet connection a window may last for hours.
             let drift_us = DRIFT_US.saturating_mul((window_us / WINDOW_US) as i64);
             offsets.before += if seems_jumped { risen } else { risen.min(drift_us) };
             (offsets.window_began, offsets.current, offsets.count) = (now, offset, 1);
@@ -177,13 +173,13 @@ impl Freshness {
 }
 
 impl Offsets {
-    /// The wait of a message that has come with this offset.
+    /// The wait of a message with this offset, in microseconds.
     fn waited_us(&self, offset: i64) -> u64 {
         u64::try_from(offset - self.current.min(self.before)).unwrap_or(0)
     }
 }
 
-/// By how much a message came later, by our clock, than it was sent by the sender's.
+/// Arrival time by this node's clock minus send time by the sender's, in microseconds.
 fn offset(now: Instant, sent_us: u64) -> i64 {
     now.0.min(FAR_US) as i64 - sent_us.min(FAR_US) as i64
 }
@@ -197,14 +193,14 @@ mod tests {
         let mut freshness = Freshness::default();
         let time_left = |sent_us| TimeLeft { ttl_ms: 100, sent_us };
         let conn = ConnId(1);
-        // The sender's clock is 1 s behind ours; the first message took no time to speak of.
+        // The sender's clock is 1 s behind ours, and the first message did not wait.
         assert_eq!(freshness.deadline(conn, Instant(1_000_000), time_left(0)), Some(Instant(1_100_000)));
         // Sent at 10 ms, read 60 ms later than the first would have been: 40 ms are left.
         assert_eq!(freshness.deadline(conn, Instant(1_070_000), time_left(10_000)), Some(Instant(1_110_000)));
         assert_eq!(freshness.deadline(conn, Instant(1_200_000), time_left(20_000)), None);
     }
 
-    /// How long a message seems to have waited that was sent then, by a clock of its own, and read now.
+    /// The estimated wait of a message sent at `sent_ms` by the sender's clock and read at `now_ms`.
     fn late_ms(freshness: &mut Freshness, now_ms: u64, sent_ms: u64) -> u64 {
         let time_left = TimeLeft { ttl_ms: 2000, sent_us: sent_ms * 1000 };
         freshness.arrival(ConnId(1), Instant(now_ms * 1000), time_left).waited_us / 1000
@@ -214,7 +210,7 @@ mod tests {
     fn the_first_request_on_a_connection_is_known_to_have_waited() {
         let mut freshness = Freshness::default();
         freshness.opened(ConnId(1), Instant(5_000_000), 1_000_000);
-        // The process was stopped for 4 s, on the next morning.
+        // Eleven hours later the process stalls for 4 s.
         assert_eq!(late_ms(&mut freshness, 40_004_000, 39_996_000), 4000);
         assert_eq!(late_ms(&mut freshness, 40_004_000, 39_999_900), 100);
     }
@@ -224,7 +220,7 @@ mod tests {
         let mut freshness = Freshness::default();
         freshness.opened(ConnId(1), Instant(0), 0);
         for hour in 1..50 {
-            // Each time the process is stopped for 3 s after a turn in which all was calm.
+            // Each hour the process stalls for 3 s after a calm turn.
             let now_ms = hour * 3_600_000;
             let wake = Instant((now_ms - 2900) * 1000);
             freshness.turn_ended(wake, true, Some(wake));
@@ -261,7 +257,7 @@ mod tests {
         }
     }
 
-    /// How long messages seem to have waited that come so late, one each second.
+    /// The estimated waits of one message per second, each delayed by `late_ms`.
     fn waited_ms(freshness: &mut Freshness, seconds: std::ops::Range<u64>, late_ms: u64) -> Vec<u64> {
         let arrival = |second: u64| {
             let sent_us = second * 1_000_000;
@@ -291,7 +287,7 @@ mod tests {
         freshness.turn_ended(Instant(0), true, None);
         waited_ms(&mut freshness, 0..10, 0);
         for second in 10..50 {
-            // Behind others for half a second to a second.
+            // Each message queues for half a second to a second.
             let waited = waited_ms(&mut freshness, second..second + 1, 500 + second * 7919 % 500);
             assert!(waited[0] > 400, "{waited:?} in second {second}");
         }
@@ -302,7 +298,7 @@ mod tests {
         let mut freshness = Freshness::default();
         freshness.turn_ended(Instant(0), true, None);
         waited_ms(&mut freshness, 0..10, 0);
-        // More waits there with each second, until it is given up after two.
+        // The client's backlog grows each second, until requests time out after two seconds.
         for second in 10..100 {
             let late_ms = (second * 100 - 900).min(1950);
             let waited = waited_ms(&mut freshness, second..second + 1, late_ms);
@@ -327,7 +323,7 @@ mod tests {
         // The sender's machine was suspended for 450 ms, or its clock set back.
         let waited = waited_ms(&mut freshness, 10..20, 450);
         assert_eq!((waited[0], &waited[6..]), (450, &[0; 4][..]), "{waited:?}");
-        // One that really comes late is seen as such at once.
+        // A real delay is still detected at once.
         assert_eq!(waited_ms(&mut freshness, 20..21, 750), [300]);
     }
 }

@@ -1,8 +1,7 @@
-//! How much is asked of each sector: operations that this node has coordinated lately.
+//! Load per sector: counts the operations that this node has recently coordinated.
 //!
-//! Each operation is counted by one node, its coordinator, so that the counts of all nodes together
-//! are what was asked of the cluster. Nobody is told unless he asks. There is no timer: a window that
-//! is over is put by with the first operation after it.
+//! Only the coordinator counts an operation, so the sum over all nodes is the cluster's load. Counts are sent only on
+//! request. There is no timer: the first call after a window's end starts the next window.
 
 use crate::limits::HEAT_WINDOW_MS;
 use crate::types::{Instant, SectorId};
@@ -13,12 +12,12 @@ use crate::wire::client::SectorLoad;
 pub struct Heat {
     began: Instant,
     counts: Vec<u32>,
-    /// How long the window before took, and what came in it.
+    /// The previous window's length in milliseconds, and its counts.
     before: (u64, Vec<u32>),
 }
 
 impl Heat {
-    /// An operation on a key of this sector.
+    /// Counts an operation on a key of this sector.
     pub fn count(&mut self, now: Instant, sector: SectorId) {
         self.turn(now);
         let at = usize::from(sector.0);
@@ -30,7 +29,7 @@ impl Heat {
         }
     }
 
-    /// What there was of late, and for how long that was.
+    /// The length of the last two windows in milliseconds, and the load of each sector used in them.
     pub fn lately(&mut self, now: Instant) -> (u32, Vec<SectorLoad>) {
         self.turn(now);
         let ms = self.before.0 + now.micros_since(self.began) / 1000;
@@ -53,7 +52,7 @@ impl Heat {
             return;
         }
         let counts = std::mem::take(&mut self.counts);
-        // After a long pause nothing of late is known but that there was nothing.
+        // After a long idle period the counts are too old, so the previous window is empty.
         self.before = if ms < 2 * HEAT_WINDOW_MS { (ms, counts) } else { (HEAT_WINDOW_MS, Vec::new()) };
         self.began = now;
     }

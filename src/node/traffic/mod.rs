@@ -3,7 +3,7 @@
 //! | file | answers |
 //! |---|---|
 //! | [`freshness`] | how long did this request wait in a socket? |
-//! | [`admission`] | is it refused for that, and how many are read in a turn? |
+//! | [`admission`] | did it wait too long, and how many requests may a turn read? |
 //! | [`pace`] | how fast may sectors be streamed without slowing clients down? |
 //! | [`statistics`], [`heat`] | how many requests were served, how fast, and of which sectors? |
 //!
@@ -48,7 +48,7 @@ impl Traffic {
         }
     }
 
-    /// A quorum that this node began at `started` has answered.
+    /// Records the latency of a request that this node began to coordinate at `started`.
     pub fn quorum_answered(&mut self, now: Now, started: Instant) {
         if self.is_streaming {
             self.pace.answered(now, now.mono.micros_since(started));

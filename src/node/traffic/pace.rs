@@ -1,66 +1,64 @@
-//! How fast copies of sectors are sent: so that clients hardly notice, and never faster than allowed.
+//! Paces the streaming of sectors, so that client latency barely rises and the operator's rate limit is kept.
 //!
 //! ```text
 //! a second by the wall clock:  | rest: nothing is sent | chunks, one after the other at an even rate |
 //!                                   requests that begin  versus  requests that begin
 //!                                         here                         here
 //! ```
-//! How long requests take says nothing by itself: their number, the disk and the machine's other work
-//! change it as well, from one minute to the next. So it is measured with and without, many times in
-//! turn. If requests take longer while chunks are sent, fewer are, else more (as LEDBAT, RFC 6817, gives
-//! way to others by their delay), in steps that become smaller each time the answer changes (a staircase,
-//! as in measuring a sense's threshold): the rate settles at what clients hardly notice, and how long a
-//! move will take can be said. All nodes rest at the same time, for each other's chunks count too. Clocks
-//! that differ blur the measure and do no harm: a rate has a floor, for a sector that never arrives is of
-//! no use to clients either.
+//! Latency alone is no signal, because it also varies with load, the disk and other processes. So each second has a
+//! *rest* without chunks, and latencies with and without chunks are compared. If chunks slow requests down the rate
+//! falls, and otherwise it rises (delay-based, like LEDBAT, RFC 6817). The step shrinks at each reversal, as in a
+//! staircase procedure. The rate therefore converges, and the duration of a move can be estimated.
 //!
-//! Pure, and no messages.
+//! All nodes rest at the same wall-clock time, because their chunks affect each other's requests. Clock skew only blurs
+//! the measurement. The rate has a floor, so that every move finishes.
+//!
+//! This module sends no messages.
 
 use crate::limits::{TRANSFER_BYTES_PER_SECOND, TRANSFER_REST_MS};
 use crate::types::{Instant, Now};
 
-/// Of a rest, what chunks still on their way take: requests that begin then are not counted.
+/// Requests that begin this early in a rest are not counted, because chunks are still in flight.
 const DRAIN_MS: u64 = 50;
-/// Requests that must have begun in rests before they are taken for a measure.
+/// Samples from rests that are needed to compare mean latencies.
 const MEASURED_MIN: u64 = 10;
-/// The same for the slowest of them.
+/// Samples from rests that are needed to compare 95th percentiles.
 const LATE_MEASURED_MIN: u64 = 40;
-/// A difference that is none, in microseconds: what a loop's turn may take anyway.
+/// Latency differences up to this are ignored: one turn of the loop may take as long.
 const UNNOTICED_US: u64 = 100;
-/// Seconds of sending at one rate before it is judged: one hiccup of the machine is then no verdict.
+/// Seconds at one rate before it is evaluated, so that a single hiccup does not decide.
 const JUDGED_SECONDS: u32 = 2;
-/// How much the rate changes at a time, in percent: least and most.
+/// The smallest and largest change of the rate in one step, in percent.
 const STEP_PERCENT: (u64, u64) = (10, 50);
-/// By how much it grows at most: clients notice too much only after it was sent.
+/// The largest increase in one step. Too high a rate shows only after it has slowed clients down.
 const RISE_PERCENT_MAX: u64 = 25;
-/// Up to two minutes: longer than any request.
+/// Histogram buckets. They reach two minutes, which is longer than any request.
 const BUCKETS: usize = 192;
-/// What a request counts for, so that it can be forgotten bit by bit.
+/// The fixed-point weight of one request, which lets counts decay gradually.
 const ONE: u32 = 256;
-/// Least time from one rest to the next: clocks are adjusted.
+/// The minimum time between rests, in case the wall clock is adjusted.
 const REST_EVERY_MS_MIN: u64 = 500;
-/// How far behind its rate a node may be and yet make up for it, in microseconds: timers are late by a
-/// millisecond or two; with a rate that an operator gave, rests are made up for as well.
+/// How much lost time a sender may make up, for the adaptive rate and for the operator's limit. The first allows for
+/// timers that fire a millisecond or two late, the second also for rests.
 const CREDIT_US: (u64, u64) = (10_000, 2 * TRANSFER_REST_MS * 1000);
 
 /// See the module.
 #[derive(Debug)]
 pub struct Pace {
-    /// What clients leave room for.
+    /// The adaptive rate.
     bytes_per_second: u64,
-    /// When all that was sent is paid for, by that rate and by the one that was allowed.
+    /// When the next chunk is due by the adaptive rate, and by the operator's limit.
     paid_at: (Instant, Instant),
-    /// When the last rest is over, or was.
+    /// The end of the latest rest.
     rested_at: Instant,
-    /// The wall clock's second that is being measured, and what was sent in it.
+    /// The wall-clock second being measured, and the bytes sent in it.
     second: u64,
     sent: u64,
-    /// Requests of the last rests, whatever the rate was then; and those beside chunks sent at this rate,
-    /// in so many seconds.
+    /// Latencies in recent rests at any rate, and while sending at the present rate for `seconds`.
     resting: Took,
     sending: Took,
     seconds: u32,
-    /// By how much the rate last changed, whether because clients had noticed, and how often in a row.
+    /// The size of the last step, whether it went down, and the number of consecutive steps in that direction.
     step_percent: u64,
     was_noticed: bool,
     steps: u32,
@@ -68,12 +66,10 @@ pub struct Pace {
     has_clients: bool,
 }
 
-/// How long requests took, lately: how many of them took about so long.
+/// A histogram of recent request latencies.
 ///
-/// Of this the geometric mean counts, and what all but one in twenty stay below. On a busy machine a process
-/// stands still now and then whatever it does, for many times what a request takes; a plain mean would tell of
-/// little else. And where half of the requests wait for a disk and half do not, the median is one or the other
-/// by chance.
+/// The geometric mean and the 95th percentile are used. An arithmetic mean would be dominated by the stalls of a busy
+/// machine. The median is unstable when half of the requests wait for the disk and half do not.
 #[derive(Clone, Copy, Debug)]
 struct Took([u32; BUCKETS]);
 
@@ -84,7 +80,7 @@ impl Took {
         }
     }
 
-    /// An eighth of it is forgotten.
+    /// Decays all counts by an eighth.
     fn fade(&mut self) {
         self.0.iter_mut().for_each(|count| *count -= count.div_ceil(8));
     }
@@ -93,7 +89,7 @@ impl Took {
         self.0.iter().copied().map(u64::from).sum::<u64>() / u64::from(ONE)
     }
 
-    /// The geometric mean: buckets are logarithms.
+    /// The geometric mean, which is the mean bucket because buckets are logarithmic.
     fn typical_us(&self) -> u64 {
         let (mut sum, mut all) = (0, 0);
         for (bucket, &count) in (0..).zip(&self.0) {
@@ -102,7 +98,7 @@ impl Took {
         us_of(((sum + all / 2) / all.max(1)) as usize)
     }
 
-    /// What so many of a hundred requests stay below.
+    /// The latency that `percent` percent of requests stay below.
     fn percentile_us(&self, percent: u64) -> u64 {
         let share = self.0.iter().copied().map(u64::from).sum::<u64>() * percent / 100;
         let mut below = 0;
@@ -114,21 +110,21 @@ impl Took {
     }
 }
 
-/// Times in eighths of a doubling, from 8 microseconds on.
+/// The bucket of a latency. There are eight per doubling, starting at 8 microseconds.
 fn bucket_of(us: u64) -> usize {
     let us = us.max(8);
     let doublings = us.ilog2() - 3;
     (doublings * 8) as usize + ((us >> doublings) & 7) as usize
 }
 
-/// The least time of a bucket.
+/// The lower bound of a bucket, in microseconds.
 fn us_of(bucket: usize) -> u64 {
     (8 + (bucket % 8) as u64) << (bucket / 8)
 }
 
 impl Pace {
-    /// Who allows so many bytes a second knows the machine, and the rate begins with that, in bounds; 0: any
-    /// number.
+    /// `allowed_per_second` is the operator's limit in bytes, or 0 for none. The operator knows the machine, so a limit
+    /// is also the initial rate, within bounds.
     pub fn new(allowed_per_second: u64) -> Self {
         let (least, first, _) = TRANSFER_BYTES_PER_SECOND;
         let known = (allowed_per_second > 0).then(|| allowed_per_second.clamp(least, first * 4));
@@ -148,7 +144,7 @@ impl Pace {
         }
     }
 
-    /// A client's request was answered after so long.
+    /// Records the latency of a client's request.
     pub fn answered(&mut self, now: Now, took_us: u64) {
         let began_ms = now.wall.0.saturating_sub(took_us / 1000) % 1000;
         if began_ms >= TRANSFER_REST_MS {
@@ -165,8 +161,7 @@ impl Pace {
             self.judge();
         }
         let rest_ms = TRANSFER_REST_MS.saturating_sub(now.wall.0 % 1000);
-        // Without clients there is nobody to rest for; and a clock that stands still or is set back must not
-        // make it one long rest.
+        // No rest is needed without clients. A wall clock that stops or is set back must not cause an endless rest.
         let is_due = now.mono >= self.rested_at.after_ms(REST_EVERY_MS_MIN);
         if rest_ms > 0 && is_due && self.has_clients {
             self.rested_at = now.mono.after_ms(rest_ms);
@@ -175,7 +170,7 @@ impl Pace {
         (at > now.mono).then_some(at)
     }
 
-    /// So many bytes are sent, of those that were allowed in a second; 0: any number.
+    /// Accounts for a chunk of `bytes`. `allowed_per_second` is the operator's limit, or 0 for none.
     pub fn pay(&mut self, now: Instant, bytes: u64, allowed_per_second: u64) {
         self.sent += bytes;
         let pay = |paid_at: Instant, credit_us: u64, bytes_per_second: u64| {
@@ -186,10 +181,10 @@ impl Pace {
         self.paid_at.1 = pay(self.paid_at.1, CREDIT_US.1, allowed_per_second);
     }
 
-    /// A second is over. Two of them show whether clients notice.
+    /// Ends a second, and evaluates the rate every [`JUDGED_SECONDS`].
     fn judge(&mut self) {
         self.has_clients = self.sending.requests() + self.resting.requests() > 0;
-        // What is not used needs not grow.
+        // The rate rises only if at least half of it was used.
         let is_used = self.sent >= self.bytes_per_second / 2;
         self.sent = 0;
         if !self.has_clients && is_used {
@@ -203,7 +198,7 @@ impl Pace {
         self.resting.fade();
     }
 
-    /// Changes the rate: by less if it was changed the other way before, by more if that does not help.
+    /// Changes the rate. The step halves after a reversal, and doubles from the fourth step in one direction.
     fn step(&mut self, is_used: bool) {
         let is_noticed = self.is_noticed();
         if !is_noticed && !is_used {
@@ -224,12 +219,12 @@ impl Pace {
         self.bytes_per_second = (self.bytes_per_second * percent / 100).clamp(least, most);
     }
 
-    /// Whether requests take longer beside chunks: all in all, or one in twenty.
+    /// Whether sending chunks raises the mean latency or the 95th percentile.
     fn is_noticed(&self) -> bool {
         let (alone, beside) = (self.resting.typical_us(), self.sending.typical_us());
         let (late, late_beside) = (self.resting.percentile_us(95), self.sending.percentile_us(95));
         let is_slower = beside > alone + alone / 4 + UNNOTICED_US;
-        // Few measures lie so far out: only half as long again is a difference.
+        // The tail has few samples, so only a rise of over 50% counts.
         let is_later =
             self.resting.requests() >= LATE_MEASURED_MIN && late_beside > late + late / 2 + UNNOTICED_US;
         self.resting.requests() >= MEASURED_MIN && (is_slower || is_later)
@@ -241,8 +236,8 @@ mod tests {
     use super::*;
     use crate::types::WallMs;
 
-    /// Sends as much as may be for so many seconds, while requests take so long with and without; gives
-    /// back what was sent in the last second.
+    /// Sends at the full pace for `seconds`. `took_us` is the request latency without and with chunks. Returns the
+    /// bytes sent in the last second.
     fn run(pace: &mut Pace, seconds: u64, allowed: u64, took_us: Option<(u64, u64)>) -> u64 {
         let start = pace.second * 1000 + 1000;
         let mut sent = 0;
@@ -296,7 +291,7 @@ mod tests {
         let mut pace = Pace::new(0);
         let mut rates = Vec::new();
         for _ in 0..60 {
-            // More than 3 MiB a second are noticed.
+            // Latency rises above 3 MiB per second.
             let beside_us = if pace.bytes_per_second > 3 << 20 { 2000 } else { 900 };
             run(&mut pace, 1, 0, Some((900, beside_us)));
             rates.push(pace.bytes_per_second as f64 / f64::from(3 << 20));
@@ -310,7 +305,7 @@ mod tests {
         let first = pace.bytes_per_second;
         for ms in 1000..31_000 {
             let now = Now { mono: Instant(ms * 1000), wall: WallMs(ms) };
-            // Half of them, by chance a few more beside chunks.
+            // Half of the requests are puts, by chance slightly more while chunks are sent.
             let is_put = ms * 7919 % 100 < if ms % 1000 < TRANSFER_REST_MS { 47 } else { 53 };
             pace.answered(now, if is_put { 5000 } else { 300 });
             while pace.wait(now).is_none() {

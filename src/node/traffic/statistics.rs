@@ -1,7 +1,6 @@
-//! What this node has done, in figures: since its start, and in steps over the last quarter of an hour.
+//! Request statistics: totals since the start, and a time series of the last 15 minutes.
 //!
-//! It counts and never steers. Requests are noted where they are answered, so that each counts once,
-//! whoever coordinated it.
+//! They never affect behaviour. A request is counted once, on the node that replies to the client.
 
 use crate::histogram::Histogram;
 use crate::limits::{FIGURE_STEP_MS, FIGURE_STEPS_MAX};
@@ -19,12 +18,12 @@ pub struct Statistics {
 }
 
 impl Statistics {
-    /// The node starts.
+    /// Records the node's start time.
     pub fn start(&mut self, wall: WallMs) {
         self.started = wall;
     }
 
-    /// A client's request was answered after so long.
+    /// Records the outcome and latency of a client's request.
     pub fn answered(&mut self, wall: WallMs, took_us: u64, result: &DataResult) {
         let step = Self::step_at(&mut self.steps, wall);
         for work in [&mut self.work, &mut step.work] {
@@ -36,22 +35,22 @@ impl Statistics {
         }
     }
 
-    /// Another owner has answered for its copy after so long.
+    /// Records the latency of a replica's reply.
     pub fn copy_answered(&mut self, took_us: u64) {
         self.copies.note(took_us);
     }
 
-    /// All of it, of the steps those that end after `since`.
+    /// The totals, and the steps of the time series that end after `since`.
     pub fn tell(&self, since: WallMs) -> Figures {
         let steps = self.steps.iter().filter(|step| step.end > since).cloned().collect();
         let (work, copies) = (self.work.clone(), self.copies.clone());
         Figures { work, copies, steps, heard: Vec::new(), started: self.started }
     }
 
-    /// The step that the time is in. All nodes have the same, as far as their clocks agree.
+    /// The step that contains `wall`. Steps are aligned across nodes, as far as their clocks agree.
     fn step_at(steps: &mut VecDeque<FigureStep>, wall: WallMs) -> &mut FigureStep {
         let end = WallMs((wall.0 / FIGURE_STEP_MS + 1) * FIGURE_STEP_MS);
-        // A clock that was set back goes on in the latest step.
+        // If the clock was set back, counting continues in the latest step.
         if steps.back().is_none_or(|last| last.end < end) {
             if steps.len() >= FIGURE_STEPS_MAX {
                 steps.pop_front();
