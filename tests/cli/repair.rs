@@ -35,7 +35,7 @@ fn a_repair_names_who_does_not_answer_and_what_it_could_not_compare() {
         );
     }
     assert!(said.contains(&format!("node {dead} does not say how far it is")), "{said}");
-    assert!(said.contains("could not compare 1 of its places"), "{said}");
+    assert!(said.contains("could not compare 1 of its shards"), "{said}");
 
     assert_eq!(code(&dev.run(&["repair", "--sector", "7", "--no-wait"])), 0, "it was begun");
 

@@ -104,7 +104,7 @@ fn conclude(rows: &Rows, asked: Repair) -> CommandResult {
             Err(why) => writeln!(io::stderr(), "gtstore: node {node} does not say how far it is: {why}")?,
             Ok(row) if row.missed > 0 => writeln!(
                 io::stderr(),
-                "gtstore: node {node} could not compare {} of its places: their other owners are away, or \
+                "gtstore: node {node} could not compare {} of its shards: their other owners are away, or \
                  cannot do it now; see 'gtstore health'",
                 row.missed
             )?,
