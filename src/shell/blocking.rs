@@ -356,6 +356,8 @@ impl Store {
         let mut waiting: BTreeMap<CallId, (usize, usize)> = BTreeMap::new();
         let mut bytes = 0;
         let mut things = things.into_iter().fuse();
+        // Outcomes of calls that the caller submitted before. In `done` they would keep the loop from blocking.
+        let mut others = VecDeque::new();
         loop {
             if waiting.len() < IN_FLIGHT
                 && bytes < IN_FLIGHT_BYTES
@@ -369,23 +371,25 @@ impl Store {
                 continue;
             }
             if waiting.is_empty() {
-                return results;
+                break;
             }
             if let Err(error) = self.turn() {
                 waiting.into_values().for_each(|(at, _)| results[at] = Err(error.clone()));
                 results.extend(things.map(|_| Err(error.clone())));
-                return results;
+                break;
             }
             for (call, outcome) in std::mem::take(&mut self.done) {
                 if let Some((at, size)) = waiting.remove(&call) {
                     bytes -= size;
                     results[at] = outcome.and_then(&result_of);
                 } else {
-                    // The caller submitted it before, and has yet to collect it.
-                    self.done.push_back((call, outcome));
+                    others.push_back((call, outcome));
                 }
             }
         }
+        others.append(&mut self.done);
+        self.done = others;
+        results
     }
 
     /// One turn of the event loop: start calls, send, wait, receive, and tick if the deadline has passed.
