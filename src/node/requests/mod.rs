@@ -232,7 +232,10 @@ impl Requests {
     fn serve_own_turn(&mut self, forward: &mut Forward, mut step: Step, env: &mut Env) -> Step {
         while let Some(loaded) = forward.take_own_turn() {
             // Checked again, because the table may have changed.
-            let checked = self.check(&forward.request, forward.checked.deadline, env).map_err(NotBegun::from);
+            let checked = self
+                .check(&forward.request, forward.checked.deadline, env)
+                .and_then(|checked| checked.is_holder(env).then_some(checked).ok_or(Reason::NoQuorum))
+                .map_err(NotBegun::from);
             let begun = checked
                 .and_then(|checked| self.coordinate(forward.to, &forward.request, &checked, &loaded, env));
             step = forward.own_turn_ended(begun, &loaded, env);
