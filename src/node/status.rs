@@ -18,7 +18,13 @@ impl Node {
     pub(super) fn heartbeat(&self) -> Heartbeat {
         let identity = &self.env.replica.identity;
         let lived = Lived { life: identity.incarnation, until: self.engine().durable_position() };
-        Heartbeat { starts: identity.starts, beat: self.env.peers.beat(), lived, vitals: self.vitals() }
+        Heartbeat {
+            starts: identity.starts,
+            beat: self.env.peers.beat(),
+            lived,
+            long_past: self.engine().long_past(),
+            vitals: self.vitals(),
+        }
     }
 
     pub(super) fn vitals(&self) -> Vitals {

@@ -673,14 +673,20 @@ fn what_a_put_holds_while_it_waits_for_the_disk_is_counted() {
     }
     stage.ask(request.clone());
     let wanted = stage.wanted();
-    assert_eq!(stage.node.waiting_bytes, request.payload_bytes());
+    assert_eq!(stage.node.requests.held_bytes, request.payload_bytes());
     stage.tell(Input::Read(ReadDone { id: read_id(&wanted[0]), result: Err(ReadFault::Busy) }));
-    assert_eq!((stage.told(), stage.node.waiting_bytes), (Some(DataResult::Refused(Reason::Overloaded)), 0));
+    assert_eq!(
+        (stage.told(), stage.node.requests.held_bytes),
+        (Some(DataResult::Refused(Reason::Overloaded)), 0)
+    );
     stage.ask(request);
-    assert!(stage.node.waiting_bytes > 0);
+    assert!(stage.node.requests.held_bytes > 0);
     stage.now_us += 2_000_000;
     stage.tell(Input::Tick);
-    assert_eq!((stage.told(), stage.node.waiting_bytes), (Some(DataResult::Refused(Reason::Expired)), 0));
+    assert_eq!(
+        (stage.told(), stage.node.requests.held_bytes),
+        (Some(DataResult::Refused(Reason::Expired)), 0)
+    );
 }
 
 #[test]

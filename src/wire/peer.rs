@@ -11,7 +11,7 @@ use super::Vitals;
 use super::client::{DataReply, DataRequest};
 use crate::ring::Changes;
 use crate::types::{
-    Dot, Epoch, Fence, Incarnation, Key, KeyspaceId, Lived, NodeId, OpId, SectorId, Shard, Stamp,
+    Dot, Epoch, Fence, Incarnation, Key, KeyspaceId, Lived, NodeId, OpId, SectorId, Shard, Stamp, WallMs,
 };
 use crate::version::{Object, VersionVector};
 use bytes::Bytes;
@@ -44,6 +44,8 @@ pub struct Heartbeat {
     pub beat: u32,
     /// The node's incarnation and durable log position.
     pub lived: Lived,
+    /// A time that has been past by its clock for `--reap-after` of running time.
+    pub long_past: WallMs,
     /// The node's metrics.
     pub vitals: Vitals,
 }

@@ -204,7 +204,13 @@ fn vitals(first: u32) -> Vitals {
 }
 
 fn saying(first: u32) -> Heartbeat {
-    Heartbeat { starts: first, beat: first + 1, lived: lived(first + 2), vitals: vitals(first) }
+    Heartbeat {
+        starts: first,
+        beat: first + 1,
+        lived: lived(first + 2),
+        long_past: WallMs(86),
+        vitals: vitals(first),
+    }
 }
 
 fn lived(first: u32) -> Lived {

@@ -39,13 +39,12 @@ use crate::clock::HybridClock;
 use crate::engine::{Damage, DiskEvent, Engine, EngineSettings, FileName, Recovered, Storage, Ticket};
 use crate::mutant::{Mutant, Planted};
 use crate::ring::Durability;
-use crate::types::{Dot, KeyspaceId, Shard};
+use crate::types::{Dot, Instant, KeyspaceId, Shard};
 use crate::version::{Object, VersionVector, key_mark};
 use crate::wire::peer::PeerReply;
 use bytes::Bytes;
 use fences::Fences;
 use ledger::Ledger;
-use reap::Expiries;
 use recent::RecentWrites;
 use space::Space;
 use std::collections::BTreeMap;
@@ -70,7 +69,8 @@ pub struct Replica {
     gate: SyncGate<Ack>,
     space: Space,
     fences: Fences,
-    expiries: Expiries,
+    /// When the next warning that clocks differ may be logged.
+    clock_warning_at: Instant,
     /// Peers' reads that wait for the disk.
     reads: BTreeMap<RowId, PeerRead>,
     planted: Planted,
@@ -115,7 +115,7 @@ impl Replica {
             gate: SyncGate::default(),
             space: Space::new(options.disk_reserve_bytes),
             fences: Fences::read(storage)?,
-            expiries: Expiries::default(),
+            clock_warning_at: Instant::default(),
             reads: BTreeMap::new(),
             planted: options.planted,
         })

@@ -11,20 +11,11 @@ use crate::mutant::Mutant;
 use crate::node::base::{Asker, Base};
 use crate::node::io::Output;
 use crate::ring::{Durability, Slot};
-use crate::types::{Fence, Instant, SectorId, Shard, WallMs};
+use crate::types::{Fence, SectorId, WallMs};
 use crate::wire::peer::{Place, ReapCandidate, ReapReply};
-use std::collections::BTreeMap;
 
 /// Least time between two warnings that clocks differ.
 const CLOCK_WARNING_EVERY_MS: u64 = 600_000;
-
-/// What reaping has shown of the owners' clocks.
-#[derive(Debug, Default)]
-pub(super) struct Expiries {
-    /// By shard, the latest expiry that all owners have found to be long past.
-    agreed: BTreeMap<Shard, WallMs>,
-    warn_at: Instant,
-}
 
 /// Whether every sibling of a key is a tombstone or has expired by `wall`.
 pub fn is_dead(outline: &Outline, wall: WallMs) -> bool {
@@ -82,8 +73,6 @@ impl Replica {
             left.extend(held.siblings().iter().map(|sibling| sibling.dot));
             self.engine.trim(shard, &candidate.key, durability)
         } else {
-            let agreed = self.expiries.agreed.entry(shard).or_default();
-            *agreed = held.siblings().iter().filter_map(|sibling| sibling.expiry).fold(*agreed, WallMs::max);
             self.engine.forget(shard, &candidate.key, held.context(), durability)
         };
         if done.changed {
@@ -92,11 +81,6 @@ impl Replica {
             base.out.push(Output::Reaped { at: shard, key, context, left });
         }
         true
-    }
-
-    /// A time that is long past by the clocks of all owners of a shard.
-    pub fn agreed_past(&self, shard: Shard) -> WallMs {
-        self.expiries.agreed.get(&shard).copied().unwrap_or_default()
     }
 
     fn serves(&self, place: Place, base: &Base) -> bool {
@@ -112,8 +96,8 @@ impl Replica {
 
     /// A value is alive by this node's clock, and long expired by that of the sector's leader.
     fn warn_of_clocks(&mut self, sector: SectorId, base: &Base) {
-        if base.now.mono >= self.expiries.warn_at {
-            self.expiries.warn_at = base.now.mono.after_ms(CLOCK_WARNING_EVERY_MS);
+        if base.now.mono >= self.clock_warning_at {
+            self.clock_warning_at = base.now.mono.after_ms(CLOCK_WARNING_EVERY_MS);
             log::warn!(
                 "the clocks of this node and node {} differ by more than {} s: a value is kept until it has \
                  expired by both",

@@ -40,7 +40,7 @@ pub struct Requests {
     /// Requests that begin once their values have come from the disk.
     deferred: BTreeMap<RowId, Deferred>,
     /// Bytes of keys and values in forwarded and deferred requests.
-    held_bytes: usize,
+    pub held_bytes: usize,
 }
 
 /// A request in flight. Boxed, because a row is moved out of the table while it handles an event.

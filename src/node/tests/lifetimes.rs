@@ -180,3 +180,27 @@ fn a_value_that_another_owner_has_emptied_stays_here() {
     stage.take_copy("a", object);
     assert_eq!(stage.first_sibling("a").content.kind, Kind::Value(VALUE_BYTES as u32));
 }
+
+#[test]
+fn a_put_drops_expired_siblings_only_when_the_clocks_of_most_owners_agree() {
+    let mut table = table(1, settled(&[1, 2, 3]));
+    table.keyspaces.get_mut(&KeyspaceId(0)).unwrap().settings.conflict = crate::ring::Conflict::Siblings;
+    for (second_clock_ms, siblings) in [(2000, 41), (5 * HOUR_MS, 1)] {
+        let mut stage = Stage::with(&table);
+        let actor = Actor { node: NodeId(2), incarnation: Incarnation(1) };
+        let (expiry, content) = (Some(WallMs(HOUR_MS)), Content::Value(Bytes::from_static(b"v")));
+        let sibling =
+            |seq| Sibling { dot: Dot { actor, seq }, stamp: Stamp(seq), expiry, content: content.clone() };
+        stage.take_copy(
+            "k",
+            Object::from_parts(VersionVector::default(), (1..=40).map(sibling).collect::<Vec<_>>()),
+        );
+        (0..60).for_each(|_| stage.turn_at(5 * HOUR_MS));
+        for (peer, long_past) in [(2, WallMs(second_clock_ms)), (3, WallMs(2000))] {
+            let heartbeat = Heartbeat { starts: 1, beat: 1, long_past, ..Heartbeat::default() };
+            stage.answer(peer, NO_ROW, ClusterReply::Alive(heartbeat).into());
+        }
+        stage.ask(put(5, None, "new"));
+        assert_eq!(stage.node.engine().outline(place().shard(), b"k").unwrap().siblings().len(), siblings);
+    }
+}

@@ -1,13 +1,12 @@
 //! Directories that were put back to an earlier state, as the nodes tell each other of it.
 
 use super::*;
-use crate::wire::Vitals;
 use crate::wire::peer::Heartbeat;
 
 /// Node 1 hears that a node's log is durable up to here in its first life.
 fn log_of(stage: &mut Stage, node: u32, beat: u32, until: u64) {
     let lived = Lived { life: Incarnation(1), until };
-    let said = Heartbeat { starts: 1, beat, lived, vitals: Vitals::default() };
+    let said = Heartbeat { starts: 1, beat, lived, ..Heartbeat::default() };
     stage.answer(node, NO_ROW, PeerReply::Cluster(ClusterReply::Alive(said)));
 }
 
@@ -55,7 +54,7 @@ fn a_process_that_was_put_back_with_its_memory_ends() {
     let life = stage.node.env.replica.identity.incarnation;
     let mut hears = |beat| {
         let lived = Lived { life, until: 0 };
-        let rumors = vec![(NodeId(1), Heartbeat { starts: 1, beat, lived, vitals: Vitals::default() })];
+        let rumors = vec![(NodeId(1), Heartbeat { starts: 1, beat, lived, ..Heartbeat::default() })];
         stage.answer(2, NO_ROW, PeerReply::Cluster(ClusterReply::Gossip { rumors }));
         std::mem::take(&mut stage.out).iter().any(|output| matches!(output, Output::Fatal(_)))
     };

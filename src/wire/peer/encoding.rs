@@ -95,7 +95,7 @@ messages! {
 structs! {
     Place { keyspace, sector, conf_epoch }
     Lived { life, until }
-    Heartbeat { starts, beat, lived, vitals }
+    Heartbeat { starts, beat, lived, long_past, vitals }
     Listed { key, object }
     RoundId { epoch, leader, incarnation, number }
     ReapCandidate { key: OneKey, digest, context, stays }

@@ -8,11 +8,12 @@ use crate::limits::{
 };
 use crate::mutant::Mutant;
 use crate::node::env::Env;
+use crate::node::io::Lane;
 use crate::node::peers::HintRoom;
 use crate::node::requests::check::Checked;
 use crate::node::requests::request::NotBegun;
 use crate::ring::Conflict;
-use crate::types::{Dot, Key, Shard, Stamp, WallMs};
+use crate::types::{Dot, Key, Stamp, WallMs};
 use crate::version::{Content, Context, Object, Replaces, Sibling};
 use crate::wire::client::{Reason, Write};
 
@@ -45,7 +46,7 @@ pub(in crate::node::requests) fn new_version(
     let seen = write.context.as_ref().unwrap_or(&nothing);
     let replaces = if is_lww && is_first { Replaces::All } else { Replaces::Seen(seen) };
     let held = env.replica.engine.outline(shard, key).unwrap_or_default();
-    let dead = if is_first && !is_lww { dead_siblings(shard, &held, env) } else { Vec::new() };
+    let dead = if is_first && !is_lww { dead_siblings(checked, &held, env) } else { Vec::new() };
     let stays = |dot: Dot| match replaces {
         Replaces::All => false,
         Replaces::Seen(seen) => !seen.covers(dot) && !dead.contains(&dot),
@@ -104,12 +105,23 @@ fn check_room(write: &Write, checked: &Checked, env: &Env) -> Result<(), Reason>
 }
 
 /// Tombstones and long-expired values. A new write replaces them unseen, or they would stay concurrent for ever.
-fn dead_siblings(shard: Shard, held: &Outline, env: &Env) -> Vec<Dot> {
-    // A value may be alive by other owners' clocks. This node's clock decides alone only when the key is half full.
-    let values: usize = held.siblings().iter().map(|sibling| sibling.content.kind.value_bytes()).sum();
-    let is_crowded = held.siblings().len() > SIBLINGS_MAX / 2 || values > SIBLING_BYTES_MAX / 2;
-    let past = if is_crowded { env.replica.engine.long_past() } else { env.replica.agreed_past(shard) };
+fn dead_siblings(checked: &Checked, held: &Outline, env: &Env) -> Vec<Dot> {
+    let expires = held.siblings().iter().any(|sibling| sibling.expiry.is_some());
+    let past = if expires { long_past(checked, env) } else { WallMs(0) };
     held.siblings().iter().filter(|sibling| sibling.is_over(past)).map(|sibling| sibling.dot).collect()
+}
+
+/// A time that is long past by this node's clock and by those of most owners. One wrong clock cannot advance it.
+fn long_past(checked: &Checked, env: &Env) -> WallMs {
+    let own = env.replica.engine.long_past();
+    let past_at = |owner| match env.peers.is_well(owner, Lane::Foreground) {
+        true => env.peers.heartbeat(owner).long_past.min(own),
+        false if owner == env.me() => own,
+        false => WallMs(0),
+    };
+    let mut times: Vec<WallMs> = checked.slots(env).iter().map(|slot| past_at(slot.holder())).collect();
+    times.sort_unstable();
+    times.iter().rev().nth(times.len() / 2).copied().unwrap_or_default()
 }
 
 /// The stamp is the client's, and so equal in every attempt, but above `replaced`. The ceiling is generous: if
