@@ -146,8 +146,8 @@ impl Node {
             PeerRequest::Settle { reap: true, fence, places } => {
                 replica.reap_candidates(asker, fence, &places, base);
             }
-            PeerRequest::RaiseFence { round, step, fence, sectors } => {
-                let (reply, ticket) = replica.raise_fence(from, (round, step, fence), &sectors, base);
+            PeerRequest::RaiseFence(request) => {
+                let (reply, ticket) = replica.raise_fence(from, &request, base);
                 replica.reply_when_durable(asker, reply.into(), (ticket, Durability::Sync), base);
             }
             PeerRequest::Compare { places } => self.env.base.reply(asker, compare_roots(&places, &self.env)),
@@ -184,9 +184,7 @@ impl Node {
 
     fn on_cluster_reply(&mut self, from: NodeId, reply: ClusterReply) {
         match reply {
-            ClusterReply::Introduced { lives, missed, common, is_sound } => {
-                self.on_introduced(from, &lives, (missed, common), is_sound);
-            }
+            ClusterReply::Introduced(introduction) => self.on_introduced(from, &introduction),
             ClusterReply::Alive(heartbeat) => {
                 self.env.peers.note_heartbeat(from, heartbeat);
                 self.env.peers.compare_epoch(from, heartbeat.vitals.epoch, &mut self.env.base);

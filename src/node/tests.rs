@@ -36,8 +36,8 @@ use crate::wire::client::{
 use crate::wire::encode_table;
 use crate::wire::manager::{ManagerToNode, NodeToManager};
 use crate::wire::peer::{
-    ClusterReply, CompareReply, PeerReply, PeerRequest, Place, ReadReply, ReapReply, Refusal, Standing,
-    TimeLeft, TransferRole,
+    ClusterReply, CompareReply, FenceRequest, Introduction, PeerReply, PeerRequest, Place, ReadReply,
+    ReapReply, Refusal, Standing, TimeLeft, TransferRole,
 };
 use bytes::Bytes;
 
@@ -188,12 +188,13 @@ impl Stage {
 /// What a peer says that has lived once, and knows no earlier state of node 1.
 pub(super) fn introduced() -> PeerReply {
     let present = Lived { life: Incarnation(1), until: u64::MAX };
-    PeerReply::Cluster(ClusterReply::Introduced {
+    PeerReply::Cluster(ClusterReply::Introduced(Introduction {
         lives: vec![present],
         missed: None,
         common: None,
         is_sound: true,
-    })
+        reaped: Stamp(0),
+    }))
 }
 
 /// Options of a node that is played with.

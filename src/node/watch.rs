@@ -15,8 +15,8 @@ use super::peers::Next;
 use super::pending::Event;
 use crate::engine::FileName;
 use crate::limits::STALL_MS;
-use crate::types::{Epoch, Health, Incarnation, Lived, NodeId};
-use crate::wire::peer::{ClusterReply, Heartbeat, PeerRequest};
+use crate::types::{Epoch, Health, Lived, NodeId};
+use crate::wire::peer::{ClusterReply, Heartbeat, Introduction, PeerRequest};
 
 impl Node {
     /// Probes, gossips and delivers hints, as far as these are due.
@@ -69,20 +69,20 @@ impl Node {
         if !peers.is_rival(peer, named) {
             let missed = peers.find_missed(peer, named, base.options.planted);
             let common = peers.incarnations.latest_common(peer, named);
+            let reaped = replica.reaped_stamp();
             let (lives, is_sound) = (replica.incarnations_for(peer), replica.is_sound());
-            base.reply(asker, ClusterReply::Introduced { lives, missed, common, is_sound });
+            base.reply(
+                asker,
+                ClusterReply::Introduced(Introduction { lives, missed, common, is_sound, reaped }),
+            );
         }
     }
 
     /// A peer names its incarnations on a link that this node dialed, and any of ours that this directory has missed.
-    pub(super) fn on_introduced(
-        &mut self,
-        peer: NodeId,
-        named: &[Lived],
-        (missed, common): (Option<Lived>, Option<Incarnation>),
-        is_sound: bool,
-    ) {
+    pub(super) fn on_introduced(&mut self, peer: NodeId, introduction: &Introduction) {
+        let &Introduction { lives: ref named, missed, common, is_sound, reaped } = introduction;
         let env = &mut self.env;
+        env.replica.learn_reaped(reaped, &mut env.base);
         let is_current = env.peers.find_missed(peer, named, env.base.options.planted).is_none();
         let met = if missed.is_some() { common } else { Some(env.replica.identity.incarnation) };
         env.peers.incarnations.note_met(peer, met, &env.replica.identity);

@@ -29,7 +29,7 @@ use crate::types::{ConnId, NodeId, RequestId};
 use crate::wire::client::{ClientRequest, ClusterCommand, DATA_REQUEST};
 use crate::wire::hello::{Hello, Welcome};
 use crate::wire::manager::ManagerToNode;
-use crate::wire::peer::{ClusterReply, PeerReply};
+use crate::wire::peer::{ClusterReply, Introduction, PeerReply};
 use bytes::Bytes;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -351,7 +351,7 @@ impl World {
         let image_of = self.images.get(&proc).copied();
         match &input {
             node::io::Input::PeerReply {
-                message: PeerReply::Cluster(ClusterReply::Introduced { missed: Some(_), .. }),
+                message: PeerReply::Cluster(ClusterReply::Introduced(Introduction { missed: Some(_), .. })),
                 ..
             } => {
                 self.seen.note_told(self.now_us, image_of.unwrap_or(proc));

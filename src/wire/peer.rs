@@ -127,16 +127,7 @@ pub enum PeerRequest {
         places: Vec<(Place, Vec<ReapCandidate>)>,
     },
     /// A step of a fence round.
-    RaiseFence {
-        /// Names the round.
-        round: RoundId,
-        /// The step to take.
-        step: FenceStep,
-        /// The round's fence.
-        fence: Fence,
-        /// The sectors in which the round reaps.
-        sectors: Vec<SectorId>,
-    },
+    RaiseFence(FenceRequest),
     /// Checks that the receiver is alive, and compares table epochs.
     Probe {
         /// The epoch of the sender's table.
@@ -348,18 +339,7 @@ pub enum ReapReply {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClusterReply {
     /// Introduces the listener.
-    Introduced {
-        /// The incarnations of the sender's directory, the present one first.
-        lives: Vec<Lived>,
-        /// An incarnation of the dialer that it did not name, or named with too low a log position. This means that the
-        /// dialer's directory was restored from a snapshot.
-        missed: Option<Lived>,
-        /// The latest incarnation named by the dialer that the listener knows. A restored dialer keeps the writes that
-        /// it coordinated in later ones.
-        common: Option<Incarnation>,
-        /// The listener lacks no synced write, as far as it knows.
-        is_sound: bool,
-    },
+    Introduced(Introduction),
     /// The reply to a probe.
     Alive(Heartbeat),
     /// The reply to an indirect probe.
@@ -400,6 +380,38 @@ pub enum Refusal {
     Unreadable,
     /// There is no room, or the node must first pass on its hints for this data.
     Full,
+}
+
+/// The reply to an introduction: the incarnations of the replying node, and what it knows of the asker.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Introduction {
+    /// The incarnations of the sender's directory, the present one first.
+    pub lives: Vec<Lived>,
+    /// An incarnation of the dialer that it did not name, or named with too low a log position. This means that the
+    /// dialer's directory was restored from a snapshot.
+    pub missed: Option<Lived>,
+    /// The latest incarnation named by the dialer that the listener knows. A restored dialer keeps the writes that
+    /// it coordinated in later ones.
+    pub common: Option<Incarnation>,
+    /// The listener lacks no synced write, as far as it knows.
+    pub is_sound: bool,
+    /// No tombstone with a higher stamp has been reaped in the cluster.
+    pub reaped: Stamp,
+}
+
+/// A leader's request to take a step of a round.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct FenceRequest {
+    /// Names the round.
+    pub round: RoundId,
+    /// The step to take.
+    pub step: FenceStep,
+    /// The round's fence.
+    pub fence: Fence,
+    /// The sectors in which the round reaps.
+    pub sectors: Vec<SectorId>,
+    /// The highest stamp that the round may reap.
+    pub reaped: Stamp,
 }
 
 impl PeerReply {

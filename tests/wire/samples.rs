@@ -28,8 +28,9 @@ use gtstore::wire::frame::write_frame;
 use gtstore::wire::hello::{Hello, Opening, RefusalCause, Refused, Role, Server, Welcome};
 use gtstore::wire::manager::{ManagerToNode, NodeToManager};
 use gtstore::wire::peer::{
-    ClusterReply, CompareReply, FenceStep, Heartbeat, Listed, PeerReply, PeerRequest, Place, ReadReply,
-    ReapCandidate, ReapReply, Refusal, RoundId, Standing, TimeLeft, TransferRole,
+    ClusterReply, CompareReply, FenceRequest, FenceStep, Heartbeat, Introduction, Listed, PeerReply,
+    PeerRequest, Place, ReadReply, ReapCandidate, ReapReply, Refusal, RoundId, Standing, TimeLeft,
+    TransferRole,
 };
 use gtstore::wire::{Message, Vitals};
 use std::collections::BTreeSet;

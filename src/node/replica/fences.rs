@@ -21,7 +21,7 @@ use crate::node::base::Base;
 use crate::node::view::View;
 use crate::types::{Epoch, Fence, NodeId, SectorId, Stamp};
 use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::peer::{FenceStep, ReapReply, Refusal, RoundId};
+use crate::wire::peer::{FenceRequest, FenceStep, ReapReply, Refusal, RoundId};
 use bytes::Bytes;
 
 const MAGIC: u64 = u64::from_le_bytes(*b"GTSFEN01");
@@ -35,8 +35,8 @@ pub(super) struct Fences {
     enforced: Fence,
     /// The table's epoch when `enforced` was raised.
     epoch: Epoch,
-    /// The highest stamp reaped here. A write to an absent key is stamped above it, because another owner may still
-    /// have the tombstone.
+    /// No higher stamp was reaped in the cluster: every member records a round's highest before anything is reaped.
+    /// A write to an absent key is stamped above it, because another owner may still have the tombstone.
     reaped_stamp: Stamp,
     /// The round that set `adopted`; unknown after a restart.
     round: RoundId,
@@ -130,7 +130,15 @@ impl Replica {
         self.fences.adopted
     }
 
-    /// The highest stamp that was reaped here. A write of a key that is not held is stamped above it.
+    /// Takes a peer's bound on reaped stamps. It is higher than ours if this node is new, or was restored.
+    pub fn learn_reaped(&mut self, reaped: Stamp, base: &mut Base) {
+        if reaped > self.fences.reaped_stamp {
+            self.fences.reaped_stamp = reaped;
+            self.store_fences(base);
+        }
+    }
+
+    /// An upper bound on the stamps that were reaped in the cluster.
     pub fn reaped_stamp(&self) -> Stamp {
         self.fences.reaped_stamp
     }
@@ -158,14 +166,14 @@ impl Replica {
     pub fn raise_fence(
         &mut self,
         from: NodeId,
-        (round, step, fence): (RoundId, FenceStep, Fence),
-        sectors: &[SectorId],
+        request: &FenceRequest,
         base: &mut Base,
     ) -> (ReapReply, Ticket) {
+        let &FenceRequest { round, step, fence, ref sectors, reaped } = request;
         let done = base.view.durable_table().is_some_and(|table| table.epoch == round.epoch)
             && from == round.leader
             && match step {
-                FenceStep::Adopt => self.adopt_fence(round, fence, base),
+                FenceStep::Adopt => self.adopt_fence(round, fence, reaped, base),
                 FenceStep::Enforce => self.enforce_fence(round, fence, base),
             };
         let is_stray = |&sector: &SectorId| done && self.has_stray_copy(sector, &base.view);
@@ -183,13 +191,14 @@ impl Replica {
     }
 
     /// Returns whether no object read before the fence is left here.
-    fn adopt_fence(&mut self, round: RoundId, fence: Fence, base: &mut Base) -> bool {
+    fn adopt_fence(&mut self, round: RoundId, fence: Fence, reaped: Stamp, base: &mut Base) -> bool {
         if (fence, round) != (self.fences.adopted, self.fences.round) {
             let has_hints = self.has_hinted_copies() && !self.planted.is(Mutant::ReapWithHints);
             if !self.fences.is_near(fence) || has_hints {
                 return false;
             }
             (self.fences.adopted, self.fences.round) = (fence, round);
+            self.fences.raise_stamp(reaped);
             // This also makes the removal of delivered hints durable.
             self.store_fences(base);
         }

@@ -45,7 +45,7 @@ impl Stage {
     }
 
     /// Another owner sends its copy.
-    fn take_copy(&mut self, key: &'static str, object: Object) {
+    pub(super) fn take_copy(&mut self, key: &'static str, object: Object) {
         let time_left = TimeLeft { ttl_ms: 2000, sent_us: self.now_us };
         let (place, key) = (place(), Key::from_static(key.as_bytes()));
         let message =

@@ -20,7 +20,8 @@ fn met(stage: &mut Stage, node: u32, until: u64) -> Option<Lived> {
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(node), request: RequestId(3), message });
     let answers = std::mem::take(&mut stage.out).into_iter().find_map(|output| match output {
         Output::PeerReply {
-            message: PeerReply::Cluster(ClusterReply::Introduced { missed, .. }), ..
+            message: PeerReply::Cluster(ClusterReply::Introduced(Introduction { missed, .. })),
+            ..
         } => Some(missed),
         _ => None,
     });
@@ -70,7 +71,13 @@ fn behind(is_sound: bool) -> Stage {
     stage.answer(
         2,
         NO_ROW,
-        PeerReply::Cluster(ClusterReply::Introduced { lives: vec![lived], missed, common: None, is_sound }),
+        PeerReply::Cluster(ClusterReply::Introduced(Introduction {
+            lives: vec![lived],
+            missed,
+            common: None,
+            is_sound,
+            reaped: Stamp(0),
+        })),
     );
     stage
 }
@@ -99,11 +106,22 @@ fn a_node_that_was_put_back_goes_by_those_that_lack_nothing() {
     assert!(is_named, "{:?}", stage.out);
 }
 
-/// Node 2, which lacks nothing, says that node 1's directory was restored.
+/// Node 2, which lacks nothing, says that node 1's directory was restored. Stamps up to 950 ms were reaped.
 fn tell_of_restore(stage: &mut Stage, common: Option<Incarnation>) {
     let lives = vec![Lived { life: Incarnation(1), until: u64::MAX }];
     let missed = Some(Lived { life: Incarnation(6_000_000), until: 9 });
-    stage.answer(2, NO_ROW, ClusterReply::Introduced { lives, missed, common, is_sound: true }.into());
+    stage.answer(
+        2,
+        NO_ROW,
+        ClusterReply::Introduced(Introduction {
+            lives,
+            missed,
+            common,
+            is_sound: true,
+            reaped: Stamp::at(WallMs(950)),
+        })
+        .into(),
+    );
 }
 
 /// Node 1 compares its outdated shard with node 2, which does not have the key.
@@ -166,7 +184,9 @@ fn a_restored_node_is_told_in_which_incarnation_its_snapshot_was_taken() {
     let mut introduce = |lives: [u32; 3]| {
         let lives = lives.map(|life| Lived { life: Incarnation(life), until: u64::MAX }).to_vec();
         match stage.asked_by_peer(PeerRequest::Introduce { lives }) {
-            PeerReply::Cluster(ClusterReply::Introduced { missed, common, .. }) => missed.and(common),
+            PeerReply::Cluster(ClusterReply::Introduced(Introduction { missed, common, .. })) => {
+                missed.and(common)
+            }
             other => panic!("{other:?}"),
         }
     };
@@ -189,4 +209,15 @@ fn a_process_at_a_new_address_names_its_incarnation_to_no_peer_before_the_manage
     table.members.get_mut(&NodeId(1)).unwrap().addr = "clone".to_owned();
     stage.adopt(&table);
     assert!(stage.out.iter().any(is_introduction));
+}
+
+#[test]
+fn a_restored_node_keeps_a_write_that_is_too_new_to_have_been_reaped() {
+    for (stamp_ms, is_kept) in [(950, false), (951, true)] {
+        let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
+        stage.take_copy("k", object_of(3, Stamp::at(WallMs(stamp_ms))));
+        tell_of_restore(&mut stage, None);
+        catch_up_without_the_key(&mut stage);
+        assert_eq!(stage.node.engine().outline(place().shard(), b"k").is_some(), is_kept);
+    }
 }

@@ -89,7 +89,10 @@ fn what_every_owner_holds_goes_behind_a_fence_that_every_member_has() {
     assert_eq!(held(&stage), KEYS);
     for peer in [2, 3] {
         let (request, message) = stage.asked(peer).pop().unwrap();
-        assert!(matches!(message, PeerRequest::RaiseFence { step: FenceStep::Enforce, .. }), "{message:?}");
+        assert!(
+            matches!(message, PeerRequest::RaiseFence(FenceRequest { step: FenceStep::Enforce, .. })),
+            "{message:?}"
+        );
         stage.answer(peer, request, raised(true));
     }
     stage.sync();
@@ -299,7 +302,7 @@ fn go_on(stage: &mut Stage) -> Vec<(u32, RequestId)> {
                 PeerRequest::Settle { .. } => {
                     stage.answer(peer, request, PeerReply::Reap(ReapReply::Settled { differ: Vec::new() }));
                 }
-                PeerRequest::RaiseFence { .. } => stage.answer(peer, request, raised(true)),
+                PeerRequest::RaiseFence(_) => stage.answer(peer, request, raised(true)),
                 PeerRequest::Read { .. } => reads.push((peer, request)),
                 _ => {}
             }

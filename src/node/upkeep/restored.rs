@@ -2,12 +2,12 @@
 //!
 //! ```text
 //! a peer knows a later state of this directory --> all shards shared with it are outdated
-//!   compared with that peer: keys that it lacks are dropped, keys that differ are replaced by its objects
+//!   compared with that peer: stale keys that it lacks are dropped, stale keys that differ are replaced
 //! --> in doubt, as after a loss: merged with every other owner's copy --> healed
 //! ```
-//! A restored copy counts as lost, like a dead disk: acknowledged writes are with the other owners. It only saves
-//! sending what is unchanged. Merging it would bring back keys that were deleted and reaped since. Writes coordinated
-//! here in incarnations that the peer never met are the exception: they may exist nowhere else, so they stay.
+//! Merging the restored copy would bring back keys that were deleted and reaped since. So it counts as lost, like a
+//! dead disk, except for objects that cannot have been reaped: see [`is_stale`]. Those may be acknowledged writes from
+//! after the restore, which the peer need not have.
 //!
 //! An owner that was not met yet may know more, so all other shards are in doubt meanwhile. The missed incarnation is
 //! named as this directory's own only to the peer that knew it, once no shard is outdated and that is durable. A
@@ -56,9 +56,12 @@ impl StaleHints {
     }
 }
 
-/// Drops a key of an outdated shard, unless it has a write that the peer which is ahead cannot know.
-pub(super) fn drop_stale(shard: Shard, key: &Key, ahead: NodeId, env: &mut Env) {
-    if let Some(held) = env.replica.engine.outline(shard, key).filter(|held| is_stale(held, ahead, env)) {
+/// Drops a stale key, if its shard is outdated and is being compared with a peer that is ahead.
+pub(super) fn drop_stale(shard: Shard, key: &Key, peer: NodeId, env: &mut Env) {
+    if !env.replica.trust.is_outdated(shard) || !env.replica.trust.is_ahead(peer) {
+        return;
+    }
+    if let Some(held) = env.replica.engine.outline(shard, key).filter(|held| is_stale(held, peer, env)) {
         env.replica.engine.forget(shard, key, held.context(), env.base.view.durability(shard.0));
     }
 }
@@ -70,11 +73,13 @@ pub(super) fn record_progress(env: &mut Env) {
     }
 }
 
-/// Whether no sibling was coordinated here in an incarnation that the peer has not met. Other coordinators have their
-/// own writes. The position in the log would not tell, because compaction moves records.
+/// Whether an object may have been replaced and reaped since the snapshot. It cannot if its stamp is above all reaped
+/// ones, because a replacement has a higher stamp still. Nor can it, whatever its client's clock said, if it was
+/// coordinated here in an incarnation that the peer has not met.
 fn is_stale(held: &Outline, peer: NodeId, env: &Env) -> bool {
     let met = env.peers.incarnations.met_by(peer);
     let unmet = || env.replica.identity.lives().map(|lived| lived.life).take_while(|&life| Some(life) != met);
     let is_unmet = |actor: Actor| actor.node == env.me() && unmet().any(|life| life == actor.incarnation);
-    !held.siblings().iter().any(|sibling| is_unmet(sibling.dot.actor))
+    held.highest_stamp() <= env.replica.reaped_stamp()
+        && !held.siblings().iter().any(|sibling| is_unmet(sibling.dot.actor))
 }

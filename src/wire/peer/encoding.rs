@@ -1,8 +1,8 @@
 //! The kind and the layout of every message between nodes. Requests have kinds from 0x41 on, replies from 0x61.
 
 use super::{
-    ClusterReply, CompareReply, FenceStep, Heartbeat, Listed, PeerReply, PeerRequest, Place, ReadReply,
-    ReapCandidate, ReapReply, Refusal, RoundId, Standing, TransferRole,
+    ClusterReply, CompareReply, FenceRequest, FenceStep, Heartbeat, Introduction, Listed, PeerReply,
+    PeerRequest, Place, ReadReply, ReapCandidate, ReapReply, Refusal, RoundId, Standing, TransferRole,
 };
 use crate::engine::LEAVES;
 use crate::limits::{
@@ -41,7 +41,7 @@ messages! {
         0x4b => List { place, leaves: List<LEAVES>, listed: List<LISTED_KEYS_MAX> },
         0x4c => Fetch { place, keys: Keys },
         0x4d => Settle { reap, fence, places: Candidates },
-        0x4e => RaiseFence { round, step, fence, sectors: List<REAPED_AT_ONCE> },
+        0x4e => RaiseFence(request),
         0x4f => FetchChanges { since },
         0x50 as PUSH_CHANGES => PushChanges(changes),
         0x51 => Doubt { place },
@@ -88,7 +88,7 @@ messages! {
         0x6d => Heard { node, ms_ago },
         0x6e => Gossip { rumors: List<GOSSIP_RUMORS_MAX> },
         0x75 as CHANGES => Changes(changes),
-        0x76 => Introduced { lives: Incarnations, is_sound, missed, common: NoneIsZero },
+        0x76 => Introduced(introduction),
     }
 }
 
@@ -96,6 +96,8 @@ structs! {
     Place { keyspace, sector, conf_epoch }
     Lived { life, until }
     Heartbeat { starts, beat, lived, long_past, vitals }
+    Introduction { lives: Incarnations, is_sound, missed, common: NoneIsZero, reaped }
+    FenceRequest { round, step, fence, sectors: List<REAPED_AT_ONCE>, reaped }
     Listed { key, object }
     RoundId { epoch, leader, incarnation, number }
     ReapCandidate { key: OneKey, digest, context, stays }

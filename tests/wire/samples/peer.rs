@@ -9,7 +9,13 @@ fn relics() -> Vec<(Place, Vec<ReapCandidate>)> {
 
 fn raise_fence(step: FenceStep) -> PeerRequest {
     let round = RoundId { epoch: Epoch(53), leader: NodeId(54), incarnation: Incarnation(55), number: 56 };
-    PeerRequest::RaiseFence { round, step, fence: Fence(57), sectors: vec![SectorId(0), SectorId(58)] }
+    PeerRequest::RaiseFence(FenceRequest {
+        round,
+        step,
+        fence: Fence(57),
+        sectors: vec![SectorId(0), SectorId(58)],
+        reaped: Stamp(87),
+    })
 }
 
 pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
@@ -147,21 +153,23 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
         ("", PeerReply::Cluster(ClusterReply::Changes(changes()))),
         (
             "known",
-            PeerReply::Cluster(ClusterReply::Introduced {
+            PeerReply::Cluster(ClusterReply::Introduced(Introduction {
                 lives: vec![lived(79), lived(81)],
                 missed: None,
                 common: None,
                 is_sound: true,
-            }),
+                reaped: Stamp(87),
+            })),
         ),
         (
             "missed",
-            PeerReply::Cluster(ClusterReply::Introduced {
+            PeerReply::Cluster(ClusterReply::Introduced(Introduction {
                 lives: vec![lived(79)],
                 common: Some(Incarnation(85)),
                 missed: Some(lived(83)),
                 is_sound: false,
-            }),
+                reaped: Stamp(87),
+            })),
         ),
         ("", PeerReply::Refused(Refusal::Overloaded)),
         ("", PeerReply::Refused(Refusal::Unreadable)),

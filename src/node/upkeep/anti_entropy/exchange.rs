@@ -311,9 +311,7 @@ impl Exchange {
         let mut merged = 0;
         for (key, object) in entries {
             if env.replica.takes_copy(object, durability) {
-                if env.replica.trust.is_outdated(shard) {
-                    restored::drop_stale(shard, key, self.peer, env);
-                }
+                restored::drop_stale(shard, key, self.peer, env);
                 env.replica.engine.merge(shard, key, object, durability);
                 merged += 1;
             }

@@ -24,8 +24,8 @@ use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Task, Wait};
 use crate::ring::Durability;
-use crate::types::{Fence, Instant, Key, NodeId, Room, SectorId};
-use crate::wire::peer::{FenceStep, PeerReply, PeerRequest, Place, ReapReply, RoundId};
+use crate::types::{Fence, Instant, Key, NodeId, Room, SectorId, Stamp};
+use crate::wire::peer::{FenceRequest, FenceStep, PeerReply, PeerRequest, Place, ReapReply, RoundId};
 use scan::{Candidates, Scan};
 
 /// The reaping that this node leads.
@@ -43,6 +43,8 @@ pub struct Reaping {
 struct Round {
     id: RoundId,
     fence: Fence,
+    /// No candidate has a higher stamp.
+    highest: Stamp,
     /// Unchanged during a step, because replies name keys by their index. Emptied to end the round.
     candidates: Candidates,
     /// Keys and sectors that drop out at the end of the step.
@@ -96,7 +98,7 @@ impl Reaping {
         let is_at_end = self.scan.step(env);
         if let Some(candidates) = self.scan.take() {
             self.rounds += 1;
-            let round = self.round.insert(Round::new(self.rounds, candidates, env));
+            let round = self.round.insert(Round::new(self.rounds, candidates, self.scan.highest, env));
             let outcome =
                 if env.is_planted(Mutant::ReapUnequal) { round.next_step(env) } else { round.ask_all(env) };
             self.conclude(outcome, env);
@@ -129,11 +131,12 @@ impl Reaping {
 }
 
 impl Round {
-    fn new(number: u32, candidates: Candidates, env: &Env) -> Self {
+    fn new(number: u32, candidates: Candidates, highest: Stamp, env: &Env) -> Self {
         let incarnation = env.replica.identity.incarnation;
         Self {
             id: RoundId { epoch: env.base.view.epoch(), leader: env.me(), incarnation, number },
             fence: Fence(env.replica.fence().0.saturating_add(1)),
+            highest,
             candidates,
             differing: Vec::new(),
             stray: Vec::new(),
@@ -188,12 +191,9 @@ impl Round {
                     Step::Agreeing => {
                         (ReapReply::Settled { differ: Vec::new() }, env.replica.store_fences(&mut env.base))
                     }
-                    Step::Fencing(step) => env.replica.raise_fence(
-                        member,
-                        (self.id, step, self.fence),
-                        &self.sectors(),
-                        &mut env.base,
-                    ),
+                    Step::Fencing(step) => {
+                        env.replica.raise_fence(member, &self.fence_request(step), &mut env.base)
+                    }
                 });
             } else if let Some(message) = self.message(member, env) {
                 env.base.send(member, Lane::Bulk, self.row, message);
@@ -217,9 +217,7 @@ impl Round {
                 let places = self.candidates_of(member, env);
                 (!places.is_empty()).then_some(PeerRequest::Settle { reap: false, fence, places })
             }
-            Step::Fencing(step) => {
-                Some(PeerRequest::RaiseFence { round: self.id, step, fence, sectors: self.sectors() })
-            }
+            Step::Fencing(step) => Some(PeerRequest::RaiseFence(self.fence_request(step))),
         }
     }
 
@@ -314,11 +312,11 @@ impl Round {
         self.candidates.iter().filter(|entry| owns(entry.0)).cloned().collect()
     }
 
-    fn sectors(&self) -> Vec<SectorId> {
+    fn fence_request(&self, step: FenceStep) -> FenceRequest {
         let mut sectors: Vec<SectorId> = self.candidates.iter().map(|entry| entry.0.sector).collect();
         sectors.sort_unstable();
         sectors.dedup();
-        sectors
+        FenceRequest { round: self.id, step, fence: self.fence, sectors, reaped: self.highest }
     }
 }
 

@@ -7,7 +7,7 @@ use crate::limits::{
 use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::replica::is_dead;
-use crate::types::{Key, Shard};
+use crate::types::{Key, Shard, Stamp};
 use crate::wire::peer::{Place, ReapCandidate};
 
 /// Keys to reap, by shard.
@@ -21,6 +21,8 @@ pub(super) struct Scan {
     found: Candidates,
     count: usize,
     bytes: usize,
+    /// The highest stamp of any candidate so far.
+    pub(super) highest: Stamp,
 }
 
 impl Scan {
@@ -39,6 +41,7 @@ impl Scan {
                 looked += 1;
                 if let Some(candidate) = candidate(&key, &outline, env) {
                     self.count += 1;
+                    self.highest = self.highest.max(outline.highest_stamp());
                     self.bytes += 32 + key.len() + 16 * candidate.context.entries().len();
                     found.push(candidate);
                 }
