@@ -28,7 +28,7 @@ const DEBTS: u16 = 0x4000;
 /// The lowest shelf of hints, in the engine's order.
 pub const FIRST_SHELF: Shard = (KeyspaceId(DEBTS), SectorId(0));
 /// The lowest shelf of copies. They follow all debts.
-pub const FIRST_COPY_SHELF: Shard = (KeyspaceId(COPIES), SectorId(0));
+const FIRST_COPY_SHELF: Shard = (KeyspaceId(COPIES), SectorId(0));
 
 /// See the module.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -142,6 +142,14 @@ impl Replica {
         let hint = self.engine.outline(shelf, name)?;
         self.remove_hint(shelf, name, &hint, hint.context(), view)
             .inspect(|&node| self.ledger.note_dropped(node))
+    }
+
+    /// Removes all hints of a restored directory. They were delivered long ago, and their keys may have been reaped.
+    pub fn drop_all_hints(&mut self) {
+        for shelf in self.engine.places(FIRST_SHELF).collect::<Vec<_>>() {
+            self.engine.drop_shelf(shelf);
+        }
+        self.ledger.note_all_dropped();
     }
 
     /// All hinted copies of a key, merged.

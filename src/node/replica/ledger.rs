@@ -81,6 +81,13 @@ impl Ledger {
         self.owed.entry(node).or_default().dropped += 1;
     }
 
+    pub(super) fn note_all_dropped(&mut self) {
+        self.in_engine = (0, 0);
+        for owed in self.owed.values_mut() {
+            *owed = Owed { hints: 0, bytes: 0, dropped: owed.dropped + owed.hints, ..*owed };
+        }
+    }
+
     /// A hint was added, changed or removed.
     pub(super) fn recount(&mut self, node: NodeId, before: Option<Weight>, after: Option<Weight>) {
         let owed = self.owed.entry(node).or_default();

@@ -24,7 +24,7 @@ mod sync_gate;
 mod trust;
 
 pub use fences::fence_fault;
-pub use hints::{FIRST_COPY_SHELF, FIRST_SHELF, HintKind, is_accounted_for, kind_of, split_name};
+pub use hints::{FIRST_SHELF, HintKind, is_accounted_for, kind_of, split_name};
 pub use ledger::Owed;
 pub use read::PeerRead;
 pub use reap::is_dead;

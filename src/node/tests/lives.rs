@@ -221,3 +221,14 @@ fn a_restored_node_keeps_a_write_that_is_too_new_to_have_been_reaped() {
         assert_eq!(stage.node.engine().outline(place().shard(), b"k").is_some(), is_kept);
     }
 }
+
+#[test]
+fn a_restored_node_drops_its_hints_at_once_debts_included() {
+    let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
+    let env = &mut stage.node.env;
+    env.replica.keep_debt(place().shard(), b"k", object_of(2, Stamp(7)).context(), NodeId(3), &env.base);
+    assert!(stage.node.hints_kept() > 0);
+    tell_of_restore(&mut stage, None);
+    assert!(!stage.node.env.replica.has_debts_of(place().shard()));
+    assert!(stage.node.hints_kept() == 0 && stage.node.hints_add_up());
+}

@@ -41,6 +41,8 @@ pub struct Upkeep {
     pub fetches: Fetches,
     pub reaping: Reaping,
     pub leftovers: Leftovers,
+    /// The hints of a restored directory are gone. Those that came since are current.
+    has_dropped_hints: bool,
 }
 
 impl Upkeep {
@@ -68,8 +70,8 @@ impl Upkeep {
              brought up to date from the other owners, and serve nobody before that; all others are compared",
             outdated.len()
         );
-        if is_ahead {
-            self.handoffs.drop_stale_hints(peer);
+        if is_ahead && !std::mem::replace(&mut self.has_dropped_hints, true) {
+            env.replica.drop_all_hints();
         }
         self.anti_entropy.start_over(&outdated, env);
         self.transfers.start_over(env);

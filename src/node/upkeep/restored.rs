@@ -17,44 +17,8 @@
 //! acknowledged and exist only here. Shards shared with it are merely in doubt, and a deleted key may return.
 
 use crate::engine::Outline;
-use crate::limits::SWEEP_KEYS_PER_TURN;
 use crate::node::env::Env;
-use crate::node::replica::FIRST_COPY_SHELF;
 use crate::types::{Actor, Key, NodeId, Shard};
-
-/// A walk that drops the restored directory's hints. They were delivered long ago, or the owners have the writes.
-#[derive(Debug)]
-pub(super) struct StaleHints {
-    ahead: NodeId,
-    shelf: Shard,
-    after: Option<Key>,
-}
-
-impl StaleHints {
-    pub(super) fn new(ahead: NodeId) -> Self {
-        Self { ahead, shelf: FIRST_COPY_SHELF, after: None }
-    }
-
-    /// Drops some more. Returns the rest of the walk.
-    pub(super) fn sweep(self, env: &mut Env) -> Option<Self> {
-        let shelf = env.replica.engine.places(self.shelf).next()?;
-        let after = self.after.filter(|_| shelf == self.shelf);
-        let hints: Vec<_> =
-            env.replica.engine.walk(shelf, after.as_ref()).take(SWEEP_KEYS_PER_TURN).collect();
-        for (name, hint) in &hints {
-            if is_stale(hint, self.ahead, env) {
-                env.replica.drop_hint(shelf, name, &env.base.view);
-            }
-        }
-        let after = hints.last().map(|(name, _)| name.clone());
-        let shelf = if after.is_some() {
-            shelf
-        } else {
-            env.replica.engine.places(shelf).find(|&next| next > shelf)?
-        };
-        Some(Self { ahead: self.ahead, shelf, after })
-    }
-}
 
 /// Drops a stale key, if its shard is outdated and is being compared with a peer that is ahead.
 pub(super) fn drop_stale(shard: Shard, key: &Key, peer: NodeId, env: &mut Env) {

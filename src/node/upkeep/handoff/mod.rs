@@ -14,7 +14,6 @@
 mod receivers;
 
 use super::bulk::{self, Batch, ENTRY_OVERHEAD_BYTES, value_bytes};
-use super::restored::StaleHints;
 use crate::engine::{Loaded, Outline};
 use crate::limits::{
     HINT_RETRY_MS, HINTS_WALKED_PER_TURN, TRANSFER_CHUNK_BYTES, TRANSFER_RETRY_MS, WATCH_MS,
@@ -39,8 +38,6 @@ pub struct Handoffs {
     /// Whether copies are kept of shards that this node owns by the table of `epoch`. None are added under one table.
     has_own_shards: bool,
     epoch: Epoch,
-    /// While hints of a restored directory are being dropped, none are delivered.
-    stale: Option<StaleHints>,
 }
 
 /// A walk through the shelves for the hints of one node.
@@ -91,10 +88,6 @@ struct Hint {
 impl Handoffs {
     /// Continues every walk that is due.
     pub fn deliver(&mut self, env: &mut Env) {
-        self.stale = self.stale.take().and_then(|stale| stale.sweep(env));
-        if self.stale.is_some() {
-            return;
-        }
         if self.epoch != env.base.view.epoch() {
             self.epoch = env.base.view.epoch();
             self.has_own_shards = env.replica.has_hinted_copies_of_own(&env.base.view);
@@ -137,11 +130,6 @@ impl Handoffs {
             // After any other refusal the batch times out.
             Event::Reply(..) | Event::Lost(..) | Event::Loaded(_) | Event::Durable | Event::TableChanged => {}
         }
-    }
-
-    /// This directory was restored, and a peer is ahead of it.
-    pub(super) fn drop_stale_hints(&mut self, ahead: NodeId) {
-        self.stale = Some(StaleHints::new(ahead));
     }
 
     /// When the next walk is due.
