@@ -34,6 +34,8 @@ pub struct Trust {
     /// None before there is a table.
     doubted: Option<BTreeSet<Shard>>,
     outdated: BTreeSet<Shard>,
+    /// While a restored directory is not healed: the shards that it owned by the last table.
+    owned: Option<BTreeSet<Shard>>,
     /// Peers that know a later state of this directory.
     missed: BTreeMap<NodeId, Missed>,
     /// No shard is outdated any more, and the data fetched for that is being synced.
@@ -73,6 +75,7 @@ impl Trust {
         self.is_syncing = false;
         self.outdated.extend(&shared);
         view.owned().for_each(|shard| self.doubt(shard));
+        self.owned = Some(view.owned().collect());
         Some(shared)
     }
 
@@ -115,6 +118,24 @@ impl Trust {
         }
     }
 
+    /// Whether a peer knows a later state of this directory, and has not been told that it has caught up.
+    pub fn is_catching_up(&self) -> bool {
+        !self.missed.is_empty()
+    }
+
+    /// A restored directory has an old table, too. It lacks the shards that the node has gained since the snapshot.
+    fn doubt_gained(&mut self, view: &View) {
+        let Some(before) = self.owned.take() else { return };
+        for shard in view.owned().filter(|shard| !before.contains(shard)) {
+            self.doubt(shard);
+            if self.missed.iter().any(|(&peer, missed)| missed.is_ahead && view.shares(shard, peer)) {
+                self.outdated.insert(shard);
+                self.is_syncing = false;
+            }
+        }
+        self.owned = Some(view.owned().collect());
+    }
+
     fn doubt(&mut self, shard: Shard) {
         self.doubted.get_or_insert_default().insert(shard);
     }
@@ -125,6 +146,7 @@ impl Replica {
     /// called at start and with every table.
     pub fn assess(&mut self, view: &View) {
         self.quarantine_damage(view);
+        self.trust.doubt_gained(view);
         if self.trust.doubted.is_some() || view.table().is_none() {
             return;
         }
@@ -136,6 +158,7 @@ impl Replica {
             log::info!("{} shards may lack unsynced writes from before this start: comparing", doubted.len());
         }
         self.trust.doubted = Some(doubted);
+        self.trust.owned = self.trust.lost_synced.then(|| view.owned().collect());
     }
 
     /// A shard that is being streamed here is in doubt at its source, and so is here.
@@ -186,6 +209,7 @@ impl Replica {
             self.trust.doubted.as_ref().is_some_and(BTreeSet::is_empty) && self.trust.missed.is_empty();
         let is_recorded = self.identity.boot_id == base.options.boot_id && !self.identity.lacks_synced;
         if is_over && !is_recorded && self.next_identity.is_none() {
+            self.trust.owned = None;
             self.trust.caught_up.values().for_each(|&lived| self.identity.learn(lived));
             (self.identity.boot_id, self.identity.lacks_synced) = (base.options.boot_id, false);
             self.store_identity(base);

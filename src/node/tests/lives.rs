@@ -232,3 +232,12 @@ fn a_restored_node_drops_its_hints_at_once_debts_included() {
     assert!(!stage.node.env.replica.has_debts_of(place().shard()));
     assert!(stage.node.hints_kept() == 0 && stage.node.hints_add_up());
 }
+
+#[test]
+fn a_restored_node_does_not_vouch_for_a_shard_that_it_gained_after_the_snapshot() {
+    let mut stage = Stage::with(&table(1, settled(&[2, 3, 4])));
+    tell_of_restore(&mut stage, None);
+    stage.adopt(&table(3, settled(&[1, 2, 3])));
+    let trust = &stage.node.env.replica.trust;
+    assert!(trust.is_outdated(place().shard()) && trust.is_in_doubt(place().shard()));
+}

@@ -254,7 +254,10 @@ impl AntiEntropy {
 
     /// Whether some copy is known or suspected to lack writes.
     fn has_urgent_work(&self, env: &Env) -> bool {
-        env.replica.unhealed().next().is_some() || !self.gaps.is_empty() || !self.returned.is_empty()
+        env.replica.unhealed().next().is_some()
+            || env.replica.trust.is_catching_up()
+            || !self.gaps.is_empty()
+            || !self.returned.is_empty()
     }
 
     fn is_repairing(&self) -> bool {
