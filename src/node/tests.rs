@@ -448,7 +448,14 @@ fn below_the_reserve_a_put_goes_to_another_owner_and_is_refused_before_it_has_a_
     }
     let full = DataResult::Refused(Reason::DiskFull { node: NodeId(3) });
     assert_eq!(stage.told(), Some(full), "no owner has room: that is to be said, and at once");
-    assert_eq!((stage.node.seq, stage.node.engine().size()), (0, (0, 0)), "something was begun");
+    assert_eq!(
+        (
+            stage.node.env.replica.next_dot(&VersionVector::default(), &VersionVector::default()).seq - 1,
+            stage.node.engine().size()
+        ),
+        (0, (0, 0)),
+        "something was begun"
+    );
     // A delete is taken, and so is a put once there is room again.
     stage.ask(delete(6));
     assert!(is_store(&stage.asked(2)) && is_store(&stage.asked(3)));
