@@ -20,7 +20,7 @@ use super::process::{LinkKey, ProcId, Process, Running};
 use super::rng::Rng;
 use super::staleness::Model;
 use crate::client;
-use crate::engine::ReadRequest;
+use crate::engine::{DiskRequest, FileName, ReadRequest};
 use crate::machine::Machine;
 use crate::manager;
 use crate::node;
@@ -331,6 +331,11 @@ impl World {
         self.note(|| format!("{name} ends{}", if quietly { ", its power lost" } else { "" }));
         if matches!(self.procs[proc.0].running, Running::Node(_)) {
             self.seen.note_loss(self.now_us, proc, if quietly { Durability::Os } else { Durability::Memory });
+        }
+        let is_identity =
+            |request: &DiskRequest| matches!(request, DiskRequest::Replace { file: FileName::Identity, .. });
+        if self.procs[proc.0].disk_queue.iter().any(is_identity) {
+            self.seen.note_untold(self.images.get(&proc).copied().unwrap_or(proc));
         }
         self.procs[proc.0].stop();
         let ends: Vec<u64> = self.conns_of(proc);

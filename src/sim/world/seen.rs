@@ -84,6 +84,13 @@ impl Seen {
         self.losses.iter_mut().filter(is_its).for_each(|loss| loss.told_us = loss.told_us.min(at_us));
     }
 
+    /// Records that a node crashed with its identity unwritten, which is where it notes its latest restore.
+    pub(in crate::sim) fn note_untold(&mut self, node: ProcId) {
+        if let Some(loss) = self.losses.iter_mut().rfind(|loss| loss.node == node && loss.is_put_back) {
+            loss.told_us = u64::MAX;
+        }
+    }
+
     /// Whether a node was restored after `write_us` and was still unaware of it at `read_us`.
     pub(in crate::sim) fn was_unaware(&self, write_us: u64, read_us: u64) -> bool {
         self.losses.iter().any(|loss| loss.is_put_back && loss.at_us >= write_us && loss.told_us >= read_us)
