@@ -43,7 +43,7 @@ const FORMER_KEPT: usize = 8;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Incarnations {
     known: BTreeMap<NodeId, Known>,
-    /// An incarnation has changed since the file was written.
+    /// An incarnation has changed, or a restore was detected, since the file was written.
     is_changed: bool,
     /// A log position has advanced since the file was written. That alone is not saved before `keep_at`.
     is_older: bool,
@@ -153,6 +153,8 @@ impl Incarnations {
         let known = self.known.get(&node).copied().unwrap_or_default();
         let until = if planted.is(Mutant::TrustLivesAlone) { 0 } else { known.theirs.until };
         if known.theirs.life != Incarnation(0) && !goes_on(named, Lived { until, ..known.theirs }) {
+            // The evidence must outlast a restart of both nodes.
+            self.is_changed |= self.is_older;
             return Some(known.theirs);
         }
         if known.theirs.life != present {

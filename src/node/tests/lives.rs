@@ -241,3 +241,19 @@ fn a_restored_node_does_not_vouch_for_a_shard_that_it_gained_after_the_snapshot(
     let trust = &stage.node.env.replica.trust;
     assert!(trust.is_outdated(place().shard()) && trust.is_in_doubt(place().shard()));
 }
+
+#[test]
+fn the_log_position_that_revealed_a_restore_is_saved_at_once() {
+    let table = table(1, settled(&[1, 2, 3]));
+    let mut stage = Stage::with(&table);
+    let pass_a_second = |stage: &mut Stage| {
+        stage.now_us += 1_000_000;
+        stage.tell(Input::Tick);
+        stage.sync();
+    };
+    pass_a_second(&mut stage);
+    log_of(&mut stage, 3, 1, 700);
+    assert!(met(&mut stage, 3, 699).is_some());
+    pass_a_second(&mut stage);
+    assert!(met(&mut Stage::on(stage.disk, &table), 3, 699).is_some());
+}
