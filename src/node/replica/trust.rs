@@ -123,6 +123,11 @@ impl Trust {
         !self.missed.is_empty()
     }
 
+    /// Whether the directory is known to lack synced writes, and is not healed yet.
+    pub fn is_restored(&self) -> bool {
+        self.owned.is_some()
+    }
+
     /// A restored directory has an old table, too. It lacks the shards that the node has gained since the snapshot.
     fn doubt_gained(&mut self, view: &View) {
         let Some(before) = self.owned.take() else { return };

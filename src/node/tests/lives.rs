@@ -257,3 +257,23 @@ fn the_log_position_that_revealed_a_restore_is_saved_at_once() {
     pass_a_second(&mut stage);
     assert!(met(&mut Stage::on(stage.disk, &table), 3, 699).is_some());
 }
+
+#[test]
+fn a_restored_node_sends_no_old_siblings_to_a_fallback_before_it_has_met_another_owner() {
+    let mut table = table(1, settled(&[1, 3, 4]));
+    table.keyspaces.get_mut(&KeyspaceId(0)).unwrap().settings.conflict = crate::ring::Conflict::Siblings;
+    for is_restored in [false, true] {
+        let mut stage = Stage::with(&table);
+        stage.take_copy("k", object_of(3, Stamp(7)));
+        for owner in [3, 4] {
+            stage.tell(Input::LinkDown { peer: NodeId(owner), lane: Lane::Foreground });
+        }
+        if is_restored {
+            tell_of_restore(&mut stage, None);
+        }
+        stage.ask(put(5, None, "new"));
+        stage.sync();
+        let is_sent = stage.asked(2).iter().any(|asked| matches!(asked.1, PeerRequest::Store { .. }));
+        assert_eq!(is_sent, !is_restored);
+    }
+}

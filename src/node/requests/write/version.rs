@@ -13,7 +13,7 @@ use crate::node::peers::HintRoom;
 use crate::node::requests::check::Checked;
 use crate::node::requests::request::NotBegun;
 use crate::ring::Conflict;
-use crate::types::{Dot, Key, Stamp, WallMs};
+use crate::types::{Dot, Key, Shard, Stamp, WallMs};
 use crate::version::{Content, Context, Object, Replaces, Sibling};
 use crate::wire::client::{Reason, Write};
 
@@ -53,6 +53,7 @@ pub(in crate::node::requests) fn new_version(
     };
     // Siblings that stay are sent along, so their values are needed.
     let mut object = if held.siblings().iter().any(|sibling| stays(sibling.dot)) {
+        check_not_stale(shard, env)?;
         object_of(env.replica.engine.read(shard, key, stays, loaded), Reason::Unreadable { copies: 1 })?
     } else {
         Object::from_parts(held.context().clone(), Vec::new())
@@ -102,6 +103,17 @@ fn check_room(write: &Write, checked: &Checked, env: &Env) -> Result<(), Reason>
         return Err(if lacks_only_room { Reason::HintsFull } else { Reason::NoQuorum });
     }
     env.replica.check_space(&write.content, checked.settings.durability)
+}
+
+/// A restored node learns from another owner whether a shard is outdated. Until then it must not send old siblings
+/// along with a write: they may have been replaced and reaped since the snapshot.
+fn check_not_stale(shard: Shard, env: &Env) -> Result<(), Reason> {
+    if !env.replica.trust.is_restored() || !env.replica.trust.is_in_doubt(shard) {
+        return Ok(());
+    }
+    let others = env.base.view.shared(shard).map(|shared| shared.others).unwrap_or_default();
+    let has_met_one = others.iter().any(|&owner| env.peers.is_up(owner, Lane::Foreground));
+    if has_met_one || others.is_empty() { Ok(()) } else { Err(Reason::NoQuorum) }
 }
 
 /// Tombstones and long-expired values. A new write replaces them unseen, or they would stay concurrent for ever.
