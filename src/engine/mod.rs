@@ -112,4 +112,17 @@ impl Engine {
     pub fn long_past(&self) -> WallMs {
         if self.settings.planted.is(Mutant::TrustOwnClock) { self.past.wall() } else { self.past.end() }
     }
+
+    /// Lets compaction empty only values that expired before a time that other clocks confirm. This copy may be the
+    /// only one. Without this call the reaping horizon alone decides.
+    pub fn limit_emptying(&mut self, agreed: WallMs) {
+        if !self.settings.planted.is(Mutant::TrustOwnClock) {
+            self.past.agreed = Some(agreed);
+        }
+    }
+
+    /// Compaction empties values that expired before this time.
+    fn empties_before(&self) -> WallMs {
+        self.past.agreed.map_or(self.long_past(), |agreed| agreed.min(self.long_past()))
+    }
 }

@@ -8,7 +8,7 @@ use super::replica::Replica;
 use super::traffic::Traffic;
 use crate::mutant::Mutant;
 use crate::ring::Table;
-use crate::types::{Instant, NodeId, SectorId};
+use crate::types::{Instant, NodeId, SectorId, WallMs};
 use crate::wire::peer::PeerRequest;
 use std::sync::Arc;
 
@@ -70,5 +70,18 @@ impl Env {
     pub fn fallbacks(&self, sector: SectorId) -> impl Iterator<Item = NodeId> {
         let all = self.table().map(|table| table.fallbacks(sector)).unwrap_or_default();
         all.into_iter().filter(|&node| node != self.me() && self.reaches(node))
+    }
+
+    /// A time that is long past by this node's clock and by those of most of `nodes`. One wrong clock cannot advance it.
+    pub fn long_past_for_most(&self, nodes: impl Iterator<Item = NodeId>) -> WallMs {
+        let own = self.replica.engine.long_past();
+        let past_at = |node| match self.peers.is_well(node, Lane::Foreground) {
+            true => self.peers.heartbeat(node).long_past.min(own),
+            false if node == self.me() => own,
+            false => WallMs(0),
+        };
+        let mut times: Vec<WallMs> = nodes.map(past_at).collect();
+        times.sort_unstable();
+        times.iter().rev().nth(times.len() / 2).copied().unwrap_or_default()
     }
 }

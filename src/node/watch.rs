@@ -45,6 +45,8 @@ impl Node {
         }
         if peers.schedule.take_gossip_turn(now) {
             self.env.peers.gossip(me, self.heartbeat(), &mut self.env.base);
+            let agreed = self.env.long_past_for_most(self.env.peers.all().chain([me.node]));
+            self.env.replica.engine.limit_emptying(agreed);
         }
         let wanted = self.env.peers.next_look().into_iter().chain(self.upkeep.handoffs.wake(&self.env));
         self.env.peers.schedule.plan(now, wanted);

@@ -164,7 +164,7 @@ impl Engine {
 
     /// The segment to compact next, if there is too much garbage or too many records of forgotten keys.
     fn victim(&self) -> Option<u64> {
-        let hour = self.long_past().0 / MS_PER_HOUR;
+        let hour = self.empties_before().0 / MS_PER_HOUR;
         let durable = self.log.watermark();
         let may = if self.is_tight() {
             SizeLimit { percent: SPACE_PERCENT_TIGHT, spare_bytes: 0 }
@@ -305,7 +305,7 @@ impl Engine {
             let location = find(&outline, dot).and_then(|sibling| sibling.content.location);
             location.is_some_and(|location| location.position == position)
         };
-        let past = self.long_past();
+        let past = self.empties_before();
         let needed: Vec<Sibling> = merge
             .added
             .into_iter()

@@ -26,6 +26,8 @@ pub(crate) struct Past {
     wall: WallMs,
     /// Samples of running time, each with a lower bound on the wall clock since then. Both ascend.
     shown: VecDeque<(u64, WallMs)>,
+    /// The horizon by most clocks of the cluster, if the engine belongs to one.
+    pub(crate) agreed: Option<WallMs>,
 }
 
 impl Past {

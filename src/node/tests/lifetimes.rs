@@ -6,7 +6,7 @@ use crate::wire::Vitals;
 use crate::wire::peer::Heartbeat;
 
 const HOUR_MS: u64 = 3_600_000;
-/// So many of them fill a segment.
+/// The values of all `KEYS` fill a segment.
 const VALUE_BYTES: usize = 8000;
 const KEYS: [&str; 12] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"];
 
@@ -87,6 +87,20 @@ impl Stage {
         }
     }
 
+    /// Ten seconds pass with this wall clock, while the peers report `long_past_ms`.
+    fn run_among_clocks(&mut self, wall_ms: u64, long_past_ms: u64) {
+        for beat in 1..=100 {
+            self.turn_at(wall_ms);
+            let now = Now { mono: Instant(self.now_us), wall: WallMs(wall_ms) };
+            let heartbeat =
+                Heartbeat { starts: 1, beat, long_past: WallMs(long_past_ms), ..Heartbeat::default() };
+            for from in (2..=4).map(NodeId) {
+                let message = ClusterReply::Alive(heartbeat).into();
+                self.node.handle(now, Input::PeerReply { from, request: NO_ROW, message }, &mut self.out);
+            }
+        }
+    }
+
     fn first_sibling(&self, key: &str) -> Sibling<crate::engine::Stored> {
         let outline = self.node.engine().outline((KeyspaceId(0), SectorId(0)), key.as_bytes());
         outline.unwrap().siblings()[0].clone()
@@ -137,20 +151,29 @@ fn a_clock_that_is_ahead_for_a_moment_empties_nothing() {
 }
 
 #[test]
+fn one_clock_that_is_ahead_for_long_empties_nothing() {
+    let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
+    KEYS.iter().for_each(|key| drop(stage.store_everywhere(put_of(key))));
+    stage.run_among_clocks(5 * HOUR_MS, 2000);
+    for key in KEYS {
+        assert!(matches!(stage.first_sibling(key).content.kind, Kind::Value(_)), "{key}");
+    }
+}
+
+#[test]
 fn a_value_is_there_again_once_a_clock_that_was_ahead_for_long_is_right() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     let sent: Vec<Object> = KEYS.iter().map(|key| stage.store_everywhere(put_of(key))).collect();
-    (0..60).for_each(|_| stage.turn_at(5 * HOUR_MS));
-    assert_eq!(stage.first_sibling("a").content.kind, Kind::Emptied, "it is long past by this clock");
+    stage.run_among_clocks(5 * HOUR_MS, 5 * HOUR_MS);
+    assert_eq!(stage.first_sibling("a").content.kind, Kind::Emptied, "it is long past by most clocks");
     (0..5).for_each(|_| stage.turn_at(2000));
     assert!(
         stage.first_sibling("a").content.damaged,
         "the others are to see that this copy is not as theirs"
     );
     stage.out.clear();
-    // They have been silent for long.
     let vitals = Vitals { epoch: Epoch(1), ..Vitals::default() };
-    let said = Heartbeat { starts: 1, beat: 1, vitals, ..Heartbeat::default() };
+    let said = Heartbeat { starts: 1, beat: 101, vitals, ..Heartbeat::default() };
     [2, 3]
         .into_iter()
         .for_each(|peer| stage.answer(peer, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(said))));

@@ -12,7 +12,7 @@ use crate::node::io::Lane;
 use crate::node::peers::HintRoom;
 use crate::node::requests::check::Checked;
 use crate::node::requests::request::NotBegun;
-use crate::ring::Conflict;
+use crate::ring::{Conflict, Slot};
 use crate::types::{Dot, Key, Shard, Stamp, WallMs};
 use crate::version::{Content, Context, Object, Replaces, Sibling};
 use crate::wire::client::{Reason, Write};
@@ -119,21 +119,9 @@ fn check_not_stale(shard: Shard, env: &Env) -> Result<(), Reason> {
 /// Tombstones and long-expired values. A new write replaces them unseen, or they would stay concurrent for ever.
 fn dead_siblings(checked: &Checked, held: &Outline, env: &Env) -> Vec<Dot> {
     let expires = held.siblings().iter().any(|sibling| sibling.expiry.is_some());
-    let past = if expires { long_past(checked, env) } else { WallMs(0) };
+    let owners = checked.slots(env).iter().map(Slot::holder);
+    let past = if expires { env.long_past_for_most(owners) } else { WallMs(0) };
     held.siblings().iter().filter(|sibling| sibling.is_over(past)).map(|sibling| sibling.dot).collect()
-}
-
-/// A time that is long past by this node's clock and by those of most owners. One wrong clock cannot advance it.
-fn long_past(checked: &Checked, env: &Env) -> WallMs {
-    let own = env.replica.engine.long_past();
-    let past_at = |owner| match env.peers.is_well(owner, Lane::Foreground) {
-        true => env.peers.heartbeat(owner).long_past.min(own),
-        false if owner == env.me() => own,
-        false => WallMs(0),
-    };
-    let mut times: Vec<WallMs> = checked.slots(env).iter().map(|slot| past_at(slot.holder())).collect();
-    times.sort_unstable();
-    times.iter().rev().nth(times.len() / 2).copied().unwrap_or_default()
 }
 
 /// The stamp is the client's, and so equal in every attempt, but above `replaced`. The ceiling is generous: if
