@@ -160,3 +160,25 @@ fn a_sector_is_sent_whole_before_others_are_begun_and_goes_behind_them_if_it_is_
     let begun: BTreeSet<SectorId> = order[..again].iter().copied().collect();
     assert_eq!(begun.len(), usize::from(SECTORS) - refused.len(), "{refused:?} were refused: {order:?}");
 }
+
+/// Whether node 1, which is handing a sector over, stores a write that was sent before the move began. Such a write
+/// can reach its quorum without the new owner, after the stream has passed its key.
+fn stores_under_old_owners(planted: Planted) -> bool {
+    let options = Options { planted, ..options("node1") };
+    let mut stage = Stage::opened(SimDisk::default(), &table(1, settled(&[1, 2, 3])), options);
+    let moving = Slot::Moving { old: NodeId(1), new: NodeId(4), since: Epoch(2) };
+    stage.adopt(&table(2, [vec![moving], settled(&[2, 3])].concat()));
+    stage.take_copy("k", object_of(2, Stamp(7)));
+    stage.node.engine().outline(place().shard(), b"k").is_some()
+}
+
+#[test]
+fn a_write_from_before_a_move_is_refused() {
+    assert!(!stores_under_old_owners(Planted::NONE));
+}
+
+#[cfg(feature = "planted-bugs")]
+#[test]
+fn an_owner_that_takes_writes_from_before_a_move_is_caught() {
+    assert!(stores_under_old_owners(Planted::one(crate::mutant::Mutant::AcceptOldOwners)));
+}
