@@ -260,11 +260,18 @@ fn the_log_position_that_revealed_a_restore_is_saved_at_once() {
 
 #[test]
 fn a_restored_node_sends_no_old_siblings_to_a_fallback_before_it_has_met_another_owner() {
-    let mut table = table(1, settled(&[1, 3, 4]));
+    let mut table = hints::four();
+    let shard = hints::place_in(&table).shard();
+    table.sectors[usize::from(shard.1.0)].slots = settled(&[1, 3, 4]);
     table.keyspaces.get_mut(&KeyspaceId(0)).unwrap().settings.conflict = crate::ring::Conflict::Siblings;
     for is_restored in [false, true] {
         let mut stage = Stage::with(&table);
-        stage.take_copy("k", object_of(3, Stamp(7)));
+        stage.node.env.replica.engine.merge(
+            shard,
+            &terms().key,
+            &object_of(3, Stamp(7)),
+            crate::ring::Durability::Sync,
+        );
         for owner in [3, 4] {
             stage.tell(Input::LinkDown { peer: NodeId(owner), lane: Lane::Foreground });
         }
