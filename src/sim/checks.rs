@@ -162,8 +162,12 @@ impl Judge<'_> {
     }
 
     /// Whether a write was reaped before a read. Restoring a key's only copy brings it back, as a backup should.
+    /// So does a read with R = 1 from a restored node that has not reached a peer yet.
     fn must_stay_gone(&self, dot: Dot, read: &Op) -> bool {
-        let is_undone = |at_us| self.space.settings.n == 1 && self.seen.was_restored(at_us, read.end_us);
+        let is_undone = |at_us| {
+            let is_alone = read.needed == 1 && self.seen.was_unaware(at_us, read.start_us);
+            (self.space.settings.n == 1 || is_alone) && self.seen.was_restored(at_us, read.end_us)
+        };
         self.seen.gone_at(self.id, &self.key, dot, read.start_us).is_some_and(|at_us| !is_undone(at_us))
     }
 

@@ -178,13 +178,13 @@ impl Driver {
                 self.contexts.insert(at, context);
             }
             Ok(Answer::Found { values, context, by, .. }) => {
-                op.fallbacks = by.fallbacks;
+                (op.fallbacks, op.needed) = (by.fallbacks, by.needed);
                 let values = values.into_iter().map(|version| (version.dot, version.value)).collect();
                 op.told = Told::Values(values, context.vector.clone());
                 self.contexts.insert(at, context);
             }
             Ok(Answer::Missing { context, by, .. }) => {
-                op.fallbacks = by.fallbacks;
+                (op.fallbacks, op.needed) = (by.fallbacks, by.needed);
                 op.told = Told::Values(Vec::new(), context.vector.clone());
                 self.contexts.insert(at, context);
             }
