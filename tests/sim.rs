@@ -16,7 +16,7 @@ const SEEDS: u64 = 300;
 const OPS: usize = 1000;
 
 /// Seeds in which a planted bug must be caught. Most are within ten; those that need a rare
-/// meeting of faults take a few hundred, and a manager that loses power at the worst moment 1,300.
+/// meeting of faults take up to a thousand.
 const MUTANT_SEEDS: u64 = 2000;
 
 /// Seeds that once failed, each for a reason worth remembering.
@@ -45,6 +45,14 @@ const REGRESSIONS: &[(u64, &str)] = &[
         "a node that had lost what was in memory gave its copy to a new owner, which vouched for what was missing",
     ),
     (7169, "an operator never called off a leave that had left too few nodes to replace a dead one"),
+    (1995, "a retry was confirmed from an object that no longer had the write"),
+    (1638, "a restored node kept stale writes, because its record of whom it had met was restored too"),
+    (3026, "a clone introduced itself to the peers, which then refused the original"),
+    (6010, "a restored node dropped a write that it had acknowledged after the restore"),
+    (6178, "a put dropped siblings that had expired by one wrong clock"),
+    (3423, "a restored node sent replaced siblings to a fallback"),
+    (7629, "one wrong clock emptied the only copy of a value"),
+    (8311, "two restarts made the cluster forget a restore"),
 ];
 
 fn one(seed: u64, planted: Planted) -> Report {
@@ -141,197 +149,63 @@ fn runs_are_stormy_and_mostly_answered() {
     assert!(kinds.len() >= 6, "only {kinds:?} happened");
 }
 
-fn caught(mutant: Mutant) {
-    let broken = first_broken(0..MUTANT_SEEDS, Planted::one(mutant));
+/// Searches all seeds, from the one that caught the bug last. Most changes leave that seed's run alone.
+fn caught(mutant: Mutant, last_seed: u64) {
+    let broken = first_broken((last_seed..MUTANT_SEEDS).chain(0..last_seed), Planted::one(mutant));
     assert!(broken.is_some(), "{mutant:?} was planted and nothing noticed in {MUTANT_SEEDS} seeds");
 }
 
-#[test]
-fn an_acknowledgement_before_the_disk_is_caught() {
-    caught(Mutant::AckBeforeDurable);
+/// One test for each planted bug. `gtstore-sim --mutants --seeds 0..2000` finds new seeds when these tests get slow.
+macro_rules! planted {
+    ($($test:ident: $mutant:ident, $seed:literal;)*) => {$(
+        #[test]
+        fn $test() {
+            caught(Mutant::$mutant, $seed);
+        }
+    )*};
 }
 
-#[test]
-fn counting_an_acknowledgement_twice_is_caught() {
-    caught(Mutant::CountDuplicateAck);
-}
-
-#[test]
-fn ignoring_a_newer_replica_is_caught() {
-    caught(Mutant::IgnoreNewerReplica);
-}
-
-#[test]
-fn using_a_request_id_again_is_caught() {
-    caught(Mutant::ReuseRequestId);
-}
-
-#[test]
-fn dropping_a_replicas_write_is_caught() {
-    caught(Mutant::DropReplicaWrite);
-}
-
-#[test]
-fn taking_a_newer_version_for_an_equal_one_is_caught() {
-    caught(Mutant::EqualOnFirstActor);
-}
-
-#[test]
-fn running_a_retry_as_if_it_were_new_is_caught() {
-    caught(Mutant::BlindRetry);
-}
-
-#[test]
-fn keeping_an_incarnation_over_a_restart_is_caught() {
-    caught(Mutant::StableIncarnation);
-}
-
-#[test]
-fn saying_not_found_too_early_is_caught() {
-    caught(Mutant::EagerNotFound);
-}
-
-#[test]
-fn letting_a_new_owner_count_alone_is_caught() {
-    caught(Mutant::NewOwnerCountsAlone);
-}
-
-#[test]
-fn switching_owners_without_streaming_is_caught() {
-    caught(Mutant::SwitchWithoutStream);
-}
-
-#[test]
-fn going_on_with_what_an_earlier_move_had_read_is_caught() {
-    caught(Mutant::SnapshotBeforeEpoch);
-}
-
-#[test]
-fn counting_an_arrival_for_a_later_move_is_caught() {
-    caught(Mutant::UnboundArrivals);
-}
-
-#[test]
-fn waiting_for_a_moment_without_writes_is_caught() {
-    caught(Mutant::WaitForEqualCopies);
-}
-
-#[test]
-fn taking_an_empty_disk_for_the_node_that_was_there_is_caught() {
-    caught(Mutant::KnowByAddress);
-}
-
-#[test]
-fn telling_a_table_before_it_is_durable_is_caught() {
-    caught(Mutant::TellBeforeDurable);
-}
-
-#[test]
-fn counting_lives_that_come_again_with_an_older_directory_is_caught() {
-    caught(Mutant::CountLives);
-}
-
-#[test]
-fn going_on_from_a_directory_that_was_put_back_is_caught() {
-    caught(Mutant::GoOnWhenPutBack);
-}
-
-#[test]
-fn taking_contexts_of_other_clusters_is_caught() {
-    caught(Mutant::TakeAnyContext);
-}
-
-#[test]
-fn going_on_after_a_failed_sync_as_if_nothing_was_lost_is_caught() {
-    caught(Mutant::TrustFailedSync);
-}
-
-#[test]
-fn counting_silence_against_members_while_the_manager_is_cut_off_is_caught() {
-    caught(Mutant::EvictWhenCutOff);
-}
-
-#[test]
-fn giving_up_nobody_while_another_is_rebuilt_is_caught() {
-    caught(Mutant::EvictOneAlone);
-}
-
-#[test]
-fn counting_a_fallback_in_a_strict_quorum_is_caught() {
-    caught(Mutant::CountFallbackInStrict);
-}
-
-#[test]
-fn keeping_a_hint_in_memory_alone_is_caught() {
-    caught(Mutant::HintBeforeDurable);
-}
-
-#[test]
-fn forgetting_a_hint_that_has_not_arrived_is_caught() {
-    caught(Mutant::HintForgottenWhenSent);
-}
-
-#[test]
-fn taking_one_nothing_for_an_absence_is_caught() {
-    caught(Mutant::AbsentBeatsHeld);
-}
-
-#[test]
-fn acknowledging_a_moved_sector_before_the_disk_is_caught() {
-    caught(Mutant::ChunkBeforeDurable);
-}
-
-#[test]
-fn handing_a_hint_to_a_former_owner_is_caught() {
-    caught(Mutant::HintToExOwner);
-}
-
-#[test]
-fn acknowledging_what_is_held_but_not_durable_is_caught() {
-    caught(Mutant::AckUnchangedAtOnce);
-}
-
-#[test]
-fn forgetting_a_hint_that_has_grown_is_caught() {
-    caught(Mutant::HintForgottenThoughGrown);
-}
-
-#[test]
-fn keeping_no_tombstones_is_caught() {
-    caught(Mutant::ForgetTombstones);
-}
-
-#[test]
-fn comparing_no_copies_is_caught() {
-    caught(Mutant::SkipAntiEntropy);
-}
-
-#[test]
-fn letting_go_of_a_tombstone_without_a_fence_is_caught() {
-    caught(Mutant::ReapWithoutFence);
-}
-
-#[test]
-fn raising_a_fence_over_kept_hints_is_caught() {
-    caught(Mutant::ReapWithHints);
-}
-
-#[test]
-fn letting_go_of_a_tombstone_that_some_owner_lacks_is_caught() {
-    caught(Mutant::ReapUnequal);
-}
-
-#[test]
-fn dropping_what_is_over_by_the_clock_of_the_moment_is_caught() {
-    caught(Mutant::TrustOwnClock);
-}
-
-#[test]
-fn serving_a_copy_that_is_not_whole_is_caught() {
-    caught(Mutant::ServeQuarantined);
-}
-
-#[test]
-fn taking_a_copy_for_whole_that_one_owner_has_filled_is_caught() {
-    caught(Mutant::LiftAfterOneOwner);
+planted! {
+    ack_before_durable_is_caught: AckBeforeDurable, 0;
+    count_duplicate_ack_is_caught: CountDuplicateAck, 3;
+    ignore_newer_replica_is_caught: IgnoreNewerReplica, 1;
+    reuse_request_id_is_caught: ReuseRequestId, 4;
+    drop_replica_write_is_caught: DropReplicaWrite, 0;
+    equal_on_first_actor_is_caught: EqualOnFirstActor, 6;
+    blind_retry_is_caught: BlindRetry, 420;
+    stable_incarnation_is_caught: StableIncarnation, 0;
+    eager_not_found_is_caught: EagerNotFound, 1;
+    new_owner_counts_alone_is_caught: NewOwnerCountsAlone, 148;
+    switch_without_stream_is_caught: SwitchWithoutStream, 5;
+    snapshot_before_epoch_is_caught: SnapshotBeforeEpoch, 406;
+    unbound_arrivals_is_caught: UnboundArrivals, 939;
+    wait_for_equal_copies_is_caught: WaitForEqualCopies, 4;
+    know_by_address_is_caught: KnowByAddress, 45;
+    tell_before_durable_is_caught: TellBeforeDurable, 39;
+    count_lives_is_caught: CountLives, 2;
+    go_on_when_put_back_is_caught: GoOnWhenPutBack, 0;
+    take_any_context_is_caught: TakeAnyContext, 0;
+    trust_failed_sync_is_caught: TrustFailedSync, 0;
+    evict_when_cut_off_is_caught: EvictWhenCutOff, 47;
+    evict_one_alone_is_caught: EvictOneAlone, 19;
+    count_fallback_in_strict_is_caught: CountFallbackInStrict, 2;
+    hint_before_durable_is_caught: HintBeforeDurable, 7;
+    hint_forgotten_when_sent_is_caught: HintForgottenWhenSent, 11;
+    absent_beats_held_is_caught: AbsentBeatsHeld, 3;
+    chunk_before_durable_is_caught: ChunkBeforeDurable, 10;
+    hint_to_ex_owner_is_caught: HintToExOwner, 10;
+    ack_unchanged_at_once_is_caught: AckUnchangedAtOnce, 3;
+    hint_forgotten_though_grown_is_caught: HintForgottenThoughGrown, 544;
+    forget_tombstones_is_caught: ForgetTombstones, 0;
+    skip_anti_entropy_is_caught: SkipAntiEntropy, 0;
+    reap_without_fence_is_caught: ReapWithoutFence, 68;
+    reap_with_hints_is_caught: ReapWithHints, 107;
+    reap_unequal_is_caught: ReapUnequal, 476;
+    trust_own_clock_is_caught: TrustOwnClock, 7;
+    serve_quarantined_is_caught: ServeQuarantined, 83;
+    lift_after_one_owner_is_caught: LiftAfterOneOwner, 76;
+    trust_lives_alone_is_caught: TrustLivesAlone, 371;
+    evict_though_heard_is_caught: EvictThoughHeard, 0;
+    skip_raise_is_caught: SkipRaise, 281;
+    rebuild_from_one_source_is_caught: RebuildFromOneSource, 0;
 }
