@@ -70,7 +70,7 @@ impl Dev {
         dev
     }
 
-    /// Whoever is told that it is ready may ask any node at once.
+    /// Once the cluster is reported ready, every node serves.
     fn assert_whole(&self) {
         for at in 0..self.nodes().len() {
             let seen = status_of(self.node_addr(at)).unwrap();
@@ -404,7 +404,7 @@ fn a_dev_cluster_keeps_the_copies_and_the_profile_it_was_made_with() {
     let output = dev_script(dir.path(), &["--nodes", "1", "--profile", "gtstore"], long);
     assert_eq!(code(&output), 2, "{}", text(&output.stderr));
     assert!(text(&output.stderr).contains("20 bytes"), "{}", text(&output.stderr));
-    // Whoever says nothing gets what is there, and one copy is what it was made with.
+    // Without options the existing cluster is started as it was made: with one copy.
     let output = dev_script(dir.path(), &["--nodes", "2"], long);
     assert_eq!(code(&output), 2, "{}", text(&output.stderr));
     let output = dev_script(dir.path(), &["--nodes", "2", "--rep", "2"], "");

@@ -76,7 +76,7 @@ fn a_node_whose_directory_was_lost_stays_down_though_another_has_its_address() {
 }
 
 #[test]
-fn a_manager_that_does_not_answer_is_missed_by_whoever_names_a_node_alone() {
+fn a_manager_that_does_not_answer_is_reported_when_only_a_node_is_named() {
     let mut cluster = Cluster::new(3, 3);
     let node = cluster.nodes[0].addr();
     let health = || {

@@ -31,8 +31,7 @@ Options, before or after the command
   --context HEX       for put, del and trace put: this replaces what was read with that
                       context; what came between is kept beside it. For resolve: see there
   --timeout-ms MS     the timeout of each request, 1 to 60000; 2000 if not given.
-                      Nothing is wrong with 1 where all is well, but below about 10 a busy
-                      machine alone can use the time up
+                      Below about 10, requests can time out on a busy machine
   --routing MODE      forwarder (one contact node relays), direct (ask an owner),
                       fastest (ask the owner that lately answered soonest)
   -h, --help   -V, --version   -- (what follows is no option)

@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_asks_again_hears_only_what_is_new() {
+    fn a_second_poll_returns_only_new_events() {
         let mut events = Events::default();
         let mut ask = |epoch, since| {
             events.look(WallMs(epoch * 1000), status(epoch, &[]));

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_names_nobody_is_no_browser() {
+    fn a_request_that_names_no_site_is_not_from_a_browser() {
         for request in ["GET /readyz HTTP/1.0", "PUT /v1/kv/k HTTP/1.0"] {
             assert_eq!(status(request, false), 200, "{request}");
             for from in ["Origin: http://evil.example", "Sec-Fetch-Site: cross-site"] {

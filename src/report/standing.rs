@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_no_ordinary_member_is_explained() {
+    fn a_node_that_is_no_ordinary_member_is_explained() {
         let status = |nodes| ClusterStatus { nodes, ..ClusterStatus::default() };
         let usual = [MemberState::Normal, MemberState::Joining].map(|state| node(1, state));
         assert_eq!(advice(&status(usual.to_vec())), None);

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_has_any_earlier_table_makes_the_present_one_of_it() {
+    fn changes_turn_any_earlier_table_into_the_present_one() {
         let tables = tables();
         let mut ages = Ages::new(&tables[2]);
         tables[2..].windows(2).for_each(|pair| ages = ages.clone().following(&pair[0], &pair[1]));

@@ -405,7 +405,7 @@ fn cuts_a_node_off_and_heals_it(browser: &Browser, cluster: &Cluster, page: &str
     browser.press("Cut them off");
     browser.wait_for("output", "do not hear each other");
     browser.wait_for("tbody", &others);
-    // Whoever comes later sees what is in force, too.
+    // A page that is opened later sees what is in force, too.
     browser.open("about:blank");
     browser.open(&format!("{page}#/faults"));
     browser.wait_for("tbody", &others);

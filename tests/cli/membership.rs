@@ -75,7 +75,7 @@ impl Growing {
         nodes.iter().map(|node| node["state"].as_str().unwrap().to_owned()).collect()
     }
 
-    /// Waits until the nodes, by number, have the first so many of these states.
+    /// Waits until the nodes, by number, have the first of these states.
     fn wait_for_states(&self, states: &str, count: usize) {
         let expected: Vec<&str> = states.split(' ').take(count).collect();
         wait_until(&format!("states {expected:?}"), || (self.states() == expected).then_some(()));

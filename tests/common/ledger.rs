@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// Longest value that is written.
 const VALUE_BYTES_MAX: u64 = 2500;
-/// One write in so many deletes.
+/// One write in this many is a delete.
 const DELETE_ONE_IN: u64 = 8;
 
 /// What a key holds: the value of its write of this number, or nothing.
@@ -67,7 +67,7 @@ impl Ledger {
             .collect()
     }
 
-    /// Writes so many different keys, all at once: mostly values, some deletes. Returns how many
+    /// Writes a number of different keys, all at once: mostly values, some deletes. Returns how many
     /// were answered well.
     pub fn write(&mut self, count: usize) -> u64 {
         let start = self.rng.below(self.histories.len() as u64) as usize;
@@ -75,7 +75,7 @@ impl Ledger {
         self.write_keys(&keys, false)
     }
 
-    /// Deletes so many of the keys that hold a value, all at once. Returns as `write` does.
+    /// Deletes a number of the keys that hold a value, all at once. Returns as `write` does.
     pub fn delete(&mut self, count: usize) -> u64 {
         let keys: Vec<usize> =
             (0..self.histories.len()).filter(|&at| self.histories[at].settled.is_some()).collect();

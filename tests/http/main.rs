@@ -315,7 +315,7 @@ fn every_answer_about_a_key_says_how_many_fallbacks_it_counted() {
 }
 
 #[test]
-fn whoever_listens_hears_of_a_node_that_dies_and_comes_back() {
+fn the_event_stream_reports_a_node_that_dies_and_comes_back() {
     let mut cluster = Cluster::new(3, 3);
     let mut events = http(&mut cluster.nodes[0]);
     events.send(b"GET /v1/events HTTP/1.1\r\nHost: localhost\r\n\r\n");

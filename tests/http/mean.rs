@@ -62,7 +62,7 @@ fn many_large_bodies_that_never_end_do_not_fill_the_memory() {
     let head = "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2000000\r\n\r\n";
     let part = [head.as_bytes(), &vec![b'v'; 1_999_999]].concat();
     let mut many: Vec<Http> = (0..100).map(|_| Http::to(&addr)).collect();
-    // Whoever is refused may not take all of it.
+    // A server that refuses the request may not read all of it.
     many.retain_mut(|http| http.try_send(&part).is_ok());
     let mut http = http(&mut cluster.nodes[0]);
     assert_eq!(http.ask("PUT", "/v1/kv/k", "", b"small").status, 200);

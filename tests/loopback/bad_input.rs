@@ -115,7 +115,7 @@ fn a_flood_of_bad_connections_takes_no_memory() {
                 is_closed_after(server.connect(), &noise(1000));
             }
         };
-        // What a process takes once, for whoever comes, is not counted.
+        // Memory that a process allocates once for all clients is not counted.
         flood(server);
         let before = server.process().resident_kib();
         flood(server);
@@ -149,7 +149,7 @@ fn another_protocol_version_or_cluster_is_refused_in_words() {
             ((1, 1), stranger, member, &of_another),
         ] {
             let hello = Hello { versions: version, ..Hello::new(role, cluster_id, Incarnation(0)) };
-            // Whoever goes on dialing is told each time, and logged once.
+            // A peer that keeps dialing is told each time, and logged once.
             for _ in 0..3 {
                 let told = Client::saying(&server.addr(), hello).ask(&ClientRequest::Status).unwrap_err();
                 assert!(told.contains(why), "{told}");
@@ -260,7 +260,7 @@ fn a_keyspace_that_cannot_be_is_refused_by_every_call_that_names_it() {
 }
 
 #[test]
-fn the_manager_sends_whoever_asks_it_for_data_to_a_node() {
+fn the_manager_refers_data_requests_to_a_node() {
     let cluster = Cluster::new(1, 1);
     let mut client = Client::of(&cluster.manager.addr());
     let reply = client.data(DataRequest::Get { terms: terms("", "key") });

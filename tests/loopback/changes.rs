@@ -1,4 +1,4 @@
-//! Random changes of the membership under load, with SIGKILL of whoever takes part: what was
+//! Random changes of the membership under load, with SIGKILL of any process involved: what was
 //! acknowledged is there, and what was deleted stays deleted.
 //!
 //! A dozen changes in `cargo test`; `GTSTORE_CHANGES=100 cargo test --release --test loopback random_changes

@@ -21,7 +21,7 @@ fn damage(dir: &Path, value: &[u8]) {
     panic!("no log in {} has the value", dir.display());
 }
 
-/// Waits until the manager has heard of so many damaged sectors of the node with this address, and of
+/// Waits until the manager has heard of this many damaged sectors of the node with this address, and of
 /// none of the others.
 fn wait_for_damage(cluster: &Cluster, addr: &str, sectors: u16) {
     wait_until("what the nodes say of damage", || {

@@ -11,7 +11,7 @@ use gtstore::wire::client::{ClientRequest, DataRequest};
 
 /// Acknowledged once it is written to the file.
 const UNSYNCED: &str = "unsynced";
-/// So many that each node is the first owner of some.
+/// Enough keys that each node is the first owner of some.
 const KEYS_IN_HAND: usize = 64;
 /// How the log says that a stopping process does not wait any longer.
 const OVERDUE: &str = "requests in hand were not finished";

@@ -147,7 +147,7 @@ fn table_of(store: &mut Store) -> Table {
     }
 }
 
-/// One copy of three answers, two are needed: said in time, by whoever was asked.
+/// One copy of three answers, two are needed: the contacted node says so in time.
 fn says_one_of_three(error: &Error) {
     assert_eq!(error.reason, Some(Reason::NoQuorum), "{error}");
     assert_eq!((error.answered, error.needed, error.slots), (1, 2, 3), "{error}");

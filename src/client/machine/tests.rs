@@ -484,7 +484,7 @@ fn where_time_is_short_a_server_that_hangs_leaves_some_for_the_next() {
 }
 
 #[test]
-fn whoever_has_named_others_is_not_told_to() {
+fn a_client_with_several_addresses_is_not_advised_to_name_more() {
     let mut world = World::new(Routing::Forwarder);
     let seeds = vec!["manager".to_owned(), node_addr(2)];
     let options = Options { id: ClientId(7), seeds, routing: Routing::Forwarder, ttl_ms: 300, seed: 1 };

@@ -171,7 +171,7 @@ function siblings(versions, keep) {
     null,
     notice(
       "warn",
-      `This key has ${counted(versions.length, "value")}: whoever wrote one did not know of the others. ` +
+      `This key has ${counted(versions.length, "value")}: each was written without knowledge of the others. ` +
         "Keep one, or save another in their place.",
     ),
     el(

@@ -51,7 +51,7 @@ fn a_node_that_all_find_down_is_down_and_who_differs_is_named() {
 }
 
 #[test]
-fn a_node_is_down_whoever_has_its_address() {
+fn a_node_is_down_even_if_another_has_its_address() {
     let mut survey = survey(&[(1, &[UP, DOWN, UP]), (3, &[UP, DOWN, UP])]);
     survey.replaced.insert(NodeId(2), NodeId(3));
     survey.status.observer = NodeId(1);
