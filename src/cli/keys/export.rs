@@ -223,8 +223,8 @@ pub(crate) fn export(
     if format == FileFormat::Tabs && tally.expiring > 0 {
         writeln!(
             io::stderr(),
-            "gtstore: {} values have a time to live, which tab-separated lines cannot carry: whoever imports \
-             them keeps them for good; --format jsonl carries it",
+            "gtstore: {} values have a time to live, which tab-separated lines cannot carry: imported from this \
+             file they never expire; --format jsonl carries it",
             tally.expiring
         )?;
     }
