@@ -53,6 +53,7 @@ const REGRESSIONS: &[(u64, &str)] = &[
     (3423, "a restored node sent replaced siblings to a fallback"),
     (7629, "one wrong clock emptied the only copy of a value"),
     (8311, "two restarts made the cluster forget a restore"),
+    (3569, "a node got its place back from a clone, and its peers went on refusing it"),
 ];
 
 fn one(seed: u64, planted: Planted) -> Report {

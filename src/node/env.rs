@@ -72,7 +72,7 @@ impl Env {
         all.into_iter().filter(|&node| node != self.me() && self.reaches(node))
     }
 
-    /// A time that is long past by this node's clock and by those of most of `nodes`. One wrong clock cannot advance it.
+    /// A time that is long past by this node's clock and by most clocks of `nodes`. One wrong clock cannot advance it.
     pub fn long_past_for_most(&self, nodes: impl Iterator<Item = NodeId>) -> WallMs {
         let own = self.replica.engine.long_past();
         let past_at = |node| match self.peers.is_well(node, Lane::Foreground) {

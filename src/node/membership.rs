@@ -207,7 +207,9 @@ impl Node {
         peers.follow(&table, base.view.me(), base.now.mono, &mut base.out);
         base.view.adopt(table, bytes, ticket);
         replica.assess(&base.view);
-        let waiting: Vec<NodeId> = peers.all().filter(|&peer| had_moved && peers.is_unmet(peer)).collect();
+        // Links in use need it, too: their peers may have met a clone while it had this node's place in the table.
+        let is_open = |peer| peers.is_unmet(peer) || peers.has_link(peer, Lane::Foreground);
+        let waiting: Vec<NodeId> = peers.all().filter(|&peer| had_moved && is_open(peer)).collect();
         waiting.into_iter().for_each(|peer| self.env.introduce(peer));
         self.route_to_all(|| Event::TableChanged);
     }

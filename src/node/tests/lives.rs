@@ -284,3 +284,18 @@ fn a_restored_node_sends_no_old_siblings_to_a_fallback_before_it_has_met_another
         assert_eq!(is_sent, !is_restored);
     }
 }
+
+#[test]
+fn a_node_that_gets_its_place_back_from_a_clone_introduces_itself_again() {
+    let mut table = table(1, settled(&[1, 2, 3]));
+    let mut stage = Stage::with(&table);
+    for (epoch, addr, introductions) in [(2, "clone", 0), (3, "node1", 3)] {
+        table.epoch = Epoch(epoch);
+        table.members.get_mut(&NodeId(1)).unwrap().addr = addr.to_owned();
+        stage.out.clear();
+        stage.adopt(&table);
+        let is_introduction =
+            |output: &&Output| matches!(output, Output::Peer { message: PeerRequest::Introduce { .. }, .. });
+        assert_eq!(stage.out.iter().filter(is_introduction).count(), introductions);
+    }
+}
