@@ -46,6 +46,11 @@ fn have_values_emptied(cluster: &mut Cluster) {
         let own = status.nodes.iter().find(|node| node.addr == addr)?;
         (own.vitals.bytes < (KEYS * VALUE_BYTES) as u64).then_some(())
     });
+    have_reaping_refused(cluster);
+}
+
+/// Waits until a node with a right clock has refused to reap the values.
+fn have_reaping_refused(cluster: &mut Cluster) {
     wait_until("another node to be asked", || {
         let mut others = cluster.nodes[1..].iter_mut();
         others
@@ -90,6 +95,11 @@ fn values_outlive_a_moment_in_which_all_clocks_are_hours_ahead() {
 }
 
 #[test]
-fn values_outlive_a_node_whose_clock_was_believed() {
-    outlives_wrong_clocks(0..1, &["--reap-after", "1"], have_values_emptied);
+fn values_outlive_one_clock_that_is_ahead_for_long() {
+    outlives_wrong_clocks(0..1, &["--reap-after", "1"], have_reaping_refused);
+}
+
+#[test]
+fn values_outlive_two_nodes_whose_clocks_were_believed() {
+    outlives_wrong_clocks(0..2, &["--reap-after", "1"], have_values_emptied);
 }
