@@ -306,8 +306,8 @@ of import, jsonl if the name says nothing. Keys written meanwhile may be in it o
 Concurrent values are written as several lines. How long a value is to be visible goes along in
 jsonl; tsv cannot carry it, and it is said how many values have lost it so. The count goes to
 standard error: keys, and values where there are more of them.
-It is written to FILE.partial, which replaces FILE when it is whole and on disk. If so many
-nodes are down that keys may be missing, or keys cannot be read within ten seconds, it says so
+It is written to FILE.partial, which replaces FILE when it is whole and on disk. If keys may
+be missing because their owners are down, or cannot be read within ten seconds, it says so
 and the exit code is 4: FILE.partial is kept, and an earlier FILE is left as it was. It stops
 when too few owners answer for 512 keys in a row. With -r 1 a single copy of each key is enough,
 perhaps an old one.

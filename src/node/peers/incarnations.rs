@@ -166,8 +166,8 @@ impl Incarnations {
         None
     }
 
-    /// The file's new content, if it is due: at once for a new incarnation, every [`LIVES_KEPT_EVERY_MS`] for log
-    /// positions.
+    /// The file's new content, if it is due: at once for a new incarnation or a detected restore, otherwise every
+    /// [`LIVES_KEPT_EVERY_MS`] for log positions.
     pub fn file_when_due(&mut self, now: Instant, table: &Table) -> Option<Bytes> {
         let is_due = self.is_changed || (self.is_older && now >= self.keep_at);
         is_due.then(|| {
