@@ -261,7 +261,7 @@ impl Pair {
         message.encode(&mut out);
         let body = out.into_bytes();
         // Exclude probes and gossip, which are sent whether or not copies differ.
-        let of_comparing = matches!(message.kind(), 0x44 | 0x4a..=0x4c | 0x62 | 0x6f..=0x71);
+        let of_comparing = matches!(message.kind(), 0x44 | 0x4a..=0x4c | 0x77 | 0x6f..=0x71);
         if of_comparing {
             self.bytes += body.len() as u64 + 20;
             *self.by_kind.entry(message.kind()).or_default() += body.len() as u64 + 20;

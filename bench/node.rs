@@ -22,7 +22,7 @@ use gtstore::engine::{DiskEvent, DiskRequest, ReadDone, ReadFault, ReadRequest};
 use gtstore::machine::Machine;
 use gtstore::mutant::Planted;
 use gtstore::node::io::{Input, Lane, Output};
-use gtstore::node::{GROUP, Node, Options};
+use gtstore::node::{Node, Options};
 use gtstore::ring::{Durability, Member, MemberState, Slot, Table};
 use gtstore::sim::SimDisk;
 use gtstore::types::{
@@ -31,10 +31,10 @@ use gtstore::types::{
 use gtstore::version::Content;
 use gtstore::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, Terms, Write};
 use gtstore::wire::codec::Writer;
-use gtstore::wire::frame::Decoder;
+use gtstore::wire::frame::{Decoder, Frame};
 use gtstore::wire::manager::ManagerToNode;
 use gtstore::wire::pack::Packer;
-use gtstore::wire::peer::{PeerRequest, TimeLeft};
+use gtstore::wire::peer::TimeLeft;
 use gtstore::wire::{Message, encode_table};
 use std::array::from_fn;
 use std::time::Duration;
@@ -151,11 +151,18 @@ impl Pipe {
 
     /// Decodes the messages sent since the last call.
     fn receive<M: Message>(&mut self, mut take: impl FnMut(RequestId, M)) {
+        self.frames(|frame| take(frame.request, M::decode(frame.kind, frame.body).unwrap()));
+    }
+
+    fn frames(&mut self, mut take: impl FnMut(Frame)) {
         self.packer.close(&mut self.writer);
-        self.decoder.extend(self.writer.plain().unwrap());
+        match self.writer.plain() {
+            Some(plain) => self.decoder.extend(plain),
+            None => self.writer.take(|chunk| self.decoder.extend(&chunk)),
+        }
         self.writer.clear();
         while let Some(frame) = self.decoder.next_frame(1 << 24).unwrap() {
-            take(frame.request, M::decode(frame.kind, frame.body).unwrap());
+            take(frame);
         }
     }
 }
@@ -168,7 +175,6 @@ struct Cluster {
     /// The inputs of the next turn. The buffer is reused, as in the real event loop.
     heard: Vec<Input>,
     outputs: Vec<Output>,
-    body: Writer,
     now_us: u64,
     /// Passes over the keys in earlier runs. Each pass sends a key to the next coordinator.
     passes: u64,
@@ -204,7 +210,6 @@ impl Cluster {
             clients: from_fn(|_| from_fn(|_| (Pipe::new(), Pipe::new()))),
             heard: Vec::new(),
             outputs: Vec::new(),
-            body: Writer::default(),
             now_us: 1_000_000,
             passes: 0,
         };
@@ -268,10 +273,12 @@ impl Cluster {
             let (conn, questions) = (ConnId(peer as u64), &mut self.links[peer][node].0);
             questions.receive(|request, message| heard.push(Input::Peer { conn, from, request, message }));
         }
+        let mut requests = Vec::new();
         for (client, (questions, _)) in self.clients[node].iter_mut().enumerate() {
             let conn = ConnId((NODES + client) as u64);
-            questions.receive(|request, message| heard.push(Input::Client { conn, request, message }));
+            questions.frames(|frame| requests.push((conn, frame)));
         }
+        heard.push(Input::Requests(requests));
     }
 
     /// One turn of a node's loop.
@@ -279,16 +286,9 @@ impl Cluster {
         self.now_us += 20;
         let now = Now { mono: Instant(self.now_us), wall: WallMs(self.now_us / 1000) };
         let (mut heard, mut more) = (std::mem::take(&mut self.heard), Vec::new());
-        let mut ahead = 0;
-        for at in 0..heard.len() {
-            if at == ahead {
-                ahead = heard.len().min(at + GROUP);
-                self.nodes[node].look_ahead(now, &heard[at..ahead]);
-            }
-            let input = std::mem::replace(&mut heard[at], Input::Tick);
+        for input in heard.drain(..) {
             self.handle(node, now, input, &mut more);
         }
-        heard.clear();
         self.heard = heard;
         if self.nodes[node].deadline().is_some_and(|due| due <= now.mono) {
             more.push(Input::Tick);
@@ -317,8 +317,18 @@ impl Cluster {
             Output::PeerReply { conn, request, message } => {
                 self.links[conn.0 as usize][node].1.send(*request, message);
             }
-            Output::Peer { to, request, message, .. } => self.ask(node, &[*to], *request, message),
-            Output::Peers { to, request, message } => self.ask(node, to, *request, message),
+            Output::Peer { to, request, message, .. } => {
+                self.links[node][to.0 as usize - 1].0.send(*request, message)
+            }
+            Output::Answers(answers) => {
+                for answer in &answers.to {
+                    let Pipe { writer, packer, .. } =
+                        &mut self.clients[node][answer.conn.0 as usize - NODES].1;
+                    packer.add(writer, (answer.kind, answer.request), |out| {
+                        answers.body(answer).iter().for_each(|part| out.raw(part))
+                    });
+                }
+            }
             Output::Disk(
                 DiskRequest::Append { ticket, .. }
                 | DiskRequest::Replace { ticket, .. }
@@ -330,16 +340,6 @@ impl Cluster {
             Output::Fatal(text) => panic!("{text}"),
             _ => {}
         }
-    }
-
-    /// Encodes a request once for all its receivers, as the real event loop does.
-    fn ask(&mut self, node: usize, to: &[NodeId], request: RequestId, message: &PeerRequest) {
-        message.encode(&mut self.body);
-        for to in to {
-            let Pipe { writer, packer, .. } = &mut self.links[node][to.0 as usize - 1].0;
-            packer.add(writer, (message.kind(), request), |out| out.raw(self.body.plain().unwrap()));
-        }
-        self.body.clear();
     }
 }
 

@@ -43,10 +43,15 @@ impl Histogram {
 
     /// Records one duration.
     pub fn note(&mut self, us: u64) {
+        self.note_many(us, 1);
+    }
+
+    /// Records the same duration several times.
+    pub fn note_many(&mut self, us: u64, times: usize) {
         if let Some(count) = self.counts.get_mut(bucket(us)) {
-            *count += 1;
+            *count += times as u64;
         }
-        self.sum_us = self.sum_us.saturating_add(us);
+        self.sum_us = self.sum_us.saturating_add(us.saturating_mul(times as u64));
     }
 
     /// Adds another histogram's samples.

@@ -101,6 +101,18 @@ pub const REQUESTS_PER_CONNECTION_PER_TURN: usize = 256;
 /// Requests read from all clients per turn. Each causes up to four peer messages, which are all read in one turn,
 /// so admitted work never queues. It is still enough requests to share the cost of a turn's writes.
 pub const CLIENT_REQUESTS_PER_TURN: usize = 128;
+
+/// Reads or writes in one batch. A batch holds what one turn brings, so the cap matters only for forwarded requests.
+pub const BATCH_REQUESTS_MAX: usize = 256;
+
+/// A batch is sent once it has this many bytes. The receiver starts on it only when all of it has arrived.
+pub const BATCH_BYTES_MAX: usize = 48 << 10;
+
+/// A get of larger values is not batched. A batch copies values, while a single read shares them with the cache.
+pub const BATCHED_VALUE_BYTES_MAX: usize = 16 << 10;
+
+/// Keys whose memory is prefetched together: enough to hide its latency, and few enough to stay in the cache.
+pub const PREFETCHED_KEYS: usize = 32;
 /// Requests read per turn while most are refused for having waited too long. A refusal takes a few microseconds,
 /// and the backlog only drains if refusals outpace arrivals.
 pub const STALE_REQUESTS_PER_TURN: usize = 512;

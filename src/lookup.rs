@@ -3,7 +3,9 @@
 //! The pure core must not depend on hash order: it differs between builds and machines, so simulator runs would not
 //! be reproducible. Use a `BTreeMap` where iteration is needed.
 
+use crate::limits::PREFETCHED_KEYS;
 use ahash::RandomState;
+use smallvec::SmallVec;
 use std::hash::Hash;
 
 /// Marks per bucket, which fill one cache line.
@@ -102,16 +104,14 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         self.entries.get_mut(place).map(|entry| &mut entry.1)
     }
 
-    /// The key's bucket, for [`prefetch`](Self::prefetch).
-    #[must_use]
-    pub fn bucket(&self, key: &K) -> usize {
-        self.bucket_of(self.hasher.hash_one(key))
-    }
-
-    /// Prefetches a bucket. The result is meaningless; consume it so that the compiler keeps the load.
-    #[must_use]
-    pub fn prefetch(&self, bucket: usize) -> u64 {
-        self.buckets.get(bucket).map_or(0, |Bucket([mark, ..])| mark.number.into())
+    /// Loads the buckets of the first [`PREFETCHED_KEYS`] keys into the processor's cache. All are hashed first, so
+    /// that the loads overlap.
+    pub fn prefetch(&self, keys: impl Iterator<Item = K>) {
+        let buckets = keys
+            .take(PREFETCHED_KEYS)
+            .filter_map(|key| self.buckets.get(self.bucket_of(self.hasher.hash_one(key))));
+        let buckets: SmallVec<[&Bucket; PREFETCHED_KEYS]> = buckets.collect();
+        std::hint::black_box(buckets.iter().fold(0, |seen, Bucket([mark, ..])| seen ^ mark.number));
     }
 
     /// The ring index of a key's entry.

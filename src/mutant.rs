@@ -133,6 +133,22 @@ pub enum Mutant {
     AdmitAll,
     /// The first request on a connection is assumed not to have waited.
     FirstIsFresh,
+    /// An acknowledgement counts for other batches too, as if no message could be lost.
+    CumulativeAck,
+    /// The acknowledgement of a batch also counts for the writes that it refuses.
+    CoverRefusal,
+    /// A batch for a `sync` keyspace is acknowledged as soon as it is written.
+    AckWrittenForSynced,
+    /// What an owner says of one write is applied to the first write of the batch.
+    ExceptionToFirst,
+    /// An answered batch is kept until every owner has replied.
+    AwaitSilentOwner,
+    /// A batch of reads is answered although an owner holds other objects.
+    ConfirmDiffering,
+    /// A coordinator's record goes to the log without a look at its checksum.
+    LogUnverified,
+    /// A replica does not remember the writes that it stores, and so applies a late attempt again.
+    ForgetStoredNames,
 }
 
 impl Mutant {
@@ -201,6 +217,14 @@ impl Mutant {
         ("trust-own-clock", Mutant::TrustOwnClock),
         ("admit-all", Mutant::AdmitAll),
         ("first-is-fresh", Mutant::FirstIsFresh),
+        ("cumulative-ack", Mutant::CumulativeAck),
+        ("cover-refusal", Mutant::CoverRefusal),
+        ("ack-written-for-synced", Mutant::AckWrittenForSynced),
+        ("exception-to-first", Mutant::ExceptionToFirst),
+        ("await-silent-owner", Mutant::AwaitSilentOwner),
+        ("confirm-differing", Mutant::ConfirmDiffering),
+        ("log-unverified", Mutant::LogUnverified),
+        ("forget-stored-names", Mutant::ForgetStoredNames),
     ];
 }
 

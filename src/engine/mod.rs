@@ -41,10 +41,11 @@ mod upkeep;
 mod usage;
 mod write;
 
+pub use index::HashedKey;
 pub use index::outline::{CacheSlot, Kind, Location, Outline, Stored};
+pub use index::prefetch::Prefetch;
 pub use index::shelf::tag_of;
 pub use index::tree::LEAVES;
-pub use index::{Ahead, Prefetch};
 pub use io::{DiskEvent, DiskRequest, ReadDone, ReadId, ReadRequest, Stretch, Ticket, read_stretch};
 pub use log::index_file;
 pub use log::manifest::{Manifest, ManifestError};
@@ -53,7 +54,7 @@ pub use log::record::{
     SEGMENT_HEADER_BYTES, ShelfRecord, read_record, value_of, write_merge, write_record,
 };
 pub use log::writer::{LogWriter, SyncPlan, is_full};
-pub use read::{Fetched, Loaded, ValueName, Wanted};
+pub use read::{Fetched, Found, Loaded, ValueName, Wanted};
 pub use recovery::{Damage, Recovered, RecoveryError, recover};
 pub use settings::Settings as EngineSettings;
 pub use storage::{FileName, ReadFault, Storage, replace};

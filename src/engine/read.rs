@@ -2,8 +2,9 @@
 //!
 //! A value that fails verification is marked as damaged here and is never served.
 
-use super::index::Ahead;
-use super::index::outline::{Kind, Location, Outline, Stored, find, with_content};
+use super::index::outline::{Kind, Location, Outline, Stored, find};
+use super::index::prefetch::Prefetch;
+use super::index::{HashedKey, Spot};
 use super::storage::FileName;
 use super::{Engine, ReadFault, ReadId};
 use crate::types::{Dot, Key, Shard};
@@ -17,6 +18,14 @@ pub type ValueName = (u64, Dot);
 
 /// Values read from disk for one request.
 pub type Loaded = BTreeMap<ValueName, Bytes>;
+
+/// What the index has for a key. Valid until the next write to the engine.
+#[derive(Debug)]
+pub struct Found {
+    /// The key's object without its values, if it is stored.
+    pub outline: Option<Outline>,
+    pub(super) spot: Spot,
+}
 
 /// The result of a read.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -51,11 +60,25 @@ pub(super) enum Source {
 }
 
 impl Engine {
-    /// Prefetches the memory that requests for these keys will touch. The result is meaningless; the caller must
-    /// consume it so that the compiler keeps the loads.
+    /// Prefetches the memory that requests for a group of keys will touch.
+    pub fn prefetch<'a>(&self, keys: impl ExactSizeIterator<Item = (HashedKey<'a>, Prefetch)>) {
+        if keys.len() > 1 {
+            self.index.prefetch(keys);
+        }
+    }
+
+    /// Looks a key up, to read it or to merge into it.
     #[must_use]
-    pub fn look_ahead(&self, keys: &mut [Ahead]) -> u64 {
-        self.index.look_ahead(keys)
+    #[inline]
+    pub fn find(&self, key: HashedKey<'_>) -> Found {
+        let spot = self.index.seek_hashed(key);
+        Found { outline: self.index.outline_at(spot), spot }
+    }
+
+    /// A sibling's value, if it is in memory. The sibling must be of an outline that is still valid.
+    #[inline]
+    pub fn cached(&mut self, sibling: &Sibling<Stored>) -> Option<&[u8]> {
+        self.index.borrow_value(sibling.content.slot.filter(|_| !sibling.content.damaged)?)
     }
 
     /// A key's object without its values.
@@ -69,7 +92,7 @@ impl Engine {
     pub fn read(
         &mut self,
         shard: Shard,
-        key: &Key,
+        key: &[u8],
         wanted: impl Fn(Dot) -> bool,
         loaded: &Loaded,
     ) -> Fetched {
@@ -78,7 +101,7 @@ impl Engine {
         let mut on_disk = Vec::new();
         for sibling in outline.siblings().iter().filter(|sibling| wanted(sibling.dot)) {
             match self.source(sibling, loaded) {
-                Source::Here(content) => siblings.push(with_content(sibling, content)),
+                Source::Here(content) => siblings.push(sibling.with(content)),
                 Source::OnDisk(location) => on_disk.push((sibling.dot, location)),
                 Source::Nowhere => return Fetched::Unreadable,
             }
@@ -108,7 +131,7 @@ impl Engine {
         }
     }
 
-    pub(super) fn fetch(&mut self, shard: Shard, key: &Key, dot: Dot, location: Location) -> Wanted {
+    pub(super) fn fetch(&mut self, shard: Shard, key: &[u8], dot: Dot, location: Location) -> Wanted {
         let segment = self.segments.at(location.position).map_or(0, |(start, _)| start);
         // Copy the key: it is kept until the disk replies and must not pin the receive buffer.
         let read = self.reads.value(segment, location, (shard, Key::copy_from_slice(key), dot));

@@ -3,12 +3,13 @@
 //! It never waits for the disk: merging needs versions only, and the index has them all.
 
 use super::index::outline::{Kind, Outline, Stored, find};
-use super::log::record::{MergeRecord, Record};
+use super::log::record::write_merge;
 use super::overwrite::overwriting_sibling;
-use super::{Engine, Ticket};
+use super::{Engine, Found, HashedKey, Ticket};
 use crate::ring::Durability;
-use crate::types::{Dot, Key, Shard, WallMs};
-use crate::version::{Content, Few, Object, Sibling};
+use crate::types::{Dot, Shard, WallMs};
+use crate::version::{Few, Object, ObjectRef, Sibling, SiblingRef};
+use crate::wire::peer::Body;
 
 /// The result of a merge.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,65 +23,71 @@ pub struct Merged {
 }
 
 impl Engine {
-    /// Merges another copy of a key's object into the stored one. All writes go through here.
+    /// Merges another copy of a key's object into the stored one.
     ///
     /// Memory changes at once; the write may be acknowledged when the disk has reported the
     /// ticket. New values are copied out of the buffers they came in.
-    pub fn merge(&mut self, shard: Shard, key: &Key, object: &Object, durability: Durability) -> Merged {
-        let spot = self.index.seek(shard, key);
-        let before = self.index.outline_at(spot);
-        if let Some(sibling) = overwriting_sibling(object, before.as_ref()) {
-            let ticket =
-                self.overwrite((shard, key), spot, before.as_ref(), (object.context(), sibling), durability);
-            return Merged { ticket, changed: true, replaced: true };
-        }
-        self.merge_general((shard, key), before, object, durability)
+    pub fn merge(&mut self, shard: Shard, key: &[u8], object: &Object, durability: Durability) -> Merged {
+        let key = HashedKey::new(shard, key);
+        self.merge_found((key, &self.find(key)), &object.borrowed(), None, durability)
+    }
+
+    /// Does [`merge`](Self::merge) for a key that was just looked up. All writes go through here. If the object is
+    /// encoded already, `body` spares the log a second encoding.
+    #[inline]
+    pub fn merge_found(
+        &mut self,
+        (key, found): (HashedKey<'_>, &Found),
+        object: &ObjectRef<'_>,
+        body: Option<Body<'_>>,
+        durability: Durability,
+    ) -> Merged {
+        let (key, before) = ((key.shard, key.bytes), found.outline.as_ref());
+        let Some(sibling) = overwriting_sibling(object, before) else {
+            return self.merge_general(key, before, object, durability);
+        };
+        let ticket = self.overwrite(key, found, (object.context(), sibling), body, durability);
+        Merged { ticket, changed: true, replaced: true }
     }
 
     /// Merges any object into `before`, the key's current outline.
     #[inline(never)]
     pub(super) fn merge_general(
         &mut self,
-        (shard, key): (Shard, &Key),
-        before: Option<Outline>,
-        object: &Object,
+        (shard, key): (Shard, &[u8]),
+        before: Option<&Outline>,
+        object: &ObjectRef<'_>,
         durability: Durability,
     ) -> Merged {
         let mut arriving = object.map(|sibling| Stored::arriving(sibling, self.past.wall()));
-        if let Some(held) = &before {
+        if let Some(held) = before {
             arriving = spare_values(held, arriving, self.long_past());
         }
-        let mut after = before.clone().unwrap_or_default();
+        let mut after = before.cloned().unwrap_or_default();
         let mut changed = after.merge(&arriving);
         changed |= heal(&mut after, &arriving);
         if !changed {
             return Merged { ticket: self.log.last_record(), changed: false, replaced: false };
         }
         let is_new = |sibling: &Sibling<Stored>| {
-            let held = before.as_ref().and_then(|outline| find(outline, sibling.dot));
+            let held = before.and_then(|outline| find(outline, sibling.dot));
             held.is_none_or(|held| {
                 held.content.damaged && !sibling.content.damaged || held.stamp < sibling.stamp
             })
         };
-        let (added, kept): (Vec<_>, Vec<_>) = after.siblings().iter().partition(|sibling| is_new(sibling));
-        let with_value = |sibling: &&Sibling<Stored>| {
-            find_content(object, sibling.dot).map(|whole| Sibling { stamp: sibling.stamp, ..whole.clone() })
-        };
-        let added: Vec<Sibling> = added.iter().filter_map(with_value).collect();
         let mut position = None;
         if durability != Durability::Memory {
-            let record = MergeRecord {
-                keyspace: shard.0,
-                sector: shard.1,
-                key: key.clone(),
-                context: after.context().clone(),
-                kept: kept.iter().map(|sibling| sibling.dot).collect(),
-                added,
-            };
-            let sync = durability == Durability::Sync;
-            let location = self.append(&Record::Merge(record), sync);
+            let kept = after.siblings().iter().filter(|sibling| !is_new(sibling)).map(|sibling| sibling.dot);
+            let added = after.siblings().iter().filter(|sibling| is_new(sibling)).filter_map(|sibling| {
+                find_content(object, sibling.dot).map(|whole| Sibling { stamp: sibling.stamp, ..*whole })
+            });
+            let appended = self.log.append_with(durability == Durability::Sync, |batch, position| {
+                write_merge(batch, position, shard, key, after.context(), kept, added)
+            });
+            self.book(&appended);
+            let location = appended.location;
             position = Some(location.position);
-            if kept.len() == after.siblings().len() {
+            if !after.siblings().iter().any(is_new) {
                 self.note_valueless(shard, key, location, &after);
             } else {
                 self.forget_valueless(shard, key);
@@ -93,14 +100,13 @@ impl Engine {
                 }
             });
         }
-        self.account(before.as_ref(), &after);
-        self.index.install(shard, key, before.as_ref(), &after);
-        let spot = self.index.seek(shard, key);
+        self.account(before, &after);
+        self.index.install(shard, key, before, &after);
         for sibling in object.siblings() {
-            if let (Content::Value(value), Some(held)) = (&sibling.content, find(&after, sibling.dot))
+            if let (Some(value), Some(held)) = (sibling.content, find(&after, sibling.dot))
                 && is_new(held)
             {
-                self.index.keep_value(spot, sibling.dot, value, position);
+                self.index.keep_value(self.index.seek(shard, key), sibling.dot, value, position);
             }
         }
         Merged { ticket: self.log.last_record(), changed: true, replaced: false }
@@ -140,7 +146,7 @@ fn heal(after: &mut Outline, arriving: &Outline) -> bool {
     true
 }
 
-fn find_content(object: &Object, dot: Dot) -> Option<&Sibling> {
+fn find_content<'a, 'v>(object: &'a ObjectRef<'v>, dot: Dot) -> Option<&'a SiblingRef<'v>> {
     let siblings = object.siblings();
     siblings.binary_search_by_key(&dot, |sibling| sibling.dot).ok().and_then(|at| siblings.get(at))
 }

@@ -12,16 +12,21 @@ use crate::engine::{DiskEvent, Loaded};
 use crate::machine::Machine;
 use crate::mutant::Mutant;
 use crate::ring::Durability;
-use crate::types::{Instant, NodeId};
-use crate::wire::client::{ClientReply, ClientRequest, DataReply, DataRequest, Reason};
+use crate::types::NodeId;
+use crate::wire::client::{ClientReply, ClientRequest, Reason};
 use crate::wire::peer::{ClusterReply, PeerReply, PeerRequest, Refusal, TimeLeft};
 
 impl Node {
     pub(super) fn dispatch(&mut self, input: Input) {
+        if !is_request_traffic(&input) {
+            self.requests.seal(&mut self.env);
+            self.upkeep.anti_entropy.collect_gaps(&mut self.env);
+        }
         let (now, env) = (self.env.now(), &mut self.env);
         match input {
             Input::Opened { .. } if env.is_planted(Mutant::FirstIsFresh) => {}
             Input::Opened { conn, sent_us } => env.traffic.freshness.opened(conn, now, sent_us),
+            Input::Requests(frames) => self.on_requests(&frames),
             Input::Client { conn, request, message } => self.on_client(Asker { conn, request }, message),
             Input::Peer { conn, from, request, message } => {
                 let asker = Asker { conn, request };
@@ -54,7 +59,10 @@ impl Node {
     fn on_client(&mut self, asker: Asker, message: ClientRequest) {
         let error = |text: &str| ClientReply::Error(text.to_owned());
         let message = match message {
-            ClientRequest::Data { time_left, request } => return self.admit(asker, time_left, request),
+            ClientRequest::Data { time_left, request } => {
+                let (to, deadline) = self.admit(asker, time_left);
+                return self.on_request(to, &request, deadline);
+            }
             ClientRequest::Contact => self.contact(),
             ClientRequest::Table { known } => self.table_since(known),
             ClientRequest::Status => ClientReply::Status(self.cluster_status()),
@@ -80,26 +88,6 @@ impl Node {
         self.env.base.out.push(Output::Reply { conn: asker.conn, request: asker.request, message });
     }
 
-    /// Begins a client's read or write, unless it has waited too long in its socket.
-    fn admit(&mut self, asker: Asker, time_left: TimeLeft, request: DataRequest) {
-        let now = self.env.now();
-        let to = ReplyTo::Client { asker, asked_at: now };
-        let arrival = self.env.traffic.freshness.arrival(asker.conn, now, time_left);
-        if self.env.traffic.admission.refuses(arrival) {
-            return to.send(DataReply::refused(Reason::Overloaded), &mut self.env);
-        }
-        self.begin(to, request, arrival.deadline);
-    }
-
-    /// `deadline` is none if it has passed.
-    fn begin(&mut self, to: ReplyTo, request: DataRequest, deadline: Option<Instant>) {
-        let Some(deadline) = deadline else {
-            return to.send(DataReply::refused(Reason::Expired), &mut self.env);
-        };
-        self.requests.begin(to, request, deadline, &Loaded::new(), &mut self.env);
-        self.upkeep.anti_entropy.collect_gaps(&mut self.env);
-    }
-
     fn on_peer(&mut self, asker: Asker, from: NodeId, message: PeerRequest) -> Result<(), Refusal> {
         let now = self.env.now();
         let Env { base, replica, peers, traffic } = &mut self.env;
@@ -108,24 +96,21 @@ impl Node {
             PeerRequest::Forward { time_left, begin_ms, request } => {
                 let deadline =
                     deadline_of(TimeLeft { ttl_ms: begin_ms, ..time_left }).and(deadline_of(time_left));
-                self.begin(ReplyTo::Forwarder(asker), request, deadline);
+                self.on_request(ReplyTo::Forwarder(asker), &request, deadline.ok_or(Reason::Expired));
             }
-            PeerRequest::Store { time_left, place, fence, key, object, write, owed_to } => {
+            PeerRequest::Store { time_left, fence, owed_to, records } => {
                 match (owed_to, deadline_of(time_left)) {
                     // An owner stores however late: the coordinator keeps no debt, and anti-entropy costs far more.
                     (None, _) => {
-                        if let Some(row) =
-                            replica.store(asker, (place, fence), (&key, &object), write, base)?
-                        {
-                            self.requests.note_other_attempt(row, &self.env);
+                        for (row, name) in replica.store(asker, fence, &records, base)? {
+                            self.requests.note_other_attempt(row, name, &mut self.env);
                         }
                     }
-                    (Some(owed_to), Some(_)) => {
-                        replica.store_hint(asker, (place, fence), (key, object), owed_to, base)?;
-                    }
+                    (Some(owed_to), Some(_)) => replica.store_hints(asker, fence, &records, owed_to, base)?,
                     (Some(_), None) => log::debug!("a hint from node {from} came after its deadline"),
                 }
             }
+            PeerRequest::Confirm(questions) => replica.confirm(asker, &questions, base)?,
             PeerRequest::Read { time_left, place, key, digest, kept, fence } => {
                 match deadline_of(time_left) {
                     Some(deadline) => {
@@ -176,8 +161,11 @@ impl Node {
         if let PeerReply::Cluster(reply) = reply {
             return self.on_cluster_reply(from, reply);
         }
-        if let PeerReply::Refused(refusal) = reply {
+        for refusal in reply.refusals() {
             self.learn_from(from, refusal);
+        }
+        if self.env.is_planted(Mutant::CumulativeAck) && reply == PeerReply::STORED {
+            return self.route_to_all(|| Event::Reply(from, PeerReply::STORED));
         }
         self.route(id, Event::Reply(from, reply));
     }
@@ -299,4 +287,22 @@ impl Node {
             self.deliver(wait.waiter, wait.row.unwrap_or(id), Event::Loaded(wait.outcome(self.env.now())));
         }
     }
+}
+
+/// Whether drafts may stay open during an input. It must change neither the table nor the links, and confirm no fence.
+fn is_request_traffic(input: &Input) -> bool {
+    use {PeerReply as Reply, PeerRequest as Request};
+    matches!(
+        input,
+        Input::Requests(_)
+            | Input::Client { message: ClientRequest::Data { .. }, .. }
+            | Input::Peer {
+                message: Request::Forward { .. } | Request::Store { .. } | Request::Confirm(_),
+                ..
+            }
+            | Input::PeerReply {
+                message: Reply::Forwarded(_) | Reply::Stored { .. } | Reply::Confirmed { .. },
+                ..
+            }
+    )
 }

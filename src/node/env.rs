@@ -68,8 +68,12 @@ impl Env {
 
     /// The reachable peers that can stand in for absent owners of a sector, in order of preference.
     pub fn fallbacks(&self, sector: SectorId) -> impl Iterator<Item = NodeId> {
-        let all = self.table().map(|table| table.fallbacks(sector)).unwrap_or_default();
-        all.into_iter().filter(|&node| node != self.me() && self.reaches(node))
+        self.base
+            .view
+            .fallbacks(sector)
+            .iter()
+            .copied()
+            .filter(|&node| node != self.me() && self.reaches(node))
     }
 
     /// A time that is long past by this node's clock and by most clocks of `nodes`. One wrong clock cannot advance it.

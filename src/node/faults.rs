@@ -36,6 +36,7 @@ impl Faults {
             }
             Input::PeerReply { from, .. } => !self.dropped.contains(from),
             Input::Opened { .. }
+            | Input::Requests(_)
             | Input::Client { .. }
             | Input::LinkUp { .. }
             | Input::LinkDown { .. }
@@ -55,26 +56,24 @@ impl Faults {
         if self.dropped.is_empty() {
             return;
         }
-        let asked = out.split_off(first.min(out.len()));
-        out.extend(asked.into_iter().filter_map(|output| self.let_through(output)));
+        let mut asked = out.split_off(first.min(out.len()));
+        asked.retain_mut(|output| !self.is_withheld(output));
+        out.append(&mut asked);
     }
 
-    fn let_through(&self, output: Output) -> Option<Output> {
-        if let Output::Peers { mut to, request, message } = output {
-            to.retain(|peer| !self.dropped.contains(peer));
-            return (!to.is_empty()).then_some(Output::Peers { to, request, message });
-        }
-        (!self.is_withheld(&output)).then_some(output)
-    }
-
-    fn is_withheld(&self, output: &Output) -> bool {
+    /// Removes the dropped peers from an output with several receivers. Returns whether no receiver is left.
+    fn is_withheld(&self, output: &mut Output) -> bool {
+        let is_dropped =
+            |conn: &ConnId| self.askers.get(conn).is_some_and(|asker| self.dropped.contains(asker));
         match output {
             Output::Peer { to, .. } => self.dropped.contains(to),
-            Output::PeerReply { conn, .. } => {
-                self.askers.get(conn).is_some_and(|asker| self.dropped.contains(asker))
+            Output::PeerReply { conn, .. } => is_dropped(conn),
+            Output::Answers(answers) => {
+                answers.to.retain(|answer| !is_dropped(&answer.conn));
+                answers.to.is_empty()
             }
             Output::Reply { .. }
-            | Output::Peers { .. }
+            | Output::Reject { .. }
             | Output::Connect { .. }
             | Output::Disconnect { .. }
             | Output::Manager(_)

@@ -3,10 +3,14 @@
 use crate::engine::{DiskEvent, DiskRequest, ReadDone, ReadRequest};
 use crate::types::{ConnId, Dot, Key, NodeId, RequestId, Shard};
 use crate::version::VersionVector;
+use crate::wire::Message;
 use crate::wire::client::{ClientReply, ClientRequest};
+use crate::wire::codec::DecodeError;
+use crate::wire::frame::Frame;
 use crate::wire::manager::{ManagerToNode, NodeToManager};
-use crate::wire::peer::{PeerReply, PeerRequest};
-use smallvec::SmallVec;
+use crate::wire::peer::{FORWARDED, PeerReply, PeerRequest};
+use bytes::Bytes;
+use std::ops::Range;
 
 /// An event that the shell passes to a storage node.
 #[derive(Clone, PartialEq, Debug)]
@@ -18,7 +22,9 @@ pub enum Input {
         /// When its Hello was sent, in microseconds by the dialer's monotonic clock.
         sent_us: u64,
     },
-    /// A client's request.
+    /// Clients' reads and writes, still encoded. The node reads them in place.
+    Requests(Vec<(ConnId, Frame)>),
+    /// Any request of a client, decoded.
     Client {
         /// Its connection.
         conn: ConnId,
@@ -71,7 +77,7 @@ pub enum Input {
     Disk(DiskEvent),
     /// A disk read has finished or failed.
     Read(ReadDone),
-    /// The end of a turn of the event loop. The turn's records can go to the disk as one write.
+    /// The end of a turn of the event loop. Its batches go to the peers, then its records to the disk.
     TurnEnd {
         /// The turn was short and drained all sockets, so the next messages have not queued here.
         is_calm: bool,
@@ -94,6 +100,15 @@ pub enum Output {
         /// The reply.
         message: ClientReply,
     },
+    /// Reply to all reads or writes of a batch.
+    Answers(Answers),
+    /// Close the connection of a client whose request is malformed.
+    Reject {
+        /// Its connection.
+        conn: ConnId,
+        /// What is wrong with the request.
+        error: DecodeError,
+    },
     /// Reply to a peer on the link that it dialed.
     PeerReply {
         /// The link.
@@ -109,15 +124,6 @@ pub enum Output {
         to: NodeId,
         /// Which of the two links.
         lane: Lane,
-        /// This node's id for the request.
-        request: RequestId,
-        /// The request.
-        message: PeerRequest,
-    },
-    /// Send one request to several peers, on their open foreground links.
-    Peers {
-        /// The peers.
-        to: SmallVec<[NodeId; 4]>,
         /// This node's id for the request.
         request: RequestId,
         /// The request.
@@ -162,6 +168,52 @@ pub enum Output {
     Taken(String),
     /// This node has left the cluster: nothing depends on its process or its data any more.
     Left,
+}
+
+/// The replies to a batch, encoded. The body of each is `by` followed by its part of `results`.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Answers {
+    /// The provenance, which all replies share.
+    pub by: Bytes,
+    /// The results.
+    pub results: Bytes,
+    /// The receivers: clients, and peers that forwarded a request.
+    pub to: Vec<Answer>,
+}
+
+/// One reply among [`Answers`].
+#[derive(Clone, PartialEq, Debug)]
+pub struct Answer {
+    /// The receiver's connection.
+    pub conn: ConnId,
+    /// The receiver's id for the request.
+    pub request: RequestId,
+    /// The kind of message.
+    pub kind: u8,
+    /// Its part of the results.
+    pub result: Range<usize>,
+}
+
+impl Answers {
+    /// The two parts of a reply's body.
+    #[must_use]
+    pub fn body(&self, answer: &Answer) -> [&[u8]; 2] {
+        [&self.by, &self.results[answer.result.clone()]]
+    }
+
+    /// A reply as an output of its own, for a receiver in this process.
+    #[must_use]
+    pub fn decoded(&self, answer: &Answer) -> Output {
+        let (&Answer { conn, request, kind, .. }, body) = (answer, self.body(answer).concat().into());
+        let output = match kind {
+            FORWARDED => {
+                PeerReply::decode(kind, body).map(|message| Output::PeerReply { conn, request, message })
+            }
+            _ => ClientReply::decode(kind, body).map(|message| Output::Reply { conn, request, message }),
+        };
+        output
+            .unwrap_or_else(|error| Output::Fatal(format!("this node has encoded an invalid reply: {error}")))
+    }
 }
 
 /// Which of the two links to a peer.

@@ -1,7 +1,7 @@
 //! The storage node: forwarder, coordinator and replica in one machine. It never touches a socket, a file or a clock.
 //!
 //! ```text
-//!                 Node: dispatch, membership, watch, status
+//!             Node: dispatch, intake, membership, watch, status
 //!                  |                                 |
 //!              requests                           upkeep          may use all below (an Env), not each other
 //!        forward, write, read      transfer, handoff, anti-entropy, reaping
@@ -20,15 +20,16 @@ mod dispatch;
 mod env;
 mod faults;
 pub mod identity;
+mod intake;
 pub mod io;
 mod leave;
 mod membership;
 mod options;
 mod peers;
 mod pending;
-mod prefetch;
 mod replica;
 mod requests;
+mod routes;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -39,7 +40,6 @@ mod watch;
 
 pub use options::Options;
 pub use peers::lives_fault;
-pub use prefetch::GROUP;
 pub use replica::{fence_fault, is_accounted_for};
 pub(crate) use traffic::is_late;
 

@@ -1,4 +1,4 @@
-//! The bounded table of work in flight: one row for each request, bulk message or disk read that awaits an event.
+//! The bounded table of work in flight: one row for each request, batch, bulk message or disk read.
 //!
 //! The table hands out ids, keeps the timers, and counts the rows that a client waits for. The state of the work stays
 //! with the row's [`Owner`], to which the node passes each [`Event`]. An id carries a generation, so a late or
@@ -73,6 +73,8 @@ pub struct Wait {
     pub owed_bytes: Option<usize>,
     /// If it runs a quorum: the fence under which it read the objects that it holds.
     pub fence: Option<Fence>,
+    /// The requests in it. Caps count these, so a batch counts as much as its members would alone.
+    pub requests: usize,
 }
 
 /// See the module.
@@ -81,10 +83,11 @@ pub struct Pending {
     slots: Vec<Slot>,
     free: Vec<u32>,
     timers: BTreeSet<(Instant, RowId)>,
-    /// Caps on the rows that a client waits for, and on all others.
+    /// Caps on the requests that a client waits for, and on all others.
     owed_max: usize,
     others_max: usize,
     owed: usize,
+    others: usize,
     owed_bytes: usize,
     /// A planted bug: ids are used again.
     reuse_ids: bool,
@@ -98,6 +101,7 @@ struct Slot {
     timer: Option<Instant>,
     owed_bytes: Option<usize>,
     fence: Option<Fence>,
+    requests: usize,
 }
 
 impl RowId {
@@ -123,14 +127,14 @@ impl From<RequestId> for RowId {
 impl Wait {
     /// For a row that only has a timer.
     pub fn until(until: Instant) -> Self {
-        Self { until, owed_bytes: None, fence: None }
+        Self { until, owed_bytes: None, fence: None, requests: 1 }
     }
 }
 
 impl Pending {
     pub fn new(owed_max: usize, others_max: usize, reuse_ids: bool) -> Self {
         let (slots, free, timers) = Default::default();
-        Self { slots, free, timers, owed_max, others_max, owed: 0, owed_bytes: 0, reuse_ids }
+        Self { slots, free, timers, owed_max, others_max, owed: 0, others: 0, owed_bytes: 0, reuse_ids }
     }
 
     /// Adds a row. It has no timer before [`wait`](Self::wait) is called.
@@ -156,7 +160,8 @@ impl Pending {
         slot.fence = wait.fence;
         let timer = slot.timer.replace(wait.until);
         let owed_before = std::mem::replace(&mut slot.owed_bytes, wait.owed_bytes);
-        self.count(owed_before, wait.owed_bytes);
+        let requests_before = std::mem::replace(&mut slot.requests, wait.requests);
+        self.count((requests_before, owed_before), (wait.requests, wait.owed_bytes));
         if timer != Some(wait.until) {
             timer.map(|at| self.timers.remove(&(at, id)));
             self.timers.insert((wait.until, id));
@@ -170,7 +175,7 @@ impl Pending {
         let Some(slot) = self.slot_mut(id) else { return };
         let ended = std::mem::replace(slot, Slot { generation, ..Slot::default() });
         ended.timer.map(|at| self.timers.remove(&(at, id)));
-        self.count(ended.owed_bytes, None);
+        self.count((ended.requests, ended.owed_bytes), (0, None));
         self.free.push(id.slot);
     }
 
@@ -193,23 +198,24 @@ impl Pending {
     }
 
     /// The number of rows.
+    #[cfg(test)]
     pub fn rows(&self) -> usize {
         self.slots.len() - self.free.len()
     }
 
-    /// The number of rows that a client waits for.
+    /// The number of requests that a client waits for.
     pub fn owed(&self) -> usize {
         self.owed
     }
 
-    /// The bytes that those rows must store before they answer.
+    /// The bytes that those requests must store before they answer.
     pub fn owed_bytes(&self) -> usize {
         self.owed_bytes
     }
 
     /// Whether one of the two caps is reached.
     pub fn is_full(&self) -> bool {
-        self.owed >= self.owed_max || self.rows() - self.owed >= self.others_max
+        self.owed >= self.owed_max || self.others >= self.others_max
     }
 
     /// All rows, in slot order. Walks the table, so it is for rare events: a lost link, a new table.
@@ -223,9 +229,11 @@ impl Pending {
         self.slots.iter().filter_map(|slot| slot.fence).min()
     }
 
-    fn count(&mut self, before: Option<usize>, after: Option<usize>) {
-        self.owed = self.owed + usize::from(after.is_some()) - usize::from(before.is_some());
-        self.owed_bytes = self.owed_bytes + after.unwrap_or(0) - before.unwrap_or(0);
+    /// Updates the totals when a row's requests and owed bytes change.
+    fn count(&mut self, before: (usize, Option<usize>), after: (usize, Option<usize>)) {
+        *(if before.1.is_some() { &mut self.owed } else { &mut self.others }) -= before.0;
+        *(if after.1.is_some() { &mut self.owed } else { &mut self.others }) += after.0;
+        self.owed_bytes = self.owed_bytes + after.1.unwrap_or(0) - before.1.unwrap_or(0);
     }
 
     fn slot_mut(&mut self, id: RowId) -> Option<&mut Slot> {
@@ -237,7 +245,7 @@ impl Pending {
 mod tests {
     use super::*;
 
-    const OWED: Wait = Wait { until: Instant(10), owed_bytes: Some(5), fence: None };
+    const OWED: Wait = Wait { until: Instant(10), owed_bytes: Some(5), fence: None, requests: 1 };
 
     fn add(pending: &mut Pending, wait: Wait) -> RowId {
         let id = pending.begin(Owner::Requests);
@@ -297,7 +305,7 @@ mod tests {
         assert!(pending.is_full());
         pending.wait(id, Wait::until(Instant(10)));
         assert!(!pending.is_full());
-        pending.begin(Owner::Disk);
-        assert!(pending.is_full());
+        pending.wait(id, Wait { requests: 2, ..Wait::until(Instant(10)) });
+        assert!(pending.is_full(), "a batch counts as its members");
     }
 }

@@ -1,6 +1,7 @@
 //! One node among peers that are played by hand: interleavings too narrow to be met by chance.
 
 mod absence;
+mod batches;
 mod contexts;
 mod doubts;
 mod faults;
@@ -36,8 +37,8 @@ use crate::wire::client::{
 use crate::wire::encode_table;
 use crate::wire::manager::{ManagerToNode, NodeToManager};
 use crate::wire::peer::{
-    ClusterReply, CompareReply, FenceRequest, Introduction, PeerReply, PeerRequest, Place, ReadReply,
-    ReapReply, Refusal, Standing, TimeLeft, TransferRole,
+    ClusterReply, CompareReply, Exception, FenceRequest, Introduction, PeerReply, PeerRequest, Place,
+    ReadReply, ReapReply, Records, Refusal, TimeLeft, TransferRole,
 };
 use bytes::Bytes;
 
@@ -91,9 +92,22 @@ impl Stage {
         self.answer(peer, NO_ROW, introduced());
     }
 
+    /// Passes an input, and sends at once what it adds to a batch. Answers are decoded.
     fn tell(&mut self, input: Input) {
         let now = Now { mono: Instant(self.now_us), wall: WallMs(1_000) };
         self.node.handle(now, input, &mut self.out);
+        self.seal();
+    }
+
+    fn seal(&mut self) {
+        self.node.requests.seal(&mut self.node.env);
+        self.node.faults.withhold(0, &mut self.node.env.base.out);
+        for output in std::mem::take(&mut self.out).into_iter().chain(self.node.env.base.out.drain(..)) {
+            match output {
+                Output::Answers(answers) => self.out.extend(answers.to.iter().map(|to| answers.decoded(to))),
+                other => self.out.push(other),
+            }
+        }
     }
 
     fn sectors_uncompared(&self) -> usize {
@@ -133,12 +147,7 @@ impl Stage {
     /// What node 1 asked this peer since this was last called for it, probes left out.
     fn asked(&mut self, peer: u32) -> Vec<(RequestId, PeerRequest)> {
         let mut asked = Vec::new();
-        self.out.retain_mut(|output| match output {
-            Output::Peers { to, request, message } if to.contains(&NodeId(peer)) => {
-                asked.push((*request, message.clone()));
-                *to = to.iter().copied().filter(|&other| other != NodeId(peer)).collect();
-                !to.is_empty()
-            }
+        self.out.retain(|output| match output {
             Output::Peer { to, request, message, .. } if *to == NodeId(peer) => {
                 if !matches!(
                     message,
@@ -262,6 +271,20 @@ fn terms() -> Terms {
     }
 }
 
+/// A traced get, which no batch takes.
+fn get() -> DataRequest {
+    DataRequest::Get { terms: Terms { trace: true, ..terms() } }
+}
+
+/// The acknowledgement of one write that a concurrent one outranks.
+fn below(stamp: Stamp) -> PeerReply {
+    PeerReply::Stored { exceptions: vec![(0, Exception::Below(stamp))] }
+}
+
+fn object_in(records: &Records) -> Object {
+    records.at(0).unwrap().body.object().unwrap().owned()
+}
+
 fn put(client: u128, context: Option<Context>, value: &'static str) -> DataRequest {
     let write = Write {
         op: OpId { client: ClientId(client), seq: 1 },
@@ -308,7 +331,7 @@ fn what_a_node_said_while_it_was_being_filled_is_asked_again_once_it_owns_alone(
     moving.push(Slot::Moving { old: NodeId(3), new: NodeId(4), since: Epoch(0) });
     let mut stage = Stage::with(&table(1, moving));
     // Nodes 2 and 3 hold an acknowledged write; node 4 is still empty. Node 2 is slow to answer.
-    stage.ask(DataRequest::Get { terms: terms() });
+    stage.ask(get());
     stage.now_us += 40_000;
     stage.tell(Input::Tick);
     let early = stage.asked(4);
@@ -357,12 +380,9 @@ fn a_later_write_beats_one_of_equal_stamp_by_a_higher_actor() {
         let write = Some((OpId { client: ClientId(u128::from(from)), seq: 1 }, dot));
         let message = PeerRequest::Store {
             time_left,
-            place,
             fence: Fence(0),
-            key: Key::from_static(b"k"),
-            object: object.clone(),
-            write,
             owed_to: None,
+            records: Records::one(place, write, &Key::from_static(b"k"), &object),
         };
         stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(from), request: RequestId(3), message });
         stage.sync();
@@ -371,11 +391,11 @@ fn a_later_write_beats_one_of_equal_stamp_by_a_higher_actor() {
         .out
         .iter()
         .filter_map(|output| match output {
-            Output::PeerReply { message: PeerReply::Stored { standing }, .. } => Some(*standing),
+            Output::PeerReply { message, .. } => Some(message.clone()),
             _ => None,
         })
         .collect();
-    assert_eq!(standings, [Standing::Highest, Standing::Below(stamp)]);
+    assert_eq!(standings, [PeerReply::STORED, below(stamp)]);
 }
 
 #[test]
@@ -387,7 +407,12 @@ fn an_owner_that_stood_still_takes_the_writes_that_were_answered_without_it() {
     let write = Some((OpId { client: ClientId(3), seq: 1 }, object.siblings()[0].dot));
     let store = |key: &'static [u8]| {
         let (key, place, object) = (Key::from_static(key), place(), object.clone());
-        let message = PeerRequest::Store { time_left, place, fence, key, object, write, owed_to: None };
+        let message = PeerRequest::Store {
+            time_left,
+            fence,
+            owed_to: None,
+            records: Records::one(place, write, &key, &object),
+        };
         Input::Peer { conn: ConnId(50), from: NodeId(3), request: RequestId(3), message }
     };
     stage.tell(store(b"k"));
@@ -478,12 +503,9 @@ fn below_the_reserve_a_replica_refuses_values_and_takes_tombstones_and_transfers
     let write = Some((OpId { client: ClientId(5), seq: 1 }, dot));
     let store = |object: &Object, write| PeerRequest::Store {
         time_left,
-        place,
         fence: Fence(0),
-        key: key.clone(),
-        object: object.clone(),
-        write,
         owed_to: None,
+        records: Records::one(place, write, &key.clone(), object),
     };
     let transfer = PeerRequest::Transfer {
         role: TransferRole::Owner,
@@ -524,7 +546,12 @@ fn a_replica_whose_disk_is_far_behind_takes_no_more_until_it_has_caught_up() {
         let sibling = Sibling { dot, stamp: Stamp(seq), expiry: None, content };
         object.put(Replaces::All, &VersionVector::default(), sibling);
         let (key, place, fence) = (Key::from_static(b"k"), place(), Fence(0));
-        let message = PeerRequest::Store { time_left, place, fence, key, object, write: None, owed_to: None };
+        let message = PeerRequest::Store {
+            time_left,
+            fence,
+            owed_to: None,
+            records: Records::one(place, None, &key, &object),
+        };
         stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(seq), message });
         stage.tell(Input::TurnEnd { is_calm: true });
     };
@@ -563,7 +590,7 @@ fn read_after_a_restart(table: &Table) -> (Stage, ReadRequest) {
     stage.ask(put(5, None, "value"));
     stage.sync();
     let mut stage = Stage::on(stage.disk, table);
-    stage.ask(DataRequest::Get { terms: terms() });
+    stage.ask(get());
     let mut wanted = stage.wanted();
     assert_eq!(wanted.len(), 1, "{wanted:?}");
     (stage, wanted.remove(0))
@@ -637,7 +664,7 @@ fn of_owners_that_were_all_late_the_one_that_was_heard_last_is_asked() {
         asked.retain(|(_, message)| matches!(message, PeerRequest::Read { .. }));
         asked.first().map(|asked| asked.0)
     };
-    stage.ask(DataRequest::Get { terms: terms() });
+    stage.ask(get());
     assert!(read(2, &mut stage).is_some(), "the first of the others is asked");
     for _ in 0..2 {
         stage.now_us += 100_000;
@@ -646,7 +673,7 @@ fn of_owners_that_were_all_late_the_one_that_was_heard_last_is_asked() {
     let late = read(3, &mut stage).expect("one owner more is asked");
     stage.answer(3, late, PeerReply::Read(ReadReply::Absent { vouched: true }));
     // Node 2 stands still: it comes first in the sector's order, and says nothing to anybody.
-    stage.ask(DataRequest::Get { terms: terms() });
+    stage.ask(get());
     assert_eq!(read(2, &mut stage), None);
     assert!(read(3, &mut stage).is_some());
 }

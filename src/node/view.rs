@@ -3,6 +3,7 @@
 //!
 //! Only [`membership`](super::membership) changes it.
 
+use super::routes::{Route, Routes};
 use crate::engine::{Engine, FileName, Storage, Ticket};
 use crate::limits::COMPARE_PLACES_MAX;
 use crate::mutant::{Mutant, Planted};
@@ -31,6 +32,7 @@ pub struct Adopted {
     /// The disk request that makes it durable.
     pub ticket: Ticket,
     ages: Ages,
+    routes: Routes,
     is_durable: bool,
 }
 
@@ -55,6 +57,7 @@ impl View {
             ages: Ages::new(&table),
             table: Arc::new(table),
             ticket: Ticket::default(),
+            routes: Routes::default(),
             is_durable: true,
         });
         Ok(Self { me, adopted, planted })
@@ -71,7 +74,8 @@ impl View {
             Some(old) => old.ages.following(&old.table, &table),
             None => Ages::new(&table),
         };
-        self.adopted = Some(Adopted { table, bytes, ticket, ages, is_durable: false });
+        self.adopted =
+            Some(Adopted { table, bytes, ticket, ages, routes: Routes::default(), is_durable: false });
     }
 
     /// Returns whether the table has become durable since the last call.
@@ -114,6 +118,17 @@ impl View {
         self.table().map(|table| table.slots(sector, n)).unwrap_or_default()
     }
 
+    /// The route of a sector's first `n` slots. An unknown sector has no owners.
+    #[inline]
+    pub fn route(&self, sector: SectorId, n: u8) -> Route {
+        self.adopted().and_then(|ours| ours.routes.route(&ours.table, self.me, sector, n)).unwrap_or_default()
+    }
+
+    /// The nodes that stand in for absent owners of a sector, in order of preference.
+    pub fn fallbacks(&self, sector: SectorId) -> &[NodeId] {
+        self.adopted().map_or(&[], |ours| ours.routes.fallbacks(&ours.table, sector))
+    }
+
     /// A shard under its present configuration.
     pub fn place(&self, (keyspace, sector): Shard) -> Place {
         let conf_epoch = self.table().map_or(Epoch(0), |table| table.sector(sector).conf_epoch);
@@ -149,21 +164,14 @@ impl View {
     /// Checks that a peer's message was sent under the shard's present configuration, and that its key belongs to the
     /// shard. Returns the keyspace's durability.
     pub fn check_place(&self, place: Place, key: Option<&[u8]>) -> Result<Durability, Refusal> {
-        let Some(table) = self.table() else { return Err(Refusal::Behind(Epoch(0))) };
-        let conf_epoch = table.sector(place.sector).conf_epoch;
-        if place.conf_epoch < conf_epoch && !self.planted.is(Mutant::AcceptOldOwners) {
-            return Err(Refusal::Stale(table.epoch));
-        }
-        let keyspace = table.keyspaces.get(&place.keyspace).filter(|_| place.conf_epoch <= conf_epoch);
-        let durability = keyspace.ok_or(Refusal::Behind(table.epoch))?.settings.durability;
-        let is_in_sector = key.is_none_or(|key| table.sector_of(key) == place.sector);
-        if is_in_sector { Ok(durability) } else { Err(Refusal::Stale(table.epoch)) }
+        self.check_route(place, key).map(|(durability, _)| durability)
     }
 
     /// Does [`check_place`](Self::check_place), and checks that this node owns the shard.
+    #[inline]
     pub fn check_owner(&self, place: Place, key: Option<&[u8]>) -> Result<Durability, Refusal> {
-        let durability = self.check_place(place, key)?;
-        let owns = self.owns(place.shard()) || self.planted.is(Mutant::AcceptOldOwners);
+        let (durability, route) = self.check_route(place, key)?;
+        let owns = route.is_owner || self.planted.is(Mutant::AcceptOldOwners);
         if owns { Ok(durability) } else { Err(Refusal::Stale(self.epoch())) }
     }
 
@@ -236,6 +244,23 @@ impl View {
     /// Whether this node is a member, and is neither leaving nor evicted.
     pub fn is_staying(&self) -> bool {
         matches!(self.member_state(), Some(MemberState::Joining | MemberState::Normal | MemberState::Waiting))
+    }
+
+    #[inline]
+    fn check_route(&self, place: Place, key: Option<&[u8]>) -> Result<(Durability, Route), Refusal> {
+        let Some(table) = self.table() else { return Err(Refusal::Behind(Epoch(0))) };
+        let settings = table.keyspaces.get(&place.keyspace).ok_or(Refusal::Behind(table.epoch))?.settings;
+        let route = self.route(place.sector, settings.n);
+        if place.conf_epoch > route.conf_epoch {
+            return Err(Refusal::Behind(table.epoch));
+        }
+        let is_current = place.conf_epoch == route.conf_epoch || self.planted.is(Mutant::AcceptOldOwners);
+        let is_in_sector = key.is_none_or(|key| table.sector_of(key) == place.sector);
+        if is_current && is_in_sector {
+            Ok((settings.durability, route))
+        } else {
+            Err(Refusal::Stale(table.epoch))
+        }
     }
 
     fn is_living_peer(&self, node: NodeId) -> bool {

@@ -294,12 +294,9 @@ impl Net {
         self.send_with(conn, (message.kind(), request), |out| message.encode(out))
     }
 
-    /// Like [`send`](Self::send) with an encoded body, for a message with several receivers.
-    pub fn send_body(&mut self, conn: ConnId, (kind, request): (u8, RequestId), body: &Writer) -> bool {
-        self.send_with(conn, (kind, request), |out| out.append(body))
-    }
-
-    fn send_with(
+    /// Like [`send`](Self::send), with the body that `write` writes.
+    #[inline]
+    pub fn send_with(
         &mut self,
         conn: ConnId,
         (kind, request): (u8, RequestId),
@@ -310,7 +307,9 @@ impl Net {
             return false;
         }
         found.queue_body((kind, request), write);
-        self.mark_dirty(conn);
+        if !found.is_dirty {
+            self.mark_dirty(conn);
+        }
         true
     }
 

@@ -17,11 +17,11 @@ use super::web::Web;
 use crate::engine::DiskRequest;
 use crate::gateway;
 use crate::machine::Machine;
-use crate::node::io::{Input, Output};
-use crate::node::{GROUP, Node};
+use crate::node::Node;
+use crate::node::io::{Answers, Input, Output};
 use crate::types::{ConnId, Instant, NodeId, Now, RequestId};
 use crate::wire::Message;
-use crate::wire::client::{ClientReply, ClientRequest, ProcessFigures};
+use crate::wire::client::{ClientReply, ClientRequest, DATA_REQUEST, ProcessFigures};
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Role};
@@ -100,9 +100,7 @@ struct Process {
     links: Links,
     /// The HTTP gateway, which owns all other connections.
     web: Option<Web>,
-    /// The next batch of inputs from the sockets.
-    group: Vec<Input>,
-    /// Other inputs not yet passed to the node.
+    /// Inputs not yet passed to the node, other than those from sockets.
     inputs: VecDeque<Input>,
     outputs: Vec<Output>,
     end: Option<End>,
@@ -155,7 +153,6 @@ impl Process {
             askers: AHashMap::new(),
             links,
             web,
-            group: Vec::new(),
             inputs: VecDeque::new(),
             outputs: Vec::new(),
             end: None,
@@ -211,23 +208,31 @@ impl Process {
         Ok(())
     }
 
-    /// Passes network events to the node, in batches so that it can prefetch.
+    /// Passes network events to the node, in order. Consecutive reads and writes of clients become one input.
     fn hear(&mut self, now: Now, mut events: impl ExactSizeIterator<Item = NetEvent>) -> Result<(), String> {
-        let mut group = std::mem::take(&mut self.group);
-        while events.len() > 0 {
-            for event in events.by_ref().take(GROUP) {
-                // No iterator chain: inputs are large, and each adapter would copy them.
-                if let Some(input) = self.input(now, event) {
-                    group.push(input);
+        let (mut requests, mut client) = (Vec::new(), None);
+        while let Some(event) = events.next() {
+            match event {
+                NetEvent::Frame { conn, frame }
+                    if frame.kind == DATA_REQUEST && (client == Some(conn) || self.is_client(conn)) =>
+                {
+                    client = Some(conn);
+                    requests.reserve(events.len() + 1);
+                    requests.push((conn, frame));
+                }
+                event => {
+                    if client.take().is_some() {
+                        self.handle(now, Input::Requests(std::mem::take(&mut requests)))?;
+                    }
+                    self.input(now, event).map_or(Ok(()), |input| self.handle(now, input))?;
                 }
             }
-            self.node.look_ahead(now, &group);
-            for input in group.drain(..) {
-                self.handle(now, input)?;
-            }
         }
-        self.group = group;
-        Ok(())
+        if requests.is_empty() { Ok(()) } else { self.handle(now, Input::Requests(requests)) }
+    }
+
+    fn is_client(&self, conn: ConnId) -> bool {
+        matches!(self.askers.get(&conn), Some(Asker::Client))
     }
 
     fn deadline(&self) -> Option<Instant> {
@@ -246,7 +251,6 @@ impl Process {
             if self.node.deadline().is_some_and(|due| due <= now.mono) {
                 self.handle(now, Input::Tick)?;
             }
-            self.server.net.flush_questions();
             let took_us = self.server.now().mono.micros_since(now.mono);
             let is_calm = took_us < CALM_TURN_US && !self.server.net.has_unread();
             self.handle(now, Input::TurnEnd { is_calm })?;
@@ -300,13 +304,15 @@ impl Process {
         let (net, links) = (&mut self.server.net, &mut self.links);
         match output {
             Output::Reply { conn, request, message } => self.reply(now, *conn, *request, message),
+            Output::Answers(answers) => self.answer(now, answers)?,
+            Output::Reject { conn, error } => {
+                net.reject(*conn, error);
+                self.askers.remove(conn);
+            }
             // A closed connection is not an error.
             Output::PeerReply { conn, request, message } => drop(net.send(*conn, *request, message)),
             Output::Peer { to, lane, request, message } => {
                 self.inputs.extend(links.ask(net, now.mono, (*to, *lane), (*request, message)));
-            }
-            Output::Peers { to, request, message } => {
-                self.inputs.extend(links.ask_all(net, now.mono, to, (*request, message)));
             }
             Output::Connect { peer, addr } => self.inputs.extend(links.connect(net, now.mono, *peer, addr)),
             Output::Disconnect { peer } => self.inputs.extend(links.disconnect(net, *peer)),
@@ -328,7 +334,24 @@ impl Process {
         Ok(())
     }
 
+    fn answer(&mut self, now: Now, answers: &Answers) -> Result<(), String> {
+        for answer in &answers.to {
+            if answer.conn == gateway::OWN {
+                self.carry_out(now, &answers.decoded(answer))?;
+            } else {
+                let [by, result] = answers.body(answer);
+                self.server.net.send_with(answer.conn, (answer.kind, answer.request), |out| {
+                    out.raw(by);
+                    out.raw(result);
+                });
+            }
+        }
+        Ok(())
+    }
+
     fn submit(&mut self, request: DiskRequest) -> Result<(), String> {
+        // Peers can work while this process writes.
+        self.server.net.flush_questions();
         if let DiskRequest::Remove { files, .. } = &request {
             self.readers.forget(files);
         }

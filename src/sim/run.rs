@@ -84,6 +84,8 @@ pub struct Report {
 
 /// The time by which the cluster must have formed.
 const FORM_US: u64 = 20_000_000;
+/// The time between the calls of a crowd. A run then lasts about as long as with a quarter of the clients.
+const CROWD_BEAT_US: u64 = 150_000;
 /// Number of recent calls whose copies are counted before each fault.
 const RECENT: usize = 60;
 
@@ -122,14 +124,14 @@ impl Run {
         let n = [1, 2, 3, 3, 3, 3, 3, 5][usize::try_from(rng.below(8)).unwrap_or(0)];
         let most = 3 + usize::from(n) - usize::from(n > 3);
         let first = usize::try_from(rng.range(u64::from(n), most as u64)).unwrap_or(3);
-        let shape = Shape {
+        let mut shape = Shape {
             nodes: (first, usize::try_from(rng.below(3)).unwrap_or(0)),
             n,
             clients: usize::try_from(rng.range(2, 4)).unwrap_or(2),
             keys: usize::try_from(rng.range(3, 16)).unwrap_or(3),
             sectors: 1 << rng.range(1, 5),
         };
-        let storm = Climate::draw(&mut rng);
+        let mut storm = Climate::draw(&mut rng);
         let mut weather = Weather::draw(&mut rng, settings.left_out.clone());
         if Rng::new(!settings.seed).once_in(2) {
             weather.add(Fault::Change);
@@ -147,6 +149,12 @@ impl Run {
         let (tuning, mut mix) = (Tuning::draw(&mut rng), Mix::draw(&mut rng));
         if Rng::new(settings.seed.rotate_left(37)).once_in(4) {
             mix.foreign_per_mille = 50;
+        }
+        if Rng::new(settings.seed.rotate_left(43)).once_in(3) {
+            // A crowd: more clients, in step, and turns long enough to take their calls together.
+            shape.clients *= 4;
+            mix.beat_us = Some(CROWD_BEAT_US);
+            storm.turn_us_max = storm.latency_us.1;
         }
         let clocks = Clocks::draw(settings.seed, tuning.reap_after_ms);
         if clocks.is_some() {
@@ -356,7 +364,10 @@ impl Run {
         self.world.note(|| format!("{proc:?} is told {outcome:?}"));
         let Some(driver) = self.drivers.iter_mut().find(|driver| driver.proc == proc) else { return };
         driver.answered(now_us, outcome, sent, &mut self.history);
-        let think_us = self.world.rng.below(60_000);
+        let think_us = match self.mix.beat_us {
+            Some(beat_us) => beat_us - now_us % beat_us,
+            None => self.world.rng.below(60_000),
+        };
         self.world.order(think_us, Outside::Client(proc));
     }
 

@@ -58,6 +58,8 @@ pub(super) struct Mix {
     pub(super) fleeting_per_mille: u64,
     /// The range of TTLs, in milliseconds.
     pub(super) ttl_ms: (u64, u64),
+    /// Clients call at the same instants, this far apart, and in one keyspace at a time. Their calls form batches.
+    pub(super) beat_us: Option<u64>,
 }
 
 impl Mix {
@@ -70,6 +72,7 @@ impl Mix {
             hot_per_mille: one_of(rng, &[0, 0, 300, 700]),
             fleeting_per_mille: one_of(rng, &[0, 0, 50, 400]),
             ttl_ms: one_of(rng, &[(50, 1000), (500, 8000)]),
+            beat_us: None,
         }
     }
 }

@@ -89,7 +89,8 @@ impl Driver {
         history: &mut History,
     ) -> Input {
         self.left -= 1;
-        let space = usize::try_from(rng.below(spaces.len() as u64)).unwrap_or(0);
+        let count = spaces.len() as u64;
+        let space = mix.beat_us.map_or_else(|| rng.below(count), |beat_us| now_us / beat_us % count) as usize;
         let is_hot = rng.chance(mix.hot_per_mille);
         let key = if is_hot { 0 } else { usize::try_from(rng.below(keys as u64)).unwrap_or(0) };
         let name = spaces.get(space).map_or("", |space| space.name.as_str());

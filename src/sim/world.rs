@@ -29,7 +29,7 @@ use crate::types::{ConnId, NodeId, RequestId};
 use crate::wire::client::{ClientRequest, ClusterCommand, DATA_REQUEST};
 use crate::wire::hello::{Hello, Welcome};
 use crate::wire::manager::ManagerToNode;
-use crate::wire::peer::{ClusterReply, Introduction, PeerReply};
+use crate::wire::peer::{ClusterReply, Introduction, PeerReply, PeerRequest};
 use bytes::Bytes;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -382,15 +382,21 @@ impl World {
         self.after(proc);
     }
 
-    /// The processing time of an output, by its number of messages. A refusal costs a tenth.
+    /// The processing time of an output, by the requests that it serves. A refusal costs a tenth.
     fn work_of(&self, output: &node::io::Output) -> u64 {
         use crate::wire::client::{ClientReply, DataReply, DataResult};
-        use node::io::Output::{Peer, PeerReply, Peers, Reply};
+        use node::io::Output::{Answers, Peer, PeerReply, Reply};
         match output {
             Reply {
                 message: ClientReply::Data(DataReply { result: DataResult::Refused(_), .. }), ..
             } => self.work_us / 10,
-            Peers { to, .. } => self.work_us * to.len() as u64,
+            Answers(answers) => self.work_us * answers.to.len() as u64,
+            Peer { message: PeerRequest::Store { records, .. }, .. } => {
+                self.work_us * records.iter().count() as u64
+            }
+            Peer { message: PeerRequest::Confirm(questions), .. } => {
+                self.work_us * questions.iter().count() as u64
+            }
             Reply { .. } | PeerReply { .. } | Peer { .. } => self.work_us,
             _ => 0,
         }
@@ -494,14 +500,7 @@ impl World {
         if self.procs[proc.0].life != life {
             return;
         }
-        let now = self.procs[proc.0].now(self.now_us);
-        let mut out = Vec::new();
-        if let Running::Node(machine) = &mut self.procs[proc.0].running {
-            machine.handle(now, node::io::Input::TurnEnd { is_calm: true }, &mut out);
-        }
+        self.tell_node(proc, node::io::Input::TurnEnd { is_calm: true });
         self.procs[proc.0].turn_open = false;
-        for output in out {
-            self.carry_out_node(proc, output);
-        }
     }
 }

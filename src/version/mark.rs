@@ -26,8 +26,28 @@ fn marks_contexts(cluster: ClusterId) -> bool {
 /// A 32-bit hash of cluster, keyspace and key. Two keys collide once in four billion.
 #[must_use]
 pub fn key_mark(cluster: ClusterId, keyspace: KeyspaceId, key: &[u8]) -> u32 {
-    let of_cluster = if marks_contexts(cluster) { (cluster.0 >> 64) as u64 } else { 0 };
-    (XxHash3_64::oneshot_with_seed(u64::from(keyspace.0) ^ of_cluster, key) >> 32) as u32
+    KeyMarks::new(cluster, keyspace).of(key)
+}
+
+/// Makes the marks of many keys of one keyspace.
+#[derive(Clone, Copy, Debug)]
+pub struct KeyMarks {
+    seed: u64,
+}
+
+impl KeyMarks {
+    /// Prepares the part that all keys share.
+    #[must_use]
+    pub fn new(cluster: ClusterId, keyspace: KeyspaceId) -> Self {
+        let of_cluster = if marks_contexts(cluster) { (cluster.0 >> 64) as u64 } else { 0 };
+        Self { seed: u64::from(keyspace.0) ^ of_cluster }
+    }
+
+    /// See [`key_mark`].
+    #[must_use]
+    pub fn of(self, key: &[u8]) -> u32 {
+        (XxHash3_64::oneshot_with_seed(self.seed, key) >> 32) as u32
+    }
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ mod object;
 mod tests;
 mod vector;
 
-pub use mark::{key_mark, new_cluster_id};
-pub use object::{Content, Few, Object, Replaces, Sibling};
+pub use mark::{KeyMarks, key_mark, new_cluster_id};
+pub use object::{Content, Few, Object, ObjectRef, Replaces, Sibling, SiblingRef};
 pub(crate) use object::{Digest, Parts};
 pub use vector::{Context, VersionVector};

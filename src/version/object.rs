@@ -19,6 +19,12 @@ pub type Few<T> = SmallVec<[T; 1]>;
 /// An object's context entries and siblings, borrowed.
 pub(crate) type Parts<'a, C> = (&'a [(Actor, u64)], &'a [Sibling<C>]);
 
+/// An object whose values are borrowed. `None` is a tombstone.
+pub type ObjectRef<'a> = Object<Option<&'a [u8]>>;
+
+/// A sibling of an [`ObjectRef`].
+pub type SiblingRef<'a> = Sibling<Option<&'a [u8]>>;
+
 /// What a write stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Content {
@@ -70,14 +76,30 @@ impl<C> Default for Object<C> {
     }
 }
 
+impl Content {
+    /// A copy of a value, or a tombstone for `None`.
+    pub(crate) fn copy_of(value: Option<&[u8]>) -> Self {
+        value.map_or(Content::Tombstone, |value| Content::Value(Bytes::copy_from_slice(value)))
+    }
+
+    /// The value; `None` for a tombstone.
+    pub(crate) fn value(&self) -> Option<&[u8]> {
+        match self {
+            Content::Value(value) => Some(value),
+            Content::Tombstone => None,
+        }
+    }
+}
+
 impl Sibling {
+    pub(crate) fn borrowed(&self) -> SiblingRef<'_> {
+        self.with(self.content.value())
+    }
+
     /// Bytes of its value.
     #[must_use]
     pub fn value_bytes(&self) -> usize {
-        match &self.content {
-            Content::Value(value) => value.len(),
-            Content::Tombstone => 0,
-        }
+        self.content.value().map_or(0, <[u8]>::len)
     }
 
     /// Whether a reader at wall time `now` sees a value here.
@@ -95,6 +117,12 @@ impl Sibling {
 }
 
 impl<C> Sibling<C> {
+    /// The same write with its content in another form.
+    #[inline(always)]
+    pub(crate) fn with<D>(&self, content: D) -> Sibling<D> {
+        Sibling { dot: self.dot, stamp: self.stamp, expiry: self.expiry, content }
+    }
+
     /// Whether it has expired at wall time `now`.
     #[must_use]
     pub fn has_expired(&self, now: WallMs) -> bool {
@@ -251,13 +279,18 @@ impl<C: Clone> Object<C> {
     /// A hash of key, context, dots and stamps. Different objects collide with probability 2^-64.
     #[must_use]
     pub fn digest(&self, key: &[u8]) -> u64 {
-        Digest::of_key(XxHash3_64::oneshot(key)).with(self.parts()).finish()
+        self.digest_under(XxHash3_64::oneshot(key))
+    }
+
+    /// The [`digest`](Self::digest), given the key's XXH3-64.
+    #[inline]
+    pub(crate) fn digest_under(&self, key_hash: u64) -> u64 {
+        Digest::of_key(key_hash).with(self.parts()).finish()
     }
 
     /// A planted bug for the simulator: a digest that covers only the first actor.
-    #[must_use]
-    pub fn digest_of_first_actor(&self, key: &[u8]) -> u64 {
-        let mut digest = Digest::of_key(XxHash3_64::oneshot(key));
+    pub(crate) fn digest_of_first_actor(&self, key_hash: u64) -> u64 {
+        let mut digest = Digest::of_key(key_hash);
         for &(actor, seq) in self.context.entries().iter().take(1) {
             digest = digest.with_dot(Dot { actor, seq });
         }
@@ -266,13 +299,8 @@ impl<C: Clone> Object<C> {
 
     /// Copies the object, converting each sibling's content.
     #[must_use]
-    pub fn map<D>(&self, mut content: impl FnMut(&Sibling<C>) -> D) -> Object<D> {
-        let mut convert = |sibling: &Sibling<C>| Sibling {
-            dot: sibling.dot,
-            stamp: sibling.stamp,
-            expiry: sibling.expiry,
-            content: content(sibling),
-        };
+    pub fn map<'a, D>(&'a self, mut content: impl FnMut(&'a Sibling<C>) -> D) -> Object<D> {
+        let mut convert = |sibling| Sibling::with(sibling, content(sibling));
         let siblings = match self.siblings() {
             // `collect` is slow for a single element.
             [only] => Few::from_buf([convert(only)]),
@@ -295,15 +323,23 @@ impl Object {
         self.siblings.iter().map(Sibling::value_bytes).sum()
     }
 
-    /// Copies the values of the siblings that `wanted` selects into their own allocations.
-    ///
-    /// A value decoded from a frame is a slice of the receive buffer and would pin all of it.
-    pub fn detach_if(&mut self, wanted: impl Fn(Dot) -> bool) {
-        for sibling in self.siblings.iter_mut() {
-            match &mut sibling.content {
-                Content::Value(value) if wanted(sibling.dot) => *value = Bytes::copy_from_slice(value),
-                Content::Value(_) | Content::Tombstone => {}
-            }
-        }
+    /// The same object with borrowed values.
+    #[must_use]
+    pub fn borrowed(&self) -> ObjectRef<'_> {
+        self.map(|sibling| sibling.content.value())
+    }
+}
+
+impl ObjectRef<'_> {
+    /// The same object with copies of its values.
+    #[must_use]
+    pub fn owned(&self) -> Object {
+        self.map(|sibling| Content::copy_of(sibling.content))
+    }
+
+    /// Bytes of all values held.
+    #[must_use]
+    pub fn value_bytes(&self) -> usize {
+        self.siblings.iter().map(|sibling| sibling.content.map_or(0, <[u8]>::len)).sum()
     }
 }

@@ -52,17 +52,6 @@ impl VersionVector {
         Some(Self { entries })
     }
 
-    /// Appends an entry. Returns false, adding nothing, unless its actor sorts after all others.
-    #[must_use]
-    #[inline]
-    pub(crate) fn push(&mut self, dot: Dot) -> bool {
-        let is_last = self.entries.last().is_none_or(|last| last.0 < dot.actor);
-        if is_last {
-            self.entries.push((dot.actor, dot.seq));
-        }
-        is_last
-    }
-
     /// Raises the dot's actor to at least the dot's sequence.
     pub fn add(&mut self, dot: Dot) {
         match self.entries.iter_mut().find(|entry| entry.0 == dot.actor) {
@@ -181,9 +170,5 @@ mod tests {
         let many = [7, 3, 5, 1, 4, 2, 6].map(|node| (actor(node), u64::from(node)));
         let sorted: Vec<_> = (1..=7).map(|node| (actor(node), u64::from(node))).collect();
         assert_eq!(VersionVector::from_entries(many).entries(), sorted);
-        let mut pushed = VersionVector::default();
-        assert!(sorted.iter().all(|&(actor, seq)| pushed.push(Dot { actor, seq })));
-        assert!(!pushed.push(Dot { actor: actor(7), seq: 8 }));
-        assert_eq!(pushed.entries(), sorted);
     }
 }

@@ -3,13 +3,15 @@
 //! Reads and writes have their own enum, [`DataRequest`], because a node may forward them to a coordinator.
 //! Every other request is answered by the server that receives it.
 
+mod borrowed;
 mod encoding;
 mod figures;
 mod membership;
 mod process;
 mod reason;
 
-pub(crate) use encoding::DATA_REQUEST;
+pub(crate) use borrowed::{RequestRef, WriteRef, write_found, write_stored, write_value};
+pub(crate) use encoding::{DATA_REPLY, DATA_REQUEST};
 pub use figures::{FigureStep, Figures, Work};
 pub use membership::{ClusterCommand, ClusterPlan, PlanRow, SectorLoad, TransferStatus};
 pub use process::ProcessFigures;
@@ -17,6 +19,8 @@ pub(crate) use reason::Retry;
 pub use reason::{Outcome, Reason};
 
 use super::Vitals;
+use super::codec::Writer;
+use super::field::Field;
 use super::time_left::TimeLeft;
 use crate::ring::{KeyspaceSettings, MemberState};
 use crate::types::{
@@ -389,6 +393,15 @@ pub struct DumpEntry {
     pub key: Key,
     /// Each sibling's dot, stamp and value length in bytes. A tombstone has no length.
     pub siblings: Vec<(Dot, Stamp, Option<u32>)>,
+}
+
+impl Provenance {
+    /// The bytes of a [`DataReply`] before its result.
+    pub(crate) fn encoded(&self) -> Bytes {
+        let mut out = Writer::with_capacity(Self::BYTES_MIN);
+        self.write(&mut out);
+        out.into_bytes()
+    }
 }
 
 impl DataRequest {

@@ -3,6 +3,7 @@
 use byteorder::{ByteOrder, LittleEndian};
 use bytes::Bytes;
 use std::fmt;
+use std::ops::Deref;
 
 /// Values at least this long are shared with the socket's queue rather than copied into the
 /// outgoing buffer: below it, a copy costs less than one more entry in the vectored write.
@@ -50,6 +51,12 @@ pub struct Writer {
 }
 
 impl Writer {
+    /// An empty writer with room for `bytes`.
+    #[must_use]
+    pub fn with_capacity(bytes: usize) -> Self {
+        Self { plain: Vec::with_capacity(bytes), ..Self::default() }
+    }
+
     /// Bytes written so far.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -113,6 +120,7 @@ impl Writer {
     }
 
     /// A length, then a copy of the bytes.
+    #[inline]
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.count(bytes.len());
         self.raw(bytes);
@@ -202,6 +210,12 @@ impl Writer {
         visit(self.plain.get(at..).unwrap_or_default());
     }
 
+    /// The plain bytes written since a mark, without the first `skip`.
+    #[inline]
+    pub(crate) fn plain_since(&self, mark: Mark, skip: usize) -> &[u8] {
+        self.plain.get(mark.plain + skip..).unwrap_or_default()
+    }
+
     /// The contents as one slice; `None` if they include shared values.
     #[must_use]
     pub fn plain(&self) -> Option<&[u8]> {
@@ -258,11 +272,14 @@ pub(crate) struct Mark {
 
 /// Reads fields from a body; slices it rather than copying.
 #[derive(Clone, Debug)]
-pub struct Reader {
-    body: Bytes,
+pub struct Reader<B = Bytes> {
+    body: B,
     /// The offset of the next byte to read.
     at: usize,
 }
+
+/// A reader of borrowed bytes. Its slices cost no reference count.
+pub type Cursor<'a> = Reader<&'a [u8]>;
 
 impl Reader {
     /// Reads from the start of `body`.
@@ -271,6 +288,39 @@ impl Reader {
         Self { body, at: 0 }
     }
 
+    /// A length of at most `max`, then that many bytes as a slice of the body.
+    pub fn bytes(&mut self, field: &'static str, max: usize) -> Result<Bytes, DecodeError> {
+        let length = self.count(field, max, 1)?;
+        let start = self.at;
+        self.at += length;
+        Ok(self.body.slice(start..self.at))
+    }
+
+    /// A length of at most `max` bytes and UTF-8 text.
+    pub fn text(&mut self, field: &'static str, max: usize) -> Result<String, DecodeError> {
+        let bytes = self.bytes(field, max)?;
+        std::str::from_utf8(&bytes).map(str::to_owned).map_err(|_| DecodeError::Invalid(field))
+    }
+}
+
+impl<'a> Cursor<'a> {
+    /// Reads from the start of `body`.
+    #[must_use]
+    pub fn over(body: &'a [u8]) -> Self {
+        Self { body, at: 0 }
+    }
+
+    /// A length of at most `max`, then that many bytes.
+    #[inline(always)]
+    pub fn slice(&mut self, field: &'static str, max: usize) -> Result<&'a [u8], DecodeError> {
+        let length = self.count(field, max, 0)?;
+        let slice = self.body.get(self.at..self.at + length).ok_or(DecodeError::Truncated)?;
+        self.at += length;
+        Ok(slice)
+    }
+}
+
+impl<B: Deref<Target = [u8]>> Reader<B> {
     /// Bytes not yet read.
     #[must_use]
     pub fn left(&self) -> usize {
@@ -280,8 +330,8 @@ impl Reader {
     /// The next `N` bytes.
     #[inline]
     pub(crate) fn fixed<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
-        let rest = self.body.get(self.at..).unwrap_or_default();
-        let taken = *rest.first_chunk().ok_or(DecodeError::Truncated)?;
+        let taken = self.body.get(self.at..self.at + N).and_then(<[u8]>::first_chunk);
+        let taken = *taken.ok_or(DecodeError::Truncated)?;
         self.at += N;
         Ok(taken)
     }
@@ -341,20 +391,6 @@ impl Reader {
             return Err(DecodeError::Truncated);
         }
         Ok(count)
-    }
-
-    /// A length of at most `max`, then that many bytes as a slice of the body.
-    pub fn bytes(&mut self, field: &'static str, max: usize) -> Result<Bytes, DecodeError> {
-        let length = self.count(field, max, 1)?;
-        let start = self.at;
-        self.at += length;
-        Ok(self.body.slice(start..self.at))
-    }
-
-    /// A length of at most `max` bytes and UTF-8 text.
-    pub fn text(&mut self, field: &'static str, max: usize) -> Result<String, DecodeError> {
-        let bytes = self.bytes(field, max)?;
-        std::str::from_utf8(&bytes).map(str::to_owned).map_err(|_| DecodeError::Invalid(field))
     }
 
     /// Checks that no bytes are left.

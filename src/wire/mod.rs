@@ -52,10 +52,7 @@ pub(crate) fn tells_table(kind: u8) -> bool {
 
 pub use changes::{changed_table, table_sum};
 pub use frame::pack;
+pub(crate) use object::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};
 pub use object::{decode_context, decode_object, encode_context, encode_object, object_bytes};
-pub(crate) use object::{
-    decode_dot, decode_sibling, decode_vector, encode_dot, encode_sibling, encode_vector, skip_vector,
-    split_sibling_head,
-};
 pub use table::{decode_table, encode_table};
 pub use vitals::Vitals;

@@ -1,11 +1,12 @@
 //! Objects and contexts as bytes: the same on the wire and in the log.
 
-use super::codec::{DecodeError, Reader, Writer};
+use super::codec::{Cursor, DecodeError, Reader, Writer};
 use super::field::Field;
-use crate::limits::{ACTORS_MAX, SIBLINGS_DECODED_MAX, VALUE_BYTES_MAX};
+use crate::limits::{ACTORS_MAX, KEY_BYTES_MAX, SIBLINGS_DECODED_MAX, VALUE_BYTES_MAX};
 use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp, WallMs};
-use crate::version::{Content, Context, Few, Object, Sibling, VersionVector};
-use bytes::{Buf, BufMut};
+use crate::version::{Content, Context, Few, Object, ObjectRef, Sibling, SiblingRef, VersionVector};
+use bytes::BufMut;
+use std::ops::Deref;
 
 const ENTRY_BYTES: usize = 16;
 const SIBLING_BYTES_MIN: usize = 16 + 8 + 1;
@@ -13,15 +14,20 @@ const SIBLING_BYTES_MIN: usize = 16 + 8 + 1;
 /// The highest sequence accepted from outside. It leaves room to issue a dot above any accepted one.
 const SEQ_MAX: u64 = u64::MAX / 2;
 
+/// The first byte of the log record of a merge.
+pub(crate) const MERGE: u8 = 1;
+
 const HAS_VALUE: u8 = 1;
 const HAS_EXPIRY: u8 = 2;
 
 /// Appends a dot: node, incarnation, sequence.
-pub(crate) fn encode_dot(dot: Dot, out: &mut Writer) {
+#[inline]
+fn encode_dot(dot: Dot, out: &mut Writer) {
     out.raw(&dot_bytes(dot));
 }
 
-fn dot_bytes(dot: Dot) -> [u8; 16] {
+#[inline]
+pub(super) fn dot_bytes(dot: Dot) -> [u8; 16] {
     let mut bytes = [0; 16];
     let mut fields = bytes.as_mut_slice();
     fields.put_u32_le(dot.actor.node.0);
@@ -31,38 +37,44 @@ fn dot_bytes(dot: Dot) -> [u8; 16] {
 }
 
 /// Reads a dot.
-pub(crate) fn decode_dot(reader: &mut Reader) -> Result<Dot, DecodeError> {
+#[inline(always)]
+pub(crate) fn decode_dot(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Result<Dot, DecodeError> {
     let [a, b, c, d, e, f, g, h, seq @ ..] = reader.fixed::<16>()?;
     let (node, incarnation) = (u32::from_le_bytes([a, b, c, d]), u32::from_le_bytes([e, f, g, h]));
     let actor = Actor { node: NodeId(node), incarnation: Incarnation(incarnation) };
     Ok(Dot { actor, seq: u64::from_le_bytes(seq) })
 }
 
-pub(crate) fn encode_vector(vector: &VersionVector, out: &mut Writer) {
+#[inline]
+fn encode_vector(vector: &VersionVector, out: &mut Writer) {
     out.count(vector.entries().len());
     for &(actor, seq) in vector.entries() {
         encode_dot(Dot { actor, seq }, out);
     }
 }
 
-pub(crate) fn decode_vector(reader: &mut Reader) -> Result<VersionVector, DecodeError> {
+#[inline(always)]
+pub(crate) fn decode_vector(
+    reader: &mut Reader<impl Deref<Target = [u8]>>,
+) -> Result<VersionVector, DecodeError> {
     let count = reader.count("version vector", ACTORS_MAX, ENTRY_BYTES)?;
-    let mut vector = VersionVector::default();
-    for _ in 0..count {
-        let dot = decode_dot(reader)?;
-        // Sequences start at 1, because digests use a zero dot to separate the context from the siblings.
-        if !(1..=SEQ_MAX).contains(&dot.seq) {
-            return Err(DecodeError::Invalid("version vector entry"));
-        }
-        // Entries must be strictly ascending, so that each vector has one encoding.
-        if !vector.push(dot) {
-            return Err(DecodeError::Invalid("version vector order"));
-        }
+    // Sequences start at 1, because digests use a zero dot to separate the context from the siblings.
+    let entry = || decode_dot(reader).ok().filter(is_issuable).map(|dot| (dot.actor, dot.seq));
+    let vector =
+        VersionVector::from_sorted(count, entry).ok_or(DecodeError::Invalid("version vector entry"))?;
+    // Entries must be strictly ascending, so that each vector has one encoding.
+    if !vector.entries().is_sorted_by(|one, next| one.0 < next.0) {
+        return Err(DecodeError::Invalid("version vector order"));
     }
     Ok(vector)
 }
 
+fn is_issuable(dot: &Dot) -> bool {
+    (1..=SEQ_MAX).contains(&dot.seq)
+}
+
 /// Appends a context.
+#[inline]
 pub fn encode_context(context: &Context, out: &mut Writer) {
     out.u32(context.key_mark);
     out.u64(context.stamp.0);
@@ -76,39 +88,60 @@ pub fn encode_context(context: &Context, out: &mut Writer) {
 /// # Errors
 /// Truncated, over a cap, or out of order.
 pub fn decode_context(reader: &mut Reader) -> Result<Context, DecodeError> {
+    read_context(reader)
+}
+
+pub(super) fn read_context(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Result<Context, DecodeError> {
     let (key_mark, stamp) = (reader.u32()?, Stamp(reader.u64()?));
     let vector = decode_vector(reader)?;
     let own = if reader.bool("own write")? { Some(decode_dot(reader)?) } else { None };
-    if own.is_some_and(|dot| !(1..=SEQ_MAX).contains(&dot.seq)) {
+    if own.is_some_and(|dot| !is_issuable(&dot)) {
         return Err(DecodeError::Invalid("own write"));
     }
     Ok(Context { vector, own, stamp, key_mark })
 }
 
-pub(crate) fn encode_sibling(sibling: &Sibling, out: &mut Writer) {
-    let value = match &sibling.content {
-        Content::Value(value) => Some(value),
-        Content::Tombstone => None,
-    };
+fn encode_sibling(sibling: &Sibling, out: &mut Writer) {
+    encode_sibling_head(&sibling.borrowed(), out);
+    if let Content::Value(value) = &sibling.content {
+        out.value(value);
+    }
+}
+
+/// Appends a sibling up to its value.
+#[inline(always)]
+fn encode_sibling_head(sibling: &SiblingRef<'_>, out: &mut Writer) {
     let expiry = if sibling.expiry.is_some() { HAS_EXPIRY } else { 0 };
     // One append for the whole head, because every put writes a sibling.
     let mut head = [0; SIBLING_BYTES_MIN];
     let mut fields = head.as_mut_slice();
     fields.put_slice(&dot_bytes(sibling.dot));
     fields.put_u64_le(sibling.stamp.0);
-    fields.put_u8(expiry | if value.is_some() { HAS_VALUE } else { 0 });
+    fields.put_u8(expiry | if sibling.content.is_some() { HAS_VALUE } else { 0 });
     out.raw(&head);
     if let Some(at) = sibling.expiry {
         out.u64(at.0);
     }
-    if let Some(value) = value {
-        out.value(value);
-    }
 }
 
 pub(crate) fn decode_sibling(reader: &mut Reader) -> Result<Sibling, DecodeError> {
+    let head = decode_sibling_head(reader)?;
+    let value = if head.content { Some(reader.bytes("value", VALUE_BYTES_MAX)?) } else { None };
+    Ok(head.with(value.map_or(Content::Tombstone, Content::Value)))
+}
+
+/// Reads a sibling, and borrows its value.
+#[inline(always)]
+pub(crate) fn read_sibling<'a>(cursor: &mut Cursor<'a>) -> Result<SiblingRef<'a>, DecodeError> {
+    let head = decode_sibling_head(cursor)?;
+    Ok(head.with(if head.content { Some(cursor.slice("value", VALUE_BYTES_MAX)?) } else { None }))
+}
+
+/// Reads a sibling up to its value. The content says whether one follows.
+#[inline(always)]
+fn decode_sibling_head(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Result<Sibling<bool>, DecodeError> {
     let dot = decode_dot(reader)?;
-    if !(1..=SEQ_MAX).contains(&dot.seq) {
+    if !is_issuable(&dot) {
         return Err(DecodeError::Invalid("dot"));
     }
     let stamp = Stamp(reader.u64()?);
@@ -117,37 +150,56 @@ pub(crate) fn decode_sibling(reader: &mut Reader) -> Result<Sibling, DecodeError
         return Err(DecodeError::Invalid("sibling flags"));
     }
     let expiry = if flags & HAS_EXPIRY == 0 { None } else { Some(WallMs(reader.u64()?)) };
-    let content = if flags & HAS_VALUE == 0 {
-        Content::Tombstone
-    } else {
-        Content::Value(reader.bytes("value", VALUE_BYTES_MAX)?)
-    };
-    Ok(Sibling { dot, stamp, expiry, content })
+    Ok(Sibling { dot, stamp, expiry, content: flags & HAS_VALUE != 0 })
 }
 
-/// Reads a sibling up to its value, off the front of `bytes`: its dot, and the value's length if
-/// it has one. The value's bytes come next.
-pub(crate) fn split_sibling_head(bytes: &mut &[u8]) -> Option<(Dot, Option<usize>)> {
-    let actor = Actor {
-        node: NodeId(bytes.try_get_u32_le().ok()?),
-        incarnation: Incarnation(bytes.try_get_u32_le().ok()?),
-    };
-    let dot = Dot { actor, seq: bytes.try_get_u64_le().ok()? };
-    let _stamp = bytes.try_get_u64_le().ok()?;
-    let flags = bytes.try_get_u8().ok()?;
-    if flags & HAS_EXPIRY != 0 {
-        bytes.try_get_u64_le().ok()?;
+/// Appends the body of the log record of a merge: the siblings that stay by their dots, and the new ones whole.
+#[inline(always)]
+pub(crate) fn encode_merge<'a>(
+    key: &[u8],
+    context: &VersionVector,
+    kept: impl Iterator<Item = Dot> + Clone,
+    added: impl Iterator<Item = SiblingRef<'a>> + Clone,
+    out: &mut Writer,
+) {
+    out.u8(MERGE);
+    out.bytes(key);
+    encode_vector(context, out);
+    out.count(kept.clone().count());
+    kept.for_each(|dot| encode_dot(dot, out));
+    out.count(added.clone().count());
+    for sibling in added {
+        encode_sibling_head(&sibling, out);
+        sibling.content.into_iter().for_each(|value| out.bytes(value));
     }
-    let has_value = flags & HAS_VALUE != 0;
-    let length = if has_value { Some(bytes.try_get_u32_le().ok()? as usize) } else { None };
-    Some((dot, length))
 }
 
-/// Takes a vector off the front of `bytes`, unread.
-pub(crate) fn skip_vector(bytes: &mut &[u8]) -> Option<()> {
-    let count = bytes.try_get_u32_le().ok()? as usize;
-    *bytes = bytes.get(count.checked_mul(ENTRY_BYTES)?..)?;
-    Some(())
+/// Reads the start of a merge's body, up to its key.
+#[inline(always)]
+pub(super) fn merged_key<'a>(cursor: &mut Cursor<'a>) -> Result<&'a [u8], DecodeError> {
+    match cursor.u8()? {
+        MERGE => cursor.slice("key", KEY_BYTES_MAX),
+        other => Err(DecodeError::UnknownKind(other)),
+    }
+}
+
+/// Reads the body of a merge that carries all its siblings.
+#[inline(always)]
+pub(super) fn decode_merged(body: &[u8]) -> Result<ObjectRef<'_>, DecodeError> {
+    let mut cursor = Cursor::over(body);
+    merged_key(&mut cursor)?;
+    let context = decode_vector(&mut cursor)?;
+    cursor.count("kept dots", 0, 0)?;
+    let siblings = match cursor.count("siblings", SIBLINGS_DECODED_MAX, SIBLING_BYTES_MIN)? {
+        1 => Few::from_buf([read_sibling(&mut cursor)?]),
+        count => (0..count).map(|_| read_sibling(&mut cursor)).collect::<Result<_, _>>()?,
+    };
+    cursor.finish()?;
+    let is_covered = siblings.iter().all(|sibling| context.covers(sibling.dot));
+    if !is_covered || !siblings.is_sorted_by(|one, next| one.dot < next.dot) {
+        return Err(DecodeError::Invalid("siblings"));
+    }
+    Ok(Object::from_sorted(context, siblings))
 }
 
 /// Appends an object: its context, then its siblings in dot order.

@@ -1,17 +1,22 @@
 //! Messages between storage nodes. A link's dialer sends the requests, and its listener replies.
 
 mod encoding;
+mod records;
 
 pub(super) use encoding::TABLE_KINDS;
-pub(crate) use encoding::{ABSENT, FORWARD_REQUEST, HELD, READ, SAME, STORE, STORED, TRANSFER_ENTRIES_MAX};
+pub(crate) use encoding::{
+    ABSENT, CONFIRM, CONFIRMED, FORWARD_REQUEST, FORWARDED, HELD, READ, SAME, STORE, STORED,
+    TRANSFER_ENTRIES_MAX,
+};
 
 pub use super::time_left::TimeLeft;
+pub use records::{Body, Question, Questions, Record, Records};
 
 use super::Vitals;
 use super::client::{DataReply, DataRequest};
 use crate::ring::Changes;
 use crate::types::{
-    Dot, Epoch, Fence, Incarnation, Key, KeyspaceId, Lived, NodeId, OpId, SectorId, Shard, Stamp, WallMs,
+    Epoch, Fence, Incarnation, Key, KeyspaceId, Lived, NodeId, SectorId, Shard, Stamp, WallMs,
 };
 use crate::version::{Object, VersionVector};
 use bytes::Bytes;
@@ -68,23 +73,19 @@ pub enum PeerRequest {
         /// The client's request, with its attempt number updated.
         request: DataRequest,
     },
-    /// Merge this object and acknowledge once it is durable.
+    /// Merge these writes, and acknowledge them together once they are durable.
     Store {
-        /// The request's remaining time.
+        /// The longest remaining time of the writes.
         time_left: TimeLeft,
-        /// The shard and its configuration.
-        place: Place,
-        /// The sender's fence when it read the object.
+        /// The sender's fence when it read the objects.
         fence: Fence,
-        /// The key.
-        key: Key,
-        /// The coordinator's merged object.
-        object: Object,
-        /// The id and dot of the client's write; `None` for a read repair.
-        write: Option<(OpId, Dot)>,
-        /// If the receiver is a fallback: the absent owner for which it keeps the hint.
+        /// If the receiver is a fallback: the absent owner for which it keeps the hints.
         owed_to: Option<NodeId>,
+        /// The coordinator's merged objects.
+        records: Records,
     },
+    /// Confirm that these keys have the same objects at the receiver.
+    Confirm(Questions),
     /// Return the object of a key.
     Read {
         /// The request's remaining time.
@@ -233,11 +234,11 @@ pub struct Listed {
     pub object: u64,
 }
 
-/// How a stored write ranks among an owner's siblings.
+/// What an owner has to say of one write in a batch, beyond "stored".
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Standing {
-    /// Nothing concurrent has a higher stamp.
-    Highest,
+pub enum Exception {
+    /// It was not stored.
+    Refused(Refusal),
     /// A concurrent write has this higher stamp.
     Below(Stamp),
     /// The same client write is known here under another dot: another attempt ran elsewhere.
@@ -251,8 +252,13 @@ pub enum PeerReply {
     Forwarded(DataReply),
     /// Merged and durable.
     Stored {
-        /// How the write ranks among the stored siblings.
-        standing: Standing,
+        /// Indexes into the request's records, ascending. If all were refused alike, the reply is that refusal.
+        exceptions: Vec<(u16, Exception)>,
+    },
+    /// The keys have the same objects here.
+    Confirmed {
+        /// Indexes of the questions for which that is not certain, ascending.
+        except: Vec<u16>,
     },
     /// The reply to a read.
     Read(ReadReply),
@@ -416,7 +422,25 @@ pub struct FenceRequest {
 
 impl PeerReply {
     /// An acknowledgement with nothing to add.
-    pub const STORED: Self = Self::Stored { standing: Standing::Highest };
+    pub const STORED: Self = Self::Stored { exceptions: Vec::new() };
+
+    /// The different refusals in a reply: of the whole request, or of some writes of a batch.
+    #[must_use]
+    pub fn refusals(&self) -> Vec<Refusal> {
+        let mut refusals = Vec::new();
+        if let Self::Refused(refusal) = self {
+            refusals.push(*refusal);
+        } else if let Self::Stored { exceptions } = self {
+            for (_, exception) in exceptions {
+                if let Exception::Refused(refusal) = exception
+                    && !refusals.contains(refusal)
+                {
+                    refusals.push(*refusal);
+                }
+            }
+        }
+        refusals
+    }
 }
 
 impl From<ReadReply> for PeerReply {

@@ -101,7 +101,7 @@ fn kinds_are_distinct_over_all_families() {
         let known = kinds.entry(sample.kind).or_insert_with(|| sample.variant.clone());
         assert_eq!(*known, sample.variant, "two kinds of message have the ordinal {:#04x}", sample.kind);
     }
-    assert_eq!(kinds.len(), 92, "a kind was added or taken away: golden bytes first, then this count");
+    assert_eq!(kinds.len(), 89, "a kind was added or taken away: golden bytes first, then this count");
 }
 
 #[test]
@@ -330,7 +330,7 @@ fn large_values_are_shared_and_never_copied() {
     let small = Bytes::from(vec![8; SHARED_BYTES_MIN - 1]);
     let mut out = Writer::default();
     for value in [&value, &small, &value] {
-        write_frame(&mut out, RequestId(1), &samples::store(value.clone()));
+        write_frame(&mut out, RequestId(1), &samples::transfer(value.clone()));
     }
     let length = out.len();
     let mut chunks = Vec::new();
@@ -345,11 +345,11 @@ fn large_values_are_shared_and_never_copied() {
     assert_eq!(frames.len(), 3);
     for (frame, value) in frames.into_iter().zip([&value, &small, &value]) {
         let body = frame.body.clone();
-        let message = PeerRequest::decode(frame.kind, frame.body).expect("a store");
-        assert_eq!(message, samples::store(value.clone()));
-        let PeerRequest::Store { object, .. } = &message else { unreachable!("just compared") };
+        let message = PeerRequest::decode(frame.kind, frame.body).expect("a transfer");
+        assert_eq!(message, samples::transfer(value.clone()));
+        let PeerRequest::Transfer { entries, .. } = &message else { unreachable!("just compared") };
         let mut out = Writer::default();
-        encode_object(object, &mut out);
+        encode_object(&entries[0].1, &mut out);
         let inside = |chunk: &Bytes| body.as_ptr_range().contains(&chunk.as_ptr());
         let mut slices = 0;
         out.take(|chunk| slices += usize::from(inside(&chunk)));

@@ -28,9 +28,9 @@ use gtstore::wire::frame::write_frame;
 use gtstore::wire::hello::{Hello, Opening, RefusalCause, Refused, Role, Server, Welcome};
 use gtstore::wire::manager::{ManagerToNode, NodeToManager};
 use gtstore::wire::peer::{
-    ClusterReply, CompareReply, FenceRequest, FenceStep, Heartbeat, Introduction, Listed, PeerReply,
-    PeerRequest, Place, ReadReply, ReapCandidate, ReapReply, Refusal, RoundId, Standing, TimeLeft,
-    TransferRole,
+    ClusterReply, CompareReply, Exception, FenceRequest, FenceStep, Heartbeat, Introduction, Listed,
+    PeerReply, PeerRequest, Place, Question, Questions, ReadReply, ReapCandidate, ReapReply, Records,
+    Refusal, RoundId, TimeLeft, TransferRole,
 };
 use gtstore::wire::{Message, Vitals};
 use std::collections::BTreeSet;
@@ -145,6 +145,7 @@ family!(PeerRequest {
     Introduce,
     Forward,
     Store,
+    Confirm,
     Read,
     Transfer,
     Doubt,
@@ -162,12 +163,11 @@ family!(PeerRequest {
     Gossip
 });
 family!(
-    PeerReply { Forwarded, Stored },
+    PeerReply { Forwarded, Stored, Confirmed, Refused },
     Read(ReadReply: Same, Held, Absent),
     Compare(CompareReply: Differ, Listing, Objects),
     Reap(ReapReply: Settled, FenceRaised),
-    Cluster(ClusterReply: Introduced, Alive, Heard, Gossip, Table, Changes),
-    Refused(Refusal: Stale, Behind, Fenced, Overloaded, Unreadable, Full)
+    Cluster(ClusterReply: Introduced, Alive, Heard, Gossip, Table, Changes)
 );
 family!(NodeToManager { Join, Report, Streamed, HandedOver, Leave, Here, WantTable, Table });
 family!(ManagerToNode { Joined, Rejected, Contested, Taken, CannotLeave, Table, Changes, OfferTable });
@@ -244,18 +244,15 @@ pub fn object() -> Object {
     Object::from_parts(context().vector, siblings)
 }
 
-/// A write of one value, as a coordinator sends it.
-pub fn store(value: Bytes) -> PeerRequest {
+/// One value, as it is sent to a new owner.
+pub fn transfer(value: Bytes) -> PeerRequest {
     let object =
         Object::from_parts(VersionVector::default(), vec![sibling(dot(1, 1), None, Content::Value(value))]);
-    PeerRequest::Store {
-        time_left: time_left(),
+    PeerRequest::Transfer {
+        role: TransferRole::Owner,
         place: place(),
         fence: Fence(44),
-        key: key(),
-        object,
-        write: None,
-        owed_to: None,
+        entries: vec![(key(), object)],
     }
 }
 

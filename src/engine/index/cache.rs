@@ -149,7 +149,7 @@ impl Cache {
     /// Caches a copy of a value, which may be a slice of a receive buffer. The value is not evicted until the
     /// record at log position `position` is written, and never if that is [`PINNED`]. The cache may exceed its
     /// capacity until [`evict`](Self::evict) is called. Returns `None`, and caches nothing, if no slot is left.
-    pub fn insert(&mut self, owner: Handle, value: &Bytes, position: u64) -> Option<CacheSlot> {
+    pub fn insert(&mut self, owner: Handle, value: &[u8], position: u64) -> Option<CacheSlot> {
         if position == PINNED {
             return self.pin(value);
         }
@@ -158,7 +158,6 @@ impl Cache {
         }
         self.bytes += weight(value);
         self.live_bytes += weight(value);
-        // Copy the value, or it could pin a whole receive buffer.
         let held = Held::Large { owner, value: Bytes::copy_from_slice(value), touched: false };
         let added = self.add_chunk(held, position);
         if added.is_none() {
@@ -170,9 +169,21 @@ impl Cache {
 
     /// Returns a value and marks it as read. Small values are copied.
     pub fn get(&mut self, slot: CacheSlot) -> Option<Bytes> {
+        match self.chunks.get(parts(slot).0).and_then(Option::as_ref).map(|chunk| &chunk.held) {
+            Some(Held::Large { value, .. } | Held::Pinned(value)) => {
+                let value = value.clone();
+                self.borrow(slot).map(|_| value)
+            }
+            Some(Held::Small { .. }) | None => self.borrow(slot).map(Bytes::copy_from_slice),
+        }
+    }
+
+    /// Borrows a value and marks it as read.
+    #[inline]
+    pub fn borrow(&mut self, slot: CacheSlot) -> Option<&[u8]> {
         if let Some(handle) = pinned_handle(slot) {
             let (length, value) = self.pinned.get(handle).split_first_chunk()?;
-            return value.get(..usize::from(u16::from_le_bytes(*length))).map(Bytes::copy_from_slice);
+            return value.get(..usize::from(u16::from_le_bytes(*length)));
         }
         let (number, offset) = parts(slot);
         match &mut self.chunks.get_mut(number)?.as_mut()?.held {
@@ -181,22 +192,25 @@ impl Cache {
                 if header.bits & TOUCHED == 0 {
                     Header { bits: header.bits | TOUCHED, ..header }.write(bytes, offset);
                 }
-                Some(Bytes::copy_from_slice(header.value(bytes, offset)))
+                Some(header.value(bytes, offset))
             }
             Held::Large { value, touched, .. } => {
                 *touched = true;
-                Some(value.clone())
+                Some(value)
             }
-            Held::Pinned(value) => Some(value.clone()),
+            Held::Pinned(value) => Some(value),
         }
     }
 
-    /// Prefetches the start of a value into the processor's cache.
+    /// Prefetches the first two cache lines of a value into the processor's cache.
     #[must_use]
     pub fn prefetch(&self, slot: CacheSlot) -> u64 {
         let (number, offset) = parts(slot);
         match self.chunks.get(number).and_then(Option::as_ref).map(|chunk| &chunk.held) {
-            Some(Held::Small { bytes, .. }) => bytes.get(offset).copied().unwrap_or(0).into(),
+            Some(Held::Small { bytes, .. }) => {
+                let byte_at = |at| bytes.get(offset + at).copied().unwrap_or(0);
+                u64::from(byte_at(0) ^ byte_at(64))
+            }
             Some(Held::Large { .. } | Held::Pinned(_)) | None => 0,
         }
     }
@@ -308,7 +322,7 @@ impl Cache {
         Pinned { small: self.pinned.bytes() as u64, large: self.pinned_large_bytes as u64 }
     }
 
-    fn pin(&mut self, value: &Bytes) -> Option<CacheSlot> {
+    fn pin(&mut self, value: &[u8]) -> Option<CacheSlot> {
         match u16::try_from(value.len()) {
             Ok(length) if value.len() < self.large_bytes => {
                 let handle = self.pinned.insert_with(2 + value.len(), |place| {
@@ -460,7 +474,7 @@ impl Header {
 }
 
 /// Bytes that a large value uses, including its chunk.
-fn weight(value: &Bytes) -> usize {
+fn weight(value: &[u8]) -> usize {
     value.len() + size_of::<Chunk>()
 }
 

@@ -13,7 +13,6 @@
 //!
 //! Entries never leave the process, so the format may change at any time. Decoding invalid bytes gives a partial or
 //! empty result and never panics.
-
 //!
 //! Every request decodes an entry. Inlining is forced so that the cursor stays in registers.
 #![warn(clippy::indexing_slicing)]
@@ -199,6 +198,12 @@ impl<'a> Entry<'a> {
         context: &VersionVector,
     ) -> Option<Few<Sibling<Stored>>> {
         (0..count).map(|_| self.sibling()?.resolve(actors, context)).collect()
+    }
+
+    /// The cache slot of the first sibling.
+    #[inline]
+    pub fn first_slot(self) -> Option<CacheSlot> {
+        self.slots().next()?.1
     }
 
     /// Each sibling's cache slot, with its offset in the entry for [`set_slot`].

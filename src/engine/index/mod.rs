@@ -9,6 +9,7 @@ mod entry;
 #[cfg(test)]
 mod footprint;
 pub(super) mod outline;
+pub(super) mod prefetch;
 pub(super) mod shelf;
 pub(super) mod tree;
 
@@ -23,6 +24,32 @@ use crate::version::{Parts, Sibling, VersionVector};
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use twox_hash::XxHash3_64;
+
+/// A key with its shard and its hash, which a request computes once.
+#[derive(Clone, Copy, Debug)]
+pub struct HashedKey<'a> {
+    /// Keyspace and sector.
+    pub shard: Shard,
+    /// The key.
+    pub bytes: &'a [u8],
+    /// Its XXH3-64.
+    pub hash: u64,
+}
+
+impl<'a> HashedKey<'a> {
+    /// Hashes a key.
+    #[must_use]
+    #[inline]
+    pub fn new(shard: Shard, bytes: &'a [u8]) -> Self {
+        Self { shard, bytes, hash: XxHash3_64::oneshot(bytes) }
+    }
+
+    /// See [`tag_of`].
+    fn tag(self) -> u32 {
+        (self.hash >> 32) as u32
+    }
+}
 
 /// A key's position in the index, or its insertion point. Valid until the index changes.
 #[derive(Clone, Copy, Debug)]
@@ -32,41 +59,6 @@ pub(super) struct Spot {
     /// The slot in the shelf: `Ok` if the key was found, otherwise the insertion point.
     at: Result<usize, usize>,
     handle: Option<Handle>,
-}
-
-/// A key to prefetch: see [`Engine::look_ahead`](super::Engine::look_ahead).
-#[derive(Clone, Copy, Debug)]
-pub struct Ahead {
-    shard: Shard,
-    tag: u32,
-    need: Prefetch,
-    handle: Option<Handle>,
-    slot: Option<CacheSlot>,
-}
-
-/// What to prefetch in addition to a key's index entry.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Prefetch {
-    /// Nothing.
-    Outline,
-    /// The cached value, for a read.
-    Value,
-    /// The hash tree leaf, for a write.
-    Leaf,
-}
-
-impl Ahead {
-    /// Describes the prefetch for one key.
-    #[must_use]
-    pub fn new(shard: Shard, key: &[u8], need: Prefetch) -> Self {
-        Self { shard, tag: tag_of(key), need, handle: None, slot: None }
-    }
-
-    /// The key's sector.
-    #[must_use]
-    pub fn sector(&self) -> SectorId {
-        self.shard.1
-    }
 }
 
 /// The index of a node.
@@ -109,36 +101,15 @@ impl Index {
 
     /// Finds a key or its insertion point.
     pub(super) fn seek(&self, shard: Shard, key: &[u8]) -> Spot {
-        let (tag, arena) = (tag_of(key), &self.arena);
+        self.seek_hashed(HashedKey::new(shard, key))
+    }
+
+    #[inline]
+    pub(super) fn seek_hashed(&self, key: HashedKey<'_>) -> Spot {
+        let (shard, tag, key, arena) = (key.shard, key.tag(), key.bytes, &self.arena);
         let Some(shelf) = self.shelf(shard) else { return Spot { shard, tag, at: Err(0), handle: None } };
         let at = shelf.seek(tag, |handle| Entry::new(arena.get(handle)).key().cmp(key));
         Spot { shard, tag, at, handle: at.ok().and_then(|at| shelf.handle_at(at)) }
-    }
-
-    /// See [`Engine::look_ahead`](super::Engine::look_ahead). Each step needs the address loaded by the previous
-    /// one, so each runs for all keys before the next. The loops are short so that the processor overlaps their
-    /// cache misses.
-    pub(super) fn look_ahead(&self, keys: &mut [Ahead]) -> u64 {
-        let mut seen = 0;
-        for key in keys.iter() {
-            seen ^=
-                self.shelf(key.shard).map_or(0, |shelf| shelf.prefetch(key.tag, key.need == Prefetch::Leaf));
-        }
-        for key in keys.iter_mut() {
-            let shelf = self.shelf(key.shard);
-            key.handle =
-                shelf.and_then(|shelf| shelf.handle_at(shelf.seek(key.tag, |_| Ordering::Equal).ok()?));
-        }
-        for handle in keys.iter().filter_map(|key| key.handle) {
-            // Most entries span two cache lines.
-            let entry = self.arena.get(handle);
-            seen ^= u64::from(entry.first().copied().unwrap_or(0) ^ entry.last().copied().unwrap_or(0));
-        }
-        for key in keys.iter_mut().filter(|key| key.need == Prefetch::Value) {
-            let entry = key.handle.map(|handle| Entry::new(self.arena.get(handle)));
-            key.slot = entry.and_then(|entry| entry.slots().next()).and_then(|(_, slot)| slot);
-        }
-        keys.iter().filter_map(|key| key.slot).fold(seen, |seen, slot| seen ^ self.cache.prefetch(slot))
     }
 
     /// The outline of the key at `spot`, if it is stored.
@@ -155,7 +126,7 @@ impl Index {
         key: &[u8],
         before: Option<&Outline>,
         (context, sibling): (&VersionVector, &Sibling<Stored>),
-        value: Option<&Bytes>,
+        value: Option<&[u8]>,
     ) {
         let after = (context.entries(), std::slice::from_ref(sibling));
         let slot_at = entry::encode(key, after, &mut self.actors, &mut self.packed);
@@ -196,6 +167,12 @@ impl Index {
     /// A cached value.
     pub(super) fn value(&mut self, slot: CacheSlot) -> Option<Bytes> {
         self.cache.get(slot)
+    }
+
+    /// A cached value, without a copy.
+    #[inline]
+    pub(super) fn borrow_value(&mut self, slot: CacheSlot) -> Option<&[u8]> {
+        self.cache.borrow(slot)
     }
 
     /// Changes a key's outline from `before` to `after`. Values of removed siblings leave the cache.
@@ -247,7 +224,7 @@ impl Index {
     }
 
     /// Caches a sibling's value. `position` is its record's log position, or `None` for a memory-only value.
-    pub(super) fn keep_value(&mut self, spot: Spot, dot: Dot, value: &Bytes, position: Option<u64>) {
+    pub(super) fn keep_value(&mut self, spot: Spot, dot: Dot, value: &[u8], position: Option<u64>) {
         let Some(handle) = spot.handle else { return };
         let entry = Entry::new(self.arena.get(handle));
         let outline = entry.outline(&self.actors);

@@ -1,7 +1,7 @@
 //! The outline of an object: its versions, with the locations of its values instead of the values.
 
 use crate::types::{Dot, WallMs};
-use crate::version::{Content, Object, Sibling};
+use crate::version::{Object, Sibling, SiblingRef};
 
 /// An object whose siblings carry, instead of values, where they are stored.
 pub type Outline = Object<Stored>;
@@ -32,18 +32,20 @@ pub enum Kind {
 
 impl Stored {
     /// Describes a sibling that arrives at wall time `now`, before it has a log location or a cache slot.
-    pub(crate) fn arriving(sibling: &Sibling, now: WallMs) -> Self {
-        Self { kind: Kind::of(sibling), location: None, slot: None, damaged: sibling.is_emptied_early(now) }
+    #[inline]
+    pub(crate) fn arriving(sibling: &SiblingRef<'_>, now: WallMs) -> Self {
+        let kind = Kind::of(sibling);
+        Self { kind, location: None, slot: None, damaged: kind == Kind::Emptied && !sibling.has_expired(now) }
     }
 }
 
 impl Kind {
     /// The kind of a sibling's content.
     #[must_use]
-    pub fn of(sibling: &Sibling) -> Self {
-        match &sibling.content {
-            Content::Value(value) => Kind::Value(u32::try_from(value.len()).unwrap_or(u32::MAX)),
-            Content::Tombstone => Kind::without_value(sibling.expiry),
+    pub fn of(sibling: &SiblingRef<'_>) -> Self {
+        match sibling.content {
+            Some(value) => Kind::Value(u32::try_from(value.len()).unwrap_or(u32::MAX)),
+            None => Kind::without_value(sibling.expiry),
         }
     }
 
@@ -103,10 +105,6 @@ impl Location {
 pub struct CacheSlot(pub u64);
 
 pub(crate) const MS_PER_HOUR: u64 = 3_600_000;
-
-pub(crate) fn with_content(sibling: &Sibling<Stored>, content: Content) -> Sibling {
-    Sibling { dot: sibling.dot, stamp: sibling.stamp, expiry: sibling.expiry, content }
-}
 
 /// The hour in which a value expires, if it has an expiry.
 pub(crate) fn last_hour(expiry: Option<WallMs>, kind: Kind) -> Option<u64> {

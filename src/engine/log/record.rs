@@ -26,15 +26,12 @@ use crate::engine::ReadFault;
 use crate::engine::index::outline::{Kind, Location};
 use crate::limits::{ACTORS_MAX, RECORD_BYTES_MAX, SIBLINGS_DECODED_MAX, STORED_KEY_BYTES_MAX};
 use crate::types::{Dot, Key, KeyspaceId, SectorId};
-use crate::version::{Sibling, VersionVector};
-use crate::wire::codec::{DecodeError, Reader, Writer};
+use crate::version::{Sibling, SiblingRef, VersionVector};
+use crate::wire::codec::{Cursor, DecodeError, Reader, Writer};
 use crate::wire::frame::sum_of_header;
-use crate::wire::{
-    decode_dot, decode_sibling, decode_vector, encode_dot, encode_sibling, encode_vector, skip_vector,
-    split_sibling_head,
-};
+use crate::wire::peer::Body;
+use crate::wire::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};
 use bytes::{Buf, BufMut, Bytes};
-use std::ops::Range;
 
 /// Bytes before the first record of a segment.
 pub const SEGMENT_HEADER_BYTES: usize = 24;
@@ -48,7 +45,6 @@ pub const NO_SECTOR: SectorId = SectorId(u16::MAX);
 const HEADER_FIELDS_BYTES: usize = 16;
 const MAGIC: [u8; 8] = *b"GTSTLOG\0";
 
-const MERGE: u8 = 1;
 const BATCH: u8 = 2;
 const SHELF: u8 = 3;
 const SETTLED: u8 = 4;
@@ -184,12 +180,7 @@ impl Record {
                 added: merge
                     .added
                     .iter()
-                    .map(|sibling| Sibling {
-                        dot: sibling.dot,
-                        stamp: sibling.stamp,
-                        expiry: sibling.expiry,
-                        content: Kind::of(sibling),
-                    })
+                    .map(|sibling| sibling.with(Kind::of(&sibling.borrowed())))
                     .collect(),
             },
             Record::Shelf(shelf) => OutlineRecord::Shelf(shelf),
@@ -248,7 +239,7 @@ pub fn read_segment_header(bytes: &[u8], start: u64) -> SegmentHead {
 pub fn write_record(out: &mut Writer, position: u64, record: &Record) -> u64 {
     match record {
         Record::Merge(merge) => {
-            let (kept, added) = (merge.kept.iter().copied(), merge.added.iter());
+            let (kept, added) = (merge.kept.iter().copied(), merge.added.iter().map(Sibling::borrowed));
             write_merge(out, position, record.shard(), &merge.key, &merge.context, kept, added)
         }
         Record::Batch { watermark } => write_framed(out, position, record.shard(), |out| {
@@ -277,17 +268,17 @@ pub fn write_merge<'a>(
     key: &[u8],
     context: &VersionVector,
     kept: impl Iterator<Item = Dot> + Clone,
-    added: impl Iterator<Item = &'a Sibling> + Clone,
+    added: impl Iterator<Item = SiblingRef<'a>> + Clone,
 ) -> u64 {
-    write_framed(out, position, shard, |out| {
-        out.u8(MERGE);
-        out.bytes(key);
-        encode_vector(context, out);
-        out.count(kept.clone().count());
-        kept.for_each(|dot| encode_dot(dot, out));
-        out.count(added.clone().count());
-        added.for_each(|sibling| encode_sibling(sibling, out));
-    })
+    write_framed(out, position, shard, |out| encode_merge(key, context, kept, added, out))
+}
+
+/// Appends a merge record whose body a coordinator has encoded. Returns the bytes it took.
+#[inline]
+pub fn write_body(out: &mut Writer, position: u64, shard: (KeyspaceId, SectorId), body: Body<'_>) -> u64 {
+    out.raw(&record_header(position, shard, body));
+    out.raw(body.bytes);
+    (RECORD_HEADER_BYTES + body.bytes.len()) as u64
 }
 
 /// Appends a header and the body that `body` writes. Returns their total length.
@@ -298,22 +289,26 @@ fn write_framed(
     body: impl FnOnce(&mut Writer),
 ) -> u64 {
     let start = out.mark();
-    let mut header = [0; RECORD_HEADER_BYTES];
-    out.raw(&header);
+    out.raw(&[0; RECORD_HEADER_BYTES]);
     body(out);
-    let body_bytes = out.len() - start.total - RECORD_HEADER_BYTES;
-    let mut body_crc = 0;
-    out.pieces_since(start, RECORD_HEADER_BYTES, |piece| body_crc = crc32c::crc32c_append(body_crc, piece));
+    let bytes = out.plain_since(start, RECORD_HEADER_BYTES);
+    let header = record_header(position, shard, Body { bytes, crc: crc32c::crc32c(bytes) });
+    out.patch(start, &header);
+    (out.len() - start.total) as u64
+}
+
+#[inline(always)]
+fn record_header(position: u64, shard: (KeyspaceId, SectorId), body: Body<'_>) -> [u8; RECORD_HEADER_BYTES] {
+    let mut header = [0; RECORD_HEADER_BYTES];
     let mut fields = header.as_mut_slice();
-    fields.put_u32_le(u32::try_from(body_bytes).unwrap_or(u32::MAX));
+    fields.put_u32_le(u32::try_from(body.bytes.len()).unwrap_or(u32::MAX));
     fields.put_u64_le(position);
     fields.put_u16_le(shard.0.0);
     fields.put_u16_le(shard.1.0);
     let (fields, mut sums) = header.split_at_mut(HEADER_FIELDS_BYTES);
     sums.put_u32_le(fields.first_chunk().copied().map_or(0, sum_of_header));
-    sums.put_u32_le(body_crc);
-    out.patch(start, &header);
-    (RECORD_HEADER_BYTES + body_bytes) as u64
+    sums.put_u32_le(body.crc);
+    header
 }
 
 /// A record header whose checksum and position have been verified.
@@ -382,32 +377,28 @@ pub fn value_of(
         {
             return None;
         }
-        Some(bytes.slice_ref(body.get(find_value(body, key, dot)?)?))
+        Some(bytes.slice_ref(find_value(body, key, dot).ok()??))
     };
     found().ok_or(ReadFault::Damaged)
 }
 
-/// The byte range of a dot's value within a merge record's body.
-fn find_value(body: &[u8], key: &[u8], dot: Dot) -> Option<Range<usize>> {
-    let mut rest = body;
-    let kind = rest.try_get_u8().ok()?;
-    let key_bytes = rest.try_get_u32_le().ok()? as usize;
-    let (found, mut rest) = rest.split_at_checked(key_bytes)?;
-    if kind != MERGE || found != key {
-        return None;
+/// A dot's value within a merge record's body.
+fn find_value<'a>(body: &'a [u8], key: &[u8], dot: Dot) -> Result<Option<&'a [u8]>, DecodeError> {
+    let mut cursor = Cursor::over(body);
+    if cursor.u8()? != MERGE || cursor.slice("key", STORED_KEY_BYTES_MAX)? != key {
+        return Ok(None);
     }
-    skip_vector(&mut rest)?;
-    skip_vector(&mut rest)?; // The kept dots look the same.
-    for _ in 0..rest.try_get_u32_le().ok()? {
-        let (its_dot, length) = split_sibling_head(&mut rest)?;
-        let (value, after) = rest.split_at_checked(length.unwrap_or(0))?;
-        if its_dot == dot {
-            let start = body.len() - rest.len();
-            return length.map(|_| start..start + value.len());
+    decode_vector(&mut cursor)?;
+    for _kept in 0..cursor.u32()? {
+        decode_dot(&mut cursor)?;
+    }
+    for _ in 0..cursor.u32()? {
+        let sibling = read_sibling(&mut cursor)?;
+        if sibling.dot == dot {
+            return Ok(sibling.content);
         }
-        rest = after;
     }
-    None
+    Ok(None)
 }
 
 fn decode_body(shard: (KeyspaceId, SectorId), body: Bytes) -> Result<Record, DecodeError> {

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 /// The keys whose latest record carries no sibling, with that record's location.
 #[derive(Debug, Default)]
 pub(crate) struct ValuelessRecords {
-    by_key: BTreeMap<(Shard, Key), ValuelessRecord>,
+    by_key: BTreeMap<Shard, BTreeMap<Key, ValuelessRecord>>,
     /// The number of records that mark a key as forgotten.
     forgotten: usize,
 }
@@ -37,25 +37,30 @@ impl ValuelessRecords {
         is_forgotten: bool,
     ) -> Option<Location> {
         let statement = ValuelessRecord { location, is_forgotten };
-        let old = self.by_key.insert((shard, Key::copy_from_slice(key)), statement);
+        let of_shard = self.by_key.entry(shard).or_default();
+        let old = match of_shard.get_mut(key) {
+            Some(known) => Some(std::mem::replace(known, statement)),
+            None => of_shard.insert(Key::copy_from_slice(key), statement),
+        };
         self.forgotten += usize::from(is_forgotten);
         self.uncount(old)
     }
 
     /// Stops tracking a key. Returns the location of its valueless record, if it had one.
-    pub(crate) fn remove(&mut self, shard: Shard, key: &Key) -> Option<Location> {
-        if self.by_key.is_empty() {
-            return None;
+    pub(crate) fn remove(&mut self, shard: Shard, key: &[u8]) -> Option<Location> {
+        let of_shard = self.by_key.get_mut(&shard)?;
+        let old = of_shard.remove(key);
+        if of_shard.is_empty() {
+            self.by_key.remove(&shard);
         }
-        let old = self.by_key.remove(&(shard, key.clone()));
         self.uncount(old)
     }
 
     /// Removes and returns a shard's valueless records before log position `below`.
     pub(crate) fn remove_older(&mut self, shard: Shard, below: u64) -> Vec<Location> {
-        let of_shard = self.by_key.range((shard, Key::new())..).take_while(|(of, _)| of.0 == shard);
+        let of_shard = self.by_key.get(&shard).into_iter().flatten();
         let old = of_shard.filter(|(_, said)| said.location.position < below);
-        let old: Vec<Key> = old.map(|(of, _)| of.1.clone()).collect();
+        let old: Vec<Key> = old.map(|(key, _)| key.clone()).collect();
         old.iter().filter_map(|key| self.remove(shard, key)).collect()
     }
 
@@ -66,16 +71,15 @@ impl ValuelessRecords {
     }
 
     /// Where a key's latest record is, if that record is valueless.
-    pub(crate) fn get(&self, shard: Shard, key: &Key) -> Option<Location> {
-        if self.by_key.is_empty() {
-            return None;
-        }
-        self.by_key.get(&(shard, key.clone())).map(|said| said.location)
+    pub(crate) fn get(&self, shard: Shard, key: &[u8]) -> Option<Location> {
+        self.by_key.get(&shard)?.get(key).map(|said| said.location)
     }
 
     /// All tracked keys with their record locations.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&(Shard, Key), Location)> {
-        self.by_key.iter().map(|(of, said)| (of, said.location))
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Shard, &Key, Location)> {
+        self.by_key
+            .iter()
+            .flat_map(|(&shard, keys)| keys.iter().map(move |(key, said)| (shard, key, said.location)))
     }
 
     /// Whether there are too many records of forgotten keys for a node that stores `keys` keys.
@@ -89,7 +93,7 @@ impl Engine {
     pub(in crate::engine) fn note_valueless(
         &mut self,
         shard: Shard,
-        key: &Key,
+        key: &[u8],
         location: Location,
         left: &Outline,
     ) {
@@ -100,7 +104,7 @@ impl Engine {
     }
 
     /// Counts a key's valueless record, if any, as garbage.
-    pub(in crate::engine) fn forget_valueless(&mut self, shard: Shard, key: &Key) {
+    pub(in crate::engine) fn forget_valueless(&mut self, shard: Shard, key: &[u8]) {
         if let Some(old) = self.valueless.remove(shard, key) {
             self.segments.drop_live(old, None);
         }
@@ -114,7 +118,7 @@ impl Engine {
     }
 
     /// Where a key's latest record is, if that record is valueless.
-    pub(in crate::engine) fn valueless_position(&self, shard: Shard, key: &Key) -> Option<u64> {
+    pub(in crate::engine) fn valueless_position(&self, shard: Shard, key: &[u8]) -> Option<u64> {
         self.valueless.get(shard, key).map(|location| location.position)
     }
 }

@@ -1,10 +1,11 @@
 //! The same merges, in any order, through an engine that takes the fast path and one that never does.
 
 use super::*;
-use crate::engine::{DiskEvent, Loaded};
+use crate::engine::{DiskEvent, HashedKey, Loaded};
 use crate::sim::SimDisk;
-use crate::types::{Actor, Dot, Incarnation, KeyspaceId, NodeId, SectorId, Stamp, WallMs};
-use crate::version::Replaces;
+use crate::types::{Actor, Dot, Epoch, Incarnation, Key, KeyspaceId, NodeId, SectorId, Stamp, WallMs};
+use crate::version::{Content, Object, Replaces, Sibling};
+use crate::wire::peer::{Place, Records};
 use proptest::prelude::*;
 use proptest::{collection, option, sample};
 
@@ -41,8 +42,14 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability) {
             // The first dot is only in the context, which also gives objects without siblings.
             object = Object::from_parts(siblings.remove(0).dot.into(), siblings);
         }
-        let merged = fast.merge(SHARD, &key, &object, durability);
-        let expected = general.merge_general((SHARD, &key), before, &object, durability);
+        let place = Place { keyspace: SHARD.0, sector: SHARD.1, conf_epoch: Epoch(1) };
+        let (records, hashed) = (Records::one(place, None, &key, &object), HashedKey::new(SHARD, &key));
+        let body = records.iter().next().unwrap().unwrap().body;
+        // Half of the keys come as a coordinator's bytes.
+        let encoded = Some(body).filter(|_| key[0] % 2 == 0);
+        let merged =
+            fast.merge_found((hashed, &fast.find(hashed)), &body.object().unwrap(), encoded, durability);
+        let expected = general.merge_general((SHARD, &key), before.as_ref(), &object.borrowed(), durability);
         assert!(merged.replaced || !has_read, "the fast path was not taken");
         assert_eq!((merged.ticket, merged.changed), (expected.ticket, expected.changed));
 

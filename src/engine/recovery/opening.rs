@@ -129,7 +129,7 @@ impl Engine {
             self.segments.reopen(found.segment, found.next_position);
         }
         let headers = self.shelf_records.values().map(|entry| entry.1);
-        for location in headers.chain(self.valueless.iter().map(|(_, location)| location)) {
+        for location in headers.chain(self.valueless.iter().map(|(.., location)| location)) {
             self.segments.add_live(location, None);
         }
         self.quarantine.each_settled(|location| self.segments.add_live(location, None));

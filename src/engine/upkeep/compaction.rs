@@ -315,7 +315,7 @@ impl Engine {
         if needed.is_empty() {
             return;
         }
-        let kinds = needed.iter().map(|sibling| (sibling.dot, Kind::of(sibling))).collect();
+        let kinds = needed.iter().map(|sibling| (sibling.dot, Kind::of(&sibling.borrowed()))).collect();
         let key = Key::copy_from_slice(&merge.key);
         let to = self.append(&Record::Merge(state(shard, &key, &outline, needed)), true);
         let ticket = self.log.last_record();

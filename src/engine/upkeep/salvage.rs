@@ -14,7 +14,7 @@
 //! Each damaged segment gets one pass, and another after every scrub round, in case a read error or lack of space
 //! was temporary.
 
-use crate::engine::index::outline::{Location, Outline, Stored, records_of, with_content};
+use crate::engine::index::outline::{Location, Outline, Stored, records_of};
 use crate::engine::log::reads::Purpose;
 use crate::engine::log::record::{BadStretch, MergeRecord, Record, ShelfRecord, read_record};
 use crate::engine::read::{Loaded, Source};
@@ -92,9 +92,9 @@ impl Engine {
 
     /// Rewrites a slice of the records that can be rebuilt from memory. Returns whether none are left.
     fn restate(&mut self, sweep: &Sweep) -> bool {
-        let valueless = self.valueless.iter().filter(|(_, location)| sweep.covers(*location));
+        let valueless = self.valueless.iter().filter(|(.., location)| sweep.covers(*location));
         let valueless: Vec<(Shard, Key)> =
-            valueless.map(|(of, _)| of.clone()).take(SWEEP_KEYS_PER_TURN).collect();
+            valueless.map(|(shard, key, _)| (shard, key.clone())).take(SWEEP_KEYS_PER_TURN).collect();
         let shelves = self.shelf_records.values().filter(|(_, location)| sweep.covers(*location));
         let shelves: Vec<ShelfRecord> =
             shelves.map(|(record, _)| *record).take(SWEEP_KEYS_PER_TURN).collect();
@@ -175,7 +175,7 @@ impl Engine {
         for sibling in outline.siblings().iter().filter(|held| held.content.location == Some(location)) {
             match self.source(sibling, &Loaded::new()) {
                 Source::Here(Content::Value(_)) if !has_room => {}
-                Source::Here(content) => remembered.push(with_content(sibling, content)),
+                Source::Here(content) => remembered.push(sibling.with(content)),
                 Source::OnDisk(_) | Source::Nowhere => {
                     self.note_unreadable(shard, key, sibling.dot, location, fault);
                 }

@@ -240,6 +240,15 @@ impl Peers {
         }
     }
 
+    /// Passes over those peers that have sent no reply at all since a request to them. They do not count as down.
+    pub fn pass_over_silent(&mut self, asked: impl Iterator<Item = NodeId>, since: Instant, now: Instant) {
+        for node in asked {
+            if !self.is_heard_since(node, since) {
+                self.pass_over(node, now);
+            }
+        }
+    }
+
     /// Whether a peer has sent any reply after `since`.
     pub fn is_heard_since(&self, node: NodeId, since: Instant) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.liveness.is_heard_since(since))

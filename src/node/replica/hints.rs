@@ -12,14 +12,16 @@
 
 use super::Replica;
 use super::ledger::Weight;
-use crate::engine::{Engine, Fetched, Loaded, Outline, Ticket};
+use crate::engine::{Engine, Fetched, HashedKey, Loaded, Outline, Ticket};
 use crate::limits::HINT_OVERHEAD_BYTES;
 use crate::mutant::Mutant;
 use crate::node::base::Base;
 use crate::node::view::View;
 use crate::ring::Durability;
 use crate::types::{Dot, Key, KeyspaceId, NodeId, SectorId, Shard};
-use crate::version::{Object, VersionVector};
+use crate::version::{Few, Object, ObjectRef, VersionVector};
+use crate::wire::peer::Record;
+use smallvec::SmallVec;
 
 /// The bits of a keyspace number that mark shelves of copies and of debts. Real keyspaces have far lower numbers.
 const COPIES: u16 = 0x8000;
@@ -58,8 +60,10 @@ pub fn kind_of((keyspace, sector): Shard) -> Option<(HintKind, Shard)> {
     }
 }
 
-fn name_of(owed_to: NodeId, key: &[u8]) -> Key {
-    [&owed_to.0.to_le_bytes(), key].concat().into()
+fn name_of(owed_to: NodeId, key: &[u8]) -> SmallVec<[u8; 64]> {
+    let mut name = SmallVec::from_slice(&owed_to.0.to_le_bytes());
+    name.extend_from_slice(key);
+    name
 }
 
 /// The node that a hint is owed to, and its key.
@@ -95,7 +99,7 @@ impl Replica {
         &mut self,
         shard: Shard,
         key: &[u8],
-        object: &Object,
+        object: &ObjectRef<'_>,
         owed_to: NodeId,
         base: &Base,
     ) -> Option<Ticket> {
@@ -103,6 +107,18 @@ impl Replica {
         let durability = base.view.durability(shard.0);
         let fits = self.ledger.admit(owed_to, bytes, base.options.hint_bytes_max);
         fits.then(|| self.write_hint(HintKind::Copy.shelf(shard), key, object, owed_to, durability))
+    }
+
+    /// Notes that another owner lacks these writes.
+    pub fn keep_debts<'a>(
+        &mut self,
+        records: impl Iterator<Item = Record<'a>>,
+        owed_to: NodeId,
+        base: &Base,
+    ) {
+        for Record { place, key, body, .. } in records {
+            self.keep_debt(place.shard(), key, body.object().unwrap_or_default().context(), owed_to, base);
+        }
     }
 
     /// Notes that another owner lacks this node's object of a key. Beyond the cap only the shard is noted.
@@ -116,7 +132,7 @@ impl Replica {
     ) {
         let name_bytes = size_of::<NodeId>() + key.len();
         if self.ledger.admit(owed_to, name_bytes as u64, base.options.hint_bytes_max) {
-            let debt = Object::from_parts(seen.clone(), Vec::new());
+            let debt = Object::from_sorted(seen.clone(), Few::new());
             let durability = base.view.durability(shard.0).unsynced();
             self.write_hint(HintKind::Debt.shelf(shard), key, &debt, owed_to, durability);
         } else {
@@ -214,13 +230,15 @@ impl Replica {
         &mut self,
         shelf: Shard,
         key: &[u8],
-        hint: &Object,
+        hint: &ObjectRef<'_>,
         owed_to: NodeId,
         durability: Durability,
     ) -> Ticket {
         let name = name_of(owed_to, key);
-        let before = self.weigh(shelf, &name);
-        let ticket = self.engine.merge(shelf, &name, hint, durability).ticket;
+        let hashed = HashedKey::new(shelf, &name);
+        let found = self.engine.find(hashed);
+        let before = found.outline.as_ref().map(|held| Weight::of(&name, held));
+        let ticket = self.engine.merge_found((hashed, &found), hint, None, durability).ticket;
         self.ledger.recount(owed_to, before, self.weigh(shelf, &name));
         ticket
     }
@@ -242,7 +260,7 @@ impl Replica {
         after.is_none().then_some(owed_to)
     }
 
-    fn weigh(&self, shelf: Shard, name: &Key) -> Option<Weight> {
+    fn weigh(&self, shelf: Shard, name: &[u8]) -> Option<Weight> {
         self.engine.outline(shelf, name).map(|hint| Weight::of(name, &hint))
     }
 }

@@ -37,11 +37,13 @@ use super::options::Options;
 use super::pending::RowId;
 use crate::clock::HybridClock;
 use crate::engine::{Damage, DiskEvent, Engine, EngineSettings, FileName, Recovered, Storage, Ticket};
+use crate::limits::{BATCH_REQUESTS_MAX, PREFETCHED_KEYS};
 use crate::mutant::{Mutant, Planted};
 use crate::ring::Durability;
 use crate::types::{Dot, Instant, KeyspaceId, Shard};
-use crate::version::{Object, VersionVector, key_mark};
-use crate::wire::peer::PeerReply;
+use crate::version::{KeyMarks, Object, VersionVector};
+use crate::wire::codec::DecodeError;
+use crate::wire::peer::{PeerReply, Refusal};
 use bytes::Bytes;
 use fences::Fences;
 use ledger::Ledger;
@@ -50,6 +52,7 @@ use space::Space;
 use std::collections::BTreeMap;
 use sync_gate::SyncGate;
 use trust::Trust;
+use twox_hash::XxHash3_64;
 
 /// See the module.
 #[derive(Debug)]
@@ -210,15 +213,20 @@ impl Replica {
 
     /// The digest by which owners tell whether they hold the same object.
     pub fn digest<C: Clone>(&self, object: &Object<C>, key: &[u8]) -> u64 {
-        match self.planted.is(Mutant::EqualOnFirstActor) {
-            true => object.digest_of_first_actor(key),
-            false => object.digest(key),
-        }
+        self.digest_under(object, XxHash3_64::oneshot(key))
     }
 
-    /// The mark that binds a context to its key and to this cluster.
-    pub fn key_mark(&self, keyspace: KeyspaceId, key: &[u8]) -> u32 {
-        key_mark(self.identity.cluster_id, keyspace, key)
+    /// Makes the marks that bind a context to its key and to this cluster.
+    pub fn key_marks(&self, keyspace: KeyspaceId) -> KeyMarks {
+        KeyMarks::new(self.identity.cluster_id, keyspace)
+    }
+
+    #[inline]
+    fn digest_under<C: Clone>(&self, object: &Object<C>, key_hash: u64) -> u64 {
+        match self.planted.is(Mutant::EqualOnFirstActor) {
+            true => object.digest_of_first_actor(key_hash),
+            false => object.digest_under(key_hash),
+        }
     }
 
     /// Holds an acknowledgement until its write is durable, or gives it back if it is.
@@ -235,6 +243,25 @@ impl Replica {
         };
         self.gate.hold(&self.engine, ticket, durability, ack)
     }
+}
+
+/// Decodes the items of a peer's batch. A malformed batch is refused before any of it is served.
+#[inline]
+fn decode_batch<T>(items: impl Iterator<Item = Result<T, DecodeError>>) -> Result<Vec<T>, Refusal> {
+    let mut all = Vec::with_capacity(PREFETCHED_KEYS);
+    for item in items {
+        if all.len() == BATCH_REQUESTS_MAX {
+            return Err(malformed(DecodeError::TooLong("batch")));
+        }
+        all.push(item.map_err(malformed)?);
+    }
+    Ok(all)
+}
+
+#[cold]
+fn malformed(error: DecodeError) -> Refusal {
+    log::warn!("a peer's request is refused: {error}");
+    Refusal::Unreadable
 }
 
 /// What recovery found, for the operator.

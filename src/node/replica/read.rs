@@ -1,12 +1,14 @@
-//! Serves a coordinator's read: from this node's own copy, or, as a fallback, from its hints.
+//! Serves a coordinator's reads: from this node's own copy, or, as a fallback, from its hints.
 
-use super::Replica;
-use crate::engine::{Fetched, Loaded, Wanted};
+use super::{Replica, decode_batch};
+use crate::engine::{Fetched, Found, HashedKey, Loaded, Prefetch, Wanted};
+use crate::limits::PREFETCHED_KEYS;
 use crate::node::base::{Asker, Base};
 use crate::node::disk_wait::DiskWait;
 use crate::node::pending::{Event, Owner, RowId};
-use crate::types::{Fence, Instant, Key};
-use crate::wire::peer::{Place, ReadReply, Refusal};
+use crate::ring::Durability;
+use crate::types::{Fence, Instant, Key, WallMs};
+use crate::wire::peer::{PeerReply, Place, Question, Questions, ReadReply, Refusal};
 
 /// A peer's read of one key.
 #[derive(Debug)]
@@ -23,12 +25,51 @@ pub struct PeerRead {
     pub deadline: Instant,
 }
 
-enum Found {
+enum Lookup {
     Reply(ReadReply),
     OnDisk(Vec<Wanted>),
 }
 
 impl Replica {
+    /// Replies to a batch of reads, from the index alone. For whatever is not confirmed, the coordinator sends a
+    /// [`PeerRead`].
+    pub fn confirm(&self, to: Asker, questions: &Questions, base: &mut Base) -> Result<(), Refusal> {
+        let hashed = |Question { place, digest, key }| (place, digest, HashedKey::new(place.shard(), key));
+        let questions = decode_batch(questions.iter().map(|question| question.map(hashed)))?;
+        let (mut except, mut indexes) = (Vec::new(), 0..);
+        for group in questions.chunks(PREFETCHED_KEYS) {
+            self.engine.prefetch(group.iter().map(|&(.., key)| (key, Prefetch::Outline)));
+            for (&(place, digest, key), index) in group.iter().zip(&mut indexes) {
+                // The key's sector is not verified: in a wrong one nothing would be found.
+                let is_same = base.view.check_owner(place, None).is_ok_and(|durability| {
+                    self.certain_digest(key, &self.engine.find(key), durability, base.now.wall)
+                        == Some(digest)
+                });
+                if !is_same || self.withholds(key.shard) {
+                    except.push(index);
+                }
+            }
+        }
+        base.reply(to, PeerReply::Confirmed { except });
+        Ok(())
+    }
+
+    /// The digest of a key's object, or 0 if it is absent. None if a value is lost, or the absence proves nothing.
+    #[inline(always)]
+    pub fn certain_digest(
+        &self,
+        key: HashedKey<'_>,
+        found: &Found,
+        durability: Durability,
+        wall: WallMs,
+    ) -> Option<u64> {
+        match &found.outline {
+            Some(outline) if outline.siblings().iter().any(|sibling| sibling.is_lost(wall)) => None,
+            Some(outline) => Some(self.digest_under(outline, key.hash)),
+            None => self.vouches(key.shard, durability).then_some(0),
+        }
+    }
+
     /// Replies to a read, at once or when its values have come from the disk.
     pub fn read(&mut self, read: PeerRead, loaded: &Loaded, base: &mut Base) {
         let found = match read.of_hints {
@@ -36,9 +77,9 @@ impl Replica {
             false => self.find_own(&read, loaded, base),
         };
         match found {
-            Ok(Found::Reply(reply)) => base.reply(read.from, reply),
-            Ok(Found::OnDisk(_)) if base.pending.is_full() => base.reply(read.from, Refusal::Overloaded),
-            Ok(Found::OnDisk(wanted)) => {
+            Ok(Lookup::Reply(reply)) => base.reply(read.from, reply),
+            Ok(Lookup::OnDisk(_)) if base.pending.is_full() => base.reply(read.from, Refusal::Overloaded),
+            Ok(Lookup::OnDisk(wanted)) => {
                 let id = base.wait_for_disk(DiskWait::new(Owner::Replica, loaded, &wanted, read.deadline));
                 // The key must not pin the receive buffer.
                 self.reads.insert(id, PeerRead { key: Key::copy_from_slice(&read.key), ..read });
@@ -58,40 +99,40 @@ impl Replica {
         }
     }
 
-    fn find_own(&mut self, read: &PeerRead, loaded: &Loaded, base: &Base) -> Result<Found, Refusal> {
+    fn find_own(&mut self, read: &PeerRead, loaded: &Loaded, base: &Base) -> Result<Lookup, Refusal> {
         let durability = base.view.check_owner(read.place, Some(&read.key))?;
         let shard = read.place.shard();
         if self.withholds(shard) {
             return Err(Refusal::Unreadable);
         }
         let Some(outline) = self.engine.outline(shard, &read.key) else {
-            return Ok(Found::Reply(ReadReply::Absent { vouched: self.vouches(shard, durability) }));
+            return Ok(Lookup::Reply(ReadReply::Absent { vouched: self.vouches(shard, durability) }));
         };
         if outline.siblings().iter().any(|sibling| sibling.is_lost(base.now.wall)) {
             // Even if the digests are equal, so that the coordinator sends the missing value.
             return Err(Refusal::Unreadable);
         }
         if read.digest == Some(self.digest(&outline, &read.key)) {
-            return Ok(Found::Reply(ReadReply::Same));
+            return Ok(Lookup::Reply(ReadReply::Same));
         }
         match self.engine.read(shard, &read.key, |_| true, loaded) {
-            Fetched::Whole(object) => Ok(Found::Reply(ReadReply::Held(object))),
-            Fetched::OnDisk(wanted) => Ok(Found::OnDisk(wanted)),
+            Fetched::Whole(object) => Ok(Lookup::Reply(ReadReply::Held(object))),
+            Fetched::OnDisk(wanted) => Ok(Lookup::OnDisk(wanted)),
             Fetched::Absent | Fetched::Unreadable => Err(Refusal::Unreadable),
         }
     }
 
-    fn find_hinted(&mut self, read: &PeerRead, loaded: &Loaded, base: &Base) -> Result<Found, Refusal> {
+    fn find_hinted(&mut self, read: &PeerRead, loaded: &Loaded, base: &Base) -> Result<Lookup, Refusal> {
         if read.fence > self.fence() {
             // The hints may have been read before that fence.
             return Err(Refusal::Overloaded);
         }
         base.view.check_place(read.place, Some(&read.key))?;
         Ok(match self.read_hints(read.place.shard(), &read.key, loaded) {
-            Fetched::Whole(object) => Found::Reply(ReadReply::Held(object)),
-            Fetched::OnDisk(wanted) => Found::OnDisk(wanted),
+            Fetched::Whole(object) => Lookup::Reply(ReadReply::Held(object)),
+            Fetched::OnDisk(wanted) => Lookup::OnDisk(wanted),
             // A fallback does not know what the owners hold.
-            Fetched::Absent | Fetched::Unreadable => Found::Reply(ReadReply::Absent { vouched: false }),
+            Fetched::Absent | Fetched::Unreadable => Lookup::Reply(ReadReply::Absent { vouched: false }),
         })
     }
 }

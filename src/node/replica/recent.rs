@@ -1,10 +1,11 @@
 //! The dots of the most recent client writes, so that a retry is recognised and not applied twice.
 
+use crate::engine::HashedKey;
 use crate::limits::REPLY_TABLE_MAX;
 use crate::lookup::Lookup;
 use crate::node::pending::RowId;
-use crate::types::{Dot, KeyspaceId, OpId};
-use twox_hash::XxHash3_64;
+use crate::types::{Dot, OpId};
+use std::hash::{Hash, Hasher};
 
 /// The last [`REPLY_TABLE_MAX`] writes that this node coordinated or stored.
 #[derive(Debug)]
@@ -12,9 +13,11 @@ pub struct RecentWrites(Lookup<WriteName, Applied>);
 
 /// The client's id for a write, with a hash of keyspace and key: a client that uses one id for two keys must not lose
 /// the second write.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct WriteName {
-    pub op: OpId,
+    /// In halves, because a `u128` would pad every entry of the table.
+    client: [u64; 2],
+    seq: u64,
     key_hash: u64,
 }
 
@@ -27,8 +30,16 @@ pub struct Applied {
 }
 
 impl WriteName {
-    pub fn new(op: OpId, keyspace: KeyspaceId, key: &[u8]) -> Self {
-        Self { op, key_hash: XxHash3_64::oneshot_with_seed(u64::from(keyspace.0), key) }
+    pub fn new(OpId { client, seq }: OpId, key: HashedKey<'_>) -> Self {
+        let key_hash = key.hash ^ u64::from(key.shard.0.0);
+        Self { client: [client.0 as u64, (client.0 >> 64) as u64], seq, key_hash }
+    }
+}
+
+impl Hash for WriteName {
+    /// One word, because every write is hashed on every owner.
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_u64(self.key_hash ^ self.seq ^ (self.client[0] ^ self.client[1]).rotate_left(32));
     }
 }
 
@@ -60,8 +71,8 @@ impl RecentWrites {
         self.0.get(&name).copied()
     }
 
-    /// The table itself, for prefetching.
-    pub fn table(&self) -> &Lookup<WriteName, Applied> {
-        &self.0
+    /// Prefetches the memory that a group of writes will touch.
+    pub fn prefetch(&self, names: impl Iterator<Item = WriteName>) {
+        self.0.prefetch(names);
     }
 }

@@ -14,7 +14,7 @@ use super::Replica;
 use crate::engine::DiskEvent;
 use crate::ring::Durability;
 use crate::types::{Dot, Room};
-use crate::version::{Content, Object};
+use crate::version::{Content, Object, ObjectRef};
 use crate::wire::client::Reason;
 
 /// The disk's free space, as last reported.
@@ -100,11 +100,10 @@ impl Replica {
     }
 
     /// Refuses a client's write that has no room, before anything is stored.
-    pub fn check_space(&self, content: &Content, durability: Durability) -> Result<(), Reason> {
+    pub fn check_space(&self, is_delete: bool, durability: Durability) -> Result<(), Reason> {
         if self.engine.is_disk_behind(durability) {
             return Err(Reason::Overloaded);
         }
-        let is_delete = matches!(content, Content::Tombstone);
         if durability == Durability::Memory && !is_delete && self.engine.is_memory_full() {
             return Err(Reason::Overloaded);
         }
@@ -112,13 +111,18 @@ impl Replica {
     }
 
     /// Whether there is room for a coordinator's write `dot`, or for the whole object if there is no dot.
-    pub(super) fn has_space_for(&self, object: &Object, dot: Option<Dot>, durability: Durability) -> bool {
+    pub(super) fn has_space_for(
+        &self,
+        object: &ObjectRef<'_>,
+        dot: Option<Dot>,
+        durability: Durability,
+    ) -> bool {
         let brings = |sibling_dot| dot.is_none_or(|dot| dot == sibling_dot);
         let is_delete = object
             .siblings()
             .iter()
             .filter(|sibling| brings(sibling.dot))
-            .all(|sibling| matches!(sibling.content, Content::Tombstone));
+            .all(|sibling| sibling.content.is_none());
         if durability == Durability::Memory && !is_delete && self.engine.is_memory_full() {
             return false;
         }

@@ -1,83 +1,110 @@
-//! Stores the objects that peers send: a coordinator's write, hints for an absent owner, or bulk data.
+//! Stores the objects that peers send: a coordinator's batch of writes, hints for an absent owner, or bulk data.
 //!
 //! Each handler checks the fence, the configuration and the room on the disk, then merges, and acknowledges through
 //! the sync gate. A refusal is returned for the caller to send.
 
-use super::Replica;
 use super::recent::WriteName;
-use crate::engine::{Outline, Ticket};
+use super::{Replica, decode_batch, malformed};
+use crate::engine::{HashedKey, Outline, Prefetch, Ticket};
+use crate::limits::PREFETCHED_KEYS;
 use crate::mutant::Mutant;
 use crate::node::base::{Asker, Base};
 use crate::node::pending::RowId;
 use crate::ring::Durability;
-use crate::types::{Dot, Fence, Key, NodeId, OpId};
-use crate::version::{Content, Object};
-use crate::wire::peer::{PeerReply, Place, Refusal, Standing, TransferRole};
+use crate::types::{Dot, Fence, Key, KeyspaceId, NodeId};
+use crate::version::{Object, ObjectRef};
+use crate::wire::codec::DecodeError;
+use crate::wire::peer::{Exception, PeerReply, Place, Record, Records, Refusal, TransferRole};
+
+/// What has become of the records of a batch so far.
+#[derive(Default)]
+struct Outcome {
+    records: u16,
+    exceptions: Vec<(u16, Exception)>,
+    /// The disk request that makes the stored ones durable.
+    ticket: Ticket,
+    /// Rows in which this node coordinates other attempts at these writes.
+    attempts: Vec<(RowId, WriteName)>,
+}
+
+impl Outcome {
+    #[inline]
+    fn add(&mut self, stored: Result<Option<Exception>, Refusal>) {
+        if let Some(exception) = stored.unwrap_or_else(|refusal| Some(Exception::Refused(refusal))) {
+            self.exceptions.push((self.records, exception));
+        }
+        self.records += 1;
+    }
+
+    /// The acknowledgement, or the refusal that all records met.
+    fn reply(&mut self) -> Result<PeerReply, Refusal> {
+        if let Some(&(_, first @ Exception::Refused(refusal))) = self.exceptions.first()
+            && self.exceptions.iter().filter(|entry| entry.1 == first).count() == usize::from(self.records)
+        {
+            return Err(refusal);
+        }
+        Ok(PeerReply::Stored { exceptions: std::mem::take(&mut self.exceptions) })
+    }
+}
 
 impl Replica {
-    /// Merges an object into a shard that this node owns. `write` names the client's write; a read repair has none.
+    /// Merges a batch of writes into shards that this node owns, and acknowledges them together.
     ///
-    /// Returns the row in which this node coordinates another attempt at the same write, if there is one.
+    /// Returns the rows in which this node coordinates other attempts at the same writes.
     pub fn store(
         &mut self,
         to: Asker,
-        (place, fence): (Place, Fence),
-        (key, object): (&Key, &Object),
-        write: Option<(OpId, Dot)>,
+        fence: Fence,
+        records: &Records,
         base: &mut Base,
-    ) -> Result<Option<RowId>, Refusal> {
+    ) -> Result<Vec<(RowId, WriteName)>, Refusal> {
         self.check_fence(fence)?;
-        let mut durability = base.view.check_owner(place, Some(key))?;
-        let shard = place.shard();
-        // An outdated shard is about to be replaced by another owner's copy.
-        if self.trust.is_outdated(shard) || self.engine.is_disk_behind(durability) {
-            return Err(Refusal::Overloaded);
-        }
-        if !self.has_space_for(object, write.map(|(_, dot)| dot), durability) {
-            return Err(Refusal::Full);
-        }
-        if self.planted.is(Mutant::DropReplicaWrite) {
-            base.reply(to, PeerReply::STORED);
-            return Ok(None);
-        }
-        self.clock.observe(object.highest_stamp(), base.now.wall);
-        let other_attempt =
-            write.and_then(|(op, dot)| self.recent.note_stored(WriteName::new(op, place.keyspace, key), dot));
-        let merged = self.engine.merge(shard, key, object, durability);
-        let standing = match write {
-            Some(_) if other_attempt.is_some() => Standing::Repeated,
-            Some((_, dot)) if !merged.replaced => {
-                standing_of(dot, object, &self.engine.outline(shard, key).unwrap_or_default())
+        let hashed = records
+            .iter()
+            .map(|record| record.map(|record| (record, HashedKey::new(record.place.shard(), record.key))));
+        let mut outcome = Outcome::default();
+        for group in decode_batch(hashed)?.chunks(PREFETCHED_KEYS) {
+            self.recent.prefetch(
+                group.iter().filter_map(|(record, key)| Some(WriteName::new(record.write?.0, *key))),
+            );
+            self.engine.prefetch(group.iter().map(|&(_, key)| (key, Prefetch::Leaf)));
+            for (record, key) in group {
+                let stored = self.store_record(record, *key, &mut outcome, base);
+                outcome.add(stored);
             }
-            Some(_) | None => Standing::Highest,
-        };
-        if self.planted.is(Mutant::ForgetTombstones)
-            && object.siblings().iter().all(|sibling| sibling.content == Content::Tombstone)
-        {
-            self.engine.forget(shard, key, object.context(), durability);
         }
-        if self.planted.is(Mutant::AckUnchangedAtOnce) && !merged.changed {
-            durability = Durability::Memory;
+        let mut durability = base.view.durability(records.keyspace);
+        if self.planted.is(Mutant::AckWrittenForSynced) {
+            durability = durability.unsynced();
         }
-        self.reply_when_durable(to, PeerReply::Stored { standing }, (merged.ticket, durability), base);
-        Ok(other_attempt.and_then(|attempt| attempt.row))
+        self.reply_when_durable(to, outcome.reply()?, (outcome.ticket, durability), base);
+        Ok(outcome.attempts)
     }
 
-    /// Keeps a coordinator's write as a hint for an absent owner.
-    pub fn store_hint(
+    /// Keeps a batch of writes as hints for an absent owner.
+    pub fn store_hints(
         &mut self,
         to: Asker,
-        (place, fence): (Place, Fence),
-        entry: (Key, Object),
+        fence: Fence,
+        records: &Records,
         owed_to: NodeId,
         base: &mut Base,
     ) -> Result<(), Refusal> {
         self.check_fence(fence)?;
-        self.admit_hints(place, fence, base)?;
-        if !base.view.is_owner(owed_to, place.shard()) {
-            return Err(Refusal::Stale(base.view.epoch()));
+        let mut outcome = Outcome::default();
+        for record in decode_batch(records.iter())? {
+            let stored = self.admit_hints(record.place, fence, base).and_then(|()| {
+                if !base.view.is_owner(owed_to, record.place.shard()) {
+                    return Err(Refusal::Stale(base.view.epoch()));
+                }
+                outcome.ticket =
+                    self.keep_hint(record.place, (record.key, &self.verify(&record)?), owed_to, base)?;
+                Ok(None)
+            });
+            outcome.add(stored);
         }
-        self.keep_hints(to, place, &[entry], owed_to, base)
+        self.acknowledge_hints(to, outcome.reply()?, (outcome.ticket, records.keyspace), base);
+        Ok(())
     }
 
     /// Stores bulk data: part of a moving sector, delivered hints, a repair, or hints that a fallback passes on.
@@ -99,7 +126,67 @@ impl Replica {
         }
         self.admit_hints(place, fence, base)?;
         // They may be owed to a former owner, and are then kept until the present ones can take them.
-        self.keep_hints(to, place, entries, owed_to, base)
+        let mut ticket = Ticket::default();
+        for (key, object) in entries {
+            ticket = self.keep_hint(place, (key, &object.borrowed()), owed_to, base)?;
+        }
+        self.acknowledge_hints(to, PeerReply::STORED, (ticket, place.keyspace), base);
+        Ok(())
+    }
+
+    #[inline]
+    fn store_record(
+        &mut self,
+        record: &Record<'_>,
+        key: HashedKey<'_>,
+        outcome: &mut Outcome,
+        base: &Base,
+    ) -> Result<Option<Exception>, Refusal> {
+        let durability = base.view.check_owner(record.place, Some(key.bytes))?;
+        // An outdated shard is about to be replaced by another owner's copy.
+        if self.trust.is_outdated(key.shard) || self.engine.is_disk_behind(durability) {
+            return Err(Refusal::Overloaded);
+        }
+        let object = &self.verify(record)?;
+        if !self.has_space_for(object, record.write.map(|(_, dot)| dot), durability) {
+            return Err(Refusal::Full);
+        }
+        if self.planted.is(Mutant::DropReplicaWrite) {
+            return Ok(None);
+        }
+        self.clock.observe(object.highest_stamp(), base.now.wall);
+        let merged =
+            self.engine.merge_found((key, &self.engine.find(key)), object, Some(record.body), durability);
+        if merged.changed || !self.planted.is(Mutant::AckUnchangedAtOnce) {
+            outcome.ticket = merged.ticket;
+        }
+        if self.planted.is(Mutant::ForgetTombstones)
+            && object.siblings().iter().all(|sibling| sibling.content.is_none())
+        {
+            self.engine.forget(key.shard, &Key::copy_from_slice(key.bytes), object.context(), durability);
+        }
+        let Some((op, dot)) = record.write else { return Ok(None) };
+        let name = WriteName::new(op, key);
+        if !self.planted.is(Mutant::ForgetStoredNames)
+            && let Some(other) = self.recent.note_stored(name, dot)
+        {
+            outcome.attempts.extend(other.row.map(|row| (row, name)));
+            return Ok(Some(Exception::Repeated));
+        }
+        Ok(if merged.replaced {
+            None
+        } else {
+            self.engine.find(key).outline.and_then(|held| outranked(dot, object, &held))
+        })
+    }
+
+    /// A record's object. Its checksum goes to the log as it is, so a wrong one would become damage on this disk.
+    #[inline(always)]
+    fn verify<'a>(&self, record: &Record<'a>) -> Result<ObjectRef<'a>, Refusal> {
+        if !record.body.is_intact() && !self.planted.is(Mutant::LogUnverified) {
+            return Err(malformed(DecodeError::Invalid("record checksum")));
+        }
+        record.body.object().map_err(malformed)
     }
 
     fn merge_bulk(
@@ -144,45 +231,45 @@ impl Replica {
         if base.view.owns(place.shard()) { Err(Refusal::Stale(base.view.epoch())) } else { Ok(()) }
     }
 
-    fn keep_hints(
+    fn keep_hint(
         &mut self,
-        to: Asker,
         place: Place,
-        entries: &[(Key, Object)],
+        (key, object): (&[u8], &ObjectRef<'_>),
         owed_to: NodeId,
-        base: &mut Base,
-    ) -> Result<(), Refusal> {
-        for (key, _) in entries {
-            base.view.check_place(place, Some(key))?;
-        }
-        let mut durability = base.view.durability(place.keyspace);
+        base: &Base,
+    ) -> Result<Ticket, Refusal> {
+        let durability = base.view.check_place(place, Some(key))?;
         if self.engine.is_disk_behind(durability) {
             return Err(Refusal::Overloaded);
         }
-        let mut ticket = Ticket::default();
-        for (key, object) in entries {
-            // A node that is leaving would not stay to deliver them.
-            if !base.view.is_staying() || !self.has_space_for(object, None, durability) {
-                return Err(Refusal::Full);
-            }
-            ticket =
-                ticket.max(self.keep_copy(place.shard(), key, object, owed_to, base).ok_or(Refusal::Full)?);
+        // A node that is leaving would not stay to deliver it.
+        if !base.view.is_staying() || !self.has_space_for(object, None, durability) {
+            return Err(Refusal::Full);
         }
-        if self.planted.is(Mutant::HintBeforeDurable) {
-            durability = Durability::Memory;
-        }
-        self.reply_when_durable(to, PeerReply::STORED, (ticket, durability), base);
-        Ok(())
+        self.keep_copy(place.shard(), key, object, owed_to, base).ok_or(Refusal::Full)
+    }
+
+    fn acknowledge_hints(
+        &mut self,
+        to: Asker,
+        reply: PeerReply,
+        (ticket, keyspace): (Ticket, KeyspaceId),
+        base: &mut Base,
+    ) {
+        let durability = if self.planted.is(Mutant::HintBeforeDurable) {
+            Durability::Memory
+        } else {
+            base.view.durability(keyspace)
+        };
+        self.reply_when_durable(to, reply, (ticket, durability), base);
     }
 }
 
-/// How the write `dot` of an arriving object ranks among the siblings held after the merge. A write that is no longer
-/// held was read and replaced by a client, and must not be raised above that.
-fn standing_of(dot: Dot, object: &Object, held: &Outline) -> Standing {
+/// Whether a concurrent sibling, held after the merge, outranks the write `dot` of an arriving object. A write that is
+/// no longer held was read and replaced by a client, and must not be raised above that.
+fn outranked(dot: Dot, object: &ObjectRef<'_>, held: &Outline) -> Option<Exception> {
     let concurrent = held.siblings().iter().filter(|sibling| !object.context().covers(sibling.dot));
-    match concurrent.map(|sibling| sibling.stamp).max() {
-        // An equal stamp wins too, if its actor is higher.
-        Some(stamp) if held.has(dot) && stamp >= object.highest_stamp() => Standing::Below(stamp),
-        Some(_) | None => Standing::Highest,
-    }
+    let stamp = concurrent.map(|sibling| sibling.stamp).max()?;
+    // An equal stamp wins too, if its actor is higher.
+    (held.has(dot) && stamp >= object.highest_stamp()).then_some(Exception::Below(stamp))
 }

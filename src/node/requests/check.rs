@@ -1,18 +1,20 @@
 //! Validates a request against the table, and finds its shard and quorum. It changes nothing.
 
+use crate::engine::HashedKey;
 use crate::limits::{CLAIMED_SEQ_MAX, CLAIMED_STAMP_MS_MAX, HISTORY_ACTORS_DELETED_MAX, REPLICAS_MAX};
 use crate::mutant::Mutant;
 use crate::node::env::Env;
+use crate::node::routes::Route;
 use crate::quorum::Tally;
 use crate::ring::{KeyspaceSettings, Profile, Slot};
 use crate::types::{Instant, NodeId, Stamp, WallMs};
-use crate::version::{Content, Context};
-use crate::wire::client::{DataReply, DataRequest, DataResult, Provenance, Reason, Write};
+use crate::version::Context;
+use crate::wire::client::{DataReply, DataResult, Provenance, Reason, RequestRef, WriteRef};
 use crate::wire::peer::Place;
 
 /// What is known of a valid request.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Checked {
+pub struct Checked {
     pub(super) place: Place,
     pub(super) settings: KeyspaceSettings,
     /// R or W: the request's own, or the keyspace's.
@@ -20,10 +22,14 @@ pub(super) struct Checked {
     /// Only owners count toward the quorum.
     pub(super) strict: bool,
     pub(super) deadline: Instant,
+    /// The key's hash and its sector's route. Both serve only to begin the request.
+    pub(super) key_hash: u64,
+    pub(super) route: Route,
 }
 
 impl Checked {
-    pub(super) fn new(request: &DataRequest, deadline: Instant, env: &Env) -> Result<Self, Reason> {
+    #[inline(always)]
+    pub(crate) fn new(request: &RequestRef<'_>, deadline: Instant, env: &Env) -> Result<Self, Reason> {
         if env.base.is_stopping {
             return Err(Reason::Stopping);
         }
@@ -33,25 +39,58 @@ impl Checked {
             return Err(Reason::NotServing { members, needed: table.members_min });
         }
         check_sizes(request, table.profile)?;
-        let terms = request.terms();
-        let (keyspace, entry) = table.keyspace(&terms.keyspace).ok_or(Reason::UnknownKeyspace)?;
-        if let DataRequest::Put { write: Write { context: Some(context), .. }, .. } = request
-            && !is_genuine(context, env.replica.key_mark(keyspace, &terms.key))
+        let (keyspace, entry) = table.keyspace(request.keyspace).ok_or(Reason::UnknownKeyspace)?;
+        if let Some(WriteRef { context: Some(context), .. }) = &request.write
+            && !is_genuine(context, env.replica.key_marks(keyspace).of(request.key))
             && !env.is_planted(Mutant::TakeAnyContext)
         {
             return Err(Reason::ForeignContext);
         }
         let settings = entry.settings;
-        let quorum = match (terms.quorum, request) {
-            (0, DataRequest::Get { .. }) => settings.r,
-            (0, DataRequest::Put { .. }) => settings.w,
+        let quorum = match (request.quorum, &request.write) {
+            (0, None) => settings.r,
+            (0, Some(_)) => settings.w,
             (asked, _) => asked,
         };
         if quorum > settings.n {
             return Err(Reason::BadQuorum { n: settings.n });
         }
-        let place = env.base.view.place((keyspace, table.sector_of(&terms.key)));
-        Ok(Self { place, settings, quorum, strict: terms.strict, deadline })
+        let sector = table.sector_of(request.key);
+        let route = env.base.view.route(sector, settings.n);
+        let place = Place { keyspace, sector, conf_epoch: route.conf_epoch };
+        let key_hash = HashedKey::new(place.shard(), request.key).hash;
+        Ok(Self { place, settings, quorum, strict: request.strict, deadline, key_hash, route })
+    }
+
+    /// The request's key with its shard and hash.
+    pub fn key<'a>(&self, bytes: &'a [u8]) -> HashedKey<'a> {
+        HashedKey { shard: self.place.shard(), bytes, hash: self.key_hash }
+    }
+
+    /// Whether two requests under one table need the same replies of the same owners.
+    pub(super) fn has_same_quorum(&self, other: &Self) -> bool {
+        let quorum = |of: &Self| (of.route.owners, of.place.keyspace, of.quorum, of.strict);
+        quorum(self) == quorum(other)
+    }
+
+    /// N - W + 1: that many owners include one of every acknowledged write.
+    pub(super) fn witnesses(&self) -> u8 {
+        self.settings.n - self.settings.w + 1
+    }
+
+    /// Refuses a read whose quorum is out of reach.
+    pub(super) fn check_readable(&self, env: &Env) -> Result<(), Reason> {
+        if self.can_reach_quorum(env, |_, _| true) { Ok(()) } else { Err(Reason::NoQuorum) }
+    }
+
+    /// The first reachable slot that was not asked and replies promptly. Under load all may have been late: then the
+    /// one that was heard last, because a stalled node is silent for longest.
+    pub(super) fn next_slot(&self, asked: &[NodeId], env: &Env) -> Option<Slot> {
+        let open = self.slots(env).iter().copied().filter(|slot| {
+            slot.nodes().any(|node| !asked.contains(&node)) && slot.nodes().all(|node| env.reaches(node))
+        });
+        let prompt = open.clone().find(|slot| slot.nodes().all(|node| env.trusts(node)));
+        prompt.or_else(|| open.min_by_key(|slot| slot.nodes().map(|node| env.silence_ms(node)).max()))
     }
 
     /// The key's replica slots in the present table.
@@ -66,7 +105,7 @@ impl Checked {
 
     /// Whether this node has a complete copy of the shard by the table, and so may coordinate.
     pub(super) fn is_holder(&self, env: &Env) -> bool {
-        self.slots(env).iter().any(|slot| slot.holder() == env.me())
+        env.base.view.route(self.place.sector, self.settings.n).is_holder
     }
 
     /// Whether enough slots can reply. Unless the quorum is strict, fallbacks count for absent owners where
@@ -105,16 +144,17 @@ impl Checked {
     }
 }
 
-fn check_sizes(request: &DataRequest, profile: Profile) -> Result<(), Reason> {
+#[inline]
+fn check_sizes(request: &RequestRef<'_>, profile: Profile) -> Result<(), Reason> {
     let small = |size: usize| u32::try_from(size).unwrap_or(u32::MAX);
-    let key_bytes = request.terms().key.len();
+    let key_bytes = request.key.len();
     if key_bytes == 0 {
         return Err(Reason::EmptyKey);
     }
     if key_bytes > profile.key_bytes_max() {
         return Err(Reason::KeyTooLong { max: small(profile.key_bytes_max()) });
     }
-    if let DataRequest::Put { write: Write { content: Content::Value(value), .. }, .. } = request
+    if let Some(WriteRef { value: Some(value), .. }) = request.write
         && value.len() > profile.value_bytes_max()
     {
         return Err(Reason::ValueTooLarge { max: small(profile.value_bytes_max()) });

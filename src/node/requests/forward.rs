@@ -112,7 +112,7 @@ impl Request for Forward {
             | Phase::Reading { until: at } => at,
             Phase::OwnTurn(_) | Phase::Listening => deadline,
         };
-        Wait { until: until.min(deadline), owed_bytes: Some(self.request.payload_bytes()), fence: None }
+        Wait { owed_bytes: Some(self.request.payload_bytes()), ..Wait::until(until.min(deadline)) }
     }
 }
 

@@ -1,19 +1,25 @@
 //! Clients' requests in flight. Each is a small machine that is given [`Event`]s and says what it waits for.
 //!
 //! ```text
-//! begin --> check --this node holds the key--> write or read --> the other owners' replicas
-//!             '--it does not, or cannot serve it--> forward --> begin, on an owner
+//! check --> begin --a write--> draft --seal--> write ----> the other owners' replicas
+//!             |  --a read--> draft --seal--> confirm, or else read --^
+//!             '--this node does not hold the key, or cannot serve it--> forward --> begin, on an owner
 //! ```
+//! A draft collects the requests of one turn that have the same owners. It is no row yet and gets no events, so the
+//! node [seals](Requests::seal) all drafts before anything else happens.
+//!
 //! A new kind of request is a file that implements [`Request`] and a variant of [`Row`], begun in
 //! [`Requests::coordinate`].
 
 mod check;
+mod confirm;
 mod forward;
 mod read;
 mod request;
 mod trace;
 mod write;
 
+pub use check::Checked;
 pub use request::ReplyTo;
 
 use super::disk_wait::DiskWait;
@@ -24,19 +30,21 @@ use crate::engine::Loaded;
 use crate::limits::PENDING_BYTES_MAX;
 use crate::mutant::Mutant;
 use crate::types::Instant;
-use crate::wire::client::{DataReply, DataRequest, Reason};
-use check::Checked;
+use crate::wire::client::{DataReply, DataRequest, Reason, RequestRef, WriteRef};
+use confirm::{Added, Confirm};
 use forward::Forward;
 use read::Read;
 use request::{NotBegun, Request, Step};
 use std::collections::BTreeMap;
-use write::Write;
+use write::{Member, Write};
 
 /// See the module.
 #[derive(Debug, Default)]
 pub struct Requests {
     /// By [`RowId::index`].
     rows: Vec<Option<Row>>,
+    writes: write::Drafts,
+    reads: confirm::Drafts,
     /// Requests that begin once their values have come from the disk.
     deferred: BTreeMap<RowId, Deferred>,
     /// Bytes of keys and values in forwarded and deferred requests.
@@ -48,6 +56,7 @@ pub struct Requests {
 enum Row {
     Forward(Box<Forward>),
     Write(Box<Write>),
+    Confirm(Box<Confirm>),
     Read(Box<Read>),
 }
 
@@ -63,35 +72,52 @@ impl Row {
         match self {
             Row::Forward(forward) => &mut **forward,
             Row::Write(write) => &mut **write,
+            Row::Confirm(confirm) => &mut **confirm,
             Row::Read(read) => &mut **read,
         }
     }
 }
 
 impl Requests {
-    /// Coordinates a request, forwards it, or refuses it. `loaded` has the values read for it from the disk.
-    pub fn begin(
+    /// Checks a request and begins it, unless `deadline` is a reason to refuse it.
+    pub fn check_and_begin(
         &mut self,
         to: ReplyTo,
-        request: DataRequest,
-        deadline: Instant,
+        request: &DataRequest,
+        deadline: Result<Instant, Reason>,
         loaded: &Loaded,
         env: &mut Env,
     ) {
-        let checked = match self.check(&request, deadline, env) {
-            Ok(checked) => checked,
-            Err(reason) => return to.send(DataReply::refused(reason), env),
-        };
+        let request = request.borrowed();
+        match deadline.and_then(|deadline| Checked::new(&request, deadline, env)) {
+            Ok(checked) => self.begin(to, &request, &checked, loaded, env),
+            Err(reason) => to.send(DataReply::refused(reason), env),
+        }
+    }
+
+    /// Coordinates a request, forwards it, or refuses it. `loaded` has the values read for it from the disk.
+    pub(crate) fn begin(
+        &mut self,
+        to: ReplyTo,
+        request: &RequestRef<'_>,
+        checked: &Checked,
+        loaded: &Loaded,
+        env: &mut Env,
+    ) {
+        if self.is_full(env) {
+            return to.send(DataReply::refused(Reason::Overloaded), env);
+        }
         let is_from_client = matches!(to, ReplyTo::Client { .. });
-        if !checked.is_holder(env) {
-            if is_from_client && !request.terms().direct {
-                return self.forward(to, request, &checked, None, env);
+        if !checked.route.is_holder {
+            if is_from_client && !request.direct {
+                return self.forward(to, request, checked, None, env);
             }
             return to.send(checked.refusal(Reason::NotOwner(env.base.view.epoch()), env), env);
         }
-        match self.coordinate(to, &request, &checked, loaded, env) {
+        match self.coordinate(to, request, checked, loaded, env) {
             Ok(()) => {}
             Err(NotBegun::OnDisk(wanted)) => {
+                let deadline = checked.deadline;
                 let wait = DiskWait::new(Owner::Requests, loaded, &wanted, deadline).owed();
                 let request = self.hold(request);
                 self.deferred.insert(env.base.wait_for_disk(wait), Deferred { to, request, deadline });
@@ -102,8 +128,18 @@ impl Requests {
                 | Reason::HintsFull
                 | Reason::DiskFull { .. }
                 | Reason::Unreadable { .. }),
-            )) if is_from_client => self.forward(to, request, &checked, Some(reason), env),
+            )) if is_from_client => self.forward(to, request, checked, Some(reason), env),
             Err(NotBegun::Refused(reason)) => to.send(checked.refusal(reason, env), env),
+        }
+    }
+
+    /// Sends the batches that were collected.
+    pub fn seal(&mut self, env: &mut Env) {
+        while let Some(write) = self.writes.seal_next(env) {
+            self.start(Row::Write(write), env);
+        }
+        while let Some(confirm) = self.reads.seal_next(env) {
+            self.start(Row::Confirm(confirm), env);
         }
     }
 
@@ -113,10 +149,11 @@ impl Requests {
             && let Some(Deferred { to, request, deadline }) = self.deferred.remove(&id)
         {
             self.held_bytes -= request.payload_bytes();
-            return match loaded {
-                Ok(loaded) => self.begin(to, request, deadline, loaded, env),
+            match loaded {
+                Ok(loaded) => self.check_and_begin(to, &request, Ok(deadline), loaded, env),
                 Err(reason) => to.send(DataReply::refused(*reason), env),
-            };
+            }
+            return self.seal(env);
         }
         if let Some(mut row) = self.slot(id, env).and_then(Option::take) {
             let step = row.request().on(event, env);
@@ -125,33 +162,33 @@ impl Requests {
     }
 
     /// A peer coordinates another attempt at the write in this row.
-    pub fn note_other_attempt(&mut self, id: RowId, env: &Env) {
-        if let Some(Some(Row::Write(write))) = self.slot(id, env) {
+    pub fn note_other_attempt(&mut self, id: RowId, name: WriteName, env: &mut Env) {
+        if let Some(write) = self.unanswered(id, name, env) {
             write.forbid_raise();
         }
     }
 
-    /// The number of requests that this node forwards or coordinates.
+    /// The number of requests and batches that this node forwards or coordinates.
     pub fn in_flight(&self) -> usize {
         self.rows.iter().flatten().count()
     }
 
-    /// Touches the memory that a reply to this row will need.
-    pub fn prefetch(&self, id: RowId) -> u64 {
-        if let Some(Some(Row::Write(write))) = self.rows.get(id.index()) { write.prefetch() } else { 0 }
+    fn is_full(&self, env: &Env) -> bool {
+        env.base.pending.is_full() || self.held_bytes > PENDING_BYTES_MAX
     }
 
-    fn check(&self, request: &DataRequest, deadline: Instant, env: &Env) -> Result<Checked, Reason> {
-        let checked = Checked::new(request, deadline, env)?;
-        let is_full = env.base.pending.is_full() || self.held_bytes > PENDING_BYTES_MAX;
-        if is_full { Err(Reason::Overloaded) } else { Ok(checked) }
+    /// A write that this node coordinates and has not answered yet.
+    fn unanswered(&mut self, id: RowId, name: WriteName, env: &mut Env) -> Option<&mut Member> {
+        // It may still be in a draft.
+        self.seal(env);
+        if let Some(Row::Write(write)) = self.slot(id, env)? { write.unanswered(name) } else { None }
     }
 
     /// Begins a request's quorum on this node.
     fn coordinate(
         &mut self,
         to: ReplyTo,
-        request: &DataRequest,
+        request: &RequestRef<'_>,
         checked: &Checked,
         loaded: &Loaded,
         env: &mut Env,
@@ -159,36 +196,64 @@ impl Requests {
         if env.replica.withholds(checked.place.shard()) {
             return Err(Reason::Unreadable { copies: 1 }.into());
         }
-        match request {
-            DataRequest::Get { terms } => self.start(Row::Read(Read::new(to, terms, checked, env)?), env),
-            DataRequest::Put { terms, write } => {
-                let name = WriteName::new(write.op, checked.place.keyspace, &terms.key);
-                let applied = env.replica.recent.find(name).filter(|_| !env.is_planted(Mutant::BlindRetry));
-                if let Some(Some(Row::Write(first))) =
-                    applied.and_then(|applied| self.slot(applied.row?, env))
-                    && first.is_unanswered(name)
-                {
-                    first.answer_also(to);
-                } else {
-                    let version = match applied {
-                        None => write::new_version(&terms.key, write, checked, loaded, env)?,
-                        Some(applied) => {
-                            write::held_version(&terms.key, write, applied.dot, checked, loaded, env)?
-                        }
-                    };
-                    self.start(Row::Write(Write::new(to, terms, name, version, checked, env)), env);
-                }
-            }
+        let ready = match &request.write {
+            Some(write) => self.write(to, (request, write), checked, loaded, env)?.map(Row::Write),
+            None => self.read(to, request, checked, env)?,
+        };
+        if let Some(row) = ready {
+            self.start(row, env);
         }
         env.traffic.heat.count(env.now(), checked.place.sector);
         Ok(())
+    }
+
+    /// Applies a write, once however often it is retried. Returns a batch that must be sent now.
+    fn write(
+        &mut self,
+        to: ReplyTo,
+        (request, write): (&RequestRef<'_>, &WriteRef<'_>),
+        checked: &Checked,
+        loaded: &Loaded,
+        env: &mut Env,
+    ) -> Result<Option<Box<Write>>, NotBegun> {
+        let name = WriteName::new(write.op, checked.key(request.key));
+        let Some(applied) = env.replica.recent.find(name).filter(|_| !env.is_planted(Mutant::BlindRetry))
+        else {
+            return self.writes.add(to, (request, write), checked, loaded, env);
+        };
+        if let Some(first) = applied.row.and_then(|row| self.unanswered(row, name, env)) {
+            first.answer_also(to);
+            return Ok(None);
+        }
+        write::repeat(to, (request, write), applied.dot, checked, loaded, env).map(Some)
+    }
+
+    /// Adds a read to a batch if it can. Returns a read or a batch that must be started now.
+    fn read(
+        &mut self,
+        to: ReplyTo,
+        request: &RequestRef<'_>,
+        checked: &Checked,
+        env: &mut Env,
+    ) -> Result<Option<Row>, Reason> {
+        let added = match request.trace {
+            true => checked.check_readable(env).map(|()| Added::Unfit)?,
+            false => self.reads.add(to, request.key, checked, env)?,
+        };
+        Ok(match added {
+            Added::Collected => None,
+            Added::Full(confirm) => Some(Row::Confirm(confirm)),
+            Added::Unfit => {
+                Some(Row::Read(Box::new(Read::new(to, (request.key, request.trace), checked, env))))
+            }
+        })
     }
 
     /// Forwards a request to an owner. If this node is one, `refused` says why it does not coordinate.
     fn forward(
         &mut self,
         to: ReplyTo,
-        request: DataRequest,
+        request: &RequestRef<'_>,
         checked: &Checked,
         refused: Option<Reason>,
         env: &mut Env,
@@ -197,9 +262,9 @@ impl Requests {
         self.start(Row::Forward(forward), env);
     }
 
-    /// Keeps a request beyond this turn. It must not pin the receive buffer.
-    fn hold(&mut self, mut request: DataRequest) -> DataRequest {
-        request.detach();
+    /// Keeps a request beyond this turn.
+    fn hold(&mut self, request: &RequestRef<'_>) -> DataRequest {
+        let request = request.owned();
         self.held_bytes += request.payload_bytes();
         request
     }
@@ -211,8 +276,15 @@ impl Requests {
 
     /// Keeps a request for its next event, or ends it.
     fn file(&mut self, mut row: Row, mut step: Step, env: &mut Env) {
-        if let Row::Forward(forward) = &mut row {
-            step = self.serve_own_turn(forward, step, env);
+        match &mut row {
+            Row::Forward(forward) => step = self.serve_own_turn(forward, step, env),
+            Row::Write(batch) => {
+                batch.split.drain(..).for_each(|(write, step)| self.file(Row::Write(write), step, env))
+            }
+            Row::Confirm(batch) => {
+                batch.split.drain(..).for_each(|read| self.start(Row::Read(Box::new(read)), env))
+            }
+            Row::Read(_) => {}
         }
         let request = row.request();
         let id = request.id();
@@ -232,12 +304,14 @@ impl Requests {
     fn serve_own_turn(&mut self, forward: &mut Forward, mut step: Step, env: &mut Env) -> Step {
         while let Some(loaded) = forward.take_own_turn() {
             // Checked again, because the table may have changed.
-            let checked = self
-                .check(&forward.request, forward.checked.deadline, env)
-                .and_then(|checked| checked.is_holder(env).then_some(checked).ok_or(Reason::NoQuorum))
-                .map_err(NotBegun::from);
-            let begun = checked
-                .and_then(|checked| self.coordinate(forward.to, &forward.request, &checked, &loaded, env));
+            let request = forward.request.borrowed();
+            let begun = match Checked::new(&request, forward.checked.deadline, env) {
+                Err(reason) => Err(reason.into()),
+                Ok(_) if self.is_full(env) => Err(Reason::Overloaded.into()),
+                Ok(checked) if !checked.route.is_holder => Err(Reason::NoQuorum.into()),
+                Ok(checked) => self.coordinate(forward.to, &request, &checked, &loaded, env),
+            };
+            self.seal(env);
             step = forward.own_turn_ended(begun, &loaded, env);
         }
         if step == Step::Done {

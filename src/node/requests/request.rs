@@ -3,15 +3,18 @@
 use crate::engine::Wanted;
 use crate::node::base::Asker;
 use crate::node::env::Env;
-use crate::node::io::Output;
+use crate::node::io::{Answer, Answers, Output};
 use crate::node::pending::{Event, RowId, Wait};
+use crate::node::traffic::Served;
 use crate::types::Instant;
-use crate::wire::client::{ClientReply, DataReply, DataResult, Reason};
-use crate::wire::peer::PeerReply;
+use crate::wire::client::{ClientReply, DATA_REPLY, DataReply, DataResult, Provenance, Reason};
+use crate::wire::peer::{FORWARDED, PeerReply};
+use bytes::Bytes;
+use std::ops::Range;
 
 /// A request in flight.
 pub(super) trait Request {
-    /// Takes a row in the pending table, and sends the first messages.
+    /// Takes a row in the pending table unless it has one, and sends the first messages.
     fn start(&mut self, env: &mut Env) -> Step;
 
     /// Handles an event. It must expect replies that are late, duplicated, or of the wrong kind.
@@ -59,7 +62,12 @@ impl ReplyTo {
         match self {
             ReplyTo::Client { asker: Asker { conn, request }, asked_at } => {
                 let now = env.base.now;
-                env.traffic.statistics.answered(now.wall, now.mono.micros_since(asked_at), &reply.result);
+                env.traffic.statistics.answered(
+                    now.wall,
+                    now.mono.micros_since(asked_at),
+                    Served::of(&reply.result),
+                    1,
+                );
                 if matches!(reply.result, DataResult::Refused(Reason::Overloaded)) {
                     env.traffic.admission.count(now.mono);
                 }
@@ -68,4 +76,35 @@ impl ReplyTo {
             ReplyTo::Forwarder(asker) => env.base.reply(asker, PeerReply::Forwarded(reply)),
         }
     }
+}
+
+/// Sends the answers of a batch that began at `started`. Each asker comes with its part of the encoded `results`.
+pub(super) fn answer_all(
+    (served, started): (Served, Instant),
+    by: &Provenance,
+    results: Bytes,
+    askers: impl Iterator<Item = (ReplyTo, Range<usize>)>,
+    env: &mut Env,
+) {
+    let (now, traffic) = (env.base.now, &mut env.traffic);
+    let mut to = Vec::with_capacity(askers.size_hint().1.unwrap_or(0));
+    // Clients that asked at the same time are counted together.
+    let (mut since, mut clients) = (started, 0);
+    for (asker, result) in askers {
+        traffic.quorum_answered(now, started);
+        let (Asker { conn, request }, kind) = match asker {
+            ReplyTo::Client { asker, asked_at } => {
+                if asked_at != since {
+                    traffic.statistics.answered(now.wall, now.mono.micros_since(since), served, clients);
+                    (since, clients) = (asked_at, 0);
+                }
+                clients += 1;
+                (asker, DATA_REPLY)
+            }
+            ReplyTo::Forwarder(asker) => (asker, FORWARDED),
+        };
+        to.push(Answer { conn, request, kind, result });
+    }
+    traffic.statistics.answered(now.wall, now.mono.micros_since(since), served, clients);
+    env.base.out.push(Output::Answers(Answers { by: by.encoded(), results, to }));
 }

@@ -21,8 +21,12 @@ fn holding(object: &Object) -> Stage {
     let mut stage = Stage::with(&four());
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     let (place, key, object) = (place_in(&four()), Key::from_static(b"k"), object.clone());
-    let message =
-        PeerRequest::Store { time_left, place, fence: Fence(0), key, object, write: None, owed_to: None };
+    let message = PeerRequest::Store {
+        time_left,
+        fence: Fence(0),
+        owed_to: None,
+        records: Records::one(place, None, &key, &object),
+    };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(3), message });
     stage.sync();
     stage.out.clear();
@@ -37,7 +41,7 @@ fn what_is_over_for_one_owner_is_not_said_to_be_missing_while_the_others_may_hav
             stage.tell(Input::LinkDown { peer: NodeId(peer), lane: Lane::Foreground });
         }
         // Node 4 stands in for one of them, and keeps nothing.
-        stage.ask(DataRequest::Get { terms: terms() });
+        stage.ask(get());
         let (request, _) = stage.asked(4).pop().unwrap();
         stage.answer(4, request, PeerReply::Read(ReadReply::Absent { vouched: false }));
         let reply = stage.told_by().unwrap();

@@ -108,8 +108,12 @@ fn what_lives_in_memory_is_acknowledged_once_the_table_that_makes_this_node_an_o
     let place = Place { conf_epoch: Epoch(2), ..place() };
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     let (key, object) = (Key::from_static(b"theirs"), object_of(3, Stamp::at(WallMs(900))));
-    let message =
-        PeerRequest::Store { time_left, place, fence: Fence(0), key, object, write: None, owed_to: None };
+    let message = PeerRequest::Store {
+        time_left,
+        fence: Fence(0),
+        owed_to: None,
+        records: Records::one(place, None, &key, &object),
+    };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(3), request: RequestId(3), message });
     stage.ask(put(5, None, "own"));
     let (request, _) = stage.asked(2).pop().unwrap();

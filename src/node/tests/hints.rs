@@ -227,7 +227,12 @@ fn an_owner_is_compared_with_first_that_lacks_what_hints_had_no_room_for() {
 fn hint(stage: &mut Stage, place: Place, object: &Object) -> Vec<PeerReply> {
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     let (key, object, owed_to) = (Key::from_static(b"k"), object.clone(), Some(NodeId(3)));
-    let message = PeerRequest::Store { time_left, place, fence: Fence(0), key, object, write: None, owed_to };
+    let message = PeerRequest::Store {
+        time_left,
+        fence: Fence(0),
+        owed_to,
+        records: Records::one(place, None, &key, &object),
+    };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(3), message });
     stage.sync();
     let replies = stage.out.extract_if(.., |output| matches!(output, Output::PeerReply { .. }));
@@ -442,8 +447,12 @@ fn left_with(refused: impl Fn(u32, &[u8]) -> bool) -> u64 {
         let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
         let object = Object::from_parts(VersionVector::default(), vec![written(1, 5)]);
         let (place, key, owed_to) = (place_in(&table), Key::from_static(key), Some(NodeId(3)));
-        let message =
-            PeerRequest::Store { time_left, place, fence: Fence(0), key, object, write: None, owed_to };
+        let message = PeerRequest::Store {
+            time_left,
+            fence: Fence(0),
+            owed_to,
+            records: Records::one(place, None, &key, &object),
+        };
         stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(4), request: RequestId(3), message });
     }
     stage.sync();
@@ -550,7 +559,7 @@ fn a_read_counts_what_a_fallback_keeps_and_never_takes_its_nothing_for_an_absenc
     let mut stage = Stage::with(&four());
     stage.lose(2);
     stage.lose(3);
-    stage.ask(DataRequest::Get { terms: terms() });
+    stage.ask(get());
     let asked = stage.asked(4);
     assert!(matches!(asked[..], [(_, PeerRequest::Read { kept: true, .. })]), "{asked:?}");
     let kept = Object::from_parts(VersionVector::default(), vec![written(1, 5)]);

@@ -15,8 +15,8 @@ impl Stage {
         let mut sent = None;
         for peer in 2..=4 {
             for (request, message) in self.asked(peer) {
-                if let PeerRequest::Store { object, .. } = message {
-                    sent = Some(object);
+                if let PeerRequest::Store { records, .. } = message {
+                    sent = Some(object_in(&records));
                     self.answer(peer, request, PeerReply::STORED);
                 }
             }

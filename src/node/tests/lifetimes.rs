@@ -34,8 +34,8 @@ impl Stage {
         let mut sent = None;
         for peer in 2..=4 {
             for (request, message) in self.asked(peer) {
-                if let PeerRequest::Store { object, .. } = message {
-                    sent = Some(object);
+                if let PeerRequest::Store { records, .. } = message {
+                    sent = Some(object_in(&records));
                 }
                 self.answer(peer, request, PeerReply::STORED);
             }
@@ -48,8 +48,12 @@ impl Stage {
     pub(super) fn take_copy(&mut self, key: &'static str, object: Object) {
         let time_left = TimeLeft { ttl_ms: 2000, sent_us: self.now_us };
         let (place, key) = (place(), Key::from_static(key.as_bytes()));
-        let message =
-            PeerRequest::Store { time_left, place, fence: Fence(0), key, object, write: None, owed_to: None };
+        let message = PeerRequest::Store {
+            time_left,
+            fence: Fence(0),
+            owed_to: None,
+            records: Records::one(place, None, &key, &object),
+        };
         self.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(3), message });
         self.sync();
     }

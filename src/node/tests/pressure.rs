@@ -60,7 +60,7 @@ fn work_in_the_background_makes_way_for_requests_until_they_are_answered() {
 fn no_more_is_read_from_clients_while_they_wait_for_many_large_values_to_be_stored() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     let most = (OWED_BYTES_MAX >> 20) as u128;
-    for client in 0..=most {
+    for client in 0..most {
         assert!(stage.node.requests_to_read() > 0);
         let DataRequest::Put { terms, write } = put(client, None, "") else { unreachable!() };
         stage.ask(DataRequest::Put { terms, write: Write { content: large(), ..write } });

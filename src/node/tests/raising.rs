@@ -21,7 +21,7 @@ fn held(stage: &mut Stage) -> Object {
 /// What a peer is asked to store, and the name of the question.
 fn stored(stage: &mut Stage, peer: u32) -> (RequestId, Object) {
     match stage.asked(peer).remove(0) {
-        (request, PeerRequest::Store { object, .. }) => (request, object),
+        (request, PeerRequest::Store { records, .. }) => (request, object_in(&records)),
         other => panic!("{other:?}"),
     }
 }
@@ -43,8 +43,7 @@ fn a_write_is_raised_above_an_older_one_and_a_copy_that_has_replaced_it_is_not_c
     let (request, first) = stored(&mut stage, 2);
     // Node 2 has it, and there somebody reads and deletes it before it is acknowledged.
     let theirs = replaced(&first, 2);
-    let standing = Standing::Below(HIGHER);
-    stage.answer(3, request, PeerReply::Stored { standing });
+    stage.answer(3, request, below(HIGHER));
     stage.sync();
     assert_eq!(stage.told(), None, "a reader may still be given the older write");
     let (request, raised) = stored(&mut stage, 2);
@@ -65,12 +64,9 @@ fn bring(stage: &mut Stage, object: &Object) {
     let (object, fence) = (object.clone(), Fence(0));
     let message = PeerRequest::Store {
         time_left,
-        place: place(),
         fence,
-        key: key(),
-        object,
-        write: None,
         owed_to: None,
+        records: Records::one(place(), None, &key(), &object),
     };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(3), message });
     stage.sync();
@@ -89,7 +85,7 @@ fn overtaken() -> (Stage, Object) {
     let (request, first) = stored(&mut stage, 2);
     let theirs = replaced(&first, 2);
     bring(&mut stage, &theirs);
-    stage.answer(3, request, PeerReply::Stored { standing: Standing::Below(HIGHER) });
+    stage.answer(3, request, below(HIGHER));
     stage.sync();
     (stage, theirs)
 }
@@ -128,7 +124,7 @@ fn of_two_writes_of_one_coordinator_the_later_one_is_raised_by_itself_and_answer
     stage.ask(put(6, None, "second"));
     let (second, _) = stored(&mut stage, 2);
     for request in [first, second] {
-        stage.answer(2, request, PeerReply::Stored { standing: Standing::Below(HIGHER) });
+        stage.answer(2, request, below(HIGHER));
     }
     stage.sync();
     let held = held(&mut stage);
@@ -172,7 +168,7 @@ fn a_write_whose_quorum_comes_with_a_change_of_owners_is_raised_first_all_the_sa
     stage.sync();
     assert_eq!(stage.asked(5).len(), 1, "nobody stands in for node 2");
     let (request, _) = stored(&mut stage, 4);
-    stage.answer(4, request, PeerReply::Stored { standing: Standing::Below(HIGHER) });
+    stage.answer(4, request, below(HIGHER));
     // Node 3 says nothing, and need not any more.
     stage.adopt(&with_five(2, settled(&[1, 2, 4])));
     stage.sync();
@@ -190,7 +186,7 @@ fn a_raised_stamp_outlives_the_node() {
     let mut stage = Stage::with(&table);
     stage.ask(put(5, None, "first"));
     let (request, _) = stored(&mut stage, 2);
-    stage.answer(2, request, PeerReply::Stored { standing: Standing::Below(HIGHER) });
+    stage.answer(2, request, below(HIGHER));
     // Once for the write, and once for its new stamp.
     stage.sync();
     stage.sync();

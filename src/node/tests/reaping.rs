@@ -40,8 +40,12 @@ fn tombstone(seq: u64) -> Object {
 fn store(stage: &mut Stage, key: &'static str, object: &Object, fence: Fence) {
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     let (key, object) = (Key::from_static(key.as_bytes()), object.clone());
-    let message =
-        PeerRequest::Store { time_left, place: place(), fence, key, object, write: None, owed_to: None };
+    let message = PeerRequest::Store {
+        time_left,
+        fence,
+        owed_to: None,
+        records: Records::one(place(), None, &key, &object),
+    };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(3), message });
 }
 
@@ -257,7 +261,7 @@ fn an_owner_that_agrees_before_its_disk_has_it_is_caught() {
 fn with_a_read_in_hand(planted: Planted) -> (Stage, Vec<(u32, RequestId)>) {
     let mut stage = stage_with(planted);
     begin(&mut stage);
-    stage.ask(DataRequest::Get { terms: Terms { direct: true, ..terms() } });
+    stage.ask(DataRequest::Get { terms: Terms { direct: true, trace: true, ..terms() } });
     // It asks one of the owners, and is not answered yet.
     let reads = go_on(&mut stage);
     assert_eq!(reads.len(), 1);

@@ -82,12 +82,9 @@ fn a_copy_in_quarantine_takes_what_it_is_brought_and_gives_nothing() {
     let object = object_of(2, Stamp(7));
     let store = PeerRequest::Store {
         time_left,
-        place: place(),
         fence: Fence(0),
-        key: key.clone(),
-        object: object.clone(),
-        write: None,
         owed_to: None,
+        records: Records::one(place(), None, &key.clone(), &object),
     };
     assert_eq!(stage.asked_by_peer(store), PeerReply::STORED);
     let read = PeerRequest::Read {
@@ -144,7 +141,7 @@ fn a_copy_is_whole_again_when_every_other_owner_has_told_all_that_it_holds() {
     // Now it is whole, and equal.
     stage.equal(3);
     assert!(!stage.is_quarantined());
-    stage.ask(DataRequest::Get { terms: terms() });
+    stage.ask(get());
     let asked = stage.asked(2);
     let is_read =
         |(_, message): &(_, PeerRequest)| matches!(message, PeerRequest::Read { digest: Some(_), .. });

@@ -10,11 +10,12 @@ fn a_read_that_waits_for_our_own_disk_asks_another_owner_for_the_value_itself() 
     stage.ask(put(5, None, "value"));
     stage.sync();
     let (request, message) = stage.asked(2).pop().unwrap();
-    let PeerRequest::Store { object, .. } = message else { panic!("{message:?}") };
+    let PeerRequest::Store { records, .. } = message else { panic!("{message:?}") };
+    let object = object_in(&records);
     stage.answer(2, request, PeerReply::STORED);
     // In the next life it is on the disk alone.
     let mut stage = Stage::on(stage.disk, &table);
-    stage.ask(DataRequest::Get { terms: terms() });
+    stage.ask(get());
     assert_eq!(stage.wanted().len(), 1);
     let mut asked: Vec<_> =
         [2, 3].iter().flat_map(|&peer| stage.asked(peer).into_iter().map(move |ask| (peer, ask))).collect();

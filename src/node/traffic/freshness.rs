@@ -115,12 +115,6 @@ impl Freshness {
         self.arrival(conn, now, time_left).deadline
     }
 
-    /// Estimates a request's wait in microseconds, without updating the baseline.
-    pub fn estimate_wait_us(&self, conn: ConnId, now: Instant, time_left: TimeLeft) -> u64 {
-        let offset = offset(now, time_left.sent_us);
-        self.links.get(&conn).map_or(0, |offsets| offsets.waited_us(offset))
-    }
-
     /// Detects a stall of the loop.
     fn look_at_clock(&mut self, now: Instant) {
         if now > self.awake_until {

@@ -22,6 +22,7 @@ pub use admission::is_late;
 use freshness::Freshness;
 use heat::Heat;
 use pace::Pace;
+pub use statistics::Served;
 use statistics::Statistics;
 
 /// See the module.

@@ -17,27 +17,49 @@ pub struct Statistics {
     started: WallMs,
 }
 
+/// How a request is counted.
+#[derive(Clone, Copy, Debug)]
+pub enum Served {
+    Read,
+    Write,
+    Refused { is_cluster_fault: bool },
+}
+
+impl Served {
+    pub fn of(result: &DataResult) -> Self {
+        match result {
+            DataResult::Stored { .. } => Served::Write,
+            DataResult::Found { .. } | DataResult::Missing { .. } => Served::Read,
+            DataResult::Refused(reason) => Served::Refused { is_cluster_fault: reason.is_cluster_fault() },
+        }
+    }
+}
+
 impl Statistics {
     /// Records the node's start time.
     pub fn start(&mut self, wall: WallMs) {
         self.started = wall;
     }
 
-    /// Records the outcome and latency of a client's request.
-    pub fn answered(&mut self, wall: WallMs, took_us: u64, result: &DataResult) {
+    /// Records clients' requests that had the same outcome and latency.
+    pub fn answered(&mut self, wall: WallMs, took_us: u64, served: Served, requests: usize) {
+        if requests == 0 {
+            return;
+        }
         let step = Self::step_at(&mut self.steps, wall);
         for work in [&mut self.work, &mut step.work] {
-            match result {
-                DataResult::Stored { .. } => work.writes.note(took_us),
-                DataResult::Found { .. } | DataResult::Missing { .. } => work.reads.note(took_us),
-                DataResult::Refused(reason) => work.failed += u64::from(reason.is_cluster_fault()),
+            match served {
+                Served::Write => work.writes.note_many(took_us, requests),
+                Served::Read => work.reads.note_many(took_us, requests),
+                Served::Refused { is_cluster_fault: true } => work.failed += requests as u64,
+                Served::Refused { is_cluster_fault: false } => {}
             }
         }
     }
 
-    /// Records the latency of a replica's reply.
-    pub fn copy_answered(&mut self, took_us: u64) {
-        self.copies.note(took_us);
+    /// Records the latency of a replica's reply to a number of requests.
+    pub fn copy_answered(&mut self, took_us: u64, requests: usize) {
+        self.copies.note_many(took_us, requests);
     }
 
     /// The totals, and the steps of the time series that end after `since`.
@@ -74,7 +96,7 @@ mod tests {
         let mut figures = Statistics::default();
         let read = DataResult::Missing { context: Context::default() };
         for second in 0..10_000u64 {
-            figures.answered(WallMs(second * 1000), 100, &read);
+            figures.answered(WallMs(second * 1000), 100, Served::of(&read), 1);
         }
         let told = figures.tell(WallMs(0));
         assert_eq!((told.work.reads.count(), told.steps.len()), (10_000, FIGURE_STEPS_MAX));
@@ -83,7 +105,7 @@ mod tests {
             Some((WallMs(10_000_000), 5))
         );
         assert_eq!(figures.tell(WallMs(9_995_000)).steps.len(), 1);
-        figures.answered(WallMs(5), 100, &read);
+        figures.answered(WallMs(5), 100, Served::of(&read), 1);
         assert_eq!(figures.tell(WallMs(9_995_000)).steps[0].work.reads.count(), 6, "a clock set back");
     }
 
@@ -91,7 +113,7 @@ mod tests {
     fn a_caller_s_mistake_is_no_failure_of_the_cluster() {
         let mut figures = Statistics::default();
         for reason in [Reason::KeyTooLong { max: 20 }, Reason::NotOwner(Epoch(3)), Reason::NoQuorum] {
-            figures.answered(WallMs(0), 100, &DataResult::Refused(reason));
+            figures.answered(WallMs(0), 100, Served::of(&DataResult::Refused(reason)), 1);
         }
         assert_eq!(figures.tell(WallMs(0)).work.failed, 1);
     }

@@ -6,7 +6,6 @@ use crate::shell::dialer::Dialer;
 use crate::shell::net::Net;
 use crate::types::{ConnId, Instant, NodeId, RequestId};
 use crate::wire::Message;
-use crate::wire::codec::Writer;
 use crate::wire::hello::{Hello, Identity, Role, Server, Welcome};
 use crate::wire::manager::NodeToManager;
 use crate::wire::peer::PeerRequest;
@@ -30,8 +29,6 @@ pub(super) enum Line {
 pub(super) struct Links {
     lines: BTreeMap<Line, (String, Dialer)>,
     conns: AHashMap<ConnId, Line>,
-    /// Buffer for encoding a message to several peers.
-    body: Writer,
 }
 
 impl Links {
@@ -39,11 +36,7 @@ impl Links {
     pub(super) fn new(managers: Vec<String>, now: Instant) -> Self {
         let addr = managers.join(",");
         let dialer = Dialer::new("the manager".to_owned(), managers, now);
-        Self {
-            lines: BTreeMap::from([(Line::Manager, (addr, dialer))]),
-            conns: AHashMap::new(),
-            body: Writer::default(),
-        }
+        Self { lines: BTreeMap::from([(Line::Manager, (addr, dialer))]), conns: AHashMap::new() }
     }
 
     /// What this connection is for, if it was dialed here.
@@ -146,29 +139,7 @@ impl Links {
         (peer, lane): (NodeId, Lane),
         (request, message): (RequestId, &PeerRequest),
     ) -> Option<Input> {
-        self.send_by(net, now, Line::Link(peer, lane), |net, conn| net.send(conn, request, message))
-    }
-
-    /// Encodes a request once and sends it to each of `peers` whose foreground link is up.
-    pub(super) fn ask_all(
-        &mut self,
-        net: &mut Net,
-        now: Instant,
-        peers: &[NodeId],
-        (request, message): (RequestId, &PeerRequest),
-    ) -> Vec<Input> {
-        let mut body = std::mem::take(&mut self.body);
-        message.encode(&mut body);
-        let named = (message.kind(), request);
-        let send = |&peer| {
-            self.send_by(net, now, Line::Link(peer, Lane::Foreground), |net, conn| {
-                net.send_body(conn, named, &body)
-            })
-        };
-        let lost = peers.iter().filter_map(send).collect();
-        body.clear();
-        self.body = body;
-        lost
+        self.send_by(net, now, Line::Link(peer, lane), request, message)
     }
 
     /// Sends a message to the manager, if connected.
@@ -178,7 +149,7 @@ impl Links {
         now: Instant,
         message: &NodeToManager,
     ) -> Option<Input> {
-        self.send_by(net, now, Line::Manager, |net, conn| net.send(conn, RequestId(0), message))
+        self.send_by(net, now, Line::Manager, RequestId(0), message)
     }
 
     fn send_by(
@@ -186,10 +157,11 @@ impl Links {
         net: &mut Net,
         now: Instant,
         line: Line,
-        send: impl FnOnce(&mut Net, ConnId) -> bool,
+        request: RequestId,
+        message: &impl Message,
     ) -> Option<Input> {
         let conn = self.lines.get(&line)?.1.conn()?;
-        send(net, conn);
+        net.send(conn, request, message);
         if net.queued(conn) <= LINK_BYTES_MAX {
             return None;
         }

@@ -6,7 +6,7 @@
 //! kind.
 
 use crate::sim::rng::Rng;
-use crate::wire::peer::{ABSENT, HELD, READ, SAME, STORE, STORED};
+use crate::wire::peer::{ABSENT, CONFIRM, CONFIRMED, HELD, READ, SAME, STORE, STORED};
 
 /// One hop of a request between two nodes: W, A, R or S in the paper.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,8 +27,8 @@ impl Leg {
         match kind {
             STORE => Some(Leg::Write),
             STORED => Some(Leg::Ack),
-            READ => Some(Leg::Read),
-            SAME | HELD | ABSENT => Some(Leg::Answer),
+            READ | CONFIRM => Some(Leg::Read),
+            SAME | HELD | ABSENT | CONFIRMED => Some(Leg::Answer),
             _ => None,
         }
     }

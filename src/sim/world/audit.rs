@@ -11,7 +11,7 @@ use crate::ring::{Durability, Table};
 use crate::sim::process::{ProcId, Running};
 use crate::types::{Dot, Key, KeyspaceId, NodeId, SectorId};
 use crate::wire::client::{DataReply, DataResult};
-use crate::wire::peer::PeerRequest;
+use crate::wire::peer::{PeerRequest, Record};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One in this many acknowledgements is audited.
@@ -23,10 +23,11 @@ pub(in crate::sim) type Written = BTreeMap<Dot, (KeyspaceId, SectorId, Key, u64)
 impl World {
     /// Records a write's shard and key.
     pub(super) fn note_write(&mut self, message: &PeerRequest) {
-        if let PeerRequest::Store { place, key, write: Some((_, dot)), .. } = message {
-            let now_us = self.now_us;
-            let written = || (place.keyspace, place.sector, key.clone(), now_us);
-            self.written.entry(*dot).or_insert_with(written);
+        let PeerRequest::Store { records, .. } = message else { return };
+        for Record { place, key, write, .. } in records.iter().flatten() {
+            let Some((_, dot)) = write else { continue };
+            let written = || (place.keyspace, place.sector, Key::copy_from_slice(key), self.now_us);
+            self.written.entry(dot).or_insert_with(written);
         }
     }
 

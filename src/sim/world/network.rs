@@ -9,7 +9,7 @@ use crate::sim::staleness::Leg;
 use crate::types::{ClientId, ConnId, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest, DATA_REQUEST};
 use crate::wire::codec::Writer;
-use crate::wire::frame::HEADER_BYTES;
+use crate::wire::frame::{Frame, HEADER_BYTES};
 use crate::wire::hello::{Hello, Identity, Role, Server, Welcome};
 use crate::wire::manager::{ManagerToNode, NodeToManager};
 use crate::wire::peer::{FORWARD_REQUEST, PeerReply, PeerRequest};
@@ -303,6 +303,9 @@ impl World {
     ) -> Result<(), crate::wire::codec::DecodeError> {
         let to_manager = matches!(self.procs[proc.0].running, Running::Manager(_));
         match role {
+            Role::Client(_) if kind == DATA_REQUEST && !to_manager => {
+                self.tell_node(proc, node::io::Input::Requests(vec![(conn, Frame { kind, request, body })]));
+            }
             Role::Client(_) => {
                 let message = ClientRequest::decode(kind, body)?;
                 if to_manager {

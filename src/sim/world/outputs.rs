@@ -33,12 +33,10 @@ impl World {
                     self.send(conn, false, request, &message);
                 }
             }
-            Output::Peers { to, request, message } => {
-                for &to in to.iter() {
-                    let (lane, message) = (node::io::Lane::Foreground, message.clone());
-                    self.carry_out_node(proc, Output::Peer { to, lane, request, message });
-                }
+            Output::Answers(answers) => {
+                answers.to.iter().for_each(|answer| self.carry_out_node(proc, answers.decoded(answer)));
             }
+            Output::Reject { error, .. } => self.fatal.push(format!("a request was not understood: {error}")),
             Output::Connect { peer, addr } => {
                 for lane in [LaneKey::Foreground, LaneKey::Bulk] {
                     self.want_link(proc, LinkKey::Peer(peer, lane), &addr);

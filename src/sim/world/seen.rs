@@ -7,7 +7,7 @@ use crate::sim::process::ProcId;
 use crate::types::{ClientId, Dot, Key, KeyspaceId, OpId};
 use crate::version::{Content, Context, Object, VersionVector};
 use crate::wire::client::DataRequest;
-use crate::wire::peer::PeerRequest;
+use crate::wire::peer::{PeerRequest, Record};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use twox_hash::XxHash3_64;
@@ -195,16 +195,20 @@ impl World {
                     self.seen.forwarded.insert((write.op, proc));
                 }
             }
-            PeerRequest::Store { place, key, object, write, .. } => {
-                self.notice_object(place.keyspace.0, key, object);
-                let own = write.map(|(op, _)| op).filter(|&op| self.seen.forwarded.contains(&(op, proc)));
-                self.seen.retried.extend(own);
+            PeerRequest::Store { records, .. } => {
+                for Record { place, key, write, body } in records.iter().flatten() {
+                    let object = body.object().unwrap_or_default().owned();
+                    self.notice_object(place.keyspace.0, &Key::copy_from_slice(key), &object);
+                    let own = write.map(|(op, _)| op).filter(|&op| self.seen.forwarded.contains(&(op, proc)));
+                    self.seen.retried.extend(own);
+                }
             }
             PeerRequest::Introduce { .. }
             | PeerRequest::Transfer { .. }
             | PeerRequest::Doubt { .. }
             | PeerRequest::Settle { .. }
             | PeerRequest::RaiseFence { .. }
+            | PeerRequest::Confirm(_)
             | PeerRequest::Read { .. }
             | PeerRequest::Probe { .. }
             | PeerRequest::AskAfter { .. }

@@ -21,8 +21,8 @@ const TRACE_STEPS_MAX: usize = 64;
 
 /// The decoder's caps on keys and values are well above the limits, so that a request over a limit gets a
 /// refusal instead of a closed connection.
-const KEY_DECODED_BYTES_MAX: usize = 64 * KEY_BYTES_MAX;
-const VALUE_DECODED_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
+pub(super) const KEY_DECODED_BYTES_MAX: usize = 64 * KEY_BYTES_MAX;
+pub(super) const VALUE_DECODED_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
 
 /// The form of a position in a dump: a sector and a key.
 type Cursor = Optional<(Plain, Max<KEY_BYTES_MAX>)>;
@@ -46,7 +46,7 @@ messages! {
         0x1f => Process,
     }
     ClientReply {
-        0x21 => Data(reply),
+        0x21 as DATA_REPLY => Data(reply),
         0x22 => Contact(contacts),
         0x23 => Table(table: Shared<MANAGER_BODY_BYTES_MAX>),
         0x24 => TableIsCurrent(epoch),
@@ -118,13 +118,18 @@ impl Field for Terms {
         let keyspace = reader.text("keyspace name", KEYSPACE_NAME_BYTES_MAX)?;
         let key = reader.bytes("key", KEY_DECODED_BYTES_MAX)?;
         let quorum = reader.u8()?;
-        let flags = reader.u8()?;
-        if flags & !(DIRECT | TRACE | STRICT) != 0 {
-            return Err(DecodeError::Invalid("terms flags"));
-        }
-        let has = |flag: u8| flags & flag != 0;
-        Ok(Terms { keyspace, key, quorum, direct: has(DIRECT), strict: has(STRICT), trace: has(TRACE) })
+        let [direct, strict, trace] = read_flags(reader.u8()?)?;
+        Ok(Terms { keyspace, key, quorum, direct, strict, trace })
     }
+}
+
+/// The flags of [`Terms`]: direct, strict and trace.
+#[inline(always)]
+pub(super) fn read_flags(flags: u8) -> Result<[bool; 3], DecodeError> {
+    if flags & !(DIRECT | TRACE | STRICT) != 0 {
+        return Err(DecodeError::Invalid("terms flags"));
+    }
+    Ok([flags & DIRECT != 0, flags & STRICT != 0, flags & TRACE != 0])
 }
 
 /// A tag and one `u64`, which most reasons leave at 0.

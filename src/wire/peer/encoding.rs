@@ -1,15 +1,17 @@
 //! The kind and the layout of every message between nodes. Requests have kinds from 0x41 on, replies from 0x61.
+//! Gaps in the numbers are kinds of earlier protocol versions.
 
 use super::{
-    ClusterReply, CompareReply, FenceRequest, FenceStep, Heartbeat, Introduction, Listed, PeerReply,
-    PeerRequest, Place, ReadReply, ReapCandidate, ReapReply, Refusal, RoundId, Standing, TransferRole,
+    ClusterReply, CompareReply, Exception, FenceRequest, FenceStep, Heartbeat, Introduction, Listed,
+    PeerReply, PeerRequest, Place, Questions, ReadReply, ReapCandidate, ReapReply, Records, Refusal, RoundId,
+    TransferRole,
 };
 use crate::engine::LEAVES;
 use crate::limits::{
-    COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX, KEY_BYTES_MAX, LISTED_KEYS_MAX,
-    MANAGER_BODY_BYTES_MAX, REAPED_AT_ONCE,
+    BATCH_REQUESTS_MAX, COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX, KEY_BYTES_MAX,
+    LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX, REAPED_AT_ONCE,
 };
-use crate::types::{Lived, Stamp};
+use crate::types::Lived;
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::{Field, List, Max, NoneIsZero, Plain, Shared};
 use crate::wire::layout::{enums, messages, structs};
@@ -29,7 +31,6 @@ type Incarnations = List<{ FORMER_LIVES_MAX + 2 }>;
 messages! {
     PeerRequest {
         0x41 as FORWARD_REQUEST => Forward { time_left, begin_ms, request },
-        0x42 as STORE => Store { time_left, place, fence, key: OneKey, write, owed_to: NoneIsZero, object },
         0x43 as READ => Read { time_left, place, fence, key: OneKey, kept, digest },
         0x44 => Transfer { role, place, fence, entries: Entries },
         0x45 => Probe { epoch },
@@ -46,12 +47,15 @@ messages! {
         0x50 as PUSH_CHANGES => PushChanges(changes),
         0x51 => Doubt { place },
         0x52 => Introduce { lives: Incarnations },
+        0x53 as STORE => Store { time_left, fence, owed_to: NoneIsZero, records },
+        0x54 as CONFIRM => Confirm(questions),
     }
     PeerReply {
-        0x61 => Forwarded(reply),
-        0x62 as STORED => Stored { standing },
+        0x61 as FORWARDED => Forwarded(reply),
+        0x77 as STORED => Stored { exceptions: List<BATCH_REQUESTS_MAX> },
+        0x78 as CONFIRMED => Confirmed { except: List<BATCH_REQUESTS_MAX> },
+        0x79 => Refused(refusal),
         ..Read(ReadReply),
-        ..Refused(Refusal),
         ..Compare(CompareReply),
         ..Reap(ReapReply),
         ..Cluster(ClusterReply),
@@ -60,14 +64,6 @@ messages! {
         0x63 as SAME => Same,
         0x64 as HELD => Held(object),
         0x65 as ABSENT => Absent { vouched },
-    }
-    Refusal {
-        0x66 => Stale(epoch),
-        0x67 => Behind(epoch),
-        0x6a => Overloaded,
-        0x6b => Unreadable,
-        0x6c => Full,
-        0x74 => Fenced { fence, epoch },
     }
     CompareReply {
         0x6f => Differ {
@@ -94,6 +90,8 @@ messages! {
 
 structs! {
     Place { keyspace, sector, conf_epoch }
+    Records { keyspace, bytes: Shared<PEER_BODY_BYTES_MAX> }
+    Questions { keyspace, bytes: Shared<PEER_BODY_BYTES_MAX> }
     Lived { life, until }
     Heartbeat { starts, beat, lived, long_past, vitals }
     Introduction { lives: Incarnations, is_sound, missed, common: NoneIsZero, reaped }
@@ -106,28 +104,14 @@ structs! {
 enums! {
     TransferRole, "transfer role" { 0 => Owner, 1 => NewOwner, 2 => Fallback(owed_to) }
     FenceStep, "fence step" { 0 => Adopt, 1 => Enforce }
-}
-
-/// A stamp, with the lowest and the highest value reserved.
-impl Field for Standing {
-    const BYTES_MIN: usize = 8;
-
-    #[inline]
-    fn write(&self, out: &mut Writer) {
-        out.u64(match self {
-            Standing::Highest => 0,
-            Standing::Below(stamp) => stamp.0,
-            Standing::Repeated => u64::MAX,
-        });
-    }
-
-    #[inline]
-    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
-        Ok(match reader.u64()? {
-            0 => Standing::Highest,
-            u64::MAX => Standing::Repeated,
-            stamp => Standing::Below(Stamp(stamp)),
-        })
+    Exception, "exception" { 0 => Refused(refusal), 1 => Below(stamp), 2 => Repeated }
+    Refusal, "refusal" {
+        0 => Stale(epoch),
+        1 => Behind(epoch),
+        2 => Fenced { fence, epoch },
+        3 => Overloaded,
+        4 => Unreadable,
+        5 => Full,
     }
 }
 

@@ -21,12 +21,9 @@ fn raise_fence(step: FenceStep) -> PeerRequest {
 pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
     let store = |write| PeerRequest::Store {
         time_left: time_left(),
-        place: place(),
         fence: Fence(44),
-        key: key(),
-        object: object(),
-        write,
         owed_to: None,
+        records: Records::one(place(), write, &key(), &object()),
     };
     let read = |digest| PeerRequest::Read {
         time_left: time_left(),
@@ -38,12 +35,9 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
     };
     let hint = PeerRequest::Store {
         time_left: time_left(),
-        place: place(),
         fence: Fence(44),
-        key: key(),
-        object: object(),
-        write: Some((op(), dot(3, 4))),
         owed_to: Some(NodeId(6)),
+        records: Records::one(place(), Some((op(), dot(3, 4))), &key(), &object()),
     };
     let kept = PeerRequest::Read {
         time_left: time_left(),
@@ -57,12 +51,15 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         let entries = vec![(key(), object()), (Bytes::from_static(b"k"), Object::default())];
         PeerRequest::Transfer { role, place: place(), fence: Fence(45), entries }
     };
+    let mut question = Writer::default();
+    Question { place: place(), digest: 0xdead_beef, key: &key() }.write(&mut question);
     let listed = vec![Listed { key: 33, object: 34 }, Listed { key: 35, object: 36 }];
     vec![
         ("get", PeerRequest::Forward { time_left: time_left(), begin_ms: 400, request: get(true, true) }),
         ("put", PeerRequest::Forward { time_left: time_left(), begin_ms: 400, request: put_value() }),
         ("write", store(Some((op(), dot(3, 4))))),
         ("repair", store(None)),
+        ("", PeerRequest::Confirm(Questions { keyspace: place().keyspace, bytes: question.into_bytes() })),
         ("digest", read(Some(0xdead_beef_dead_beef))),
         ("whole", read(None)),
         ("hint", hint),
@@ -92,15 +89,24 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
 pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
     vec![
         ("found", PeerReply::Forwarded(found())),
-        ("highest", PeerReply::Stored { standing: Standing::Highest }),
-        ("below", PeerReply::Stored { standing: Standing::Below(Stamp(21)) }),
-        ("repeated", PeerReply::Stored { standing: Standing::Repeated }),
+        ("all", PeerReply::STORED),
+        (
+            "exceptions",
+            PeerReply::Stored {
+                exceptions: vec![
+                    (0, Exception::Below(Stamp(21))),
+                    (2, Exception::Repeated),
+                    (9, Exception::Refused(Refusal::Full)),
+                ],
+            },
+        ),
+        ("", PeerReply::Confirmed { except: vec![1, 8] }),
         ("", PeerReply::Read(ReadReply::Same)),
         ("", PeerReply::Read(ReadReply::Held(object()))),
         ("vouched", PeerReply::Read(ReadReply::Absent { vouched: true })),
         ("not-vouched", PeerReply::Read(ReadReply::Absent { vouched: false })),
-        ("", PeerReply::Refused(Refusal::Stale(Epoch(22)))),
-        ("", PeerReply::Refused(Refusal::Behind(Epoch(23)))),
+        ("stale", PeerReply::Refused(Refusal::Stale(Epoch(22)))),
+        ("behind", PeerReply::Refused(Refusal::Behind(Epoch(23)))),
         ("", PeerReply::Cluster(ClusterReply::Alive(saying(24)))),
         (
             "",
@@ -140,7 +146,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
             "not done",
             PeerReply::Reap(ReapReply::FenceRaised { done: false, fence: Fence(48), stray: Vec::new() }),
         ),
-        ("", PeerReply::Refused(Refusal::Fenced { fence: Fence(50), epoch: Epoch(51) })),
+        ("fenced", PeerReply::Refused(Refusal::Fenced { fence: Fence(50), epoch: Epoch(51) })),
         ("", PeerReply::Cluster(ClusterReply::Heard { node: NodeId(27), ms_ago: Some(28) })),
         ("not at all", PeerReply::Cluster(ClusterReply::Heard { node: NodeId(27), ms_ago: None })),
         (
@@ -171,8 +177,8 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
                 reaped: Stamp(87),
             })),
         ),
-        ("", PeerReply::Refused(Refusal::Overloaded)),
-        ("", PeerReply::Refused(Refusal::Unreadable)),
-        ("", PeerReply::Refused(Refusal::Full)),
+        ("overloaded", PeerReply::Refused(Refusal::Overloaded)),
+        ("unreadable", PeerReply::Refused(Refusal::Unreadable)),
+        ("full", PeerReply::Refused(Refusal::Full)),
     ]
 }

@@ -1,4 +1,5 @@
-//! The coordinator of a read: merges its [`own`] copy with those of R - 1 other owners.
+//! The coordinator of a read: merges its [`own`] copy with those of R - 1 other owners. It serves the reads that
+//! a [`confirm`](super::confirm) batch cannot settle.
 //!
 //! ```text
 //! asking --R slots replied, and there is a value--> answered "found"
@@ -25,11 +26,11 @@ use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Wait};
 use crate::quorum::Tally;
-use crate::ring::{Conflict, Slot};
+use crate::ring::Conflict;
 use crate::types::{Fence, Instant, Key, NodeId};
 use crate::version::{Content, Context, Object, Sibling};
-use crate::wire::client::{DataReply, DataResult, Reason, Terms, TraceRole, Version};
-use crate::wire::peer::{PeerReply, PeerRequest, ReadReply, Refusal};
+use crate::wire::client::{DataReply, DataResult, Reason, TraceRole, Version};
+use crate::wire::peer::{PeerReply, PeerRequest, ReadReply, Records, Refusal};
 use copies::{Copies, CopyId};
 use fallbacks::{Fallback, State};
 use own::Own;
@@ -74,13 +75,12 @@ pub(super) struct Read {
 impl Request for Read {
     fn start(&mut self, env: &mut Env) -> Step {
         self.id = env.base.pending.begin(Owner::Requests);
-        self.asked.push(env.me());
-        self.read_own(&Loaded::new(), env);
-        for _ in 1..self.checked.quorum {
-            self.ask_one_more(env);
+        if env.now() >= self.checked.deadline {
+            // It has spent its time in a batch. The refusal still counts the local copy.
+            self.replies.accept(env.me());
+            return self.on_due(env);
         }
-        // The key is kept beyond this turn, and must not pin the receive buffer.
-        self.key = Key::copy_from_slice(&self.key);
+        self.ask_first(env);
         self.advance(env)
     }
 
@@ -116,6 +116,7 @@ impl Request for Read {
             until: until.min(self.checked.deadline),
             owed_bytes: self.to.map(|_| 0),
             fence: Some(self.fence),
+            requests: 1,
         }
     }
 }
@@ -123,20 +124,17 @@ impl Request for Read {
 impl Read {
     pub(super) fn new(
         to: ReplyTo,
-        terms: &Terms,
+        (key, is_traced): (&[u8], bool),
         checked: &Checked,
         env: &mut Env,
-    ) -> Result<Box<Self>, Reason> {
-        if !checked.can_reach_quorum(env, |_, _| true) {
-            return Err(Reason::NoQuorum);
-        }
+    ) -> Self {
         let now = env.now();
         let hedge_delay_us = env.peers.hedge_delay_us(now);
-        Ok(Box::new(Self {
+        Self {
             id: RowId::default(),
             to: Some(to),
             checked: *checked,
-            key: terms.key.clone(),
+            key: Key::copy_from_slice(key),
             fence: env.replica.fence(),
             own: Own::Nothing,
             copies: Copies::default(),
@@ -150,29 +148,33 @@ impl Read {
             hedge_at: Instant(now.0 + hedge_delay_us),
             hedge_delay_us,
             linger_until: checked.deadline,
-            trace: Trace::new(env.me(), now, terms.trace),
-        }))
+            trace: Trace::new(env.me(), now, is_traced),
+        }
+    }
+
+    /// Reads the local copy, and asks as many other slots as the quorum needs.
+    fn ask_first(&mut self, env: &mut Env) {
+        let has_own = self.checked.is_holder(env) && !env.replica.withholds(self.checked.place.shard());
+        self.asked.push(env.me());
+        if has_own {
+            self.read_own(&Loaded::new(), env);
+        } else {
+            self.replies.refuse(env.me());
+        }
+        for _ in u8::from(has_own)..self.checked.quorum {
+            self.ask_one_more(env);
+        }
     }
 
     /// Asks the next slot, or a fallback if none is left. Returns false if there is nobody to ask.
     fn ask_one_more(&mut self, env: &mut Env) -> bool {
-        let Some(slot) = self.next_slot(env) else { return self.ask_fallback(env) };
+        let Some(slot) = self.checked.next_slot(&self.asked, env) else { return self.ask_fallback(env) };
         for owner in slot.nodes() {
             if !self.asked.contains(&owner) {
                 self.ask(owner, env);
             }
         }
         true
-    }
-
-    /// The first reachable slot that was not asked and replies promptly. Under load all may have been late: then the
-    /// one that was heard last, because a stalled node is silent for longest.
-    fn next_slot(&self, env: &Env) -> Option<Slot> {
-        let open = self.checked.slots(env).iter().copied().filter(|slot| {
-            slot.nodes().any(|node| !self.asked.contains(&node)) && slot.nodes().all(|node| env.reaches(node))
-        });
-        let prompt = open.clone().find(|slot| slot.nodes().all(|node| env.trusts(node)));
-        prompt.or_else(|| open.min_by_key(|slot| slot.nodes().map(|node| env.silence_ms(node)).max()))
     }
 
     fn ask(&mut self, owner: NodeId, env: &mut Env) {
@@ -203,7 +205,7 @@ impl Read {
         if self.is_first_round && reply.is_ok() {
             let took_us = env.now().micros_since(self.started);
             env.peers.hedges.answered(from, took_us);
-            env.traffic.statistics.copy_answered(took_us);
+            env.traffic.statistics.copy_answered(took_us, 1);
         }
         match reply {
             Ok(ReadReply::Same) => self.on_same(from, env),
@@ -281,7 +283,7 @@ impl Read {
             }
             Own::Held { .. } | Own::Loading { .. } | Own::Nothing => merged,
         };
-        let key_mark = env.replica.key_mark(self.checked.place.keyspace, &self.key);
+        let key_mark = env.replica.key_marks(self.checked.place.keyspace).of(&self.key);
         let context = Context { key_mark, ..object.client_context() };
         let shown = match self.checked.settings.conflict {
             Conflict::Lww => object.winner().map(std::slice::from_ref).unwrap_or_default(),
@@ -331,9 +333,8 @@ impl Read {
                 }
             } else if env.reaches(owner) {
                 let (time_left, fence) = (env.base.time_left(deadline), self.fence);
-                let (key, object) = (self.key.clone(), merged.clone());
-                let message =
-                    PeerRequest::Store { time_left, place, fence, key, object, write: None, owed_to: None };
+                let records = Records::one(place, None, &self.key, &merged);
+                let message = PeerRequest::Store { time_left, fence, owed_to: None, records };
                 env.base.send(owner, Lane::Foreground, self.id, message);
             }
         }
@@ -361,12 +362,8 @@ impl Read {
             self.refuse(env);
             return Step::Done;
         }
-        // Later requests avoid an owner that has been silent since the start. It does not count as down for that.
-        for &owner in &self.asked {
-            if !self.copies.has_reported(owner) && !env.peers.is_heard_since(owner, self.started) {
-                env.peers.pass_over(owner, now);
-            }
-        }
+        let awaited = self.asked.iter().filter(|&&owner| !self.copies.has_reported(owner));
+        env.peers.pass_over_silent(awaited.copied(), self.started, now);
         if env.peers.hedges.has_one() && self.ask_one_more(env) {
             env.peers.hedges.take();
             self.is_first_round = false;
@@ -385,13 +382,7 @@ impl Read {
             (self.replies.again(self.checked.slots(env)), witnesses(&self.checked, env));
         (self.own, self.copies, self.asked, self.fallbacks) = Default::default();
         self.is_first_round = false;
-        if self.checked.is_holder(env) {
-            self.asked.push(env.me());
-            self.read_own(&Loaded::new(), env);
-        }
-        for _ in self.replies.accepted()..self.replies.needed() {
-            self.ask_one_more(env);
-        }
+        self.ask_first(env);
     }
 
     fn has_quorum(&self) -> bool {
@@ -405,6 +396,5 @@ impl Read {
 }
 
 fn witnesses(checked: &Checked, env: &Env) -> Tally {
-    let needed = usize::from(checked.settings.n - checked.settings.w) + 1;
-    Tally::new(checked.slots(env), needed, env.base.options.planted)
+    Tally::new(checked.slots(env), usize::from(checked.witnesses()), env.base.options.planted)
 }

@@ -6,11 +6,10 @@ use crate::node::env::Env;
 use crate::node::peers::HintRoom;
 use crate::quorum::Verdict;
 use crate::types::NodeId;
-use crate::version::Content;
 use crate::wire::client::TraceRole;
 
 /// A fallback that was asked to keep the write for an owner. No node is asked for two owners at once.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Fallback {
     node: NodeId,
     absent: NodeId,
@@ -42,7 +41,7 @@ impl Write {
 
     pub(super) fn fallback_stored(&mut self, node: NodeId, env: &Env) -> Option<Verdict> {
         let absent = self.set_state(node, State::Stored)?;
-        self.trace.answered(env.now(), node, std::iter::once(self.version.dot));
+        self.trace.answered(env.now(), node, self.members.iter().map(|member| member.dot));
         self.tally.stand_in(absent)
     }
 
@@ -93,6 +92,25 @@ impl Write {
             .any(|fallback| fallback.state == State::Awaited && self.tally.is_missing(fallback.absent))
     }
 
+    /// The owners and fallbacks whose replies are awaited.
+    pub(super) fn awaited(&self) -> impl Iterator<Item = NodeId> {
+        let owners =
+            self.tally.missing().filter(|&owner| self.tally.is_awaited(owner) && !self.has_fallback(owner));
+        let fallbacks = self.fallbacks.iter().filter(|fallback| fallback.state == State::Awaited);
+        owners.chain(fallbacks.map(|fallback| fallback.node))
+    }
+
+    /// Whether a node is a fallback, or an owner that has not acknowledged.
+    pub(super) fn involves(&self, node: NodeId) -> bool {
+        self.tally.is_missing(node) || self.stands_in_for(node).is_some()
+    }
+
+    /// Whether one fallback can serve the whole batch. Reads look for a hint at its sector's fallbacks, in order.
+    pub(super) fn has_same_fallbacks(&self, env: &Env) -> bool {
+        let first = env.base.view.fallbacks(self.checked.place.sector);
+        self.members.iter().all(|member| env.base.view.fallbacks(member.place.sector) == first)
+    }
+
     fn next_fallback(&self, absent: NodeId, env: &Env) -> Option<NodeId> {
         if self.fallbacks.len() >= FALLBACKS_MAX || !env.base.view.is_current(self.checked.place) {
             return None;
@@ -121,10 +139,6 @@ impl Write {
     }
 
     fn hint_room(&self) -> HintRoom {
-        let own = self.version.object.siblings().iter().find(|sibling| sibling.dot == self.version.dot);
-        HintRoom::new(
-            self.checked.settings.durability,
-            own.is_some_and(|own| own.content == Content::Tombstone),
-        )
+        HintRoom::new(self.checked.settings.durability, self.is_delete)
     }
 }

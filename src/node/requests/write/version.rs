@@ -2,7 +2,7 @@
 //!
 //! Nothing is stored here, so every refusal of a new write means "not applied".
 
-use crate::engine::{Fetched, Loaded, Outline};
+use crate::engine::{Fetched, Found, HashedKey, Loaded, Outline};
 use crate::limits::{
     HISTORY_ACTORS_DELETED_MAX, HISTORY_ACTORS_MAX, SIBLING_BYTES_MAX, SIBLINGS_MAX, STAMP_AHEAD_MS_MAX,
 };
@@ -13,50 +13,49 @@ use crate::node::peers::HintRoom;
 use crate::node::requests::check::Checked;
 use crate::node::requests::request::NotBegun;
 use crate::ring::{Conflict, Slot};
-use crate::types::{Dot, Key, Shard, Stamp, WallMs};
-use crate::version::{Content, Context, Object, Replaces, Sibling};
-use crate::wire::client::{Reason, Write};
+use crate::types::{Dot, Shard, Stamp, WallMs};
+use crate::version::{Context, Few, Object, ObjectRef, Replaces, Sibling, SiblingRef};
+use crate::wire::client::{Reason, WriteRef};
 
 /// A write that is ready to be stored.
 #[derive(Debug)]
-pub(in crate::node::requests) struct Version {
+pub(super) struct Version<'a> {
     /// The object that every owner is to merge.
-    pub(super) object: Object,
+    pub(super) object: ObjectRef<'a>,
     pub(super) dot: Dot,
-    /// The context for the answer: the client's own and the new write, and nothing that the client has not seen.
-    pub(super) context: Context,
+    pub(super) stamp: Stamp,
     /// The stamp may be raised once, above a concurrent write at another owner.
     pub(super) may_raise: bool,
 }
 
-/// The version for a write that this node has not seen before.
-pub(in crate::node::requests) fn new_version(
-    key: &Key,
-    write: &Write,
+/// The version for a write that this node has not seen before. It borrows the values of other siblings from `kept`.
+#[inline(always)]
+pub(super) fn new<'a>(
+    (key, found): (HashedKey<'_>, &Found),
+    write: &WriteRef<'a>,
     checked: &Checked,
-    loaded: &Loaded,
+    (loaded, kept): (&Loaded, &'a mut Option<Object>),
     env: &mut Env,
-) -> Result<Version, NotBegun> {
-    check_room(write, checked, env)?;
-    let shard = checked.place.shard();
+) -> Result<Version<'a>, NotBegun> {
     let is_lww = checked.settings.conflict == Conflict::Lww;
     // A further attempt replaces only what the client saw: other writes may have come since the first.
     let is_first = write.attempt == 0 || env.is_planted(Mutant::BlindRetry);
-    let nothing = Context::default();
+    let (nothing, absent) = (Context::default(), Outline::default());
     let seen = write.context.as_ref().unwrap_or(&nothing);
     let replaces = if is_lww && is_first { Replaces::All } else { Replaces::Seen(seen) };
-    let held = env.replica.engine.outline(shard, key).unwrap_or_default();
-    let dead = if is_first && !is_lww { dead_siblings(checked, &held, env) } else { Vec::new() };
+    let held = found.outline.as_ref().unwrap_or(&absent);
+    let dead = if is_first && !is_lww { dead_siblings(checked, held, env) } else { Vec::new() };
     let stays = |dot: Dot| match replaces {
         Replaces::All => false,
         Replaces::Seen(seen) => !seen.covers(dot) && !dead.contains(&dot),
     };
     // Siblings that stay are sent along, so their values are needed.
     let mut object = if held.siblings().iter().any(|sibling| stays(sibling.dot)) {
-        check_not_stale(shard, env)?;
-        object_of(env.replica.engine.read(shard, key, stays, loaded), Reason::Unreadable { copies: 1 })?
+        check_not_stale(key.shard, env)?;
+        let read = env.replica.engine.read(key.shard, key.bytes, stays, loaded);
+        kept.insert(object_of(read, Reason::Unreadable { copies: 1 })?).borrowed()
     } else {
-        Object::from_parts(held.context().clone(), Vec::new())
+        Object::from_sorted(held.context().clone(), Few::new())
     };
     let replaced = match held.highest_stamp() {
         _ if !is_first => seen.stamp,
@@ -65,44 +64,41 @@ pub(in crate::node::requests) fn new_version(
     };
     let dot = env.replica.next_dot(object.context(), &seen.vector);
     let sibling = new_sibling(write, dot, replaced, env);
-    let (stamp, new_bytes) = (sibling.stamp, sibling.value_bytes());
+    let stamp = sibling.stamp;
     object.put(replaces, &seen.vector, sibling);
-    check_limits(&object, new_bytes, write)?;
-    let context = object.context_after_put(write.context.as_ref(), dot, stamp);
-    Ok(Version { object, dot, context, may_raise: is_lww && is_first })
+    check_limits(&object, write)?;
+    Ok(Version { object, dot, stamp, may_raise: is_lww && is_first })
 }
 
 /// The version for a retry of a write that has its dot already. The object held now is stored again, which confirms
 /// the write or its replacement.
-pub(in crate::node::requests) fn held_version(
-    key: &Key,
-    write: &Write,
+pub(super) fn held<'a>(
+    key: HashedKey<'_>,
+    write: &WriteRef<'_>,
     dot: Dot,
-    checked: &Checked,
-    loaded: &Loaded,
+    (loaded, kept): (&Loaded, &'a mut Option<Object>),
     env: &mut Env,
-) -> Result<Version, NotBegun> {
-    let held = env.replica.engine.read(checked.place.shard(), key, |_| true, loaded);
-    let object = object_of(held, Reason::Unconfirmed)?;
+) -> Result<Version<'a>, NotBegun> {
+    let held = env.replica.engine.read(key.shard, key.bytes, |_| true, loaded);
+    let object = kept.insert(object_of(held, Reason::Unconfirmed)?).borrowed();
     if !object.context().covers(dot) {
         // This node has dropped the write: it was reaped, its shard moved away, or the directory was restored.
         return Err(Reason::Unconfirmed.into());
     }
     let sibling = object.siblings().iter().find(|sibling| sibling.dot == dot);
     let stamp = sibling.map_or(write.stamp, |sibling| sibling.stamp);
-    let context = object.context_after_put(write.context.as_ref(), dot, stamp);
-    Ok(Version { object, dot, context, may_raise: false })
+    Ok(Version { object, dot, stamp, may_raise: false })
 }
 
-/// Refuses a write whose quorum is out of reach, or for which this node or the fallbacks have no room.
-fn check_room(write: &Write, checked: &Checked, env: &Env) -> Result<(), Reason> {
-    let room = HintRoom::new(checked.settings.durability, write.content == Content::Tombstone);
+/// Refuses a write whose quorum is out of reach, or for which the fallbacks have no room.
+pub(super) fn check_quorum(write: &WriteRef<'_>, checked: &Checked, env: &Env) -> Result<(), Reason> {
+    let room = HintRoom::new(checked.settings.durability, write.value.is_none());
     let has_room = |fallback, absent| env.peers.full_fallbacks.may_keep(env.now(), fallback, absent, room);
     if !checked.can_reach_quorum(env, has_room) {
         let lacks_only_room = checked.can_reach_quorum(env, |_, _| true);
         return Err(if lacks_only_room { Reason::HintsFull } else { Reason::NoQuorum });
     }
-    env.replica.check_space(&write.content, checked.settings.durability)
+    Ok(())
 }
 
 /// A restored node learns from another owner whether a shard is outdated. Until then it must not send old siblings
@@ -126,25 +122,24 @@ fn dead_siblings(checked: &Checked, held: &Outline, env: &Env) -> Vec<Dot> {
 
 /// The stamp is the client's, and so equal in every attempt, but above `replaced`. The ceiling is generous: if
 /// coordinators' clocks gave attempts different stamps, a later one could beat the write that replaced the first.
-fn new_sibling(write: &Write, dot: Dot, replaced: Stamp, env: &mut Env) -> Sibling {
+#[inline]
+fn new_sibling<'a>(write: &WriteRef<'a>, dot: Dot, replaced: Stamp, env: &mut Env) -> SiblingRef<'a> {
     let wall = env.base.now.wall;
     let ceiling = Stamp::at(WallMs(wall.0.saturating_add(STAMP_AHEAD_MS_MAX)));
     let stamp = write.stamp.min(ceiling).max(replaced.next());
     env.replica.clock.observe(stamp, wall);
-    let expiry = match write.content {
-        Content::Value(_) => write.ttl_ms.map(|ttl_ms| WallMs(wall.0.saturating_add(ttl_ms))),
-        Content::Tombstone => None,
-    };
-    Sibling { dot, stamp, expiry, content: write.content.clone() }
+    let expiry = write.value.and(write.ttl_ms).map(|ttl_ms| WallMs(wall.0.saturating_add(ttl_ms)));
+    Sibling { dot, stamp, expiry, content: write.value }
 }
 
-fn check_limits(object: &Object, new_bytes: usize, write: &Write) -> Result<(), Reason> {
+#[inline]
+fn check_limits(object: &ObjectRef<'_>, write: &WriteRef<'_>) -> Result<(), Reason> {
+    let new_bytes = write.value.map_or(0, <[u8]>::len);
     // The new value's bytes do not count: the retry of a large value stands beside the value that it is to replace.
     if object.siblings().len() > SIBLINGS_MAX || object.value_bytes() - new_bytes > SIBLING_BYTES_MAX {
         return Err(Reason::TooManySiblings { max: SIBLINGS_MAX as u16 });
     }
-    let max =
-        if write.content == Content::Tombstone { HISTORY_ACTORS_DELETED_MAX } else { HISTORY_ACTORS_MAX };
+    let max = if write.value.is_none() { HISTORY_ACTORS_DELETED_MAX } else { HISTORY_ACTORS_MAX };
     if object.context().entries().len() > max {
         return Err(Reason::HistoryFull { max: max as u16 });
     }

@@ -1,0 +1,57 @@
+//! Loads the memory that a group of keys will need into the processor's cache.
+//!
+//! With many keys, a lookup is a chain of cache misses: shelf, slot, entry, value. One by one, requests wait for each
+//! miss in turn. Here each step is taken for all keys before the next step. These loads are independent, so the
+//! processor overlaps them. Prefetching changes no state and is optional.
+
+use super::entry::Entry;
+use super::{HashedKey, Index};
+use crate::limits::PREFETCHED_KEYS;
+use std::cmp::Ordering;
+use std::hint::black_box;
+
+/// What to prefetch in addition to a key's index entry.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Prefetch {
+    /// Nothing.
+    Outline,
+    /// The cached value, for a read.
+    Value,
+    /// The hash tree leaf, for a write.
+    Leaf,
+}
+
+impl Index {
+    /// Prefetches for the first [`PREFETCHED_KEYS`] keys. The loops are short, so that many misses are in flight.
+    #[inline]
+    pub(in crate::engine) fn prefetch<'a>(&self, keys: impl Iterator<Item = (HashedKey<'a>, Prefetch)>) {
+        let (mut shelves, mut count, mut seen) = ([None; PREFETCHED_KEYS], 0, 0);
+        for (found, (key, need)) in shelves.iter_mut().zip(keys) {
+            *found = self.shelf(key.shard).map(|shelf| (shelf, key.tag(), need));
+            count += 1;
+        }
+        let shelves = || shelves.iter().take(count).flatten();
+        for &(shelf, tag, need) in shelves() {
+            seen ^= shelf.prefetch(tag, need == Prefetch::Leaf);
+        }
+        let mut entries: [&[u8]; PREFETCHED_KEYS] = Default::default();
+        for (entry, &(shelf, tag, _)) in entries.iter_mut().zip(shelves()) {
+            let handle = shelf.seek(tag, |_| Ordering::Equal).ok().and_then(|at| shelf.handle_at(at));
+            *entry = handle.map(|handle| self.arena.get(handle)).unwrap_or_default();
+        }
+        for entry in entries.iter().take(count) {
+            // Most entries span two cache lines.
+            seen ^= u64::from(entry.first().unwrap_or(&0) ^ entry.last().unwrap_or(&0));
+        }
+        let mut slots = [None; PREFETCHED_KEYS];
+        for ((slot, entry), &(.., need)) in slots.iter_mut().zip(entries).zip(shelves()) {
+            if need == Prefetch::Value {
+                *slot = Entry::new(entry).first_slot();
+            }
+        }
+        // The result means nothing. It keeps the compiler from dropping the loads.
+        black_box(
+            slots.iter().take(count).flatten().fold(seen, |seen, &slot| seen ^ self.cache.prefetch(slot)),
+        );
+    }
+}

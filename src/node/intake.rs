@@ -1,0 +1,83 @@
+//! Where clients' reads and writes enter the node: each is read in place, admitted, checked and begun.
+//!
+//! A turn's requests pass in groups. A whole group is checked, which hashes its keys; then its memory is prefetched;
+//! then its requests are begun in order.
+
+use super::Node;
+use super::base::Asker;
+use super::io::Output;
+use super::replica::WriteName;
+use super::requests::{Checked, ReplyTo};
+use crate::engine::{Loaded, Prefetch};
+use crate::limits::PREFETCHED_KEYS;
+use crate::types::{ConnId, Instant};
+use crate::wire::client::{DataReply, DataRequest, Reason, RequestRef};
+use crate::wire::frame::Frame;
+use crate::wire::peer::TimeLeft;
+
+/// A valid request that is about to be begun.
+type Admitted<'a> = (ReplyTo, RequestRef<'a>, Checked);
+
+impl Node {
+    /// Serves the reads and writes of one turn. The frames of one connection are adjacent.
+    pub(super) fn on_requests(&mut self, frames: &[(ConnId, Frame)]) {
+        let mut group: Vec<Admitted<'_>> = Vec::with_capacity(frames.len().min(PREFETCHED_KEYS));
+        let mut rejected = None;
+        for frames in frames.chunks(PREFETCHED_KEYS) {
+            for &(conn, ref frame) in frames {
+                match RequestRef::read(&frame.body) {
+                    _ if rejected == Some(conn) => {}
+                    Ok((time_left, request)) => {
+                        let (to, deadline) = self.admit(Asker { conn, request: frame.request }, time_left);
+                        match deadline.and_then(|deadline| Checked::new(&request, deadline, &self.env)) {
+                            Ok(checked) => group.push((to, request, checked)),
+                            Err(reason) => to.send(DataReply::refused(reason), &mut self.env),
+                        }
+                    }
+                    Err(error) => {
+                        rejected = Some(conn);
+                        self.env.base.out.push(Output::Reject { conn, error });
+                    }
+                }
+            }
+            self.prefetch(&group);
+            let nothing = Loaded::new();
+            for (to, request, checked) in &group {
+                self.requests.begin(*to, request, checked, &nothing, &mut self.env);
+            }
+            group.clear();
+        }
+    }
+
+    /// Serves a request that is decoded already: one from the HTTP gateway, or one that a peer forwards.
+    pub(super) fn on_request(
+        &mut self,
+        to: ReplyTo,
+        request: &DataRequest,
+        deadline: Result<Instant, Reason>,
+    ) {
+        self.requests.check_and_begin(to, request, deadline, &Loaded::new(), &mut self.env);
+    }
+
+    /// Where a client's answer goes, and the request's deadline, unless it has waited too long in its socket.
+    #[inline]
+    pub(super) fn admit(&mut self, asker: Asker, time_left: TimeLeft) -> (ReplyTo, Result<Instant, Reason>) {
+        let (now, traffic) = (self.env.now(), &mut self.env.traffic);
+        let arrival = traffic.freshness.arrival(asker.conn, now, time_left);
+        let deadline = match traffic.admission.refuses(arrival) {
+            true => Err(Reason::Overloaded),
+            false => arrival.deadline.ok_or(Reason::Expired),
+        };
+        (ReplyTo::Client { asker, asked_at: now }, deadline)
+    }
+
+    fn prefetch(&self, group: &[Admitted<'_>]) {
+        let replica = &self.env.replica;
+        replica.recent.prefetch(group.iter().filter_map(|(_, request, checked)| {
+            Some(WriteName::new(request.write.as_ref()?.op, checked.key(request.key)))
+        }));
+        replica.engine.prefetch(group.iter().map(|(_, request, checked)| {
+            (checked.key(request.key), if request.write.is_some() { Prefetch::Leaf } else { Prefetch::Value })
+        }));
+    }
+}

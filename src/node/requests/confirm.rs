@@ -1,0 +1,315 @@
+//! The fast way for reads: a batch of answers from memory, which other owners only have to confirm.
+//!
+//! ```text
+//! draft --sealed--> asking --R slots hold the same objects--> answered
+//!                      |  --an owner is slow--> asks one more, within the budget for hedges
+//!                      '--a copy differs, or anything else happens--> these reads start again, each as a Read
+//! ```
+//! An answer is encoded when its request arrives, from the same object as the digest that is sent. A later write
+//! changes neither. Nothing is merged or repaired here: [`Read`] does that, and a property test compares the two.
+
+use super::check::Checked;
+use super::read::Read;
+use super::request::{ReplyTo, Request, Step, answer_all};
+use super::trace::Trace;
+use crate::engine::{Kind, Outline, Stored};
+use crate::limits::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, BATCHED_VALUE_BYTES_MAX, HEDGE_DELAY_US};
+use crate::mutant::Mutant;
+use crate::node::env::Env;
+use crate::node::io::Lane;
+use crate::node::pending::{Event, Owner, RowId, Wait};
+use crate::node::traffic::Served;
+use crate::quorum::Tally;
+use crate::ring::Conflict;
+use crate::types::{Fence, Instant, NodeId};
+use crate::version::{Context, KeyMarks, Sibling};
+use crate::wire::client::{Reason, write_found, write_value};
+use crate::wire::codec::Writer;
+use crate::wire::peer::{PeerReply, PeerRequest, Question, Questions};
+use bytes::Bytes;
+use smallvec::SmallVec;
+use std::ops::Range;
+
+/// The batches of reads that are being collected.
+#[derive(Debug, Default)]
+pub(super) struct Drafts {
+    open: Vec<Draft>,
+    /// The reads, and the bytes of questions and results, of the last batch. The next one starts with that much room.
+    last_size: (usize, usize, usize),
+}
+
+/// Reads with the same keyspace, owners and quorum.
+#[derive(Debug)]
+struct Draft {
+    checked: Checked,
+    members: Vec<Member>,
+    questions: Writer,
+    results: Writer,
+    fence: Fence,
+    marks: KeyMarks,
+}
+
+/// One read of a batch, in the order of the questions.
+#[derive(Debug)]
+struct Member {
+    /// None once it has started again alone.
+    to: Option<ReplyTo>,
+    deadline: Instant,
+    result: Range<usize>,
+}
+
+/// What became of a read that was offered to the drafts.
+pub(super) enum Added {
+    Collected,
+    /// It has filled its batch, which must be sent now.
+    Full(Box<Confirm>),
+    /// Equal copies would not settle it, or its values are large or not in memory.
+    Unfit,
+}
+
+/// A batch of reads that this node coordinates.
+#[derive(Debug)]
+pub(super) struct Confirm {
+    id: RowId,
+    /// The first member's place, and the earliest deadline.
+    checked: Checked,
+    members: Vec<Member>,
+    questions: Questions,
+    results: Bytes,
+    /// The fence under which the answers were read. No key is reaped while an older answer may still be sent.
+    fence: Fence,
+    asked: SmallVec<[NodeId; 4]>,
+    tally: Tally,
+    started: Instant,
+    /// When one more owner is asked, and the delay that led there.
+    hedge_at: Instant,
+    hedge_delay_us: u64,
+    is_hedged: bool,
+    /// Reads that left the batch during the last event, and must be started.
+    pub(super) split: Vec<Read>,
+}
+
+impl Drafts {
+    /// Encodes a read's answer and question into the draft for its owners.
+    #[inline]
+    pub(super) fn add(
+        &mut self,
+        to: ReplyTo,
+        key: &[u8],
+        checked: &Checked,
+        env: &mut Env,
+    ) -> Result<Added, Reason> {
+        let open = self.open.iter().position(|draft| draft.checked.has_same_quorum(checked));
+        if open.is_none() {
+            checked.check_readable(env)?;
+        }
+        let at = open.unwrap_or_else(|| {
+            let (members, questions, results) = self.last_size;
+            self.open.push(Draft {
+                checked: *checked,
+                members: Vec::with_capacity(members),
+                questions: Writer::with_capacity(questions),
+                results: Writer::with_capacity(results),
+                fence: env.replica.fence(),
+                marks: env.replica.key_marks(checked.place.keyspace),
+            });
+            self.open.len() - 1
+        });
+        let draft = &mut self.open[at];
+        if draft.push(to, key, checked, env).is_none() {
+            self.open.pop_if(|draft| draft.members.is_empty());
+            return Ok(Added::Unfit);
+        }
+        let bytes = draft.questions.len() + draft.results.len();
+        let is_full = draft.members.len() >= BATCH_REQUESTS_MAX || bytes >= BATCH_BYTES_MAX;
+        Ok(if is_full { Added::Full(self.seal(at, env)) } else { Added::Collected })
+    }
+
+    /// Seals the oldest draft.
+    pub(super) fn seal_next(&mut self, env: &mut Env) -> Option<Box<Confirm>> {
+        (!self.open.is_empty()).then(|| self.seal(0, env))
+    }
+
+    fn seal(&mut self, at: usize, env: &mut Env) -> Box<Confirm> {
+        let Draft { checked, members, questions, results, fence, .. } = self.open.remove(at);
+        self.last_size = (members.len(), questions.len(), results.len());
+        let now = env.now();
+        let hedge_delay_us = env.peers.hedge_delay_us(now);
+        Box::new(Confirm {
+            id: RowId::default(),
+            checked,
+            members,
+            questions: Questions { keyspace: checked.place.keyspace, bytes: questions.into_bytes() },
+            results: results.into_bytes(),
+            fence,
+            asked: SmallVec::new(),
+            tally: checked.tally(env),
+            started: now,
+            hedge_at: Instant(now.0 + hedge_delay_us),
+            hedge_delay_us,
+            is_hedged: false,
+            split: Vec::new(),
+        })
+    }
+}
+
+impl Draft {
+    /// Returns none if the read is unfit for a batch.
+    #[inline]
+    fn push(&mut self, to: ReplyTo, key: &[u8], checked: &Checked, env: &mut Env) -> Option<()> {
+        let (wall, start, absent) = (env.base.now.wall, self.results.len(), Outline::default());
+        let found = env.replica.engine.find(checked.key(key));
+        let digest =
+            env.replica.certain_digest(checked.key(key), &found, checked.settings.durability, wall)?;
+        let outline = found.outline.as_ref().unwrap_or(&absent);
+        let shown = match (checked.settings.conflict, outline.siblings()) {
+            (Conflict::Siblings, all) | (Conflict::Lww, all @ ([] | [_])) => all,
+            (Conflict::Lww, _) => std::slice::from_ref(outline.winner()?),
+        };
+        let is_live = |sibling: &&Sibling<Stored>| {
+            matches!(sibling.content.kind, Kind::Value(_)) && !sibling.has_expired(wall)
+        };
+        let (mut values, mut bytes) = (0, 0);
+        for sibling in shown.iter().filter(is_live) {
+            sibling.content.slot?;
+            (values, bytes) = (values + 1, bytes + sibling.content.kind.value_bytes());
+        }
+        // "Not found" may need more owners than R.
+        if bytes > BATCHED_VALUE_BYTES_MAX || values == 0 && checked.quorum < checked.witnesses() {
+            return None;
+        }
+        let key_mark = if found.outline.is_some() { self.marks.of(key) } else { 0 };
+        write_found(&Context { key_mark, ..outline.client_context() }, values, &mut self.results);
+        for sibling in shown.iter().filter(is_live) {
+            write_value(sibling, env.replica.engine.cached(sibling)?, &mut self.results);
+        }
+        Question { place: checked.place, digest, key }.write(&mut self.questions);
+        self.members.push(Member {
+            to: Some(to),
+            deadline: checked.deadline,
+            result: start..self.results.len(),
+        });
+        self.checked.deadline = self.checked.deadline.min(checked.deadline);
+        Some(())
+    }
+}
+
+impl Request for Confirm {
+    fn start(&mut self, env: &mut Env) -> Step {
+        self.id = env.base.pending.begin(Owner::Requests);
+        self.asked.push(env.me());
+        while self.slots_asked(env) < self.tally.needed() {
+            if !self.ask_one_more(env) {
+                return self.dissolve(env);
+            }
+        }
+        self.count(env.me(), env)
+    }
+
+    fn on(&mut self, event: Event, env: &mut Env) -> Step {
+        match event {
+            Event::Reply(from, PeerReply::Confirmed { except }) => {
+                if !self.is_hedged {
+                    let took_us = env.now().micros_since(self.started);
+                    env.peers.hedges.answered(from, took_us);
+                    env.traffic.statistics.copy_answered(took_us, self.members.len());
+                }
+                if !except.is_empty() && !env.is_planted(Mutant::ConfirmDiffering) {
+                    self.split_off(|index| except.contains(&index), env);
+                }
+                self.count(from, env)
+            }
+            Event::Reply(_, PeerReply::Refused(_)) => self.dissolve(env),
+            Event::Lost(peer, Lane::Foreground) if self.asked.contains(&peer) => self.dissolve(env),
+            Event::TableChanged if !self.is_current(env) => self.dissolve(env),
+            Event::Due if env.now() >= self.checked.deadline => self.dissolve(env),
+            Event::Due => self.hedge(env),
+            Event::Reply(..) | Event::Lost(..) | Event::TableChanged | Event::Durable | Event::Loaded(_) => {
+                Step::Wait
+            }
+        }
+    }
+
+    fn id(&self) -> RowId {
+        self.id
+    }
+
+    fn wait(&self) -> Wait {
+        let until = self.hedge_at.min(self.checked.deadline);
+        Wait { until, owed_bytes: Some(0), fence: Some(self.fence), requests: self.members.len() }
+    }
+}
+
+impl Confirm {
+    /// Returns false if no slot is left to ask.
+    fn ask_one_more(&mut self, env: &mut Env) -> bool {
+        let Some(slot) = self.checked.next_slot(&self.asked, env) else { return false };
+        for owner in slot.nodes() {
+            if !self.asked.contains(&owner) {
+                self.asked.push(owner);
+                env.base.send(owner, Lane::Foreground, self.id, PeerRequest::Confirm(self.questions.clone()));
+            }
+        }
+        true
+    }
+
+    /// Counts an owner that holds the same objects for all remaining members, and answers them at R.
+    fn count(&mut self, owner: NodeId, env: &mut Env) -> Step {
+        if self.tally.accept(owner).is_none() {
+            return Step::Wait;
+        }
+        let by = Trace::new(env.me(), self.started, false).provenance(&self.tally);
+        let askers = self.members.iter().filter_map(|member| Some((member.to?, member.result.clone())));
+        answer_all((Served::Read, self.started), &by, std::mem::take(&mut self.results), askers, env);
+        Step::Done
+    }
+
+    fn hedge(&mut self, env: &mut Env) -> Step {
+        let awaited = self.asked.iter().filter(|&&owner| self.tally.is_awaited(owner));
+        env.peers.pass_over_silent(awaited.copied(), self.started, env.now());
+        if env.peers.hedges.has_one() {
+            if self.ask_one_more(env) {
+                env.peers.hedges.take();
+                self.is_hedged = true;
+            } else if !self.checked.strict && self.slots_asked(env) < self.tally.slots() {
+                // An owner is absent, and only a `Read` asks fallbacks.
+                if env.fallbacks(self.checked.place.sector).next().is_some() {
+                    return self.dissolve(env);
+                }
+            }
+        }
+        self.hedge_delay_us = (self.hedge_delay_us * 2).min(HEDGE_DELAY_US.1);
+        self.hedge_at = Instant(env.now().0 + self.hedge_delay_us);
+        Step::Wait
+    }
+
+    fn dissolve(&mut self, env: &mut Env) -> Step {
+        self.split_off(|_| true, env);
+        Step::Done
+    }
+
+    /// Has the members with these indexes start again alone.
+    fn split_off(&mut self, leaves: impl Fn(u16) -> bool, env: &mut Env) {
+        for ((member, question), index) in
+            self.members.iter_mut().zip(self.questions.iter().flatten()).zip(0..)
+        {
+            if let Some(to) = member.to.take_if(|_| leaves(index)) {
+                let place = env.base.view.place(question.place.shard());
+                let checked = Checked { place, deadline: member.deadline, ..self.checked };
+                self.split.push(Read::new(to, (question.key, false), &checked, env));
+            }
+        }
+    }
+
+    fn slots_asked(&self, env: &Env) -> usize {
+        self.checked
+            .slots(env)
+            .iter()
+            .filter(|slot| slot.nodes().all(|node| self.asked.contains(&node)))
+            .count()
+    }
+
+    fn is_current(&self, env: &Env) -> bool {
+        self.questions.iter().flatten().all(|question| env.base.view.is_current(question.place))
+    }
+}

@@ -1,0 +1,167 @@
+//! Collects the writes of one turn into batches, one for each set of owners.
+//!
+//! A write gets its [`version`], is encoded once, and is merged into the local copy at once, so that the next write
+//! builds on it. Nothing is sent before its draft is sealed and becomes a [`Write`].
+
+use super::version::{self, Version};
+use super::{Member, Write};
+use crate::engine::{Found, HashedKey, Loaded, Ticket};
+use crate::limits::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX};
+use crate::node::env::Env;
+use crate::node::pending::{Owner, RowId};
+use crate::node::replica::WriteName;
+use crate::node::requests::check::Checked;
+use crate::node::requests::request::{NotBegun, ReplyTo};
+use crate::ring::Slot;
+use crate::types::{Dot, Fence};
+use crate::version::{Context, KeyMarks};
+use crate::wire::client::{RequestRef, WriteRef};
+use crate::wire::codec::Writer;
+use crate::wire::peer::Record;
+
+/// The batches of writes that are being collected.
+#[derive(Debug, Default)]
+pub(in crate::node::requests) struct Drafts {
+    open: Vec<Draft>,
+    /// The writes and bytes of the last batch. The next one starts with that much room.
+    last_size: (usize, usize),
+}
+
+/// Writes with the same keyspace, owners and quorum.
+#[derive(Debug)]
+pub(super) struct Draft {
+    pub(super) id: RowId,
+    /// That of the first write.
+    pub(super) checked: Checked,
+    /// Deletes are kept apart, because a node that is short of room takes only them.
+    pub(super) is_delete: bool,
+    pub(super) is_traced: bool,
+    pub(super) fence: Fence,
+    pub(super) members: Vec<Member>,
+    pub(super) records: Writer,
+    /// The disk request that makes the local copies durable.
+    pub(super) ticket: Ticket,
+    /// An owner is absent, so the writes must have the same fallbacks, too.
+    needs_fallbacks: bool,
+    marks: KeyMarks,
+}
+
+impl Drafts {
+    /// Adds a write that this node has not seen before. Returns its batch if that must be sent now.
+    #[inline]
+    pub(in crate::node::requests) fn add(
+        &mut self,
+        to: ReplyTo,
+        (request, write): (&RequestRef<'_>, &WriteRef<'_>),
+        checked: &Checked,
+        loaded: &Loaded,
+        env: &mut Env,
+    ) -> Result<Option<Box<Write>>, NotBegun> {
+        let open = self.open.iter().position(|draft| draft.takes(write, checked, env) && !request.trace);
+        if open.is_none() {
+            version::check_quorum(write, checked, env)?;
+        }
+        env.replica.check_space(write.value.is_none(), checked.settings.durability)?;
+        let key = checked.key(request.key);
+        let (found, mut kept) = (env.replica.engine.find(key), None);
+        let version = version::new((key, &found), write, checked, (loaded, &mut kept), env)?;
+        let at = open.unwrap_or_else(|| {
+            self.open.push(Draft::new((request, write), checked, self.last_size, env));
+            self.open.len() - 1
+        });
+        let draft = &mut self.open[at];
+        draft.push(to, (key, &found), write, &version, checked, env);
+        let is_full = draft.members.len() >= BATCH_REQUESTS_MAX || draft.records.len() >= BATCH_BYTES_MAX;
+        Ok((is_full || request.trace).then(|| self.seal(at, env)))
+    }
+
+    /// Seals the oldest draft.
+    pub(in crate::node::requests) fn seal_next(&mut self, env: &Env) -> Option<Box<Write>> {
+        (!self.open.is_empty()).then(|| self.seal(0, env))
+    }
+
+    fn seal(&mut self, at: usize, env: &Env) -> Box<Write> {
+        let draft = self.open.remove(at);
+        self.last_size = (draft.members.len(), draft.records.len().min(2 * BATCH_BYTES_MAX));
+        Write::new(draft, env)
+    }
+}
+
+/// The batch for a retry of a write that has its dot already. It holds only that write.
+pub(in crate::node::requests) fn repeat(
+    to: ReplyTo,
+    (request, write): (&RequestRef<'_>, &WriteRef<'_>),
+    dot: Dot,
+    checked: &Checked,
+    loaded: &Loaded,
+    env: &mut Env,
+) -> Result<Box<Write>, NotBegun> {
+    let (key, mut kept) = (checked.key(request.key), None);
+    let version = version::held(key, write, dot, (loaded, &mut kept), env)?;
+    let mut draft = Draft::new((request, write), checked, (1, 0), env);
+    draft.push(to, (key, &env.replica.engine.find(key)), write, &version, checked, env);
+    Ok(Write::new(draft, env))
+}
+
+impl Draft {
+    fn new(
+        (request, write): (&RequestRef<'_>, &WriteRef<'_>),
+        checked: &Checked,
+        (members, bytes): (usize, usize),
+        env: &mut Env,
+    ) -> Self {
+        Self {
+            id: env.base.pending.begin(Owner::Requests),
+            checked: *checked,
+            is_delete: write.value.is_none(),
+            is_traced: request.trace,
+            fence: env.replica.fence(),
+            members: Vec::with_capacity(members),
+            records: Writer::with_capacity(bytes),
+            ticket: Ticket::default(),
+            needs_fallbacks: !checked.slots(env).iter().flat_map(Slot::nodes).all(|owner| env.reaches(owner)),
+            marks: env.replica.key_marks(checked.place.keyspace),
+        }
+    }
+
+    /// Encodes a write, and merges it here with these bytes as its log record.
+    #[inline]
+    fn push(
+        &mut self,
+        to: ReplyTo,
+        (key, found): (HashedKey<'_>, &Found),
+        write: &WriteRef<'_>,
+        &Version { ref object, dot, stamp, may_raise }: &Version<'_>,
+        &Checked { place, deadline, settings, .. }: &Checked,
+        env: &mut Env,
+    ) {
+        let (start, name) = (self.records.len(), WriteName::new(write.op, key));
+        let body = Record::write(&mut self.records, place, Some((write.op, dot)), key.bytes, object);
+        self.ticket =
+            env.replica.engine.merge_found((key, found), object, Some(body), settings.durability).ticket;
+        env.replica.recent.note_own(name, dot, self.id);
+        self.checked.deadline = self.checked.deadline.max(deadline);
+        let key_mark = self.marks.of(key.bytes);
+        self.members.push(Member {
+            to: Some(to),
+            also: Vec::new(),
+            index: self.members.len(),
+            record: start..self.records.len(),
+            place,
+            deadline,
+            name,
+            dot,
+            context: Context { key_mark, ..object.context_after_put(write.context.as_ref(), dot, stamp) },
+            may_raise,
+            higher: None,
+        });
+    }
+
+    #[inline]
+    fn takes(&self, write: &WriteRef<'_>, checked: &Checked, env: &Env) -> bool {
+        let fallbacks = |checked: &Checked| env.base.view.fallbacks(checked.place.sector);
+        self.checked.has_same_quorum(checked)
+            && self.is_delete == write.value.is_none()
+            && (!self.needs_fallbacks || fallbacks(&self.checked) == fallbacks(checked))
+    }
+}

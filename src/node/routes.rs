@@ -1,0 +1,62 @@
+//! What a request needs to know of its sector, computed once for each table.
+//!
+//! Sectors with the same owners get the same number, whatever the order of their slots. Their requests go to the same
+//! peers and count the same replies, so they can share a batch.
+
+use crate::limits::REPLICAS_MAX;
+use crate::ring::{Slot, Table};
+use crate::types::{Epoch, NodeId, SectorId};
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+
+/// A sector, as seen from this node by a keyspace with a given number of copies.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Route {
+    pub conf_epoch: Epoch,
+    /// Numbers the set of slots, within one table.
+    pub owners: u32,
+    /// This node stores the sector. Both nodes of a moving slot do.
+    pub is_owner: bool,
+    /// This node has a complete copy, and so may coordinate.
+    pub is_holder: bool,
+}
+
+/// The routes of one table. Each part is computed when it is first needed.
+#[derive(Debug, Default)]
+pub struct Routes {
+    /// By number of copies, then by sector.
+    routes: [OnceCell<Vec<Route>>; REPLICAS_MAX + 1],
+    /// By sector.
+    fallbacks: OnceCell<Vec<OnceCell<Vec<NodeId>>>>,
+}
+
+impl Routes {
+    /// The route of a sector's first `n` slots; none if there is no such sector.
+    #[inline]
+    pub fn route(&self, table: &Table, me: NodeId, sector: SectorId, n: u8) -> Option<Route> {
+        let routes = self.routes.get(usize::from(n))?.get_or_init(|| routes_of(table, me, n));
+        routes.get(usize::from(sector.0)).copied()
+    }
+
+    /// The nodes that stand in for absent owners of a sector, in order of preference.
+    pub fn fallbacks(&self, table: &Table, sector: SectorId) -> &[NodeId] {
+        let all = self.fallbacks.get_or_init(|| vec![OnceCell::new(); table.sectors.len()]);
+        all.get(usize::from(sector.0)).map_or(&[], |known| known.get_or_init(|| table.fallbacks(sector)))
+    }
+}
+
+fn routes_of(table: &Table, me: NodeId, n: u8) -> Vec<Route> {
+    let mut numbers = BTreeMap::new();
+    let routes = table.sectors.iter().zip(0..).map(|(sector, number)| {
+        let slots = || sector.slots.iter().take(usize::from(n));
+        let mut set: Vec<_> = slots().map(|slot| (slot.holder(), slot.nodes().last())).collect();
+        set.sort_unstable();
+        Route {
+            conf_epoch: sector.conf_epoch,
+            owners: *numbers.entry(set).or_insert(number),
+            is_owner: slots().flat_map(Slot::nodes).any(|node| node == me),
+            is_holder: slots().any(|slot| slot.holder() == me),
+        }
+    });
+    routes.collect()
+}
