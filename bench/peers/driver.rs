@@ -1,16 +1,20 @@
-//! The client of every server but GTStore's: a closed loop over many connections.
+//! The light client of all servers: a closed loop over many connections.
 //!
 //! A [`Protocol`] encodes requests and delimits replies. The loop is the same for all servers.
 
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 const SCRATCH_BYTES: usize = 256 << 10;
 const PATIENCE: Duration = Duration::from_secs(10);
+const FILL_PIPELINE: usize = 16;
+const FILL_ATTEMPTS: usize = 5;
+/// The offset of a key's number, which is decimal.
+const DIGITS_AT: usize = 5;
 
 /// One connection's protocol. Replies are assumed to arrive in request order. If they do not, individual latencies are
 /// mismatched but the quantiles barely change.
@@ -19,28 +23,34 @@ pub trait Protocol {
     fn open(&mut self, _out: &mut Vec<u8>) {}
     /// Appends a request for a 16-byte key: a put if there is a value, otherwise a get.
     fn ask(&mut self, key: &[u8], value: Option<&[u8]>, out: &mut Vec<u8>);
+    /// Appends the requests that `ask` has held back in order to send them together.
+    fn end_batch(&mut self, _out: &mut Vec<u8>) {}
     /// Parses replies from `input`. Returns the bytes consumed and the requests answered, or an error for a failed
-    /// request. May append control messages to `out`.
+    /// request or a missing key. May append control messages to `out`.
     fn hear(&mut self, input: &[u8], out: &mut Vec<u8>) -> Result<(usize, usize), String>;
+    /// The reason for each refusal among the replies just parsed. Only for a server that sheds load.
+    fn take_refusals(&mut self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
-/// The parameters of a load.
-#[derive(Clone, Copy, Debug)]
-pub struct Load {
-    pub is_put: bool,
-    pub conns: usize,
-    pub pipeline: usize,
-    pub keys: u64,
-    pub duration: Duration,
-}
+/// The number of refused requests, by reason.
+pub type Refusals = BTreeMap<String, u64>;
 
-/// The result of a load.
-#[derive(Clone, Copy, Debug)]
+/// The result of a load. The figures count only successful operations.
+#[derive(Clone, Debug)]
 pub struct Outcome {
     pub operations: u64,
     pub per_second: f64,
     pub p50_us: f64,
     pub p99_us: f64,
+    pub refusals: Refusals,
+}
+
+/// Connections to one set of servers. They stay open between loads, so that accepting them is not measured.
+pub struct Driver {
+    poll: Poll,
+    conns: Vec<Conn>,
 }
 
 struct Conn {
@@ -51,55 +61,79 @@ struct Conn {
     asked: VecDeque<Instant>,
 }
 
-/// Keeps `load.pipeline` requests in flight on each connection for `load.duration`. Connections are spread over the
-/// servers.
-pub fn drive(
-    servers: &[SocketAddr],
-    protocol: impl Fn() -> Box<dyn Protocol>,
-    load: &Load,
-) -> Result<Outcome, String> {
-    let told = |error: io::Error| format!("the load failed: {error}");
-    let mut poll = Poll::new().map_err(told)?;
-    let mut conns = Vec::new();
-    for (at, server) in servers.iter().cycle().take(load.conns).enumerate() {
-        conns.push(Conn::open(&poll, at, *server, protocol()).map_err(told)?);
+impl Driver {
+    /// Opens `count` connections, spread over the servers.
+    pub fn connect(
+        servers: &[SocketAddr],
+        count: usize,
+        protocol: impl Fn() -> Box<dyn Protocol>,
+    ) -> Result<Self, String> {
+        let poll = Poll::new().map_err(failed)?;
+        let conns = (0..count).map(|at| Conn::open(&poll, at, servers[at % servers.len()], protocol()));
+        Ok(Self { conns: conns.collect::<Result<_, _>>().map_err(failed)?, poll })
     }
-    let (mut keys, mut took_us) = (Keys::new(load.keys), Vec::new());
-    let value = load.is_put.then_some([b'v'; super::floor::VALUE_BYTES]);
-    let began = Instant::now();
-    for conn in &mut conns {
-        conn.ask(load.pipeline, &mut keys, value.as_ref().map(<[u8; _]>::as_slice), began);
-        conn.flush();
-    }
-    let mut events = Events::with_capacity(1024);
-    let mut scratch = vec![0; SCRATCH_BYTES];
-    let (mut now, mut in_flight) = (began, load.conns * load.pipeline);
-    while in_flight > 0 {
-        poll.poll(&mut events, Some(PATIENCE)).map_err(told)?;
-        if events.is_empty() {
-            return Err(format!("{in_flight} requests were not answered within {} s", PATIENCE.as_secs()));
-        }
-        now = Instant::now();
-        let is_over = now >= began + load.duration;
-        for event in &events {
-            let Some(conn) = conns.get_mut(event.token().0) else { continue };
-            let answered = conn.hear(&mut scratch, now, &mut took_us)?;
-            if is_over {
-                in_flight -= answered;
-            } else {
-                conn.ask(answered, &mut keys, value.as_ref().map(<[u8; _]>::as_slice), now);
+
+    /// Puts every key. Starts over if a put was refused.
+    pub fn fill(&mut self, keys: u32, value: &[u8]) -> Result<(), String> {
+        for _ in 0..FILL_ATTEMPTS {
+            let Outcome { refusals, .. } = self.run(0..keys, Some(value), FILL_PIPELINE, Duration::MAX)?;
+            if refusals.is_empty() {
+                return Ok(());
             }
-            conn.flush();
+            eprintln!("while filling: {refusals:?}");
         }
+        Err("not all keys could be stored".to_owned())
     }
-    took_us.sort_unstable();
-    let quantile = |part: f64| f64::from(took_us[(took_us.len() as f64 * part) as usize]);
-    Ok(Outcome {
-        operations: took_us.len() as u64,
-        per_second: took_us.len() as f64 / (now - began).as_secs_f64(),
-        p50_us: quantile(0.5),
-        p99_us: quantile(0.99),
-    })
+
+    /// Keeps `pipeline` requests in flight on each connection until `keys` or `duration` ends. They are puts if there
+    /// is a value, otherwise gets.
+    pub fn run(
+        &mut self,
+        mut keys: impl Iterator<Item = u32>,
+        value: Option<&[u8]>,
+        pipeline: usize,
+        duration: Duration,
+    ) -> Result<Outcome, String> {
+        let (mut took_us, mut refusals) = (Vec::new(), Refusals::new());
+        let mut events = Events::with_capacity(1024);
+        let mut scratch = vec![0; SCRATCH_BYTES];
+        let began = Instant::now();
+        let mut now = began;
+        for conn in &mut self.conns {
+            conn.ask(keys.by_ref().take(pipeline), value, now);
+        }
+        while self.conns.iter().any(|conn| !conn.asked.is_empty()) {
+            self.poll.poll(&mut events, Some(PATIENCE)).map_err(failed)?;
+            if events.is_empty() {
+                return Err(format!("requests were not answered within {} s", PATIENCE.as_secs()));
+            }
+            now = Instant::now();
+            let is_over = now - began >= duration;
+            for event in &events {
+                let conn = &mut self.conns[event.token().0];
+                let answered = conn.hear(&mut scratch, now, &mut took_us)?;
+                for reason in conn.protocol.take_refusals() {
+                    took_us.pop();
+                    *refusals.entry(reason).or_default() += 1;
+                }
+                conn.ask(keys.by_ref().take(if is_over { 0 } else { answered }), value, now);
+            }
+        }
+        took_us.sort_unstable();
+        let count = took_us.len() as f64;
+        let quantile = |part: f64| took_us.get((count * part) as usize).map_or(f64::NAN, |us| f64::from(*us));
+        Ok(Outcome {
+            operations: took_us.len() as u64,
+            per_second: count / (now - began).as_secs_f64(),
+            p50_us: quantile(0.5),
+            p99_us: quantile(0.99),
+            refusals,
+        })
+    }
+}
+
+fn failed(error: io::Error) -> String {
+    format!("the load failed: {error}")
 }
 
 impl Conn {
@@ -112,14 +146,18 @@ impl Conn {
         let mut conn =
             Self { socket, protocol, input: Vec::new(), output: Vec::new(), asked: VecDeque::new() };
         conn.protocol.open(&mut conn.output);
+        conn.flush();
         Ok(conn)
     }
 
-    fn ask(&mut self, count: usize, keys: &mut Keys, value: Option<&[u8]>, now: Instant) {
-        for _ in 0..count {
-            self.protocol.ask(&keys.next(), value, &mut self.output);
+    /// Sends a request for each key, after any bytes that are still queued.
+    fn ask(&mut self, keys: impl Iterator<Item = u32>, value: Option<&[u8]>, now: Instant) {
+        for number in keys {
+            self.protocol.ask(&key(number), value, &mut self.output);
             self.asked.push_back(now);
         }
+        self.protocol.end_batch(&mut self.output);
+        self.flush();
     }
 
     /// Reads replies and returns their number.
@@ -149,27 +187,39 @@ impl Conn {
     }
 }
 
-/// Keys of 16 bytes in an order that looks random (xorshift), the same in every run.
-struct Keys {
-    state: u64,
-    count: u64,
+fn key(mut number: u32) -> [u8; super::floor::KEY_BYTES] {
+    let mut key = *b"load:00000000000";
+    for digit in key[DIGITS_AT..].iter_mut().rev() {
+        *digit = b'0' + (number % 10) as u8;
+        number /= 10;
+    }
+    key
 }
 
-impl Keys {
-    fn new(count: u64) -> Self {
-        Self { state: 0x9e37_79b9_7f4a_7c15, count }
+/// The number that a key was made from.
+pub fn key_number(key: &[u8]) -> u32 {
+    key[DIGITS_AT..].iter().fold(0, |number, digit| number * 10 + u32::from(digit - b'0'))
+}
+
+/// Pseudorandom key numbers (xorshift), the same in every run.
+pub struct Random(u64);
+
+impl Random {
+    pub fn new(seed: usize) -> Self {
+        Self((seed as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
 
-    fn next(&mut self) -> [u8; super::floor::KEY_BYTES] {
-        self.state ^= self.state << 13;
-        self.state ^= self.state >> 7;
-        self.state ^= self.state << 17;
-        let mut key = *b"load:00000000000";
-        let mut number = self.state % self.count;
-        for digit in key[5..].iter_mut().rev() {
-            *digit = b'0' + (number % 10) as u8;
-            number /= 10;
-        }
-        key
+    pub fn below(&mut self, count: u32) -> u32 {
+        self.0 ^= self.0 << 13;
+        self.0 ^= self.0 >> 7;
+        self.0 ^= self.0 << 17;
+        (self.0 >> 32) as u32 % count
+    }
+
+    /// Each number below `count` once.
+    pub fn shuffled(&mut self, count: u32) -> Vec<u32> {
+        let mut numbers: Vec<_> = (0..count).collect();
+        (1..count).for_each(|at| numbers.swap(at as usize, self.below(at + 1) as usize));
+        numbers
     }
 }

@@ -2,6 +2,9 @@
 
 use super::driver::Protocol;
 use super::floor::{self, read_message, write_message};
+use std::io::Write;
+
+const MISSING: &str = "a get did not find its key";
 
 /// The floor's protocol.
 pub struct Bare;
@@ -49,7 +52,7 @@ impl Protocol for Redis {
                 Some(b'-') => return Err(String::from_utf8_lossy(line).into_owned()),
                 Some(b'$') => match std::str::from_utf8(&line[1..]).map(str::parse::<i64>) {
                     Ok(Ok(length)) if length >= 0 => length as usize + 2,
-                    Ok(Ok(_)) => 0,
+                    Ok(Ok(_)) => return Err(MISSING.to_owned()),
                     Ok(Err(_)) | Err(_) => return Err("a length that is no number".to_owned()),
                 },
                 Some(_) | None => 0,
@@ -67,9 +70,9 @@ impl Protocol for Redis {
 }
 
 fn array(out: &mut Vec<u8>, words: &[&[u8]]) {
-    out.extend_from_slice(format!("*{}\r\n", words.len()).as_bytes());
+    let _ = write!(out, "*{}\r\n", words.len());
     for word in words {
-        out.extend_from_slice(format!("${}\r\n", word.len()).as_bytes());
+        let _ = write!(out, "${}\r\n", word.len());
         out.extend_from_slice(word);
         out.extend_from_slice(b"\r\n");
     }
@@ -82,7 +85,11 @@ fn line(input: &[u8]) -> Option<&[u8]> {
 }
 
 /// Memcached's text protocol.
-pub struct Memcached;
+#[derive(Default)]
+pub struct Memcached {
+    /// Whether the previous line belonged to a value.
+    is_found: bool,
+}
 
 impl Protocol for Memcached {
     fn ask(&mut self, key: &[u8], value: Option<&[u8]>, out: &mut Vec<u8>) {
@@ -90,7 +97,7 @@ impl Protocol for Memcached {
             Some(value) => {
                 out.extend_from_slice(b"set ");
                 out.extend_from_slice(key);
-                out.extend_from_slice(format!(" 0 0 {}\r\n", value.len()).as_bytes());
+                let _ = write!(out, " 0 0 {}\r\n", value.len());
                 out.extend_from_slice(value);
             }
             None => {
@@ -106,9 +113,10 @@ impl Protocol for Memcached {
         while let Some(line) = line(&input[done..]) {
             // These values contain no line breaks, so each line is a header, a value or the end of a reply.
             match line {
-                b"END" | b"STORED" => answered += 1,
-                line if line.ends_with(b"ERROR") => return Err(String::from_utf8_lossy(line).into_owned()),
-                _ => {}
+                b"END" if !self.is_found => return Err(MISSING.to_owned()),
+                b"END" | b"STORED" => (answered, self.is_found) = (answered + 1, false),
+                [b'V' | b'v', ..] => self.is_found = true,
+                line => return Err(String::from_utf8_lossy(line).into_owned()),
             }
             done += line.len() + 2;
         }
@@ -121,6 +129,8 @@ impl Protocol for Memcached {
 #[derive(Default)]
 pub struct Etcd {
     stream: u32,
+    /// The length of the value that each reply must hold.
+    value_bytes: usize,
     /// Streams whose message has begun.
     told: Vec<u32>,
     /// Bytes received since the last WINDOW_UPDATE.
@@ -147,6 +157,7 @@ impl Protocol for Etcd {
     }
 
     fn ask(&mut self, key: &[u8], value: Option<&[u8]>, out: &mut Vec<u8>) {
+        self.value_bytes = if value.is_some() { 0 } else { floor::VALUE_BYTES };
         // Clients' streams have odd numbers.
         self.stream = if self.stream == 0 { 1 } else { self.stream + 2 };
         let path: &[u8] = if value.is_some() { b"/etcdserverpb.KV/Put" } else { b"/etcdserverpb.KV/Range" };
@@ -177,6 +188,7 @@ impl Protocol for Etcd {
             let Some(body) = input[done..].get(FRAME_HEAD_BYTES..bytes) else { break };
             let stream = u32::from_be_bytes(stream);
             match kind {
+                DATA if body.len() < self.value_bytes => return Err(MISSING.to_owned()),
                 DATA => {
                     self.told.push(stream);
                     self.taken += length;

@@ -1,7 +1,6 @@
 //! Starts servers on free loopback ports with data in a new directory, reads their CPU time from `/proc`, and stops
 //! them by pid.
 
-use serde_json::Value;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -11,19 +10,13 @@ use std::time::{Duration, Instant};
 
 const READY_WITHIN: Duration = Duration::from_secs(60);
 const READY_POLL: Duration = Duration::from_millis(50);
-/// The kernel counts processor time in hundredths of a second.
-const TICK_US: u64 = 10_000;
 
 /// One store, or several that replicate.
+#[derive(Default)]
 pub struct Servers {
     /// Client addresses. For replicated Redis, only the primary's.
     pub contacts: Vec<SocketAddr>,
-    /// The manager's address, if there is one.
-    pub manager: String,
-    /// The processes that do the work.
-    pids: Vec<u32>,
-    /// Child processes, stopped on drop.
-    _started: Vec<Started>,
+    started: Vec<Started>,
 }
 
 /// A child process that is terminated on drop.
@@ -43,54 +36,20 @@ impl Servers {
     /// The floor, of three nodes; `sync`: with a log.
     pub fn floor(dir: &Path, sync: bool) -> Result<Self, String> {
         let own = std::env::current_exe().map_err(|error| error.to_string())?;
-        let mut nodes = Vec::new();
-        let mut pipes = Vec::new();
+        let mut servers = Self::default();
         for at in 0..3 {
             let mut command = Command::new(&own);
-            command.arg("--floor-node");
+            command.arg(super::FLOOR_NODE);
             if sync {
                 command.arg(dir.join(format!("floor-{at}.log")));
             }
-            let mut child = start(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
-            let mut line = String::new();
-            let stdout = child.0.stdout.take().ok_or("no pipe")?;
-            BufReader::new(stdout).read_line(&mut line).map_err(|error| error.to_string())?;
-            pipes.push(child.0.stdin.take().ok_or("no pipe")?);
-            let addr: SocketAddr = line.trim().parse().map_err(|_| "the floor has no address")?;
-            nodes.push((child, addr));
+            let contact = servers.add(command.stdin(Stdio::piped()))?;
+            servers.contacts.push(contact);
         }
-        for (at, pipe) in pipes.iter_mut().enumerate() {
-            for (_, (_, addr)) in nodes.iter().enumerate().filter(|(other, _)| *other != at) {
+        for (node, own) in servers.started.iter_mut().zip(&servers.contacts) {
+            let mut pipe = node.0.stdin.take().ok_or("no pipe")?;
+            for addr in servers.contacts.iter().filter(|addr| *addr != own) {
                 writeln!(pipe, "{addr}").map_err(|error| error.to_string())?;
-            }
-        }
-        let (children, contacts) = nodes.into_iter().unzip();
-        Ok(Self::of(children, contacts))
-    }
-
-    /// A GTStore cluster of three storage nodes, with a keyspace for each durability measured.
-    pub fn gtstore(dir: &Path) -> Result<Self, String> {
-        let mut command = Command::new(super::own("gtstore"));
-        command.args(["dev", "--nodes", "3", "--any-ports", "--no-shell", "-o", "json", "--data-dir"]);
-        let mut child = start(command.arg(dir.join("gtstore")).stdout(Stdio::piped()))?;
-        let mut line = String::new();
-        let stdout = child.0.stdout.take().ok_or("no pipe")?;
-        BufReader::new(stdout).read_line(&mut line).map_err(|error| error.to_string())?;
-        let ready: Value = serde_json::from_str(&line).map_err(|_| "GTStore did not start")?;
-        let nodes = ready["nodes"].as_array().cloned().unwrap_or_default();
-        let manager = ready["manager"].as_str().unwrap_or_default().to_owned();
-        let servers = Self {
-            contacts: Vec::new(),
-            manager,
-            pids: nodes.iter().filter_map(|node| node["pid"].as_u64()).map(|pid| pid as u32).collect(),
-            _started: vec![child],
-        };
-        for durability in ["os", "sync"] {
-            let mut create = Command::new(super::own("gtstore"));
-            create.args(["--manager", &servers.manager, "keyspace", "create", durability]);
-            let output = create.args(["--durability", durability]).output();
-            if !output.is_ok_and(|output| output.status.success()) {
-                return Err(format!("no keyspace with durability {durability}"));
             }
         }
         Ok(servers)
@@ -161,20 +120,47 @@ impl Servers {
     }
 
     fn of(started: Vec<Started>, contacts: Vec<SocketAddr>) -> Self {
-        let pids = started.iter().map(|process| process.0.id()).collect();
-        Self { contacts, manager: String::new(), pids, _started: started }
+        Self { contacts, started }
     }
 
-    /// The processes' user and system CPU time so far, in microseconds.
-    pub fn cpu_us(&self) -> u64 {
-        let ticks = |pid: &u32| {
-            let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-            // Behind the name, which may hold anything, utime and stime are the 12th and 13th field.
-            let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-            Some(fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?)
-        };
-        self.pids.iter().filter_map(ticks).sum::<u64>() * TICK_US
+    /// Starts a server that picks its own port, and prints its address at the end of a line. Returns that address.
+    pub fn add(&mut self, command: &mut Command) -> Result<SocketAddr, String> {
+        let mut server = start(command.stdout(Stdio::piped()))?;
+        let lines = BufReader::new(server.0.stdout.as_mut().ok_or("no pipe")?).lines();
+        let addr = lines.map_while(Result::ok).find_map(|line| line.rsplit(' ').next()?.parse().ok());
+        self.started.push(server);
+        addr.ok_or_else(|| format!("{} did not start", command.get_program().display()))
     }
+
+    /// Ends the last server with SIGKILL, and removes its contact.
+    pub fn kill_last(&mut self) -> Result<(), String> {
+        self.contacts.pop();
+        self.started.pop().ok_or("no server")?.0.kill().map_err(|error| error.to_string())
+    }
+
+    /// The user and system CPU time of all running threads so far. `stat` would round it to 10 ms, which is too coarse
+    /// for short turns. Fails if a server has exited.
+    pub fn cpu_ns(&self) -> Result<u64, String> {
+        let thread_ns = |task: fs::DirEntry| -> Option<u64> {
+            fs::read_to_string(task.path().join("schedstat")).ok()?.split(' ').next()?.parse().ok()
+        };
+        let process_ns = |server: &Started| {
+            let process = Path::new("/proc").join(server.0.id().to_string());
+            fs::read_to_string(process.join("status")).ok().filter(|status| !status.contains("(zombie)"))?;
+            fs::read_dir(process.join("task"))
+                .ok()?
+                .flatten()
+                .filter_map(thread_ns)
+                .reduce(|sum, ns| sum + ns)
+        };
+        let sum: Option<u64> = self.started.iter().map(process_ns).sum();
+        sum.ok_or_else(|| "a server has exited, or /proc has no schedstat".to_owned())
+    }
+}
+
+/// A directory below `$TMPDIR` that is removed on drop.
+pub fn new_dir() -> Result<tempfile::TempDir, String> {
+    tempfile::tempdir().map_err(|error| format!("no temporary directory: {error}"))
 }
 
 fn start(command: &mut Command) -> Result<Started, String> {
@@ -211,7 +197,7 @@ fn ask(server: SocketAddr, question: &[u8]) -> Option<String> {
     Some(String::from_utf8_lossy(&answer[..length]).into_owned())
 }
 
-fn wait_until(name: &str, is_ready: impl Fn() -> bool) -> Result<(), String> {
+pub fn wait_until(name: &str, is_ready: impl Fn() -> bool) -> Result<(), String> {
     let until = Instant::now() + READY_WITHIN;
     while !is_ready() {
         if Instant::now() >= until {

@@ -1,0 +1,83 @@
+//! A GTStore cluster of one directory's programs: a manager, three nodes and a keyspace. A node can die or join.
+
+use super::native::KEYSPACE;
+use super::servers::{Servers, wait_until};
+use serde_json::Value;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const NODES: usize = 3;
+
+/// A running cluster. It is stopped when this is dropped.
+pub struct Cluster {
+    pub servers: Servers,
+    pub programs: Programs,
+    transfer_kib: u64,
+}
+
+/// A directory of programs, and the address of the manager or node that they are to use.
+pub struct Programs {
+    bin: PathBuf,
+    manager: String,
+}
+
+impl Cluster {
+    /// Starts a cluster and waits until it serves. `keyspace` has the options of `gtstore keyspace create`. Each node
+    /// sends moving sectors at `transfer_kib` KiB a second.
+    pub fn start(bin: &Path, dir: &Path, keyspace: &[&str], transfer_kib: u64) -> Result<Self, String> {
+        let mut servers = Servers::default();
+        let mut manager = Command::new(bin.join("gtstore-manager"));
+        let manager = servers.add(on_loopback(&mut manager, &dir.join("manager")))?.to_string();
+        let mut cluster = Self { servers, programs: Programs { bin: bin.to_owned(), manager }, transfer_kib };
+        for at in 1..=NODES {
+            let contact = cluster.add_node(&dir.join(format!("node-{at}")))?;
+            cluster.servers.contacts.push(contact);
+        }
+        let create = [&["keyspace", "create", KEYSPACE], keyspace].concat();
+        wait_until("the keyspace", || cluster.programs.succeeds(&create))?;
+        for contact in &cluster.servers.contacts {
+            let node = Programs { bin: bin.to_owned(), manager: contact.to_string() };
+            wait_until("a node", || node.succeeds(&["-k", KEYSPACE, "-w", "3", "put", "ready", "yes"]))?;
+        }
+        Ok(cluster)
+    }
+
+    /// Starts a node, which joins by itself. Returns its address.
+    pub fn add_node(&mut self, dir: &Path) -> Result<SocketAddr, String> {
+        let mut command = self.programs.command("gtstore-storage");
+        command.args(["--transfer-bytes-per-second", &format!("{}KiB", self.transfer_kib)]);
+        self.servers.add(on_loopback(&mut command, dir))
+    }
+
+    /// The number of sector copies that have yet to arrive at a new owner.
+    pub fn copies_to_move(&self) -> Result<u64, String> {
+        let moves = self.programs.json("gtstore", &["cluster", "transfers"])?;
+        let counts = moves["copies"].as_u64().zip(moves["done"].as_u64());
+        counts.map(|(copies, done)| copies - done).ok_or_else(|| format!("no counts of copies in {moves}"))
+    }
+}
+
+impl Programs {
+    /// Runs a program and returns its JSON output, whatever its exit code.
+    pub fn json(&self, program: &str, args: &[&str]) -> Result<Value, String> {
+        let output = self.command(program).args(["-o", "json"]).args(args).output();
+        let output = output.map_err(|error| format!("{program}: {error}"))?;
+        serde_json::from_slice(&output.stdout)
+            .map_err(|_| format!("{program}: {}", String::from_utf8_lossy(&output.stderr)))
+    }
+
+    fn succeeds(&self, args: &[&str]) -> bool {
+        self.command("gtstore").args(args).output().is_ok_and(|output| output.status.success())
+    }
+
+    fn command(&self, program: &str) -> Command {
+        let mut command = Command::new(self.bin.join(program));
+        command.args(["--manager", &self.manager]);
+        command
+    }
+}
+
+fn on_loopback<'a>(server: &'a mut Command, dir: &Path) -> &'a mut Command {
+    server.args(["--listen", "127.0.0.1:0", "--http", "off", "--data-dir"]).arg(dir)
+}
