@@ -4,9 +4,9 @@
 #
 #   tools/release.sh [DIR]      installs them in DIR, by default target/optimized
 #
-# The profile comes from a cluster under load on this machine. This needs the compiler's own llvm-profdata, which is
-# installed through rustup if missing (component llvm-tools). RUSTFLAGS is honoured, for example -Ctarget-cpu=native to
-# build for this machine only.
+# The profile comes from a cluster under load on this machine. This needs an llvm-profdata of the compiler's LLVM
+# version: $LLVM_PROFDATA if set, otherwise the compiler's own, which is installed through rustup if missing (component
+# llvm-tools). RUSTFLAGS is honoured, for example -Ctarget-cpu=native to build for this machine only.
 set -euo pipefail
 
 case "${1-}" in -*) sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$0"; exit 2 ;; esac
@@ -17,12 +17,13 @@ out=${out:-target/optimized}
 programs=(gtstore gtstore-manager gtstore-storage gtstore-load)
 host=$(rustc -vV | sed -n 's/^host: //p')
 find_profdata() { find "$(rustc --print sysroot)" -name llvm-profdata -type f | head -n 1; }
-profdata=$(find_profdata)
+profdata=${LLVM_PROFDATA:-$(find_profdata)}
 if [ -z "$profdata" ]; then
   rustup component add llvm-tools >&2 || true
   profdata=$(find_profdata)
-  [ -n "$profdata" ] || { echo "llvm-profdata is not there: rustup component add llvm-tools" >&2; exit 1; }
 fi
+"$profdata" merge --help >/dev/null 2>&1 ||
+  { echo "llvm-profdata is not there: set LLVM_PROFDATA, or rustup component add llvm-tools" >&2; exit 1; }
 
 work=$PWD/target/profile
 cluster=
@@ -55,15 +56,23 @@ done
 GTSTORE_MANAGER=$(sed 's/.*"manager":"\([^"]*\)".*/\1/' "$work/cluster")
 export GTSTORE_MANAGER
 "$bin/gtstore" keyspace create os --durability os >/dev/null
+"$bin/gtstore" keyspace create siblings --durability os --conflict siblings >/dev/null
+# train KEYSPACE ARGS: a few timeouts do not harm the profile.
+train() { "$bin/gtstore-load" --keyspace "$@" >"$work/load" 2>&1 || tail -n 5 "$work/load" >&2; }
 for keyspace in os default; do
+  # Fill first, so that gets find their keys.
+  train "$keyspace" --fill --ratio 1 --pipeline 16 --duration 1
   for pipeline in 1 16; do
     for routing in forwarder direct; do
-      # A few timeouts do not harm the profile.
-      "$bin/gtstore-load" --keyspace "$keyspace" --pipeline "$pipeline" --routing "$routing" --duration 3 \
-        >"$work/load" 2>&1 || tail -n 5 "$work/load" >&2
+      train "$keyspace" --pipeline "$pipeline" --routing "$routing" --duration 3
     done
   done
 done
+# Workload f writes with the context of a read.
+for keyspace in os siblings; do
+  train "$keyspace" --fill --workload f --distribution uniform --pipeline 16 --duration 3
+done
+train os --fill --key-prefix large: --keys 5000 --value-bytes 1KiB-16KiB --pipeline 16 --ops 100000
 # Profile overload too: refusing requests must be cheap.
 "$bin/gtstore-load" --keyspace os --rate 400000 --duration 3 >"$work/load" 2>&1 || true
 stop
