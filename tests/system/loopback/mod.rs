@@ -1,0 +1,23 @@
+//! A cluster of real processes on loopback: what it promises, and what it makes of harm.
+//!
+//! Each test has a cluster of its own; ports come from the kernel and every wait is for a
+//! condition. What a simulated cluster can show, `gtstore::sim` shows over many more seeds: here
+//! are sockets, files, signals and the binaries themselves.
+
+mod away;
+mod bad_input;
+mod changes;
+mod clocks;
+mod damage;
+mod expiry;
+mod failed_sync;
+mod failures;
+mod members;
+mod membership;
+mod repair;
+mod requests;
+mod restart;
+mod shoppers;
+mod signals;
+mod spread;
+mod traces;

@@ -1,0 +1,25 @@
+//! All tests that start real processes. Each has its own cluster, directories and ports.
+//!
+//! They share one executable because Cargo runs executables one after another, and these tests mostly wait for the
+//! servers' timers. Here their waits overlap, and `common` is compiled once.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::panic,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a test's helpers fail the test, and print figures and logs"
+)]
+
+mod browser;
+mod cli;
+mod common;
+mod copies;
+mod faults;
+mod health;
+mod http;
+mod inspect;
+mod load;
+mod loopback;
+mod network;
+mod processes;
