@@ -4,7 +4,7 @@
 
 use crate::common::client::Client;
 use crate::common::cluster::Cluster;
-use crate::common::process::Process;
+use crate::common::process::{Port, Process};
 use crate::common::wait_until;
 use serde_json::Value;
 use std::process::{Command, ExitStatus};
@@ -220,8 +220,8 @@ fn a_wrong_command_line_exits_2_and_a_cluster_that_is_not_there_1() {
     };
     let (code, text) = load(&["--ratio", "2"]);
     assert!(code == Some(2) && text.contains("--ratio"), "{text}");
-    let held = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let (code, text) = load(&["--manager", &held.to_string()]);
+    let held = Port::any();
+    let (code, text) = load(&["--manager", &held.addr()]);
     assert!(code == Some(1) && text.contains("Is the manager running?"), "{text}");
     let cluster = Cluster::new(1, 1);
     for wrong in [["-r", "2"], ["-k", "nowhere"]] {

@@ -1,6 +1,6 @@
 //! A browser without a window, led over WebDriver: HTTP and JSON to the program that drives it.
 
-use crate::common::process::Process;
+use crate::common::process::{Port, Process};
 use crate::common::wait_until;
 use serde_json::{Value, json};
 use std::env;
@@ -43,8 +43,11 @@ impl Browser {
     /// Starts one; none if it or its driver is not installed.
     pub fn start() -> Option<Self> {
         let (driver, browser) = (find("chromedriver")?, find("chromium")?);
-        let driver = Process::start(&driver.to_string_lossy(), &["--port=0"]);
-        let port = driver.said.after("successfully on port ").trim_end_matches('.').parse().unwrap();
+        // With port 0 the driver picks one that is free for IPv6, and exits if it is taken for IPv4.
+        let reserved = Port::any();
+        let port = reserved.number();
+        let driver = Process::start(&driver.to_string_lossy(), &[&format!("--port={port}")]);
+        driver.said.after("successfully on port ");
         let profile = tempfile::tempdir().unwrap();
         let mut args: Vec<String> = ARGS.map(str::to_owned).to_vec();
         args.push(format!("--user-data-dir={}", profile.path().display()));
@@ -156,7 +159,7 @@ impl Browser {
             return { x: 0, y: 0, width: scrollWidth, height: scrollHeight, scale: 1 }",
             &[],
         );
-        let params = json!({ "captureBeyondViewport": true, "clip": size });
+        let params = json!({ "captureBeyondViewport": true, "optimizeForSpeed": true, "clip": size });
         let picture =
             self.post("/goog/cdp/execute", &json!({ "cmd": "Page.captureScreenshot", "params": params }));
         std::fs::write(path, base64(picture["data"].as_str().unwrap())).unwrap();

@@ -57,20 +57,36 @@ fn number(cluster: &Cluster, server: &Server) -> u32 {
     status.nodes.iter().find(|node| node.addr == server.addr()).unwrap().node.0
 }
 
-#[test]
-fn a_person_can_use_the_page() {
-    let Some(browser) = browser() else { return };
-    // One of them serves the page, and comes back to the same address after its restart.
-    let port = Port::any();
+/// Starts three nodes and opens the page of the last, which keeps `port` across restarts. Also returns the URL.
+fn open_cluster(browser: &Browser, port: &Port) -> (Cluster, String) {
     let page = format!("http://{}/", port.addr());
     let mut cluster = Cluster::with_node_args(2, 3, &["--allow-fault-injection"]);
     cluster.add_node(&["--allow-fault-injection", "--http", &port.addr()]);
     cluster.settle();
     browser.open(&page);
     browser.wait_for(".verdict", "All is well");
+    (cluster, page)
+}
+
+#[test]
+fn every_tab_fits_every_screen() {
+    let Some(browser) = browser() else { return };
+    let port = Port::any();
+    let (cluster, page) = open_cluster(&browser, &port);
+    cluster.store().put("greeting", "<b>hello</b>").unwrap();
+    leaves_pictures_of_every_tab(&browser, &page);
+    assert_eq!(browser.errors(), [""; 0]);
+}
+
+#[test]
+fn a_person_can_use_the_page() {
+    let Some(browser) = browser() else { return };
+    let port = Port::any();
+    let (mut cluster, page) = open_cluster(&browser, &port);
+    let (_, width, height) = SCREENS[0];
+    browser.resize(width, height);
 
     writes_and_reads_a_key(&browser, &cluster, &page);
-    leaves_pictures_of_every_tab(&browser, &page);
     goes_to_what_an_address_says_or_near_it(&browser, &page);
     keeps_what_a_value_has_beside_its_text(&browser, &cluster, &page);
     saves_only_what_somebody_has_changed(&browser, &cluster, &page);
@@ -132,8 +148,6 @@ fn leaves_pictures_of_every_tab(browser: &Browser, page: &str) {
             }
         }
     }
-    let (_, width, height) = SCREENS[0];
-    browser.resize(width, height);
 }
 
 fn goes_to_what_an_address_says_or_near_it(browser: &Browser, page: &str) {

@@ -2,6 +2,7 @@
 //! is started the next time.
 
 use super::{GTSTORE, code, dev_script, run, text};
+use crate::common::process::Server;
 use crate::common::wait_until;
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::path::Path;
@@ -41,11 +42,18 @@ impl Shell {
         lines.find(|line| line.contains(words)).unwrap_or_else(|| panic!("it never says {words:?}"))
     }
 
-    /// Runs a command from another terminal until it succeeds.
+    /// Reads the id of a directory's node from `processes`. Nodes may join in another order than they start.
+    fn id_in(&mut self, dir: &str) -> String {
+        let row = self.says(&format!("/{dir}.log"));
+        row.split_whitespace().nth(1).unwrap().to_owned()
+    }
+
+    /// Runs a command from another terminal, again while it is refused without effect.
     fn run(&self, line: &str) -> String {
         let args: Vec<&str> = line.split(' ').collect();
         wait_until(line, || {
             let output = run(&self.manager, &args, b"");
+            assert!(matches!(code(&output), 0 | 6), "{line}: {}", text(&output.stderr));
             (code(&output) == 0).then(|| text(&output.stdout))
         })
     }
@@ -62,26 +70,30 @@ impl Shell {
 #[test]
 fn a_node_that_is_no_member_any_more_is_not_there_again_and_not_started_the_next_time() {
     let dir = TempDir::new().unwrap();
+    // Few sectors, as in the other tests of membership: a busy machine takes seconds to plan for 1024.
+    Server::manager(&dir.path().join("manager"), &["--rep", "3", "--sectors", "64"]).start(None);
     let mut shell = Shell::start(dir.path(), "5");
+    shell.types("processes");
+    let [dead, emptied, leaving] = ["node-2", "node-3", "node-4"].map(|dir| shell.id_in(dir));
     shell.types("put a 1");
-    shell.types("kill 2");
-    shell.says("node 2 killed");
-    shell.run("cluster replace 2 --apply");
+    shell.types(&format!("kill {dead}"));
+    shell.says(&format!("node {dead} killed"));
+    shell.run(&format!("cluster replace {dead} --apply"));
     shell.run("cluster transfers --watch");
-    shell.types("restart 2");
+    shell.types(&format!("restart {dead}"));
     // What is typed next is answered after it.
-    shell.types("kill 3");
+    shell.types(&format!("kill {emptied}"));
     let line = shell.says("node ");
-    assert!(line.contains("node 3 killed"), "{line}");
+    assert!(line.contains(&format!("node {emptied} killed")), "{line}");
     std::fs::remove_dir_all(dir.path().join("node-3")).unwrap();
-    shell.types("restart 3");
+    shell.types(&format!("restart {emptied}"));
     let line = shell.says("node ");
     assert!(line.contains("node 6 is there: the directory was empty"), "{line}");
-    shell.run("cluster replace 3 --apply");
+    shell.run(&format!("cluster replace {emptied} --apply"));
     shell.run("cluster transfers --watch");
     // Its place is another terminal, for to leave this shell is to end the cluster.
     shell.types("health --watch");
-    shell.run("cluster leave 4 --apply");
+    shell.run(&format!("cluster leave {leaving} --apply"));
     shell.run("cluster transfers --watch");
     let manager = shell.manager.clone();
     let said = shell.end();
@@ -89,13 +101,14 @@ fn a_node_that_is_no_member_any_more_is_not_there_again_and_not_started_the_next
 
     assert!(said.contains(&format!("gtstore health --watch -m {manager}")), "{said}");
 
-    let output = dev_script(dir.path(), &["--any-ports"], "get a\nhealth\n");
+    let output = dev_script(dir.path(), &[], "get a\nhealth\n");
     let said = text(&output.stderr);
     assert_eq!(
         (code(&output), text(&output.stdout).contains("All is well: 3 nodes are up")),
         (0, true),
         "{said}"
     );
-    let former = "node-2 (node 2 is given up as dead), node-4 (node 4 is gone for good)";
-    assert!(said.contains(former), "{said}");
+    let former =
+        format!("node-2 (node {dead} is given up as dead), node-4 (node {leaving} is gone for good)");
+    assert!(said.contains(&former), "{said}");
 }

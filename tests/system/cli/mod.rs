@@ -13,6 +13,7 @@ mod repair;
 mod siblings;
 
 use crate::common::cluster::status_of;
+use crate::common::process::Port;
 use crate::common::wait_until;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
@@ -181,7 +182,8 @@ fn each_ending_has_its_exit_code_and_says_what_to_do() {
     ends(&["-k", "default", "export", "-", "-r", "4"], 2, "at most 3");
     ends(&["import", "-", "-w", "4"], 2, "at most 3");
     ends(&["put", "k", "v", "--timeout-ms", "60001"], 2, "1 to 60000");
-    ends(&["get", "k", "--manager", "127.0.0.1:1"], 4, "check that it runs");
+    let closed = Port::any();
+    ends(&["get", "k", "--manager", &closed.addr()], 4, "check that it runs");
     // A node answers for everything but what needs the manager.
     ends(&["get", "k", "--manager", dev.node_addr(2)], 0, "");
     ends(&["status", "--manager", dev.node_addr(2)], 0, "");
@@ -219,7 +221,9 @@ fn the_status_says_how_each_process_does() {
         }
         assert!(process["stalls"].is_u64() && process["queued_bytes"].is_u64(), "{process}");
     }
-    kill("KILL", dev.pids()[0]);
+    // Nodes get their ids in the order in which they join, not in which they start.
+    let first = dev.nodes().iter().position(|node| node["id"] == 1).unwrap();
+    kill("KILL", dev.pids()[first]);
     assert!(status()["nodes"][0]["process"].is_null());
     assert!(status()["nodes"][1]["process"].is_object());
 }
@@ -309,7 +313,9 @@ fn dev_starts_without_a_node_that_is_lost_or_damaged_and_says_so() {
     let identity = dir.path().join("node-2/identity");
     std::fs::write(&identity, b"nonsense").unwrap();
     let mut dev = Dev::start_short(3, 3, Some(dir.path()));
-    assert_eq!(dev.ready["missing"], serde_json::json!([ids[0], ids[1]]));
+    let mut missing = ids[..2].to_vec();
+    missing.sort_by_key(serde_json::Value::as_u64);
+    assert_eq!(dev.ready["missing"], serde_json::json!(missing));
     assert_eq!((&dev.ready["failed"], dev.nodes().len()), (&serde_json::json!(["node-2"]), 1));
     assert_eq!(dev.ok(&["get", "k", "-r", "1"]), "v\n");
     dev.signal("TERM");
@@ -360,7 +366,7 @@ fn the_shell_runs_a_script_and_commands_the_processes() {
 /// What becomes of `gtstore dev` in this directory, with these lines typed into its shell.
 fn dev_script(dir: &Path, args: &[&str], script: &str) -> Output {
     let mut child = Command::new(GTSTORE)
-        .args(["dev", "--data-dir"])
+        .args(["dev", "--any-ports", "--data-dir"])
         .arg(dir)
         .args(args)
         .stdin(Stdio::piped())
@@ -376,7 +382,7 @@ fn dev_script(dir: &Path, args: &[&str], script: &str) -> Output {
 #[test]
 fn a_restarted_server_is_found_where_it_was() {
     let dir = TempDir::new().unwrap();
-    let output = dev_script(dir.path(), &["--nodes", "1", "--any-ports"], "restart 1\nrestart manager\n");
+    let output = dev_script(dir.path(), &["--nodes", "1"], "restart 1\nrestart manager\n");
     assert_eq!(code(&output), 0, "{}", text(&output.stderr));
     for server in ["node-1.log", "manager.log"] {
         let log = std::fs::read_to_string(dir.path().join(server)).unwrap();

@@ -32,6 +32,7 @@ pub fn from_env(name: &str) -> Option<u64> {
 }
 
 /// Looks again and again until there is something, and fails after [`PATIENCE`].
+#[track_caller]
 pub fn wait_until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
@@ -39,7 +40,8 @@ pub fn wait_until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
             return found;
         }
         assert!(start.elapsed() < PATIENCE, "waited in vain: {what}");
-        std::thread::sleep(Duration::from_millis(5));
+        // Long waits poll less often: a poll may start a process, and other tests need the processor.
+        std::thread::sleep((start.elapsed() / 20).clamp(Duration::from_millis(5), Duration::from_millis(50)));
     }
 }
 

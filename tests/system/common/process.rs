@@ -138,6 +138,11 @@ impl Port {
         Self { addr: held.local_addr().unwrap().as_socket().unwrap(), _held: held }
     }
 
+    /// Its number.
+    pub fn number(&self) -> u16 {
+        self.addr.port()
+    }
+
     /// What it is called, host included.
     pub fn addr(&self) -> String {
         self.addr.to_string()

@@ -82,18 +82,25 @@ fn all_who_read_large_values_at_once_have_an_answer_and_hear_of_their_writes() {
     let addr = addr_of(&mut cluster.nodes[0]);
     assert_eq!(http(&mut cluster.nodes[0]).ask("PUT", "/v1/kv/k", "", &vec![b'v'; 1 << 20]).status, 200);
     let read = r#",{"op":"get","key":"k"}"#.repeat(9);
-    let batch = format!(r#"{{"operations":[{{"op":"put","key":"own","value":"v"}}{read}]}}"#);
-    let length = batch.len();
-    let batch =
-        format!("POST /v1/batch HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n{batch}");
+    let batch = |at: usize| {
+        let body = format!(r#"{{"operations":[{{"op":"put","key":"own{at}","value":"v"}}{read}]}}"#);
+        format!("POST /v1/batch HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}", body.len())
+    };
     // The limit for all is 128 MiB; these ask for 270.
     let mut many: Vec<Http> = (0..110).map(|_| Http::to(&addr)).collect();
     let (batches, reads) = many.split_at_mut(20);
     reads.iter_mut().for_each(|http| http.send(b"GET /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n\r\n"));
-    batches.iter_mut().for_each(|http| http.send(batch.as_bytes()));
-    let mut refused = 0;
+    batches.iter_mut().enumerate().for_each(|(at, http)| http.send(batch(at).as_bytes()));
+    let (mut refused, mut admitted) = (0, Vec::new());
     for http in batches {
-        let told = http.answer("POST").json();
+        let answer = http.answer("POST");
+        admitted.push(answer.status == 200);
+        if answer.status != 200 {
+            // It arrived after the others had filled the memory.
+            assert_eq!(super::status(&answer), (429, "overloaded".to_owned()));
+            continue;
+        }
+        let told = answer.json();
         let rows: Vec<u64> =
             told["results"].as_array().unwrap().iter().map(|row| row["status"].as_u64().unwrap()).collect();
         assert!(rows[0] == 200 && rows[1..].iter().all(|status| [200, 429].contains(status)), "{rows:?}");
@@ -105,7 +112,12 @@ fn all_who_read_large_values_at_once_have_an_answer_and_hear_of_their_writes() {
         assert!(is_whole || super::status(&answer) == (429, "overloaded".to_owned()), "{}", answer.status);
         refused += usize::from(!is_whole);
     }
-    assert!(refused > 0, "they fit");
+    assert!(refused > 0 || admitted.contains(&false), "they fit");
+    assert!(admitted.contains(&true), "the reads alone leave room for a batch");
+    for (at, was_admitted) in admitted.into_iter().enumerate() {
+        let status = Http::to(&addr).get(&format!("/v1/kv/own{at}")).status;
+        assert_eq!(status, if was_admitted { 200 } else { 404 }, "the write of batch {at}");
+    }
 }
 
 #[test]

@@ -36,7 +36,7 @@ fn outlives_failed_syncs(fail: impl FnOnce(&mut Cluster, &Preload)) {
     cluster.create_keyspace(UNSYNCED, Conflict::Lww, Durability::Os);
     strict(&cluster, "", 3).put("synced", "v").unwrap();
 
-    // No sync gets through from here on, so that what is written is what is lost.
+    // No sync of the log gets through from here on, so that what is written is what is lost.
     disk.order("hang");
     strict(&cluster, UNSYNCED, 3).put("acknowledged", "v").unwrap();
     fail(&mut cluster, &disk);

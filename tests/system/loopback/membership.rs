@@ -10,7 +10,7 @@ use gtstore::types::{Epoch, NodeId, SectorId};
 use gtstore::wire::client::{ClientReply, ClientRequest, ClusterCommand, ClusterPlan};
 use gtstore::wire::decode_table;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -69,18 +69,20 @@ pub(crate) fn wait_rest(cluster: &Cluster) {
 /// Writes numbers that rise, key by key, and reads each before it is written again.
 struct Load {
     stop: Arc<AtomicBool>,
-    thread: JoinHandle<(u64, Vec<u64>)>,
+    /// Rounds over all keys that have begun.
+    rounds: Arc<AtomicU64>,
+    thread: JoinHandle<Vec<u64>>,
 }
 
 impl Load {
     fn start(mut store: Store) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
-        let stopped = Arc::clone(&stop);
+        let rounds = Arc::new(AtomicU64::new(0));
+        let (stopped, begun) = (Arc::clone(&stop), Arc::clone(&rounds));
         let thread = std::thread::spawn(move || {
             let mut written = vec![0; KEYS as usize];
-            let mut rounds = 0;
             while !stopped.load(Ordering::Relaxed) {
-                rounds += 1;
+                let round = begun.fetch_add(1, Ordering::Relaxed) + 1;
                 for key in 0..KEYS {
                     let name = format!("key{key}");
                     let held = store.get(&name).unwrap();
@@ -91,24 +93,23 @@ impl Load {
                         "{name} is {held}, after {} was stored",
                         written[key as usize]
                     );
-                    store.put(&name, rounds.to_string()).unwrap();
-                    written[key as usize] = rounds;
+                    store.put(&name, round.to_string()).unwrap();
+                    written[key as usize] = round;
                 }
             }
-            (rounds, written)
+            written
         });
-        Self { stop, thread }
+        Self { stop, rounds, thread }
     }
 
     /// Ends it; what it wrote last must be there.
-    fn end(self, mut store: Store) -> u64 {
+    fn end(self, mut store: Store) {
         self.stop.store(true, Ordering::Relaxed);
-        let (rounds, written) = self.thread.join().unwrap();
+        let written = self.thread.join().unwrap();
         for (key, last) in written.into_iter().enumerate() {
             let held = store.get(format!("key{key}")).unwrap();
             assert_eq!(held.value().unwrap(), last.to_string().as_bytes(), "key{key}");
         }
-        rounds
     }
 }
 
@@ -118,6 +119,9 @@ fn all_nodes_are_replaced_one_after_the_other_and_nothing_is_lost() {
     let load = Load::start(cluster.store());
     let dirs = tempfile::tempdir().unwrap();
     for round in 0..6 {
+        wait_until("a round of writes for each replacement", || {
+            (load.rounds.load(Ordering::Relaxed) > round).then_some(())
+        });
         cluster.add_node_in(&dirs.path().join(round.to_string()), &[]);
         let newest = id_of(cluster.nodes.last().unwrap());
         wait_state(&cluster, newest, MemberState::Normal);
@@ -128,8 +132,7 @@ fn all_nodes_are_replaced_one_after_the_other_and_nothing_is_lost() {
         cluster.nodes.remove(0).kill();
         wait_rest(&cluster);
     }
-    let rounds = load.end(cluster.store());
-    assert!(rounds > 3, "only {rounds} rounds were written meanwhile");
+    load.end(cluster.store());
     let first: Vec<NodeId> = (1..=6).map(NodeId).collect();
     let table = table(&cluster.manager);
     assert!(first.iter().all(|node| table.members[node].state == MemberState::Left));

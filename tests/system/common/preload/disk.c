@@ -1,5 +1,6 @@
 /* A disk whose syncs fail. The first letter of the file named by PRELOAD_ORDER says what fdatasync does:
- *   h  it hangs, until the file says something else
+ *   h  it hangs on a segment of the log, until the file says something else. Other files are spared: a node
+ *      replaces them at times of its own, and no append passes such a replacement
  *   f  it fails with EIO, and what was written to the file since its last good sync reads as zeros: the system has
  *      dropped the pages that it could not write
  * Without one of them it syncs. */
@@ -7,7 +8,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -59,8 +62,16 @@ static void drop(int file, const struct write *write) {
     }
 }
 
+static int is_segment(int file) {
+    char link[32], path[4096] = {0};
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    if (readlink(link, path, sizeof path - 1) < 0) abort();
+    const char *name = strrchr(path, '/');
+    return name && strncmp(name, "/log-", 5) == 0;
+}
+
 int fdatasync(int file) {
-    while (order() == 'h') usleep(HANG_US);
+    while (order() == 'h' && is_segment(file)) usleep(HANG_US);
     int fails = order() == 'f', kept = 0;
     struct stat found;
     if (fstat(file, &found) != 0) return -1;
