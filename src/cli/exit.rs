@@ -1,6 +1,6 @@
 //! Exit codes, and the failures that map to them.
 
-use crate::client::{Error, ErrorKind, Reason};
+use crate::client::{Error, ErrorKind};
 use std::fmt;
 use std::io;
 use std::process::ExitCode;
@@ -90,29 +90,8 @@ pub(crate) fn exit_of(error: &Error) -> Exit {
         ErrorKind::Timeout => Exit::Unavailable,
         ErrorKind::Refused => Exit::Error,
         ErrorKind::Failed => match error.reason {
-            Some(
-                Reason::NotServing { .. }
-                | Reason::NoQuorum
-                | Reason::HintsFull
-                | Reason::Unconfirmed
-                | Reason::Overloaded
-                | Reason::Expired
-                | Reason::HistoryFull { .. }
-                | Reason::NotOwner(_)
-                | Reason::Stopping
-                | Reason::DiskFull { .. }
-                | Reason::Unreadable { .. },
-            ) => Exit::Unavailable,
-            Some(
-                Reason::EmptyKey
-                | Reason::ForeignContext
-                | Reason::KeyTooLong { .. }
-                | Reason::ValueTooLarge { .. }
-                | Reason::TooManySiblings { .. }
-                | Reason::UnknownKeyspace
-                | Reason::BadQuorum { .. }
-                | Reason::NotOnDataPath,
-            ) => Exit::Error,
+            Some(reason) if reason.is_cluster_fault() || reason.may_pass() => Exit::Unavailable,
+            Some(_) => Exit::Error,
             // No server could be reached.
             None => Exit::Unavailable,
         },
@@ -157,6 +136,7 @@ pub(crate) fn tell(failure: &Failure) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::Reason;
     use crate::types::NodeId;
 
     #[test]
