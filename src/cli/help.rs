@@ -45,7 +45,7 @@ Output that programs may rely on
   -o plain  tab-separated, no headings. get: the value's bytes and a newline, each
             value on its own line. mget: key, value (with \\\\ \\t \\n \\r \\xNN). put, del:
             OK, coordinator, context. status: state, node, address, zone, sectors,
-            first in, keys, bytes, working on, epoch, life, damaged sectors, health,
+            first in, keys, bytes, working on, epoch, starts, damaged sectors, health,
             bytes of hints kept, disk (ok, low, full), copies to repair, requests refused.
             Columns are only ever added at the end.
   Results go to standard output, everything else to standard error.

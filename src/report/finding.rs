@@ -80,16 +80,14 @@ pub(crate) struct Sight {
 impl WaitsFor {
     fn advice(self) -> &'static str {
         match self {
-            WaitsFor::Return => "Hints are handed over without your doing, once their node is back.",
+            WaitsFor::Return => "Hints are delivered automatically when their node is back.",
             WaitsFor::Operator => {
-                "Hints that wait for a node whose directory was lost, or whose sectors are on their way, are handed \
-                 over when that node is back, or is given up: see 'gtstore help cluster replace'."
+                "Hints for a node that lost its directory, or whose sectors are moving, are delivered when that node \
+                 is back or is given up: see 'gtstore help cluster replace'."
             }
-            WaitsFor::Heirs => {
-                "Hints for a node that was given up go to the other owners, without your doing."
-            }
+            WaitsFor::Heirs => "Hints for a node that was given up go to the other owners automatically.",
             WaitsFor::Room => {
-                "Hints owed to a node whose disk is full are handed over without your doing, once it has room."
+                "Hints for a node whose disk is full are delivered automatically once it has room."
             }
         }
     }
@@ -113,15 +111,14 @@ impl Sight {
 
     fn advice(&self) -> &'static str {
         if self.is_up() {
-            "A node that some reach and others do not: look again in a moment, then at the network \
-             between them."
+            "A node that some reach and others do not: if this lasts, check the network between them."
         } else if self.replaced_by.is_some() {
-            "A node whose directory was lost has joined as a new one; the old one stays down, and what \
-             it had stays a copy short until it is rebuilt: see 'gtstore help cluster replace'."
+            "A node whose directory was lost has joined as a new one. The old one stays down, and its sectors \
+             lack a copy until they are rebuilt: see 'gtstore help cluster replace'."
         } else {
-            "A node that is down: if its process has ended, start it again from its data directory; the \
-             log there says why it ended. If it runs, it stands still, or the network to it is cut. If it \
-             is lost for good, have its copies rebuilt: see 'gtstore help cluster replace'."
+            "A node that is down: if its process has ended, start it again from its data directory; its log says \
+             why it ended. If the process exists, it is paused, hung or cut off from the network. If it is lost \
+             for good, rebuild its copies: see 'gtstore help cluster replace'."
         }
     }
 
@@ -294,43 +291,43 @@ impl Finding {
                  keyspace be made."
             }
             Finding::ManagerFull => {
-                "Free some space on the manager's disk: what was asked of it is done then. Reads and writes go on."
+                "Free some space on the manager's disk: pending changes are then applied. Reads and writes go on."
             }
             Finding::Node(sight) => sight.advice(),
             Finding::GivenUp { .. } => {
-                "What was given up is rebuilt from other copies without your doing: 'gtstore cluster transfers' \
-                 shows how far that is."
+                "The copies of a node that was given up are rebuilt automatically: 'gtstore cluster transfers' shows \
+                 the progress."
             }
             Finding::Short { .. } => {
                 "Sectors have all their copies again when their owners are back, or their copies rebuilt."
             }
             Finding::Lost { .. } => {
-                "What has no copy on a node that is up cannot be read until one of its owners is back."
+                "A sector with no copy on a node that is up cannot be read until one of its owners is back."
             }
             Finding::Owed { waits_for, .. } => waits_for.advice(),
             Finding::Lacking { .. } => {
-                "What hints had no room for ('--hint-bytes') comes when owners compare their copies, without your \
-                 doing, once the node is back. While hints are full a write that needs others to stand in for two \
-                 owners may fail: have the node back soon, or have it replaced."
+                "Writes that did not fit into the hints ('--hint-bytes') are repaired automatically when the node is \
+                 back. While hints are full, a write that needs fallbacks for two owners may fail: restart or \
+                 replace the node soon."
             }
             Finding::NoRoom { .. } => {
                 "A node whose disk is full: free some space there, or add a node. If there is space, its log \
                  says which limit it has met. Writes are taken again without a restart; reads go on."
             }
             Finding::Damaged { .. } => {
-                "Other owners serve what is damaged, and fill it again: keep them up, all of them. What \
-                 stays in quarantine has another damaged copy, or no other: get it out with 'gtstore-storage \
-                 --dump DIR --keyspace NAME' and with export ('-r 1' reads a single copy), and import both, in \
-                 this order, into a new cluster."
+                "The other owners serve and repair damaged sectors: keep them all up. A sector that stays in \
+                 quarantine has another damaged copy, or no other copy. Save its data with 'gtstore-storage --dump \
+                 DIR --keyspace NAME' and with export ('-r 1' reads a single copy), and import both, in this order, \
+                 into a new cluster."
             }
             Finding::Forgetful { .. } => {
-                "Stop no other node before one that is back has compared its copies: what it has missed, or had in \
-                 memory alone, may be on the other nodes only. That takes a moment."
+                "Stop no other node until the returned one has compared its copies, which takes a moment. Writes \
+                 that it missed, or held only in memory, may exist only on the other nodes."
             }
             Finding::Overloaded { .. } => {
-                "Nodes that cannot keep up refuse what has waited for too long, with nothing done, and go on with \
-                 the rest: ask less, or add nodes. If all of it comes to one node, 'gtstore ring --heat' shows \
-                 what is asked for most."
+                "Nodes that cannot keep up refuse requests that have waited too long, without applying them: reduce \
+                 the load, or add nodes. If only one node is overloaded, 'gtstore ring --heat' shows the busiest \
+                 sectors."
             }
         }
     }

@@ -31,7 +31,7 @@ const HEADINGS: [&str; 12] = [
     "Data",
     "Working on",
     "Epoch",
-    "Life",
+    "Starts",
 ];
 
 /// A column that is shown only if some node has something to report in it.

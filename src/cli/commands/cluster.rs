@@ -128,7 +128,7 @@ does; G given up, its copies being rebuilt on other nodes, and not let in again.
 has left is no longer shown. The manager asks no others: it knows up and down.
 'First in' counts the sectors whose preferred coordinator it is. Keys and data are as each node
 last reported them, up to half a second ago; a node keeps, and counts, its old copies of sectors
-that have moved away. 'Life' counts starts.
+that have moved away. 'Starts' is how often the node has been started.
 
 These columns are there only when a node has something to say in them:
   Damaged     sectors in which its log was found damaged: their other owners serve them, and

@@ -167,8 +167,8 @@ fn choice(given: &Arguments<'_>) -> Result<Choice, Failure> {
 fn kept(text: &str) -> Result<Choice, Failure> {
     let is_dot = || {
         let (actor, seq) = text.split_once(':')?;
-        let (node, life) = actor.split_once('.')?;
-        Some(node.parse::<u32>().is_ok() && life.parse::<u32>().is_ok() && seq.parse::<u64>().is_ok())
+        let (node, incarnation) = actor.split_once('.')?;
+        Some(node.parse::<u32>().is_ok() && incarnation.parse::<u32>().is_ok() && seq.parse::<u64>().is_ok())
     };
     match text.parse() {
         Ok(number @ 1..) => Ok(Choice::KeepNumber(number)),
@@ -231,7 +231,7 @@ does on a terminal. Exit code 3 if any of them was not found.
 const SIBLINGS_HELP: &str = "\
 gtstore siblings KEY
 
-Every version that the key has: its number, its name (node.life:write, of the node that
+Every version that the key has: its number, its name (node.incarnation:write, of the node that
 coordinated the write), when it was written by its writer's clock (UTC), until when it is
 visible if not for good, its bytes and value, and the context that covers all of them, for
 'resolve' and 'put --context'. Numbers are in the order of the names. In an 'lww' keyspace there
@@ -321,6 +321,6 @@ gtstore trace put KEY VALUE
 Reads or writes one key and shows each node's part: the forwarder that took the request, the
 coordinator that ran the quorum, each replica, when it was asked and when it answered (on the
 asker's clock, from its start), and the versions it holds or stored. A version is named
-node.life:write; it is never used twice. No such key: 3, as of get. When the request fails, the
-steps known are shown all the same; with nobody reached there are none.
+node.incarnation:write; it is never used twice. No such key: 3, as of get. When the request
+fails, the steps known are shown all the same; with nobody reached there are none.
 ";

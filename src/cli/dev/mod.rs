@@ -322,15 +322,16 @@ fn print_processes(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResu
     let row = |what: String, server: &mut Server| {
         let pid = server.process.pid().map_or("-".to_owned(), |pid| pid.to_string());
         let condition = server.process.condition().to_owned();
-        let addr = if server.addr.is_empty() { "-".to_owned() } else { server.addr.clone() };
-        vec![what, addr, pid, condition, server.process.log.display().to_string()]
+        let [addr, page] =
+            [&server.addr, &server.page].map(|at| if at.is_empty() { "-".to_owned() } else { at.clone() });
+        vec![what, addr, page, pid, condition, server.process.log.display().to_string()]
     };
     let mut rows = vec![row("manager".to_owned(), &mut cluster.manager)];
     for server in &mut cluster.nodes {
         let name = if server.id == 0 { server.process.name.clone() } else { format!("node {}", server.id) };
         rows.push(row(name, server));
     }
-    Ok(print_rows(out, Format::Table, &["Process", "Address", "PID", "Is", "Log"], &[2], rows)?)
+    Ok(print_rows(out, Format::Table, &["Process", "Address", "HTTP", "PID", "State", "Log"], &[3], rows)?)
 }
 
 impl LocalCluster for SharedCluster {
@@ -362,8 +363,8 @@ fn run_command(shared: &SharedCluster, words: &[String], out: &mut dyn Write) ->
             let server = &cluster.nodes[at];
             writeln!(
                 out,
-                "node {} is there, on {}; 'status' shows what it is given",
-                server.id, server.addr
+                "node {} has joined, on {} and {}; 'status' shows its share",
+                server.id, server.addr, server.page
             )?;
         }
         ["kill", name] => {
@@ -391,7 +392,7 @@ fn run_command(shared: &SharedCluster, words: &[String], out: &mut dyn Write) ->
         ["pause", name] => {
             must_run(&mut cluster, name)?;
             cluster.find(name)?.process.set_paused(true);
-            writeln!(out, "{} stands still; 'resume {name}' lets it go on", label(name))?;
+            writeln!(out, "{} is paused; 'resume {name}' continues it", label(name))?;
         }
         ["resume", name] => {
             if must_run(&mut cluster, name)? != "paused" {

@@ -134,7 +134,7 @@ function watchContact() {
     document.body.classList.toggle("stale", Boolean(lostAt));
     if (lostAt) {
       lostSince = lostAt;
-      const asOf = heardAt ? `What you see is from ${clock(heardAt)} and stands still. ` : "";
+      const asOf = heardAt ? `What you see is from ${clock(heardAt)} and is not being updated. ` : "";
       tell(
         "bad",
         `${serverName()} does not answer.`,

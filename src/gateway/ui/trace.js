@@ -28,7 +28,7 @@ export async function drawTrace(box, path, query, found) {
       place.replaceChildren(
         "In ",
         el("a", { href: `#/ring/${sector}` }, `sector ${sector}`),
-        `, on ${nodes(owners.map(({ id }) => id))}. A version is named node.life:write, after the node that made it.`,
+        `, on ${nodes(owners.map(({ id }) => id))}. A version is named node.incarnation:write, after the node that made it.`,
       );
       const trace = await traceAll(path, query, owners);
       const most = Math.max(trace.ms * 1000, 1);

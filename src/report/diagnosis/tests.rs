@@ -137,7 +137,7 @@ fn hints_are_added_up_by_whom_they_are_owed_to() {
     let mut survey = survey(&[(1, &[UP, UP]), (2, &[UP, UP])]);
     survey.hints = BTreeMap::from([(NodeId(1), vec![hint(3, 2), hint(4, 0)]), (NodeId(2), vec![hint(3, 1)])]);
     assert_eq!(texts(&survey), ["node 3 is owed 3 writes (3.0 KiB of hints, kept by nodes 1, 2)"]);
-    assert!(diagnose(&survey)[0].advice().ends_with("once their node is back."));
+    assert!(diagnose(&survey)[0].advice().ends_with("when their node is back."));
 }
 
 #[test]
@@ -179,11 +179,11 @@ fn hints_are_promised_to_nobody_who_will_not_get_them() {
     let table = Table { sectors, ..Table::new(ClusterId(1), 1, 1) };
     survey.table = Some(table.clone());
     let advice = |survey: &Survey| diagnose(survey).last().unwrap().advice();
-    assert!(advice(&survey).contains("is back, or is given up"), "{}", advice(&survey));
+    assert!(advice(&survey).contains("is back or is given up"), "{}", advice(&survey));
     survey.table = None;
-    assert!(advice(&survey).ends_with("once their node is back."), "{}", advice(&survey));
+    assert!(advice(&survey).ends_with("when their node is back."), "{}", advice(&survey));
     survey.replaced.insert(NodeId(2), NodeId(3));
-    assert!(advice(&survey).contains("is back, or is given up"), "{}", advice(&survey));
+    assert!(advice(&survey).contains("is back or is given up"), "{}", advice(&survey));
 
     let (addr, zone, state) = (String::new(), String::new(), MemberState::Lost);
     let given_up = Member { addr, disk_uuid: DiskUuid(2), zone, weight: 100, state };
@@ -234,7 +234,10 @@ fn a_single_status_gets_the_advice_of_a_survey() {
     let seen_by_1 = ClusterStatus { observer: NodeId(1), ..survey.status.clone() };
     let findings = diagnose_status(&seen_by_1, None);
     assert_eq!(findings, diagnose(&survey));
-    assert!(findings[0].advice().contains("If it runs"), "a node that is down need not have exited");
+    assert!(
+        findings[0].advice().contains("If the process exists"),
+        "a node that is down need not have exited"
+    );
 
     let findings = diagnose_status(&status(&[Health::Suspected, Health::CutOff]), None);
     assert_eq!(findings.iter().map(Finding::node).collect::<Vec<_>>(), [Some(NodeId(2))]);

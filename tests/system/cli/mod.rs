@@ -389,6 +389,8 @@ fn a_restarted_server_is_found_where_it_was() {
         for what in [" listening on ", ": HTTP at "] {
             let at: Vec<&str> = log.lines().filter_map(|line| Some(line.split_once(what)?.1)).collect();
             assert!(at.len() == 2 && at[0] == at[1], "{server}{what}{at:?}");
+            let shown = text(&output.stdout);
+            assert!(shown.lines().any(|row| row.ends_with(server) && row.contains(at[0])), "{shown}");
         }
     }
 }
@@ -504,7 +506,7 @@ fn ctrl_c_while_a_command_runs_stops_a_dev_cluster_and_prompts_no_more() {
     let mut terminal = Terminal::of(&format!("{GTSTORE} dev --any-ports --nodes 1"), home.path());
     terminal.shows("gtstore> ");
     terminal.types("pause manager\r");
-    terminal.shows("stands still");
+    terminal.shows("is paused");
     terminal.shows("gtstore> ");
     // The new node waits for the manager, and the command for the node.
     terminal.types("add\r");
