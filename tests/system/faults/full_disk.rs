@@ -19,8 +19,8 @@ const BALLAST_BYTES: u64 = 28 << 20;
 /// Their values alone take 22 MB: overwriting fewer would be compacted and never fill the disk.
 const KEYS: usize = 20_000;
 const BATCH: usize = 8;
-/// Batches between two pauses.
-const ROUNDS: usize = 50;
+/// Writes within which the disk must be full.
+const WRITES_MAX: usize = 10 * KEYS;
 /// Below what is ever left of the reserve: nothing looks at the free space more often than once a second.
 const LEFT_BYTES_MIN: u64 = 1 << 20;
 
@@ -106,20 +106,20 @@ fn cluster_on(disk: &SmallDisk, reserve: u64) -> Cluster {
 /// Writes until it is refused for want of room.
 fn write_until_refused(ledger: &mut Ledger) {
     ledger.refusal = None;
-    wait_until("a refusal for want of room", || {
-        let is_full = |ledger: &Ledger| {
-            let reason = ledger.refusal.as_ref().and_then(|refusal| refusal.reason);
-            matches!(reason, Some(Reason::DiskFull { .. }))
-        };
-        // Thousands are needed: a pause after each would take most of the time there is.
-        (0..ROUNDS).find(|_| {
+    let is_full = |ledger: &Ledger| {
+        let reason = ledger.refusal.as_ref().and_then(|refusal| refusal.reason);
+        matches!(reason, Some(Reason::DiskFull { .. }))
+    };
+    let was_refused = (0..WRITES_MAX / BATCH).any(|_| {
+        wait_until("a write, or a refusal for want of room", || {
+            let stored = ledger.stored;
             ledger.write(BATCH);
-            is_full(ledger)
-        })?;
-        let refusal = ledger.refusal.as_ref()?;
-        assert_eq!(refusal.kind, ErrorKind::Failed, "{refusal}");
-        Some(())
+            (ledger.stored > stored || is_full(ledger)).then(|| is_full(ledger))
+        })
     });
+    assert!(was_refused, "none of {WRITES_MAX} writes was refused");
+    let refusal = ledger.refusal.as_ref().unwrap();
+    assert_eq!(refusal.kind, ErrorKind::Failed, "{refusal}");
 }
 
 /// Kills the node, starts it again, and reads everything.
