@@ -98,12 +98,12 @@ pub const NODE_CONNECTIONS_MAX: usize = MEMBERS_MAX;
 pub const READ_BYTES_PER_TURN: usize = 256 << 10;
 /// Requests taken from one connection per turn; the rest waits in its buffer.
 pub const REQUESTS_PER_CONNECTION_PER_TURN: usize = 256;
-/// Requests read from all clients per turn. Each causes up to four peer messages, which are all read in one turn,
-/// so admitted work never queues. It is still enough requests to share the cost of a turn's writes.
-pub const CLIENT_REQUESTS_PER_TURN: usize = 128;
+/// Requests read from all clients per turn. They take about a millisecond, and share the cost of the turn's
+/// system calls.
+pub const CLIENT_REQUESTS_PER_TURN: usize = 384;
 
 /// Reads or writes in one batch. A batch holds what one turn brings, so the cap matters only for forwarded requests.
-pub const BATCH_REQUESTS_MAX: usize = 256;
+pub const BATCH_REQUESTS_MAX: usize = CLIENT_REQUESTS_PER_TURN;
 
 /// A batch is sent once it has this many bytes. The receiver starts on it only when all of it has arrived.
 pub const BATCH_BYTES_MAX: usize = 48 << 10;
@@ -115,12 +115,13 @@ pub const BATCHED_VALUE_BYTES_MAX: usize = 16 << 10;
 pub const PREFETCHED_KEYS: usize = 32;
 /// Requests read per turn while most are refused for having waited too long. A refusal takes a few microseconds,
 /// and the backlog only drains if refusals outpace arrivals.
-pub const STALE_REQUESTS_PER_TURN: usize = 512;
+pub const STALE_REQUESTS_PER_TURN: usize = 4 * CLIENT_REQUESTS_PER_TURN;
 /// Bytes of unacknowledged values at which a node stops reading client requests. This allows several of the
 /// largest values per peer, and is far below a link's capacity.
 pub const OWED_BYTES_MAX: usize = 16 << 20;
-/// Bytes read from all clients together per turn: some milliseconds of work.
-pub const CLIENT_BYTES_PER_TURN: usize = 4 << 20;
+/// Bytes read from all clients together per turn. A peer reads as much from this node in one of its turns, so writes
+/// do not queue between nodes, and the turn's buffers stay in the processor's cache.
+pub const CLIENT_BYTES_PER_TURN: usize = READ_BYTES_PER_TURN;
 /// Bytes of unsent replies on a connection at which reading from it stops.
 pub const REPLY_BYTES_HIGH: usize = 4 << 20;
 /// Most bytes queued on a link to a peer. Above it the link is closed and redialled, and its requests count as lost.

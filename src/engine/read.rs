@@ -69,10 +69,16 @@ impl Engine {
 
     /// Looks a key up, to read it or to merge into it.
     #[must_use]
-    #[inline]
+    #[inline(always)]
     pub fn find(&self, key: HashedKey<'_>) -> Found {
         let spot = self.index.seek_hashed(key);
         Found { outline: self.index.outline_at(spot), spot }
+    }
+
+    /// Whether a key is stored.
+    #[must_use]
+    pub fn has(&self, key: HashedKey<'_>) -> bool {
+        self.index.seek_hashed(key).is_found()
     }
 
     /// A sibling's value, if it is in memory. The sibling must be of an outline that is still valid.

@@ -20,6 +20,8 @@ struct Bench {
     wall: WallMs,
     /// If set, scans fail and are counted here.
     failed: Option<u32>,
+    /// Stretches that compaction has asked for.
+    scans: usize,
 }
 
 const SHARD: Shard = (KeyspaceId(0), SectorId(0));
@@ -44,7 +46,15 @@ impl Bench {
 
     fn open_with(mut disk: SimDisk, settings: EngineSettings) -> Self {
         let (engine, _) = Engine::open(&mut disk, settings).unwrap();
-        Self { engine, disk, writer: LogWriter::default(), now_us: 0, wall: WallMs(1000), failed: None }
+        Self {
+            engine,
+            disk,
+            writer: LogWriter::default(),
+            now_us: 0,
+            wall: WallMs(1000),
+            failed: None,
+            scans: 0,
+        }
     }
 
     /// Merges the `seq`-th write and makes it durable.
@@ -84,6 +94,7 @@ impl Bench {
             self.writer.write(&mut self.disk, &request).unwrap();
         }
         for request in self.engine.take_reads().collect::<Vec<_>>() {
+            self.scans += usize::from(matches!(request, ReadRequest::Scan(_)));
             let done = match &request {
                 ReadRequest::Scan(stretch) | ReadRequest::Scrub(stretch) if self.failed.is_some() => {
                     self.failed = self.failed.map(|count| count + 1);
@@ -364,6 +375,21 @@ fn what_is_written_anew_leaves_the_disk_to_others_for_longer_than_it_took() {
     }
     assert!(stretches.len() > 10, "{stretches:?}");
     assert!(stretches.windows(2).all(|pair| pair[1] - pair[0] > 4), "{stretches:?}");
+}
+
+#[test]
+fn compaction_reads_only_the_parts_of_a_segment_that_have_live_records() {
+    let settings = EngineSettings { segment_bytes: 4 << 20, scrub_bytes_per_second: 0, ..settings() };
+    let mut bench = Bench::open_with(SimDisk::default(), settings);
+    for seq in 1..=1200 {
+        let key = if seq % 400 == 100 { format!("cold{seq}") } else { "hot".to_owned() };
+        bench.write(SHARD, &key, seq, value(4000));
+    }
+    bench.turns(100);
+    assert_eq!(bench.engine.figures().segments, 1);
+    assert_eq!(bench.scans, 3, "one for each cold key, of 32 that the segment would take");
+    let mut bench = Bench::open_with(bench.disk, settings);
+    assert!(["cold100", "cold500", "cold900"].iter().all(|key| bench.read(SHARD, key) == Some(value(4000))));
 }
 
 #[test]

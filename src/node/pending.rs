@@ -89,6 +89,8 @@ pub struct Pending {
     owed: usize,
     others: usize,
     owed_bytes: usize,
+    /// Rows that deliver hints.
+    deliveries: usize,
     /// A planted bug: ids are used again.
     reuse_ids: bool,
 }
@@ -134,7 +136,18 @@ impl Wait {
 impl Pending {
     pub fn new(owed_max: usize, others_max: usize, reuse_ids: bool) -> Self {
         let (slots, free, timers) = Default::default();
-        Self { slots, free, timers, owed_max, others_max, owed: 0, others: 0, owed_bytes: 0, reuse_ids }
+        Self {
+            slots,
+            free,
+            timers,
+            owed_max,
+            others_max,
+            owed: 0,
+            others: 0,
+            owed_bytes: 0,
+            deliveries: 0,
+            reuse_ids,
+        }
     }
 
     /// Adds a row. It has no timer before [`wait`](Self::wait) is called.
@@ -145,6 +158,7 @@ impl Pending {
         });
         let entry = &mut self.slots[slot as usize];
         entry.owner = Some(owner);
+        self.deliveries += usize::from(owner == Owner::Upkeep(Task::Handoff));
         RowId { slot, generation: entry.generation }
     }
 
@@ -176,6 +190,7 @@ impl Pending {
         let ended = std::mem::replace(slot, Slot { generation, ..Slot::default() });
         ended.timer.map(|at| self.timers.remove(&(at, id)));
         self.count((ended.requests, ended.owed_bytes), (0, None));
+        self.deliveries -= usize::from(ended.owner == Some(Owner::Upkeep(Task::Handoff)));
         self.free.push(id.slot);
     }
 
@@ -211,6 +226,11 @@ impl Pending {
     /// The bytes that those requests must store before they answer.
     pub fn owed_bytes(&self) -> usize {
         self.owed_bytes
+    }
+
+    /// Whether hints are on their way to another node.
+    pub fn is_delivering(&self) -> bool {
+        self.deliveries > 0
     }
 
     /// Whether one of the two caps is reached.

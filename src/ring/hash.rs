@@ -14,6 +14,12 @@ static CRC16: Crc<u16, Table<16>> = Crc::<u16, Table<16>>::new(&CRC_16_XMODEM);
 /// The part of a key that is hashed: what stands between the first `{` and the next `}`, if that
 /// is not empty; else the whole key. Lets users keep keys together.
 fn tag(key: &[u8]) -> &[u8] {
+    // Most keys have none. Without an early exit the compiler compares a word at a time.
+    let (words, rest) = key.as_chunks::<8>();
+    let has_brace = |word: &[u8; 8]| word.iter().fold(false, |found, &byte| found | (byte == b'{'));
+    if !words.iter().any(has_brace) && !rest.contains(&b'{') {
+        return key;
+    }
     let Some(open) = key.iter().position(|&byte| byte == b'{') else { return key };
     let rest = key.get(open + 1..).unwrap_or_default();
     match rest.iter().position(|&byte| byte == b'}') {

@@ -165,6 +165,9 @@ impl<C: Clone> Object<C> {
         }
         self.context.join(seen);
         self.context.add(sibling.dot);
+        if self.siblings.is_empty() {
+            return self.siblings.push(sibling);
+        }
         let at = self.siblings.partition_point(|held| held.dot < sibling.dot);
         self.siblings.insert(at, sibling);
     }
@@ -261,6 +264,9 @@ impl<C: Clone> Object<C> {
     /// replace a value that nobody has read.
     #[must_use]
     pub fn context_after_put(&self, seen: Option<&Context>, dot: Dot, stamp: Stamp) -> Context {
+        if seen.is_none() && self.siblings.len() == 1 && self.has(dot) {
+            return Context { vector: dot.into(), stamp, ..Context::default() };
+        }
         let mut context = seen.cloned().unwrap_or_default();
         context.stamp = context.stamp.max(stamp);
         let unseen = |held: &Sibling<C>| {

@@ -18,7 +18,12 @@ impl Clone for VersionVector {
     /// Copies the entries in one piece; `SmallVec::clone` would push them one by one.
     #[inline]
     fn clone(&self) -> Self {
-        Self { entries: SmallVec::from_slice(&self.entries) }
+        let entries = match *self.entries {
+            // A copy of fixed size needs no call.
+            [a, b, c] => SmallVec::from_buf([a, b, c]),
+            _ => SmallVec::from_slice(&self.entries),
+        };
+        Self { entries }
     }
 }
 
@@ -42,14 +47,18 @@ impl VersionVector {
     /// From `count` calls of `next`, which must yield entries in actor order. `None` if a call fails.
     #[inline(always)]
     pub(crate) fn from_sorted(count: usize, mut next: impl FnMut() -> Option<(Actor, u64)>) -> Option<Self> {
-        let mut entries = match count {
-            ..=INLINE => SmallVec::from_buf_and_len(Default::default(), count),
-            _ => SmallVec::from_vec(vec![Default::default(); count]),
-        };
-        for entry in &mut entries {
-            *entry = next()?;
+        if count > INLINE {
+            let mut entries = Vec::with_capacity(count);
+            for _ in 0..count {
+                entries.push(next()?);
+            }
+            return Some(Self { entries: entries.into() });
         }
-        Some(Self { entries })
+        // Unrolled, so that the entries stay in registers.
+        let a = if count > 0 { next()? } else { Default::default() };
+        let b = if count > 1 { next()? } else { a };
+        let c = if count > 2 { next()? } else { a };
+        Some(Self { entries: SmallVec::from_buf_and_len([a, b, c], count) })
     }
 
     /// Raises the dot's actor to at least the dot's sequence.

@@ -57,6 +57,13 @@ impl Writer {
         Self { plain: Vec::with_capacity(bytes), ..Self::default() }
     }
 
+    /// An empty writer with the buffer of `used`, or with one as large if that is still shared.
+    pub(crate) fn reusing(used: Bytes) -> Self {
+        let mut plain = used.try_into_mut().map_or_else(|used| Vec::with_capacity(used.len()), Vec::from);
+        plain.clear();
+        Self { plain, ..Self::default() }
+    }
+
     /// Bytes written so far.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -242,13 +249,8 @@ impl Writer {
     /// Everything written, in one piece.
     #[must_use]
     pub fn into_bytes(mut self) -> Bytes {
-        if self.shared.is_empty() { self.plain.into() } else { self.take_bytes() }
-    }
-
-    /// Takes the contents in one piece, and reserves a buffer of similar size for the next use.
-    pub(crate) fn take_bytes(&mut self) -> Bytes {
         if self.shared.is_empty() {
-            return self.take_plain();
+            return self.plain.into();
         }
         let mut all = Vec::with_capacity(self.len());
         self.take(|chunk| all.extend_from_slice(&chunk));

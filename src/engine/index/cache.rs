@@ -167,6 +167,28 @@ impl Cache {
         added.map(|number| slot_of(number, 0))
     }
 
+    /// Writes a value over one of the same length, and so spares fresh memory. It counts as read, because its chunk may
+    /// be old. Returns false, and changes nothing, if the old value is large or pinned, or the cache is half full:
+    /// eviction skips chunks with unwritten values, and must find others.
+    #[inline]
+    pub fn overwrite(&mut self, slot: CacheSlot, owner: Handle, value: &[u8], position: u64) -> bool {
+        if self.bytes > self.bytes_max / 2 {
+            return false;
+        }
+        let (number, offset) = parts(slot);
+        let Some(Some(Chunk { newest, held: Held::Small { bytes, .. }, .. })) = self.chunks.get_mut(number)
+        else {
+            return false;
+        };
+        let Some(old) = bytes.get_mut(offset + HEADER_BYTES..offset + HEADER_BYTES + value.len()) else {
+            return false;
+        };
+        old.copy_from_slice(value);
+        Header { owner, bits: value.len() as u16 | TOUCHED }.write(bytes, offset);
+        *newest = position;
+        true
+    }
+
     /// Returns a value and marks it as read. Small values are copied.
     pub fn get(&mut self, slot: CacheSlot) -> Option<Bytes> {
         match self.chunks.get(parts(slot).0).and_then(Option::as_ref).map(|chunk| &chunk.held) {

@@ -1,13 +1,16 @@
 //! The packed index entry: a key and its [`Outline`], about 45 bytes for a 16-byte key with one sibling.
 //!
 //! ```text
-//! entry    | head u8 | key bytes | key | actor | seq | sibling          head has SOLE: the context
+//! entry    | head u8 | key bytes | key | sibling | actor | seq          head has SOLE: the context
 //!          |                                                            is the one sibling's dot
-//!          | head u8 | key bytes | key | n | (actor, seq) n times | m | (flags u8, sibling) m times
+//!          | head u8 | key bytes | key | m | (flags u8, sibling) m times | n | (actor, seq) n times
 //! sibling  | slot 6 bytes | stamp 8 bytes | dot | expiry | value bytes | position | record bytes
 //! dot      | nothing when SOLE | its index in the context when CURRENT | actor | seq
 //! ```
-//! Numbers are LEB128 varints unless a width is given. [`Actors`] maps actors to small numbers. A sibling's flags
+//! Numbers that mostly fit a byte are LEB128 varints. Seq, expiry, position and record bytes have their length in the
+//! low three bits instead, so that each takes one load and no loop.
+//!
+//! [`Actors`] maps actors to small numbers. A sibling's flags
 //! say which of its fields are present. The slot has a fixed width so that a value can move in the cache without
 //! resizing the entry. Trailing bytes are ignored, because the [`Arena`](super::arena::Arena) rounds sizes up.
 //!
@@ -107,12 +110,6 @@ pub fn encode(
     writer.number(key.len() as u64);
     writer.raw(key);
     if sole.is_none() {
-        writer.number(context.len() as u64);
-    }
-    for &(actor, seq) in context {
-        writer.dot(Dot { actor, seq }, actors);
-    }
-    if sole.is_none() {
         writer.number(siblings.len() as u64);
     }
     let mut slot_at = writer.at;
@@ -130,6 +127,12 @@ pub fn encode(
             None => writer.dot(sibling.dot, actors),
         }
         writer.optional_fields(sibling);
+    }
+    if sole.is_none() {
+        writer.number(context.len() as u64);
+    }
+    for &(actor, seq) in context {
+        writer.dot(Dot { actor, seq }, actors);
     }
     let length = writer.at;
     out.truncate(length);
@@ -178,47 +181,46 @@ impl<'a> Entry<'a> {
 
     #[inline(always)]
     fn decode(mut self, actors: &Actors) -> Option<Outline> {
-        let context = VersionVector::from_sorted(
-            self.list_length()?,
-            #[inline(always)]
-            || Some((actors.actor(self.rest.number()?)?, self.rest.number()?)),
-        )?;
-        let siblings = match self.list_length()? {
-            1 => Few::from_buf([self.sibling()?.resolve(actors, &context)?]),
-            count => self.siblings(count, actors, &context)?,
-        };
+        let count = self.list_length()?;
+        if count != 1 {
+            return self.decode_many(count, actors);
+        }
+        let (sibling, context) = (self.sibling()?, self.context(actors)?);
+        let sibling = sibling.resolve(actors, &context)?;
+        Some(Outline::from_sorted(context, Few::from_buf([sibling])))
+    }
+
+    #[inline(never)]
+    fn decode_many(mut self, count: usize, actors: &Actors) -> Option<Outline> {
+        let found: Vec<Found> = (0..count).map(|_| self.sibling()).collect::<Option<_>>()?;
+        let context = self.context(actors)?;
+        let siblings =
+            found.into_iter().map(|found| found.resolve(actors, &context)).collect::<Option<_>>()?;
         Some(Outline::from_sorted(context, siblings))
     }
 
-    #[cold]
-    fn siblings(
-        mut self,
-        count: usize,
-        actors: &Actors,
-        context: &VersionVector,
-    ) -> Option<Few<Sibling<Stored>>> {
-        (0..count).map(|_| self.sibling()?.resolve(actors, context)).collect()
+    #[inline(always)]
+    fn context(&mut self, actors: &Actors) -> Option<VersionVector> {
+        VersionVector::from_sorted(
+            self.list_length()?,
+            #[inline(always)]
+            || Some((actors.actor(self.rest.number()?)?, self.rest.long()?)),
+        )
     }
 
     /// The cache slot of the first sibling.
     #[inline]
-    pub fn first_slot(self) -> Option<CacheSlot> {
-        self.slots().next()?.1
+    pub fn first_slot(mut self) -> Option<CacheSlot> {
+        self.list_length().filter(|&count| count > 0)?;
+        self.rest.take(usize::from(self.head & SOLE == 0))?;
+        self.rest.fixed::<SLOT_BYTES>().filter(|&slot| slot != NO_SLOT).map(CacheSlot)
     }
 
     /// Each sibling's cache slot, with its offset in the entry for [`set_slot`].
     #[inline]
     pub fn slots(mut self) -> impl Iterator<Item = (usize, Option<CacheSlot>)> + use<'a> {
-        let count = self.skip_context().and_then(|()| self.list_length()).unwrap_or(0);
+        let count = self.list_length().unwrap_or(0);
         (0..count).map_while(move |_| self.sibling().map(|found| (found.slot_at, found.stored.slot)))
-    }
-
-    #[inline(always)]
-    fn skip_context(&mut self) -> Option<()> {
-        for _ in 0..self.list_length()? * 2 {
-            self.rest.number()?;
-        }
-        Some(())
     }
 
     /// Reads the number of context entries or of siblings. A `SOLE` entry stores neither.
@@ -245,12 +247,12 @@ impl<'a> Entry<'a> {
         } else if has(CURRENT) {
             FoundDot::Current(reader.count()?)
         } else {
-            FoundDot::Spelled(reader.number()?, reader.number()?)
+            FoundDot::Spelled(reader.number()?, reader.long()?)
         };
-        let expiry = if has(EXPIRES) { Some(WallMs(reader.number()?)) } else { None };
+        let expiry = if has(EXPIRES) { Some(WallMs(reader.long()?)) } else { None };
         let kind = if has(TOMBSTONE) { Kind::without_value(expiry) } else { Kind::Value(reader.number32()?) };
         let location = if has(LOGGED) {
-            Some(Location { position: reader.number()?, bytes: reader.number32()? })
+            Some(Location { position: reader.long()?, bytes: reader.long()? as u32 })
         } else {
             None
         };
@@ -343,6 +345,19 @@ impl<'a> Reader<'a> {
         None
     }
 
+    /// A number with its length in front.
+    #[inline(always)]
+    fn long(&mut self) -> Option<u64> {
+        let length = usize::from(self.bytes.get(self.at)? & 7);
+        if length == 0 {
+            return self.byte().and_then(|_| self.fixed::<8>());
+        }
+        self.at += length;
+        // The load ends with the number, because the entry may end there too.
+        let word = self.bytes.get(..self.at)?.last_chunk()?;
+        Some(u64::from_le_bytes(*word) >> (67 - 8 * length))
+    }
+
     #[inline(always)]
     fn number32(&mut self) -> Option<u32> {
         u32::try_from(self.number()?).ok()
@@ -380,24 +395,38 @@ impl Writer<'_> {
         self.raw(&[number as u8]);
     }
 
+    /// Writes a number with its length in front. A length of 0 means that all eight bytes follow. That form also serves
+    /// at the very start of an entry, where the reader cannot load backwards.
+    #[inline(always)]
+    fn long(&mut self, number: u64) {
+        let length = ((number | 1).ilog2() as usize + 11) / 8;
+        if length < 8 && self.at >= 8 {
+            self.raw(&(number << 3 | length as u64).to_le_bytes());
+            self.at -= 8 - length;
+        } else {
+            self.raw(&[0]);
+            self.raw(&number.to_le_bytes());
+        }
+    }
+
     #[inline(always)]
     fn dot(&mut self, dot: Dot, actors: &mut Actors) {
         self.number(actors.intern(dot.actor).into());
-        self.number(dot.seq);
+        self.long(dot.seq);
     }
 
     /// Writes the fields that [`flags_of`] announces.
     #[inline(always)]
     fn optional_fields(&mut self, sibling: &Sibling<Stored>) {
         if let Some(expiry) = sibling.expiry {
-            self.number(expiry.0);
+            self.long(expiry.0);
         }
         if let Kind::Value(bytes) = sibling.content.kind {
             self.number(bytes.into());
         }
         if let Some(location) = sibling.content.location {
-            self.number(location.position);
-            self.number(location.bytes.into());
+            self.long(location.position);
+            self.long(location.bytes.into());
         }
     }
 }
@@ -429,7 +458,7 @@ mod tests {
     }
 
     fn number() -> impl Strategy<Value = u64> {
-        prop_oneof![1_u64..300, any::<u64>()]
+        prop_oneof![1_u64..300, (any::<u64>(), 0..64).prop_map(|(number, shift)| number >> shift)]
     }
 
     fn stored() -> impl Strategy<Value = Stored> {

@@ -61,6 +61,12 @@ pub(super) struct Spot {
     handle: Option<Handle>,
 }
 
+impl Spot {
+    pub(super) fn is_found(self) -> bool {
+        self.handle.is_some()
+    }
+}
+
 /// The index of a node.
 #[derive(Debug)]
 pub(super) struct Index {
@@ -113,6 +119,7 @@ impl Index {
     }
 
     /// The outline of the key at `spot`, if it is stored.
+    #[inline(always)]
     pub(super) fn outline_at(&self, spot: Spot) -> Option<Outline> {
         Some(Entry::new(self.arena.get(spot.handle?)).outline(&self.actors))
     }
@@ -130,12 +137,20 @@ impl Index {
     ) {
         let after = (context.entries(), std::slice::from_ref(sibling));
         let slot_at = entry::encode(key, after, &mut self.actors, &mut self.packed);
-        for held in before.map(Outline::siblings).unwrap_or_default() {
-            self.drop_value(&held.content);
+        let (held, new) = (before.map(Outline::siblings).unwrap_or_default(), &sibling.content);
+        let cached = self.put(spot).zip(value);
+        let reused = match (held, cached, new.location) {
+            ([old], Some((handle, value)), Some(location)) if old.content.kind == new.kind => {
+                old.content.slot.filter(|&slot| self.cache.overwrite(slot, handle, value, location.position))
+            }
+            _ => None,
+        };
+        if reused.is_none() {
+            held.iter().for_each(|old| self.drop_value(&old.content));
         }
-        if let (Some(handle), Some(value)) = (self.put(spot), value) {
-            let position = sibling.content.location.map_or(PINNED, |location| location.position);
-            let slot = self.cache.insert(handle, value, position);
+        if let Some((handle, value)) = cached {
+            let position = new.location.map_or(PINNED, |location| location.position);
+            let slot = reused.or_else(|| self.cache.insert(handle, value, position));
             entry::set_slot(self.arena.get_mut(handle), slot_at, slot);
         }
         self.weigh(spot, key, before, after);

@@ -17,7 +17,7 @@ pub enum Prefetch {
     Outline,
     /// The cached value, for a read.
     Value,
-    /// The hash tree leaf, for a write.
+    /// The cached value and the hash tree leaf, for a write.
     Leaf,
 }
 
@@ -45,7 +45,7 @@ impl Index {
         }
         let mut slots = [None; PREFETCHED_KEYS];
         for ((slot, entry), &(.., need)) in slots.iter_mut().zip(entries).zip(shelves()) {
-            if need == Prefetch::Value {
+            if need != Prefetch::Outline {
                 *slot = Entry::new(entry).first_slot();
             }
         }

@@ -3,7 +3,7 @@
 use super::record::{Record, write_record};
 use crate::engine::settings::Settings;
 use crate::engine::{DiskEvent, DiskRequest, FileName, Location, Ticket};
-use crate::limits::{WAITING_BYTES_MAX, WAITING_REQUESTS_MAX};
+use crate::limits::{LOOP_WRITE_BYTES_MAX, WAITING_BYTES_MAX, WAITING_REQUESTS_MAX};
 use crate::ring::Durability;
 use crate::wire::codec::Writer;
 use bytes::Bytes;
@@ -13,6 +13,8 @@ use std::collections::VecDeque;
 #[derive(Debug)]
 pub(crate) struct Appender {
     batch: Writer,
+    /// The previous batch. Once the disk is done with it, its buffer serves again: fresh memory costs page faults.
+    previous: Bytes,
     /// Whether something in the batch waits to be synced.
     batch_sync: bool,
     /// Log position of the batch's first byte, and of the next record.
@@ -55,6 +57,7 @@ impl Appender {
     pub(crate) fn new((position, segment): (u64, u64), settings: Settings) -> Self {
         Self {
             batch: Writer::default(),
+            previous: Bytes::new(),
             batch_sync: false,
             batch_position: position,
             next_position: position,
@@ -87,6 +90,7 @@ impl Appender {
     ) -> Appended {
         let mut began = None;
         if self.batch.is_empty() {
+            self.batch = Writer::reusing(std::mem::take(&mut self.previous));
             let length = self.next_position - self.segment;
             let is_sealed = std::mem::take(&mut self.is_sealed);
             if length == 0 || length >= self.full_length() || is_sealed {
@@ -145,7 +149,8 @@ impl Appender {
         if self.batch.is_empty() {
             return None;
         }
-        let bytes = self.batch.take_bytes();
+        let bytes = std::mem::take(&mut self.batch).into_bytes();
+        self.previous = if bytes.len() <= LOOP_WRITE_BYTES_MAX { bytes.clone() } else { Bytes::new() };
         let position = std::mem::replace(&mut self.batch_position, self.next_position);
         let sync = std::mem::take(&mut self.batch_sync);
         let (ticket, segment) = (self.ticket(), self.segment);

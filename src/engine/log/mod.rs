@@ -5,10 +5,11 @@
 //! | `record`, `manifest`, `index_file`, `index_codec` | the file formats |
 //! | `appender` | this turn's batch, log positions and tickets |
 //! | `writer`, `scan` | carrying out disk requests; reading a segment in order |
-//! | `segments`, `valueless` | live bytes per segment; live records that the index does not point to |
+//! | `segments`, `blocks`, `valueless` | live bytes per segment, and where; live records that the index does not point to |
 //! | `reads` | reads in flight |
 
 pub(super) mod appender;
+mod blocks;
 mod index_codec;
 pub mod index_file;
 pub(super) mod manifest;

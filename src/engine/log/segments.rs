@@ -3,6 +3,7 @@
 //! A record is live while the index points to it. Live bytes are updated as the index changes, so compaction picks
 //! its victim without reading the log.
 
+use super::blocks::Blocks;
 use super::manifest::Manifest;
 use crate::engine::index::outline::Location;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,9 @@ const SMALL_SHARE: u64 = 8;
 const UNINDEXED_MAX: usize = 5;
 /// The number of small segments tolerated before they are compacted.
 const SMALL_MAX: usize = 8;
+/// A segment with less than this share of live bytes is compacted at once. That takes few reads, and spares its index
+/// file.
+const REMNANT_SHARE: u64 = 4096;
 
 /// All segments of a log.
 #[derive(Debug, Default)]
@@ -25,6 +29,8 @@ pub(crate) struct Segments {
     unindexed: BTreeSet<u64>,
     /// The segment being appended to, if any. All others are sealed.
     open: Option<u64>,
+    /// The usual size of a segment.
+    segment_bytes: u64,
     live: u64,
     bytes: u64,
     /// The latest manifest lists all segments below this log position.
@@ -42,6 +48,7 @@ pub(crate) struct Segment {
     pub(crate) end: u64,
     /// Bytes of records that the index still needs.
     pub(crate) live: u64,
+    blocks: Blocks,
     /// Live bytes that will expire, by hour of expiry.
     expiring: BTreeMap<u64, u64>,
     /// Part of the segment is unreadable. It is not compacted, and is kept while it has live records.
@@ -66,6 +73,10 @@ impl SizeLimit {
 }
 
 impl Segments {
+    pub(crate) fn new(segment_bytes: u64) -> Self {
+        Self { segment_bytes, ..Self::default() }
+    }
+
     /// Opens a new segment.
     pub(crate) fn open(&mut self, start: u64) {
         self.insert(start, Segment { end: start, ..Segment::default() });
@@ -101,6 +112,7 @@ impl Segments {
     }
 
     fn insert(&mut self, start: u64, segment: Segment) {
+        let segment = Segment { blocks: Blocks::new(self.segment_bytes), ..segment };
         match self.search(start) {
             Ok(at) => self.by_start[at].1 = segment,
             Err(at) => self.by_start.insert(at, (start, segment)),
@@ -150,8 +162,9 @@ impl Segments {
     /// Counts a record as live. `hour` is its hour of expiry, if any.
     pub(crate) fn add_live(&mut self, location: Location, hour: Option<u64>) {
         let bytes = u64::from(location.bytes);
-        if let Some((_, segment)) = self.at(location.position) {
+        if let Some((start, segment)) = self.at(location.position) {
             segment.live += bytes;
+            segment.blocks.add(location.position - start);
             if let Some(hour) = hour {
                 *segment.expiring.entry(hour).or_default() += bytes;
             }
@@ -162,13 +175,20 @@ impl Segments {
     /// Counts a record as garbage.
     pub(crate) fn drop_live(&mut self, location: Location, hour: Option<u64>) {
         let bytes = u64::from(location.bytes);
-        if let Some((_, segment)) = self.at(location.position) {
+        if let Some((start, segment)) = self.at(location.position) {
             segment.live = segment.live.saturating_sub(bytes);
+            segment.blocks.remove(location.position - start);
             if let Some(left) = hour.and_then(|hour| segment.expiring.get_mut(&hour)) {
                 *left = left.saturating_sub(bytes);
             }
             self.live = self.live.saturating_sub(bytes);
         }
+    }
+
+    /// Where a scan of a segment goes on that has reached the record at `position`; none if no live record follows.
+    pub(crate) fn next_live(&self, start: u64, position: u64) -> Option<u64> {
+        let segment = self.get(start).filter(|segment| position < segment.end)?;
+        Some(start + segment.blocks.next_live(position - start)?)
     }
 
     /// The live and total bytes of the open segment.
@@ -270,14 +290,16 @@ impl Segments {
     }
 
     /// The best sealed segment to compact, if any needs it. Values that expired before `hour` count as garbage.
-    pub(crate) fn victim(&self, durable: u64, may: SizeLimit, segment_bytes: u64, hour: u64) -> Option<u64> {
+    pub(crate) fn victim(&self, durable: u64, may: SizeLimit, hour: u64) -> Option<u64> {
         let lives = |segment: &Segment| {
             let expired: u64 = segment.expiring.range(..hour).map(|entry| *entry.1).sum();
             segment.live.saturating_sub(expired)
         };
         let whole = || self.sound(durable);
-        let expired = || whole().find(|(_, segment)| lives(segment) == 0).map(|entry| entry.0);
-        if let Some(start) = self.useless(durable).next().or_else(expired) {
+        let is_remnant =
+            |&(start, segment): &(u64, &Segment)| lives(segment) <= (segment.end - start) / REMNANT_SHARE;
+        let remnant = || whole().find(is_remnant).map(|entry| entry.0);
+        if let Some(start) = self.useless(durable).next().or_else(remnant) {
             return Some(start);
         }
         // Segments that cannot be compacted do not count towards the limit.
@@ -296,7 +318,8 @@ impl Segments {
                 .filter(|&(start, segment)| lives(segment) * 20 < (segment.end - start) * 19)
                 .map(|entry| entry.0);
         }
-        let small = |&(start, segment): &(u64, &Segment)| segment.end - start < segment_bytes / SMALL_SHARE;
+        let small =
+            |&(start, segment): &(u64, &Segment)| segment.end - start < self.segment_bytes / SMALL_SHARE;
         if whole().filter(small).count() > SMALL_MAX {
             whole().find(small).map(|entry| entry.0)
         } else {
@@ -332,12 +355,12 @@ mod tests {
         log.add_live(record(0, 90), None);
         log.add_live(record(100, 40), None);
         log.add_live(record(200, 50), None);
-        assert_eq!(log.victim(250, may_be(200), 100, 0), None, "250 bytes for 180 live ones are few enough");
-        assert_eq!(log.victim(250, may_be(120), 100, 0), Some(100));
-        assert_eq!(log.victim(250, SizeLimit { spare_bytes: 70, ..may_be(120) }, 100, 0), None);
+        assert_eq!(log.victim(250, may_be(200), 0), None, "250 bytes for 180 live ones are few enough");
+        assert_eq!(log.victim(250, may_be(120), 0), Some(100));
+        assert_eq!(log.victim(250, SizeLimit { spare_bytes: 70, ..may_be(120) }, 0), None);
         log.drop_live(record(0, 90), None);
-        assert_eq!(log.victim(250, may_be(200), 100, 0), Some(0), "nothing is needed of it");
-        assert_eq!(log.victim(50, may_be(200), 100, 0), None, "it is not durable yet");
+        assert_eq!(log.victim(250, may_be(200), 0), Some(0), "nothing is needed of it");
+        assert_eq!(log.victim(50, may_be(200), 0), None, "it is not durable yet");
     }
 
     #[test]
@@ -346,8 +369,8 @@ mod tests {
         log.add_live(record(0, 90), Some(7));
         log.add_live(record(100, 90), None);
         log.add_live(record(200, 50), None);
-        assert_eq!(log.victim(250, may_be(200), 100, 7), None);
-        assert_eq!(log.victim(250, may_be(200), 100, 8), Some(0));
+        assert_eq!(log.victim(250, may_be(200), 7), None);
+        assert_eq!(log.victim(250, may_be(200), 8), Some(0));
     }
 
     #[test]
@@ -376,12 +399,12 @@ mod tests {
 
     #[test]
     fn many_small_segments_are_gathered() {
-        let mut segments = Segments::default();
+        let mut segments = Segments::new(1000);
         for at in 0..12 {
             segments.open(at * 2);
             segments.grow(at * 2 + 2);
             segments.add_live(record(at * 2, 2), None);
         }
-        assert_eq!(segments.victim(1000, may_be(200), 1000, 0), Some(0));
+        assert_eq!(segments.victim(1000, may_be(200), 0), Some(0));
     }
 }

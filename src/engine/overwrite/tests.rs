@@ -1,7 +1,7 @@
 //! The same merges, in any order, through an engine that takes the fast path and one that never does.
 
 use super::*;
-use crate::engine::{DiskEvent, HashedKey, Loaded};
+use crate::engine::{DiskEvent, EngineSettings, Figures, HashedKey, Loaded};
 use crate::sim::SimDisk;
 use crate::types::{Actor, Dot, Epoch, Incarnation, Key, KeyspaceId, NodeId, SectorId, Stamp, WallMs};
 use crate::version::{Content, Object, Replaces, Sibling};
@@ -14,20 +14,21 @@ const SHARD: Shard = (KeyspaceId(0), SectorId(3));
 /// A value or a tombstone, with or without an expiry. Values fall on both sides of the cache's size threshold.
 fn sibling() -> impl Strategy<Value = Sibling> {
     let expiry = option::of((0..10_000_000_u64).prop_map(WallMs));
-    (1..6_u32, 1..400_u64, any::<u64>(), expiry, option::weighted(0.8, 0..3000_usize)).prop_map(
-        |(node, seq, stamp, expiry, length)| Sibling {
+    (1..6_u32, 1..400_u64, any::<u64>(), expiry, option::weighted(0.8, prop_oneof![Just(40), 0..3000_usize]))
+        .prop_map(|(node, seq, stamp, expiry, length)| Sibling {
             dot: Dot { actor: Actor { node: NodeId(node), incarnation: Incarnation(1) }, seq },
             stamp: Stamp(stamp),
             expiry,
             content: length
                 .map_or(Content::Tombstone, |length| Content::Value(vec![seq as u8; length].into())),
-        },
-    )
+        })
 }
 
 /// Each step is a key, its siblings, and whether the first sibling's writer had read the key.
 fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability) {
-    let open = || Engine::open(&mut SimDisk::default(), crate::engine::tests::settings()).unwrap().0;
+    // Nothing is evicted: the fast path reuses cache slots, so the two would evict different values.
+    let settings = EngineSettings { cache_bytes: 256 << 10, ..crate::engine::tests::settings() };
+    let open = || Engine::open(&mut SimDisk::default(), settings).unwrap().0;
     let (mut fast, mut general) = (open(), open());
     for (key, mut siblings, has_read) in steps {
         let key = Key::from(vec![key; 1 + usize::from(key) * 9]);
@@ -56,12 +57,21 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability) {
         let [found, expected] = [&mut fast, &mut general].map(|engine| {
             let requests: Vec<_> = engine.take_batch().into_iter().chain(engine.take_requests()).collect();
             engine.on_disk(DiskEvent::Synced(engine.last_request()));
-            engine.index.evict(engine.log.written_position(), 4);
-            let read = engine.read(SHARD, &key, |_| true, &Loaded::new());
-            // Outlines include log locations and cache slots.
-            let outlines: Vec<_> = engine.walk(SHARD, None).collect();
+            let outlines: Vec<_> = engine
+                .walk(SHARD, None)
+                .map(|(key, held)| (key, held.map(|sibling| Stored { slot: None, ..sibling.content })))
+                .collect();
+            let read: Vec<_> =
+                outlines.iter().map(|(key, _)| engine.read(SHARD, key, |_| true, &Loaded::new())).collect();
             let books = format!("{:?}", (&engine.segments, &engine.valueless, &engine.emptied));
-            (requests, read, outlines, books, engine.tree_leaves(SHARD), engine.figures())
+            (
+                requests,
+                read,
+                outlines,
+                books,
+                engine.tree_leaves(SHARD),
+                Figures { memory_bytes: 0, ..engine.figures() },
+            )
         });
         assert_eq!(found, expected);
     }
@@ -69,7 +79,7 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability) {
 
 proptest! {
     #[test]
-    fn the_fast_path_leaves_the_same_log_index_and_cache_as_the_general_one(
+    fn the_fast_path_leaves_the_same_log_index_and_values_as_the_general_one(
         steps in collection::vec((0..16_u8, collection::vec(sibling(), 1..4), any::<bool>()), 1..80),
         durability in sample::select(&[Durability::Sync, Durability::Os, Durability::Memory]),
     ) {

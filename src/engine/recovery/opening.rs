@@ -32,7 +32,7 @@ impl Engine {
             settings,
             index: Index::new(settings.cache_bytes),
             log: Appender::new((0, 0), settings),
-            segments: Segments::default(),
+            segments: Segments::new(settings.segment_bytes),
             reads: Reads::default(),
             intents: Vec::new(),
             valueless: ValuelessRecords::default(),

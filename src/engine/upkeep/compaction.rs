@@ -1,7 +1,7 @@
 //! Compaction: rewrites a segment's live records at the end of the log, then removes the segment.
 //!
 //! ```text
-//! idle --log over its size limit--> scanning a victim, one stretch at a time
+//! idle --log over its size limit--> scanning the live parts of a victim, one stretch at a time
 //!   append a new record for each record that the index still points to
 //!   read the next stretch after a sync and a pause
 //! scanned --new records written--> the index points to them
@@ -171,7 +171,7 @@ impl Engine {
         } else {
             SizeLimit { percent: SPACE_PERCENT_MAX, spare_bytes: self.settings.garbage_bytes }
         };
-        let found = self.segments.victim(durable, may, self.settings.segment_bytes, hour);
+        let found = self.segments.victim(durable, may, hour);
         // Records of forgotten keys can only be dropped from the oldest segment, so that one must be compactable.
         let has_many_forgotten = self.valueless.are_too_many(self.index.size().0);
         let oldest = || self.segments.oldest_sound(durable).filter(|&start| self.segments.is_oldest(start));
@@ -201,7 +201,7 @@ impl Engine {
         }
         self.compaction.phase = Phase::Scanning { segment };
         self.compaction.pause = Pause::Over;
-        self.scan_on(segment, segment, SCAN_BYTES);
+        self.scan_on(segment, self.segments.next_live(segment, segment).unwrap_or(segment), SCAN_BYTES);
     }
 
     /// Continues the scan if the pause has ended.
@@ -241,16 +241,16 @@ impl Engine {
         let outcome = result.and_then(|bytes| {
             records_in(stretch, end, &bytes, |position, record| self.rewrite_record(position, record))
         });
-        match outcome {
-            Ok(next) if next >= end => {
+        match outcome.map(|next| self.segments.next_live(segment, next)) {
+            Ok(None) => {
                 let ticket = self.log.last_record();
                 self.compaction.phase = Phase::Scanned { segment, ticket };
             }
             // The next record is larger than a stretch.
-            Ok(next) if next == stretch.position => {
+            Ok(Some(next)) if next == stretch.position => {
                 self.scan_on(segment, next, stretch.length.saturating_mul(2));
             }
-            Ok(next) => {
+            Ok(Some(next)) => {
                 let ahead = Stretch { position: next, length: SCAN_BYTES, ..stretch };
                 self.compaction.ahead = Some(ahead);
             }

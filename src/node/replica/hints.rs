@@ -12,8 +12,8 @@
 
 use super::Replica;
 use super::ledger::Weight;
-use crate::engine::{Engine, Fetched, HashedKey, Loaded, Outline, Ticket};
-use crate::limits::HINT_OVERHEAD_BYTES;
+use crate::engine::{Engine, Fetched, HashedKey, Loaded, Outline, Prefetch, Ticket};
+use crate::limits::{HINT_OVERHEAD_BYTES, PREFETCHED_KEYS};
 use crate::mutant::Mutant;
 use crate::node::base::Base;
 use crate::node::view::View;
@@ -110,14 +110,32 @@ impl Replica {
     }
 
     /// Notes that another owner lacks these writes.
+    ///
+    /// A debt that exists covers them, because its delivery will read the object as it is then. It is rewritten only
+    /// during a delivery, which may have read the object already and must not remove the debt.
     pub fn keep_debts<'a>(
         &mut self,
         records: impl Iterator<Item = Record<'a>>,
         owed_to: NodeId,
         base: &Base,
     ) {
-        for Record { place, key, body, .. } in records {
-            self.keep_debt(place.shard(), key, body.object().unwrap_or_default().context(), owed_to, base);
+        let debts: Vec<_> = records.map(|record| (record, name_of(owed_to, record.key))).collect();
+        for group in debts.chunks(PREFETCHED_KEYS) {
+            let names = group
+                .iter()
+                .map(|(record, name)| HashedKey::new(HintKind::Debt.shelf(record.place.shard()), name));
+            self.engine.prefetch(names.clone().map(|name| (name, Prefetch::Outline)));
+            for (name, (Record { place, key, body, .. }, _)) in names.zip(group) {
+                if base.pending.is_delivering() || !self.engine.has(name) {
+                    self.keep_debt(
+                        place.shard(),
+                        key,
+                        body.object().unwrap_or_default().context(),
+                        owed_to,
+                        base,
+                    );
+                }
+            }
         }
     }
 

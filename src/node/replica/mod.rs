@@ -37,7 +37,7 @@ use super::options::Options;
 use super::pending::RowId;
 use crate::clock::HybridClock;
 use crate::engine::{Damage, DiskEvent, Engine, EngineSettings, FileName, Recovered, Storage, Ticket};
-use crate::limits::{BATCH_REQUESTS_MAX, PREFETCHED_KEYS};
+use crate::limits::BATCH_REQUESTS_MAX;
 use crate::mutant::{Mutant, Planted};
 use crate::ring::Durability;
 use crate::types::{Dot, Instant, KeyspaceId, Shard};
@@ -248,7 +248,7 @@ impl Replica {
 /// Decodes the items of a peer's batch. A malformed batch is refused before any of it is served.
 #[inline]
 fn decode_batch<T>(items: impl Iterator<Item = Result<T, DecodeError>>) -> Result<Vec<T>, Refusal> {
-    let mut all = Vec::with_capacity(PREFETCHED_KEYS);
+    let mut all = Vec::with_capacity(items.size_hint().1.unwrap_or(0).min(BATCH_REQUESTS_MAX));
     for item in items {
         if all.len() == BATCH_REQUESTS_MAX {
             return Err(malformed(DecodeError::TooLong("batch")));

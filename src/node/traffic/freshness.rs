@@ -48,6 +48,8 @@ pub struct Freshness {
     awake_until: Instant,
     /// Until this time, messages may belong to the backlog of a stall.
     behind_until: Instant,
+    /// The last request. Pipelined requests mostly have the same times.
+    last: Option<((ConnId, Instant, TimeLeft), Arrival)>,
 }
 
 #[derive(Debug)]
@@ -70,7 +72,13 @@ struct Offsets {
 impl Default for Freshness {
     fn default() -> Self {
         let (awake_until, behind_until) = (Instant(u64::MAX), Instant(0));
-        Self { links: Lookup::new(2 * CONNECTIONS_MAX), is_calm: false, awake_until, behind_until }
+        Self {
+            links: Lookup::new(2 * CONNECTIONS_MAX),
+            is_calm: false,
+            awake_until,
+            behind_until,
+            last: None,
+        }
     }
 }
 
@@ -103,11 +111,18 @@ impl Freshness {
     }
 
     /// Computes a request's wait and deadline, and updates the connection's baseline.
+    #[inline]
     pub fn arrival(&mut self, conn: ConnId, now: Instant, time_left: TimeLeft) -> Arrival {
+        if let Some((of, arrival)) = self.last
+            && of == (conn, now, time_left)
+        {
+            return arrival;
+        }
         let waited_us = self.waited_us(conn, now, time_left.sent_us);
         let ttl_us = u64::from(time_left.ttl_ms.min(REQUEST_TTL_MS_MAX)) * 1000;
         let left_us = ttl_us.checked_sub(waited_us).filter(|&left| left > 0);
-        Arrival { waited_us, ttl_us, deadline: left_us.map(|left| Instant(now.0.saturating_add(left))) }
+        let deadline = left_us.map(|left| Instant(now.0.saturating_add(left)));
+        self.last.insert(((conn, now, time_left), Arrival { waited_us, ttl_us, deadline })).1
     }
 
     /// A request's deadline by this node's clock; `None` if that has passed.

@@ -20,6 +20,8 @@ use std::{fmt, iter};
 
 /// Bytes of a record before its body.
 const HEAD_BYTES: usize = 58;
+/// Bytes of a question before the length of its key.
+const QUESTION_HEAD_BYTES: usize = 18;
 
 /// Writes to one keyspace, encoded.
 #[derive(Clone, PartialEq, Eq)]
@@ -89,7 +91,7 @@ impl Records {
 
     /// The records in order. An error is the last item.
     pub fn iter(&self) -> impl Iterator<Item = Result<Record<'_>, DecodeError>> {
-        items(&self.bytes, |cursor| Record::read(self.keyspace, cursor))
+        items(&self.bytes, HEAD_BYTES, |cursor| Record::read(self.keyspace, cursor))
     }
 }
 
@@ -152,7 +154,7 @@ impl<'a> Body<'a> {
 impl Questions {
     /// The questions in order. An error is the last item.
     pub fn iter(&self) -> impl Iterator<Item = Result<Question<'_>, DecodeError>> {
-        items(&self.bytes, |cursor| {
+        items(&self.bytes, QUESTION_HEAD_BYTES, |cursor| {
             let place = read_place(self.keyspace, cursor)?;
             Ok(Question { place, digest: cursor.u64()?, key: cursor.slice("key", KEY_BYTES_MAX)? })
         })
@@ -163,7 +165,7 @@ impl Question<'_> {
     /// Appends the question.
     #[inline]
     pub fn write(self, out: &mut Writer) {
-        out.fixed::<18>(|head| {
+        out.fixed::<QUESTION_HEAD_BYTES>(|head| {
             LittleEndian::write_u16(&mut head[..2], self.place.sector.0);
             LittleEndian::write_u64(&mut head[2..10], self.place.conf_epoch.0);
             LittleEndian::write_u64(&mut head[10..], self.digest);
@@ -199,10 +201,13 @@ fn read_place(keyspace: KeyspaceId, cursor: &mut Cursor<'_>) -> Result<Place, De
 #[inline(always)]
 fn items<'a, T>(
     bytes: &'a [u8],
+    item_bytes_min: usize,
     read: impl Fn(&mut Cursor<'a>) -> Result<T, DecodeError>,
 ) -> impl Iterator<Item = Result<T, DecodeError>> {
     let mut cursor = Cursor::over(bytes);
-    iter::from_fn(move || {
-        (cursor.left() > 0).then(|| read(&mut cursor).inspect_err(|_| cursor = Cursor::over(&[])))
-    })
+    // The range gives callers an upper bound on the number of items.
+    (0..bytes.len().div_ceil(item_bytes_min)).map_while(
+        #[inline(always)]
+        move |_| (cursor.left() > 0).then(|| read(&mut cursor).inspect_err(|_| cursor = Cursor::over(&[]))),
+    )
 }

@@ -1,0 +1,51 @@
+//! Which parts of a segment still have live records, so that compaction reads only those.
+//!
+//! When keys are overwritten often, a few records are all that is left of a segment. Reading and looking up the rest
+//! would cost a third as much as writing it did. A record counts for the block in which it begins.
+
+/// The live records of one segment, by block. Offsets count from the segment's start.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Blocks {
+    /// A block has 2 to this power bytes.
+    shift: u32,
+    blocks: Vec<Block>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Block {
+    live_records: u32,
+    /// Where a record begins, within the block. No live one begins earlier.
+    first: u32,
+}
+
+impl Blocks {
+    /// About a thousand blocks for a segment of the usual size, each of 256 bytes to 64 KiB.
+    pub(crate) fn new(segment_bytes: u64) -> Self {
+        Self { shift: (segment_bytes >> 10).clamp(256, 64 << 10).ilog2(), blocks: Vec::new() }
+    }
+
+    #[inline]
+    pub(crate) fn add(&mut self, offset: u64) {
+        let (at, within) = ((offset >> self.shift) as usize, (offset & ((1 << self.shift) - 1)) as u32);
+        if self.blocks.len() <= at {
+            self.blocks.resize(at + 1, Block::default());
+        }
+        let block = &mut self.blocks[at];
+        block.first = if block.live_records == 0 { within } else { block.first.min(within) };
+        block.live_records += 1;
+    }
+
+    #[inline]
+    pub(crate) fn remove(&mut self, offset: u64) {
+        if let Some(block) = self.blocks.get_mut((offset >> self.shift) as usize) {
+            block.live_records = block.live_records.saturating_sub(1);
+        }
+    }
+
+    /// Where a scan goes on that has reached the record at `offset`; none if no live record follows.
+    pub(crate) fn next_live(&self, offset: u64) -> Option<u64> {
+        let mut rest = self.blocks.iter().enumerate().skip((offset >> self.shift) as usize);
+        let (at, block) = rest.find(|(_, block)| block.live_records > 0)?;
+        Some(offset.max(((at as u64) << self.shift) + u64::from(block.first)))
+    }
+}
