@@ -627,9 +627,10 @@ fn nodes_that_write_as_much_as_each_other_begin_segments_at_different_times() {
     }
 }
 
-#[test]
-fn a_log_full_of_values_whose_time_is_long_over_shrinks_to_their_names() {
-    const KEYS: u64 = 200;
+const KEYS: u64 = 200;
+
+/// A log of values that expire at 2000.
+fn with_lifetimes() -> Bench {
     let mut bench =
         Bench::open_with(SimDisk::default(), EngineSettings { segment_bytes: 20_000, ..settings() });
     for seq in 1..=KEYS {
@@ -640,6 +641,25 @@ fn a_log_full_of_values_whose_time_is_long_over_shrinks_to_their_names() {
         bench.engine.merge(SHARD, &Key::from(format!("key{seq}")), &object, Durability::Sync);
         bench.turn();
     }
+    bench
+}
+
+#[test]
+fn a_value_that_is_emptied_while_the_clock_steps_back_counts_as_damaged() {
+    let mut bench = with_lifetimes();
+    let end = bench.engine.log.end();
+    bench.wall = WallMs(2 * 3_600_000);
+    while bench.engine.log.end() == end {
+        bench.turn();
+    }
+    bench.wall = WallMs(1000);
+    bench.turns(5);
+    assert!(bench.is_damaged(SHARD, "key1"), "no other owner would repair it");
+}
+
+#[test]
+fn a_log_full_of_values_whose_time_is_long_over_shrinks_to_their_names() {
+    let mut bench = with_lifetimes();
     let log_bytes = |bench: &Bench| bench.engine.figures().log_bytes;
     let before = log_bytes(&bench);
     assert!(before > KEYS * 1000);

@@ -342,7 +342,9 @@ impl Engine {
                         kind,
                         location: Some(moved.to),
                         slot: sibling.content.slot.filter(|_| kind == sibling.content.kind),
-                        damaged: kind == Kind::Emptied && sibling.content.damaged,
+                        // The clock may have stepped back since the value was emptied.
+                        damaged: kind == Kind::Emptied
+                            && (sibling.content.damaged || !sibling.has_expired(self.past.wall())),
                     },
                     Some(_) | None => sibling.content,
                 }
