@@ -265,8 +265,12 @@ impl Client {
         self.last_request += 1;
         let request = RequestId(self.last_request);
         self.sent.insert(request, id);
-        row.phase = Phase::Sent { server, request, at: now.mono, patience: Patience::Fresh };
-        row.wake = now.mono.after_ms(CLIENT_HOP_MS / 2).min(row.deadline);
+        // A manager answers no probe while it plans, and no other server could take the command.
+        let (patience, wake) = match matches!(message, ClientRequest::Cluster(_)) {
+            true => (Patience::ToTheEnd, row.deadline),
+            false => (Patience::Fresh, now.mono.after_ms(CLIENT_HOP_MS / 2).min(row.deadline)),
+        };
+        (row.phase, row.wake) = (Phase::Sent { server, request, at: now.mono, patience }, wake);
         self.park(id, row);
         out.push(Output::Send { server, request, message });
     }

@@ -21,6 +21,19 @@ fn a_write_that_a_live_server_is_slow_with_is_never_repeated_but_a_read_is() {
 }
 
 #[test]
+fn a_manager_that_is_busy_with_a_plan_is_waited_for() {
+    let mut world = World::new(Routing::Forwarder);
+    let request = ClientRequest::Cluster(crate::wire::client::ClusterCommand::Plan);
+    world.call(Call::Ask { to: Target::Manager, request });
+    let (addr, request, _) = world.sends.drain(..).next().unwrap();
+    world.mute.push(addr.clone());
+    world.pass_ms(1900);
+    assert!(world.hung_up.is_empty() && world.sends.is_empty());
+    world.tell(Input::Reply { server: world.server(&addr), request, message: ClientReply::FaultsSet });
+    assert!(matches!(world.outcome(), Ok(Answer::Told(_))));
+}
+
+#[test]
 fn where_all_servers_are_slow_calls_are_not_held_back() {
     for (routing, nodes) in [(Routing::Forwarder, 1), (Routing::Forwarder, 3), (Routing::Direct, 3)] {
         let mut world = World::new(routing);
