@@ -96,21 +96,20 @@ pub const CONNECTIONS_MAX: usize = 4096;
 pub const NODE_CONNECTIONS_MAX: usize = MEMBERS_MAX;
 /// Bytes read from one socket before the next one gets its turn.
 pub const READ_BYTES_PER_TURN: usize = 256 << 10;
-/// Requests taken from one connection per turn; the rest waits in its buffer.
+/// Requests taken from one client per turn; the rest waits in its buffer.
 pub const REQUESTS_PER_CONNECTION_PER_TURN: usize = 256;
 /// Requests read from all clients per turn. They take about a millisecond, and share the cost of the turn's
 /// system calls.
 pub const CLIENT_REQUESTS_PER_TURN: usize = 384;
-
+/// Messages read from one link per turn. It covers what a turn of the peer sends even if nothing is batched, so
+/// admitted work never queues.
+pub const MESSAGES_PER_LINK_PER_TURN: usize = 2 * CLIENT_REQUESTS_PER_TURN;
 /// Reads or writes in one batch. A batch holds what one turn brings, so the cap matters only for forwarded requests.
 pub const BATCH_REQUESTS_MAX: usize = CLIENT_REQUESTS_PER_TURN;
-
 /// A batch is sent once it has this many bytes. The receiver starts on it only when all of it has arrived.
 pub const BATCH_BYTES_MAX: usize = 48 << 10;
-
 /// A get of larger values is not batched. A batch copies values, while a single read shares them with the cache.
 pub const BATCHED_VALUE_BYTES_MAX: usize = 16 << 10;
-
 /// Keys whose memory is prefetched together: enough to hide its latency, and few enough to stay in the cache.
 pub const PREFETCHED_KEYS: usize = 32;
 /// Requests read per turn while most are refused for having waited too long. A refusal takes a few microseconds,

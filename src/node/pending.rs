@@ -233,6 +233,11 @@ impl Pending {
         self.deliveries > 0
     }
 
+    /// Whether the requests that no client waits for take half of their room.
+    pub fn is_crowded(&self) -> bool {
+        self.others >= self.others_max / 2
+    }
+
     /// Whether one of the two caps is reached.
     pub fn is_full(&self) -> bool {
         self.owed >= self.owed_max || self.others >= self.others_max

@@ -420,7 +420,7 @@ impl DataRequest {
         }
     }
 
-    /// Copies the key and value, so that they do not keep the receive buffer alive.
+    /// Copies the key and value, so that they do not keep the receive buffer alive. For programs that decode requests.
     pub fn detach(&mut self) {
         let terms = self.terms_mut();
         terms.key = Bytes::copy_from_slice(&terms.key);

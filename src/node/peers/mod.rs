@@ -54,6 +54,8 @@ struct Peer {
     bulk_up: bool,
     /// When it last left a request unanswered: see [`Peers::pass_over`].
     passed_over: Option<Instant>,
+    /// Until then it is expected to refuse writes, because it has just done so.
+    refuses_until: Instant,
     liveness: Liveness,
     heartbeat: Heartbeat,
     /// The incarnation on the foreground link, once the peer has introduced itself.
@@ -71,6 +73,7 @@ impl Peer {
             foreground_up: false,
             bulk_up: false,
             passed_over: None,
+            refuses_until: Instant::default(),
             liveness: Liveness::new(now),
             heartbeat: Heartbeat::default(),
             life: None,
@@ -238,6 +241,20 @@ impl Peers {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.passed_over = Some(now);
         }
+    }
+
+    /// Records that a peer had no room or no time for a write.
+    pub fn note_refusal(&mut self, node: NodeId, now: Instant) {
+        if let Some(peer) = self.peers.get_mut(&node) {
+            peer.refuses_until = now.after_ms(PEER_SUSPECT_MS);
+        }
+    }
+
+    /// Whether a peer is expected to store the writes that it is sent.
+    pub fn takes_writes(&self, node: NodeId, now: Instant) -> bool {
+        self.peers
+            .get(&node)
+            .is_some_and(|peer| peer.foreground_up && peer.answers() && now >= peer.refuses_until)
     }
 
     /// Passes over those peers that have sent no reply at all since a request to them. They do not count as down.

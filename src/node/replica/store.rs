@@ -265,11 +265,16 @@ impl Replica {
     }
 }
 
-/// Whether a concurrent sibling, held after the merge, outranks the write `dot` of an arriving object. A write that is
-/// no longer held was read and replaced by a client, and must not be raised above that.
+/// Whether a concurrent sibling, held after the merge, outranks the write `dot` of an arriving object.
+///
+/// A write that another coordinator has replaced was read by a client, and must not be raised above that. But a later
+/// write of its own coordinator may just have come first, in another batch or before this one was sent again. The
+/// coordinator must then still learn of the higher stamp, so that the answer waits until the later write is raised.
 fn outranked(dot: Dot, object: &ObjectRef<'_>, held: &Outline) -> Option<Exception> {
-    let concurrent = held.siblings().iter().filter(|sibling| !object.context().covers(sibling.dot));
-    let stamp = concurrent.map(|sibling| sibling.stamp).max()?;
+    let is_successor = |other: Dot| !held.has(dot) && other.actor == dot.actor && other.seq > dot.seq;
+    let unseen = || held.siblings().iter().filter(|sibling| !object.context().covers(sibling.dot));
+    let stamp = unseen().filter(|sibling| !is_successor(sibling.dot)).map(|sibling| sibling.stamp).max()?;
+    let matters = held.has(dot) || unseen().any(|sibling| is_successor(sibling.dot));
     // An equal stamp wins too, if its actor is higher.
-    (held.has(dot) && stamp >= object.highest_stamp()).then_some(Exception::Below(stamp))
+    (matters && stamp >= object.highest_stamp()).then_some(Exception::Below(stamp))
 }

@@ -43,6 +43,8 @@ pub(super) struct Drafts {
 struct Draft {
     checked: Checked,
     members: Vec<Member>,
+    /// The low half of each key's hash.
+    hashes: Vec<u32>,
     questions: Writer,
     results: Writer,
     fence: Fence,
@@ -74,6 +76,8 @@ pub(super) struct Confirm {
     /// The first member's place, and the earliest deadline.
     checked: Checked,
     members: Vec<Member>,
+    /// The number of members that have not left.
+    waiting: usize,
     questions: Questions,
     results: Bytes,
     /// The fence under which the answers were read. No key is reaped while an older answer may still be sent.
@@ -104,10 +108,11 @@ impl Drafts {
             checked.check_readable(env)?;
         }
         let at = open.unwrap_or_else(|| {
-            let (members, questions, results) = self.last_size;
+            let (members, questions, results) = std::mem::take(&mut self.last_size);
             self.open.push(Draft {
                 checked: *checked,
                 members: Vec::with_capacity(members),
+                hashes: Vec::with_capacity(members),
                 questions: Writer::with_capacity(questions),
                 results: Writer::with_capacity(results),
                 fence: env.replica.fence(),
@@ -125,6 +130,14 @@ impl Drafts {
         Ok(if is_full { Added::Full(self.seal(at, env)) } else { Added::Collected })
     }
 
+    /// Whether a draft may hold a read of this request's key.
+    #[inline]
+    pub(super) fn has_key(&self, checked: &Checked) -> bool {
+        let mut same_keyspace =
+            self.open.iter().filter(|draft| draft.checked.place.keyspace == checked.place.keyspace);
+        same_keyspace.any(|draft| draft.hashes.contains(&(checked.key_hash as u32)))
+    }
+
     /// Seals the oldest draft.
     pub(super) fn seal_next(&mut self, env: &mut Env) -> Option<Box<Confirm>> {
         (!self.open.is_empty()).then(|| self.seal(0, env))
@@ -138,6 +151,7 @@ impl Drafts {
         Box::new(Confirm {
             id: RowId::default(),
             checked,
+            waiting: members.len(),
             members,
             questions: Questions { keyspace: checked.place.keyspace, bytes: questions.into_bytes() },
             results: results.into_bytes(),
@@ -184,6 +198,7 @@ impl Draft {
             write_value(sibling, env.replica.engine.cached(sibling)?, &mut self.results);
         }
         Question { place: checked.place, digest, key }.write(&mut self.questions);
+        self.hashes.push(checked.key_hash as u32);
         self.members.push(Member {
             to: Some(to),
             deadline: checked.deadline,
@@ -212,17 +227,21 @@ impl Request for Confirm {
                 if !self.is_hedged {
                     let took_us = env.now().micros_since(self.started);
                     env.peers.hedges.answered(from, took_us);
-                    env.traffic.statistics.copy_answered(took_us, self.members.len());
+                    env.traffic.statistics.copy_answered(took_us, self.waiting);
                 }
                 if !except.is_empty() && !env.is_planted(Mutant::ConfirmDiffering) {
-                    self.split_off(|index| except.contains(&index), env);
+                    self.split_off(|index, _| except.binary_search(&index).is_ok(), env);
                 }
                 self.count(from, env)
             }
             Event::Reply(_, PeerReply::Refused(_)) => self.dissolve(env),
             Event::Lost(peer, Lane::Foreground) if self.asked.contains(&peer) => self.dissolve(env),
             Event::TableChanged if !self.is_current(env) => self.dissolve(env),
-            Event::Due if env.now() >= self.checked.deadline => self.dissolve(env),
+            Event::Due if env.now() >= self.checked.deadline => {
+                let now = env.now();
+                self.split_off(|_, deadline| deadline <= now, env);
+                self.next_step()
+            }
             Event::Due => self.hedge(env),
             Event::Reply(..) | Event::Lost(..) | Event::TableChanged | Event::Durable | Event::Loaded(_) => {
                 Step::Wait
@@ -236,7 +255,7 @@ impl Request for Confirm {
 
     fn wait(&self) -> Wait {
         let until = self.hedge_at.min(self.checked.deadline);
-        Wait { until, owed_bytes: Some(0), fence: Some(self.fence), requests: self.members.len() }
+        Wait { until, owed_bytes: Some(0), fence: Some(self.fence), requests: self.waiting }
     }
 }
 
@@ -256,7 +275,7 @@ impl Confirm {
     /// Counts an owner that holds the same objects for all remaining members, and answers them at R.
     fn count(&mut self, owner: NodeId, env: &mut Env) -> Step {
         if self.tally.accept(owner).is_none() {
-            return Step::Wait;
+            return self.next_step();
         }
         let by = Trace::new(env.me(), self.started, false).provenance(&self.tally);
         let askers = self.members.iter().filter_map(|member| Some((member.to?, member.result.clone())));
@@ -284,21 +303,28 @@ impl Confirm {
     }
 
     fn dissolve(&mut self, env: &mut Env) -> Step {
-        self.split_off(|_| true, env);
+        self.split_off(|_, _| true, env);
         Step::Done
     }
 
-    /// Has the members with these indexes start again alone.
-    fn split_off(&mut self, leaves: impl Fn(u16) -> bool, env: &mut Env) {
+    /// Has members start again alone. `leaves` picks them by index and deadline.
+    fn split_off(&mut self, leaves: impl Fn(u16, Instant) -> bool, env: &mut Env) {
         for ((member, question), index) in
             self.members.iter_mut().zip(self.questions.iter().flatten()).zip(0..)
         {
-            if let Some(to) = member.to.take_if(|_| leaves(index)) {
+            if let Some(to) = member.to.take_if(|_| leaves(index, member.deadline)) {
                 let place = env.base.view.place(question.place.shard());
                 let checked = Checked { place, deadline: member.deadline, ..self.checked };
                 self.split.push(Read::new(to, (question.key, false), &checked, env));
+                self.waiting -= 1;
             }
         }
+        let deadlines = self.members.iter().filter_map(|member| member.to.and(Some(member.deadline)));
+        self.checked.deadline = deadlines.min().unwrap_or_default();
+    }
+
+    fn next_step(&self) -> Step {
+        if self.waiting == 0 { Step::Done } else { Step::Wait }
     }
 
     fn slots_asked(&self, env: &Env) -> usize {

@@ -179,8 +179,9 @@ impl Requests {
 
     /// A write that this node coordinates and has not answered yet.
     fn unanswered(&mut self, id: RowId, name: WriteName, env: &mut Env) -> Option<&mut Member> {
-        // It may still be in a draft.
-        self.seal(env);
+        if self.writes.has(id) {
+            self.seal(env);
+        }
         if let Some(Row::Write(write)) = self.slot(id, env)? { write.unanswered(name) } else { None }
     }
 
@@ -216,6 +217,10 @@ impl Requests {
         loaded: &Loaded,
         env: &mut Env,
     ) -> Result<Option<Box<Write>>, NotBegun> {
+        if self.reads.has_key(checked) {
+            // The other owners must see the earlier read first. It would start again otherwise, and return this write.
+            self.seal(env);
+        }
         let name = WriteName::new(write.op, checked.key(request.key));
         let Some(applied) = env.replica.recent.find(name).filter(|_| !env.is_planted(Mutant::BlindRetry))
         else {

@@ -2,7 +2,7 @@
 //! one by one. Each scenario also runs with the planted bug that it guards against.
 
 use super::*;
-use crate::limits::{BATCH_REQUESTS_MAX, SETTLE_MS};
+use crate::limits::{BATCH_REQUESTS_MAX, SETTLE_MS, UNOWED_ROWS_MAX};
 use crate::ring::Conflict;
 use crate::wire::Message;
 use crate::wire::client::{DATA_REQUEST, RequestRef};
@@ -307,6 +307,56 @@ fn only_the_writes_whose_sector_has_moved_go_to_its_new_owner() {
     assert_eq!(sent, keys[..1]);
     stage.answer(4, alone, PeerReply::STORED);
     assert_eq!(stage.succeeded(), [0]);
+}
+
+#[test]
+fn a_write_that_arrives_behind_its_successor_is_still_reported_as_outranked() {
+    let mut stage = three_owners(Planted::NONE);
+    let mut later = object_of(2, Stamp(7));
+    let dot = Dot { seq: 2, ..later.siblings()[0].dot };
+    later.put(Replaces::All, &dot.into(), Sibling { dot, stamp: Stamp(8), ..later.siblings()[0].clone() });
+    for (object, reply) in
+        [(later, PeerReply::STORED), (object_of(3, HIGHER), stored_except(1, Exception::Below(HIGHER)))]
+    {
+        stage.receive(&[Records::one(place(), None, b"a", &object), record_at(b'a')]);
+        stage.sync();
+        assert_eq!(stage.last_reply(), Some(&reply));
+    }
+}
+
+#[test]
+fn a_peer_gets_the_reads_and_writes_of_one_key_in_their_order() {
+    let mut stage = three_owners(Planted::NONE);
+    stage.ask_all([get_at(b'k'), put(5, None, "one"), get_at(b'k'), put(6, None, "two")]);
+    let is_read: Vec<bool> =
+        stage.asked(2).iter().map(|asked| matches!(asked.1, PeerRequest::Confirm(_))).collect();
+    assert_eq!(is_read, [true, false, true, false]);
+}
+
+#[test]
+fn each_read_of_a_batch_has_its_own_deadline() {
+    let mut stage = three_owners(Planted::NONE);
+    stage.receive(&b"ab".map(record_at));
+    stage.ask_within([(get_at(b'a'), 1), (get_at(b'b'), 2000)]);
+    let (batch, _) = stage.asked(2).remove(0);
+    stage.pass_ms(1);
+    assert_eq!(stage.told(), Some(DataResult::Refused(Reason::NoQuorum)));
+    stage.answer(2, batch, PeerReply::Confirmed { except: Vec::new() });
+    assert_eq!(stage.succeeded(), [1]);
+}
+
+#[test]
+fn a_stalled_owner_does_not_make_a_busy_coordinator_refuse_writes() {
+    let mut stage = three_owners(Planted::NONE);
+    for turn in 0..=UNOWED_ROWS_MAX as u128 / 256 {
+        stage.ask_all((0..256).map(|client| put(turn * 256 + client, None, "")));
+        let answers = agree(&mut stage);
+        assert_eq!(
+            answers.iter().filter(|(_, reply)| matches!(reply.result, DataResult::Stored { .. })).count(),
+            256
+        );
+        stage.out.clear();
+    }
 }
 
 #[test]

@@ -11,8 +11,8 @@
 use super::web_state::Web;
 use crate::limits::{
     CLIENT_BODY_BYTES_MAX, CLIENT_BYTES_PER_TURN, FRAME_BYTES_FREE, HELLO_BODY_BYTES_MAX,
-    MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX, READ_BYTES_PER_TURN, REPLY_BODY_BYTES_MAX, REPLY_BYTES_HIGH,
-    REQUESTS_PER_CONNECTION_PER_TURN,
+    MANAGER_BODY_BYTES_MAX, MESSAGES_PER_LINK_PER_TURN, PEER_BODY_BYTES_MAX, READ_BYTES_PER_TURN,
+    REPLY_BODY_BYTES_MAX, REPLY_BYTES_HIGH, REQUESTS_PER_CONNECTION_PER_TURN,
 };
 use crate::types::RequestId;
 use crate::wire::Message;
@@ -120,9 +120,9 @@ pub(super) enum Step {
 }
 
 impl Budget {
-    /// One connection's budget for a turn.
+    /// The budget of a connection that is not a client's, for one turn.
     pub(super) fn of_one_turn() -> Self {
-        Self { bytes: READ_BYTES_PER_TURN, frames: REQUESTS_PER_CONNECTION_PER_TURN }
+        Self { bytes: READ_BYTES_PER_TURN, frames: MESSAGES_PER_LINK_PER_TURN }
     }
 
     /// The budget that all clients share in a turn.
@@ -132,8 +132,10 @@ impl Budget {
 
     /// The part of this budget that one connection may use.
     pub(super) fn share(&self) -> Self {
-        let one = Self::of_one_turn();
-        Self { bytes: self.bytes.min(one.bytes), frames: self.frames.min(one.frames) }
+        Self {
+            bytes: self.bytes.min(READ_BYTES_PER_TURN),
+            frames: self.frames.min(REQUESTS_PER_CONNECTION_PER_TURN),
+        }
     }
 
     /// Deducts what a connection used: `share` minus `left`.

@@ -39,7 +39,8 @@ pub(crate) struct WriteRef<'a> {
     pub(crate) attempt: u8,
     pub(crate) stamp: Stamp,
     pub(crate) ttl_ms: Option<u64>,
-    pub(crate) context: Option<Context>,
+    /// Boxed, because it would double the size of every request.
+    pub(crate) context: Option<Box<Context>>,
     /// None for a delete.
     pub(crate) value: Option<&'a [u8]>,
 }
@@ -72,6 +73,7 @@ impl<'a> RequestRef<'a> {
         let Some(WriteRef { op, attempt, stamp, ttl_ms, context, value }) = self.write.clone() else {
             return DataRequest::Get { terms };
         };
+        let context = context.map(|context| *context);
         let write = Write { content: Content::copy_of(value), context, op, attempt, stamp, ttl_ms };
         DataRequest::Put { terms, write }
     }
@@ -85,7 +87,7 @@ impl<'a> WriteRef<'a> {
             attempt: cursor.u8()?,
             stamp: Stamp(cursor.u64()?),
             ttl_ms: Some(cursor.u64()?).filter(|&ttl_ms| ttl_ms != 0),
-            context: if cursor.bool("context")? { Some(read_context(cursor)?) } else { None },
+            context: if cursor.bool("context")? { Some(Box::new(read_context(cursor)?)) } else { None },
             value: match cursor.bool("content")? {
                 true => Some(cursor.slice("value", VALUE_DECODED_BYTES_MAX)?),
                 false => None,
@@ -106,7 +108,7 @@ impl DataRequest {
                     attempt,
                     stamp,
                     ttl_ms,
-                    context: context.clone(),
+                    context: context.clone().map(Box::new),
                     value: content.value(),
                 })
             }

@@ -24,12 +24,15 @@ impl Write {
     pub(super) fn split_for(&mut self, event: &Event, env: &mut Env) {
         let refused = |from, refusal| Event::Reply(from, PeerReply::Refused(refusal));
         match *event {
-            Event::Reply(from, PeerReply::Stored { ref exceptions })
+            Event::Reply(from, ref reply @ PeerReply::Stored { ref exceptions })
                 if !env.is_planted(Mutant::CoverRefusal) =>
             {
-                for &(index, exception) in exceptions {
-                    let Exception::Refused(refusal) = exception else { continue };
-                    let members = self.take(|member| member.index == usize::from(index));
+                for refusal in reply.refusals() {
+                    let is_refused = |member: &Member| {
+                        let found = exceptions.binary_search_by_key(&member.index, |entry| entry.0.into());
+                        found.is_ok_and(|at| exceptions[at].1 == Exception::Refused(refusal))
+                    };
+                    let members = self.take(is_refused);
                     self.split(members, env, |write, env| write.resume(from, refused(from, refusal), env));
                 }
             }

@@ -41,7 +41,7 @@ pub(super) struct Draft {
     pub(super) records: Writer,
     /// The disk request that makes the local copies durable.
     pub(super) ticket: Ticket,
-    /// An owner is absent, so the writes must have the same fallbacks, too.
+    /// An owner is absent or refuses writes, so the writes must have the same fallbacks, too.
     needs_fallbacks: bool,
     marks: KeyMarks,
 }
@@ -66,13 +66,18 @@ impl Drafts {
         let (found, mut kept) = (env.replica.engine.find(key), None);
         let version = version::new((key, &found), write, checked, (loaded, &mut kept), env)?;
         let at = open.unwrap_or_else(|| {
-            self.open.push(Draft::new((request, write), checked, self.last_size, env));
+            self.open.push(Draft::new((request, write), checked, std::mem::take(&mut self.last_size), env));
             self.open.len() - 1
         });
         let draft = &mut self.open[at];
         draft.push(to, (key, &found), write, &version, checked, env);
         let is_full = draft.members.len() >= BATCH_REQUESTS_MAX || draft.records.len() >= BATCH_BYTES_MAX;
         Ok((is_full || request.trace).then(|| self.seal(at, env)))
+    }
+
+    /// Whether this row's writes are still in a draft.
+    pub(in crate::node::requests) fn has(&self, id: RowId) -> bool {
+        self.open.iter().any(|draft| draft.id == id)
     }
 
     /// Seals the oldest draft.
@@ -119,7 +124,11 @@ impl Draft {
             members: Vec::with_capacity(members),
             records: Writer::with_capacity(bytes),
             ticket: Ticket::default(),
-            needs_fallbacks: !checked.slots(env).iter().flat_map(Slot::nodes).all(|owner| env.reaches(owner)),
+            needs_fallbacks: !checked
+                .slots(env)
+                .iter()
+                .flat_map(Slot::nodes)
+                .all(|owner| owner == env.me() || env.peers.takes_writes(owner, env.now())),
             marks: env.replica.key_marks(checked.place.keyspace),
         }
     }
@@ -151,7 +160,7 @@ impl Draft {
             deadline,
             name,
             dot,
-            context: Context { key_mark, ..object.context_after_put(write.context.as_ref(), dot, stamp) },
+            context: Context { key_mark, ..object.context_after_put(write.context.as_deref(), dot, stamp) },
             may_raise,
             higher: None,
         });

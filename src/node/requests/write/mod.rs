@@ -234,7 +234,10 @@ impl Write {
             Refusal::Overloaded | Refusal::Unreadable if is_fallback => {
                 return self.fallback_failed(from, env);
             }
-            Refusal::Overloaded | Refusal::Unreadable | Refusal::Full => return self.ask_fallback(from, env),
+            Refusal::Overloaded | Refusal::Unreadable | Refusal::Full => {
+                env.peers.note_refusal(from, env.now());
+                return self.ask_fallback(from, env);
+            }
             // Our table has just been pushed on the same link, so it arrives first.
             Refusal::Behind(epoch) => may_resend && epoch < env.base.view.epoch(),
             Refusal::Fenced { .. } => may_resend && self.read_under_new_fence(env),
@@ -274,8 +277,13 @@ impl Write {
         if self.phase == Phase::Hopeless && !self.tally.is_missing(env.me()) {
             self.answer_unknown(self.checked.deadline, env);
         }
-        let is_over = self.is_answered() && self.tally.is_complete() && !self.awaits_fallback();
-        if is_over { self.end(env) } else { Step::Wait }
+        let is_complete = self.tally.is_complete() && !self.awaits_fallback();
+        // Batches that wait for a stalled owner must not crowd out new requests.
+        if self.is_answered() && (is_complete || env.base.pending.is_crowded()) {
+            self.end(env)
+        } else {
+            Step::Wait
+        }
     }
 
     /// Answers all members that have no answer yet.

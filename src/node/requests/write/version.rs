@@ -41,7 +41,7 @@ pub(super) fn new<'a>(
     // A further attempt replaces only what the client saw: other writes may have come since the first.
     let is_first = write.attempt == 0 || env.is_planted(Mutant::BlindRetry);
     let (nothing, absent) = (Context::default(), Outline::default());
-    let seen = write.context.as_ref().unwrap_or(&nothing);
+    let seen = write.context.as_deref().unwrap_or(&nothing);
     let replaces = if is_lww && is_first { Replaces::All } else { Replaces::Seen(seen) };
     let held = found.outline.as_ref().unwrap_or(&absent);
     let dead = if is_first && !is_lww { dead_siblings(checked, held, env) } else { Vec::new() };
