@@ -151,17 +151,17 @@ impl Pipe {
 
     /// Decodes the messages sent since the last call.
     fn receive<M: Message>(&mut self, mut take: impl FnMut(RequestId, M)) {
-        self.frames(|frame| take(frame.request, M::decode(frame.kind, frame.body).unwrap()));
+        self.frames(None, |frame| take(frame.request, M::decode(frame.kind, frame.body).unwrap()));
     }
 
-    fn frames(&mut self, mut take: impl FnMut(Frame)) {
+    fn frames(&mut self, whole: Option<(u8, usize)>, mut take: impl FnMut(Frame)) {
         self.packer.close(&mut self.writer);
         match self.writer.plain() {
             Some(plain) => self.decoder.extend(plain),
             None => self.writer.take(|chunk| self.decoder.extend(&chunk)),
         }
         self.writer.clear();
-        while let Some(frame) = self.decoder.next_frame(1 << 24).unwrap() {
+        while let Some(frame) = self.decoder.next_frames(1 << 24, whole).unwrap() {
             take(frame);
         }
     }
@@ -273,10 +273,14 @@ impl Cluster {
             let (conn, questions) = (ConnId(peer as u64), &mut self.links[peer][node].0);
             questions.receive(|request, message| heard.push(Input::Peer { conn, from, request, message }));
         }
+        let data = ClientRequest::Data {
+            time_left: TimeLeft::default(),
+            request: DataRequest::Get { terms: Terms::default() },
+        };
         let mut requests = Vec::new();
         for (client, (questions, _)) in self.clients[node].iter_mut().enumerate() {
             let conn = ConnId((NODES + client) as u64);
-            questions.frames(|frame| requests.push((conn, frame)));
+            questions.frames(Some((data.kind(), usize::MAX)), |frame| requests.push((conn, frame)));
         }
         heard.push(Input::Requests(requests));
     }

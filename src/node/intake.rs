@@ -15,20 +15,19 @@ use crate::wire::client::{DataReply, DataRequest, Reason, RequestRef};
 use crate::wire::frame::Frame;
 use crate::wire::peer::TimeLeft;
 
-/// A valid request that is about to be begun.
-type Admitted<'a> = (ReplyTo, RequestRef<'a>, Checked);
+/// Valid requests that are about to be begun.
+type Group<'a> = Vec<(ReplyTo, RequestRef<'a>, Checked)>;
 
 impl Node {
     /// Serves the reads and writes of one turn. The frames of one connection are adjacent.
     pub(super) fn on_requests(&mut self, frames: &[(ConnId, Frame)]) {
-        let mut group: Vec<Admitted<'_>> = Vec::with_capacity(frames.len().min(PREFETCHED_KEYS));
-        let mut rejected = None;
-        for frames in frames.chunks(PREFETCHED_KEYS) {
-            for &(conn, ref frame) in frames {
-                match RequestRef::read(&frame.body) {
+        let (mut group, mut rejected) = (Group::with_capacity(PREFETCHED_KEYS), None);
+        for &(conn, ref frame) in frames {
+            for (id, body) in frame.messages() {
+                match RequestRef::read(body) {
                     _ if rejected == Some(conn) => {}
                     Ok((time_left, request)) => {
-                        let (to, deadline) = self.admit(Asker { conn, request: frame.request }, time_left);
+                        let (to, deadline) = self.admit(Asker { conn, request: id }, time_left);
                         match deadline.and_then(|deadline| Checked::new(&request, deadline, &self.env)) {
                             Ok(checked) => group.push((to, request, checked)),
                             Err(reason) => to.send(DataReply::refused(reason), &mut self.env),
@@ -39,14 +38,12 @@ impl Node {
                         self.env.base.out.push(Output::Reject { conn, error });
                     }
                 }
+                if group.len() == PREFETCHED_KEYS {
+                    self.begin_group(&mut group);
+                }
             }
-            self.prefetch(&group);
-            let nothing = Loaded::new();
-            for (to, request, checked) in &group {
-                self.requests.begin(*to, request, checked, &nothing, &mut self.env);
-            }
-            group.clear();
         }
+        self.begin_group(&mut group);
     }
 
     /// Serves a request that is decoded already: one from the HTTP gateway, or one that a peer forwards.
@@ -71,7 +68,7 @@ impl Node {
         (ReplyTo::Client { asker, asked_at: now }, deadline)
     }
 
-    fn prefetch(&self, group: &[Admitted<'_>]) {
+    fn begin_group(&mut self, group: &mut Group<'_>) {
         let replica = &self.env.replica;
         replica.recent.prefetch(group.iter().filter_map(|(_, request, checked)| {
             Some(WriteName::new(request.write.as_ref()?.op, checked.key(request.key)))
@@ -79,5 +76,10 @@ impl Node {
         replica.engine.prefetch(group.iter().map(|(_, request, checked)| {
             (checked.key(request.key), if request.write.is_some() { Prefetch::Leaf } else { Prefetch::Value })
         }));
+        let nothing = Loaded::new();
+        for (to, request, checked) in group.iter() {
+            self.requests.begin(*to, request, checked, &nothing, &mut self.env);
+        }
+        group.clear();
     }
 }

@@ -22,7 +22,7 @@ pub enum Input {
         /// When its Hello was sent, in microseconds by the dialer's monotonic clock.
         sent_us: u64,
     },
-    /// Clients' reads and writes, still encoded. The node reads them in place.
+    /// Clients' reads and writes, still encoded, singly or in packs. The node reads them in place.
     Requests(Vec<(ConnId, Frame)>),
     /// Any request of a client, decoded.
     Client {

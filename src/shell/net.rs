@@ -115,6 +115,11 @@ pub enum NetEvent {
 }
 
 impl NetEvent {
+    /// How many events it stands for in metrics.
+    pub(super) fn weight(&self) -> usize {
+        if let NetEvent::Frame { frame, .. } = self { frame.messages().len() } else { 1 }
+    }
+
     /// The connection it is about, if any.
     #[must_use]
     pub fn conn(&self) -> Option<ConnId> {
@@ -311,6 +316,13 @@ impl Net {
             self.mark_dirty(conn);
         }
         true
+    }
+
+    /// From now on a pack that has only this kind of message may be raised as one [`NetEvent::Frame`].
+    pub fn keep_packs_of(&mut self, conn: ConnId, kind: u8) {
+        if let Some(found) = lookup(&mut self.conns, conn) {
+            found.packed_kind = Some(kind);
+        }
     }
 
     /// Closes a connection after one attempt to write its queue. Raises no event.

@@ -105,7 +105,7 @@ impl Server {
         }
         turn.lag_us = self.lag.us(turn.now.mono);
         self.log.take_events(&mut turn.disk)?;
-        self.meter.events += (turn.net.len() + turn.disk.len()) as u64;
+        self.meter.events += (turn.net.iter().map(NetEvent::weight).sum::<usize>() + turn.disk.len()) as u64;
         let was_woken = turn.net.iter().any(|event| matches!(event, NetEvent::Woken));
         turn.stop = was_woken && self.signals.take();
         turn.is_overdue = self.stop_by.is_some_and(|by| by <= turn.now.mono);

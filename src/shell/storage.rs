@@ -26,6 +26,7 @@ use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Role};
 use crate::wire::manager::ManagerToNode;
+use crate::wire::pack::PACK;
 use crate::wire::peer::{PeerReply, PeerRequest};
 use ahash::AHashMap;
 use first::{Taken, look_for_first};
@@ -210,18 +211,17 @@ impl Process {
 
     /// Passes network events to the node, in order. Consecutive reads and writes of clients become one input.
     fn hear(&mut self, now: Now, mut events: impl ExactSizeIterator<Item = NetEvent>) -> Result<(), String> {
-        let (mut requests, mut client) = (Vec::new(), None);
+        let mut requests = Vec::new();
         while let Some(event) = events.next() {
             match event {
                 NetEvent::Frame { conn, frame }
-                    if frame.kind == DATA_REQUEST && (client == Some(conn) || self.is_client(conn)) =>
+                    if matches!(frame.kind, DATA_REQUEST | PACK) && self.is_client(conn) =>
                 {
-                    client = Some(conn);
                     requests.reserve(events.len() + 1);
                     requests.push((conn, frame));
                 }
                 event => {
-                    if client.take().is_some() {
+                    if !requests.is_empty() {
                         self.handle(now, Input::Requests(std::mem::take(&mut requests)))?;
                     }
                     self.input(now, event).map_or(Ok(()), |input| self.handle(now, input))?;
@@ -408,7 +408,10 @@ impl Process {
 
     fn opened(&mut self, conn: ConnId, hello: Hello) -> Option<Input> {
         let asker = match hello.role {
-            Role::Client(_) => Asker::Client,
+            Role::Client(_) => {
+                self.server.net.keep_packs_of(conn, DATA_REQUEST);
+                Asker::Client
+            }
             Role::Peer(node) | Role::PeerBulk(node) => Asker::Peer(node),
             Role::Member(_) => {
                 self.server.net.reject(conn, &"a node has no members");

@@ -163,6 +163,19 @@ impl Decoder {
     /// # Errors
     /// After any error the stream has no frame boundaries left; close the connection.
     pub fn next_frame(&mut self, cap: usize) -> Result<Option<Frame>, FrameError> {
+        self.next_frames(cap, None)
+    }
+
+    /// Like [`next_frame`](Self::next_frame). But a pack that has only the kind of message in `whole`, and at most as
+    /// many, is returned as one frame. [`Frame::messages`] reads it in place.
+    ///
+    /// # Errors
+    /// As for `next_frame`.
+    pub fn next_frames(
+        &mut self,
+        cap: usize,
+        whole: Option<(u8, usize)>,
+    ) -> Result<Option<Frame>, FrameError> {
         if let Some(frame) = self.pack.next() {
             return Ok(Some(frame));
         }
@@ -193,7 +206,11 @@ impl Decoder {
             return Err(FrameError::BodyChecksum);
         }
         if kind == PACK {
-            self.pack = Unpacker::new(body)?;
+            let pack = Unpacker::new(body)?;
+            if whole.is_some_and(|(kind, most)| pack.count_of(kind).is_some_and(|count| count <= most)) {
+                return Ok(Some(pack.into_frame()));
+            }
+            self.pack = pack;
             return Ok(self.pack.next());
         }
         Ok(Some(Frame { kind, request, body }))

@@ -224,16 +224,14 @@ impl Cache {
         }
     }
 
-    /// Prefetches the first two cache lines of a value into the processor's cache.
+    /// The memory of a small value with its header, for prefetching. Does not touch it.
     #[must_use]
-    pub fn prefetch(&self, slot: CacheSlot) -> u64 {
+    #[inline]
+    pub fn memory_of(&self, slot: CacheSlot, value_bytes: usize) -> Option<&[u8]> {
         let (number, offset) = parts(slot);
-        match self.chunks.get(number).and_then(Option::as_ref).map(|chunk| &chunk.held) {
-            Some(Held::Small { bytes, .. }) => {
-                let byte_at = |at| bytes.get(offset + at).copied().unwrap_or(0);
-                u64::from(byte_at(0) ^ byte_at(64))
-            }
-            Some(Held::Large { .. } | Held::Pinned(_)) | None => 0,
+        match &self.chunks.get(number)?.as_ref()?.held {
+            Held::Small { bytes, .. } => bytes.get(offset..offset + HEADER_BYTES + value_bytes),
+            Held::Large { .. } | Held::Pinned(_) => None,
         }
     }
 

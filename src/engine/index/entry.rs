@@ -208,12 +208,12 @@ impl<'a> Entry<'a> {
         )
     }
 
-    /// The cache slot of the first sibling.
+    /// The cache slot and the length of the first sibling's value.
     #[inline]
-    pub fn first_slot(mut self) -> Option<CacheSlot> {
+    pub fn first_value(mut self) -> Option<(CacheSlot, usize)> {
         self.list_length().filter(|&count| count > 0)?;
-        self.rest.take(usize::from(self.head & SOLE == 0))?;
-        self.rest.fixed::<SLOT_BYTES>().filter(|&slot| slot != NO_SLOT).map(CacheSlot)
+        let Stored { slot, kind, .. } = self.sibling()?.stored;
+        Some((slot?, kind.value_bytes()))
     }
 
     /// Each sibling's cache slot, with its offset in the entry for [`set_slot`].

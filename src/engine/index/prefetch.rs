@@ -39,19 +39,25 @@ impl Index {
             let handle = shelf.seek(tag, |_| Ordering::Equal).ok().and_then(|at| shelf.handle_at(at));
             *entry = handle.map(|handle| self.arena.get(handle)).unwrap_or_default();
         }
-        for entry in entries.iter().take(count) {
-            // Most entries span two cache lines.
-            seen ^= u64::from(entry.first().unwrap_or(&0) ^ entry.last().unwrap_or(&0));
-        }
-        let mut slots = [None; PREFETCHED_KEYS];
-        for ((slot, entry), &(.., need)) in slots.iter_mut().zip(entries).zip(shelves()) {
+        touch(entries.iter().take(count));
+        let mut values: [&[u8]; PREFETCHED_KEYS] = Default::default();
+        for ((value, entry), &(.., need)) in values.iter_mut().zip(&entries).zip(shelves()) {
             if need != Prefetch::Outline {
-                *slot = Entry::new(entry).first_slot();
+                let memory = Entry::new(entry)
+                    .first_value()
+                    .and_then(|(slot, bytes)| self.cache.memory_of(slot, bytes));
+                *value = memory.unwrap_or_default();
             }
         }
-        // The result means nothing. It keeps the compiler from dropping the loads.
-        black_box(
-            slots.iter().take(count).flatten().fold(seen, |seen, &slot| seen ^ self.cache.prefetch(slot)),
-        );
+        touch(values.iter().take(count));
+        black_box(seen);
     }
+}
+
+/// Loads the first, middle and last byte of each slice, which is all of one that has up to 128 bytes.
+#[inline(always)]
+fn touch<'a>(slices: impl Iterator<Item = &'a &'a [u8]>) {
+    let used = slices.filter(|bytes| !bytes.is_empty());
+    // The result means nothing. It keeps the compiler from dropping the loads.
+    black_box(used.fold(0, |seen, bytes| seen ^ bytes[0] ^ bytes[bytes.len() / 2] ^ bytes[bytes.len() - 1]));
 }

@@ -59,7 +59,9 @@ impl Shelf {
     #[must_use]
     pub fn prefetch(&self, tag: u32, with_leaf: bool) -> u64 {
         let leaf = if with_leaf { self.tree.leaf(tag) } else { 0 };
-        self.slots.get(self.home(tag)).copied().unwrap_or(0) ^ leaf
+        // A key lies a few slots behind its home, so often in the next cache line.
+        let slot = |behind| self.slots.get(self.home(tag) + behind).copied().unwrap_or(0);
+        slot(0) ^ slot(4) ^ leaf
     }
 
     /// The handle at the spot where a key was found.

@@ -13,20 +13,20 @@ pub(crate) struct Blocks {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Block {
-    live_records: u32,
+    live_records: u16,
     /// Where a record begins, within the block. No live one begins earlier.
-    first: u32,
+    first: u16,
 }
 
 impl Blocks {
-    /// About a thousand blocks for a segment of the usual size, each of 256 bytes to 64 KiB.
+    /// About four thousand blocks for a segment of the usual size, each of 256 bytes to 16 KiB.
     pub(crate) fn new(segment_bytes: u64) -> Self {
-        Self { shift: (segment_bytes >> 10).clamp(256, 64 << 10).ilog2(), blocks: Vec::new() }
+        Self { shift: (segment_bytes >> 12).clamp(256, 16 << 10).ilog2(), blocks: Vec::new() }
     }
 
     #[inline]
     pub(crate) fn add(&mut self, offset: u64) {
-        let (at, within) = ((offset >> self.shift) as usize, (offset & ((1 << self.shift) - 1)) as u32);
+        let (at, within) = ((offset >> self.shift) as usize, (offset & ((1 << self.shift) - 1)) as u16);
         if self.blocks.len() <= at {
             self.blocks.resize(at + 1, Block::default());
         }
@@ -40,6 +40,11 @@ impl Blocks {
         if let Some(block) = self.blocks.get_mut((offset >> self.shift) as usize) {
             block.live_records = block.live_records.saturating_sub(1);
         }
+    }
+
+    /// Whether the record at `offset` may be live.
+    pub(crate) fn may_be_live(&self, offset: u64) -> bool {
+        self.blocks.get((offset >> self.shift) as usize).is_some_and(|block| block.live_records > 0)
     }
 
     /// Where a scan goes on that has reached the record at `offset`; none if no live record follows.

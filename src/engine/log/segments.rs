@@ -48,7 +48,7 @@ pub(crate) struct Segment {
     pub(crate) end: u64,
     /// Bytes of records that the index still needs.
     pub(crate) live: u64,
-    blocks: Blocks,
+    pub(crate) blocks: Blocks,
     /// Live bytes that will expire, by hour of expiry.
     expiring: BTreeMap<u64, u64>,
     /// Part of the segment is unreadable. It is not compacted, and is kept while it has live records.

@@ -239,7 +239,16 @@ impl Engine {
         let (segment, end) =
             (stretch.segment, self.segments.get(stretch.segment).map_or(0, |found| found.end));
         let outcome = result.and_then(|bytes| {
-            records_in(stretch, end, &bytes, |position, record| self.rewrite_record(position, record))
+            records_in(stretch, end, &bytes, |position, record| {
+                // A lookup in the index costs several cache misses.
+                if self
+                    .segments
+                    .get(segment)
+                    .is_some_and(|found| found.blocks.may_be_live(position - segment))
+                {
+                    self.rewrite_record(position, record);
+                }
+            })
         });
         match outcome.map(|next| self.segments.next_live(segment, next)) {
             Ok(None) => {

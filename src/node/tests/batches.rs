@@ -7,7 +7,8 @@ use crate::ring::Conflict;
 use crate::wire::Message;
 use crate::wire::client::{DATA_REQUEST, RequestRef};
 use crate::wire::codec::Writer;
-use crate::wire::frame::Frame;
+use crate::wire::frame::Decoder;
+use crate::wire::pack::Packer;
 use proptest::prelude::*;
 use proptest::{collection, option};
 
@@ -16,11 +17,17 @@ const HIGHER: Stamp = Stamp(1 << 40);
 impl Stage {
     /// These requests arrive in one turn, each with its time limit. Their ids are their indexes.
     fn ask_within(&mut self, requests: impl IntoIterator<Item = (DataRequest, u32)>) {
-        let frames = requests.into_iter().zip(0..).map(|((request, ttl_ms), id)| {
+        let (mut out, mut packer, mut decoder) = (Writer::default(), Packer::default(), Decoder::default());
+        packer.turn_on();
+        for ((request, ttl_ms), id) in requests.into_iter().zip(0..) {
             let body = encoded(TimeLeft { ttl_ms, sent_us: self.now_us }, request);
-            (CLIENT, Frame { kind: DATA_REQUEST, request: RequestId(id), body })
-        });
-        self.tell(Input::Requests(frames.collect()));
+            packer.add(&mut out, (DATA_REQUEST, RequestId(id)), |out| out.raw(&body));
+        }
+        packer.close(&mut out);
+        decoder.extend(&out.into_bytes());
+        // Short packs stay whole, and longer ones are taken apart.
+        let frames = std::iter::from_fn(|| decoder.next_frames(1 << 20, Some((DATA_REQUEST, 12))).unwrap());
+        self.tell(Input::Requests(frames.map(|frame| (CLIENT, frame)).collect()));
     }
 
     fn ask_all(&mut self, requests: impl IntoIterator<Item = DataRequest>) {

@@ -52,6 +52,8 @@ pub(super) struct Conn {
     /// We dialed it.
     pub(super) is_dialed: bool,
     decoder: Decoder,
+    /// Packs of this kind of message are not taken apart.
+    pub(super) packed_kind: Option<u8>,
     pub(super) writer: Writer,
     packer: Packer,
     queue: VecDeque<Bytes>,
@@ -181,6 +183,7 @@ impl Conn {
             awaits_room: false,
             awaits_writable: false,
             decoder: Decoder::default(),
+            packed_kind: None,
             writer: Writer::default(),
             packer: Packer::default(),
             queue: VecDeque::new(),
@@ -200,9 +203,12 @@ impl Conn {
             if budget.frames == 0 {
                 return Step::Spent;
             }
-            match self.decoder.next_frame(self.body_cap()) {
+            match self
+                .decoder
+                .next_frames(self.body_cap(), self.packed_kind.map(|kind| (kind, budget.frames)))
+            {
                 Ok(Some(frame)) => {
-                    budget.frames -= 1;
+                    budget.frames -= frame.messages().len();
                     return Step::Frame(frame);
                 }
                 Ok(None)

@@ -121,15 +121,24 @@ pub(super) struct Unpacker {
 impl Unpacker {
     /// Checks that the trailer of a pack matches its messages.
     pub(super) fn new(pack: Bytes) -> Result<Self, FrameError> {
-        let (rest, count) = pack.split_last_chunk::<2>().ok_or(FrameError::Pack)?;
-        let entries_bytes = usize::from(LittleEndian::read_u16(count)) * ENTRY_BYTES;
-        let entry_at = rest.len().checked_sub(entries_bytes).ok_or(FrameError::Pack)?;
-        let (entries, _) = rest.get(entry_at..).unwrap_or_default().as_chunks();
+        let (bodies, entries) = split(&pack).ok_or(FrameError::Pack)?;
+        let entry_at = bodies.len();
         let bodies_bytes: usize = entries.iter().map(|entry| usize::from(Entry::read(entry).length)).sum();
         if entries.is_empty() || bodies_bytes != entry_at {
             return Err(FrameError::Pack);
         }
         Ok(Self { pack, body_at: 0, entry_at })
+    }
+
+    /// The number of messages, if all are of this kind.
+    pub(super) fn count_of(&self, kind: u8) -> Option<usize> {
+        let (entries, _) = self.pack.get(self.entry_at..)?.as_chunks();
+        entries.iter().all(|entry| Entry::read(entry).kind == kind).then_some(entries.len())
+    }
+
+    /// The whole pack as one frame.
+    pub(super) fn into_frame(self) -> Frame {
+        Frame { kind: PACK, request: RequestId(0), body: self.pack }
     }
 
     /// The bytes from the next message to the end of the pack.
@@ -152,6 +161,27 @@ impl Iterator for Unpacker {
         }
         Some(Frame { kind: entry.kind, request: entry.request, body })
     }
+}
+
+impl Frame {
+    /// The ids and bodies of its messages: those of a pack that was kept whole, or its own.
+    #[inline]
+    pub fn messages(&self) -> impl ExactSizeIterator<Item = (RequestId, &[u8])> {
+        let pack = if self.kind == PACK { split(&self.body) } else { None };
+        let (mut bodies, entries) = pack.unwrap_or((&self.body, &[]));
+        (0..entries.len().max(1)).map(move |at| match entries.get(at).map(Entry::read) {
+            Some(entry) => (entry.request, bodies.split_off(..usize::from(entry.length)).unwrap_or_default()),
+            None => (self.request, bodies),
+        })
+    }
+}
+
+/// A pack's bodies and its entries.
+fn split(pack: &[u8]) -> Option<(&[u8], &[[u8; ENTRY_BYTES]])> {
+    let (rest, count) = pack.split_last_chunk::<2>()?;
+    let entries_bytes = usize::from(LittleEndian::read_u16(count)) * ENTRY_BYTES;
+    let (bodies, entries) = rest.split_at_checked(rest.len().checked_sub(entries_bytes)?)?;
+    Some((bodies, entries.as_chunks().0))
 }
 
 impl Entry {
