@@ -217,6 +217,22 @@ fn the_scrub_takes_no_tombstone_for_a_value_that_cannot_be_read() {
 }
 
 #[test]
+fn the_scrub_returns_to_old_segments_however_fast_the_log_grows() {
+    let mut bench = Bench::open_with(
+        SimDisk::default(),
+        EngineSettings { scrub_bytes_per_second: 600_000, ..settings() },
+    );
+    // Each write fills a segment, and the scrub reads one in three turns.
+    for seq in 1..=500 {
+        bench.write(SHARD, &format!("key{seq}"), seq, value(1000));
+    }
+    bench.rot(SHARD, "key1");
+    bench.now_us += crate::limits::SCRUB_EVERY_MS * 1000;
+    bench.turns(20);
+    assert!(bench.is_damaged(SHARD, "key1"));
+}
+
+#[test]
 fn a_value_that_is_in_memory_outlives_its_record() {
     let settings = EngineSettings { cache_bytes: 1 << 20, ..settings() };
     let mut bench = Bench::open_with(SimDisk::default(), settings);

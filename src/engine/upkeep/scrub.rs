@@ -14,6 +14,9 @@ use bytes::Bytes;
 pub(crate) struct Scrub {
     /// Log position of the next byte to verify.
     position: u64,
+    /// The end of the log when this round began. A round that followed a fast writer would never end, and old segments
+    /// would not be verified again.
+    until: Option<u64>,
     /// Bytes to read next. Grows when a record is larger than the usual stretch.
     length: u32,
     /// When the next stretch is read; none before the first turn.
@@ -41,12 +44,12 @@ impl Engine {
         if now < due {
             return;
         }
-        let position = self.scrub.position;
+        let (position, until) = (self.scrub.position, *self.scrub.until.get_or_insert(self.log.end()));
         let next = self
             .segments
             .sealed(self.log.watermark())
-            .find(|(_, segment)| segment.end > position && !segment.damaged);
-        let Some((start, _)) = next.map(|(start, segment)| (start, segment.end)) else {
+            .find(|&(start, segment)| start < until && segment.end > position && !segment.damaged);
+        let Some((start, _)) = next else {
             return self.end_round(now);
         };
         let from = position.max(start);
