@@ -34,6 +34,12 @@ impl Engine {
         durability: Durability,
     ) -> Ticket {
         let before = found.outline.as_ref();
+        self.forget_valueless(shard, key);
+        if let Some(before) = before {
+            for (location, hour) in records_of(before) {
+                self.segments.drop_live(location, hour);
+            }
+        }
         let mut content = Stored::arriving(sibling, self.past.wall());
         if durability != Durability::Memory {
             let appended =
@@ -52,12 +58,6 @@ impl Engine {
             self.book(&appended);
             self.segments.add_live(appended.location, last_hour(sibling.expiry, content.kind));
             content.location = Some(appended.location);
-        }
-        self.forget_valueless(shard, key);
-        if let Some(before) = before {
-            for (location, hour) in records_of(before) {
-                self.segments.drop_live(location, hour);
-            }
         }
         let stored = sibling.with(content);
         self.emptied.note(slice::from_ref(&stored));
