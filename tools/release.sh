@@ -34,14 +34,18 @@ stop() {
 }
 trap stop EXIT
 
-# build NAME FLAGS: into target/NAME. With --target the flags do not reach build scripts.
+# Optimise each program as a whole, which takes too long for an ordinary build.
+export CARGO_PROFILE_RELEASE_LTO=fat CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1
+
+# build NAME FLAGS PROGRAM...: into target/NAME. With --target the flags do not reach build scripts.
 build() {
+  local wanted=("${@:3}")
   RUSTFLAGS="${RUSTFLAGS-} $2" CARGO_TARGET_DIR=target/$1 \
-    cargo build --release --locked --target "$host" "${programs[@]/#/--bin=}"
+    cargo build --release --locked --target "$host" "${wanted[@]/#/--bin=}"
 }
 
 echo "1 of 3: programs that count what they do" >&2
-build profiled "-Cprofile-generate=$work/counts"
+build profiled "-Cprofile-generate=$work/counts" gtstore gtstore-load
 
 echo "2 of 3: a cluster of them under load" >&2
 rm -rf "$work"
@@ -81,7 +85,7 @@ stop
 echo "3 of 3: the programs" >&2
 # Cargo does not notice that the profile has changed.
 rm -rf target/guided
-build guided "-Cprofile-use=$work/merged"
+build guided "-Cprofile-use=$work/merged" "${programs[@]}"
 mkdir -p "$out"
 for program in "${programs[@]}"; do install "target/guided/$host/release/$program" "$out"; done
 echo "in $out: ${programs[*]}"
