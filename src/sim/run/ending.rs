@@ -31,6 +31,9 @@ impl Run {
             let process = &mut self.world.procs[at];
             (process.paused_until, process.disk_slow_until) = (0, 0);
             process.disk.set_capacity(None);
+            // A sync that was to fail may not have come yet.
+            process.sync_fails = false;
+            process.disk.fail_no_more();
             let spare = self.weather.spares.contains(&ProcId(at));
             if !self.world.procs[at].is_up() && !spare {
                 self.start(ProcId(at));
