@@ -236,6 +236,9 @@ impl Node {
     }
 
     fn on_turn_end(&mut self, is_calm: bool) {
+        if self.env.peers.incarnations.note_fence(self.env.replica.fence()) {
+            self.store_incarnations();
+        }
         let wake = self.deadline();
         let Env { base, replica, traffic, .. } = &mut self.env;
         traffic.freshness.turn_ended(base.now.mono, is_calm, wake);

@@ -39,17 +39,24 @@ impl Node {
             }
         }
         self.upkeep.handoffs.deliver(&mut self.env);
-        let Env { base, replica, peers, .. } = &mut self.env;
-        if let Some(file) = base.view.table().and_then(|table| peers.incarnations.file_when_due(now, table)) {
-            replica.replace_file(FileName::Lives, file, base);
-        }
-        if peers.schedule.take_gossip_turn(now) {
+        self.store_incarnations();
+        if self.env.peers.schedule.take_gossip_turn(now) {
             self.env.peers.gossip(me, self.heartbeat(), &mut self.env.base);
             let agreed = self.env.long_past_for_most(self.env.peers.all().chain([me.node]));
             self.env.replica.engine.limit_emptying(agreed);
         }
         let wanted = self.env.peers.next_look().into_iter().chain(self.upkeep.handoffs.wake(&self.env));
         self.env.peers.schedule.plan(now, wanted);
+    }
+
+    /// Writes what is known of the peers' incarnations, if that is due.
+    pub(super) fn store_incarnations(&mut self) {
+        let Env { base, replica, peers, .. } = &mut self.env;
+        if let Some(file) =
+            base.view.table().and_then(|table| peers.incarnations.file_when_due(base.now.mono, table))
+        {
+            replica.replace_file(FileName::Lives, file, base);
+        }
     }
 
     /// A peer has replied to something.

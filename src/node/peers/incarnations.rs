@@ -30,7 +30,7 @@ use crate::limits::{LIVES_KEPT_EVERY_MS, MEMBERS_MAX};
 use crate::mutant::{Mutant, Planted};
 use crate::node::identity::{Identity, goes_on, sealed};
 use crate::ring::Table;
-use crate::types::{Incarnation, Instant, Lived, NodeId};
+use crate::types::{Fence, Incarnation, Instant, Lived, NodeId};
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -48,6 +48,8 @@ pub struct Incarnations {
     /// A log position has advanced since the file was written. That alone is not saved before `keep_at`.
     is_older: bool,
     keep_at: Instant,
+    /// The fence that this node had adopted at the last look.
+    fence: Fence,
 }
 
 /// The record of one peer.
@@ -164,6 +166,14 @@ impl Incarnations {
             self.is_changed = true;
         }
         None
+    }
+
+    /// Makes the log positions due if the fence is new, and returns whether it is. Keys are about to be reaped, so a
+    /// peer that is restored to an earlier position must be detected even after a restart here.
+    pub fn note_fence(&mut self, fence: Fence) -> bool {
+        let is_new = std::mem::replace(&mut self.fence, fence) != fence;
+        self.is_changed |= is_new && self.is_older;
+        is_new
     }
 
     /// The file's new content, if it is due: at once for a new incarnation or a detected restore, otherwise every

@@ -50,6 +50,18 @@ fn how_far_a_log_was_is_known_after_a_restart() {
 }
 
 #[test]
+fn log_positions_are_stored_with_a_new_fence_however_recently_they_were_stored() {
+    let table = table(1, settled(&[1, 2, 3]));
+    let mut stage = Stage::with(&table);
+    stage.tell(Input::Tick);
+    log_of(&mut stage, 3, 1, 700);
+    stage.answer(2, NO_ROW, Refusal::Fenced { fence: Fence(1), epoch: Epoch(1) }.into());
+    stage.sync();
+    let mut stage = Stage::on(stage.disk, &table);
+    assert_eq!(met(&mut stage, 3, 699), Some(Lived { life: Incarnation(1), until: 700 }));
+}
+
+#[test]
 fn a_process_that_was_put_back_with_its_memory_ends() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     let life = stage.node.env.replica.identity.incarnation;
