@@ -59,7 +59,8 @@ impl Run {
     fn cut_manager_off(&mut self, rng: &mut Rng, members: &[NodeId]) {
         let heard = usize::try_from(rng.below(members.len().div_ceil(2) as u64)).unwrap_or(0);
         let mut silent: Vec<ProcId> = members.iter().filter_map(|&node| self.world.proc_of(node)).collect();
-        for _ in 0..heard {
+        // A planted bug may have ended members.
+        for _ in 0..heard.min(silent.len()) {
             silent.swap_remove(index(rng, silent.len()));
         }
         let mut others = vec![MANAGER];
