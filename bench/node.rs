@@ -322,14 +322,14 @@ impl Cluster {
                 self.links[conn.0 as usize][node].1.send(*request, message);
             }
             Output::Peer { to, request, message, .. } => {
-                self.links[node][to.0 as usize - 1].0.send(*request, message)
+                self.links[node][to.0 as usize - 1].0.send(*request, message);
             }
             Output::Answers(answers) => {
                 for answer in &answers.to {
                     let Pipe { writer, packer, .. } =
                         &mut self.clients[node][answer.conn.0 as usize - NODES].1;
                     packer.add(writer, (answer.kind, answer.request), |out| {
-                        answers.body(answer).iter().for_each(|part| out.raw(part))
+                        answers.body(answer).iter().for_each(|part| out.raw(part));
                     });
                 }
             }

@@ -41,30 +41,33 @@ const FRAME_BYTES_MAX: usize = 1 + 3 * VARINT_BYTES_MAX;
 const DOT_BYTES_MAX: usize = 2 * VARINT_BYTES_MAX;
 /// Flags, slot, stamp, dot and four optional numbers.
 const SIBLING_BYTES_MAX: usize = 1 + SLOT_BYTES + 8 + DOT_BYTES_MAX + 4 * VARINT_BYTES_MAX;
-/// Size of the cache of recently used actors.
-const LAST: usize = 16;
+/// Rows and columns of the cache of recently used actors.
+const LAST: usize = 32;
 const NO_SLOT: u64 = (1 << 48) - 1;
+
+type Numbered = (Actor, u32);
 
 /// Maps actors to small numbers, one table per engine. Actors are never removed; each node start adds one.
 #[derive(Debug, Default)]
 pub struct Actors {
     by_number: Vec<Actor>,
     /// Sorted by actor.
-    numbers: Vec<(Actor, u32)>,
-    /// Recently used actors, indexed by the low bits of the node id. Nearly every lookup hits.
-    last: [Option<(Actor, u32)>; LAST],
+    numbers: Vec<Numbered>,
+    /// Recently used actors, by the low bits of node id and incarnation. Nearly every lookup hits.
+    last: Box<[[Option<Numbered>; LAST]; LAST]>,
 }
 
 impl Actors {
     /// The actor's number, assigned on first use.
     #[inline(always)]
+    #[allow(clippy::indexing_slicing, reason = "both indexes are below LAST")]
     pub fn intern(&mut self, actor: Actor) -> u32 {
-        let at = actor.node.0 as usize % LAST;
-        match self.last.get(at) {
-            Some(&Some((held, number))) if held == actor => number,
+        let (node, incarnation) = (actor.node.0 as usize % LAST, actor.incarnation.0 as usize % LAST);
+        match self.last[node][incarnation] {
+            Some((held, number)) if held == actor => number,
             Some(_) | None => {
                 let number = self.number(actor);
-                self.last.get_mut(at).into_iter().for_each(|last| *last = Some((actor, number)));
+                self.last[node][incarnation] = Some((actor, number));
                 number
             }
         }

@@ -5,7 +5,8 @@
 //! | `record`, `manifest`, `index_file`, `index_codec` | the file formats |
 //! | `appender` | this turn's batch, log positions and tickets |
 //! | `writer`, `scan` | carrying out disk requests; reading a segment in order |
-//! | `segments`, `blocks`, `valueless` | live bytes per segment, and where; live records that the index does not point to |
+//! | `segments`, `blocks` | live bytes per segment, and where in it they lie |
+//! | `valueless` | live records that the index does not point to |
 //! | `reads` | reads in flight |
 
 pub(super) mod appender;

@@ -10,13 +10,17 @@
 use crate::engine::Engine;
 use crate::engine::index::outline::{Location, Outline};
 use crate::limits::{KEYS_PER_STATEMENT, STATEMENTS_MAX};
-use crate::types::{Key, Shard};
+use crate::types::Shard;
+use smallvec::SmallVec;
 use std::collections::BTreeMap;
+
+/// A short key lies in the node of the map, so comparing it costs no further cache miss.
+type InlineKey = SmallVec<[u8; 24]>;
 
 /// The keys whose latest record carries no sibling, with that record's location.
 #[derive(Debug, Default)]
 pub(crate) struct ValuelessRecords {
-    by_key: BTreeMap<Shard, BTreeMap<Key, ValuelessRecord>>,
+    by_key: BTreeMap<Shard, BTreeMap<InlineKey, ValuelessRecord>>,
     /// The number of records that mark a key as forgotten.
     forgotten: usize,
 }
@@ -40,7 +44,7 @@ impl ValuelessRecords {
         let of_shard = self.by_key.entry(shard).or_default();
         let old = match of_shard.get_mut(key) {
             Some(known) => Some(std::mem::replace(known, statement)),
-            None => of_shard.insert(Key::copy_from_slice(key), statement),
+            None => of_shard.insert(InlineKey::from_slice(key), statement),
         };
         self.forgotten += usize::from(is_forgotten);
         self.uncount(old)
@@ -60,7 +64,7 @@ impl ValuelessRecords {
     pub(crate) fn remove_older(&mut self, shard: Shard, below: u64) -> Vec<Location> {
         let of_shard = self.by_key.get(&shard).into_iter().flatten();
         let old = of_shard.filter(|(_, said)| said.location.position < below);
-        let old: Vec<Key> = old.map(|(key, _)| key.clone()).collect();
+        let old: Vec<InlineKey> = old.map(|(key, _)| key.clone()).collect();
         old.iter().filter_map(|key| self.remove(shard, key)).collect()
     }
 
@@ -76,10 +80,10 @@ impl ValuelessRecords {
     }
 
     /// All tracked keys with their record locations.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (Shard, &Key, Location)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Shard, &[u8], Location)> {
         self.by_key
             .iter()
-            .flat_map(|(&shard, keys)| keys.iter().map(move |(key, said)| (shard, key, said.location)))
+            .flat_map(|(&shard, keys)| keys.iter().map(move |(key, said)| (shard, &key[..], said.location)))
     }
 
     /// Whether there are too many records of forgotten keys for a node that stores `keys` keys.
@@ -126,6 +130,7 @@ impl Engine {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::Key;
     use crate::types::{KeyspaceId, SectorId};
 
     const SHARD: Shard = (KeyspaceId(0), SectorId(0));

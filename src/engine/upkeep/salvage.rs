@@ -93,8 +93,10 @@ impl Engine {
     /// Rewrites a slice of the records that can be rebuilt from memory. Returns whether none are left.
     fn restate(&mut self, sweep: &Sweep) -> bool {
         let valueless = self.valueless.iter().filter(|(.., location)| sweep.covers(*location));
-        let valueless: Vec<(Shard, Key)> =
-            valueless.map(|(shard, key, _)| (shard, key.clone())).take(SWEEP_KEYS_PER_TURN).collect();
+        let valueless: Vec<(Shard, Key)> = valueless
+            .map(|(shard, key, _)| (shard, Key::copy_from_slice(key)))
+            .take(SWEEP_KEYS_PER_TURN)
+            .collect();
         let shelves = self.shelf_records.values().filter(|(_, location)| sweep.covers(*location));
         let shelves: Vec<ShelfRecord> =
             shelves.map(|(record, _)| *record).take(SWEEP_KEYS_PER_TURN).collect();

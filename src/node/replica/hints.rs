@@ -124,7 +124,7 @@ impl Replica {
             let names = group
                 .iter()
                 .map(|(record, name)| HashedKey::new(HintKind::Debt.shelf(record.place.shard()), name));
-            self.engine.prefetch(names.clone().map(|name| (name, Prefetch::Outline)));
+            self.engine.prefetch(names.clone().map(|name| (name, Prefetch::Leaf)));
             for (name, (Record { place, key, body, .. }, _)) in names.zip(group) {
                 if base.pending.is_delivering() || !self.engine.has(name) {
                     self.keep_debt(

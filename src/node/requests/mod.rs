@@ -284,10 +284,10 @@ impl Requests {
         match &mut row {
             Row::Forward(forward) => step = self.serve_own_turn(forward, step, env),
             Row::Write(batch) => {
-                batch.split.drain(..).for_each(|(write, step)| self.file(Row::Write(write), step, env))
+                batch.split.drain(..).for_each(|(write, step)| self.file(Row::Write(write), step, env));
             }
             Row::Confirm(batch) => {
-                batch.split.drain(..).for_each(|read| self.start(Row::Read(Box::new(read)), env))
+                batch.split.drain(..).for_each(|read| self.start(Row::Read(Box::new(read)), env));
             }
             Row::Read(_) => {}
         }
