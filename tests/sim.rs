@@ -16,7 +16,7 @@ const SEEDS: u64 = 300;
 const OPS: usize = 1000;
 
 /// Seeds in which a planted bug must be caught. Most are within ten; those that need a rare
-/// meeting of faults take up to a thousand.
+/// meeting of faults take over a thousand.
 const MUTANT_SEEDS: u64 = 2000;
 
 /// Seeds that once failed, each for a reason worth remembering.
@@ -172,41 +172,46 @@ planted! {
     ignore_newer_replica_is_caught: IgnoreNewerReplica, 1;
     reuse_request_id_is_caught: ReuseRequestId, 4;
     drop_replica_write_is_caught: DropReplicaWrite, 0;
-    equal_on_first_actor_is_caught: EqualOnFirstActor, 6;
-    blind_retry_is_caught: BlindRetry, 420;
+    equal_on_first_actor_is_caught: EqualOnFirstActor, 1;
+    blind_retry_is_caught: BlindRetry, 11;
     stable_incarnation_is_caught: StableIncarnation, 0;
     eager_not_found_is_caught: EagerNotFound, 1;
-    new_owner_counts_alone_is_caught: NewOwnerCountsAlone, 148;
+    new_owner_counts_alone_is_caught: NewOwnerCountsAlone, 10;
     switch_without_stream_is_caught: SwitchWithoutStream, 5;
-    snapshot_before_epoch_is_caught: SnapshotBeforeEpoch, 406;
-    unbound_arrivals_is_caught: UnboundArrivals, 939;
+    snapshot_before_epoch_is_caught: SnapshotBeforeEpoch, 939;
+    unbound_arrivals_is_caught: UnboundArrivals, 916;
     wait_for_equal_copies_is_caught: WaitForEqualCopies, 4;
-    know_by_address_is_caught: KnowByAddress, 45;
-    tell_before_durable_is_caught: TellBeforeDurable, 39;
-    count_lives_is_caught: CountLives, 2;
+    know_by_address_is_caught: KnowByAddress, 713;
+    tell_before_durable_is_caught: TellBeforeDurable, 89;
+    count_lives_is_caught: CountLives, 12;
     go_on_when_put_back_is_caught: GoOnWhenPutBack, 0;
     take_any_context_is_caught: TakeAnyContext, 0;
     trust_failed_sync_is_caught: TrustFailedSync, 0;
     evict_when_cut_off_is_caught: EvictWhenCutOff, 47;
     evict_one_alone_is_caught: EvictOneAlone, 19;
     count_fallback_in_strict_is_caught: CountFallbackInStrict, 2;
-    hint_before_durable_is_caught: HintBeforeDurable, 7;
+    hint_before_durable_is_caught: HintBeforeDurable, 0;
     hint_forgotten_when_sent_is_caught: HintForgottenWhenSent, 11;
-    absent_beats_held_is_caught: AbsentBeatsHeld, 3;
-    chunk_before_durable_is_caught: ChunkBeforeDurable, 10;
-    hint_to_ex_owner_is_caught: HintToExOwner, 10;
-    ack_unchanged_at_once_is_caught: AckUnchangedAtOnce, 3;
-    hint_forgotten_though_grown_is_caught: HintForgottenThoughGrown, 544;
-    forget_tombstones_is_caught: ForgetTombstones, 0;
+    absent_beats_held_is_caught: AbsentBeatsHeld, 1;
+    chunk_before_durable_is_caught: ChunkBeforeDurable, 6;
+    hint_to_ex_owner_is_caught: HintToExOwner, 7;
+    ack_unchanged_at_once_is_caught: AckUnchangedAtOnce, 1;
+    hint_forgotten_though_grown_is_caught: HintForgottenThoughGrown, 1415;
+    forget_tombstones_is_caught: ForgetTombstones, 1;
     skip_anti_entropy_is_caught: SkipAntiEntropy, 0;
-    reap_without_fence_is_caught: ReapWithoutFence, 68;
-    reap_with_hints_is_caught: ReapWithHints, 107;
-    reap_unequal_is_caught: ReapUnequal, 476;
+    reap_without_fence_is_caught: ReapWithoutFence, 145;
+    reap_with_hints_is_caught: ReapWithHints, 114;
+    reap_unequal_is_caught: ReapUnequal, 404;
     trust_own_clock_is_caught: TrustOwnClock, 7;
-    serve_quarantined_is_caught: ServeQuarantined, 83;
-    lift_after_one_owner_is_caught: LiftAfterOneOwner, 76;
+    serve_quarantined_is_caught: ServeQuarantined, 164;
+    lift_after_one_owner_is_caught: LiftAfterOneOwner, 93;
     trust_lives_alone_is_caught: TrustLivesAlone, 371;
     evict_though_heard_is_caught: EvictThoughHeard, 0;
-    skip_raise_is_caught: SkipRaise, 281;
+    skip_raise_is_caught: SkipRaise, 110;
     rebuild_from_one_source_is_caught: RebuildFromOneSource, 0;
+    cumulative_ack_is_caught: CumulativeAck, 1;
+    cover_refusal_is_caught: CoverRefusal, 134;
+    ack_written_for_synced_is_caught: AckWrittenForSynced, 0;
+    confirm_differing_is_caught: ConfirmDiffering, 1;
+    await_silent_owner_is_caught: AwaitSilentOwner, 3;
 }
