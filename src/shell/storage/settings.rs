@@ -23,12 +23,7 @@ const MANAGER_DEFAULT: &str = "127.0.0.1:7400";
 const MANAGER_ENV: &str = "GTSTORE_MANAGER";
 const WEIGHT_DEFAULT: u16 = 100;
 /// Options that `--help` leaves out.
-const HIDDEN: &[(&str, &str)] = &[
-    ("segment-bytes", "SIZE"),
-    ("scrub-bytes-per-second", "SIZE"),
-    ("compare-every", "SECONDS"),
-    ("reap-after", "SECONDS"),
-];
+const HIDDEN: &[(&str, &str)] = &[("segment-bytes", "SIZE"), ("scrub-bytes-per-second", "SIZE")];
 
 /// The parsed command line.
 #[derive(Debug)]
@@ -207,6 +202,18 @@ fn program() -> Program {
         .optopt("", "hint-bytes", "disk for what each node that is away misses (64MiB)", "SIZE")
         .optopt(
             "",
+            "compare-every",
+            "how long owners wait before they compare their copies again; 0: only when one was away (10)",
+            "SECONDS",
+        )
+        .optopt(
+            "",
+            "reap-after",
+            "least age of a tombstone before it goes; above all requests and clock errors (600)",
+            "SECONDS",
+        )
+        .optopt(
+            "",
             "disk-reserve-bytes",
             "free space below which puts are refused (1 % of the disk, 64MiB to 4GiB)",
             "SIZE",
@@ -291,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_have_defaults_and_rare_options_are_not_in_the_help() {
+    fn sizes_have_defaults_and_one_that_few_need_is_not_in_the_help() {
         let usual = settings(&[], None).unwrap();
         assert_eq!((usual.node.segment_bytes, usual.disk_reserve_bytes), (64 << 20, None));
         assert!(usual.node.cache_bytes > 0);
@@ -303,7 +310,7 @@ mod tests {
         );
         let help = program().help();
         assert!(help.contains("--cache-bytes") && help.contains("--disk-reserve-bytes"));
-        assert!(HIDDEN.iter().all(|(name, _)| !help.contains(name)));
+        assert!(!help.contains("--segment-bytes"));
     }
 
     #[test]
