@@ -324,14 +324,14 @@ fn print_processes(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResu
         let condition = server.process.condition().to_owned();
         let [addr, page] =
             [&server.addr, &server.page].map(|at| if at.is_empty() { "-".to_owned() } else { at.clone() });
-        vec![what, addr, page, pid, condition, server.process.log.display().to_string()]
+        vec![what, addr, pid, condition, server.process.log.display().to_string(), page]
     };
     let mut rows = vec![row("manager".to_owned(), &mut cluster.manager)];
     for server in &mut cluster.nodes {
         let name = if server.id == 0 { server.process.name.clone() } else { format!("node {}", server.id) };
         rows.push(row(name, server));
     }
-    Ok(print_rows(out, Format::Table, &["Process", "Address", "HTTP", "PID", "State", "Log"], &[3], rows)?)
+    Ok(print_rows(out, Format::Table, &["Process", "Address", "PID", "Is", "Log", "HTTP"], &[2], rows)?)
 }
 
 impl LocalCluster for SharedCluster {
