@@ -2,7 +2,6 @@
 //! is started the next time.
 
 use super::{GTSTORE, code, dev_script, run, text};
-use crate::common::process::Server;
 use crate::common::wait_until;
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::path::Path;
@@ -70,8 +69,6 @@ impl Shell {
 #[test]
 fn a_node_that_is_no_member_any_more_is_not_there_again_and_not_started_the_next_time() {
     let dir = TempDir::new().unwrap();
-    // Few sectors, as in the other tests of membership: a busy machine takes seconds to plan for 1024.
-    Server::manager(&dir.path().join("manager"), &["--rep", "3", "--sectors", "64"]).start(None);
     let mut shell = Shell::start(dir.path(), "5");
     shell.types("processes");
     let [dead, emptied, leaving] = ["node-2", "node-3", "node-4"].map(|dir| shell.id_in(dir));
