@@ -1,7 +1,7 @@
 //! The same merges, in any order, through an engine that takes the fast path and one that never does.
 
 use super::*;
-use crate::engine::{DiskEvent, EngineSettings, Figures, HashedKey, Loaded};
+use crate::engine::{DiskEvent, EngineSettings, Figures, HashedKey, Kind, Loaded};
 use crate::sim::SimDisk;
 use crate::types::{Actor, Dot, Epoch, Incarnation, Key, KeyspaceId, NodeId, SectorId, Stamp, WallMs};
 use crate::version::{Content, Object, Replaces, Sibling};
@@ -25,9 +25,13 @@ fn sibling() -> impl Strategy<Value = Sibling> {
 }
 
 /// Each step is a key, its siblings, and whether the first sibling's writer had read the key.
-fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability) {
-    // Nothing is evicted: the fast path reuses cache slots, so the two would evict different values.
-    let settings = EngineSettings { cache_bytes: 256 << 10, ..crate::engine::tests::settings() };
+///
+/// The fast path may reuse the cache slot of a value of equal length, after which the two engines would evict different
+/// values. So either the cache is small, such steps are left out and slots are compared, or it is large and only the
+/// values are.
+fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability, reuses_slots: bool) {
+    let cache_bytes = if reuses_slots { 1 << 20 } else { 0 };
+    let settings = EngineSettings { cache_bytes, ..crate::engine::tests::settings() };
     let open = || Engine::open(&mut SimDisk::default(), settings).unwrap().0;
     let (mut fast, mut general) = (open(), open());
     for (key, mut siblings, has_read) in steps {
@@ -43,6 +47,13 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability) {
             // The first dot is only in the context, which also gives objects without siblings.
             object = Object::from_parts(siblings.remove(0).dot.into(), siblings);
         }
+        if let (Some([old]), [new]) = (before.as_ref().map(Outline::siblings), object.siblings())
+            && old.content.slot.is_some()
+            && old.content.kind == Kind::of(&new.borrowed())
+            && !reuses_slots
+        {
+            continue;
+        }
         let place = Place { keyspace: SHARD.0, sector: SHARD.1, conf_epoch: Epoch(1) };
         let (records, hashed) = (Records::one(place, None, &key, &object), HashedKey::new(SHARD, &key));
         let body = records.iter().next().unwrap().unwrap().body;
@@ -57,12 +68,16 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability) {
         let [found, expected] = [&mut fast, &mut general].map(|engine| {
             let requests: Vec<_> = engine.take_batch().into_iter().chain(engine.take_requests()).collect();
             engine.on_disk(DiskEvent::Synced(engine.last_request()));
-            let outlines: Vec<_> = engine
-                .walk(SHARD, None)
-                .map(|(key, held)| (key, held.map(|sibling| Stored { slot: None, ..sibling.content })))
-                .collect();
+            engine.index.evict(engine.log.written_position(), 4);
+            let compared = |sibling: &Sibling<Stored>| Stored {
+                slot: sibling.content.slot.filter(|_| !reuses_slots),
+                ..sibling.content
+            };
+            let outlines: Vec<_> =
+                engine.walk(SHARD, None).map(|(key, held)| (key, held.map(compared))).collect();
             let read: Vec<_> =
                 outlines.iter().map(|(key, _)| engine.read(SHARD, key, |_| true, &Loaded::new())).collect();
+            let memory_bytes = if reuses_slots { 0 } else { engine.figures().memory_bytes };
             let books = format!("{:?}", (&engine.segments, &engine.valueless, &engine.emptied));
             (
                 requests,
@@ -70,7 +85,7 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability) {
                 outlines,
                 books,
                 engine.tree_leaves(SHARD),
-                Figures { memory_bytes: 0, ..engine.figures() },
+                Figures { memory_bytes, ..engine.figures() },
             )
         });
         assert_eq!(found, expected);
@@ -79,10 +94,11 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability) {
 
 proptest! {
     #[test]
-    fn the_fast_path_leaves_the_same_log_index_and_values_as_the_general_one(
+    fn the_fast_path_leaves_the_same_log_index_and_cache_as_the_general_one(
         steps in collection::vec((0..16_u8, collection::vec(sibling(), 1..4), any::<bool>()), 1..80),
         durability in sample::select(&[Durability::Sync, Durability::Os, Durability::Memory]),
     ) {
-        compare(steps, durability);
+compare(steps.clone(), durability, false);
+compare(steps, durability, true);
     }
 }
