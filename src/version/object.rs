@@ -11,7 +11,6 @@ use super::vector::{Context, VersionVector};
 use crate::types::{Actor, Dot, Stamp, WallMs};
 use bytes::Bytes;
 use smallvec::SmallVec;
-use twox_hash::XxHash3_64;
 
 /// A list that nearly always has one element, which then needs no allocation.
 pub type Few<T> = SmallVec<[T; 1]>;
@@ -282,15 +281,10 @@ impl<C: Clone> Object<C> {
         context
     }
 
-    /// A hash of key, context, dots and stamps. Different objects collide with probability 2^-64.
+    /// A hash of context, dots, stamps and the key's XXH3-64. Different objects collide with probability 2^-64.
     #[must_use]
-    pub fn digest(&self, key: &[u8]) -> u64 {
-        self.digest_under(XxHash3_64::oneshot(key))
-    }
-
-    /// The [`digest`](Self::digest), given the key's XXH3-64.
     #[inline]
-    pub(crate) fn digest_under(&self, key_hash: u64) -> u64 {
+    pub fn digest(&self, key_hash: u64) -> u64 {
         Digest::of_key(key_hash).with(self.parts()).finish()
     }
 

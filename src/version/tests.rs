@@ -244,8 +244,8 @@ proptest! {
         let objects = world.copies.map(|copy| copy.0);
         for a in &objects {
             for b in &objects {
-                prop_assert_eq!(a.digest(b"key") == b.digest(b"key"), a == b);
-                prop_assert_ne!(a.digest(b"key"), b.digest(b"kez"));
+                prop_assert_eq!(a.digest(1) == b.digest(1), a == b);
+                prop_assert_ne!(a.digest(1), b.digest(2));
             }
         }
     }

@@ -17,7 +17,7 @@ use self::arena::{Arena, Handle};
 use self::cache::{Cache, Owners, PINNED, Pinned};
 use self::entry::{Actors, Entry};
 use self::outline::{CacheSlot, Kind, Location, Outline, Stored};
-use self::shelf::{Shelf, tag_of};
+use self::shelf::{Shelf, tag_in, tag_of};
 use self::tree::{LEAVES, first_tag, hash_of, hash_of_parts, leaf_of};
 use crate::types::{Dot, Key, KeyspaceId, SectorId, Shard};
 use crate::version::{Parts, Sibling, VersionVector};
@@ -47,7 +47,7 @@ impl<'a> HashedKey<'a> {
 
     /// See [`tag_of`].
     fn tag(self) -> u32 {
-        (self.hash >> 32) as u32
+        tag_in(self.hash)
     }
 }
 

@@ -31,7 +31,7 @@ pub struct Shelf {
 /// The high half of a key's XXH3-64, which orders the keys of a shard.
 #[must_use]
 pub fn tag_of(key: &[u8]) -> u32 {
-    (XxHash3_64::oneshot(key) >> 32) as u32
+    tag_in(XxHash3_64::oneshot(key))
 }
 
 impl Shelf {
@@ -215,8 +215,9 @@ fn slot_of(tag: u32, handle: Handle) -> u64 {
     u64::from(tag) << 32 | u64::from(handle.0)
 }
 
-fn tag_in(slot: u64) -> u32 {
-    (slot >> 32) as u32
+/// The tag in a slot, or in the hash of a key.
+pub(super) fn tag_in(word: u64) -> u32 {
+    (word >> 32) as u32
 }
 
 fn handle_of(slot: u64) -> Handle {

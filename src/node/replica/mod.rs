@@ -225,7 +225,7 @@ impl Replica {
     fn digest_under<C: Clone>(&self, object: &Object<C>, key_hash: u64) -> u64 {
         match self.planted.is(Mutant::EqualOnFirstActor) {
             true => object.digest_of_first_actor(key_hash),
-            false => object.digest_under(key_hash),
+            false => object.digest(key_hash),
         }
     }
 

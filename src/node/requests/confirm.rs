@@ -12,7 +12,7 @@ use super::check::Checked;
 use super::read::Read;
 use super::request::{ReplyTo, Request, Step, answer_all};
 use super::trace::Trace;
-use crate::engine::{Kind, Outline, Stored};
+use crate::engine::{Outline, Stored};
 use crate::limits::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, BATCHED_VALUE_BYTES_MAX, HEDGE_DELAY_US};
 use crate::mutant::Mutant;
 use crate::node::env::Env;
@@ -180,9 +180,7 @@ impl Draft {
             (Conflict::Siblings, all) | (Conflict::Lww, all @ ([] | [_])) => all,
             (Conflict::Lww, _) => std::slice::from_ref(outline.winner()?),
         };
-        let is_live = |sibling: &&Sibling<Stored>| {
-            matches!(sibling.content.kind, Kind::Value(_)) && !sibling.has_expired(wall)
-        };
+        let is_live = |sibling: &&Sibling<Stored>| !sibling.is_over(wall);
         let (mut values, mut bytes) = (0, 0);
         for sibling in shown.iter().filter(is_live) {
             sibling.content.slot?;
@@ -290,11 +288,8 @@ impl Confirm {
             if self.ask_one_more(env) {
                 env.peers.hedges.take();
                 self.is_hedged = true;
-            } else if !self.checked.strict && self.slots_asked(env) < self.tally.slots() {
-                // An owner is absent, and only a `Read` asks fallbacks.
-                if env.fallbacks(self.checked.place.sector).next().is_some() {
-                    return self.dissolve(env);
-                }
+            } else if self.needs_fallback(env) {
+                return self.dissolve(env);
             }
         }
         self.hedge_delay_us = (self.hedge_delay_us * 2).min(HEDGE_DELAY_US.1);
@@ -325,6 +320,13 @@ impl Confirm {
 
     fn next_step(&self) -> Step {
         if self.waiting == 0 { Step::Done } else { Step::Wait }
+    }
+
+    /// Whether an owner is absent for which a fallback could reply. Only a [`Read`] asks fallbacks.
+    fn needs_fallback(&self, env: &Env) -> bool {
+        !self.checked.strict
+            && self.slots_asked(env) < self.tally.slots()
+            && env.fallbacks(self.checked.place.sector).next().is_some()
     }
 
     fn slots_asked(&self, env: &Env) -> usize {
