@@ -101,8 +101,7 @@ pub const REQUESTS_PER_CONNECTION_PER_TURN: usize = 256;
 /// Requests read from all clients per turn. They take about a millisecond, and share the cost of the turn's
 /// system calls.
 pub const CLIENT_REQUESTS_PER_TURN: usize = 384;
-/// Messages read from one link per turn. It covers what a turn of the peer sends even if nothing is batched, so
-/// admitted work never queues.
+/// Messages read from one link per turn. It covers what a turn of the peer sends even if nothing is batched.
 pub const MESSAGES_PER_LINK_PER_TURN: usize = 2 * CLIENT_REQUESTS_PER_TURN;
 /// Reads or writes in one batch. A batch holds what one turn brings, so the cap matters only for forwarded requests.
 pub const BATCH_REQUESTS_MAX: usize = CLIENT_REQUESTS_PER_TURN;
@@ -118,8 +117,8 @@ pub const STALE_REQUESTS_PER_TURN: usize = 4 * CLIENT_REQUESTS_PER_TURN;
 /// Bytes of unacknowledged values at which a node stops reading client requests. This allows several of the
 /// largest values per peer, and is far below a link's capacity.
 pub const OWED_BYTES_MAX: usize = 16 << 20;
-/// Bytes read from all clients together per turn. A peer reads as much from this node in one of its turns, so writes
-/// do not queue between nodes, and the turn's buffers stay in the processor's cache.
+/// Bytes read from all clients together per turn. A peer reads as much from this node in one of its turns, so few
+/// writes queue between nodes, and the turn's buffers stay in the processor's cache.
 pub const CLIENT_BYTES_PER_TURN: usize = READ_BYTES_PER_TURN;
 /// Bytes of unsent replies on a connection at which reading from it stops.
 pub const REPLY_BYTES_HIGH: usize = 4 << 20;

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the programs with profile-guided optimisation. They use a quarter to a third less CPU time per operation than
-# those of `cargo build --release`. Takes about ten minutes on two cores.
+# Builds the programs with profile-guided optimisation. They use about a tenth less CPU time per put than
+# those of `cargo build --release`. Takes about twelve minutes on two cores.
 #
 #   tools/release.sh [DIR]      installs them in DIR, by default target/optimized
 #

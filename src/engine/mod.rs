@@ -1,6 +1,6 @@
 //! The storage engine: keys and versions in memory, values in an append-only log and a cache.
 //!
-//! [`Engine::merge`] is the only write. It updates the index at once and returns a [`Ticket`]; the write may be
+//! Every write is a [merge](Engine::merge). It updates the index at once and returns a [`Ticket`]; the write may be
 //! acknowledged when the disk has reported that ticket at the keyspace's durability. [`Engine::read`] answers from
 //! memory or names the values that must be read from disk first.
 //!
