@@ -149,6 +149,54 @@ pub enum Mutant {
     LogUnverified,
     /// A replica does not remember the writes that it stores, and so applies a late attempt again.
     ForgetStoredNames,
+    /// A replica promises one term to two candidates.
+    PromiseTwice,
+    /// A replica votes for a leader although it has promised a later term.
+    AcceptOldTerm,
+    /// A replica's vote is sent before it is durable.
+    VoteBeforeDurable,
+    /// A leader counts its own vote before it is durable.
+    OwnVoteBeforeDurable,
+    /// A leader answers a read without asking whether its term still holds.
+    ReadWithoutConfirm,
+    /// A register of an earlier term is read without being written again.
+    ReadWithoutWriteBack,
+    /// A new leader builds on its own copy of a key without asking a majority.
+    TrustOwnRegister,
+    /// A leader keeps its term after a write that missed its majority.
+    KeepTermInDoubt,
+    /// A leader keeps its term when the owners change.
+    KeepTermOverEpochs,
+    /// A leader proposes a checkpoint although no majority has the same copy.
+    CheckpointUncompared,
+    /// A replica accepts a checkpoint of a copy that differs from its own.
+    CheckpointUnequal,
+    /// A replica stores a register that is older than its last checkpoint.
+    MergeBelowFloor,
+    /// A replica reports a key's ballot without regard to its last checkpoint.
+    TellWithoutFloor,
+    /// A retried command is applied again.
+    NoReceipts,
+    /// A command whose condition does not hold leaves no receipt.
+    NoReceiptWhenUnmet,
+    /// A command is applied although its receipt may have been dropped.
+    NoHorizon,
+    /// Reaping a register forgets that it had receipts.
+    NoReapedHorizon,
+    /// A receipt may be older than its command's stamp.
+    ReceiptBelowStamp,
+    /// A replica that may have lost data votes at once.
+    LearnerVotes,
+    /// A learner votes again although some owner has not confirmed the term.
+    AdmitByMajority,
+    /// A strong shard changes hands as soon as it has been streamed.
+    MoveWithoutCheckpoint,
+    /// A write that was proposed is reported as not applied.
+    FailAfterProposal,
+    /// A leader sets and ends lifetimes by its own clock.
+    ExpireByOwnClock,
+    /// An expired value is reported as missing before a majority has accepted its end.
+    MissingBeforeAccepted,
 }
 
 impl Mutant {
@@ -225,6 +273,30 @@ impl Mutant {
         ("confirm-differing", Mutant::ConfirmDiffering),
         ("log-unverified", Mutant::LogUnverified),
         ("forget-stored-names", Mutant::ForgetStoredNames),
+        ("promise-twice", Mutant::PromiseTwice),
+        ("accept-old-term", Mutant::AcceptOldTerm),
+        ("vote-before-durable", Mutant::VoteBeforeDurable),
+        ("own-vote-before-durable", Mutant::OwnVoteBeforeDurable),
+        ("read-without-confirm", Mutant::ReadWithoutConfirm),
+        ("read-without-write-back", Mutant::ReadWithoutWriteBack),
+        ("trust-own-register", Mutant::TrustOwnRegister),
+        ("keep-term-in-doubt", Mutant::KeepTermInDoubt),
+        ("keep-term-over-epochs", Mutant::KeepTermOverEpochs),
+        ("checkpoint-uncompared", Mutant::CheckpointUncompared),
+        ("checkpoint-unequal", Mutant::CheckpointUnequal),
+        ("merge-below-floor", Mutant::MergeBelowFloor),
+        ("tell-without-floor", Mutant::TellWithoutFloor),
+        ("no-receipts", Mutant::NoReceipts),
+        ("no-receipt-when-unmet", Mutant::NoReceiptWhenUnmet),
+        ("no-horizon", Mutant::NoHorizon),
+        ("no-reaped-horizon", Mutant::NoReapedHorizon),
+        ("receipt-below-stamp", Mutant::ReceiptBelowStamp),
+        ("learner-votes", Mutant::LearnerVotes),
+        ("admit-by-majority", Mutant::AdmitByMajority),
+        ("move-without-checkpoint", Mutant::MoveWithoutCheckpoint),
+        ("fail-after-proposal", Mutant::FailAfterProposal),
+        ("expire-by-own-clock", Mutant::ExpireByOwnClock),
+        ("missing-before-accepted", Mutant::MissingBeforeAccepted),
     ];
 }
 

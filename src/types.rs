@@ -141,6 +141,18 @@ pub struct Now {
     pub wall: WallMs,
 }
 
+impl KeyspaceId {
+    /// Strong keyspaces are numbered from here on. So a shard or a log record shows its kind without the table, and
+    /// the table keeps a format that every client reads.
+    pub(crate) const FIRST_STRONG: Self = Self(0x2000);
+
+    /// Whether the keyspace is strong: its keys are linearizable.
+    #[must_use]
+    pub fn is_strong(self) -> bool {
+        self.0 & Self::FIRST_STRONG.0 != 0
+    }
+}
+
 impl Instant {
     /// This instant, `duration` later; saturates at the end of time.
     #[must_use]

@@ -128,7 +128,8 @@ impl Manager {
     /// Whether each sector of `node` has another copy on a live member whose copies are complete. A damaged or
     /// restored copy does not count, since it may need `node` to be refilled.
     ///
-    /// Keyspaces with fewer copies are checked too, except single-copy ones, which would block every eviction.
+    /// Keyspaces with fewer copies are checked too, except single-copy ones, which would block every eviction. A
+    /// strong keyspace needs half of its copies, so that one of every majority is left.
     fn is_held_elsewhere(&self, now: Instant, table: &Table, node: NodeId) -> bool {
         let is_live = |holder: NodeId| {
             holder != node
@@ -136,12 +137,15 @@ impl Manager {
                 && self.members.is_up(holder, now)
                 && self.members.is_whole(holder)
         };
-        let copies = table.keyspaces.values().map(|keyspace| keyspace.settings.n);
-        let copies: BTreeSet<u8> = copies.filter(|&copies| copies > 1 || table.n == 1).collect();
-        copies.into_iter().map(usize::from).all(|copies| {
+        let needs = table.keyspaces.iter().map(|(id, keyspace)| {
+            let copies = usize::from(keyspace.settings.n);
+            (copies, if id.is_strong() { copies.div_ceil(2) } else { 1 })
+        });
+        let needs: BTreeSet<_> = needs.filter(|&(copies, _)| copies > 1 || table.n == 1).collect();
+        needs.into_iter().all(|(copies, needed)| {
             let mut held =
                 table.sectors.iter().filter(|sector| sector.holders(copies).any(|one| one == node));
-            held.all(|sector| sector.holders(copies).any(is_live))
+            held.all(|sector| sector.holders(copies).filter(|&one| is_live(one)).count() >= needed)
         })
     }
 }

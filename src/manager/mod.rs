@@ -517,7 +517,14 @@ impl Manager {
 
 /// Adds a keyspace, or finds the one of equal name and settings.
 fn make_keyspace(table: &mut Table, name: &str, settings: KeyspaceSettings) -> Result<KeyspaceId, String> {
-    use crate::ring::NameError;
+    use crate::ring::{Durability, NameError};
+    let is_strong = settings == KeyspaceSettings::strong(settings.n, settings.durability);
+    if is_strong && settings.durability == Durability::Memory {
+        return Err("a strong keyspace needs the disk: its durability is sync or os".to_owned());
+    }
+    let majority = settings.n / 2 + 1;
+    let settings =
+        if is_strong { KeyspaceSettings { r: majority, w: majority, ..settings } } else { settings };
     Keyspace::check(name, &settings, table.n).map_err(|error| match error {
         NameError::BadName => format!("{name:?} is no keyspace name: 1 to 64 of a-z A-Z 0-9 _ . -"),
         NameError::BadQuorum { n_max } => {
@@ -525,7 +532,7 @@ fn make_keyspace(table: &mut Table, name: &str, settings: KeyspaceSettings) -> R
         }
     })?;
     if let Some((id, existing)) = table.keyspace(name) {
-        return if existing.settings == settings {
+        return if existing.settings == settings && id.is_strong() == is_strong {
             Ok(id)
         } else {
             Err(format!("keyspace {name:?} exists with other settings; see `gtstore keyspace list`"))
@@ -534,7 +541,9 @@ fn make_keyspace(table: &mut Table, name: &str, settings: KeyspaceSettings) -> R
     if table.keyspaces.len() >= crate::limits::KEYSPACES_MAX {
         return Err(format!("there are {} keyspaces already, the most there can be", table.keyspaces.len()));
     }
-    let id = table.keyspaces.last_key_value().map_or(KeyspaceId(0), |(last, _)| KeyspaceId(last.0 + 1));
+    let first = if is_strong { KeyspaceId::FIRST_STRONG } else { KeyspaceId(0) };
+    let last = table.keyspaces.keys().rfind(|id| id.is_strong() == is_strong);
+    let id = last.map_or(first, |last| KeyspaceId(last.0 + 1));
     table.keyspaces.insert(id, Keyspace { name: name.to_owned(), settings });
     Ok(id)
 }

@@ -243,6 +243,12 @@ impl Member {
 }
 
 impl KeyspaceSettings {
+    /// The settings that create a strong keyspace with `n` copies. R and W are 0, because it always uses majorities.
+    #[must_use]
+    pub fn strong(n: u8, durability: Durability) -> Self {
+        Self { n, r: 0, w: 0, conflict: Conflict::Lww, durability }
+    }
+
     /// The settings of `default` in a cluster of `n` copies: majorities, last writer wins, synced.
     #[must_use]
     pub fn majority(n: u8) -> Self {

@@ -4,6 +4,7 @@
 //! Every other request is answered by the server that receives it.
 
 mod borrowed;
+mod command;
 mod encoding;
 mod figures;
 mod membership;
@@ -11,6 +12,7 @@ mod process;
 mod reason;
 
 pub(crate) use borrowed::{RequestRef, WriteRef, write_found, write_stored, write_value};
+pub use command::{Action, Command, Condition, Effect, Status};
 pub(crate) use encoding::{DATA_REPLY, DATA_REQUEST};
 pub use figures::{FigureStep, Figures, Work};
 pub use membership::{ClusterCommand, ClusterPlan, PlanRow, SectorLoad, TransferStatus};

@@ -88,6 +88,18 @@ numbers! {
     u128: ClientId, ClusterId, DiskUuid;
 }
 
+impl Field for i64 {
+    const BYTES_MIN: usize = 8;
+
+    fn write(&self, out: &mut Writer) {
+        out.u64(self.cast_unsigned());
+    }
+
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        reader.u64().map(u64::cast_signed)
+    }
+}
+
 impl Field for bool {
     const BYTES_MIN: usize = 1;
 

@@ -110,6 +110,15 @@ pub(crate) enum Retry {
 }
 
 impl Reason {
+    /// In a strong keyspace: the key no longer has the version of the write's context.
+    pub const CHANGED: Self = Self::TooManySiblings { max: 0 };
+    /// In a strong keyspace: the write's stamp is too far from the cluster's time. The client corrects it by itself.
+    pub const WRONG_CLOCK: Self = Self::HistoryFull { max: 0 };
+    /// The command needs a strong keyspace.
+    pub const NOT_STRONG: Self = Self::BadQuorum { n: 0 };
+    /// The node cannot decode the command.
+    pub const BAD_COMMAND: Self = Self::BadQuorum { n: u8::MAX };
+
     /// Whether a write that was refused for this reason may have been applied.
     #[must_use]
     pub fn outcome(self) -> Outcome {
@@ -169,7 +178,14 @@ impl Reason {
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
+        match *self {
+Reason::CHANGED => f.write_str("the key has changed since it was read; read it, and try again"),
+Reason::WRONG_CLOCK => f.write_str("this client's clock is too far from the cluster's; nothing was written; set the clock"),
+            Reason::NOT_STRONG => f.write_str(
+                "this needs a strong keyspace, and the keyspace is eventual; make one with \
+                 `gtstore keyspace create NAME --strong`",
+            ),
+Reason::BAD_COMMAND => f.write_str("the node does not know this command; upgrade the servers"),
             Reason::NotServing { members: 0, .. } => {
                 f.write_str("the node has not joined a cluster yet; its log says what it waits for")
             }

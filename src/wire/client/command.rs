@@ -1,0 +1,203 @@
+//! Commands for the keys of strong keyspaces, and how they travel in the messages of protocol 1.
+//!
+//! Programs match on the enums of the client protocol, so those cannot gain variants. Strong keyspaces therefore use
+//! values that are otherwise invalid, and only this file and [`Reason`] know them:
+//!
+//! | what | travels as |
+//! |---|---|
+//! | a [`Command`] | a put with quorum 255, whose value is the encoded command. An eventual keyspace refuses that quorum |
+//! | its [`Effect`] | "found", with one value without a dot: the encoded effect |
+//! | a key's version | the stamp of a context whose only actor is node 0 |
+//! | the cluster's time, for a client with a wrong clock | a dot in the trace of the refusal |
+//!
+//! So a command is routed, forwarded and retried like any write.
+
+use super::{DataReply, DataResult, Provenance, Reason, TraceRole, TraceStep, Version};
+use crate::limits::VALUE_BYTES_MAX;
+use crate::types::{Actor, Dot, Stamp};
+use crate::version::Context;
+use crate::wire::codec::{DecodeError, Reader, Writer};
+use crate::wire::field::{Field, Max};
+use crate::wire::layout::{enums, structs};
+use bytes::Bytes;
+
+/// An atomic operation on one key of a strong keyspace.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Command {
+    /// What must be true of the key.
+    pub condition: Condition,
+    /// What is done if it is.
+    pub action: Action,
+}
+
+/// What a [`Command`] requires of its key.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Condition {
+    /// Nothing.
+    Always,
+    /// It has no value.
+    Absent,
+    /// It has a value.
+    Exists,
+    /// It has this version. A key without a value has version 0.
+    Version(u64),
+    /// It has this value.
+    Value(Bytes),
+}
+
+/// What a [`Command`] does to its key.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Action {
+    /// Stores a value, with the call's lifetime or with none.
+    Put(Bytes),
+    /// Removes the value.
+    Delete,
+    /// Adds to a decimal 64-bit integer. A missing key counts as 0, and only such a key gets the call's lifetime.
+    Add(i64),
+    /// Appends bytes. A missing key counts as empty, and only such a key gets the call's lifetime.
+    Append(Bytes),
+    /// Ends the value after this many milliseconds. The version stays.
+    Expire(u64),
+    /// Removes the value's lifetime. The version stays.
+    Persist,
+    /// Reads the remaining lifetime, and changes nothing.
+    Ttl,
+}
+
+/// The result of a [`Command`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Effect {
+    /// Whether it was applied.
+    pub status: Status,
+    /// The key's version afterwards; 0 if it has no value. Each new value has a higher one, even after a delete.
+    pub version: u64,
+    /// If it was applied: the sum for [`Action::Add`], the length for [`Action::Append`], and for [`Action::Ttl`] the
+    /// remaining milliseconds, or -1 without a lifetime. Otherwise 0.
+    pub number: i64,
+}
+
+/// Whether a [`Command`] was applied, or why it was not.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Status {
+    /// It was applied.
+    Applied,
+    /// The condition does not hold.
+    Unmet,
+    /// The action needs a value, and the key has none.
+    Missing,
+    /// The value is not a decimal 64-bit integer.
+    NotANumber,
+    /// The sum does not fit in 64 bits.
+    Overflow,
+    /// The value would be over the limit.
+    TooLarge,
+}
+
+structs! {
+    Command { condition, action }
+    Effect { status, version, number }
+}
+
+enums! {
+    Condition, "condition" {
+        0 => Always, 1 => Absent, 2 => Exists, 3 => Version(version), 4 => Value(value: Max<VALUE_BYTES_MAX>),
+    }
+    Action, "action" {
+        0 => Put(value: Max<VALUE_BYTES_MAX>),
+        1 => Delete,
+        2 => Add(by),
+        3 => Append(suffix: Max<VALUE_BYTES_MAX>),
+        4 => Expire(ttl_ms),
+        5 => Persist,
+        6 => Ttl,
+    }
+    Status, "status" { 0 => Applied, 1 => Unmet, 2 => Missing, 3 => NotANumber, 4 => Overflow, 5 => TooLarge }
+}
+
+impl Command {
+    /// The quorum that marks a put as a command.
+    #[doc(hidden)]
+    pub const QUORUM: u8 = u8::MAX;
+    /// The cap on an encoded command. An expected and a new value share it.
+    pub(crate) const BYTES_MAX: usize = VALUE_BYTES_MAX + 16;
+
+    /// A command that takes `action` if `condition` holds.
+    #[must_use]
+    pub fn new(condition: Condition, action: Action) -> Self {
+        Self { condition, action }
+    }
+
+    /// The value of the put that carries it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn encoded(&self) -> Bytes {
+        encode(self)
+    }
+
+    pub(crate) fn decode(value: Bytes) -> Result<Self, DecodeError> {
+        decode(value)
+    }
+}
+
+impl Effect {
+    /// The result that carries it.
+    pub(crate) fn into_result(self, key_mark: u32) -> DataResult {
+        let carrier = Version { dot: Dot::default(), stamp: Stamp(0), expiry: None, value: encode(&self) };
+        DataResult::Found { values: vec![carrier], context: Context::of_version(self.version, key_mark) }
+    }
+
+    /// The effect in the values of a result, if that answers a command.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn among(values: &[Version]) -> Option<Self> {
+        decode(values.first().filter(|carrier| carrier.dot == Dot::default())?.value.clone()).ok()
+    }
+}
+
+impl Context {
+    /// The context of a strong key. A write that brings it is applied only if the key still has this version.
+    pub(crate) fn of_version(version: u64, key_mark: u32) -> Self {
+        let vector = Dot { actor: Actor::default(), seq: 1 }.into();
+        Self { vector, own: None, stamp: Stamp(version), key_mark }
+    }
+
+    /// The key's version if its keyspace is strong. It is 0 for a key without a value.
+    #[must_use]
+    pub fn version(&self) -> Option<u64> {
+        (self.vector.entries() == [(Actor::default(), 1)]).then_some(self.stamp.0)
+    }
+}
+
+impl DataReply {
+    /// Refuses a write whose stamp is too far from `time`. The client may send it again under a new id and stamp.
+    pub(crate) fn wrong_clock(mut by: Provenance, time: Stamp) -> Self {
+        let (node, dots) = (by.coordinator, vec![Dot { actor: Actor::default(), seq: time.0 }]);
+        by.trace =
+            vec![TraceStep { node, role: TraceRole::Coordinator, asked_us: 0, answered_us: None, dots }];
+        Self { by, result: DataResult::Refused(Reason::WRONG_CLOCK) }
+    }
+
+    /// The time in a [`wrong_clock`](Self::wrong_clock) reply.
+    pub(crate) fn cluster_time(&self) -> Option<Stamp> {
+        let step =
+            self.by.trace.last().filter(|_| self.result == DataResult::Refused(Reason::WRONG_CLOCK))?;
+        Some(Stamp(step.dots.first()?.seq))
+    }
+}
+
+fn encode(value: &impl Field) -> Bytes {
+    let mut out = Writer::default();
+    value.write(&mut out);
+    out.into_bytes()
+}
+
+fn decode<T: Field>(bytes: Bytes) -> Result<T, DecodeError> {
+    let mut reader = Reader::new(bytes);
+    let value = T::read(&mut reader, "command")?;
+    reader.finish().map(|()| value)
+}
