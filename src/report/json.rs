@@ -9,7 +9,7 @@ use super::survey::{Replies, answered, silent};
 use crate::client::{Context, Entry, Provenance, Version};
 use crate::ring::{KeyspaceSettings, Slot, Table, hash_slot};
 use crate::text::{context_hex, json_bytes, utc};
-use crate::types::NodeId;
+use crate::types::{KeyspaceId, NodeId};
 use crate::wire::client::{ClusterStatus, HintStatus, NodeStatus, ProcessFigures, TraceRole, TraceStep};
 use serde_json::{Map, Value};
 use std::time::Duration;
@@ -19,7 +19,7 @@ pub(crate) fn object<const N: usize>(fields: [(&str, Value); N]) -> Map<String, 
     fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
-/// Adds the coordinator, the quorum counts and the context to a result.
+/// Adds the coordinator, the quorum counts and the context to a result, and the version of a strong key.
 pub(crate) fn json_provenance(object: &mut Map<String, Value>, by: &Provenance, context: &Context) {
     object.insert("coordinator".to_owned(), by.coordinator.0.into());
     object.insert("answered".to_owned(), by.answered.into());
@@ -27,6 +27,10 @@ pub(crate) fn json_provenance(object: &mut Map<String, Value>, by: &Provenance, 
     object.insert("needed".to_owned(), by.needed.into());
     object.insert("replicas".to_owned(), by.slots.into());
     object.insert("context".to_owned(), context_hex(context).into());
+    if let Some(version) = context.version() {
+        // A string, because many parsers round numbers above 2^53.
+        object.insert("version".to_owned(), version.to_string().into());
+    }
 }
 
 /// One value of a key, as JSON.
@@ -164,6 +168,7 @@ pub(crate) fn json_keyspace(id: u16, name: &str, settings: &KeyspaceSettings) ->
         ("w", settings.w.into()),
         ("conflict", settings.conflict.to_string().into()),
         ("durability", settings.durability.to_string().into()),
+        ("strong", KeyspaceId(id).is_strong().into()),
     ])
 }
 
