@@ -27,7 +27,21 @@ pub struct Written {
     pub by: Provenance,
 }
 
+impl Written {
+    /// The key's new version if its keyspace is strong. It is 0 after a delete.
+    #[must_use]
+    pub fn version(&self) -> Option<u64> {
+        self.context.version()
+    }
+}
+
 impl Entry {
+    /// The key's version if its keyspace is strong. It is 0 if the key does not exist.
+    #[must_use]
+    pub fn version(&self) -> Option<u64> {
+        self.context.version()
+    }
+
     /// The value, or `None` if the key does not exist. Among concurrent values, the one with the latest stamp.
     #[must_use]
     pub fn value(&self) -> Option<&Bytes> {

@@ -14,7 +14,8 @@ pub enum ErrorKind {
     Refused,
     /// A write that may or may not have been applied. Read the key before repeating it.
     Unknown,
-    /// The write was not applied because the key has too many siblings. Read it and write with its context.
+    /// The write was not applied because the key has too many siblings or, in a strong keyspace, has changed since
+    /// the context was read. Read it and write with its context.
     Conflict,
     /// A read that was not answered in time.
     Timeout,

@@ -3,7 +3,7 @@
 use super::error::Error;
 use crate::types::{ClusterId, Key, RequestId};
 use crate::version::Context;
-use crate::wire::client::{ClientReply, ClientRequest, Provenance, Version};
+use crate::wire::client::{ClientReply, ClientRequest, Command, Effect, Provenance, Version};
 use crate::wire::hello::Server;
 use bytes::Bytes;
 
@@ -171,7 +171,8 @@ pub enum Answer {
         /// The coordinator and the replica counts.
         by: Provenance,
     },
-    /// The key has one value, or several concurrent ones in a `siblings` keyspace.
+    /// The key has one value, or several concurrent ones in a `siblings` keyspace. A [`Command`] is answered this
+    /// way too: see [`Answer::effect`].
     Found {
         /// The values.
         values: Vec<Version>,
@@ -238,6 +239,25 @@ impl Call {
             Call::Get { item } | Call::Delete { item, .. } => item.key.len(),
             Call::Put { item, value, .. } => item.key.len() + value.len(),
             Call::Ask { .. } => 0,
+        }
+    }
+}
+
+impl Command {
+    /// The call that runs this command on a key of a strong keyspace. [`Answer::effect`] gives its result.
+    #[must_use]
+    pub fn call(&self, item: Item) -> Call {
+        Call::Put { item: Item { quorum: Self::QUORUM, ..item }, value: self.encoded(), context: None }
+    }
+}
+
+impl Answer {
+    /// The result of a [`Command`]; `None` if this answers another call.
+    #[must_use]
+    pub fn effect(&self) -> Option<Effect> {
+        match self {
+            Answer::Found { values, .. } => Effect::among(values),
+            Answer::Stored { .. } | Answer::Missing { .. } | Answer::Told(_) => None,
         }
     }
 }

@@ -1,11 +1,11 @@
 //! The client's state machine: finds the cluster, routes calls, retries them and reports their outcome.
 //!
-//! [`Client`] owns all state of calls in flight. It must never send one write under two operation ids, complete
-//! a call twice, or report an unknown outcome as known. The shell and the simulator drive it.
+//! [`Client`] owns all state of calls in flight. It must never change the operation id of a write that may have been
+//! applied, complete a call twice, or report an unknown outcome as known. The shell and the simulator drive it.
 //!
 //! Reading order: `check` (calls rejected locally), `row` (a call in flight), this file (inputs), `place`
 //! (choosing a server and sending), `answer` (replies), `route` and `servers` (what is known about the
-//! cluster), `budget` (retries), `time` (the clock for deadlines).
+//! cluster), `budget` (retries), `time` (the clock for deadlines), `names` (operation ids), `strong`.
 //!
 //! Import and export *insist*: their calls are retried for ten seconds while nodes are down or overloaded, a write
 //! under its original operation id. No user is waiting for any single one of those calls.
@@ -15,10 +15,12 @@
 mod answer;
 mod budget;
 mod check;
+mod names;
 mod place;
 mod route;
 mod row;
 mod servers;
+mod strong;
 #[cfg(test)]
 mod tests;
 mod time;
@@ -33,10 +35,12 @@ use crate::version::{Content, Context};
 use crate::wire::client::{ClientRequest, Reason, Terms, Write};
 use crate::wire::hello::{Server, clusters_meet};
 use budget::{Budget, Jitter};
+use names::Names;
 use route::Route;
 use row::{Applied, Job, Left, Owner, Patience, Phase, Row, RowId, Trouble};
 use servers::{Dial, Link, Peer, Servers};
 use std::collections::{BTreeMap, BTreeSet};
+use strong::StrongKeyspaces;
 use time::CallTime;
 
 /// The settings of a [`Client`].
@@ -78,7 +82,8 @@ pub struct Client {
     bytes: usize,
     last_row: u64,
     last_request: u64,
-    last_op: u64,
+    names: Names,
+    strong: StrongKeyspaces,
     number: u32,
     insists: bool,
 }
@@ -111,7 +116,8 @@ impl Client {
             bytes: 0,
             last_row: 0,
             last_request: 0,
-            last_op: 0,
+            names: Names::new(options.id),
+            strong: StrongKeyspaces::default(),
             number: 0,
             insists: false,
             options,
@@ -189,6 +195,7 @@ impl Client {
             wake: now.mono,
             retries: 0,
             not_owner: 0,
+            restamps: 0,
             trouble: Trouble::None,
             avoid: None,
             last_round: None,
@@ -376,8 +383,8 @@ impl Client {
     ///
     /// New requests go elsewhere for a while. So does this one if it is safe to repeat, and the first of the
     /// two replies counts. The first attempt stays open because a coordinator that reaches too few owners can
-    /// report that only at its deadline. A write is not repeated while its reply may still come: the repeat
-    /// would be a concurrent write.
+    /// report that only at its deadline. An eventual write is not repeated while its reply may still come: the
+    /// repeat would be a concurrent write.
     fn doubt(&mut self, now: Now, id: RowId, mut row: Row, out: &mut Vec<Output>) {
         let Phase::Sent { server, request, at, .. } = row.phase else { return self.park(id, row) };
         if let Some(peer) = self.servers.peer_mut(server) {
@@ -387,7 +394,8 @@ impl Client {
         if self.route.move_on(server) {
             self.ask_contacts(now, out);
         }
-        if row.is_repeatable() && self.budget.spend() {
+        if (row.is_repeatable() || self.is_strong_write(&row)) && self.budget.spend() {
+            row.count_attempt();
             if let Some(older) = row.left.replace(Left { server, request }) {
                 self.sent.remove(&older.request);
             }
@@ -431,7 +439,7 @@ impl Client {
     /// it could then apply it twice.
     fn is_forgotten(&self, now: Now, row: &Row) -> bool {
         let age_us = self.time.to_true(now.mono).micros_since(row.began);
-        row.intent() == Intent::WriteMaybeApplied && age_us > u64::from(REQUEST_TTL_MS_MAX) * 1000
+        age_us > u64::from(REQUEST_TTL_MS_MAX) * 1000 && row.intent() == Intent::WriteMaybeApplied
     }
 
     /// Completes a row that was taken out of `rows`, or retries it if the client insists.
@@ -453,6 +461,9 @@ impl Client {
     fn end(&mut self, now: Now, row: &Row, outcome: Outcome, out: &mut Vec<Output>) {
         self.forget_requests(row);
         self.bytes -= row.bytes;
+        if let Job::Write { write, applied: Applied::No | Applied::Maybe, .. } = &row.job {
+            self.names.free(write.op);
+        }
         match row.owner {
             Owner::Caller(call) => out.push(Output::Done { call, outcome }),
             Owner::Contacts => self.contacts_told(now, outcome, out),

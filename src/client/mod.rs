@@ -16,6 +16,8 @@
 //! - A request that is lost with its connection is sent to another node. One that was refused without effect may
 //!   be retried after a pause, within a budget of a tenth of all requests. A write is not repeated while its reply
 //!   may still come.
+//! - In a strong keyspace a repeat is never applied twice. So a write that may have been applied is repeated until
+//!   its outcome is known or its deadline has come, whatever the budget.
 //! - At its deadline a read fails with [`ErrorKind::Timeout`]. A write fails with [`ErrorKind::Failed`] if no
 //!   attempt can have been applied, and with [`ErrorKind::Unknown`] otherwise. Time for which the client itself
 //!   was paused does not count.
@@ -46,10 +48,10 @@ pub use crate::{
     version::{Content, Context, VersionVector},
     wire::Vitals,
     wire::client::{
-        ClientReply, ClientRequest, ClusterCommand, ClusterPlan, ClusterStatus, ContactInfo, DataReply,
-        DataRequest, DataResult, DumpEntry, FigureStep, Figures, HintStatus, NodeStatus,
-        Outcome as WriteOutcome, PlanRow, ProcessFigures, Provenance, Reason, RepairStatus, SectorLoad,
-        Terms, TraceRole, TraceStep, TransferStatus, Version, Work, Write,
+        Action, ClientReply, ClientRequest, ClusterCommand, ClusterPlan, ClusterStatus, Command, Condition,
+        ContactInfo, DataReply, DataRequest, DataResult, DumpEntry, Effect, FigureStep, Figures, HintStatus,
+        NodeStatus, Outcome as WriteOutcome, PlanRow, ProcessFigures, Provenance, Reason, RepairStatus,
+        SectorLoad, Status, Terms, TraceRole, TraceStep, TransferStatus, Version, Work, Write,
     },
     wire::hello::Server,
     wire::peer::TimeLeft,

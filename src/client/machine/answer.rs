@@ -1,6 +1,7 @@
 //! Handles replies from servers: completes the waiting row, or retries it.
 
 use super::row::{Applied, Job, Phase, Row, RowId, Trouble};
+use super::strong::settles_all_attempts;
 use super::{Client, write_job};
 use crate::client::error::{CHECK_ADDRESS, Error, ErrorKind};
 use crate::client::io::{Answer, Outcome, Output, ServerId};
@@ -103,6 +104,9 @@ impl Client {
         reply: DataReply,
         out: &mut Vec<Output>,
     ) {
+        if let Some(time) = reply.cluster_time() {
+            self.learn_time(now, &row, time);
+        }
         let by = reply.by;
         let answer = match reply.result {
             DataResult::Refused(reason) => return self.refused(now, id, row, server, reason, by, out),
@@ -110,7 +114,7 @@ impl Client {
             DataResult::Found { values, context } => {
                 if let Job::ReadToDelete { terms, w } = &row.job {
                     let (terms, w) = (terms.clone(), *w);
-                    self.observe(now, &context);
+                    self.observe(now, &row, &context);
                     return self.delete_what_was_read(now, id, row, terms, w, context, out);
                 }
                 Answer::Found { values, context, by }
@@ -121,15 +125,19 @@ impl Client {
             Answer::Stored { context, .. }
             | Answer::Found { context, .. }
             | Answer::Missing { context, .. } => {
-                self.observe(now, context);
+                self.observe(now, &row, context);
             }
             Answer::Told(_) => {}
         }
         self.finish(now, &row, Ok(answer), out);
     }
 
-    fn observe(&mut self, now: Now, context: &Context) {
-        self.clock.observe(context.stamp, now.wall);
+    /// Learns from the context of a result: that the keyspace is strong, or else the time of the key's last write.
+    fn observe(&mut self, now: Now, row: &Row, context: &Context) {
+        match context.version().and(row.terms()) {
+            Some(terms) => self.strong.note(&terms.keyspace),
+            None => self.clock.observe(context.stamp, now.wall),
+        }
     }
 
     /// The second step of a delete: the read found a value, so write a tombstone over it.
@@ -146,7 +154,9 @@ impl Client {
     ) {
         self.forget_requests(&row);
         row.left = None;
-        row.job = write_job(Terms { quorum: w, ..terms }, Content::Tombstone, Some(context), None);
+        // A strong context would make the delete conditional.
+        let context = context.version().is_none().then_some(context);
+        row.job = write_job(Terms { quorum: w, ..terms }, Content::Tombstone, context, None);
         row.phase = Phase::Placing;
         row.trouble = Trouble::None;
         self.place(now, id, row, out);
@@ -165,8 +175,12 @@ impl Client {
         out: &mut Vec<Output>,
     ) {
         row.attempt_failed(reason);
+        if row.needs_restamp(reason) {
+            return self.restamp(now, id, row, out);
+        }
         let error = Error::refused(row.intent(), reason, &by);
-        if reason.retry() != Retry::Soon {
+        let in_doubt = self.is_in_doubt(&row) && !reason.is_caller_fault();
+        if reason.retry() != Retry::Soon && !in_doubt {
             return self.finish(now, &row, Err(error), out);
         }
         row.trouble = Trouble::Refused(reason, by);
@@ -186,13 +200,18 @@ impl Client {
             row.phase = Phase::Placing;
             return self.place(now, id, row, out);
         }
+        if in_doubt {
+            return self.repeat_later(now, id, row);
+        }
         let again = now.mono.after_ms(self.jitter.delay_ms(row.retries));
         // A retry that times out would turn a known outcome into an unknown one.
         let in_time = row.deadline.ms_left(again) >= CLIENT_RETRY_WORTH_MS;
-        if row.retries >= CLIENT_RETRIES_MAX || !in_time || !self.budget.spend() {
+        // A change of leader refuses all writes of a shard at once. The budget is there for overload.
+        let is_free = reason != Reason::Overloaded && self.is_strong_write(&row);
+        if !(in_time && (is_free || (row.retries < CLIENT_RETRIES_MAX && self.budget.spend()))) {
             return self.finish(now, &row, Err(error), out);
         }
-        row.retries += 1;
+        row.retries = row.retries.saturating_add(1);
         row.phase = Phase::Resting;
         row.wake = again;
         self.park(id, row);
@@ -210,7 +229,8 @@ impl Client {
         out: &mut Vec<Output>,
     ) {
         let in_time = row.deadline.ms_left(now.mono) >= CLIENT_RETRY_WORTH_MS;
-        if reason.may_pass() && in_time {
+        row.attempt_failed(reason);
+        if (reason.may_pass() && in_time) || self.is_in_doubt(&row) {
             row.trouble = Trouble::Refused(reason, by);
             return self.park(id, row);
         }
@@ -284,11 +304,11 @@ impl Client {
 }
 
 impl Row {
-    /// Records a refusal of the current attempt. The write is known not to be applied only if the reason says
-    /// so and no earlier attempt is in doubt, that is, `attempt` is 0.
+    /// Records a refusal of an attempt. The write is known not to be applied only if the reason says
+    /// so and no earlier attempt is in doubt.
     fn attempt_failed(&mut self, reason: Reason) {
         if let Job::Write { write, applied, .. } = &mut self.job
-            && write.attempt == 0
+            && (write.attempt == 0 || settles_all_attempts(reason))
             && reason.outcome() != WriteOutcome::Unknown
         {
             *applied = Applied::No;

@@ -6,7 +6,7 @@
 use crate::client::error::{Error, ErrorKind, Intent};
 use crate::client::io::{Call, Item};
 use crate::limits::{KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, MEMBERS_MAX, VALUE_BYTES_MAX};
-use crate::wire::client::{ClientRequest, Provenance, Reason};
+use crate::wire::client::{ClientRequest, Command, Provenance, Reason};
 
 /// Refuses a call that no server could take.
 ///
@@ -15,6 +15,12 @@ use crate::wire::client::{ClientRequest, Provenance, Reason};
 pub(super) fn check(call: &Call) -> Result<(), Error> {
     let (intent, broken) = match call {
         Call::Get { item } => (Intent::Read, over_limit(item, 0)),
+        Call::Put { item, value, .. } if item.quorum == Command::QUORUM => {
+            // A value just over the limit fits in an encoded command, but the command does not decode.
+            let fits = value.len() <= VALUE_BYTES_MAX
+                || (value.len() <= Command::BYTES_MAX && Command::decode(value.clone()).is_ok());
+            (Intent::WriteUnapplied, over_limit(item, if fits { 0 } else { value.len() }))
+        }
         Call::Put { item, value, .. } => (Intent::WriteUnapplied, over_limit(item, value.len())),
         Call::Delete { item, .. } => (Intent::WriteUnapplied, over_limit(item, 0)),
         Call::Ask { request, .. } => return check_question(request),
@@ -73,6 +79,17 @@ mod tests {
     fn put(keyspace: usize, key: usize, value: usize) -> Call {
         let item = Item::new(&"n".repeat(keyspace), vec![b'k'; key]);
         Call::Put { item, value: Bytes::from(vec![b'v'; value]), context: None }
+    }
+
+    #[test]
+    fn a_command_carries_a_value_up_to_the_same_limit() {
+        use crate::client::{Action, Condition};
+        let put = |bytes| {
+            Command::new(Condition::Version(u64::MAX), Action::Put(vec![0; bytes].into()))
+                .call(Item::new("", "k"))
+        };
+        assert_eq!(check(&put(VALUE_BYTES_MAX)), Ok(()));
+        assert!(check(&put(VALUE_BYTES_MAX + 1)).unwrap_err().text.contains("limit of 1048576 bytes"));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use super::servers::{Dial, Link, Peer};
 use crate::client::error::{CHECK_ADDRESS, Error, ErrorKind};
 use crate::client::io::{Output, ServerId, Target};
 use crate::limits::{CLIENT_ASK_AGAIN_MS, CLIENT_GRACE_MS, CLIENT_HOP_MS, REQUEST_TTL_MS};
-use crate::types::{Epoch, Instant, Now, OpId, RequestId};
+use crate::types::{Epoch, Instant, Now, RequestId};
 use crate::wire::client::{ClientRequest, DataRequest};
 use crate::wire::hello::Server;
 use crate::wire::peer::TimeLeft;
@@ -34,7 +34,7 @@ impl Client {
     }
 
     /// Parks a row because no contact is known or all have just failed. If all refuse connections, they are
-    /// dialed once more after a pause; if they refuse again, the call fails.
+    /// dialed once more after a pause; if they refuse again, the call fails, unless it is in doubt.
     fn wait_for_contacts(
         &mut self,
         now: Now,
@@ -47,6 +47,7 @@ impl Client {
         // Rate limit: a server asked again at once would list the same contacts.
         let ask_at = self.route.asked.map_or(now.mono, |at| at.after_ms(CLIENT_ASK_AGAIN_MS));
         row.wake = match (refused, row.last_round) {
+            (true, _) if self.is_in_doubt(&row) => self.round_at(now),
             (true, Some(at)) if at <= now.mono => return self.give_up(now, &row, out),
             (true, Some(at)) => at,
             (true, None) => *row.last_round.insert(self.round_at(now)),
@@ -277,12 +278,17 @@ impl Client {
 
     /// Marks a write as sent. The first time, assigns the operation id and stamp that all attempts keep.
     fn name_write(&mut self, now: Now, row: &mut Row) {
-        let floor = row.context().map(|context| context.stamp).unwrap_or_default();
-        let Job::Write { write, applied, .. } = &mut row.job else { return };
+        // The stamp of a strong context is a version, not a time.
+        let floor = row
+            .context()
+            .filter(|context| context.version().is_none())
+            .map(|context| context.stamp)
+            .unwrap_or_default();
+        let Job::Write { terms, write, applied } = &mut row.job else { return };
         if *applied == Applied::Unsent {
-            self.last_op += 1;
-            write.op = OpId { client: self.options.id, seq: self.last_op };
-            write.stamp = self.clock.stamp(now.wall, floor);
+            write.op = self.names.take();
+            let corrected = self.strong.stamp(&terms.keyspace, self.time.to_true(now.mono));
+            write.stamp = corrected.unwrap_or_else(|| self.clock.stamp(now.wall, floor));
         }
         *applied = Applied::Maybe;
     }
@@ -337,7 +343,7 @@ impl Client {
             let Some(mut row) = self.take(id) else { continue };
             row.note_lost(why.to_owned());
             let at = match row.last_round {
-                Some(at) if refused && at <= now.mono => {
+                Some(at) if refused && at <= now.mono && !self.is_in_doubt(&row) => {
                     self.give_up(now, &row, out);
                     continue;
                 }

@@ -12,8 +12,8 @@
 use crate::client::error::Intent;
 use crate::client::io::{CallId, ServerId, Target};
 use crate::types::{Instant, RequestId};
-use crate::version::Context;
-use crate::wire::client::{ClientRequest, Provenance, Reason, Terms, Write};
+use crate::version::{Content, Context};
+use crate::wire::client::{Action, ClientRequest, Command, Provenance, Reason, Terms, Write};
 
 /// A row's key. Ids increase, so rows are visited in the order of their calls.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -116,13 +116,15 @@ pub(crate) struct Row {
     pub(crate) retries: u8,
     /// The number of `NotOwner` refusals.
     pub(crate) not_owner: u8,
+    /// How often the write got a new stamp because its own was refused.
+    pub(crate) restamps: u8,
     /// The last thing that went wrong.
     pub(crate) trouble: Trouble,
     /// The server that last refused or lost it: others are preferred.
     pub(crate) avoid: Option<ServerId>,
     /// Set when every server has refused connections: the time of the last redial before the call fails.
     pub(crate) last_round: Option<Instant>,
-    /// A read's earlier attempt that may still be answered.
+    /// An earlier attempt that may still be answered.
     pub(crate) left: Option<Left>,
     /// The bytes it counts toward the client's cap.
     pub(crate) bytes: usize,
@@ -134,6 +136,7 @@ impl Row {
         match &self.job {
             Job::Read { .. } | Job::Ask { .. } => Intent::Read,
             Job::ReadToDelete { .. } => Intent::WriteUnapplied,
+            Job::Write { terms, write, .. } if only_reads(terms, write) => Intent::Read,
             Job::Write { applied, .. } => match applied {
                 Applied::Unsent | Applied::No => Intent::WriteUnapplied,
                 Applied::Maybe => Intent::WriteMaybeApplied,
@@ -169,7 +172,7 @@ impl Row {
         row
     }
 
-    /// Whether the request is safe to send twice.
+    /// Whether the request is safe to send twice in any keyspace.
     pub(crate) fn is_repeatable(&self) -> bool {
         match &self.job {
             Job::Read { .. } | Job::ReadToDelete { .. } | Job::Ask { .. } => true,
@@ -208,4 +211,10 @@ impl Row {
             Job::Read { .. } | Job::ReadToDelete { .. } | Job::Ask { .. } => None,
         }
     }
+}
+
+/// Whether a write carries a command that changes nothing.
+fn only_reads(terms: &Terms, write: &Write) -> bool {
+    let (Command::QUORUM, Content::Value(value)) = (terms.quorum, &write.content) else { return false };
+    Command::decode(value.clone()).is_ok_and(|command| command.action == Action::Ttl)
 }

@@ -8,6 +8,7 @@ use crate::wire::client::{ClientReply, ClusterCommand, ContactInfo, DataReply, D
 use crate::wire::encode_table;
 
 mod slow;
+mod strong;
 
 const SECOND: u64 = 1_000_000;
 

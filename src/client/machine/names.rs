@@ -1,0 +1,38 @@
+//! Operation ids for writes.
+//!
+//! A strong key remembers only the latest write of each client id. So every write in flight has a client id of its
+//! own: the client's, plus a slot number in the upper half. The slot that was freed last is used first, which keeps
+//! the ids that a key must remember few.
+
+use crate::types::{ClientId, OpId};
+
+/// Hands out operation ids.
+#[derive(Debug)]
+pub(crate) struct Names {
+    /// The first client id that was never used.
+    unused: ClientId,
+    /// The client ids without a write in flight.
+    free: Vec<ClientId>,
+    last_seq: u64,
+}
+
+impl Names {
+    pub(crate) fn new(base: ClientId) -> Self {
+        Self { unused: base, free: Vec::new(), last_seq: 0 }
+    }
+
+    /// A new id, whose client id no other write in flight has.
+    pub(crate) fn take(&mut self) -> OpId {
+        let client = self.free.pop().unwrap_or_else(|| {
+            let next = ClientId(self.unused.0.wrapping_add(1 << 64));
+            std::mem::replace(&mut self.unused, next)
+        });
+        self.last_seq += 1;
+        OpId { client, seq: self.last_seq }
+    }
+
+    /// Frees the slot of a write that will not be sent again under this id.
+    pub(crate) fn free(&mut self, op: OpId) {
+        self.free.push(op.client);
+    }
+}

@@ -1,0 +1,92 @@
+//! What differs for writes to strong keyspaces: they are safe to repeat, and their stamps follow the cluster's time.
+//!
+//! A strong key keeps a receipt of each recent write, and answers a repeat from it. The stamp tells the key whether
+//! such a receipt could have been dropped already.
+
+use super::Client;
+use super::row::{Applied, Job, Phase, Row, RowId};
+use crate::client::io::Output;
+use crate::limits::CLIENT_RETRIES_MAX;
+use crate::types::{Instant, Now, Stamp, WallMs};
+use crate::version::Context;
+use crate::wire::client::{Command, Reason};
+use std::collections::BTreeMap;
+
+/// The keyspaces that replies have shown to be strong. One that has refused a stamp comes with the cluster's time,
+/// and the true monotonic time at which that was heard.
+#[derive(Debug, Default)]
+pub(crate) struct StrongKeyspaces(BTreeMap<String, Option<(WallMs, Instant)>>);
+
+impl StrongKeyspaces {
+    pub(crate) fn note(&mut self, keyspace: &str) {
+        if !self.0.contains_key(keyspace) {
+            self.0.insert(keyspace.to_owned(), None);
+        }
+    }
+
+    /// A stamp in the cluster's time, if the keyspace has refused one from the client's own clock.
+    pub(crate) fn stamp(&self, keyspace: &str, now: Instant) -> Option<Stamp> {
+        let (time, heard) = (*self.0.get(keyspace)?)?;
+        Some(Stamp::at(WallMs(time.0 + now.micros_since(heard) / 1000)))
+    }
+}
+
+impl Client {
+    /// Whether the row is a write that is applied at most once, however often it is sent.
+    pub(super) fn is_strong_write(&self, row: &Row) -> bool {
+        let Job::Write { terms, write, .. } = &row.job else { return false };
+        let listed = || self.route.table()?.keyspace(&terms.keyspace);
+        terms.quorum == Command::QUORUM
+            || write.context.as_ref().and_then(Context::version).is_some()
+            || self.strong.0.contains_key(&terms.keyspace)
+            || listed().is_some_and(|(id, _)| id.is_strong())
+    }
+
+    /// Whether the row is a strong write that may have been applied. A repeat can find out, so only the deadline
+    /// ends it with an unknown outcome.
+    pub(super) fn is_in_doubt(&self, row: &Row) -> bool {
+        matches!(row.job, Job::Write { applied: Applied::Maybe, .. }) && self.is_strong_write(row)
+    }
+
+    /// Repeats a write that is in doubt, after a pause.
+    pub(super) fn repeat_later(&mut self, now: Now, id: RowId, mut row: Row) {
+        row.count_attempt();
+        row.wake = now.mono.after_ms(self.jitter.delay_ms(row.retries)).min(row.deadline);
+        row.retries = row.retries.saturating_add(1);
+        row.phase = Phase::Resting;
+        self.park(id, row);
+    }
+
+    /// Records the cluster's time from the refusal of a row's stamp.
+    pub(super) fn learn_time(&mut self, now: Now, row: &Row, time: Stamp) {
+        if let Some(terms) = row.terms() {
+            self.strong.0.insert(terms.keyspace.clone(), Some((time.wall(), self.time.to_true(now.mono))));
+        }
+    }
+
+    /// Sends a write again under a new id and stamp. No attempt of it may have been applied.
+    pub(super) fn restamp(&mut self, now: Now, id: RowId, mut row: Row, out: &mut Vec<Output>) {
+        if let Job::Write { write, applied, .. } = &mut row.job {
+            self.names.free(write.op);
+            *applied = Applied::Unsent;
+        }
+        row.restamps += 1;
+        row.phase = Phase::Placing;
+        self.place(now, id, row, out);
+    }
+}
+
+impl Row {
+    /// Whether this refusal is mended by [`Client::restamp`].
+    pub(super) fn needs_restamp(&self, reason: Reason) -> bool {
+        reason == Reason::WRONG_CLOCK
+            && matches!(self.job, Job::Write { applied: Applied::No, .. })
+            && self.restamps < CLIENT_RETRIES_MAX
+    }
+}
+
+/// Whether a refusal holds for all attempts of a write. A key would have answered from its receipt if an earlier
+/// attempt had been applied, and an eventual keyspace applies no command.
+pub(super) fn settles_all_attempts(reason: Reason) -> bool {
+    matches!(reason, Reason::CHANGED | Reason::NOT_STRONG)
+}

@@ -1,0 +1,142 @@
+//! Writes to strong keyspaces: their ids, stamps and repeats.
+
+use super::*;
+use crate::client::{Action, Command, Condition, Effect, Status};
+
+const SUM: Effect = Effect { status: Status::Applied, version: 5, number: 1 };
+
+fn command(action: Action) -> Call {
+    Command::new(Condition::Always, action).call(item("k"))
+}
+
+impl World {
+    /// Answers the only unchecked request, and returns its write.
+    fn answer_write(&mut self, result: DataResult) -> Write {
+        let (addr, request, message) = self.sent();
+        self.answer(&addr, request, result);
+        write_of(&message)
+    }
+
+    fn refuse_stamp(&mut self, time: WallMs) -> Write {
+        let (addr, request, sent) = self.sent();
+        let message = ClientReply::Data(DataReply::wrong_clock(Provenance::default(), Stamp::at(time)));
+        self.tell(Input::Reply { server: self.server(&addr), request, message });
+        write_of(&sent)
+    }
+
+    fn pass_until_sent_or_done(&mut self) {
+        while self.sends.is_empty() && self.done.is_empty() {
+            self.pass_ms(1);
+        }
+    }
+}
+
+#[test]
+fn writes_in_flight_have_different_client_ids_and_later_ones_reuse_them() {
+    let mut world = World::new(Routing::Forwarder);
+    world.call(put("k"));
+    let first = write_of(&world.sent().2).op;
+    world.call(put("k"));
+    let second = world.answer_write(stored()).op;
+    world.call(put("k"));
+    let third = world.answer_write(stored()).op;
+    assert_ne!(first.client, second.client);
+    assert!(third.client == second.client && third.seq > second.seq);
+}
+
+#[test]
+fn a_command_in_doubt_is_repeated_under_its_id_without_a_retry_budget() {
+    let mut world = World::new(Routing::Forwarder);
+    while world.client.budget.spend() {}
+    world.call(command(Action::Add(1)));
+    let first = world.answer_write(DataResult::Refused(Reason::Unconfirmed));
+    for reason in [Reason::Overloaded, Reason::NoQuorum, Reason::Expired, Reason::Unconfirmed].repeat(2) {
+        world.pass_until_sent_or_done();
+        let repeat = world.answer_write(DataResult::Refused(reason));
+        assert!(repeat.attempt > 0 && (repeat.op, repeat.stamp) == (first.op, first.stamp));
+    }
+    world.pass_until_sent_or_done();
+    world.answer_write(SUM.into_result(0));
+    assert_eq!(world.outcome().unwrap().effect(), Some(SUM));
+}
+
+#[test]
+fn a_command_is_unknown_only_at_its_deadline_and_asking_for_a_lifetime_never_is() {
+    for (action, kind) in [(Action::Add(1), ErrorKind::Unknown), (Action::Ttl, ErrorKind::Timeout)] {
+        let mut world = World::new(Routing::Forwarder);
+        world.call(command(action));
+        world.unreachable = (1..=3).map(node_addr).collect();
+        world.close("n1");
+        world.pass_ms(u64::from(REQUEST_TTL_MS) - 1);
+        assert_eq!(world.done, []);
+        world.pass_ms(1);
+        assert_eq!(world.outcome().unwrap_err().kind, kind);
+    }
+}
+
+#[test]
+fn a_command_that_one_node_sits_on_is_repeated_at_another() {
+    let mut world = World::new(Routing::Forwarder);
+    world.call(command(Action::Add(1)));
+    let (slow, request, first) = world.sent();
+    world.pass_until_sent_or_done();
+    world.answer(&slow, request, DataResult::Refused(Reason::Unconfirmed));
+    assert_eq!(world.answer_write(SUM.into_result(0)), Write { attempt: 1, ..write_of(&first) });
+    assert_eq!(world.outcome().unwrap().effect(), Some(SUM));
+}
+
+#[test]
+fn a_repeat_that_finds_the_key_changed_is_a_conflict() {
+    let mut world = World::new(Routing::Forwarder);
+    let context = Some(Context::of_version(u64::MAX / 2, 0));
+    world.call(Call::Put { item: item("k"), value: "v".into(), context });
+    assert!(write_of(&world.sent().2).stamp.wall() < WallMs(1_001_000), "a version is not a time");
+    world.close("n1");
+    world.answer_write(DataResult::Refused(Reason::CHANGED));
+    assert_eq!(world.outcome().unwrap_err().kind, ErrorKind::Conflict);
+}
+
+#[test]
+fn a_wrong_clock_is_corrected_once_and_only_for_that_keyspace() {
+    let mut world = World::new(Routing::Forwarder);
+    world.call(put("k"));
+    let first = world.refuse_stamp(WallMs(5000));
+    let second = world.answer_write(stored());
+    assert!(second.op.seq > first.op.seq);
+    assert_eq!((second.attempt, second.stamp.wall()), (0, WallMs(5000)));
+    world.pass_ms(700);
+    world.call(put("k"));
+    assert_eq!(world.answer_write(stored()).stamp.wall(), WallMs(5700));
+    world.call(Call::Put { item: Item::new("other", "k"), value: "v".into(), context: None });
+    assert!(world.answer_write(stored()).stamp > first.stamp);
+}
+
+#[test]
+fn a_stamp_is_replaced_only_a_few_times_and_never_in_doubt() {
+    let mut world = World::new(Routing::Forwarder);
+    world.call(put("k"));
+    for _ in 0..=crate::limits::CLIENT_RETRIES_MAX {
+        world.refuse_stamp(WallMs(5000));
+    }
+    assert_eq!(world.outcome().unwrap_err().kind, ErrorKind::Failed);
+    world.call(put("k"));
+    let first = write_of(&world.sent().2);
+    world.close("n1");
+    world.refuse_stamp(WallMs(9000));
+    world.pass_until_sent_or_done();
+    let repeat = world.answer_write(stored());
+    assert_eq!((repeat.op, repeat.stamp), (first.op, first.stamp));
+}
+
+#[test]
+fn a_plain_delete_of_a_strong_key_does_not_depend_on_the_version_it_read() {
+    let mut world = World::new(Routing::Forwarder);
+    world.call(Call::Delete { item: item("k"), context: None });
+    let (addr, request, _) = world.sent();
+    world.answer(
+        &addr,
+        request,
+        DataResult::Found { values: Vec::new(), context: Context::of_version(5, 0) },
+    );
+    assert_eq!(world.answer_write(stored()).context, None);
+}
