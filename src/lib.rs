@@ -66,6 +66,8 @@ pub mod mutant;
 pub mod node;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod quorum;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
+pub mod register;
 pub(crate) mod report;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod ring;

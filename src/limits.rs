@@ -474,3 +474,38 @@ const _: () = assert!(IMPORT_LINE_BYTES_MAX >= (KEY_BYTES_MAX + VALUE_BYTES_MAX)
 
 /// Longest zone name in bytes. Every member's zone is part of the table.
 pub const ZONE_BYTES_MAX: usize = 64;
+
+/// Largest value in the log: a client's, and the receipts of a strong key.
+pub const STORED_VALUE_BYTES_MAX: usize = VALUE_BYTES_MAX + (64 << 10);
+/// How long a strong key remembers a command, so that a retry is applied once. Five times the default deadline.
+pub const RECEIPT_MS: u64 = 10_000;
+/// Clients whose latest command a strong key remembers. Their receipts are written with each change: 41 KiB at most.
+pub const RECEIPTS_MAX: usize = 1024;
+/// Requests for one strong key that share a proposal. Their receipts must outlast the next proposal.
+pub const CALLS_PER_PROPOSAL: usize = RECEIPTS_MAX / 2;
+/// How far the stamp of a write to a strong key may be ahead of the cluster's time.
+pub const STRONG_STAMP_AHEAD_MS: u64 = 2000;
+/// When a proposal is first sent again to an owner that has not voted. Far above a usual sync.
+pub const PROPOSE_AGAIN_MS: u64 = 400;
+/// The mean pause before an election after one failed term, and after many. A rival needs about three syncs.
+pub const ELECTION_PAUSE_MS: (u64, u64) = (8, 128);
+/// Least time between two looks at the deadlines and pauses of all strong requests.
+pub const QUEUE_LOOK_MS: u64 = 4;
+/// The pause between two steps of the sweep over strong shards, and between two passes.
+pub const STRONG_SWEEP_MS: (u64, u64) = (5, 1000);
+/// Shards visited in one step of that sweep.
+pub const STRONG_SWEEP_SHARDS: usize = 128;
+/// Keys walked in one step of that sweep: about a quarter of a millisecond.
+pub const STRONG_SWEEP_KEYS: usize = 2000;
+/// Passes of that sweep for which a shard's dead keys wait while an owner's copy is being repaired.
+pub const UNEQUAL_SWEEPS_MAX: u32 = 30;
+/// How often the other clocks are read, if there is a strong keyspace.
+pub const CLOCK_ASK_MS: u64 = 1000;
+/// A slower reading of a clock is ignored. A key may end twice this late.
+pub const CLOCK_REPLY_MS_MAX: u64 = 500;
+/// How long the last reading of a silent clock counts. Clocks drift apart by some 30 ms in that time.
+pub const CLOCK_READING_KEPT_MS: u64 = 600_000;
+/// A larger jump of the wall clock against the monotonic one voids all readings.
+pub const CLOCK_STEP_MS: u64 = 250;
+/// Two clocks without a third give the cluster's time if they are this close.
+pub const CLOCKS_AGREE_MS: u64 = 1000;

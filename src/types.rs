@@ -71,6 +71,14 @@ pub struct Dot {
     pub seq: u64,
 }
 
+/// One period in which one node leads a strong shard.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub struct Term(pub u64);
+
+/// Orders the proposals for a strong shard: a [`Term`] in the high bits, and the leader's count below it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub struct Ballot(pub u64);
+
 /// A cluster-wide counter for reaping. Once a fence is enforced, objects read under an older one are refused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Fence(pub u32);
@@ -151,6 +159,45 @@ impl KeyspaceId {
     pub fn is_strong(self) -> bool {
         self.0 & Self::FIRST_STRONG.0 != 0
     }
+}
+
+impl Ballot {
+    const COUNT_BITS: u32 = 26;
+
+    /// The start of the term that follows `term`.
+    #[must_use]
+    pub fn after(term: Term) -> Self {
+        Self(term.0.saturating_add(1) << Self::COUNT_BITS)
+    }
+
+    /// Its term.
+    #[must_use]
+    pub fn term(self) -> Term {
+        Term(self.0 >> Self::COUNT_BITS)
+    }
+
+    /// Whether half of the term's numbers are used, so that the leader should take the next term.
+    #[must_use]
+    pub fn is_near_end(self) -> bool {
+        self.0 >> (Self::COUNT_BITS - 1) & 1 == 1
+    }
+
+    /// Whether it belongs to a term, and fits in a dot.
+    #[must_use]
+    pub fn is_valid(self) -> bool {
+        self.term() > Term(0) && self.0 <= u64::MAX / 2
+    }
+
+    /// The dot under which a register with this ballot is stored.
+    #[must_use]
+    pub fn dot(self) -> Dot {
+        Dot { actor: Actor::default(), seq: self.0 }
+    }
+}
+
+impl WallMs {
+    /// The expiry of a strong key's tombstone. It is stored as a value that ended long ago, because it has receipts.
+    pub(crate) const DELETED: Self = Self(1);
 }
 
 impl Instant {

@@ -394,7 +394,7 @@ mod tests {
         add(&mut census, merge("b", 0, &[], &[(3, Kind::Tombstone)]));
         add(&mut census, merge("c", 1, &[], &[(4, Kind::Value(1))]));
         let (keyspace, sector) = (KeyspaceId(0), SectorId(1));
-        let shelf = ShelfRecord { keyspace, sector, fence: 0, dropped_below: 450, needs_rebuild: false };
+        let shelf = ShelfRecord { keyspace, sector, fence: 0, dropped_below: 450, ..ShelfRecord::default() };
         add(&mut census, OutlineRecord::Shelf(shelf)); // "c" is void.
         let mut report = Report::default();
         census.close(&mut report);

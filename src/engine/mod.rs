@@ -51,7 +51,7 @@ pub use log::index_file;
 pub use log::manifest::{Manifest, ManifestError};
 pub use log::record::{
     BadStretch, FORMAT_VERSION, MergeRecord, OutlineRecord, Record, RecordError, RecordOutline,
-    SEGMENT_HEADER_BYTES, ShelfRecord, read_record, value_of, write_merge, write_record,
+    SEGMENT_HEADER_BYTES, ShelfRecord, Votes, read_record, value_of, write_merge, write_record,
 };
 pub use log::writer::{LogWriter, SyncPlan, is_full};
 pub use read::{Fetched, Found, Loaded, ValueName, Wanted};

@@ -1,10 +1,11 @@
 //! Operations on whole shards: listing their keys, reading their hash trees, dropping them.
 
-use super::Engine;
 use super::index::outline::Outline;
 use super::index::tree::LEAVES;
-use super::log::record::{Record, ShelfRecord};
-use crate::types::{Key, KeyspaceId, SectorId, Shard};
+use super::log::record::{Record, ShelfRecord, Votes};
+use super::{Engine, Ticket};
+use crate::ring::Durability;
+use crate::types::{Ballot, Key, KeyspaceId, SectorId, Shard};
 
 impl Engine {
     /// The keys of a shard after `after`, with their outlines, in index order.
@@ -53,20 +54,32 @@ impl Engine {
     /// Drops a shard, and records whether it must be rebuilt from the other owners.
     pub(super) fn drop_shard(&mut self, shard: Shard, needs_rebuild: bool) {
         let below = self.log.end();
-        let mut record = self.shelf_records.get(&shard).map_or_else(
-            || ShelfRecord {
-                keyspace: shard.0,
-                sector: shard.1,
-                fence: 0,
-                dropped_below: 0,
-                needs_rebuild: false,
-            },
-            |entry| entry.0,
-        );
+        let mut record = self.shelf_record(shard);
+        if shard.0.is_strong() {
+            // Without its keys the floor would claim that they were removed.
+            record.votes = Votes { floor: Ballot(0), is_learner: needs_rebuild, ..record.votes };
+        }
         (record.dropped_below, record.needs_rebuild) = (below.max(1), needs_rebuild);
         self.write_shelf(record, true);
         self.index.drop_shelf(shard);
         self.forget_valueless_of_shard(shard);
+    }
+
+    /// What this node has agreed to for a strong shard.
+    #[must_use]
+    pub fn votes(&self, shard: Shard) -> Votes {
+        self.shelf_record(shard).votes
+    }
+
+    /// Logs new votes for a strong shard.
+    pub fn store_votes(&mut self, shard: Shard, votes: Votes, durability: Durability) -> Ticket {
+        self.write_shelf(ShelfRecord { votes, ..self.shelf_record(shard) }, durability == Durability::Sync);
+        self.log.last_record()
+    }
+
+    fn shelf_record(&self, (keyspace, sector): Shard) -> ShelfRecord {
+        let known = self.shelf_records.get(&(keyspace, sector));
+        known.map_or(ShelfRecord { keyspace, sector, ..ShelfRecord::default() }, |entry| entry.0)
     }
 
     /// Logs a shard's state. Its previous state record becomes garbage.

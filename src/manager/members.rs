@@ -132,6 +132,9 @@ impl Manager {
                 self.members.note_told(conn, epoch);
                 out.push(Output::Node { conn, message: ManagerToNode::Table(bytes) });
             }
+            NodeToManager::AskTime(asked) => {
+                out.push(Output::Node { conn, message: ManagerToNode::Time { asked, wall: now.wall } });
+            }
             NodeToManager::HandedOver => self.note_handed_over(conn),
             NodeToManager::Table(bytes) => self.adopt(now, bytes, out),
         }

@@ -124,6 +124,14 @@ impl Node {
             PeerRequest::Transfer { role, place, fence, entries } => {
                 replica.store_bulk(asker, (place, fence), &entries, role, base)?;
             }
+            PeerRequest::Propose(proposals) => replica.vote_all(asker, &proposals, base),
+            PeerRequest::Tend { shard, stale } => {
+                self.requests.strong.tend(from, shard, &stale, &mut self.env)
+            }
+            PeerRequest::ConfirmArrival(places) => replica.confirm_arrival(asker, &places, base)?,
+            PeerRequest::AskTime(asked) => {
+                base.reply(asker, ClusterReply::Time { asked, wall: base.now.wall })
+            }
             PeerRequest::Doubt { place } => replica.inherit_doubt(asker, place, base)?,
             PeerRequest::Settle { reap: false, places, .. } => {
                 replica.confirm_candidates(asker, &places, base);
@@ -179,6 +187,9 @@ impl Node {
             }
             ClusterReply::Heard { node, ms_ago } => self.env.peers.told_of(node, ms_ago),
             ClusterReply::Gossip { rumors } => self.hear_rumors(&rumors),
+            ClusterReply::Time { asked, wall } => {
+                self.env.peers.clocks.note(from, asked, wall, self.env.base.now.mono)
+            }
             ClusterReply::Table(bytes) => self.on_table(&bytes),
             ClusterReply::Changes(changes) => self.on_peer_changes(from, &changes),
         }
@@ -233,12 +244,14 @@ impl Node {
         self.check_peers();
         self.upkeep.anti_entropy.tick(&self.upkeep.transfers, &mut self.env);
         self.upkeep.reaping.tick(&mut self.env);
+        self.requests.strong.tick(&mut self.env);
     }
 
     fn on_turn_end(&mut self, is_calm: bool) {
         if self.env.peers.incarnations.note_fence(self.env.replica.fence()) {
             self.store_incarnations();
         }
+        self.ask_clocks();
         let wake = self.deadline();
         let Env { base, replica, traffic, .. } = &mut self.env;
         traffic.freshness.turn_ended(base.now.mono, is_calm, wake);
@@ -277,6 +290,7 @@ impl Node {
                 self.requests.on(id, event, &mut self.env);
                 self.upkeep.anti_entropy.collect_gaps(&mut self.env);
             }
+            Owner::Strong => self.requests.strong.on(id, event, &mut self.env),
             Owner::Replica => self.env.replica.on(id, event, &mut self.env.base),
             Owner::Upkeep(task) => self.upkeep.on(task, id, event, &mut self.env),
             Owner::Disk if matches!(event, Event::Due) => self.end_disk_wait(id),
@@ -300,11 +314,18 @@ fn is_request_traffic(input: &Input) -> bool {
         Input::Requests(_)
             | Input::Client { message: ClientRequest::Data { .. }, .. }
             | Input::Peer {
-                message: Request::Forward { .. } | Request::Store { .. } | Request::Confirm(_),
+                message: Request::Forward { .. }
+                    | Request::Store { .. }
+                    | Request::Confirm(_)
+                    | Request::Propose(_)
+                    | Request::Tend { .. },
                 ..
             }
             | Input::PeerReply {
-                message: Reply::Forwarded(_) | Reply::Stored { .. } | Reply::Confirmed { .. },
+                message: Reply::Forwarded(_)
+                    | Reply::Stored { .. }
+                    | Reply::Confirmed { .. }
+                    | Reply::Voted(_),
                 ..
             }
     )

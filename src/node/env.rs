@@ -7,8 +7,9 @@ use super::peers::Peers;
 use super::replica::Replica;
 use super::traffic::Traffic;
 use crate::mutant::Mutant;
-use crate::ring::Table;
-use crate::types::{Instant, NodeId, SectorId, WallMs};
+use crate::register::ClusterTime;
+use crate::ring::{Slot, Table};
+use crate::types::{Instant, NodeId, Room, SectorId, Shard, WallMs};
 use crate::wire::peer::PeerRequest;
 use std::sync::Arc;
 
@@ -74,6 +75,28 @@ impl Env {
             .iter()
             .copied()
             .filter(|&node| node != self.me() && self.reaches(node))
+    }
+
+    /// The owner that should lead a strong shard: the first that is well and has room. Nodes that disagree about this
+    /// take terms from each other, which is slow but safe.
+    pub fn leader_of(&self, shard: Shard) -> Option<NodeId> {
+        let mut best = None;
+        for node in self.base.view.slots_of(shard).iter().map(Slot::holder) {
+            match if node == self.me() { Some(self.replica.room()) } else { self.peers.fitness(node) } {
+                Some(Room::Enough) => return Some(node),
+                Some(Room::Low) => best = best.or(Some(node)),
+                Some(Room::Full) | None => {}
+            }
+        }
+        best
+    }
+
+    /// The time by which strong keys expire, if it is known. A node without peers goes by its own clock.
+    pub fn cluster_time(&self) -> Option<ClusterTime> {
+        if self.peers.all().next().is_none() || self.is_planted(Mutant::ExpireByOwnClock) {
+            return Some(ClusterTime { earliest: self.base.now.wall, latest: self.base.now.wall });
+        }
+        self.peers.clocks.time(self.base.now)
     }
 
     /// A time that is long past by this node's clock and by most clocks of `nodes`. One wrong clock cannot advance it.

@@ -26,6 +26,7 @@ use std::sync::Arc;
 impl Node {
     pub(super) fn on_manager_up(&mut self) {
         self.is_manager_up = true;
+        self.env.peers.clocks.ask_now();
         self.report_at = self.env.now().after_ms(REPORT_MS);
         let (identity, options) = (&self.env.replica.identity, &self.env.base.options);
         self.tell_manager(NodeToManager::Join(Join {
@@ -60,6 +61,9 @@ impl Node {
                 }
             }
             ManagerToNode::CannotLeave { text } => self.on_leave_refused(&text),
+            ManagerToNode::Time { asked, wall } => {
+                self.env.peers.clocks.note(NodeId(0), asked, wall, self.env.base.now.mono)
+            }
             ManagerToNode::OfferTable => {
                 if let Some(ours) = self.env.base.view.adopted() {
                     self.tell_manager(NodeToManager::Table(ours.bytes.clone()));

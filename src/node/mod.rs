@@ -4,7 +4,7 @@
 //!             Node: dispatch, intake, membership, watch, status
 //!                  |                                 |
 //!              requests                           upkeep          may use all below (an Env), not each other
-//!        forward, write, read      transfer, handoff, anti-entropy, reaping
+//!    forward, write, read, strong   transfer, handoff, anti-entropy, reaping
 //!                  |                                 |
 //!               replica            peers          traffic         may use the Base, not each other
 //!          this node's data    the other nodes   measurements
@@ -41,6 +41,7 @@ mod watch;
 pub use options::Options;
 pub use peers::lives_fault;
 pub use replica::{fence_fault, is_accounted_for};
+pub use traffic::StrongCounts;
 pub(crate) use traffic::is_late;
 
 use crate::engine::{Engine, Storage};
@@ -48,7 +49,7 @@ use crate::limits::OWED_BYTES_MAX;
 use crate::machine::Machine;
 use crate::mutant::Mutant;
 use crate::ring::{Durability, Table};
-use crate::types::{Epoch, Health, Instant, NodeId, Now};
+use crate::types::{Epoch, Health, Instant, NodeId, Now, Shard};
 use crate::wire::hello;
 use base::Base;
 use env::Env;
@@ -198,6 +199,12 @@ impl Node {
         &self.env.replica.engine
     }
 
+    /// Whether this node's copy of a strong shard may not vote.
+    #[must_use]
+    pub fn is_learner(&self, shard: Shard) -> bool {
+        self.engine().votes(shard).is_learner
+    }
+
     /// Whether an earlier incarnation may have lost unsynced writes.
     pub(crate) fn may_lack_unsynced(&self) -> bool {
         self.env.replica.trust.has_lost(Durability::Os)
@@ -224,6 +231,11 @@ impl Machine for Node {
 
     fn deadline(&self) -> Option<Instant> {
         let timers = [self.report_at, self.env.peers.schedule.wake(), self.upkeep.wake()];
-        timers.into_iter().chain(self.env.base.pending.next_wake()).chain(self.engine().deadline()).min()
+        let optional = [
+            self.env.base.pending.next_wake(),
+            self.engine().deadline(),
+            self.requests.strong.wake(&self.env),
+        ];
+        timers.into_iter().chain(optional.into_iter().flatten()).min()
     }
 }

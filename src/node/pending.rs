@@ -24,6 +24,8 @@ pub struct RowId {
 pub enum Owner {
     /// A client's request that this node forwards or coordinates.
     Requests,
+    /// The requests and proposals of strong keyspaces.
+    Strong,
     /// A peer's read of the local copy.
     Replica,
     /// Background work.

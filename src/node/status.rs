@@ -1,13 +1,14 @@
 //! Status reports on the node and the cluster, for clients and heartbeats. They do not need the manager.
 
-use super::Node;
 use super::env::Env;
 use super::io::Lane;
 use super::replica::Owed;
+use super::{Node, StrongCounts};
 use crate::engine::{Kind, Outline};
 use crate::limits::{DUMP_BYTES_MAX, DUMP_ENTRIES_MAX, DUMP_LOOKED_MAX};
+use crate::register;
 use crate::ring::Slot;
-use crate::types::{Epoch, Health, Incarnation, Key, Lived, NodeId, SectorId, WallMs};
+use crate::types::{Epoch, Health, Incarnation, Key, Lived, NodeId, SectorId, Shard, WallMs};
 use crate::wire::Vitals;
 use crate::wire::client::{
     ClientReply, ClusterStatus, ContactInfo, DumpEntry, Figures, HintStatus, NodeStatus,
@@ -27,11 +28,21 @@ impl Node {
         }
     }
 
+    /// The node's work on strong keyspaces.
+    #[must_use]
+    pub fn strong_counts(&self) -> StrongCounts {
+        StrongCounts { learners: self.env.replica.voter.learning.len() as u64, ..self.env.traffic.strong }
+    }
+
     pub(super) fn vitals(&self) -> Vitals {
         let (Env { base, replica, traffic, .. }, anti_entropy) = (&self.env, &self.upkeep.anti_entropy);
         let (size, hints) = (replica.engine.size(), replica.ledger.in_engine());
         let sectors = self.table().map_or(0, |table| table.sectors.len());
-        let uncompared = replica.trust.shards_in_doubt().max(anti_entropy.sectors_uncompared(&self.env));
+        let uncompared = replica
+            .trust
+            .shards_in_doubt()
+            .max(replica.voter.learning.len())
+            .max(anti_entropy.sectors_uncompared(&self.env));
         Vitals {
             epoch: base.view.epoch(),
             keys: size.0.saturating_sub(hints.0),
@@ -150,6 +161,10 @@ impl Node {
         let from = after.as_ref().map_or(SectorId(0), |cursor| cursor.0);
         let places = self.engine().places((id, from)).take_while(|place| place.0 == id);
         let mut entries: Vec<DumpEntry> = Vec::new();
+        let wall = match id.is_strong() {
+            true => self.env.cluster_time().map_or(WallMs::DELETED, |time| time.earliest),
+            false => self.env.base.now.wall,
+        };
         let (mut looked, mut bytes) = (0, 0);
         for place in places {
             let cursor = after.as_ref().filter(|cursor| cursor.0 == place.1).map(|cursor| &cursor.1);
@@ -157,7 +172,7 @@ impl Node {
                 if let Some(outline) =
                     key.starts_with(prefix).then(|| self.engine().outline(place, key)).flatten()
                 {
-                    let entry = dump_entry(place.1, key, &outline, self.env.base.now.wall);
+                    let entry = dump_entry(place, key, &outline, wall);
                     bytes += key.len() + entry.siblings.len() * 28;
                     entries.push(entry);
                 }
@@ -176,11 +191,13 @@ fn not_joined() -> ClientReply {
     ClientReply::Error("this node has not joined a cluster yet; try again".to_owned())
 }
 
-fn dump_entry(sector: SectorId, key: &[u8], outline: &Outline, wall: WallMs) -> DumpEntry {
+fn dump_entry((keyspace, sector): Shard, key: &[u8], outline: &Outline, wall: WallMs) -> DumpEntry {
     let siblings = outline.siblings().iter().map(|sibling| {
         let length = match sibling.content.kind {
             // An expired value is shown as deleted.
-            Kind::Value(bytes) => Some(bytes).filter(|_| !sibling.has_expired(wall)),
+            Kind::Value(_) if sibling.has_expired(wall) => None,
+            Kind::Value(bytes) if keyspace.is_strong() => Some(register::value_bytes(sibling.stamp, bytes)),
+            Kind::Value(bytes) => Some(bytes),
             Kind::Tombstone | Kind::Emptied => None,
         };
         (sibling.dot, sibling.stamp, length)

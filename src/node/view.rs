@@ -7,6 +7,7 @@ use super::routes::{Route, Routes};
 use crate::engine::{Engine, FileName, Storage, Ticket};
 use crate::limits::COMPARE_PLACES_MAX;
 use crate::mutant::{Mutant, Planted};
+use crate::register::Majority;
 use crate::ring::{Ages, Changes, Durability, MemberState, Slot, Table};
 use crate::types::{Epoch, KeyspaceId, NodeId, SectorId, Shard};
 use crate::wire::peer::{Place, Refusal};
@@ -122,6 +123,31 @@ impl View {
     #[inline]
     pub fn route(&self, sector: SectorId, n: u8) -> Route {
         self.adopted().and_then(|ours| ours.routes.route(&ours.table, self.me, sector, n)).unwrap_or_default()
+    }
+
+    /// The route of a shard.
+    pub fn route_of(&self, (keyspace, sector): Shard) -> Route {
+        let entry = self.table().and_then(|table| table.keyspaces.get(&keyspace));
+        entry.map(|entry| self.route(sector, entry.settings.n)).unwrap_or_default()
+    }
+
+    /// The owners that vote on a strong shard.
+    pub fn majority(&self, shard: Shard) -> Majority {
+        Majority::new(
+            self.slots_of(shard),
+            |node| self.table().is_some_and(|table| table.is_lost(node)),
+            self.planted,
+        )
+    }
+
+    /// Whether the cluster has a strong keyspace.
+    pub fn has_strong(&self) -> bool {
+        self.table().and_then(|table| table.keyspaces.last_key_value()).is_some_and(|(id, _)| id.is_strong())
+    }
+
+    /// Whether a slot of a sector is moving.
+    pub fn is_moving(&self, sector: SectorId) -> bool {
+        self.table().is_some_and(|table| table.sector(sector).is_moving())
     }
 
     /// The nodes that stand in for absent owners of a sector, in order of preference.

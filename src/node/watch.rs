@@ -16,6 +16,7 @@ use super::pending::Event;
 use crate::engine::FileName;
 use crate::limits::STALL_MS;
 use crate::types::{Epoch, Health, Lived, NodeId};
+use crate::wire::manager::NodeToManager;
 use crate::wire::peer::{ClusterReply, Heartbeat, Introduction, PeerRequest};
 
 impl Node {
@@ -47,6 +48,16 @@ impl Node {
         }
         let wanted = self.env.peers.next_look().into_iter().chain(self.upkeep.handoffs.wake(&self.env));
         self.env.peers.schedule.plan(now, wanted);
+    }
+
+    /// Reads the clocks of the peers and the manager, if that is due. Only strong keyspaces need them.
+    pub(super) fn ask_clocks(&mut self) {
+        let Env { base, peers, .. } = &mut self.env;
+        if base.view.has_strong() && peers.clocks.take_turn(base.now) {
+            let now = base.now.mono;
+            peers.linked().for_each(|peer| base.notify(peer, Lane::Foreground, PeerRequest::AskTime(now)));
+            base.out.extend(self.is_manager_up.then_some(Output::Manager(NodeToManager::AskTime(now))));
+        }
     }
 
     /// Writes what is known of the peers' incarnations, if that is due.
@@ -100,6 +111,7 @@ impl Node {
             self.upkeep.fall_behind(peer, missed, is_sound && is_current, env);
         }
         if is_current && named.first().is_some_and(|present| env.peers.open(peer, present.life, env.now())) {
+            env.peers.clocks.ask_now();
             self.probe(peer);
             self.upkeep.transfers.stream(&mut self.env);
         }

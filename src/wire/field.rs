@@ -18,10 +18,12 @@
 
 use super::codec::{DecodeError, Reader, Writer};
 use crate::types::{
-    ClientId, ClusterId, DiskUuid, Epoch, Fence, Incarnation, KeyspaceId, NodeId, SectorId, Stamp, WallMs,
+    Ballot, ClientId, ClusterId, DiskUuid, Epoch, Fence, Incarnation, Instant, KeyspaceId, NodeId, SectorId,
+    Stamp, Term, WallMs,
 };
 use bytes::Bytes;
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 /// A value that can be part of a message, encoded in the given form.
 pub(crate) trait Field<Form = Plain>: Sized {
@@ -84,7 +86,7 @@ numbers! {
     u8: ;
     u16: KeyspaceId, SectorId;
     u32: Fence, Incarnation, NodeId;
-    u64: Epoch, Stamp, WallMs;
+    u64: Ballot, Epoch, Instant, Stamp, Term, WallMs;
     u128: ClientId, ClusterId, DiskUuid;
 }
 
@@ -242,6 +244,18 @@ impl Field<NoneIsMax> for Option<u32> {
 
     fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
         Ok(Some(reader.u32()?).filter(|&value| value != u32::MAX))
+    }
+}
+
+impl<F, T: Field<F>> Field<F> for Arc<T> {
+    const BYTES_MIN: usize = T::BYTES_MIN;
+
+    fn write(&self, out: &mut Writer) {
+        T::write(self, out);
+    }
+
+    fn read(reader: &mut Reader, name: &'static str) -> Result<Self, DecodeError> {
+        T::read(reader, name).map(Arc::new)
     }
 }
 

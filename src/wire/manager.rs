@@ -11,7 +11,7 @@ use crate::limits::{
     ADDR_BYTES_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX, TEXT_BYTES_MAX, ZONE_BYTES_MAX,
 };
 use crate::ring::Changes;
-use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, NodeId, SectorId};
+use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, Instant, NodeId, SectorId, WallMs};
 use bytes::Bytes;
 
 /// A message from a node to the manager.
@@ -42,6 +42,8 @@ pub enum NodeToManager {
     },
     /// The changes do not apply to the node's table, so it asks for the whole table.
     WantTable,
+    /// Asks for the wall clock. Carries the sender's monotonic clock.
+    AskTime(Instant),
     /// The node's table, in reply to `OfferTable`.
     Table(Bytes),
 }
@@ -118,6 +120,13 @@ pub enum ManagerToNode {
     Changes(Changes),
     /// The node's table is newer than the manager's: send it.
     OfferTable,
+    /// The reply to a question for the time.
+    Time {
+        /// The asker's monotonic clock, as it was sent.
+        asked: Instant,
+        /// The sender's wall clock.
+        wall: WallMs,
+    },
 }
 
 messages! {
@@ -131,6 +140,7 @@ messages! {
         0x87 => WantTable,
         0x88 => Here { rival },
         0x89 => Report { vitals, silent: SomeNodes },
+        0x8a => AskTime(asked),
     }
     ManagerToNode {
         0x91 => Joined { node, cluster_id },
@@ -141,6 +151,7 @@ messages! {
         0x96 as CHANGES => Changes(changes),
         0x97 => Taken { first: Address, life },
         0x98 => Contested { rival },
+        0x99 => Time { asked, wall },
     }
 }
 

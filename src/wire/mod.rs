@@ -15,10 +15,10 @@
 mod changes;
 pub mod client;
 pub mod codec;
-mod field;
+pub(crate) mod field;
 pub mod frame;
 pub mod hello;
-mod layout;
+pub(crate) mod layout;
 pub mod manager;
 mod object;
 pub mod peer;

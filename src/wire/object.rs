@@ -2,7 +2,7 @@
 
 use super::codec::{Cursor, DecodeError, Reader, Writer};
 use super::field::Field;
-use crate::limits::{ACTORS_MAX, KEY_BYTES_MAX, SIBLINGS_DECODED_MAX, VALUE_BYTES_MAX};
+use crate::limits::{ACTORS_MAX, KEY_BYTES_MAX, SIBLINGS_DECODED_MAX, STORED_VALUE_BYTES_MAX};
 use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp, WallMs};
 use crate::version::{Content, Context, Few, Object, ObjectRef, Sibling, SiblingRef, VersionVector};
 use bytes::BufMut;
@@ -126,7 +126,7 @@ fn encode_sibling_head(sibling: &SiblingRef<'_>, out: &mut Writer) {
 
 pub(crate) fn decode_sibling(reader: &mut Reader) -> Result<Sibling, DecodeError> {
     let head = decode_sibling_head(reader)?;
-    let value = if head.content { Some(reader.bytes("value", VALUE_BYTES_MAX)?) } else { None };
+    let value = if head.content { Some(reader.bytes("value", STORED_VALUE_BYTES_MAX)?) } else { None };
     Ok(head.with(value.map_or(Content::Tombstone, Content::Value)))
 }
 
@@ -134,7 +134,7 @@ pub(crate) fn decode_sibling(reader: &mut Reader) -> Result<Sibling, DecodeError
 #[inline(always)]
 pub(crate) fn read_sibling<'a>(cursor: &mut Cursor<'a>) -> Result<SiblingRef<'a>, DecodeError> {
     let head = decode_sibling_head(cursor)?;
-    Ok(head.with(if head.content { Some(cursor.slice("value", VALUE_BYTES_MAX)?) } else { None }))
+    Ok(head.with(if head.content { Some(cursor.slice("value", STORED_VALUE_BYTES_MAX)?) } else { None }))
 }
 
 /// Reads a sibling up to its value. The content says whether one follows.

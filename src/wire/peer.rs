@@ -1,6 +1,7 @@
 //! Messages between storage nodes. A link's dialer sends the requests, and its listener replies.
 
 mod encoding;
+mod proposal;
 mod records;
 
 pub(super) use encoding::TABLE_KINDS;
@@ -10,16 +11,18 @@ pub(crate) use encoding::{
 };
 
 pub use super::time_left::TimeLeft;
+pub use proposal::{Accepted, Envelope, Motion, Proposal, Report, Vote};
 pub use records::{Body, Question, Questions, Record, Records};
 
 use super::Vitals;
 use super::client::{DataReply, DataRequest};
 use crate::ring::Changes;
 use crate::types::{
-    Epoch, Fence, Incarnation, Key, KeyspaceId, Lived, NodeId, SectorId, Shard, Stamp, WallMs,
+    Epoch, Fence, Incarnation, Instant, Key, KeyspaceId, Lived, NodeId, SectorId, Shard, Stamp, WallMs,
 };
 use crate::version::{Object, VersionVector};
 use bytes::Bytes;
+use std::sync::Arc;
 
 /// The shard of a data message, and the configuration under which it was sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -127,6 +130,19 @@ pub enum PeerRequest {
         /// The keys, by shard.
         places: Vec<(Place, Vec<ReapCandidate>)>,
     },
+    /// Vote on these proposals, which are of one strong keyspace.
+    Propose(Arc<Vec<Proposal>>),
+    /// Asks the leader of a strong shard to write keys again or, if there are none, for a checkpoint. It has no reply.
+    Tend {
+        /// The shard.
+        shard: Shard,
+        /// Keys of which some owner has a register from before the last checkpoint.
+        stale: Vec<Key>,
+    },
+    /// Acknowledge that these strong shards, which are moving to the receiver, have accepted a checkpoint.
+    ConfirmArrival(Vec<Place>),
+    /// Asks for the wall clock. Carries the sender's monotonic clock.
+    AskTime(Instant),
     /// A step of a fence round.
     RaiseFence(FenceRequest),
     /// Checks that the receiver is alive, and compares table epochs.
@@ -260,6 +276,8 @@ pub enum PeerReply {
         /// Indexes of the questions for which that is not certain, ascending.
         except: Vec<u16>,
     },
+    /// A vote on each proposal, in order.
+    Voted(Vec<Vote>),
     /// The reply to a read.
     Read(ReadReply),
     /// A reply in anti-entropy.
@@ -360,6 +378,13 @@ pub enum ClusterReply {
         /// The latest known heartbeat of each node.
         rumors: Vec<(NodeId, Heartbeat)>,
     },
+    /// The reply to a question for the time.
+    Time {
+        /// The asker's monotonic clock, as it was sent.
+        asked: Instant,
+        /// The sender's wall clock.
+        wall: WallMs,
+    },
     /// The table asked for.
     Table(Bytes),
     /// The changes asked for.
@@ -428,14 +453,19 @@ impl PeerReply {
     #[must_use]
     pub fn refusals(&self) -> Vec<Refusal> {
         let mut refusals = Vec::new();
+        let mut add = |refusal: Refusal| refusals.extend((!refusals.contains(&refusal)).then_some(refusal));
         if let Self::Refused(refusal) = self {
-            refusals.push(*refusal);
+            add(*refusal);
         } else if let Self::Stored { exceptions } = self {
             for (_, exception) in exceptions {
-                if let Exception::Refused(refusal) = exception
-                    && !refusals.contains(refusal)
-                {
-                    refusals.push(*refusal);
+                if let Exception::Refused(refusal) = exception {
+                    add(*refusal);
+                }
+            }
+        } else if let Self::Voted(votes) = self {
+            for vote in votes {
+                if let Vote::Refused(refusal) = vote {
+                    add(*refusal);
                 }
             }
         }

@@ -149,6 +149,10 @@ family!(PeerRequest {
     Read,
     Transfer,
     Doubt,
+    Propose,
+    Tend,
+    ConfirmArrival,
+    AskTime,
     Probe,
     FetchTable,
     PushTable,
@@ -163,14 +167,14 @@ family!(PeerRequest {
     Gossip
 });
 family!(
-    PeerReply { Forwarded, Stored, Confirmed, Refused },
+    PeerReply { Forwarded, Stored, Confirmed, Voted, Refused },
     Read(ReadReply: Same, Held, Absent),
     Compare(CompareReply: Differ, Listing, Objects),
     Reap(ReapReply: Settled, FenceRaised),
-    Cluster(ClusterReply: Introduced, Alive, Heard, Gossip, Table, Changes)
+    Cluster(ClusterReply: Introduced, Alive, Heard, Gossip, Table, Changes, Time)
 );
-family!(NodeToManager { Join, Report, Streamed, HandedOver, Leave, Here, WantTable, Table });
-family!(ManagerToNode { Joined, Rejected, Contested, Taken, CannotLeave, Table, Changes, OfferTable });
+family!(NodeToManager { Join, Report, Streamed, HandedOver, Leave, Here, WantTable, Table, AskTime });
+family!(ManagerToNode { Joined, Rejected, Contested, Taken, CannotLeave, Table, Changes, OfferTable, Time });
 
 /// Every sample of every family.
 pub fn all() -> Vec<Sample> {

@@ -19,7 +19,7 @@ use self::entry::{Actors, Entry};
 use self::outline::{CacheSlot, Kind, Location, Outline, Stored};
 use self::shelf::{Shelf, tag_in, tag_of};
 use self::tree::{LEAVES, first_tag, hash_of, hash_of_parts, leaf_of};
-use crate::types::{Dot, Key, KeyspaceId, SectorId, Shard};
+use crate::types::{Dot, Key, KeyspaceId, SectorId, Shard, WallMs};
 use crate::version::{Parts, Sibling, VersionVector};
 use bytes::Bytes;
 use std::cmp::Ordering;
@@ -445,7 +445,9 @@ fn shelf_mut(shelves: &mut BTreeMap<KeyspaceId, Vec<Shelf>>, shard: Shard) -> &m
 #[inline(always)]
 fn weight(key: &[u8], siblings: &[Sibling<Stored>]) -> (u64, u64) {
     let kinds = || siblings.iter().map(|sibling| sibling.content.kind);
-    let live = kinds().any(|kind| matches!(kind, Kind::Value(_)));
+    let live = siblings.iter().any(|sibling| {
+        matches!(sibling.content.kind, Kind::Value(_)) && sibling.expiry != Some(WallMs::DELETED)
+    });
     let values: usize = kinds().map(Kind::value_bytes).sum();
     (u64::from(live), (key.len() + values) as u64)
 }

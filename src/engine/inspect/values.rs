@@ -146,7 +146,14 @@ mod tests {
             let mut record = merge(1, 1);
             record.sector = sector;
             latest.note(keyspace, location, Record::Merge(record).into_outline());
-            let shelf = ShelfRecord { keyspace, sector, fence: 0, dropped_below: 150, needs_rebuild };
+            let shelf = ShelfRecord {
+                keyspace,
+                sector,
+                fence: 0,
+                dropped_below: 150,
+                needs_rebuild,
+                ..ShelfRecord::default()
+            };
             latest.note(keyspace, Location { position: 150, bytes: 50 }, OutlineRecord::Shelf(shelf));
             assert_eq!(latest.values(Conflict::Lww).len(), usize::from(needs_rebuild));
         }

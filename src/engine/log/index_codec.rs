@@ -13,10 +13,10 @@
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
-use super::record::{BadStretch, OutlineRecord, RecordOutline, ShelfRecord};
+use super::record::{BadStretch, OutlineRecord, RecordOutline, ShelfRecord, Votes};
 use crate::engine::index::outline::{Kind, Location};
 use crate::limits::{ACTORS_MAX, SIBLINGS_DECODED_MAX, STORED_KEY_BYTES_MAX};
-use crate::types::{Actor, Dot, Incarnation, KeyspaceId, NodeId, SectorId, Stamp, WallMs};
+use crate::types::{Actor, Ballot, Dot, Incarnation, KeyspaceId, NodeId, SectorId, Stamp, Term, WallMs};
 use crate::version::{Sibling, VersionVector};
 use bytes::Bytes;
 
@@ -55,6 +55,11 @@ pub(crate) fn encode(out: &mut Vec<u8>, outline: &RecordOutline) {
             varint(out, shelf.fence);
             varint(out, shelf.dropped_below);
             out.push(u8::from(shelf.needs_rebuild));
+            if shelf.keyspace.is_strong() {
+                let Votes { promised, floor, reaped, is_learner } = shelf.votes;
+                [promised.0, floor.0, reaped.0].into_iter().for_each(|number| varint(out, number));
+                out.push(u8::from(is_learner));
+            }
         }
         OutlineRecord::Settled(stretch) => {
             out.push(SETTLED);
@@ -136,13 +141,29 @@ impl Outlines {
         let record = match fields.u8()? {
             MERGE => merge(&self.bytes, &mut fields, std::mem::take(&mut self.spare))?,
             BATCH => OutlineRecord::Batch { watermark: fields.varint()? },
-            SHELF => OutlineRecord::Shelf(ShelfRecord {
-                keyspace: KeyspaceId(fields.u16()?),
-                sector: SectorId(fields.u16()?),
-                fence: fields.varint()?,
-                dropped_below: fields.varint()?,
-                needs_rebuild: fields.flag()?,
-            }),
+            SHELF => {
+                let (keyspace, sector) = (KeyspaceId(fields.u16()?), SectorId(fields.u16()?));
+                let (fence, dropped_below, needs_rebuild) =
+                    (fields.varint()?, fields.varint()?, fields.flag()?);
+                let mut votes = Votes::default();
+                if keyspace.is_strong() {
+                    let (promised, floor) = (Term(fields.varint()?), Ballot(fields.varint()?));
+                    votes = Votes {
+                        promised,
+                        floor,
+                        reaped: Stamp(fields.varint()?),
+                        is_learner: fields.flag()?,
+                    };
+                }
+                OutlineRecord::Shelf(ShelfRecord {
+                    keyspace,
+                    sector,
+                    fence,
+                    dropped_below,
+                    needs_rebuild,
+                    votes,
+                })
+            }
             SETTLED => {
                 OutlineRecord::Settled(BadStretch { position: fields.varint()?, end: fields.varint()? })
             }
@@ -295,11 +316,16 @@ mod tests {
             fence: u64::MAX,
             dropped_below: 1 << 63,
             needs_rebuild: true,
+            votes: Votes::default(),
         };
+        let votes =
+            Votes { promised: Term(3), floor: Ballot(1 << 40), reaped: Stamp(u64::MAX), is_learner: true };
+        let strong = ShelfRecord { keyspace: KeyspaceId::FIRST_STRONG, votes, ..shelf };
         let records = [
             merge,
             OutlineRecord::Batch { watermark: 127 },
             OutlineRecord::Shelf(shelf),
+            OutlineRecord::Shelf(strong),
             OutlineRecord::Settled(BadStretch { position: 77, end: u64::MAX }),
             OutlineRecord::Batch { watermark: u64::MAX },
         ];

@@ -7,6 +7,7 @@
 //! body      | 1 | key | context | kept dots | new siblings                             a merge
 //!           | 2 | durable watermark u64                                               a batch begins
 //!           | 3 | fence u64 | dropped below u64 | flags u8 (bit 0: needs a rebuild)   a shard's state
+//!               | promised u64 | floor u64 | reaped u64 | learner u8                ... if it is strong
 //!           | 4 | position u64 | end u64                                   damage that was dealt with
 //! ```
 //! The last record of a segment may be followed by zeros: preallocated space.
@@ -25,10 +26,12 @@
 use crate::engine::ReadFault;
 use crate::engine::index::outline::{Kind, Location};
 use crate::limits::{ACTORS_MAX, RECORD_BYTES_MAX, SIBLINGS_DECODED_MAX, STORED_KEY_BYTES_MAX};
-use crate::types::{Dot, Key, KeyspaceId, SectorId};
+use crate::types::{Ballot, Dot, Key, KeyspaceId, SectorId, Stamp, Term};
 use crate::version::{Sibling, SiblingRef, VersionVector};
 use crate::wire::codec::{Cursor, DecodeError, Reader, Writer};
+use crate::wire::field::Field;
 use crate::wire::frame::sum_of_header;
+use crate::wire::layout::structs;
 use crate::wire::peer::Body;
 use crate::wire::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};
 use bytes::{Buf, BufMut, Bytes};
@@ -77,7 +80,7 @@ pub struct BadStretch {
 }
 
 /// The state of a shard. The last such record in the log wins.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ShelfRecord {
     /// The keyspace.
     pub keyspace: KeyspaceId,
@@ -89,6 +92,25 @@ pub struct ShelfRecord {
     pub dropped_below: u64,
     /// The shard lost data and is not served until it is rebuilt from peers.
     pub needs_rebuild: bool,
+    /// Logged only for strong keyspaces.
+    pub votes: Votes,
+}
+
+/// What an owner has agreed to for a whole strong shard.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Votes {
+    /// Proposals of earlier terms are refused.
+    pub promised: Term,
+    /// The ballot of the last checkpoint. Every key counts as accepted under it at least, also one that is absent.
+    pub floor: Ballot,
+    /// An upper bound on the stamps of the keys that checkpoints have removed.
+    pub reaped: Stamp,
+    /// The owner may have lost votes, and does not count toward a majority.
+    pub is_learner: bool,
+}
+
+structs! {
+    Votes { promised, floor, reaped, is_learner }
 }
 
 /// A record without its values: what the index needs to know of it.
@@ -251,6 +273,9 @@ pub fn write_record(out: &mut Writer, position: u64, record: &Record) -> u64 {
             out.u64(shelf.fence);
             out.u64(shelf.dropped_below);
             out.u8(if shelf.needs_rebuild { NEEDS_REBUILD } else { 0 });
+            if shelf.keyspace.is_strong() {
+                shelf.votes.write(out);
+            }
         }),
         Record::Settled(stretch) => write_framed(out, position, record.shard(), |out| {
             out.u8(SETTLED);
@@ -428,7 +453,9 @@ fn decode_body(shard: (KeyspaceId, SectorId), body: Bytes) -> Result<Record, Dec
                 NEEDS_REBUILD => true,
                 _ => return Err(DecodeError::Invalid("flags of a sector's state")),
             };
-            Record::Shelf(ShelfRecord { keyspace, sector, fence, dropped_below, needs_rebuild })
+            let votes =
+                if keyspace.is_strong() { Votes::read(&mut reader, "votes")? } else { Votes::default() };
+            Record::Shelf(ShelfRecord { keyspace, sector, fence, dropped_below, needs_rebuild, votes })
         }
         SETTLED => Record::Settled(BadStretch { position: reader.u64()?, end: reader.u64()? }),
         other => return Err(DecodeError::UnknownKind(other)),
@@ -513,9 +540,14 @@ mod tests {
             fence: 5,
             dropped_below: u64::MAX,
             needs_rebuild: true,
+            votes: Votes::default(),
         };
+        let votes =
+            Votes { promised: Term(3), floor: Ballot(1 << 40), reaped: Stamp(u64::MAX), is_learner: true };
+        let strong = ShelfRecord { keyspace: KeyspaceId::FIRST_STRONG, votes, ..shelf };
         let settled = Record::Settled(BadStretch { position: 6, end: u64::MAX });
-        for record in [Record::Shelf(shelf), Record::Batch { watermark: 77 }, settled] {
+        for record in [Record::Shelf(shelf), Record::Shelf(strong), Record::Batch { watermark: 77 }, settled]
+        {
             let bytes = bytes_of(&record);
             assert_eq!(read_record(&bytes, 500), Ok((record.clone(), bytes.len())));
             assert_eq!(read_record_head(&bytes, 500).unwrap().shard, record.shard());

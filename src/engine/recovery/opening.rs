@@ -104,7 +104,10 @@ impl Engine {
             }
             OutlineRecord::Shelf(record) => {
                 let shard = (record.keyspace, record.sector);
-                if record.dropped_below > 0 {
+                // A strong shard repeats its last drop with every vote.
+                if record.dropped_below
+                    > self.shelf_records.get(&shard).map_or(0, |known| known.0.dropped_below)
+                {
                     let said_at = |key: &Key| self.valueless.get(shard, key);
                     self.index.drop_older(shard, record.dropped_below, said_at);
                     self.valueless.remove_older(shard, record.dropped_below);

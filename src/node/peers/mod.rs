@@ -9,8 +9,10 @@
 //! | [`schedule`] | when peers are next checked |
 //! | [`incarnations`] | each peer's last known incarnation, by which a restored directory is noticed |
 //! | [`hedges`] | peers' latencies, and when a read asks one owner more |
+//! | [`clocks`] | the cluster's time |
 //! | [`full_fallbacks`] | peers without room for hints |
 
+mod clocks;
 mod full_fallbacks;
 mod gossip;
 mod hedges;
@@ -23,8 +25,9 @@ use super::io::{Lane, Output};
 use crate::limits::{PEER_SUSPECT_MS, PROBE_MS};
 use crate::mutant::Planted;
 use crate::ring::Table;
-use crate::types::{Health, Incarnation, Instant, Lived, NodeId};
+use crate::types::{Health, Incarnation, Instant, Lived, NodeId, Room};
 use crate::wire::peer::Heartbeat;
+use clocks::Clocks;
 use full_fallbacks::FullFallbacks;
 pub use full_fallbacks::HintRoom;
 use hedges::Hedges;
@@ -42,6 +45,7 @@ pub struct Peers {
     beat: u32,
     pub incarnations: Incarnations,
     pub hedges: Hedges,
+    pub clocks: Clocks,
     pub schedule: Schedule,
     pub full_fallbacks: FullFallbacks,
 }
@@ -102,8 +106,8 @@ impl Peer {
 
 impl Peers {
     pub fn new(incarnations: Incarnations) -> Self {
-        let (peers, beat, schedule, full_fallbacks) = Default::default();
-        Self { peers, beat, incarnations, hedges: Hedges::new(), schedule, full_fallbacks }
+        let (peers, beat, clocks, schedule, full_fallbacks) = Default::default();
+        Self { peers, beat, incarnations, hedges: Hedges::new(), clocks, schedule, full_fallbacks }
     }
 
     /// A read begins. Returns how long it waits before it asks one owner more.
@@ -228,6 +232,11 @@ impl Peers {
     /// of peers use [`is_trusted`](Self::is_trusted).
     pub fn is_well(&self, node: NodeId, lane: Lane) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.has_link(lane) && peer.is_well())
+    }
+
+    /// Whether a peer can lead strong shards: none unless it is well, and otherwise the state of its disk.
+    pub fn fitness(&self, node: NodeId) -> Option<Room> {
+        self.peers.get(&node).filter(|peer| peer.is_well()).map(|peer| peer.heartbeat.vitals.room)
     }
 
     /// Whether a lane's link is open, even if the peer is silent.

@@ -3,6 +3,7 @@
 //! | file | owns |
 //! |---|---|
 //! | [`store`], [`read`] | serving a peer's writes and reads |
+//! | [`vote`] | promises, registers and checkpoints of strong shards |
 //! | [`sync_gate`] | acknowledgements that wait for the disk |
 //! | [`recent`] | the names of recent writes, so that a retry is applied once |
 //! | [`hints`], [`ledger`] | writes kept for absent owners |
@@ -22,6 +23,7 @@ mod space;
 mod store;
 mod sync_gate;
 mod trust;
+mod vote;
 
 pub use fences::fence_fault;
 pub use hints::{FIRST_SHELF, HintKind, is_accounted_for, kind_of, split_name};
@@ -29,6 +31,7 @@ pub use ledger::Owed;
 pub use read::PeerRead;
 pub use reap::is_dead;
 pub use recent::WriteName;
+pub use vote::ballot_of;
 
 use super::base::{Asker, Base};
 use super::identity::Identity;
@@ -53,6 +56,7 @@ use std::collections::BTreeMap;
 use sync_gate::SyncGate;
 use trust::Trust;
 use twox_hash::XxHash3_64;
+use vote::Voter;
 
 /// See the module.
 #[derive(Debug)]
@@ -63,6 +67,7 @@ pub struct Replica {
     pub recent: RecentWrites,
     pub ledger: Ledger,
     pub trust: Trust,
+    pub voter: Voter,
     /// The disk request that last wrote `identity`.
     identity_ticket: Ticket,
     /// The identity of the next incarnation, while it is being written. Writing `identity` meanwhile would undo it.
@@ -108,6 +113,7 @@ impl Replica {
         Ok(Self {
             engine,
             trust: Trust::new(&raised),
+            voter: Voter::default(),
             identity: raised.identity,
             clock: HybridClock::default(),
             recent: RecentWrites::default(),

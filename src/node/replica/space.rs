@@ -13,9 +13,10 @@
 use super::Replica;
 use crate::engine::DiskEvent;
 use crate::ring::Durability;
-use crate::types::{Dot, Room};
+use crate::types::{Dot, Room, WallMs};
 use crate::version::{Content, Object, ObjectRef};
 use crate::wire::client::Reason;
+use crate::wire::peer::Refusal;
 
 /// The disk's free space, as last reported.
 #[derive(Clone, Copy, Debug)]
@@ -82,7 +83,10 @@ impl Space {
 }
 
 fn is_deleted(object: &Object) -> bool {
-    object.siblings().iter().all(|sibling| sibling.content == Content::Tombstone)
+    object
+        .siblings()
+        .iter()
+        .all(|sibling| sibling.content == Content::Tombstone || sibling.expiry == Some(WallMs::DELETED))
 }
 
 impl Replica {
@@ -108,6 +112,18 @@ impl Replica {
             return Err(Reason::Overloaded);
         }
         if self.space.takes(is_delete) { Ok(()) } else { Err(Reason::DiskFull { node: self.identity.node }) }
+    }
+
+    /// Refuses a vote that has no room. A value is held to the limit for copies, because a read may have to write it.
+    pub(super) fn check_space_for_vote(
+        &self,
+        adds_value: bool,
+        durability: Durability,
+    ) -> Result<(), Refusal> {
+        if self.engine.is_disk_behind(durability) {
+            return Err(Refusal::Overloaded);
+        }
+        if self.space.is_full || adds_value && self.space.is_scarce { Err(Refusal::Full) } else { Ok(()) }
     }
 
     /// Whether there is room for a coordinator's write `dot`, or for the whole object if there is no dot.

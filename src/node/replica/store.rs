@@ -213,7 +213,7 @@ impl Replica {
         let (mut ticket, mut outcome) = (Ticket::default(), Ok(()));
         for (key, object) in entries {
             if self.takes_copy(object, usual) {
-                ticket = ticket.max(self.engine.merge(shard, key, object, durability).ticket);
+                ticket = ticket.max(self.merge_copy(shard, key, object, durability));
             } else {
                 outcome = Err(Refusal::Full);
             }

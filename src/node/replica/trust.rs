@@ -20,7 +20,7 @@ use crate::node::base::{Asker, Base};
 use crate::node::identity::Raised;
 use crate::node::view::View;
 use crate::ring::Durability;
-use crate::types::{Lived, NodeId, Shard};
+use crate::types::{KeyspaceId, Lived, NodeId, SectorId, Shard};
 use crate::wire::peer::{PeerReply, Place, Refusal};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,6 +33,8 @@ pub struct Trust {
     lost_synced: bool,
     /// None before there is a table.
     doubted: Option<BTreeSet<Shard>>,
+    /// Strong shards that have come into doubt, until this node is a learner in them.
+    pub(super) newly_doubted: Vec<Shard>,
     outdated: BTreeSet<Shard>,
     /// While a restored directory is not healed: the shards that it owned by the last table.
     owned: Option<BTreeSet<Shard>>,
@@ -142,7 +144,9 @@ impl Trust {
     }
 
     fn doubt(&mut self, shard: Shard) {
-        self.doubted.get_or_insert_default().insert(shard);
+        if self.doubted.get_or_insert_default().insert(shard) && shard.0.is_strong() {
+            self.newly_doubted.push(shard);
+        }
     }
 }
 
@@ -152,6 +156,15 @@ impl Replica {
     pub fn assess(&mut self, view: &View) {
         self.quarantine_damage(view);
         self.trust.doubt_gained(view);
+        self.doubt_losses(view);
+        self.stop_voting_in_doubt();
+        let strong = view.shards((KeyspaceId::FIRST_STRONG, SectorId(0)));
+        self.voter.learning =
+            strong.filter(|&shard| self.engine.votes(shard).is_learner && view.owns(shard)).collect();
+    }
+
+    /// Doubts the shards of which earlier incarnations may have lost writes, once there is a table.
+    fn doubt_losses(&mut self, view: &View) {
         if self.trust.doubted.is_some() || view.table().is_none() {
             return;
         }
@@ -162,6 +175,7 @@ impl Replica {
         if !doubted.is_empty() {
             log::info!("{} shards may lack unsynced writes from before this start: comparing", doubted.len());
         }
+        self.trust.newly_doubted.extend(doubted.iter().filter(|shard| shard.0.is_strong()));
         self.trust.doubted = Some(doubted);
         self.trust.owned = self.trust.lost_synced.then(|| view.owned().collect());
     }

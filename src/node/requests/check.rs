@@ -9,7 +9,7 @@ use crate::quorum::Tally;
 use crate::ring::{KeyspaceSettings, Profile, Slot};
 use crate::types::{Instant, NodeId, Stamp, WallMs};
 use crate::version::Context;
-use crate::wire::client::{DataReply, DataResult, Provenance, Reason, RequestRef, WriteRef};
+use crate::wire::client::{Command, DataReply, DataResult, Provenance, Reason, RequestRef, WriteRef};
 use crate::wire::peer::Place;
 
 /// What is known of a valid request.
@@ -50,6 +50,10 @@ impl Checked {
         let quorum = match (request.quorum, &request.write) {
             (0, None) => settings.r,
             (0, Some(_)) => settings.w,
+            // A read of one copy is the only alternative to a strong keyspace's majority.
+            (1, None) => 1,
+            _ if keyspace.is_strong() => settings.w,
+            (Command::QUORUM, Some(_)) => return Err(Reason::NOT_STRONG),
             (asked, _) => asked,
         };
         if quorum > settings.n {
@@ -71,6 +75,16 @@ impl Checked {
     pub(super) fn has_same_quorum(&self, other: &Self) -> bool {
         let quorum = |of: &Self| (of.route.owners, of.place.keyspace, of.quorum, of.strict);
         quorum(self) == quorum(other)
+    }
+
+    /// Whether a request to a strong keyspace reads one copy, and needs no leader.
+    pub(super) fn is_local(&self) -> bool {
+        self.quorum < self.settings.r
+    }
+
+    /// The owner that should coordinate, if the request needs a leader.
+    pub(super) fn leader(&self, env: &Env) -> Option<NodeId> {
+        (self.place.keyspace.is_strong() && !self.is_local()).then(|| env.leader_of(self.place.shard()))?
     }
 
     /// N - W + 1: that many owners include one of every acknowledged write.
@@ -155,7 +169,7 @@ fn check_sizes(request: &RequestRef<'_>, profile: Profile) -> Result<(), Reason>
         return Err(Reason::KeyTooLong { max: small(profile.key_bytes_max()) });
     }
     if let Some(WriteRef { value: Some(value), .. }) = request.write
-        && value.len() > profile.value_bytes_max()
+        && value.len() > if request.is_command() { Command::BYTES_MAX } else { profile.value_bytes_max() }
     {
         return Err(Reason::ValueTooLarge { max: small(profile.value_bytes_max()) });
     }

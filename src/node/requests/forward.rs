@@ -195,11 +195,14 @@ impl Forward {
         Step::Wait
     }
 
-    /// The first untried owner that replies promptly, or else the one that was heard last.
+    /// Of the untried owners the leader, the first that replies promptly, or else the one that was heard last.
     fn next_owner(&self, env: &Env) -> Option<NodeId> {
         let holders = self.checked.slots(env).iter().map(Slot::holder);
         let open = holders.filter(|&node| !self.tried.contains(&node) && env.reaches(node));
-        open.clone().find(|&node| env.trusts(node)).or_else(|| open.min_by_key(|&node| env.silence_ms(node)))
+        let leader = self.checked.leader(env).filter(|leader| !self.tried.contains(leader));
+        leader
+            .or_else(|| open.clone().find(|&node| env.trusts(node)))
+            .or_else(|| open.min_by_key(|&node| env.silence_ms(node)))
     }
 
     fn ask(&mut self, owner: NodeId, env: &mut Env) {
@@ -230,6 +233,10 @@ impl Forward {
             self.silent.remove(at);
         }
         let DataResult::Refused(reason) = reply.result else { return self.relay(reply, env) };
+        // It has a receipt, so it holds for every attempt.
+        if reason == Reason::CHANGED {
+            return self.relay(reply, env);
+        }
         if let Reason::NotOwner(epoch) = reason {
             env.peers.compare_epoch(from, epoch, &mut env.base);
             return self.go_on_without(from, env);

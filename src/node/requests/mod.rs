@@ -3,6 +3,7 @@
 //! ```text
 //! check --> begin --a write--> draft --seal--> write ----> the other owners' replicas
 //!             |  --a read--> draft --seal--> confirm, or else read --^
+//!             |  --a strong keyspace--> strong, at the shard's leader
 //!             '--this node does not hold the key, or cannot serve it--> forward --> begin, on an owner
 //! ```
 //! A draft collects the requests of one turn that have the same owners. It is no row yet and gets no events, so the
@@ -16,6 +17,7 @@ mod confirm;
 mod forward;
 mod read;
 mod request;
+mod strong;
 mod trace;
 mod write;
 
@@ -36,6 +38,7 @@ use forward::Forward;
 use read::Read;
 use request::{NotBegun, Request, Step};
 use std::collections::BTreeMap;
+use strong::Strong;
 use write::{Member, Write};
 
 /// See the module.
@@ -45,6 +48,7 @@ pub struct Requests {
     rows: Vec<Option<Row>>,
     writes: write::Drafts,
     reads: confirm::Drafts,
+    pub strong: Strong,
     /// Requests that begin once their values have come from the disk.
     deferred: BTreeMap<RowId, Deferred>,
     /// Bytes of keys and values in forwarded and deferred requests.
@@ -114,6 +118,9 @@ impl Requests {
             }
             return to.send(checked.refusal(Reason::NotOwner(env.base.view.epoch()), env), env);
         }
+        if is_from_client && checked.leader(env).is_some_and(|leader| leader != env.me()) {
+            return self.forward(to, request, checked, None, env);
+        }
         match self.coordinate(to, request, checked, loaded, env) {
             Ok(()) => {}
             Err(NotBegun::OnDisk(wanted)) => {
@@ -140,6 +147,16 @@ impl Requests {
         }
         while let Some(confirm) = self.reads.seal_next(env) {
             self.start(Row::Confirm(confirm), env);
+        }
+        self.strong.seal(env);
+        for (key, call) in std::mem::take(&mut self.strong.returned) {
+            self.forward(
+                call.to,
+                &call.request(key, env).borrowed(),
+                &call.checked,
+                Some(Reason::NoQuorum),
+                env,
+            );
         }
     }
 
@@ -170,11 +187,11 @@ impl Requests {
 
     /// The number of requests and batches that this node forwards or coordinates.
     pub fn in_flight(&self) -> usize {
-        self.rows.iter().flatten().count()
+        self.rows.iter().flatten().count() + self.strong.calls
     }
 
     fn is_full(&self, env: &Env) -> bool {
-        env.base.pending.is_full() || self.held_bytes > PENDING_BYTES_MAX
+        env.base.pending.is_full() || self.held_bytes + self.strong.bytes > PENDING_BYTES_MAX
     }
 
     /// A write that this node coordinates and has not answered yet.
@@ -198,6 +215,9 @@ impl Requests {
             return Err(Reason::Unreadable { copies: 1 }.into());
         }
         let ready = match &request.write {
+            _ if checked.place.keyspace.is_strong() => {
+                self.strong.begin(to, request, checked, loaded, env).map(|()| None)?
+            }
             Some(write) => self.write(to, (request, write), checked, loaded, env)?.map(Row::Write),
             None => self.read(to, request, checked, env)?,
         };

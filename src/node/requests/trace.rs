@@ -46,6 +46,11 @@ impl Trace {
         }
     }
 
+    /// Each node's part so far.
+    pub(super) fn steps(&self) -> Vec<TraceStep> {
+        self.steps.clone().unwrap_or_default()
+    }
+
     /// The provenance for the reply.
     pub(super) fn provenance(&self, tally: &Tally) -> Provenance {
         let small = |count: usize| u8::try_from(count).unwrap_or(u8::MAX);
@@ -55,7 +60,7 @@ impl Trace {
             fallbacks: small(tally.accepted().saturating_sub(tally.by_owners())),
             needed: small(tally.needed()),
             slots: small(tally.slots()),
-            trace: self.steps.clone().unwrap_or_default(),
+            trace: self.steps(),
         }
     }
 }

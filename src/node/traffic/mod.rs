@@ -22,8 +22,8 @@ pub use admission::is_late;
 use freshness::Freshness;
 use heat::Heat;
 use pace::Pace;
-pub use statistics::Served;
 use statistics::Statistics;
+pub use statistics::{Served, StrongCounts};
 
 /// See the module.
 #[derive(Debug)]
@@ -31,6 +31,7 @@ pub struct Traffic {
     pub freshness: Freshness,
     pub admission: Admission,
     pub statistics: Statistics,
+    pub strong: StrongCounts,
     pub heat: Heat,
     pub pace: Pace,
     /// Sectors are being streamed from here. Only then does `pace` measure latencies.
@@ -43,6 +44,7 @@ impl Traffic {
             freshness: Freshness::default(),
             admission: Admission::new(options.planted),
             statistics: Statistics::default(),
+            strong: StrongCounts::default(),
             heat: Heat::default(),
             pace: Pace::new(options.transfer_bytes_per_second),
             is_streaming: false,

@@ -5,7 +5,7 @@
 use crate::histogram::Histogram;
 use crate::limits::{FIGURE_STEP_MS, FIGURE_STEPS_MAX};
 use crate::types::WallMs;
-use crate::wire::client::{DataResult, FigureStep, Figures, Work};
+use crate::wire::client::{DataResult, Effect, FigureStep, Figures, Work};
 use std::collections::VecDeque;
 
 /// See the module.
@@ -25,10 +25,28 @@ pub enum Served {
     Refused { is_cluster_fault: bool },
 }
 
+/// A node's work as a leader of strong shards since it started.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct StrongCounts {
+    /// Writes that took one round trip between nodes once their key was free.
+    pub writes_direct: u64,
+    /// Writes that also waited for an election, a checkpoint, or the key's state at other owners.
+    pub writes_delayed: u64,
+    /// Elections begun.
+    pub elections: u64,
+    /// Checkpoints proposed.
+    pub checkpoints: u64,
+    /// Tombstones and expired values in those checkpoints.
+    pub reaped: u64,
+    /// The shards in which the node does not vote now, because it may have lost data.
+    pub learners: u64,
+}
+
 impl Served {
     pub fn of(result: &DataResult) -> Self {
         match result {
             DataResult::Stored { .. } => Served::Write,
+            DataResult::Found { values, .. } if Effect::among(values).is_some() => Served::Write,
             DataResult::Found { .. } | DataResult::Missing { .. } => Served::Read,
             DataResult::Refused(reason) => Served::Refused { is_cluster_fault: reason.is_cluster_fault() },
         }

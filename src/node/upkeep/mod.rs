@@ -73,6 +73,7 @@ impl Upkeep {
         if is_ahead && !std::mem::replace(&mut self.has_dropped_hints, true) {
             env.replica.drop_all_hints();
         }
+        env.replica.stop_voting_in_doubt();
         self.anti_entropy.start_over(&outdated, env);
         self.transfers.start_over(env);
         restored::record_progress(env);

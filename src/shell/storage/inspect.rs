@@ -8,6 +8,7 @@ use crate::engine::{FileName, Location, MergeRecord, Record, Recovered, Storage}
 use crate::node::fence_fault;
 use crate::node::identity::Identity;
 use crate::node::lives_fault;
+use crate::register::Register;
 use crate::shell::files::Files;
 use crate::text::write_json_line;
 use crate::text::{human_bytes, json_bytes};
@@ -204,8 +205,13 @@ fn print_values(mut files: Files, name: &str) -> Result<bool, String> {
     let mut out = BufWriter::new(io::stdout().lock());
     let mut written = Ok(());
     let found = values(&mut files, (id, keyspace.settings.conflict), &mut |key, sibling| {
-        if let (Ok(()), Content::Value(value)) = (&written, &sibling.content) {
-            written = write_json_line(&mut out, key, value, sibling.expiry);
+        let value = match &sibling.content {
+            _ if id.is_strong() => Register::open(sibling).ok().and_then(|register| register.value),
+            Content::Value(value) => Some(value.clone()),
+            Content::Tombstone => None,
+        };
+        if let (Ok(()), Some(value)) = (&written, value) {
+            written = write_json_line(&mut out, key, &value, sibling.expiry);
         }
     })
     .map_err(|error| error.to_string())?;
@@ -240,6 +246,11 @@ fn json_of(segment: u64, location: Location, record: &Record) -> Value {
             object.insert("fence".to_owned(), shelf.fence.into());
             object.insert("dropped_below".to_owned(), shelf.dropped_below.into());
             object.insert("needs_rebuild".to_owned(), shelf.needs_rebuild.into());
+            if shelf.keyspace.is_strong() {
+                object.insert("promised".to_owned(), shelf.votes.promised.0.into());
+                object.insert("floor".to_owned(), shelf.votes.floor.0.into());
+                object.insert("learner".to_owned(), shelf.votes.is_learner.into());
+            }
         }
         Record::Settled(stretch) => {
             object.insert("kind".to_owned(), "damage dealt with".into());

@@ -219,7 +219,11 @@ impl World {
             | PeerRequest::FetchChanges { .. }
             | PeerRequest::PushTable(_)
             | PeerRequest::PushChanges(_)
-            | PeerRequest::FetchTable => {}
+            | PeerRequest::FetchTable
+            | PeerRequest::Propose(_)
+            | PeerRequest::Tend { .. }
+            | PeerRequest::ConfirmArrival(_)
+            | PeerRequest::AskTime(_) => {}
         }
     }
 

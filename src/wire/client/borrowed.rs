@@ -3,7 +3,7 @@
 //! The bytes are those of the tables in `encoding`, which clients use. Tests compare the two.
 
 use super::encoding::{KEY_DECODED_BYTES_MAX, VALUE_DECODED_BYTES_MAX, read_flags};
-use super::{DataRequest, Terms, Write};
+use super::{Command, DataRequest, Terms, Write};
 use crate::limits::KEYSPACE_NAME_BYTES_MAX;
 use crate::types::{ClientId, Key, OpId, Stamp};
 use crate::version::{Content, Context, Sibling};
@@ -63,6 +63,11 @@ impl<'a> RequestRef<'a> {
         };
         cursor.finish()?;
         Ok((time_left, Self { keyspace, key, quorum, direct, strict, trace, write }))
+    }
+
+    /// Whether it carries a [`Command`].
+    pub(crate) fn is_command(&self) -> bool {
+        self.quorum == Command::QUORUM && self.write.is_some()
     }
 
     /// A copy that can be kept beyond this turn.

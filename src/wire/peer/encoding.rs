@@ -9,7 +9,7 @@ use super::{
 use crate::engine::LEAVES;
 use crate::limits::{
     BATCH_REQUESTS_MAX, COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX, KEY_BYTES_MAX,
-    LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX, REAPED_AT_ONCE,
+    KEYSPACES_MAX, LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX, REAPED_AT_ONCE,
 };
 use crate::types::Lived;
 use crate::wire::codec::{DecodeError, Reader, Writer};
@@ -49,12 +49,17 @@ messages! {
         0x52 => Introduce { lives: Incarnations },
         0x53 as STORE => Store { time_left, fence, owed_to: NoneIsZero, records },
         0x54 as CONFIRM => Confirm(questions),
+        0x55 => Propose(proposals: List<BATCH_REQUESTS_MAX>),
+        0x56 => Tend { shard, stale: List<REAPED_AT_ONCE, OneKey> },
+        0x57 => ConfirmArrival(places: List<KEYSPACES_MAX>),
+        0x58 => AskTime(asked),
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),
         0x77 as STORED => Stored { exceptions: List<BATCH_REQUESTS_MAX> },
         0x78 as CONFIRMED => Confirmed { except: List<BATCH_REQUESTS_MAX> },
         0x79 => Refused(refusal),
+        0x7a => Voted(votes: List<BATCH_REQUESTS_MAX>),
         ..Read(ReadReply),
         ..Compare(CompareReply),
         ..Reap(ReapReply),
@@ -85,6 +90,7 @@ messages! {
         0x6e => Gossip { rumors: List<GOSSIP_RUMORS_MAX> },
         0x75 as CHANGES => Changes(changes),
         0x76 => Introduced(introduction),
+        0x7b => Time { asked, wall },
     }
 }
 

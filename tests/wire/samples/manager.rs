@@ -1,6 +1,7 @@
 //! What nodes and the manager say to each other.
 
 use super::*;
+use gtstore::types::Instant;
 use gtstore::wire::manager::{Arrived, Join};
 
 pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
@@ -27,6 +28,7 @@ pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
         ("", NodeToManager::Leave),
         ("", NodeToManager::Here { rival: Incarnation(84) }),
         ("", NodeToManager::WantTable),
+        ("", NodeToManager::AskTime(Instant(90))),
         ("", NodeToManager::Table(Bytes::from_static(b"a table"))),
     ]
 }
@@ -41,5 +43,6 @@ pub(super) fn from_manager() -> Vec<(&'static str, ManagerToNode)> {
         ("", ManagerToNode::Table(Bytes::from_static(b"a table"))),
         ("", ManagerToNode::Changes(changes())),
         ("", ManagerToNode::OfferTable),
+        ("", ManagerToNode::Time { asked: Instant(90), wall: WallMs(91) }),
     ]
 }

@@ -1,6 +1,8 @@
 //! The messages between nodes.
 
 use super::*;
+use gtstore::types::{Ballot, Instant, Term};
+use gtstore::wire::peer::{Accepted, Envelope, Motion, Proposal, Report, Vote};
 
 fn relics() -> Vec<(Place, Vec<ReapCandidate>)> {
     let relic = ReapCandidate { key: key(), digest: 52, context: object().context().clone(), stays: true };
@@ -16,6 +18,33 @@ fn raise_fence(step: FenceStep) -> PeerRequest {
         sectors: vec![SectorId(0), SectorId(58)],
         reaped: Stamp(87),
     })
+}
+
+fn proposals() -> Vec<Proposal> {
+    let envelope =
+        Envelope { stamp: Stamp(92), expiry: Some(WallMs(93)), bytes: Bytes::from_static(b"a register") };
+    let checkpoint = Motion::Checkpoint { root: 94, dead: vec![key()], reaped: Stamp(95), admits: true };
+    [
+        Motion::Elect(96),
+        Motion::Compare(97),
+        Motion::Tell(key()),
+        Motion::Accept { key: key(), envelope },
+        Motion::Confirm,
+        checkpoint,
+    ]
+    .map(|motion| Proposal { place: place(), ballot: Ballot(98), motion })
+    .into()
+}
+
+fn votes() -> Vec<Vote> {
+    let accepted = Accepted { ballot: Ballot(99), stored: Some(Ballot(98)) };
+    vec![
+        Vote::Agreed { is_learner: true, report: Report::Nothing },
+        Vote::Agreed { is_learner: false, report: Report::Shard { is_same: true, reaped: Stamp(95) } },
+        Vote::Agreed { is_learner: false, report: Report::Key { accepted, reaped: Stamp(95) } },
+        Vote::Promised(Term(100)),
+        Vote::Refused(Refusal::Full),
+    ]
 }
 
 pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
@@ -79,6 +108,10 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("adopt", raise_fence(FenceStep::Adopt)),
         ("enforce", raise_fence(FenceStep::Enforce)),
         ("", PeerRequest::Introduce { lives: vec![lived(77), lived(79)] }),
+        ("", PeerRequest::Propose(proposals().into())),
+        ("", PeerRequest::Tend { shard: place().shard(), stale: vec![key()] }),
+        ("", PeerRequest::ConfirmArrival(vec![place()])),
+        ("", PeerRequest::AskTime(Instant(90))),
         ("", PeerRequest::FetchTable),
         ("", PeerRequest::PushTable(Bytes::from_static(b"a table"))),
         ("", PeerRequest::FetchChanges { since: Epoch(69) }),
@@ -90,6 +123,8 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
     vec![
         ("found", PeerReply::Forwarded(found())),
         ("all", PeerReply::STORED),
+        ("", PeerReply::Voted(votes())),
+        ("", PeerReply::Cluster(ClusterReply::Time { asked: Instant(90), wall: WallMs(91) })),
         (
             "exceptions",
             PeerReply::Stored {

@@ -312,7 +312,7 @@ impl Exchange {
         for (key, object) in entries {
             if env.replica.takes_copy(object, durability) {
                 restored::drop_stale(shard, key, self.peer, env);
-                env.replica.engine.merge(shard, key, object, durability);
+                env.replica.merge_copy(shard, key, object, durability);
                 merged += 1;
             }
         }

@@ -34,8 +34,9 @@ impl Gaps {
         if std::mem::replace(&mut self.epoch, view.epoch()) != view.epoch() {
             self.lacking.retain(|&(owner, shard)| view.shares(shard, owner));
         }
-        // A shard that is still being streamed is compared when it has arrived.
-        let has_arrived = |&(owner, shard): &(NodeId, Shard)| !view.is_arriving(shard.1, owner);
+        // A shard that is still being streamed is compared when it has arrived. A strong one must be equal to arrive.
+        let has_arrived =
+            |&(owner, shard): &(NodeId, Shard)| shard.0.is_strong() || !view.is_arriving(shard.1, owner);
         let is_due = |owner: NodeId| self.again_at.get(&owner).is_none_or(|&at| at <= env.now());
         let mut owners = self.lacking.iter().copied().filter(has_arrived).map(|entry| entry.0);
         let peer = owners.find(|&owner| can_compare(owner, env) && is_due(owner))?;

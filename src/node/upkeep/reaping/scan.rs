@@ -71,11 +71,12 @@ impl Scan {
     }
 }
 
-/// The leader is the first owner, if its copy is complete and the sector is not moving.
+/// The leader is the first owner, if its copy is complete and the sector is not moving. Strong shards are reaped
+/// by their checkpoints.
 fn leads(shard: Shard, env: &Env) -> bool {
-    let is_moving = || env.table().is_some_and(|table| table.sector(shard.1).is_moving());
     env.base.view.slots_of(shard).first().is_some_and(|slot| slot.holder() == env.me())
-        && (!is_moving() || env.is_planted(Mutant::ReapWhileMoving))
+        && (!env.base.view.is_moving(shard.1) || env.is_planted(Mutant::ReapWhileMoving))
+        && !shard.0.is_strong()
         && !env.replica.is_incomplete(shard)
 }
 

@@ -10,6 +10,8 @@
 //! before the slot is handed over. Anti-entropy evens out unacknowledged writes afterwards; before, it would fetch what
 //! is yet to be sent, without regard to the pace that clients leave room for.
 //!
+//! A strong shard has arrived only when the new owner has also accepted a checkpoint, which proves its copy complete.
+//!
 //! Each receiver gets a few sectors at a time. So sectors change hands one by one, and a receiver that hangs holds up
 //! no other. A stream that cannot go on is queued behind all others.
 //!
@@ -32,7 +34,7 @@ use crate::ring::Slot;
 use crate::types::{Instant, NodeId, SectorId, Shard};
 use crate::wire::client::TransferStatus;
 use crate::wire::manager::Arrived;
-use crate::wire::peer::{PeerReply, PeerRequest, Refusal, TransferRole};
+use crate::wire::peer::{PeerReply, PeerRequest, Place, Refusal, TransferRole};
 use cursor::{Cursor, Next};
 use std::collections::BTreeMap;
 
@@ -64,6 +66,8 @@ struct Stream {
     starts_over: bool,
     /// Shards that were in doubt at the start, of which the new owner has not been told yet.
     doubted: Vec<Shard>,
+    /// The new owner has confirmed a checkpoint of each strong shard.
+    is_confirmed: bool,
     keys_arrived: u64,
     keys_total: u64,
     bytes_sent: u64,
@@ -86,13 +90,20 @@ enum Phase {
 #[derive(Debug)]
 struct Chunk {
     slot: Arrived,
-    keys: u64,
-    /// It carries no data, but the doubt about this shard.
-    doubted: Option<Shard>,
+    cargo: Cargo,
     /// Where the stream goes on if it is lost, and if it arrives.
     from: Cursor,
     next: Cursor,
     retry_at: Instant,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Cargo {
+    Keys(u64),
+    /// The doubt about a shard.
+    Doubt(Shard),
+    /// The question whether the strong shards have had their checkpoints.
+    Arrival,
 }
 
 impl Stream {
@@ -103,7 +114,11 @@ impl Stream {
             turn: 0,
             is_held_up: false,
             starts_over: false,
-            doubted: start.shards(env).filter(|&shard| env.replica.trust.is_in_doubt(shard)).collect(),
+            doubted: start
+                .shards(env)
+                .filter(|&shard| !shard.0.is_strong() && env.replica.trust.is_in_doubt(shard))
+                .collect(),
+            is_confirmed: env.is_planted(Mutant::MoveWithoutCheckpoint),
             keys_arrived: 0,
             keys_total: start.shards(env).map(|shard| env.replica.engine.count(shard)).sum(),
             bytes_sent: 0,
@@ -114,8 +129,17 @@ impl Stream {
 
     fn go_on(&mut self, cursor: Cursor, env: &Env) {
         let cursor = self.resume_at(cursor);
-        let is_done = self.doubted.is_empty() && cursor.is_at_end(env) && !waits_for_quiet(env);
+        let is_done = self.doubted.is_empty()
+            && self.unconfirmed(env).is_empty()
+            && cursor.is_at_end(env)
+            && !waits_for_quiet(env);
         self.phase = if is_done { Phase::Streamed } else { Phase::Ready(cursor) };
+    }
+
+    /// The strong shards whose checkpoint the new owner has yet to confirm.
+    fn unconfirmed(&self, env: &Env) -> Vec<Place> {
+        let strong = self.start.shards(env).filter(|shard| shard.0.is_strong() && !self.is_confirmed);
+        strong.map(|shard| env.base.view.place(shard)).collect()
     }
 
     fn resume_at(&mut self, mut cursor: Cursor) -> Cursor {
@@ -188,6 +212,14 @@ impl Transfers {
             Event::Reply(from, _) if from != to => {}
             Event::Reply(_, PeerReply::Stored { .. }) => {
                 self.end_chunk(id, true, env);
+                self.stream(env);
+            }
+            // The new owner now asks the leaders for checkpoints. Other sectors are streamed meanwhile.
+            Event::Reply(..) if chunk.cargo == Cargo::Arrival => {
+                let from = chunk.from.clone();
+                env.base.pending.end(id);
+                self.chunks.remove(&id);
+                self.postpone(slot, from, env);
                 self.stream(env);
             }
             // Room does not come back quickly, so the chunk is sent again only when it times out.
@@ -283,12 +315,21 @@ impl Transfers {
         }
         if let Some(&shard) = stream.doubted.last() {
             stream.phase = Phase::Sending;
-            let chunk = Chunk { slot, keys: 0, doubted: Some(shard), next: from.clone(), from, retry_at };
+            let chunk = Chunk { slot, cargo: Cargo::Doubt(shard), next: from.clone(), from, retry_at };
             return self.send(chunk, PeerRequest::Doubt { place: env.base.view.place(shard) }, env);
         }
         match from.read(loaded, env) {
             Next::End if waits_for_quiet(env) => self.postpone(slot, from, env),
-            Next::End => stream.phase = Phase::Streamed,
+            Next::End if stream.unconfirmed(env).is_empty() => stream.phase = Phase::Streamed,
+            Next::End => {
+                stream.phase = Phase::Sending;
+                let message = PeerRequest::ConfirmArrival(stream.unconfirmed(env));
+                self.send(
+                    Chunk { slot, cargo: Cargo::Arrival, next: from.clone(), from, retry_at },
+                    message,
+                    env,
+                );
+            }
             Next::Chunk(batch, _) if batch.needs_disk() => {
                 stream.phase = Phase::Reading;
                 self.loads.insert(batch.load(Task::Transfer, TRANSFER_RETRY_MS, loaded, env), (slot, from));
@@ -302,7 +343,7 @@ impl Transfers {
                 let keys = batch.entries.len() as u64;
                 let message =
                     batch.into_message(TransferRole::NewOwner, env.base.view.place(next.shard), env);
-                self.send(Chunk { slot, keys, doubted: None, from, next, retry_at }, message, env);
+                self.send(Chunk { slot, cargo: Cargo::Keys(keys), from, next, retry_at }, message, env);
             }
             Next::Withheld => {
                 if stream.hold_up() {
@@ -334,9 +375,12 @@ impl Transfers {
         let Some(chunk) = self.chunks.remove(&id) else { return };
         let Some(stream) = self.streams.get_mut(&chunk.slot) else { return };
         if has_arrived {
-            stream.keys_arrived += chunk.keys;
             stream.is_held_up = false;
-            stream.doubted.retain(|&shard| Some(shard) != chunk.doubted);
+            match chunk.cargo {
+                Cargo::Keys(keys) => stream.keys_arrived += keys,
+                Cargo::Doubt(told) => stream.doubted.retain(|&shard| shard != told),
+                Cargo::Arrival => stream.is_confirmed = true,
+            }
         }
         stream.go_on(if has_arrived { chunk.next } else { chunk.from }, env);
     }

@@ -1,0 +1,134 @@
+//! The cluster's time, by which strong keys expire: the median of the clocks of all nodes and of the manager.
+//!
+//! Each clock is asked once a second. A reading is kept as two bounds on its distance from this node's monotonic
+//! clock, so a slow reply widens the bounds and does not shift them, and a node that has died still counts for a while.
+//! The manager is the third clock when two nodes are left and disagree.
+
+use crate::limits::{
+    CLOCK_ASK_MS, CLOCK_READING_KEPT_MS, CLOCK_REPLY_MS_MAX, CLOCK_STEP_MS, CLOCKS_AGREE_MS,
+};
+use crate::register::ClusterTime;
+use crate::types::{Instant, NodeId, Now, WallMs};
+use std::collections::BTreeMap;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Clocks {
+    /// The manager is node 0.
+    readings: BTreeMap<NodeId, Reading>,
+    /// This node's wall clock minus its monotonic one, at the last look.
+    own_ms: i64,
+    /// When that last jumped. Replies to earlier questions are ignored.
+    stepped_at: Instant,
+    /// Bounds on the median minus the monotonic clock; none while one wrong clock could decide it.
+    median_ms: Option<(i64, i64)>,
+    ask_at: Instant,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Reading {
+    bounds_ms: (i64, i64),
+    at: Instant,
+}
+
+impl Clocks {
+    /// Returns whether the other clocks are to be asked now.
+    pub fn take_turn(&mut self, now: Now) -> bool {
+        if self.has_stepped(now) {
+            // The machine may have been suspended, which stops the monotonic clock and makes every reading wrong.
+            *self = Self { stepped_at: now.mono, ..Self::default() };
+        }
+        if now.mono < self.ask_at {
+            return false;
+        }
+        (self.own_ms, self.ask_at) = (distance_ms(now.wall, now.mono), now.mono.after_ms(CLOCK_ASK_MS));
+        self.readings.retain(|_, reading| now.mono < reading.at.after_ms(CLOCK_READING_KEPT_MS));
+        self.find_median();
+        true
+    }
+
+    /// Has the clocks asked in this turn, because another one can be reached.
+    pub fn ask_now(&mut self) {
+        self.ask_at = Instant::default();
+    }
+
+    /// A clock showed `wall` at some time between `asked` and now.
+    pub fn note(&mut self, node: NodeId, asked: Instant, wall: WallMs, now: Instant) {
+        if (self.stepped_at..=now).contains(&asked) && now <= asked.after_ms(CLOCK_REPLY_MS_MAX) {
+            let bounds_ms = (distance_ms(wall, now), distance_ms(wall, asked));
+            self.readings.insert(node, Reading { bounds_ms, at: now });
+            self.find_median();
+        }
+    }
+
+    /// The cluster's time, if it is known.
+    pub fn time(&self, now: Now) -> Option<ClusterTime> {
+        let (low, high) = self.median_ms.filter(|_| !self.has_stepped(now))?;
+        let at = |distance_ms: i64| WallMs((now.mono.0 / 1000).saturating_add_signed(distance_ms));
+        // Both clocks are rounded down to milliseconds.
+        Some(ClusterTime { earliest: at(low.saturating_sub(1)), latest: at(high.saturating_add(2)) })
+    }
+
+    fn find_median(&mut self) {
+        let all = self.readings.values().map(|reading| reading.bounds_ms).chain([(self.own_ms, self.own_ms)]);
+        let (mut lows, mut highs): (Vec<i64>, Vec<i64>) = all.unzip();
+        let count = lows.len();
+        let (low, high) =
+            (*lows.select_nth_unstable((count - 1) / 2).1, *highs.select_nth_unstable(count / 2).1);
+        let is_sure = count > 2 || count == 2 && high.abs_diff(low) <= CLOCKS_AGREE_MS;
+        self.median_ms = is_sure.then_some((low, high));
+    }
+
+    fn has_stepped(&self, now: Now) -> bool {
+        distance_ms(now.wall, now.mono).abs_diff(self.own_ms) > CLOCK_STEP_MS
+    }
+}
+
+fn distance_ms(wall: WallMs, mono: Instant) -> i64 {
+    wall.0.wrapping_sub(mono.0 / 1000).cast_signed()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOON: u64 = 1_800_000_000_000;
+    const HOUR: u64 = 3_600_000;
+    const START: Instant = Instant(5_000_000);
+
+    fn time_with(own: u64, others: &[u64]) -> (Clocks, Option<(u64, u64)>) {
+        let (mut clocks, now) = (Clocks::default(), Now { mono: START, wall: WallMs(own) });
+        assert!(clocks.take_turn(now));
+        (0..).zip(others).for_each(|(node, &wall)| clocks.note(NodeId(node), START, WallMs(wall), START));
+        let time = clocks.time(now).map(|time| (time.earliest.0, time.latest.0));
+        (clocks, time)
+    }
+
+    #[test]
+    fn one_wrong_clock_moves_nothing() {
+        for wrong in [NOON - HOUR, NOON + HOUR] {
+            for (own, others) in
+                [(wrong, &[NOON, NOON][..]), (NOON, &[wrong, NOON]), (NOON, &[NOON, wrong, NOON])]
+            {
+                assert_eq!(time_with(own, others).1, Some((NOON - 1, NOON + 2)));
+            }
+        }
+    }
+
+    #[test]
+    fn the_time_is_unknown_until_two_clocks_agree_or_a_third_decides() {
+        assert_eq!(time_with(NOON, &[]).1, None);
+        assert_eq!(time_with(NOON, &[NOON + HOUR]).1, None);
+        assert_eq!(time_with(NOON, &[NOON + 40]).1, Some((NOON - 1, NOON + 42)));
+    }
+
+    #[test]
+    fn readings_from_before_a_suspension_do_not_count() {
+        let (mut clocks, _) = time_with(NOON, &[NOON, NOON]);
+        let awake = Now { mono: START.after_ms(1), wall: WallMs(NOON + HOUR) };
+        assert_eq!(clocks.time(awake), None);
+        assert!(clocks.take_turn(awake));
+        (0..2).for_each(|node| clocks.note(NodeId(node), START, WallMs(NOON), awake.mono));
+        assert_eq!(clocks.time(awake), None);
+    }
+}

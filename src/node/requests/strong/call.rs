@@ -1,0 +1,179 @@
+//! One client's request to a strong key: what it asks of the register, and how it is answered.
+
+use crate::engine::{Fetched, Loaded};
+use crate::mutant::Mutant;
+use crate::node::env::Env;
+use crate::node::requests::check::Checked;
+use crate::node::requests::request::{NotBegun, ReplyTo};
+use crate::register::{Operation, Ran, Register, Rules};
+use crate::types::{Actor, Dot, Instant, Key, Stamp};
+use crate::version::{Content, Context};
+use crate::wire::client::{
+    Action, Command, Condition, DataReply, DataRequest, DataResult, Provenance, Reason, RequestRef, Status,
+    Terms, Version, Write,
+};
+use bytes::Bytes;
+
+/// See the module.
+#[derive(Debug)]
+pub(in crate::node::requests) struct Call {
+    pub(in crate::node::requests) to: ReplyTo,
+    pub(in crate::node::requests) checked: Checked,
+    /// None for a get.
+    pub(super) operation: Option<Operation>,
+    /// It came as a command, not as a plain put or delete.
+    is_command: bool,
+    pub(super) is_traced: bool,
+    /// An attempt at it may have been applied, here or elsewhere.
+    pub(super) may_be_applied: bool,
+    /// It has waited for more than its own round trip, not counting earlier requests for its key.
+    pub(super) is_delayed: bool,
+    pub(super) bytes: usize,
+    started: Instant,
+}
+
+/// The answer that a call gets if its round is carried.
+#[derive(Debug)]
+pub(super) enum Outcome {
+    Read(Option<Version>),
+    Ran(Ran),
+}
+
+impl Call {
+    pub(super) fn new(
+        to: ReplyTo,
+        request: &RequestRef<'_>,
+        checked: &Checked,
+        env: &Env,
+    ) -> Result<Self, Reason> {
+        let mut call = Self {
+            to,
+            checked: *checked,
+            operation: None,
+            is_command: request.is_command(),
+            is_traced: request.trace,
+            may_be_applied: false,
+            is_delayed: false,
+            bytes: request.key.len(),
+            started: env.now(),
+        };
+        let Some(write) = &request.write else { return Ok(call) };
+        let value = write.value.map(Bytes::copy_from_slice);
+        let command = if call.is_command {
+            value.and_then(|value| Command::decode(value).ok()).ok_or(Reason::BAD_COMMAND)?
+        } else {
+            let context = write.context.as_deref().filter(|context| !context.is_empty());
+            let version =
+                context.map(|context| context.version().ok_or(Reason::ForeignContext)).transpose()?;
+            Command::new(
+                version.map_or(Condition::Always, Condition::Version),
+                value.map_or(Action::Delete, Action::Put),
+            )
+        };
+        let adds_value = matches!(command.action, Action::Put(_) | Action::Add(_) | Action::Append(_));
+        env.replica.check_space(!adds_value, checked.settings.durability)?;
+        call.operation = Some(Operation { id: write.op, stamp: write.stamp, command, ttl_ms: write.ttl_ms });
+        call.may_be_applied = write.attempt > 0;
+        call.bytes += write.value.map_or(0, <[u8]>::len);
+        Ok(call)
+    }
+
+    /// Runs the call on the register that is about to be proposed.
+    pub(super) fn run(&mut self, register: &mut Register, rules: &Rules) -> Outcome {
+        let Some(operation) = &self.operation else { return Outcome::Read(shown(register)) };
+        let ran = register.run(operation, rules);
+        self.may_be_applied |=
+            matches!(ran, Ran::Now(_) | Ran::Before(_)) && !rules.planted.is(Mutant::FailAfterProposal);
+        Outcome::Ran(ran)
+    }
+
+    pub(super) fn answer(&self, outcome: Outcome, key_mark: u32, by: Provenance, env: &mut Env) {
+        env.traffic.quorum_answered(env.base.now, self.started);
+        if let Outcome::Ran(Ran::Now(_)) = outcome {
+            let counts = &mut env.traffic.strong;
+            *(if self.is_delayed { &mut counts.writes_delayed } else { &mut counts.writes_direct }) += 1;
+        }
+        let result = match outcome {
+            Outcome::Read(version) => found(version, key_mark),
+            Outcome::Ran(Ran::Now(effect) | Ran::Before(effect)) => match effect.status {
+                _ if self.is_command => effect.into_result(key_mark),
+                Status::Applied => {
+                    DataResult::Stored { context: Context::of_version(effect.version, key_mark) }
+                }
+                _ => DataResult::Refused(Reason::CHANGED),
+            },
+            Outcome::Ran(Ran::WrongClock(time)) if !self.may_be_applied => {
+                return self.to.send(DataReply::wrong_clock(by, time), env);
+            }
+            Outcome::Ran(Ran::WrongClock(_) | Ran::Superseded) => DataResult::Refused(Reason::Unconfirmed),
+        };
+        self.to.send(DataReply { by, result }, env);
+    }
+
+    /// Answers "not applied" for this reason, or "unknown" if it may have been.
+    pub(super) fn refuse(&self, reason: Reason, env: &mut Env) {
+        let reason = if self.may_be_applied { Reason::Unconfirmed } else { reason };
+        self.to.send(self.checked.refusal(reason, env), env);
+    }
+
+    /// The request again, to be forwarded to another owner.
+    pub(in crate::node::requests) fn request(&self, key: Key, env: &Env) -> DataRequest {
+        let id = self.checked.place.keyspace;
+        let keyspace = env.table().and_then(|table| table.keyspaces.get(&id)).map(|entry| entry.name.clone());
+        let key_mark = env.replica.key_marks(id).of(&key);
+        let mut terms =
+            Terms { keyspace: keyspace.unwrap_or_default(), key, trace: self.is_traced, ..Terms::default() };
+        let Some(Operation { id: op, stamp, ref command, ttl_ms }) = self.operation else {
+            return DataRequest::Get { terms };
+        };
+        let attempt = self.may_be_applied.into();
+        let mut write = Write { content: Content::Tombstone, context: None, op, attempt, stamp, ttl_ms };
+        if self.is_command {
+            (terms.quorum, write.content) = (Command::QUORUM, Content::Value(command.encoded()));
+            return DataRequest::Put { terms, write };
+        }
+        if let Action::Put(value) = &command.action {
+            write.content = Content::Value(value.clone());
+        }
+        if let Condition::Version(version) = command.condition {
+            write.context = Some(Context::of_version(version, key_mark));
+        }
+        DataRequest::Put { terms, write }
+    }
+}
+
+/// Answers a get from this node's copy alone, which may be stale or not accepted by a majority.
+pub(super) fn read_local(
+    to: ReplyTo,
+    key: &[u8],
+    checked: &Checked,
+    loaded: &Loaded,
+    env: &mut Env,
+) -> Result<(), NotBegun> {
+    let register = match env.replica.engine.read(checked.place.shard(), key, |_| true, loaded) {
+        Fetched::Absent => Some(Register::default()),
+        Fetched::Whole(object) => object.winner().and_then(|sibling| Register::open(sibling).ok()),
+        Fetched::OnDisk(wanted) => return Err(NotBegun::OnDisk(wanted)),
+        Fetched::Unreadable => None,
+    };
+    let mut register = register.ok_or(Reason::Unreadable { copies: 1 })?;
+    if let Some(time) = env.cluster_time() {
+        register.expire(time);
+    }
+    let result = found(shown(&register), env.replica.key_marks(checked.place.keyspace).of(key));
+    to.send(DataReply { by: Provenance { answered: 1, ..checked.provenance(env.me(), env) }, result }, env);
+    Ok(())
+}
+
+fn shown(register: &Register) -> Option<Version> {
+    let (dot, stamp) = (Dot { actor: Actor::default(), seq: register.version }, Stamp(register.version));
+    Some(Version { dot, stamp, expiry: register.expiry, value: register.value.clone()? })
+}
+
+fn found(version: Option<Version>, key_mark: u32) -> DataResult {
+    let context = Context::of_version(version.as_ref().map_or(0, |version| version.stamp.0), key_mark);
+    match version {
+        Some(version) => DataResult::Found { values: vec![version], context },
+        None => DataResult::Missing { context },
+    }
+}

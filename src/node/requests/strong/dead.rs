@@ -1,0 +1,55 @@
+//! Finds the tombstones and expired values of a strong shard, a slice of its keys at a time. No messages here.
+
+use crate::engine::Outline;
+use crate::limits::{REAPED_AT_ONCE, RECEIPT_MS, TRANSFER_CHUNK_BYTES};
+use crate::node::env::Env;
+use crate::types::{Key, Shard, Stamp, WallMs};
+
+/// A walk through the keys of one shard.
+#[derive(Debug, Default)]
+pub(super) struct Walk {
+    after: Option<Key>,
+    pub(super) dead: Vec<Key>,
+    bytes: usize,
+}
+
+impl Walk {
+    /// Looks at up to `budget` keys, and lowers `due` to when the first of them can be removed. Returns whether the
+    /// walk is over.
+    pub(super) fn step(&mut self, shard: Shard, due: &mut WallMs, budget: &mut usize, env: &Env) -> bool {
+        let (after, now) = (self.after.take(), env.cluster_time().map_or(WallMs(0), |time| time.earliest));
+        for (key, outline) in env.replica.engine.walk(shard, after.as_ref()) {
+            *due = (*due).min(removable_at(&outline, env));
+            if removable_at(&outline, env) <= now {
+                self.bytes += key.len();
+                self.dead.push(key.clone());
+            }
+            *budget = budget.saturating_sub(1);
+            if self.is_full() || *budget == 0 {
+                self.after = Some(key);
+                return self.is_full();
+            }
+        }
+        true
+    }
+
+    /// Whether it has found as many keys as one checkpoint removes.
+    pub(super) fn is_full(&self) -> bool {
+        self.dead.len() >= REAPED_AT_ONCE || self.bytes >= TRANSFER_CHUNK_BYTES
+    }
+}
+
+/// When a register with this stamp and expiry can be removed: it has ended, and its receipts have run out.
+pub(super) fn due_of(stamp: Stamp, expiry: Option<WallMs>, env: &Env) -> WallMs {
+    let kept_ms = RECEIPT_MS.min(env.base.options.reap_after_ms);
+    expiry.unwrap_or(WallMs(u64::MAX)).max(WallMs(stamp.wall().0 + kept_ms + 1))
+}
+
+/// Whether a register can be removed now.
+pub(super) fn is_dead(outline: &Outline, env: &Env) -> bool {
+    env.cluster_time().is_some_and(|time| removable_at(outline, env) <= time.earliest)
+}
+
+fn removable_at(outline: &Outline, env: &Env) -> WallMs {
+    outline.winner().map_or(WallMs(u64::MAX), |sibling| due_of(sibling.stamp, sibling.expiry, env))
+}

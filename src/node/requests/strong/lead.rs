@@ -1,0 +1,282 @@
+//! This node's leadership of one strong shard.
+//!
+//! ```text
+//! Following --a request or the sweep--> Electing --a majority has the same copy--> Checkpointing --> Leading
+//!     ^                                    '--it has not: keys are taken over one by one-------------> Leading
+//!     |                                 Leading --the sweep--> Comparing --as after an election--> ...
+//!     '--a proposal fails, a later term is promised, or the owners change
+//! ```
+//! A term ends with the first proposal that fails. So whatever this node stores under its present term has been accepted
+//! by a majority, or is in flight. No lease and no clock is involved: any owner may take the next term at any time.
+
+use super::dead::is_dead;
+use super::round::{Decision, Proposer, Rounds};
+use crate::limits::{ELECTION_PAUSE_MS, UNEQUAL_SWEEPS_MAX};
+use crate::mutant::Mutant;
+use crate::node::env::Env;
+use crate::register::last_change;
+use crate::types::{Ballot, Instant, Key, KeyspaceId, NodeId, Room, Shard, Stamp, Term, WallMs};
+use crate::wire::peer::{Motion, Place, Proposal};
+use std::collections::BTreeMap;
+use twox_hash::XxHash3_64;
+
+/// The leads of all strong shards, by keyspace and then by sector.
+#[derive(Debug, Default)]
+pub(super) struct Leads(BTreeMap<KeyspaceId, Vec<Option<Box<Lead>>>>);
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Lead {
+    /// The configuration under which the term began.
+    place: Place,
+    /// The last ballot used.
+    ballot: Ballot,
+    /// The highest term that another owner is known to have promised.
+    rival: Term,
+    phase: Phase,
+    /// Terms that have failed in a row.
+    failures: u32,
+    /// Queues that wait for the election or the checkpoint.
+    pub(super) parked: Vec<usize>,
+    /// No key of the shard can be removed before this time.
+    pub(super) due: WallMs,
+    /// Keys for the next checkpoint to remove.
+    pub(super) dead: Vec<Key>,
+    /// Owners that have asked for a checkpoint.
+    askers: Vec<NodeId>,
+    /// Comparisons in a row in which some owner differed.
+    unequal: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Phase {
+    /// No election is held before that time.
+    Following(Instant),
+    Electing,
+    Leading,
+    /// Requests are served meanwhile.
+    Comparing,
+    Checkpointing,
+}
+
+/// Whether requests can be served.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Standing {
+    Leads(Term),
+    /// After the next decision.
+    Deciding,
+    /// After a pause.
+    Paused,
+    /// Not by this node.
+    Unable,
+}
+
+/// Whether this node could win an election.
+pub(super) fn can_lead(shard: Shard, env: &Env) -> bool {
+    let majority = env.base.view.majority(shard);
+    env.base.view.route_of(shard).is_holder
+        && !env.replica.withholds(shard)
+        && env.replica.room() != Room::Full
+        && majority.decides(majority.select(|node| env.reaches(node)), 0)
+}
+
+impl Leads {
+    pub(super) fn of(&mut self, shard: Shard, env: &Env) -> &mut Lead {
+        let (sectors, at) = (self.0.entry(shard.0).or_default(), usize::from(shard.1.0));
+        if sectors.len() <= at {
+            sectors.resize_with(at + 1, || None);
+        }
+        sectors[at].get_or_insert_with(|| Box::new(Lead::new(env.base.view.place(shard))))
+    }
+}
+
+impl Lead {
+    fn new(place: Place) -> Self {
+        let (ballot, rival, failures, parked, due, dead, askers, unequal) = Default::default();
+        Self {
+            place,
+            ballot,
+            rival,
+            phase: Phase::Following(Instant(0)),
+            failures,
+            parked,
+            due,
+            dead,
+            askers,
+            unequal,
+        }
+    }
+
+    /// Checks that the term still holds, and begins an election if there is none.
+    pub(super) fn stand(&mut self, rounds: &mut Rounds, env: &mut Env) -> Standing {
+        self.check_term(env);
+        match self.phase {
+            Phase::Leading | Phase::Comparing => Standing::Leads(self.ballot.term()),
+            Phase::Electing | Phase::Checkpointing => Standing::Deciding,
+            Phase::Following(_) if !can_lead(self.place.shard(), env) => Standing::Unable,
+            Phase::Following(until) if env.now() < until => Standing::Paused,
+            Phase::Following(_) => self.elect(rounds, env),
+        }
+    }
+
+    /// Proposes under the next ballot. Returns false if this node refuses that itself, which ends the term.
+    pub(super) fn propose(
+        &mut self,
+        motion: Motion,
+        proposer: Proposer,
+        rounds: &mut Rounds,
+        env: &mut Env,
+    ) -> bool {
+        if motion != Motion::Confirm {
+            self.ballot.0 += 1;
+        }
+        let is_proposed =
+            rounds.propose(Proposal { place: self.place, ballot: self.ballot, motion }, proposer, env);
+        if !is_proposed {
+            self.resign(env);
+        }
+        is_proposed
+    }
+
+    /// Compares the owners' copies if the shard needs a checkpoint: it has had none in this term, an owner asks for
+    /// one, or keys are dead.
+    pub(super) fn tend(&mut self, asker: Option<NodeId>, rounds: &mut Rounds, env: &mut Env) {
+        self.askers.extend(asker.filter(|asker| !self.askers.contains(asker)));
+        self.stand(rounds, env);
+        let is_needed = !self.has_checkpoint(env) || !self.askers.is_empty() || !self.dead.is_empty();
+        if self.phase == Phase::Leading && is_needed {
+            self.phase = Phase::Comparing;
+            self.propose(Motion::Compare(self.root(env)), Proposer::Lead, rounds, env);
+        }
+    }
+
+    /// Takes the decision on any proposal for the shard.
+    pub(super) fn on(&mut self, decision: &Decision, rounds: &mut Rounds, env: &mut Env) {
+        self.rival = self.rival.max(decision.reports.promised);
+        if decision.term != self.ballot.term() || matches!(self.phase, Phase::Following(_)) {
+            return;
+        }
+        match decision.proposer {
+            Proposer::Queue { .. } if env.is_planted(Mutant::KeepTermInDoubt) => {}
+            // An owner with a later promise would refuse everything in this term, and fall behind.
+            _ if !decision.is_carried || self.rival > decision.term => self.resign(env),
+            Proposer::Queue { .. } => self.failures = 0,
+            Proposer::Lead if self.phase == Phase::Checkpointing => self.phase = Phase::Leading,
+            Proposer::Lead => self.on_compared(decision, rounds, env),
+        }
+    }
+
+    /// Whether a term has begun, and is not known to have ended.
+    pub(super) fn is_active(&self) -> bool {
+        !matches!(self.phase, Phase::Following(_))
+    }
+
+    /// Whether parked queues must go on waiting.
+    pub(super) fn is_deciding(&self) -> bool {
+        matches!(self.phase, Phase::Electing | Phase::Checkpointing)
+    }
+
+    /// Whether all keys have been taken over in this term.
+    pub(super) fn has_checkpoint(&self, env: &Env) -> bool {
+        self.is_active() && env.replica.engine.votes(self.place.shard()).floor.term() == self.ballot.term()
+    }
+
+    fn check_term(&mut self, env: &Env) {
+        let shard = self.place.shard();
+        if env.is_planted(Mutant::KeepTermOverEpochs) {
+            self.place = env.base.view.place(shard);
+        }
+        if !matches!(self.phase, Phase::Leading | Phase::Comparing) {
+            return;
+        }
+        if !env.base.view.is_current(self.place) || self.ballot.is_near_end() {
+            self.phase = Phase::Following(env.now());
+        } else if env.replica.engine.votes(shard).promised != self.ballot.term() {
+            self.resign(env);
+        }
+    }
+
+    fn elect(&mut self, rounds: &mut Rounds, env: &mut Env) -> Standing {
+        let shard = self.place.shard();
+        let highest = self.rival.max(env.replica.engine.votes(shard).promised);
+        (self.place, self.ballot) = (env.base.view.place(shard), Ballot::after(highest));
+        (self.phase, self.due) = (Phase::Electing, WallMs(0));
+        env.traffic.strong.elections += 1;
+        match self.propose(Motion::Elect(self.root(env)), Proposer::Lead, rounds, env) {
+            true => Standing::Deciding,
+            false => Standing::Paused,
+        }
+    }
+
+    /// A majority has promised the term, and has compared its copies with this node's.
+    fn on_compared(&mut self, decision: &Decision, rounds: &mut Rounds, env: &mut Env) {
+        let shard = self.place.shard();
+        let is_election = std::mem::replace(&mut self.phase, Phase::Leading) == Phase::Electing;
+        if is_election && decision.may_lack_writes {
+            log::warn!(
+                "most copies of sector {} of a strong keyspace were lost, or cut short by a power failure: it goes \
+                 on with the newest that are left",
+                shard.1
+            );
+        }
+        // An election does not wait for the slowest owner, which may be the one that has asked.
+        let askers = if is_election { Vec::new() } else { std::mem::take(&mut self.askers) };
+        // Anti-entropy makes the copies equal. A new owner's is left to its stream until it asks.
+        let is_streamed = |node: NodeId| askers.contains(&node) || !env.base.view.is_arriving(shard.1, node);
+        let differing = decision.differing.iter().filter(|&&node| is_streamed(node));
+        env.replica.ledger.unhinted.extend(differing.map(|&node| (node, shard)));
+        // Removals would make a copy that is being repaired differ again, so they wait for a while.
+        self.unequal =
+            if decision.differing.is_empty() { 0 } else { (self.unequal + 1) % UNEQUAL_SWEEPS_MAX };
+        let mut dead = std::mem::take(&mut self.dead);
+        if self.unequal > 0 || env.base.view.is_moving(shard.1) {
+            dead.clear();
+        }
+        let is_needed = !self.has_checkpoint(env) || !askers.is_empty() || !dead.is_empty();
+        if is_needed && (decision.is_same || env.is_planted(Mutant::CheckpointUncompared)) {
+            let admits = decision.is_unanimous || env.is_planted(Mutant::AdmitByMajority);
+            self.checkpoint(dead, decision.reports.reaped, admits, rounds, env);
+        }
+    }
+
+    fn checkpoint(
+        &mut self,
+        mut dead: Vec<Key>,
+        mut reaped: Stamp,
+        admits: bool,
+        rounds: &mut Rounds,
+        env: &mut Env,
+    ) {
+        // A key may have been written since the sweep found it.
+        dead.retain(|key| {
+            let outline =
+                env.replica.engine.outline(self.place.shard(), key).filter(|outline| is_dead(outline, env));
+            outline.inspect(|outline| reaped = reaped.max(last_change(outline.highest_stamp()))).is_some()
+        });
+        if env.is_planted(Mutant::NoReapedHorizon) {
+            reaped = Stamp(0);
+        }
+        env.traffic.strong.checkpoints += 1;
+        env.traffic.strong.reaped += dead.len() as u64;
+        self.phase = Phase::Checkpointing;
+        self.propose(
+            Motion::Checkpoint { root: self.root(env), dead, reaped, admits },
+            Proposer::Lead,
+            rounds,
+            env,
+        );
+    }
+
+    /// Ends the term. The random pause before the next one lets a rival finish its requests.
+    fn resign(&mut self, env: &Env) {
+        let (first_ms, longest_ms) = ELECTION_PAUSE_MS;
+        let pause_us = (first_ms << self.failures.min(16)).min(longest_ms) * 1000;
+        let chance = XxHash3_64::oneshot_with_seed(env.me().0.into(), &self.ballot.0.to_le_bytes());
+        self.phase = Phase::Following(env.now().after_us(pause_us / 2 + chance % pause_us));
+        self.failures = self.failures.saturating_add(1);
+    }
+
+    fn root(&self, env: &Env) -> u64 {
+        env.replica.engine.tree_root(self.place.shard())
+    }
+}

@@ -1,0 +1,323 @@
+//! Requests to strong keyspaces, at the leader of their shard (`docs/strong-protocol.md`).
+//!
+//! ```text
+//! call --> its key's queue --the shard's lead gives a ballot--> round --> the owners' votes (replica::vote)
+//!               ^------------------------ decision ---------------'
+//! ```
+//! | file | owns |
+//! |---|---|
+//! | [`call`] | one request and its answer |
+//! | [`queue`] | the requests for one key |
+//! | [`lead`] | the term of one shard, and its checkpoints |
+//! | [`round`] | sending proposals and counting votes |
+//! | [`sweep`], [`dead`] | early elections, and finding keys to remove |
+//!
+//! This file moves the queues on. Each is in exactly one place: ready, paused, parked at its lead, in a round, or
+//! reading its register.
+
+mod call;
+mod dead;
+mod lead;
+mod queue;
+mod round;
+mod sweep;
+
+use super::check::Checked;
+use super::request::{NotBegun, ReplyTo};
+use crate::engine::{HashedKey, Loaded};
+use crate::limits::{PENDING_ROWS_MAX, PROPOSE_AGAIN_MS, QUEUE_LOOK_MS, REQUEST_TTL_MS};
+use crate::node::disk_wait::DiskWait;
+use crate::node::env::Env;
+use crate::node::io::Lane;
+use crate::node::pending::{Event, Owner, RowId, Wait};
+use crate::node::replica::ballot_of;
+use crate::types::{Ballot, Instant, Key, NodeId, Shard};
+use crate::wire::client::{Reason, RequestRef};
+use crate::wire::peer::{Motion, PeerReply, PeerRequest, ReadReply};
+use call::Call;
+use lead::{Leads, Standing};
+use queue::{Need, Queue};
+use round::{Decision, Proposer, Rounds};
+use slab::Slab;
+use smallvec::SmallVec;
+use std::collections::{BTreeMap, VecDeque};
+use sweep::Sweep;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Strong {
+    queues: Slab<Queue>,
+    /// The queues by the hash of their key.
+    by_hash: BTreeMap<u64, SmallVec<[usize; 1]>>,
+    ready: VecDeque<usize>,
+    /// Queues that go on at the next look.
+    paused: Vec<usize>,
+    /// Queues that read their register: from the disk, or the one with this ballot from a peer.
+    reading: BTreeMap<RowId, (usize, Option<Ballot>)>,
+    leads: Leads,
+    rounds: Rounds,
+    sweep: Sweep,
+    /// The number and the bytes of all calls.
+    pub(super) calls: usize,
+    pub(super) bytes: usize,
+    /// The row that counts them, and whose timer is the next look at deadlines and paused queues.
+    row: Option<RowId>,
+    look_at: Option<Instant>,
+    /// Calls that this node cannot finish, for the caller to forward.
+    pub(super) returned: Vec<(Key, Call)>,
+}
+
+impl Strong {
+    /// Queues a request. It is proposed at the next [`seal`](Self::seal).
+    pub(super) fn begin(
+        &mut self,
+        to: ReplyTo,
+        request: &RequestRef<'_>,
+        checked: &Checked,
+        loaded: &Loaded,
+        env: &mut Env,
+    ) -> Result<(), NotBegun> {
+        let shard = checked.place.shard();
+        if checked.is_local() {
+            return call::read_local(to, request.key, checked, loaded, env);
+        }
+        if !self.leads.of(shard, env).is_active() && !lead::can_lead(shard, env) {
+            return Err(Reason::NoQuorum.into());
+        }
+        let call = Call::new(to, request, checked, env)?;
+        (self.calls, self.bytes) = (self.calls + 1, self.bytes + call.bytes);
+        self.look_by(checked.deadline);
+        self.queue_of(checked.key(request.key)).calls.push((call, None));
+        Ok(())
+    }
+
+    /// An owner needs these keys written again or, if there are none, a checkpoint.
+    pub fn tend(&mut self, from: NodeId, shard: Shard, stale: &[Key], env: &mut Env) {
+        if !shard.0.is_strong() || !env.base.view.route_of(shard).is_holder || env.base.is_stopping {
+            return;
+        }
+        if stale.is_empty() {
+            self.leads.of(shard, env).tend(Some(from), &mut self.rounds, env);
+        }
+        // Anti-entropy finds the others again.
+        for key in stale.iter().take(PENDING_ROWS_MAX.saturating_sub(self.queues.len())) {
+            self.queue_of(HashedKey::new(shard, key)).must_rewrite = true;
+        }
+    }
+
+    /// Moves all ready queues on, and sends their proposals.
+    pub(super) fn seal(&mut self, env: &mut Env) {
+        while let Some((shard, stale)) = env.replica.voter.untended.pop_first() {
+            match env.leader_of(shard) {
+                Some(leader) if leader == env.me() => self.tend(leader, shard, &stale, env),
+                Some(leader) => env.base.notify(leader, Lane::Foreground, PeerRequest::Tend { shard, stale }),
+                None => {}
+            }
+        }
+        while !self.ready.is_empty() || !self.rounds.is_settled() {
+            while let Some(id) = self.ready.pop_front() {
+                self.advance(id, env);
+            }
+            self.rounds.seal(env);
+            self.take_decisions(env);
+        }
+        self.account(env);
+    }
+
+    /// Handles an event of one of this room's rows. What follows from it is sent at the next [`seal`](Self::seal).
+    pub fn on(&mut self, row: RowId, event: Event, env: &mut Env) {
+        if self.row == Some(row) {
+            if matches!(event, Event::Due) {
+                self.look(env);
+            }
+        } else if let Some(&(id, wanted)) = self.reading.get(&row) {
+            self.on_read(row, (id, wanted), event, env);
+        } else {
+            self.rounds.on(row, event, env);
+            self.take_decisions(env);
+        }
+    }
+
+    /// Does a slice of the sweep, if it is time.
+    pub fn tick(&mut self, env: &mut Env) {
+        if env.base.view.has_strong() {
+            self.sweep.tick(&mut self.leads, &mut self.rounds, env);
+        }
+    }
+
+    /// When [`tick`](Self::tick) is next due.
+    pub fn wake(&self, env: &Env) -> Option<Instant> {
+        env.base.view.has_strong().then_some(self.sweep.look_at)
+    }
+
+    fn queue_of(&mut self, key: HashedKey<'_>) -> &mut Queue {
+        let ids = self.by_hash.entry(key.hash).or_default();
+        let known = ids
+            .iter()
+            .copied()
+            .find(|&id| self.queues[id].shard == key.shard && self.queues[id].key == key.bytes);
+        let id = known.unwrap_or_else(|| {
+            let id = self.queues.insert(Queue::new(key.shard, Key::copy_from_slice(key.bytes)));
+            ids.push(id);
+            self.ready.push_back(id);
+            id
+        });
+        &mut self.queues[id]
+    }
+
+    fn advance(&mut self, id: usize, env: &mut Env) {
+        let queue = &mut self.queues[id];
+        if queue.is_done() {
+            return self.close(id, env);
+        }
+        let lead = self.leads.of(queue.shard, env);
+        let need = match lead.stand(&mut self.rounds, env) {
+            Standing::Leads(term) => queue.advance(term, env),
+            Standing::Deciding => {
+                queue.delay();
+                return lead.parked.push(id);
+            }
+            Standing::Paused => return self.pause(id, env),
+            Standing::Unable => return self.close(id, env),
+        };
+        match need {
+            Need::Propose(motion) => {
+                if let Motion::Accept { envelope, .. } = &motion {
+                    lead.due = lead.due.min(dead::due_of(envelope.stamp, envelope.expiry, env));
+                }
+                let is_traced = queue.calls.iter().any(|(call, _)| call.is_traced);
+                if !lead.propose(motion, Proposer::Queue { id, is_traced }, &mut self.rounds, env) {
+                    self.pause(id, env);
+                }
+            }
+            Need::Load(wanted) => {
+                let deadline = env.now().after_ms(REQUEST_TTL_MS.into());
+                let row =
+                    env.base.wait_for_disk(DiskWait::new(Owner::Strong, &Loaded::new(), &wanted, deadline));
+                self.reading.insert(row, (id, None));
+            }
+            Need::Fetch(ballot) => self.fetch(id, ballot, env),
+            Need::Time => {
+                log::warn!(
+                    "keys with a lifetime wait for the cluster's time: too few clocks answer and agree"
+                );
+                self.pause(id, env);
+            }
+        }
+    }
+
+    /// Asks all other owners for a queue's register.
+    fn fetch(&mut self, id: usize, ballot: Ballot, env: &mut Env) {
+        let (Queue { shard, key, .. }, deadline) = (&self.queues[id], env.now().after_ms(PROPOSE_AGAIN_MS));
+        let (row, place) = (env.base.pending.begin(Owner::Strong), env.base.view.place(*shard));
+        let (time_left, fence) = (env.base.time_left(deadline), env.replica.fence());
+        let majority = env.base.view.majority(*shard);
+        for owner in majority.nodes(majority.select(|node| node != env.me() && env.reaches(node))) {
+            let read =
+                PeerRequest::Read { time_left, place, key: key.clone(), digest: None, kept: false, fence };
+            env.base.send(owner, Lane::Foreground, row, read);
+        }
+        env.base.pending.wait(row, Wait::until(deadline));
+        self.reading.insert(row, (id, Some(ballot)));
+    }
+
+    fn on_read(&mut self, row: RowId, (id, wanted): (usize, Option<Ballot>), event: Event, env: &mut Env) {
+        let queue = &mut self.queues[id];
+        match event {
+            Event::Loaded(Ok(loaded)) => {
+                queue.loaded = loaded;
+                self.ready.push_back(id);
+            }
+            Event::Reply(_, PeerReply::Read(ReadReply::Held(object))) if ballot_of(&object) == wanted => {
+                queue.fetched = Some(Box::new(object));
+                self.ready.push_back(id);
+            }
+            // This node's disk fails; another owner's may work.
+            Event::Loaded(Err(_)) => {
+                let own = env.replica.engine.outline(queue.shard, &queue.key);
+                self.fetch(id, own.as_ref().and_then(ballot_of).unwrap_or_default(), env);
+            }
+            Event::Due => {
+                queue.forget_reports();
+                self.pause(id, env);
+            }
+            Event::Reply(..) | Event::Lost(..) | Event::Durable | Event::TableChanged => return,
+        }
+        env.base.pending.end(row);
+        self.reading.remove(&row);
+    }
+
+    fn take_decisions(&mut self, env: &mut Env) {
+        while let Some(decision) = self.rounds.decided.pop_front() {
+            let Decision { proposer, shard, .. } = decision;
+            let lead = self.leads.of(shard, env);
+            lead.on(&decision, &mut self.rounds, env);
+            if !lead.is_deciding() {
+                self.ready.extend(lead.parked.drain(..));
+            }
+            if let Proposer::Queue { id, .. } = proposer {
+                let (calls, bytes) = self.queues[id].on(&decision, env);
+                (self.calls, self.bytes) = (self.calls - calls, self.bytes - bytes);
+                self.ready.push_back(id);
+            }
+        }
+    }
+
+    fn pause(&mut self, id: usize, env: &Env) {
+        self.queues[id].delay();
+        self.paused.push(id);
+        self.look_by(env.now().after_ms(QUEUE_LOOK_MS));
+    }
+
+    /// Removes a queue. Its calls go on at another owner; a forwarder sees to that itself if nothing was applied.
+    fn close(&mut self, id: usize, env: &mut Env) {
+        let Queue { shard, key, calls, .. } = self.queues.remove(id);
+        let hash = HashedKey::new(shard, &key).hash;
+        if let Some(mut ids) = self.by_hash.remove(&hash).filter(|ids| ids.len() > 1) {
+            ids.retain(|other| *other != id);
+            self.by_hash.insert(hash, ids);
+        }
+        for (call, _) in calls {
+            (self.calls, self.bytes) = (self.calls - 1, self.bytes - call.bytes);
+            match call.to {
+                ReplyTo::Forwarder(_) if !call.may_be_applied => call.refuse(Reason::NoQuorum, env),
+                ReplyTo::Forwarder(_) | ReplyTo::Client { .. } => self.returned.push((key.clone(), call)),
+            }
+        }
+    }
+
+    /// Resumes the paused queues, and answers the calls whose deadline has passed.
+    fn look(&mut self, env: &mut Env) {
+        self.ready.extend(self.paused.drain(..));
+        let (now, mut next) = (env.now(), Instant(u64::MAX));
+        for (_, queue) in &mut self.queues {
+            queue.calls.retain(|(call, _)| {
+                if now < call.checked.deadline {
+                    next = next.min(call.checked.deadline);
+                    return true;
+                }
+                (self.calls, self.bytes) = (self.calls - 1, self.bytes - call.bytes);
+                call.refuse(Reason::NoQuorum, env);
+                false
+            });
+        }
+        self.look_at = Some(next.max(now.after_ms(QUEUE_LOOK_MS)));
+    }
+
+    fn look_by(&mut self, at: Instant) {
+        self.look_at = Some(self.look_at.map_or(at, |planned| planned.min(at)));
+    }
+
+    /// Enters the calls and the next look in the table of work in flight.
+    fn account(&mut self, env: &mut Env) {
+        let pending = &mut env.base.pending;
+        self.look_at.take_if(|_| self.queues.is_empty());
+        if let Some(until) = self.look_at {
+            let row = *self.row.get_or_insert_with(|| pending.begin(Owner::Strong));
+            pending
+                .wait(row, Wait { until, owed_bytes: Some(self.bytes), fence: None, requests: self.calls });
+        } else if let Some(row) = self.row.take() {
+            pending.end(row);
+        }
+    }
+}

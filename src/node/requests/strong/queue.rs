@@ -1,0 +1,174 @@
+//! The requests for one strong key at its leader. One proposal is in flight at a time, and all requests that wait
+//! meanwhile share the next, so a hundred increments of a hot counter cost one write.
+//!
+//! ```text
+//! the key was accepted in this term ------------------------------> run the calls --changed--> Accept  --> answers
+//! else: Tell --the latest ballot--> read it, here or at a peer --^               '--not-----> Confirm --> answers
+//! ```
+//! A register of an earlier term always counts as changed. After a failed proposal the calls run again under the next
+//! term, where their receipts show whether they were applied.
+
+use super::call::{Call, Outcome};
+use super::round::{Decision, Reports};
+use crate::engine::{Fetched, Loaded, Outline, Wanted};
+use crate::limits::CALLS_PER_PROPOSAL;
+use crate::mutant::Mutant;
+use crate::node::env::Env;
+use crate::node::replica::ballot_of;
+use crate::register::{ClusterTime, Operation, Ran, Register, Rules, last_change};
+use crate::types::{Ballot, Key, Shard, Term, WallMs};
+use crate::version::{Few, Object};
+use crate::wire::client::Provenance;
+use crate::wire::peer::Motion;
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Queue {
+    pub(super) shard: Shard,
+    pub(super) key: Key,
+    /// In order of arrival. Those in the proposal in flight come first, and have an outcome.
+    pub(super) calls: Few<(Call, Option<Outcome>)>,
+    /// An owner has a stale copy, so the register is to be written again even if no call changes it.
+    pub(super) must_rewrite: bool,
+    /// The proposal in flight is a Tell.
+    is_asking: bool,
+    /// What a majority has reported of the key, and in which term.
+    told: Option<(Term, Reports)>,
+    /// The register, if it had to come from the disk or from a peer.
+    pub(super) loaded: Loaded,
+    pub(super) fetched: Option<Box<Object>>,
+}
+
+/// What a queue needs next.
+#[derive(Debug)]
+pub(super) enum Need {
+    Propose(Motion),
+    Load(Vec<Wanted>),
+    /// The register with this ballot, from another owner.
+    Fetch(Ballot),
+    /// The cluster's time, which is not known just now.
+    Time,
+}
+
+impl Queue {
+    pub(super) fn new(shard: Shard, key: Key) -> Self {
+        let (calls, must_rewrite, is_asking, told, loaded, fetched) = Default::default();
+        Self { shard, key, calls, must_rewrite, is_asking, told, loaded, fetched }
+    }
+
+    /// Takes the next step under a term that this node leads.
+    pub(super) fn advance(&mut self, term: Term, env: &mut Env) -> Need {
+        let time = env.cluster_time();
+        let rules = Rules {
+            time: time.unwrap_or(ClusterTime { earliest: WallMs(0), latest: env.base.now.wall }),
+            value_bytes_max: env.table().map_or(0, |table| table.profile.value_bytes_max()),
+            planted: env.base.options.planted,
+        };
+        let (mut register, is_of_term) = match self.latest(term, &rules, env) {
+            Ok(latest) => latest,
+            Err(need) => return need,
+        };
+        let sets_lifetime = |call: &Call| call.operation.as_ref().is_some_and(Operation::sets_lifetime);
+        if time.is_none()
+            && (register.expiry.is_some() || self.calls.iter().any(|(call, _)| sets_lifetime(call)))
+        {
+            return Need::Time;
+        }
+        let mut is_changed = std::mem::take(&mut self.must_rewrite);
+        is_changed |= !is_of_term && !env.is_planted(Mutant::ReadWithoutWriteBack);
+        is_changed |= register.expire(rules.time) && !env.is_planted(Mutant::MissingBeforeAccepted);
+        for (call, outcome) in self.calls.iter_mut().take(CALLS_PER_PROPOSAL) {
+            is_changed |=
+                matches!(outcome.insert(call.run(&mut register, &rules)), Outcome::Ran(Ran::Now(_)));
+        }
+        (self.is_asking, self.loaded, self.fetched) = (false, Loaded::new(), None);
+        if !is_changed {
+            return Need::Propose(Motion::Confirm);
+        }
+        register.drop_receipts(rules.time);
+        Need::Propose(Motion::Accept { key: self.key.clone(), envelope: register.seal() })
+    }
+
+    /// Takes the decision on the proposal in flight. Returns the number and the bytes of the calls that it answers.
+    pub(super) fn on(&mut self, decision: &Decision, env: &mut Env) -> (usize, usize) {
+        if !decision.is_carried || self.is_asking {
+            self.told = decision.is_carried.then_some((decision.term, decision.reports));
+            self.delay();
+            return (0, 0);
+        }
+        let key_mark = env.replica.key_marks(self.shard.0).of(&self.key);
+        let (mut count, mut bytes) = (0, 0);
+        for (call, outcome) in &mut self.calls {
+            let Some(outcome) = outcome.take() else { break };
+            let trace = if call.is_traced { decision.by.trace.clone() } else { Vec::new() };
+            call.answer(outcome, key_mark, Provenance { trace, ..decision.by }, env);
+            (count, bytes) = (count + 1, bytes + call.bytes);
+        }
+        self.calls.drain(..count);
+        (count, bytes)
+    }
+
+    /// The calls must wait, and then run from the start.
+    pub(super) fn delay(&mut self) {
+        for (call, outcome) in &mut self.calls {
+            (call.is_delayed, *outcome) = (true, None);
+        }
+    }
+
+    /// The latest register could not be read. Its owner may be gone, so a majority is asked again.
+    pub(super) fn forget_reports(&mut self) {
+        (self.told, self.must_rewrite) = (None, false);
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.calls.is_empty() && !self.must_rewrite
+    }
+
+    /// The register to build on, and whether it was accepted in this term.
+    fn latest(&mut self, term: Term, rules: &Rules, env: &mut Env) -> Result<(Register, bool), Need> {
+        let outline = env.replica.engine.outline(self.shard, &self.key);
+        let own = env.replica.accepted(self.shard, outline.as_ref());
+        let is_of_term = own.ballot.term() == term;
+        let reports = match self.told {
+            Some((told_in, reports)) if told_in == term => reports,
+            _ if is_of_term || env.is_planted(Mutant::TrustOwnRegister) => Reports::default(),
+            Some(_) | None => {
+                self.is_asking = true;
+                return Err(Need::Propose(Motion::Tell(self.key.clone())));
+            }
+        };
+        let register = match own.later(reports.accepted).stored {
+            None => Register::absent(reports.reaped.max(env.replica.engine.votes(self.shard).reaped)),
+            Some(ballot) => self.read(ballot, outline.filter(|_| own.stored == Some(ballot)), rules, env)?,
+        };
+        Ok((register, is_of_term))
+    }
+
+    /// Reads the register with this ballot. `own` is its outline, if this node stores it.
+    fn read(
+        &self,
+        ballot: Ballot,
+        own: Option<Outline>,
+        rules: &Rules,
+        env: &mut Env,
+    ) -> Result<Register, Need> {
+        let open = |object: &Object| object.winner().and_then(|sibling| Register::open(sibling).ok());
+        if let Some(object) = self.fetched.as_deref().filter(|object| ballot_of(object) == Some(ballot)) {
+            return open(object).ok_or(Need::Fetch(ballot));
+        }
+        // An overwrite does not need the old register once its receipts have run out.
+        let changed = last_change(own.ok_or(Need::Fetch(ballot))?.highest_stamp());
+        let (blank, first) =
+            (Register::absent(changed), self.calls.first().and_then(|(call, _)| call.operation.as_ref()));
+        if changed <= rules.time.receipts_end()
+            && first.is_some_and(|first| first.overwrites(rules) && blank.takes(first.stamp, rules))
+        {
+            return Ok(blank);
+        }
+        match env.replica.engine.read(self.shard, &self.key, |_| true, &self.loaded) {
+            Fetched::Whole(object) => open(&object).ok_or(Need::Fetch(ballot)),
+            Fetched::OnDisk(wanted) => Err(Need::Load(wanted)),
+            Fetched::Absent | Fetched::Unreadable => Err(Need::Fetch(ballot)),
+        }
+    }
+}

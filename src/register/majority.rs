@@ -1,0 +1,90 @@
+//! Which sets of owners decide for a strong shard.
+//!
+//! A slot counts when all its nodes have agreed as voters, and more than half of the slots decide. The slot of an
+//! evicted node or of a learner does not count. If half of the slots are like that, no majority is left. All remaining
+//! owners together then decide: nothing newer than their copies exists.
+
+use crate::mutant::{Mutant, Planted};
+use crate::ring::Slot;
+use crate::types::NodeId;
+use smallvec::SmallVec;
+
+/// A set of a shard's owners, with one bit for each.
+pub type Owners = u16;
+
+/// The owners of a shard under one configuration.
+#[derive(Clone, Debug)]
+pub struct Majority {
+    /// Evicted nodes are left out.
+    nodes: SmallVec<[NodeId; 4]>,
+    /// The nodes of each slot whose holder is not evicted.
+    slots: SmallVec<[Owners; 8]>,
+    copies: u8,
+}
+
+impl Majority {
+    /// The majority of these slots.
+    pub fn new(slots: &[Slot], is_evicted: impl Fn(NodeId) -> bool, planted: Planted) -> Self {
+        let nodes = slots.iter().flat_map(Slot::nodes).filter(|&node| !is_evicted(node)).collect();
+        let mut majority = Self { nodes, slots: SmallVec::new(), copies: slots.len() as u8 };
+        for slot in slots.iter().filter(|slot| !is_evicted(slot.holder())) {
+            let counted = majority.select(|node| match planted.is(Mutant::NewOwnerCountsAlone) {
+                true => slot.nodes().last() == Some(node),
+                false => slot.nodes().any(|owner| owner == node),
+            });
+            majority.slots.push(counted);
+        }
+        majority
+    }
+
+    /// The owners for which `is_meant` holds.
+    pub fn select(&self, is_meant: impl Fn(NodeId) -> bool) -> Owners {
+        self.nodes.iter().enumerate().map(|(at, &node)| Owners::from(is_meant(node)) << at).sum()
+    }
+
+    /// All owners.
+    #[must_use]
+    pub fn all(&self) -> Owners {
+        (1 << self.nodes.len()) - 1
+    }
+
+    /// The nodes in a set.
+    pub fn nodes(&self, owners: Owners) -> impl Iterator<Item = NodeId> {
+        self.nodes.iter().enumerate().filter(move |(at, _)| owners >> at & 1 == 1).map(|(_, &node)| node)
+    }
+
+    /// Whether the agreement of these owners decides, if `learners` may have lost data.
+    #[must_use]
+    pub fn decides(&self, agreed: Owners, learners: Owners) -> bool {
+        self.count(agreed & !learners) >= self.needed() || agreed == self.all()
+    }
+
+    /// A small set that includes `first` and decides, drawn from `preferred`; all owners if there is none.
+    #[must_use]
+    pub fn fewest(&self, first: Owners, preferred: Owners) -> Owners {
+        let mut slots = self.slots.iter().filter(|&&slot| slot & preferred == slot);
+        let mut chosen = first;
+        while !self.decides(chosen, 0) {
+            chosen |= slots.next().copied().unwrap_or(self.all());
+        }
+        chosen
+    }
+
+    /// The number of slots whose nodes are all in a set.
+    #[must_use]
+    pub fn count(&self, owners: Owners) -> u8 {
+        self.slots.iter().map(|&slot| u8::from(slot & owners == slot)).sum()
+    }
+
+    /// The number of slots in a majority.
+    #[must_use]
+    pub fn needed(&self) -> u8 {
+        self.copies / 2 + 1
+    }
+
+    /// The number of slots.
+    #[must_use]
+    pub fn copies(&self) -> u8 {
+        self.copies
+    }
+}

@@ -1,0 +1,174 @@
+//! A key of a strong keyspace is a *register*: one value, changed by one command after another.
+//!
+//! | file | owns |
+//! |---|---|
+//! | this one | applying a command exactly once |
+//! | `action` | what each command does to the value |
+//! | `envelope` | a register as the engine stores it |
+//! | `majority` | which sets of owners decide |
+//!
+//! Nothing here knows of messages or disks. `docs/strong-protocol.md` has the protocol around it.
+
+mod action;
+mod envelope;
+mod majority;
+#[cfg(test)]
+mod tests;
+
+pub use envelope::{last_change, value_bytes};
+pub use majority::{Majority, Owners};
+
+use crate::limits::{RECEIPT_MS, RECEIPTS_MAX, STRONG_STAMP_AHEAD_MS};
+use crate::mutant::{Mutant, Planted};
+use crate::types::{OpId, Stamp, WallMs};
+use crate::wire::client::{Command, Effect, Status};
+use bytes::Bytes;
+use twox_hash::XxHash3_64;
+
+/// The state of a strong key.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Register {
+    /// None if the key is deleted, or was never written.
+    pub value: Option<Bytes>,
+    /// When the value ends, in the cluster's time.
+    pub expiry: Option<WallMs>,
+    /// The stamp of the command that made the value; 0 without a value.
+    pub version: u64,
+    /// The stamp of the last command. It is above the stamps of all clients whose commands were run.
+    changed: Stamp,
+    /// The highest stamp of a receipt that was dropped.
+    horizon: Stamp,
+    receipts: Vec<Receipt>,
+}
+
+/// The result of one client's latest command, kept to answer a retry.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Receipt {
+    /// A hash of the client's id.
+    client: u64,
+    seq: u64,
+    stamp: Stamp,
+    effect: Effect,
+}
+
+/// A client's command, equal in all attempts.
+#[derive(Clone, Debug)]
+pub struct Operation {
+    /// Its id.
+    pub id: OpId,
+    /// The client's clock at the first attempt.
+    pub stamp: Stamp,
+    /// What to do.
+    pub command: Command,
+    /// The lifetime of a value that it creates.
+    pub ttl_ms: Option<u64>,
+}
+
+/// Bounds on the cluster's time. A lifetime starts at `latest` and is compared with `earliest`, so none ends early.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ClusterTime {
+    /// It is at least this late.
+    pub earliest: WallMs,
+    /// It is at most this late.
+    pub latest: WallMs,
+}
+
+/// What commands depend on beside their register.
+#[derive(Clone, Copy, Debug)]
+pub struct Rules {
+    /// The time.
+    pub time: ClusterTime,
+    /// The cluster's limit on values.
+    pub value_bytes_max: usize,
+    /// A planted bug, for the simulator.
+    pub planted: Planted,
+}
+
+/// What became of an operation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Ran {
+    /// It ran now, and the register has changed.
+    Now(Effect),
+    /// It needs no change: it ran before, or only reads.
+    Before(Effect),
+    /// Its stamp is too old to tell whether it ran before, or lies in the future. This stamp would do.
+    WrongClock(Stamp),
+    /// Its client has gone on to a later operation.
+    Superseded,
+}
+
+impl Register {
+    /// A key without a value, whose receipts up to `horizon` are gone.
+    #[must_use]
+    pub fn absent(horizon: Stamp) -> Self {
+        Self { changed: horizon, horizon, ..Self::default() }
+    }
+
+    /// Ends the value if its time is over. Returns whether it did.
+    pub fn expire(&mut self, time: ClusterTime) -> bool {
+        let is_over = self.expiry.is_some_and(|expiry| expiry <= time.earliest);
+        if is_over {
+            self.delete();
+        }
+        is_over
+    }
+
+    /// Runs an operation, unless it may have run before.
+    pub fn run(&mut self, operation: &Operation, rules: &Rules) -> Ran {
+        let Rules { time, planted, .. } = *rules;
+        if operation.is_read() {
+            return Ran::Before(self.apply(operation, self.changed, rules));
+        }
+        let (client, seq) = (XxHash3_64::oneshot(&operation.id.client.0.to_le_bytes()), operation.id.seq);
+        let known = self.receipts.iter().position(|receipt| receipt.client == client);
+        match known.map(|at| self.receipts[at]).filter(|_| !planted.is(Mutant::NoReceipts)) {
+            Some(receipt) if receipt.seq == seq => return Ran::Before(receipt.effect),
+            Some(receipt) if receipt.seq > seq => return Ran::Superseded,
+            Some(_) | None => {}
+        }
+        if !self.takes(operation.stamp, rules) {
+            return Ran::WrongClock(self.horizon.max(Stamp::at(time.latest)));
+        }
+        let asked = if planted.is(Mutant::ReceiptBelowStamp) { Stamp(0) } else { operation.stamp };
+        let stamp = self.changed.max(asked).max(Stamp::at(time.earliest)).next();
+        let effect = self.apply(operation, stamp, rules);
+        // A refusal needs its receipt, too: a delayed attempt may come when the condition holds.
+        if effect.status != Status::Applied && planted.is(Mutant::NoReceiptWhenUnmet) {
+            return Ran::Before(effect);
+        }
+        self.changed = stamp;
+        let receipt = Receipt { client, seq, stamp, effect };
+        match known {
+            Some(at) => self.receipts[at] = receipt,
+            None => self.receipts.push(receipt),
+        }
+        Ran::Now(effect)
+    }
+
+    /// Drops the receipts that are too old or too many.
+    pub fn drop_receipts(&mut self, time: ClusterTime) {
+        let mut cutoff = time.receipts_end();
+        if let Some(excess) = self.receipts.len().checked_sub(RECEIPTS_MAX + 1) {
+            cutoff =
+                cutoff.max(self.receipts.select_nth_unstable_by_key(excess, |receipt| receipt.stamp).1.stamp);
+        }
+        let dropped = self.receipts.extract_if(.., |receipt| receipt.stamp <= cutoff);
+        self.horizon = dropped.map(|receipt| receipt.stamp).fold(self.horizon, Stamp::max);
+    }
+
+    /// Whether an operation with this stamp and no receipt can run. It has not run before unless a dropped receipt
+    /// is above its stamp. A stamp in the future is refused, because receipts and tombstones would stay until then.
+    #[must_use]
+    pub fn takes(&self, stamp: Stamp, rules: &Rules) -> bool {
+        let ceiling = self.horizon.wall().max(rules.time.latest).0.saturating_add(STRONG_STAMP_AHEAD_MS);
+        (stamp >= self.horizon || rules.planted.is(Mutant::NoHorizon)) && stamp.wall().0 <= ceiling
+    }
+}
+
+impl ClusterTime {
+    /// Receipts up to this stamp are no longer needed.
+    #[must_use]
+    pub fn receipts_end(self) -> Stamp {
+        Stamp::at(WallMs(self.earliest.0.saturating_sub(RECEIPT_MS)))
+    }
+}

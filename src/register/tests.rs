@@ -1,0 +1,156 @@
+//! What commands do to a register, and that none is applied twice.
+
+use super::*;
+use crate::ring::Slot;
+use crate::types::{Ballot, ClientId, Epoch, NodeId};
+use crate::version::{Content, Sibling};
+use crate::wire::client::{Action, Condition};
+use proptest::prelude::*;
+
+const NOON: u64 = 1_800_000_000_000;
+
+fn at(ms: u64) -> Rules {
+    let time = ClusterTime { earliest: WallMs(NOON + ms), latest: WallMs(NOON + ms + 5) };
+    Rules { time, value_bytes_max: 20, planted: Planted::NONE }
+}
+
+fn operation((client, seq): (u128, u64), ms: u64, condition: Condition, action: Action) -> Operation {
+    let (id, stamp) = (OpId { client: ClientId(client), seq }, Stamp::at(WallMs(NOON + ms)));
+    Operation { id, stamp, command: Command::new(condition, action), ttl_ms: None }
+}
+
+fn add(id: (u128, u64), ms: u64) -> Operation {
+    operation(id, ms, Condition::Always, Action::Add(1))
+}
+
+/// Runs a new command at noon.
+fn run(register: &mut Register, condition: Condition, action: Action) -> Effect {
+    match register.run(&operation((9, register.changed.0), 0, condition, action), &at(0)) {
+        Ran::Now(effect) | Ran::Before(effect) => effect,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn stored(register: &Register) -> Sibling {
+    let envelope = register.seal();
+    Sibling {
+        dot: Ballot(1).dot(),
+        stamp: envelope.stamp,
+        expiry: envelope.expiry,
+        content: Content::Value(envelope.bytes),
+    }
+}
+
+#[test]
+fn a_command_that_is_not_applied_leaves_value_and_version() {
+    for (value, condition, action, status) in [
+        ("a", Condition::Absent, Action::Delete, Status::Unmet),
+        ("a", Condition::Version(0), Action::Delete, Status::Unmet),
+        ("a", Condition::Value("b".into()), Action::Delete, Status::Unmet),
+        ("", Condition::Exists, Action::Add(1), Status::NotANumber),
+        ("-2", Condition::Always, Action::Add(i64::MIN), Status::Overflow),
+        ("a", Condition::Always, Action::Append(vec![0; 20].into()), Status::TooLarge),
+    ] {
+        let mut register = Register::default();
+        let version = run(&mut register, Condition::Absent, Action::Put(value.into())).version;
+        assert_eq!(run(&mut register, condition, action), Effect { status, version, number: 0 });
+        assert_eq!(register.value, Some(value.into()));
+    }
+}
+
+#[test]
+fn a_lifetime_keeps_the_version_outlasts_an_increment_and_never_ends_early() {
+    let mut register = Register::default();
+    assert_eq!(run(&mut register, Condition::Always, Action::Expire(100)).status, Status::Missing);
+    let version = run(&mut register, Condition::Always, Action::Add(7)).version;
+    assert_eq!(run(&mut register, Condition::Version(version), Action::Expire(100)).version, version);
+    assert_eq!(run(&mut register, Condition::Always, Action::Add(-9)).number, -2);
+    assert_eq!(run(&mut register, Condition::Always, Action::Ttl).number, 100);
+    assert!(!register.expire(at(104).time), "it may have been set as late as 5 ms after noon");
+    assert!(register.expire(at(105).time));
+    assert!(run(&mut register, Condition::Absent, Action::Add(1)).version > version);
+    assert_eq!(run(&mut register, Condition::Always, Action::Ttl).number, -1);
+}
+
+#[test]
+fn a_delayed_attempt_at_a_refused_command_is_refused_again() {
+    let (mut register, delete) =
+        (Register::default(), operation((1, 1), 0, Condition::Exists, Action::Delete));
+    let unmet = Effect { status: Status::Unmet, version: 0, number: 0 };
+    assert_eq!(register.run(&delete, &at(0)), Ran::Now(unmet));
+    register.run(&add((2, 1), 0), &at(0));
+    assert_eq!(register.run(&delete, &at(0)), Ran::Before(unmet));
+}
+
+#[test]
+fn a_busy_client_pushes_out_no_receipt_but_a_crowd_does() {
+    let mut register = Register::default();
+    let others = |register: &mut Register, id: fn(u64) -> (u128, u64)| {
+        (2..2000).for_each(|count| assert!(matches!(register.run(&add(id(count), 0), &at(0)), Ran::Now(_))));
+        register.drop_receipts(at(0).time);
+    };
+    register.run(&add((0, 1), 0), &at(0));
+    others(&mut register, |count| (1, count));
+    assert!(matches!(register.run(&add((0, 1), 0), &at(0)), Ran::Before(Effect { number: 1, .. })));
+    others(&mut register, |count| (count.into(), 1));
+    assert_eq!(register.receipts.len(), RECEIPTS_MAX);
+    assert!(matches!(register.run(&add((0, 1), 0), &at(0)), Ran::WrongClock(_)));
+}
+
+#[test]
+fn a_client_with_a_wrong_clock_is_told_a_stamp_that_works() {
+    for client_ms in [0, 7_200_000] {
+        let (mut register, now) = (Register::absent(Stamp::at(WallMs(NOON + 1))), at(3_600_000));
+        let Ran::WrongClock(stamp) = register.run(&add((1, 1), client_ms), &now) else { panic!("applied") };
+        assert!(matches!(register.run(&Operation { stamp, ..add((1, 2), 0) }, &now), Ran::Now(_)));
+    }
+}
+
+#[test]
+fn a_moving_slot_needs_both_nodes_and_a_lost_majority_needs_everybody() {
+    let moving = Slot::Moving { old: NodeId(3), new: NodeId(4), since: Epoch(1) };
+    let slots = [Slot::Settled(NodeId(1)), Slot::Settled(NodeId(2)), moving];
+    let decides = |evicted: u32, agreed: &[u32], learners: &[u32]| {
+        let majority = Majority::new(&slots, |node| node.0 == evicted, Planted::NONE);
+        let set = |nodes: &[u32]| majority.select(|node| nodes.contains(&node.0));
+        majority.decides(set(agreed), set(learners))
+    };
+    assert!(decides(0, &[1, 2], &[]) && decides(0, &[1, 3, 4], &[]));
+    assert!(!decides(0, &[1, 3], &[]) && !decides(0, &[1, 4], &[]) && !decides(3, &[1, 4], &[]));
+    assert!(!decides(0, &[1, 2], &[2]) && !decides(0, &[1, 3, 4], &[3]));
+    assert!(decides(0, &[1, 2, 3, 4], &[1, 2]) && decides(3, &[1, 2, 4], &[2]));
+}
+
+proptest! {
+    #[test]
+    fn no_operation_runs_twice_however_late_its_attempts_come(
+        attempts in prop::collection::vec((0_u128..3, 0_u64..8, 0_u64..4000, 0..8), 0..60),
+    ) {
+        let (mut register, mut now_ms, mut ran) = (Register::default(), 0, Vec::new());
+        for (client, seq, pause_ms, chance) in attempts {
+            now_ms += pause_ms;
+            if let Ran::Now(_) = register.run(&add((client, seq), seq * 3000), &at(now_ms)) {
+                prop_assert!(!ran.contains(&(client, seq)));
+                ran.push((client, seq));
+            }
+            register.drop_receipts(at(now_ms).time);
+            let sibling = stored(&register);
+            prop_assert_eq!(&Register::open(&sibling).unwrap(), &register);
+            let length = value_bytes(sibling.stamp, sibling.value_bytes() as u32);
+            prop_assert_eq!(length as usize, register.value.as_ref().map_or(0, Bytes::len));
+            if chance == 0 {
+                register = Register::absent(last_change(sibling.stamp));
+            }
+        }
+    }
+
+    #[test]
+    fn an_envelope_is_read_only_if_its_receipts_are_there(
+        bytes in prop::collection::vec(0_u8..7, 0..200),
+        count in prop_oneof![0_u64..4, 0_u64..0xffff],
+    ) {
+        let (length, content) = (bytes.len() as u64, Content::Value(bytes.into()));
+        let read = Register::open(&Sibling { stamp: Stamp(count), content, ..stored(&Register::default()) });
+        prop_assert!(read.is_err() || 24 + 41 * count <= length);
+    }
+}
