@@ -464,6 +464,10 @@ pub const CLIENT_RETRY_WORTH_MS: u32 = 250;
 pub const CLIENT_GRACE_MS: u32 = 100;
 /// How long a client that found no server waits before it tries again, in milliseconds.
 pub const CLIENT_ASK_AGAIN_MS: u64 = 100;
+/// The lease of a lock, in milliseconds. A shorter one would not outlast a change of leader.
+pub const LOCK_LEASE_MS: std::ops::RangeInclusive<u32> = 1000..=86_400_000;
+/// Pause between the reads of a client that waits for a lock, in milliseconds: initial and maximum. It doubles.
+pub const LOCK_POLL_MS: (u64, u64) = (5, 100);
 /// With `fastest` routing, one in this many requests goes to a random owner.
 pub const CLIENT_EXPLORE_ONE_IN: u64 = 32;
 

@@ -3,6 +3,7 @@
 use crate::version::Context;
 use crate::wire::client::{Provenance, Version};
 use bytes::Bytes;
+use std::time::Duration;
 
 /// The result of a read.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -25,6 +26,15 @@ pub struct Written {
     pub context: Context,
     /// The coordinator, and how many replicas replied.
     pub by: Provenance,
+}
+
+/// How long a value of a strong keyspace will last.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Lifetime {
+    /// It never expires.
+    Unlimited,
+    /// It expires after this time.
+    Left(Duration),
 }
 
 impl Written {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | connect, get, put and delete | [`Store`], [`StoreOptions`] |
 //! | inspect results | [`Entry`], [`Written`], [`Error`] |
+//! | compare and swap, count, or lock, in a strong keyspace | [`Store::execute`], [`Command`], [`Store::lock`] |
 //! | pipeline mixed calls, or set options for one call | [`Store::submit`], [`Call`], [`Item`] |
 //! | get the status, create keyspaces, change members | [`Store::ask`], [`ClientRequest`] |
 //! | run the client in your own event loop | [`Client`] |
@@ -28,8 +29,8 @@ mod io;
 mod machine;
 
 #[doc(inline)]
-pub use crate::shell::blocking::{Store, StoreOptions};
-pub use entry::{Entry, Written};
+pub use crate::shell::blocking::{Lock, Store, StoreOptions};
+pub use entry::{Entry, Lifetime, Written};
 pub(crate) use error::Intent;
 pub use error::{Error, ErrorKind};
 pub use io::{Answer, Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, Target};

@@ -3,13 +3,19 @@
 //! [`Store`] drives the [`Client`] state machine with real sockets on the caller's thread. All decisions about
 //! routing and retries are the state machine's.
 
+mod lock;
+mod strong;
+
+pub use lock::Lock;
+pub(crate) use strong::{applied, executed};
+
 use super::client_conns::ClientConns;
 use super::clock::Clock;
 use super::net::{Net, NetEvent};
 use super::random;
 use crate::client::{
-    Answer, Call, CallId, Client, Context, Entry, Error, ErrorKind, Input, Item, Options, Outcome, Output,
-    Routing, Target, Written,
+    Answer, Call, CallId, Client, Command, Context, Entry, Error, ErrorKind, Input, Item, Options, Outcome,
+    Output, Routing, Target, Written,
 };
 use crate::limits::REQUEST_TTL_MS;
 use crate::machine::Machine;
@@ -148,7 +154,8 @@ impl Store {
     }
 
     /// Writes a value that replaces the versions covered by `context`, which comes from an [`Entry`] or a
-    /// [`Written`] of the same key. In a `siblings` keyspace, versions written since then are kept.
+    /// [`Written`] of the same key. In a `siblings` keyspace, versions written since then are kept. In a strong
+    /// keyspace the write fails with [`ErrorKind::Conflict`] if the key has changed since.
     ///
     /// # Errors
     /// As for [`put`](Self::put).
@@ -253,6 +260,8 @@ impl Store {
     pub fn item(&self, key: impl AsRef<[u8]>, quorum: u8) -> Item {
         let StoreOptions { strict, ttl_ms, .. } = self.options;
         let key = Key::copy_from_slice(key.as_ref());
+        // No keyspace has this many copies. The highest number would make a put a command.
+        let quorum = quorum.min(Command::QUORUM - 1);
         Item { quorum, strict, ttl_ms, ..Item::new(&self.options.keyspace, key) }
     }
 

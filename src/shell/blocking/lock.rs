@@ -1,0 +1,245 @@
+//! Locks: a key of a strong keyspace whose value names its holder, and whose lifetime is the lease.
+//!
+//! The holder must never believe in its lease for longer than the cluster does. So it counts from the moment at which
+//! it *sent* the last successful request, on a monotonic clock, and gives up a tenth early.
+
+use super::{Store, StoreOptions};
+use crate::client::{Action, Bytes, Condition, Error, ErrorKind, Intent, Provenance, Reason};
+use crate::limits::{LOCK_LEASE_MS, LOCK_POLL_MS, REQUEST_TTL_MS};
+use crate::shell::{clock, random};
+use crate::types::Instant;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+/// A lock from [`Store::lock`]. A thread with its own connections renews it until it is released or dropped.
+///
+/// A process can be paused between [`is_held`](Self::is_held) and its next step. So pass the
+/// [`fence`](Self::fence) to whatever the lock protects, and have that refuse numbers below the highest it has seen.
+#[derive(Debug)]
+#[must_use = "the lock is released when this is dropped"]
+pub struct Lock {
+    fence: u64,
+    lease: Arc<Lease>,
+    stop: Sender<()>,
+    /// `None` once the lock is released.
+    renewer: Option<JoinHandle<Result<(), Error>>>,
+}
+
+/// The time until which a lock is certainly held.
+#[derive(Debug)]
+struct Lease(Mutex<Instant>);
+
+/// One contender for a lock.
+struct Claim {
+    store: Store,
+    name: Bytes,
+    /// The value that marks the lock as this contender's. No other has the same.
+    owner: Bytes,
+    lease_ms: u64,
+}
+
+/// The cluster's word that a contender has the lock.
+struct Grant {
+    fence: u64,
+    /// When the request for it was sent.
+    sent: Instant,
+}
+
+/// # Locks
+impl Store {
+    /// Takes the lock that is the key `name` in this store's strong keyspace. Waits for as long as another holds it
+    /// or the cluster is unavailable. Waiters are served in no particular order.
+    ///
+    /// If the holder dies or is cut off, the lock is free again after `lease`: from a second to a day.
+    ///
+    /// # Errors
+    /// The keyspace is not strong, or the name or the lease is invalid.
+    pub fn lock(&self, name: impl AsRef<[u8]>, lease: Duration) -> Result<Lock, Error> {
+        loop {
+            if let Some(lock) = self.try_lock(&name, lease, Duration::MAX)? {
+                return Ok(lock);
+            }
+        }
+    }
+
+    /// Like [`lock`](Self::lock), but returns `None` if another still holds the lock after `wait`, which may be zero.
+    ///
+    /// # Errors
+    /// Also if the cluster is unavailable at the end of the wait. The lock may then stay taken for one lease.
+    pub fn try_lock(
+        &self,
+        name: impl AsRef<[u8]>,
+        lease: Duration,
+        wait: Duration,
+    ) -> Result<Option<Lock>, Error> {
+        let mut claim = Claim::new(self.options(), name.as_ref(), lease)?;
+        claim.acquire(clock::mono().after(wait))?.map(|grant| Lock::start(claim, grant)).transpose()
+    }
+}
+
+impl Lock {
+    fn start(claim: Claim, grant: Grant) -> Result<Self, Error> {
+        let fence = grant.fence;
+        let lease = Arc::new(Lease(Mutex::new(claim.lease_end(grant.sent))));
+        let (stop, stopped) = mpsc::channel();
+        let shared = Arc::clone(&lease);
+        let hold = move || claim.hold(&grant, &shared, &stopped);
+        let renewer = thread::Builder::new().name("gtstore-lock".to_owned()).spawn(hold).map_err(system)?;
+        Ok(Self { fence, lease, stop, renewer: Some(renewer) })
+    }
+
+    /// Frees the lock, unless it has passed to another holder. Dropping it does the same, but reports no error.
+    ///
+    /// # Errors
+    /// The cluster is unavailable. The lock is then free when its lease ends.
+    pub fn release(mut self) -> Result<(), Error> {
+        self.end()
+    }
+
+    /// The fencing number, which is the key's version. Every later holder gets a higher one.
+    #[must_use]
+    pub fn fence(&self) -> u64 {
+        self.fence
+    }
+
+    /// Whether the lease still runs. Once `false`, it stays so. If somebody deletes or overwrites the key, that is
+    /// noticed only at the next renewal.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        !self.time_left().is_zero()
+    }
+
+    /// How long the lock is held even if no further renewal succeeds.
+    #[must_use]
+    pub fn time_left(&self) -> Duration {
+        self.lease.left()
+    }
+
+    fn end(&mut self) -> Result<(), Error> {
+        let Some(renewer) = self.renewer.take() else { return Ok(()) };
+        let _ = self.stop.send(());
+        renewer.join().unwrap_or_else(|_| Err(Error::new(ErrorKind::Unknown, "the lock's thread panicked")))
+    }
+}
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        let _ = self.end();
+    }
+}
+
+impl Lease {
+    fn left(&self) -> Duration {
+        let end = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        Duration::from_micros(end.micros_since(clock::mono()))
+    }
+
+    /// Moves the end, unless it has passed: the holder may have acted on that.
+    fn end_at(&self, at: Instant) {
+        let mut end = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if *end > clock::mono() {
+            *end = at;
+        }
+    }
+}
+
+impl Claim {
+    fn new(options: &StoreOptions, name: &[u8], lease: Duration) -> Result<Self, Error> {
+        let lease_ms = u32::try_from(lease.as_millis()).ok().filter(|ms| LOCK_LEASE_MS.contains(ms));
+        let lease_ms =
+            lease_ms.ok_or_else(|| Error::new(ErrorKind::Usage, "a lease lasts from 1 second to 1 day"))?;
+        let usual_ms = if options.timeout_ms == 0 { REQUEST_TTL_MS } else { options.timeout_ms };
+        // A later reply would leave too little of the lease for a renewal.
+        let (timeout_ms, lease_ms) = (usual_ms.min(lease_ms / 2), u64::from(lease_ms));
+        let store =
+            Store::open(StoreOptions { timeout_ms, r: 0, ttl_ms: Some(lease_ms), ..options.clone() })?;
+        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_else(|_| "?".to_owned());
+        let unique = random::id().map_err(system)?;
+        let owner = format!("pid {} on {}, {unique:032x}", std::process::id(), host.trim());
+        Ok(Self { store, name: Bytes::copy_from_slice(name), owner: owner.into(), lease_ms })
+    }
+
+    fn acquire(&mut self, until: Instant) -> Result<Option<Grant>, Error> {
+        let (mut pause_ms, pause_ms_max) = LOCK_POLL_MS;
+        loop {
+            let mut outcome = self.attempt();
+            if outcome.as_ref().is_err_and(|error| error.kind == ErrorKind::Unknown) {
+                // Even without time to wait: the key's value tells whether the lock was taken.
+                outcome = self.attempt();
+            }
+            let left_ms = u64::from(until.ms_left(clock::mono()));
+            if left_ms == 0 || !outcome.as_ref().map_or_else(Error::may_pass, Option::is_none) {
+                return outcome;
+            }
+            thread::sleep(Duration::from_millis(random::jittered(pause_ms).min(left_ms)));
+            pause_ms = (pause_ms * 2).min(pause_ms_max);
+        }
+    }
+
+    /// Tries once. It reads first, because a condition that does not hold costs the cluster a write.
+    fn attempt(&mut self) -> Result<Option<Grant>, Error> {
+        let entry = self.store.get(&self.name)?;
+        let eventual = || Error::refused(Intent::WriteUnapplied, Reason::NOT_STRONG, &Provenance::default());
+        let version = entry.version().ok_or_else(eventual)?;
+        let sent = clock::mono();
+        let fence = match entry.value() {
+            None => self.store.put_if_absent(&self.name, self.owner.clone())?,
+            Some(owner) if *owner == self.owner => self.renew(version)?,
+            Some(_) => None,
+        };
+        if fence.is_some() && clock::mono() > sent.after_ms(self.lease_ms / 2) {
+            // The call's timeout does not count the time for which this process was paused.
+            return Err(Error::new(
+                ErrorKind::Unknown,
+                "taking the lock took most of its lease; give a longer one",
+            ));
+        }
+        Ok(fence.map(|fence| Grant { fence, sent }))
+    }
+
+    fn renew(&mut self, fence: u64) -> Result<Option<u64>, Error> {
+        self.store.change(&self.name, Condition::Version(fence), Action::Expire(self.lease_ms))
+    }
+
+    /// Renews the lock four times in each lease until it is lost, and releases it when told to stop.
+    fn hold(mut self, grant: &Grant, lease: &Lease, stop: &Receiver<()>) -> Result<(), Error> {
+        let mut due = grant.sent.after_ms(self.lease_ms / 4);
+        let pause = |due: Instant| Duration::from_micros(due.micros_since(clock::mono()));
+        while stop.recv_timeout(pause(due)) == Err(RecvTimeoutError::Timeout) {
+            let sent = clock::mono();
+            due = sent.after_ms(self.lease_ms / 4);
+            if lease.left().is_zero() {
+                continue;
+            }
+            match self.renew(grant.fence) {
+                Ok(Some(_)) => lease.end_at(self.lease_end(sent)),
+                Ok(None) => lease.end_at(sent),
+                Err(_) => due = sent.after_ms(LOCK_POLL_MS.1),
+            }
+        }
+        self.store.delete_if(&self.name, Condition::Version(grant.fence)).map(drop)
+    }
+
+    /// Until when the holder trusts a lease that it asked for at `sent`.
+    fn lease_end(&self, sent: Instant) -> Instant {
+        sent.after_ms(self.lease_ms - self.lease_ms / 10)
+    }
+}
+
+fn system(error: std::io::Error) -> Error {
+    Error::new(ErrorKind::Refused, format!("cannot make a lock: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_renewal_does_not_revive_a_lease() {
+        let lease = Lease(Mutex::new(clock::mono()));
+        lease.end_at(clock::mono().after_ms(60_000));
+        assert!(lease.left().is_zero());
+    }
+}
