@@ -1,6 +1,7 @@
 //! Reads a command's positional arguments and option values, with a usage error for each way they can be wrong.
 
 use super::exit::Failure;
+use crate::shell::args;
 use getopts::Matches;
 use std::fmt::Display;
 use std::str::FromStr;
@@ -58,6 +59,20 @@ impl Arguments<'_> {
                 Err(_) => Err(Failure::usage(format!("{dashes}{option} takes {what}, not '{text}'"))),
             },
         }
+    }
+
+    /// The option's span of time in milliseconds.
+    pub(super) fn span_ms(&self, option: &str) -> Result<Option<u64>, Failure> {
+        let span = self.text(option).map(|text| args::span_ms(&text)).transpose();
+        span.map_err(|why| Failure::usage(format!("--{option}: {why}")))
+    }
+
+    /// Requires that no two of these options were given.
+    pub(super) fn at_most_one(&self, options: &[&str]) -> Result<(), Failure> {
+        let mut given = options.iter().filter(|option| self.has(option));
+        let (Some(one), Some(other)) = (given.next(), given.next()) else { return Ok(()) };
+        let text = format!("{}{one} and {}{other} do not go together", dashes(one), dashes(other));
+        Err(Failure::usage_of(self.name, &text))
     }
 
     /// A number from 1 to `max`. The client would read 0 as "not given" and silently clamp a larger number.

@@ -5,6 +5,7 @@
 mod cluster;
 mod keys;
 mod membership;
+mod strong;
 mod trying;
 
 pub(super) use membership::CLUSTER_HELP;
@@ -15,8 +16,12 @@ use super::exit::Failure;
 use super::options::Command;
 
 /// All commands, under the headings of `gtstore help`.
-pub(super) const COMMANDS: [(&str, &[Spec]); 5] = [
+pub(super) const COMMANDS: [(&str, &[Spec]); 6] = [
     ("Keys", keys::COMMANDS),
+    (
+        "Keys of strong keyspaces (also: put --if-absent, put --if-version, del --must-exist)",
+        strong::COMMANDS,
+    ),
     ("Cluster", cluster::COMMANDS),
     ("Growing, shrinking, replacing ('gtstore help cluster')", membership::COMMANDS),
     ("Trying out", trying::COMMANDS),
@@ -35,6 +40,8 @@ pub(super) const GLOBAL_OPTIONS: [Opt; 6] = [
 
 const KEYSPACE: Opt = value("keyspace").or("k");
 const STRICT: Opt = flag("strict");
+const TTL: Opt = value("ttl");
+const IF_VERSION: Opt = value("if-version");
 const R: Opt = letter("r");
 const W: Opt = letter("w");
 

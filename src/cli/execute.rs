@@ -2,9 +2,9 @@
 
 use super::cluster::{dump, health, heat, hints, keyspace, membership, query, repair, ring, status};
 use super::exit::{CommandResult, Exit, Failure};
-use super::keys::{self, export, import, siblings, trace};
+use super::keys::{self, export, import, siblings, strong, trace};
 use super::options::{Command, Globals};
-use crate::client::Store;
+use crate::client::{self, Action, Store};
 use std::io::Write;
 
 /// Runs one command against a store.
@@ -16,7 +16,15 @@ pub(super) fn execute(
 ) -> CommandResult {
     match command {
         Command::Put { key, value } => keys::put(store, globals, out, key, value.as_bytes().to_vec()),
-        Command::PutFile { key, path } => keys::put(store, globals, out, key, keys::read_value(path)?),
+        Command::PutFile { key, path, condition: None } => {
+            keys::put(store, globals, out, key, keys::read_value(path)?)
+        }
+        Command::PutFile { key, path, condition: Some(condition) } => {
+            let put = Action::Put(keys::read_value(path)?.into());
+            strong::run(store, globals, out, key, &client::Command::new(condition.clone(), put))
+        }
+        Command::Strong { key, command } => strong::run(store, globals, out, key, command),
+        Command::GetLocal { key } => keys::get_local(store, globals, out, key),
         Command::Get { key } => keys::get(store, globals, out, key),
         Command::Delete { key } => keys::delete(store, globals, out, key),
         Command::GetMany { keys } => keys::get_many(store, globals, out, keys),
@@ -49,7 +57,7 @@ pub(super) fn execute(
             let addrs = store.options().addrs.join(",");
             Err(Failure::new(Exit::Usage, format!("{text}\n  {program} health --watch -m {addrs}")))
         }
-        Command::Shell | Command::Dev(_) => {
+        Command::Shell | Command::Dev(_) | Command::Lock(_) => {
             Err(Failure::usage("this is started from another terminal, not from inside the shell"))
         }
     }

@@ -1,6 +1,6 @@
 //! Exit codes, and the failures that map to them.
 
-use crate::client::{Error, ErrorKind};
+use crate::client::{Error, ErrorKind, Reason};
 use std::fmt;
 use std::io;
 use std::process::ExitCode;
@@ -26,7 +26,7 @@ pub(crate) enum Exit {
     NotWell,
     /// 141: the reader closed our output. Shells report this code for programs that die of SIGPIPE.
     NoReader,
-    /// The code given to `exit CODE` in the shell.
+    /// The code given to `exit CODE` in the shell, or that of the command under `lock`.
     Asked(u8),
 }
 
@@ -77,7 +77,9 @@ impl Failure {
 
     /// A failed call, prefixed with the operation.
     pub(crate) fn of(what: &str, error: &Error) -> Self {
-        Self::new(exit_of(error), format!("{what}: {error}"))
+        let advice =
+            if error.reason == Some(Reason::NOT_STRONG) { ", and choose it with -k NAME" } else { "" };
+        Self::new(exit_of(error), format!("{what}: {error}{advice}"))
     }
 }
 
@@ -136,7 +138,6 @@ pub(crate) fn tell(failure: &Failure) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::Reason;
     use crate::types::NodeId;
 
     #[test]

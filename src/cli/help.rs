@@ -26,7 +26,7 @@ Options, before or after the command
                       instead of the keyspace's numbers; for commands that read, or write
   --strict            count owners alone toward R and W; usually, a fallback counts in
                       place of an unreachable owner
-  --ttl SPAN          for put, trace put and import: the value is missing to readers after
+  --ttl SPAN          for commands that write a value: it is missing to readers after
                       this time: 1500ms, 10s, 5m, 2h or 1d
   --context HEX       for put, del and trace put: this replaces what was read with that
                       context; what came between is kept beside it. For resolve: see there
@@ -41,19 +41,21 @@ Output that programs may rely on
             \"key_base64\" and \"value_base64\". get: found, key, values[value, dot,
             wall_ms, expires_ms], coordinator, answered, fallbacks, needed, replicas, context.
             put, del: result, key, coordinator, answered, fallbacks, needed, replicas,
-            context. ('fallbacks' of those that answered stood in for owners.)
+            context. ('fallbacks' of those that answered stood in for owners.) In a strong
+            keyspace also version, as a string.
   -o plain  tab-separated, no headings. get: the value's bytes and a newline, each
             value on its own line. mget: key, value (with \\\\ \\t \\n \\r \\xNN). put, del:
             OK, coordinator, context. status: state, node, address, zone, sectors,
             first in, keys, bytes, working on, epoch, starts, damaged sectors, health,
             bytes of hints kept, disk (ok, low, full), copies to repair, requests refused.
+            In a strong keyspace a write adds the version.
             Columns are only ever added at the end.
   Results go to standard output, everything else to standard error.
 
 Exit codes
   0 done                    4 too few nodes reached or in time; nothing applied
   1 another error           5 a write or change of unknown outcome: look before repeating
-  2 usage                   6 conflict; not applied (but see 'help resolve')
+  2 usage                   6 conflict or unmet condition; not applied (but see 'help resolve')
   3 no such key             7 'health' found a problem
                             141 the reader closed the output (as with SIGPIPE)
 ";

@@ -9,7 +9,8 @@
 //! | `parse`, `arguments`, `options` | turning a command line into a `Command` |
 //! | `help` | `gtstore help` |
 //! | `execute` | dispatch of a `Command` |
-//! | `keys` | put, get, del, siblings, trace, import, export |
+//! | `keys` | put, get, del, siblings, trace, import, export, and the commands of strong keyspaces |
+//! | `lock` | a program that runs under a lock |
 //! | `cluster` | status, health, repair, keyspaces, membership changes |
 //! | `dev` | a whole cluster on this machine |
 //! | `repl` | the interactive shell |
@@ -27,6 +28,7 @@ mod execute;
 mod exit;
 mod help;
 mod keys;
+mod lock;
 mod options;
 mod output;
 mod parse;
@@ -98,11 +100,17 @@ fn start(globals: &Globals, command: &Command, out: &mut dyn Write) -> CommandRe
     if let Command::Dev(options) = command {
         return dev::run(globals, options, out);
     }
+    if matches!(command, Command::Lock(_)) && !lock::is_holder() {
+        return lock::supervise();
+    }
     let mut store = Store::open(globals.store.clone())?;
     if *command == Command::HealthWatch {
         return health::watch(&mut store, globals, out);
     }
     meet(&mut store)?;
+    if let Command::Lock(locked) = command {
+        return lock::hold(&mut store, locked);
+    }
     if *command == Command::Shell {
         return repl::run(store, globals, out, None);
     }

@@ -4,9 +4,10 @@ mod cluster;
 
 pub(crate) use cluster::{Balance, ClusterAction, Named, Typed};
 
-use crate::client::{Context, StoreOptions};
+use crate::client::{self, Condition, Context, StoreOptions};
 use crate::ring::{Conflict, Durability, Profile};
 use std::str::FromStr;
+use std::time::Duration;
 
 /// The manager's default address.
 pub(crate) const MANAGER_DEFAULT: &str = "127.0.0.1:7400";
@@ -53,6 +54,17 @@ pub(crate) enum Command {
     PutFile {
         key: String,
         path: String,
+        condition: Option<Condition>,
+    },
+    /// An atomic operation on a key of a strong keyspace.
+    Strong {
+        key: String,
+        command: client::Command,
+    },
+    Lock(Locked),
+    /// `get KEY --local`.
+    GetLocal {
+        key: String,
     },
     Get {
         key: String,
@@ -148,6 +160,18 @@ pub(crate) struct NewKeyspace {
     pub(crate) w: Option<u8>,
     pub(crate) conflict: Conflict,
     pub(crate) durability: Durability,
+    pub(crate) strong: bool,
+}
+
+/// `lock`: the lock, and the command to run under it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Locked {
+    pub(crate) name: String,
+    pub(crate) lease: Duration,
+    /// How long to wait while another holds the lock.
+    pub(crate) wait: Duration,
+    pub(crate) program: String,
+    pub(crate) arguments: Vec<String>,
 }
 
 /// `dev`.

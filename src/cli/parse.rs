@@ -30,7 +30,11 @@ pub(crate) enum Parsed {
 /// A usage error.
 pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Failure> {
     let specific: BTreeSet<Opt> = commands::all().flat_map(|spec| spec.options).copied().collect();
-    let matches = getopts(&specific).parse(lengthened(args)).map_err(|fail| not_understood(&fail))?;
+    let (options, args) = (getopts(&specific), lengthened(args));
+    let matches = options
+        .parse(&args)
+        .or_else(|fail| decrement(&options, args).ok_or(fail))
+        .map_err(|fail| not_understood(&fail))?;
     let mut words = matches.free.iter().cloned();
     let name = words.next();
     if matches.opt_present("help") || name.as_deref() == Some("help") {
@@ -69,6 +73,17 @@ fn getopts(specific: &BTreeSet<Opt>) -> Options {
         options.opt(option.short, option.long, "", "", has_arg, Occur::Optional);
     }
     options
+}
+
+/// Parses `incr KEY -5`, whose number `getopts` takes for an option.
+fn decrement(options: &Options, mut args: Vec<String>) -> Option<Matches> {
+    /// Takes the number's place meanwhile. No argument can hold this byte.
+    const MARK: &str = "\0";
+    let is_negative = |arg: &str| arg.starts_with('-') && arg.parse::<f64>().is_ok();
+    let by = std::mem::replace(args.iter_mut().rfind(|arg| is_negative(arg))?, MARK.to_owned());
+    let mut matches = options.parse(args).ok()?;
+    let [name, _, last] = &mut matches.free[..] else { return None };
+    (name == "incr" && std::mem::replace(last, by) == MARK).then_some(matches)
 }
 
 /// The command's name and positional arguments. A short form is named by its option.
@@ -164,8 +179,7 @@ fn globals(given: &Arguments<'_>, inherited: &Globals) -> Result<Globals, Failur
         globals.store.routing = routing;
     }
     globals.store.strict |= given.has("strict");
-    if let Some(text) = given.text("ttl") {
-        let ttl_ms = args::span_ms(&text).map_err(|why| Failure::usage(format!("--ttl: {why}")))?;
+    if let Some(ttl_ms) = given.span_ms("ttl")? {
         globals.store.ttl_ms = Some(ttl_ms);
     }
     if let Some(text) = given.text("context") {

@@ -6,7 +6,7 @@ use super::finding::Finding;
 use super::standing::state_letters;
 use super::status::Known;
 use super::survey::{Replies, answered, silent};
-use crate::client::{Context, Entry, Provenance, Version};
+use crate::client::{Action, Context, Effect, Entry, Provenance, Status, Version};
 use crate::ring::{KeyspaceSettings, Slot, Table, hash_slot};
 use crate::text::{context_hex, json_bytes, utc};
 use crate::types::{KeyspaceId, NodeId};
@@ -31,6 +31,38 @@ pub(crate) fn json_provenance(object: &mut Map<String, Value>, by: &Provenance, 
         // A string, because many parsers round numbers above 2^53.
         object.insert("version".to_owned(), version.to_string().into());
     }
+}
+
+/// The result of a command on a strong key.
+pub(crate) fn json_effect(
+    key: &[u8],
+    action: &Action,
+    effect: Effect,
+    by: &Provenance,
+    context: &Context,
+) -> Map<String, Value> {
+    let number = effect.number;
+    let (result, figure) = match effect.status {
+        Status::Applied => match action {
+            Action::Put(_) => ("stored", None),
+            Action::Delete => ("deleted", None),
+            Action::Add(_) => ("stored", Some(("value", number.to_string().into()))),
+            Action::Append(_) => ("stored", Some(("bytes", number.into()))),
+            Action::Expire(ttl_ms) => ("stored", Some(("ttl_ms", (*ttl_ms).into()))),
+            Action::Persist => ("stored", Some(("ttl_ms", Value::Null))),
+            Action::Ttl => ("found", Some(("ttl_ms", (number >= 0).then_some(number).into()))),
+        },
+        Status::Unmet => ("condition_failed", None),
+        Status::Missing => ("not_found", None),
+        Status::NotANumber => ("not_a_number", None),
+        Status::Overflow => ("overflow", None),
+        Status::TooLarge => ("value_too_large", None),
+    };
+    let mut line = object([("result", result.into())]);
+    json_bytes(&mut line, "key", key);
+    line.extend(figure.map(|(name, value)| (name.to_owned(), value)));
+    json_provenance(&mut line, by, context);
+    line
 }
 
 /// One value of a key, as JSON.

@@ -8,6 +8,7 @@ use crate::client::{ErrorKind, Store, Target};
 use crate::report::json::json_keyspace;
 use crate::ring::{Keyspace, KeyspaceSettings, NameError};
 use crate::shell::blocking::unexpected;
+use crate::types::KeyspaceId;
 use crate::wire::client::{ClientReply, ClientRequest};
 use serde_json::Value;
 use std::io::Write;
@@ -37,7 +38,8 @@ pub(crate) fn create(
             NameError::BadQuorum { n_max } => bad_quorum(&settings, n_max),
         }));
     }
-    let request = ClientRequest::CreateKeyspace { name: new.name.clone(), settings };
+    let asked = if new.strong { KeyspaceSettings::strong(settings.n, settings.durability) } else { settings };
+    let request = ClientRequest::CreateKeyspace { name: new.name.clone(), settings: asked };
     let reply = match store.ask(Target::Manager, request) {
         Ok(reply) => reply,
         Err(error) if error.kind == ErrorKind::Refused => {
@@ -51,7 +53,9 @@ pub(crate) fn create(
     };
     let ClientReply::KeyspaceCreated(id) = reply else { return Err(unexpected(&reply).into()) };
     match globals.format {
-        Format::Table => writeln!(out, "OK, keyspace {} ({})", new.name, settings_text(&settings))?,
+        Format::Table => {
+            writeln!(out, "OK, keyspace {} ({})", new.name, settings_text(&settings, new.strong))?;
+        }
         Format::Plain => writeln!(out, "OK\t{}\t{}", new.name, id.0)?,
         Format::Json => print_json(out, json_keyspace(id.0, &new.name, &settings))?,
     }
@@ -71,9 +75,11 @@ fn bad_quorum(asked: &KeyspaceSettings, n_max: u8) -> String {
 /// table has to be checked.
 fn other_settings(store: &mut Store, new: &NewKeyspace, asked: &KeyspaceSettings) -> Option<Failure> {
     let table = ask_table(store).ok()?;
-    let (_, Keyspace { settings: there, .. }) = table.keyspace(&new.name)?;
+    let (id, Keyspace { settings: there, .. }) = table.keyspace(&new.name)?;
     let (mut has, mut wanted) = (Vec::new(), Vec::new());
-    for (there, asked) in settings_words(there).into_iter().zip(settings_words(asked)) {
+    for (there, asked) in
+        settings_words(there, id.is_strong()).into_iter().zip(settings_words(asked, new.strong))
+    {
         if there != asked {
             has.push(there);
             wanted.push(asked);
@@ -88,18 +94,23 @@ fn other_settings(store: &mut Store, new: &NewKeyspace, asked: &KeyspaceSettings
     (!has.is_empty()).then(|| Failure::new(Exit::Conflict, text))
 }
 
-fn settings_words(settings: &KeyspaceSettings) -> [String; 5] {
+fn settings_words(settings: &KeyspaceSettings, strong: bool) -> [String; 5] {
     [
         format!("n {}", settings.n),
         format!("r {}", settings.r),
         format!("w {}", settings.w),
-        settings.conflict.to_string(),
+        conflict_word(settings, strong),
         settings.durability.to_string(),
     ]
 }
 
-fn settings_text(settings: &KeyspaceSettings) -> String {
-    settings_words(settings).join(", ")
+/// What becomes of concurrent writes: `lww`, `siblings`, or `strong`, which puts them in one order.
+fn conflict_word(settings: &KeyspaceSettings, strong: bool) -> String {
+    if strong { "strong".to_owned() } else { settings.conflict.to_string() }
+}
+
+fn settings_text(settings: &KeyspaceSettings, strong: bool) -> String {
+    settings_words(settings, strong).join(", ")
 }
 
 /// `keyspace list`.
@@ -113,18 +124,18 @@ pub(crate) fn list(store: &mut Store, globals: &Globals, out: &mut dyn Write) ->
             .collect();
         return Ok(print_json(out, all)?);
     }
-    let row = |keyspace: &Keyspace| {
+    let row = |(id, keyspace): (&KeyspaceId, &Keyspace)| {
         let settings = &keyspace.settings;
         vec![
             keyspace.name.clone(),
             settings.n.to_string(),
             settings.r.to_string(),
             settings.w.to_string(),
-            settings.conflict.to_string(),
+            conflict_word(settings, id.is_strong()),
             settings.durability.to_string(),
         ]
     };
-    let rows = table.keyspaces.values().map(row).collect();
+    let rows = table.keyspaces.iter().map(row).collect();
     let headings = ["Keyspace", "N", "R", "W", "Conflict", "Durability"];
     Ok(print_rows(out, globals.format, &headings, &[1, 2, 3], rows)?)
 }

@@ -70,7 +70,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "keyspace create",
         usage: "NAME",
         summary: "create a keyspace with its own quorums and durability",
-        options: &[letter("n"), R, W, value("conflict"), value("durability")],
+        options: &[letter("n"), R, W, value("conflict"), value("durability"), flag("strong")],
         parse: create_keyspace,
         help: KEYSPACE_HELP,
     },
@@ -106,6 +106,19 @@ fn dump(given: &Arguments<'_>) -> Result<Command, Failure> {
 
 fn create_keyspace(given: &Arguments<'_>) -> Result<Command, Failure> {
     let [name] = given.exactly()?;
+    let strong = given.has("strong");
+    if strong && ["r", "w", "conflict"].into_iter().any(|option| given.has(option)) {
+        let text =
+            "a strong keyspace uses majorities and has no conflicts: leave out --r, --w and --conflict";
+        return Err(Failure::usage_of("keyspace", text));
+    }
+    let durability = given.value("durability", "sync, os or memory")?.unwrap_or(Durability::Sync);
+    if strong && durability == Durability::Memory {
+        return Err(Failure::usage_of(
+            "keyspace",
+            "a strong keyspace needs the disk: --durability sync or os",
+        ));
+    }
     Ok(Command::KeyspaceCreate(NewKeyspace {
         name,
         n: given.value("n", "a number of copies")?,
@@ -113,7 +126,8 @@ fn create_keyspace(given: &Arguments<'_>) -> Result<Command, Failure> {
         r: given.value("r", "a number of copies")?,
         w: given.value("w", "a number of copies")?,
         conflict: given.value("conflict", "lww or siblings")?.unwrap_or(Conflict::Lww),
-        durability: given.value("durability", "sync, os or memory")?.unwrap_or(Durability::Sync),
+        durability,
+        strong,
     }))
 }
 
@@ -249,6 +263,7 @@ gtstore dump --node N    what node N itself holds of the keyspace: sector, key, 
 const KEYSPACE_HELP: &str = "\
 gtstore keyspace create NAME [--n N --r R --w W --conflict lww|siblings
                               --durability sync|os|memory]
+gtstore keyspace create NAME --strong [--n N --durability sync|os]
 gtstore keyspace list
 
 A keyspace is a named set of keys with its own copies (N), answers a read needs (R),
@@ -256,4 +271,7 @@ acknowledgements a write needs (W), what becomes of concurrent writes (lww: the 
 siblings: readers see all), and durability. What is not given follows the cluster: its N, a
 majority for R and W, lww, sync. Creating one needs the manager; doing so twice with equal
 settings is harmless. One that is there with other settings: exit code 6, and it stays as it is.
+
+With --strong its keys are linearizable, and it has conditional writes, cas, incr, append, ttl,
+expire, persist and lock. A key is then available only while a majority of its owners is.
 ";

@@ -1,19 +1,20 @@
 //! Commands about keys: table entries, argument parsers and help texts.
 
-use super::{KEYSPACE, Opt, R, STRICT, Spec, W, flag, value};
+use super::strong::{condition, when};
+use super::{IF_VERSION, KEYSPACE, Opt, R, STRICT, Spec, TTL, W, flag, value};
 use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
 use crate::cli::options::{Choice, Command};
+use crate::client::Action;
 
 const CONTEXT: Opt = value("context");
-const TTL: Opt = value("ttl");
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "put",
         usage: "KEY VALUE",
         summary: "write a value",
-        options: &[KEYSPACE, STRICT, W, TTL, CONTEXT, value("file")],
+        options: &[KEYSPACE, STRICT, W, TTL, CONTEXT, value("file"), flag("if-absent"), IF_VERSION],
         parse: put,
         help: PUT_HELP,
     },
@@ -21,16 +22,16 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "get",
         usage: "KEY",
         summary: "read it",
-        options: &[KEYSPACE, STRICT, R],
-        parse: |given| given.exactly().map(|[key]| Command::Get { key }),
+        options: &[KEYSPACE, STRICT, R, flag("local")],
+        parse: get,
         help: GET_HELP,
     },
     Spec {
         name: "del",
         usage: "KEY",
         summary: "delete it; a missing key is reported as not found",
-        options: &[KEYSPACE, STRICT, W, CONTEXT],
-        parse: |given| given.exactly().map(|[key]| Command::Delete { key }),
+        options: &[KEYSPACE, STRICT, W, CONTEXT, flag("must-exist"), IF_VERSION],
+        parse: del,
         help: DEL_HELP,
     },
     Spec {
@@ -121,11 +122,29 @@ pub(super) const SHORT_FORMS: &[Spec] = &[
 ];
 
 fn put(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let condition = condition(given)?;
     let Some(path) = given.text("file") else {
-        return given.exactly().map(|[key, value]| Command::Put { key, value });
+        return given.exactly().map(|[key, value]| match condition {
+            Some(condition) => when(key, condition, Action::Put(value.into())),
+            None => Command::Put { key, value },
+        });
     };
     let [key] = Arguments { usage: "KEY --file PATH", ..*given }.exactly()?;
-    Ok(Command::PutFile { key, path })
+    Ok(Command::PutFile { key, path, condition })
+}
+
+fn get(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [key] = given.exactly()?;
+    given.at_most_one(&["local", "r"])?;
+    Ok(if given.has("local") { Command::GetLocal { key } } else { Command::Get { key } })
+}
+
+fn del(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [key] = given.exactly()?;
+    Ok(match condition(given)? {
+        Some(condition) => when(key, condition, Action::Delete),
+        None => Command::Delete { key },
+    })
 }
 
 fn short_put(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -190,15 +209,22 @@ written. 5: it may have been; read the key.
 With --ttl the value is missing to every reader once it has expired; nobody deletes it, and
 a later put starts anew. Nodes whose clocks differ end it so much earlier or later.
 
+In a strong keyspace it prints the key's new version, lifetimes follow the cluster's clock, and
+the write can have a condition. If that does not hold: exit code 6, and nothing is changed.
+  --if-absent      the key has no value
+  --if-version V   the key has this version, as get or put gave it; 0 for no value
+  --context HEX    the key has not changed since it was read with this context
+
   gtstore put greeting hello
   gtstore put session:7 open --ttl 30m
   gtstore put photo:7 --file 7.jpg
   gtstore put greeting hello --strict    (W owners must have it; no fallback counts)
+  gtstore -k names put ann user:7 --if-absent
   gtstore -k carts put ann 'apples, pears' --context 00f0...   (from get -o json)
 ";
 
 const GET_HELP: &str = "\
-gtstore get KEY
+gtstore get KEY [--local]
 
 Prints the value and a newline. Into a pipe or file, and with -o plain, the value is its bytes
 as they are ('| head -c -1' takes the newline off again). On a terminal it is one line, in which
@@ -209,16 +235,25 @@ code 0. No such key: 3.
 'Not found' is reported only when enough owners lack the key that no acknowledged write can
 have been missed; else the answer is an error.
 
+In a strong keyspace it sees every write that was acknowledged before. The key's version is
+shown on a terminal, and is in -o json. --local reads one owner's copy and says so on standard
+error. That needs no majority, but the copy may be old, or hold a write that is later lost.
+
   gtstore get greeting
   gtstore get greeting -o json
   gtstore get greeting -r 1        (one replica is enough: fast, perhaps old)
 ";
 
 const DEL_HELP: &str = "\
-gtstore del KEY
+gtstore del KEY [--must-exist | --if-version V]
 
 Reads the key, and deletes just what was read. A key that is not there: exit code 3, and
 nothing is written. With --context it deletes what was read with that context.
+
+In a strong keyspace it deletes whatever value the key has, and can have a condition. If that
+does not hold: exit code 6, and nothing is changed.
+  --must-exist     the key has a value: of several such deletes at once, only one succeeds
+  --if-version V   the key has this version
 ";
 
 const MGET_HELP: &str = "\

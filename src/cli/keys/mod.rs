@@ -1,26 +1,27 @@
 //! Commands about keys. This file has `put`, `get`, `del`, `mget` and the short forms.
 //!
 //! `siblings`, `trace`, `import` and `export` are named after their commands. `feed` (input), `lines` (formats)
-//! and `target` (output) serve the last two.
+//! and `target` (output) serve the last two. `strong` has the commands of strong keyspaces.
 
 pub(super) mod export;
 mod feed;
 pub(super) mod import;
 mod lines;
 pub(super) mod siblings;
+pub(super) mod strong;
 mod target;
 pub(super) mod trace;
 
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{bare, json_provenance, json_version, object, print_json};
-use crate::client::{Call, Entry, Provenance, Store, Written};
+use crate::client::{Call, Context, Entry, Provenance, Store, Written};
 use crate::limits::VALUE_BYTES_MAX;
 use crate::shell::blocking;
 use crate::text::{context_hex, escaped, json_bytes, quoted};
 use serde_json::{Map, Value};
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, IsTerminal, Read, Write};
 
 /// How many failures an import or export prints individually; the rest are only counted.
 const FAILURES_TOLD: usize = 20;
@@ -81,10 +82,12 @@ fn print_written(
 ) -> CommandResult {
     match format {
         Format::Table => {
-            writeln!(out, "OK, {verb} {} ({})", quoted(key.as_bytes()), stood_behind(&written.by))?;
+            let version = version_clause(&written.context);
+            writeln!(out, "OK, {verb} {}{version} ({})", quoted(key.as_bytes()), stood_behind(&written.by))?;
         }
         Format::Plain => {
-            writeln!(out, "OK\t{}\t{}", written.by.coordinator, context_hex(&written.context))?;
+            let version = written.version().map(|version| format!("\t{version}")).unwrap_or_default();
+            writeln!(out, "OK\t{}\t{}{version}", written.by.coordinator, context_hex(&written.context))?;
         }
         Format::Json => {
             let mut line = object([("result", verb.into())]);
@@ -94,6 +97,22 @@ fn print_written(
         }
     }
     Ok(())
+}
+
+/// `, version 7` for a strong key that has a value; otherwise empty.
+fn version_clause(context: &Context) -> String {
+    context
+        .version()
+        .filter(|&version| version > 0)
+        .map(|version| format!(", version {version}"))
+        .unwrap_or_default()
+}
+
+/// For a strong key that was read without a majority, a note that says so.
+fn local_note(entry: &Entry) -> Option<String> {
+    let is_local = entry.version().is_some() && entry.by.needed <= entry.by.slots / 2;
+    let (node, version) = (entry.by.coordinator, version_clause(&entry.context));
+    is_local.then(|| format!("the copy of node {node} alone{version}; it may be out of date"))
 }
 
 /// `by node 3, 2 of 3 replicas answered, 2 needed`; and how many of them were fallbacks.
@@ -111,9 +130,28 @@ pub(crate) fn stood_behind(by: &Provenance) -> String {
 
 /// `get KEY`.
 pub(crate) fn get(store: &mut Store, globals: &Globals, out: &mut dyn Write, key: &str) -> CommandResult {
-    let entry = do_get(store, key)?;
+    print_read(out, globals, key, &do_get(store, key)?)
+}
+
+/// `get KEY --local`.
+pub(crate) fn get_local(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    key: &str,
+) -> CommandResult {
+    let what = format!("get {}", quoted(key.as_bytes()));
+    let entry = store.get_local(key).map_err(|error| Failure::of(&what, &error))?;
+    if entry.version().is_none() {
+        let text = "--local needs a strong keyspace; in an eventual one, -r 1 reads a single copy";
+        return Err(Failure::usage_of("get", text));
+    }
+    print_read(out, globals, key, &entry)
+}
+
+fn print_read(out: &mut dyn Write, globals: &Globals, key: &str, entry: &Entry) -> CommandResult {
     if entry.values.is_empty() {
-        return Err(not_found(out, globals.format, key, &entry)?);
+        return Err(not_found(out, globals.format, key, entry)?);
     }
     match globals.format {
         Format::Table | Format::Plain => {
@@ -122,14 +160,20 @@ pub(crate) fn get(store: &mut Store, globals: &Globals, out: &mut dyn Write, key
                 writeln!(out)?;
             }
             if entry.values.len() > 1 {
-                say_concurrent(&entry)?;
+                say_concurrent(entry)?;
             }
             if entry.by.fallbacks > 0 {
                 // On standard error, since the value may be redirected to a file.
                 writeln!(io::stderr(), "({})", stood_behind(&entry.by))?;
             }
+            let version =
+                entry.version().filter(|_| globals.format == Format::Table && io::stdout().is_terminal());
+            if let Some(note) = local_note(entry).or(version.map(|version| format!("version {version}"))) {
+                out.flush()?;
+                writeln!(io::stderr(), "({note})")?;
+            }
         }
-        Format::Json => print_json(out, json_entry(key, &entry))?,
+        Format::Json => print_json(out, json_entry(key, entry))?,
     }
     Ok(())
 }
@@ -173,7 +217,7 @@ pub(crate) fn not_found(
             let by = if entry.by.fallbacks > 0 {
                 format!(" ({})", stood_behind(&entry.by))
             } else {
-                String::new()
+                local_note(entry).map(|note| format!(" ({note})")).unwrap_or_default()
             };
             Ok(Failure::new(Exit::NotFound, format!("{} not found{by}", quoted(key.as_bytes()))))
         }

@@ -1,6 +1,6 @@
 //! `trace get|put`: the protocol at work, node by node.
 
-use super::{stood_behind, traced_get, traced_put};
+use super::{stood_behind, traced_get, traced_put, version_clause};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{json_provenance, object, print_json, print_rows};
@@ -94,7 +94,13 @@ fn print(
         json_provenance(&mut line, by, context);
         return Ok(print_json(out, line)?);
     }
-    print_steps(out, format, &format!("{what}: {said} ({})", stood_behind(by)), &by.trace, took)
+    print_steps(
+        out,
+        format,
+        &format!("{what}: {said}{} ({})", version_clause(context), stood_behind(by)),
+        &by.trace,
+        took,
+    )
 }
 
 /// Prints the known steps of a failed request, which help to find the cause. There are none if no server replied.

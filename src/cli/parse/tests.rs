@@ -57,6 +57,16 @@ fn what_makes_no_sense_is_a_usage_error() {
     for line in [
         "frobnicate",
         "put k",
+        "put k v --if-absent --if-version 1",
+        "put k v --must-exist",
+        "put incr -5",
+        "incr -5 3",
+        "incr k 1.5",
+        "get k --local -r 2",
+        "expire k 10",
+        "lock job --",
+        "lock job rm -- file",
+        "lock job --wait 1s --no-wait -- true",
         "get",
         "mget",
         "status now",
@@ -240,4 +250,15 @@ fn help_is_had_of_a_second_word_too() {
     assert_eq!(about("help cluster join").as_deref(), Some("cluster join"));
     assert_eq!(about("cluster join 4 --help").as_deref(), Some("cluster join"));
     assert_eq!((about("help"), about("--help")), (None, None));
+}
+
+#[test]
+fn a_negative_increment_is_not_an_option() {
+    assert_eq!(run("incr n -5 -k stock"), run("-k stock incr -- n -5"));
+}
+
+#[test]
+fn a_command_under_a_lock_keeps_its_options() {
+    let (_, Command::Lock(locked)) = run("lock job -- ls --help --r -- -k") else { panic!() };
+    assert_eq!(locked.arguments, ["--help", "--r", "--", "-k"]);
 }

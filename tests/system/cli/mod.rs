@@ -7,10 +7,12 @@
 mod dev;
 mod files;
 mod library;
+mod lock;
 mod membership;
 mod misuse;
 mod repair;
 mod siblings;
+mod strong;
 
 use crate::common::cluster::status_of;
 use crate::common::process::Port;

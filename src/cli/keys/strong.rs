@@ -1,0 +1,98 @@
+//! The commands of strong keyspaces: conditional `put` and `del`, `cas`, `incr`, `append`, `ttl`, `expire`, `persist`.
+
+use super::print_written;
+use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::options::{Format, Globals};
+use crate::cli::output::print_json;
+use crate::client::{Action, Command, Condition, Status, Store, Written};
+use crate::report::json::json_effect;
+use crate::shell::blocking::{applied, executed};
+use crate::text::{human_span, quoted};
+use std::io::Write;
+
+/// Runs a command and prints its effect.
+pub(crate) fn run(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    key: &str,
+    command: &Command,
+) -> CommandResult {
+    let what = format!("{} {}", name(command), quoted(key.as_bytes()));
+    let outcome = store.call(command.call(store.item(key, 0))).and_then(executed);
+    let (effect, written) = outcome.map_err(|error| Failure::of(&what, &error))?;
+    match globals.format {
+        Format::Json => print_json(
+            out,
+            json_effect(key.as_bytes(), &command.action, effect, &written.by, &written.context),
+        )?,
+        format if written.written => {
+            print_applied(out, format, key, &command.action, effect.number, &written)?;
+        }
+        Format::Table | Format::Plain => {}
+    }
+    let Err(mut error) = applied(effect) else { return Ok(()) };
+    if effect.status == Status::Unmet {
+        error.text = format!("{}; nothing was changed", unmet(&command.condition, effect.version));
+    }
+    let failure = if effect.status == Status::Missing {
+        Failure::new(Exit::NotFound, format!("{} not found", quoted(key.as_bytes())))
+    } else {
+        Failure::of(&what, &error)
+    };
+    Err(if globals.format == Format::Json { Failure::new(failure.exit, "") } else { failure })
+}
+
+/// The command's name on the command line.
+fn name(command: &Command) -> &'static str {
+    match command.action {
+        Action::Put(_) if matches!(command.condition, Condition::Value(_)) => "cas",
+        Action::Put(_) => "put",
+        Action::Delete => "del",
+        Action::Add(_) => "incr",
+        Action::Append(_) => "append",
+        Action::Expire(_) => "expire",
+        Action::Persist => "persist",
+        Action::Ttl => "ttl",
+    }
+}
+
+/// Why a condition does not hold for a key of this version.
+fn unmet(condition: &Condition, version: u64) -> String {
+    match (condition, version) {
+        (_, 0) => "the key does not exist".to_owned(),
+        (Condition::Version(wanted), _) => format!("the key has version {version}, not {wanted}"),
+        (Condition::Value(wanted), _) => format!("the value is not {}", quoted(wanted)),
+        (Condition::Absent | Condition::Always | Condition::Exists, _) => {
+            format!("the key exists, with version {version}")
+        }
+    }
+}
+
+fn print_applied(
+    out: &mut dyn Write,
+    format: Format,
+    key: &str,
+    action: &Action,
+    number: i64,
+    written: &Written,
+) -> CommandResult {
+    let verb = match action {
+        Action::Ttl if format == Format::Table => return Ok(writeln!(out, "{}", lifetime(number))?),
+        Action::Append(_) if format == Format::Table => "appended to",
+        Action::Add(_) | Action::Append(_) | Action::Ttl => return Ok(writeln!(out, "{number}")?),
+        Action::Put(_) => "stored",
+        Action::Delete => "deleted",
+        Action::Expire(_) => "set the lifetime of",
+        Action::Persist => "removed the lifetime of",
+    };
+    print_written(out, format, verb, key, written)
+}
+
+fn lifetime(left_ms: i64) -> String {
+    match u64::try_from(left_ms) {
+        Err(_) => "never expires".to_owned(),
+        Ok(ms @ ..60_000) => format!("{}.{:03} s", ms / 1000, ms % 1000),
+        Ok(ms) => human_span(ms / 1000),
+    }
+}
