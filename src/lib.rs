@@ -23,6 +23,7 @@
 //! | term | meaning |
 //! |---|---|
 //! | keyspace | a named set of keys with its own N, R, W, durability and conflict policy |
+//! | strong keyspace | one whose keys are linearizable, with conditions, counters and locks; others are *eventual* |
 //! | N, R, W | the copies of each key, and how many must reply to a read and to a write |
 //! | sector | one of the equal slices of the hash space |
 //! | table | the map from sectors to the nodes that *own* them, kept by the *manager* and numbered by *epoch* |
@@ -87,4 +88,5 @@ pub mod wire;
 #[cfg(doctest)]
 #[doc = include_str!("../docs/client.md")]
 #[doc = include_str!("../docs/keyspaces.md")]
+#[doc = include_str!("../docs/strong.md")]
 struct Pages;
