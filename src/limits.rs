@@ -491,6 +491,8 @@ pub const CALLS_PER_PROPOSAL: usize = RECEIPTS_MAX / 2;
 pub const STRONG_STAMP_AHEAD_MS: u64 = 2000;
 /// When a proposal is first sent again to an owner that has not voted. Far above a usual sync.
 pub const PROPOSE_AGAIN_MS: u64 = 400;
+/// How long a leader waits for a register from its disk or its peers. Half the default deadline leaves time for both.
+pub const FETCH_MS: u64 = 1000;
 /// The mean pause before an election after one failed term, and after many. A rival needs about three syncs.
 pub const ELECTION_PAUSE_MS: (u64, u64) = (8, 128);
 /// Least time between two looks at the deadlines and pauses of all strong requests.

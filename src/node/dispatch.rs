@@ -126,11 +126,11 @@ impl Node {
             }
             PeerRequest::Propose(proposals) => replica.vote_all(asker, &proposals, base),
             PeerRequest::Tend { shard, stale } => {
-                self.requests.strong.tend(from, shard, &stale, &mut self.env)
+                self.requests.strong.tend(from, shard, &stale, &mut self.env);
             }
             PeerRequest::ConfirmArrival(places) => replica.confirm_arrival(asker, &places, base)?,
             PeerRequest::AskTime(asked) => {
-                base.reply(asker, ClusterReply::Time { asked, wall: base.now.wall })
+                base.reply(asker, ClusterReply::Time { asked, wall: base.now.wall });
             }
             PeerRequest::Doubt { place } => replica.inherit_doubt(asker, place, base)?,
             PeerRequest::Settle { reap: false, places, .. } => {
@@ -188,7 +188,7 @@ impl Node {
             ClusterReply::Heard { node, ms_ago } => self.env.peers.told_of(node, ms_ago),
             ClusterReply::Gossip { rumors } => self.hear_rumors(&rumors),
             ClusterReply::Time { asked, wall } => {
-                self.env.peers.clocks.note(from, asked, wall, self.env.base.now.mono)
+                self.env.peers.clocks.note(from, asked, wall, self.env.base.now.mono);
             }
             ClusterReply::Table(bytes) => self.on_table(&bytes),
             ClusterReply::Changes(changes) => self.on_peer_changes(from, &changes),

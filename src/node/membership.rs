@@ -62,7 +62,7 @@ impl Node {
             }
             ManagerToNode::CannotLeave { text } => self.on_leave_refused(&text),
             ManagerToNode::Time { asked, wall } => {
-                self.env.peers.clocks.note(NodeId(0), asked, wall, self.env.base.now.mono)
+                self.env.peers.clocks.note(NodeId(0), asked, wall, self.env.base.now.mono);
             }
             ManagerToNode::OfferTable => {
                 if let Some(ours) = self.env.base.view.adopted() {

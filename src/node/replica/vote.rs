@@ -119,7 +119,7 @@ impl Replica {
             }
         }
         outcome.map(|()| {
-            self.reply_when_durable(to, PeerReply::STORED, (self.voter.synced, Durability::Sync), base)
+            self.reply_when_durable(to, PeerReply::STORED, (self.voter.synced, Durability::Sync), base);
         })
     }
 
@@ -164,7 +164,7 @@ impl Replica {
                 report = Report::Key { accepted, reaped };
             }
             Motion::Accept { key, envelope } => {
-                self.accept(HashedKey::new(shard, key), ballot, envelope, durability)
+                self.accept(HashedKey::new(shard, key), ballot, envelope, durability);
             }
             &Motion::Checkpoint { root, ref dead, reaped: raised, admits } => {
                 let (reaped, is_learner) = (reaped.max(raised), is_learner && !admits);

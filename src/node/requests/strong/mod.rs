@@ -8,15 +8,17 @@
 //! |---|---|
 //! | [`call`] | one request and its answer |
 //! | [`queue`] | the requests for one key |
+//! | [`fetch`] | reading a register from the disk or a peer |
 //! | [`lead`] | the term of one shard, and its checkpoints |
 //! | [`round`] | sending proposals and counting votes |
 //! | [`sweep`], [`dead`] | early elections, and finding keys to remove |
 //!
 //! This file moves the queues on. Each is in exactly one place: ready, paused, parked at its lead, in a round, or
-//! reading its register.
+//! fetching its register.
 
 mod call;
 mod dead;
+mod fetch;
 mod lead;
 mod queue;
 mod round;
@@ -25,16 +27,15 @@ mod sweep;
 use super::check::Checked;
 use super::request::{NotBegun, ReplyTo};
 use crate::engine::{HashedKey, Loaded};
-use crate::limits::{PENDING_ROWS_MAX, PROPOSE_AGAIN_MS, QUEUE_LOOK_MS, REQUEST_TTL_MS};
-use crate::node::disk_wait::DiskWait;
+use crate::limits::{PENDING_ROWS_MAX, QUEUE_LOOK_MS};
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Wait};
-use crate::node::replica::ballot_of;
-use crate::types::{Ballot, Instant, Key, NodeId, Shard};
+use crate::types::{Instant, Key, NodeId, Shard};
 use crate::wire::client::{Reason, RequestRef};
-use crate::wire::peer::{Motion, PeerReply, PeerRequest, ReadReply};
+use crate::wire::peer::{Motion, PeerRequest};
 use call::Call;
+use fetch::{Fetch, Progress};
 use lead::{Leads, Standing};
 use queue::{Need, Queue};
 use round::{Decision, Proposer, Rounds};
@@ -52,8 +53,7 @@ pub struct Strong {
     ready: VecDeque<usize>,
     /// Queues that go on at the next look.
     paused: Vec<usize>,
-    /// Queues that read their register: from the disk, or the one with this ballot from a peer.
-    reading: BTreeMap<RowId, (usize, Option<Ballot>)>,
+    fetches: BTreeMap<RowId, Fetch>,
     leads: Leads,
     rounds: Rounds,
     sweep: Sweep,
@@ -130,8 +130,8 @@ impl Strong {
             if matches!(event, Event::Due) {
                 self.look(env);
             }
-        } else if let Some(&(id, wanted)) = self.reading.get(&row) {
-            self.on_read(row, (id, wanted), event, env);
+        } else if let Some(fetch) = self.fetches.remove(&row) {
+            self.on_fetch(fetch, event, env);
         } else {
             self.rounds.on(row, event, env);
             self.take_decisions(env);
@@ -190,13 +190,10 @@ impl Strong {
                     self.pause(id, env);
                 }
             }
-            Need::Load(wanted) => {
-                let deadline = env.now().after_ms(REQUEST_TTL_MS.into());
-                let row =
-                    env.base.wait_for_disk(DiskWait::new(Owner::Strong, &Loaded::new(), &wanted, deadline));
-                self.reading.insert(row, (id, None));
+            Need::Fetch(ballot, wanted) => {
+                let fetch = Fetch::start((id, queue), ballot, &wanted, env);
+                self.fetches.insert(fetch.row, fetch);
             }
-            Need::Fetch(ballot) => self.fetch(id, ballot, env),
             Need::Time => {
                 log::warn!(
                     "keys with a lifetime wait for the cluster's time: too few clocks answer and agree"
@@ -206,45 +203,20 @@ impl Strong {
         }
     }
 
-    /// Asks all other owners for a queue's register.
-    fn fetch(&mut self, id: usize, ballot: Ballot, env: &mut Env) {
-        let (Queue { shard, key, .. }, deadline) = (&self.queues[id], env.now().after_ms(PROPOSE_AGAIN_MS));
-        let (row, place) = (env.base.pending.begin(Owner::Strong), env.base.view.place(*shard));
-        let (time_left, fence) = (env.base.time_left(deadline), env.replica.fence());
-        let majority = env.base.view.majority(*shard);
-        for owner in majority.nodes(majority.select(|node| node != env.me() && env.reaches(node))) {
-            let read =
-                PeerRequest::Read { time_left, place, key: key.clone(), digest: None, kept: false, fence };
-            env.base.send(owner, Lane::Foreground, row, read);
-        }
-        env.base.pending.wait(row, Wait::until(deadline));
-        self.reading.insert(row, (id, Some(ballot)));
-    }
-
-    fn on_read(&mut self, row: RowId, (id, wanted): (usize, Option<Ballot>), event: Event, env: &mut Env) {
-        let queue = &mut self.queues[id];
-        match event {
-            Event::Loaded(Ok(loaded)) => {
-                queue.loaded = loaded;
-                self.ready.push_back(id);
+    fn on_fetch(&mut self, mut fetch: Fetch, event: Event, env: &mut Env) {
+        let id = fetch.queue;
+        match fetch.on(event, &mut self.queues[id], env) {
+            Progress::Waiting => {
+                self.fetches.insert(fetch.row, fetch);
+                return;
             }
-            Event::Reply(_, PeerReply::Read(ReadReply::Held(object))) if ballot_of(&object) == wanted => {
-                queue.fetched = Some(Box::new(object));
-                self.ready.push_back(id);
-            }
-            // This node's disk fails; another owner's may work.
-            Event::Loaded(Err(_)) => {
-                let own = env.replica.engine.outline(queue.shard, &queue.key);
-                self.fetch(id, own.as_ref().and_then(ballot_of).unwrap_or_default(), env);
-            }
-            Event::Due => {
-                queue.forget_reports();
+            Progress::Fetched => self.ready.push_back(id),
+            Progress::Failed => {
+                self.queues[id].forget_reports();
                 self.pause(id, env);
             }
-            Event::Reply(..) | Event::Lost(..) | Event::Durable | Event::TableChanged => return,
         }
-        env.base.pending.end(row);
-        self.reading.remove(&row);
+        env.base.pending.end(fetch.row);
     }
 
     fn take_decisions(&mut self, env: &mut Env) {

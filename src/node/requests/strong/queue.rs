@@ -43,9 +43,8 @@ pub(super) struct Queue {
 #[derive(Debug)]
 pub(super) enum Need {
     Propose(Motion),
-    Load(Vec<Wanted>),
-    /// The register with this ballot, from another owner.
-    Fetch(Ballot),
+    /// The register with this ballot: by these disk reads or, without any, from another owner.
+    Fetch(Ballot, Vec<Wanted>),
     /// The cluster's time, which is not known just now.
     Time,
 }
@@ -152,12 +151,13 @@ impl Queue {
         rules: &Rules,
         env: &mut Env,
     ) -> Result<Register, Need> {
+        let from_peer = || Need::Fetch(ballot, Vec::new());
         let open = |object: &Object| object.winner().and_then(|sibling| Register::open(sibling).ok());
         if let Some(object) = self.fetched.as_deref().filter(|object| ballot_of(object) == Some(ballot)) {
-            return open(object).ok_or(Need::Fetch(ballot));
+            return open(object).ok_or_else(from_peer);
         }
         // An overwrite does not need the old register once its receipts have run out.
-        let changed = last_change(own.ok_or(Need::Fetch(ballot))?.highest_stamp());
+        let changed = last_change(own.ok_or_else(from_peer)?.highest_stamp());
         let (blank, first) =
             (Register::absent(changed), self.calls.first().and_then(|(call, _)| call.operation.as_ref()));
         if changed <= rules.time.receipts_end()
@@ -166,9 +166,9 @@ impl Queue {
             return Ok(blank);
         }
         match env.replica.engine.read(self.shard, &self.key, |_| true, &self.loaded) {
-            Fetched::Whole(object) => open(&object).ok_or(Need::Fetch(ballot)),
-            Fetched::OnDisk(wanted) => Err(Need::Load(wanted)),
-            Fetched::Absent | Fetched::Unreadable => Err(Need::Fetch(ballot)),
+            Fetched::Whole(object) => open(&object).ok_or_else(from_peer),
+            Fetched::OnDisk(wanted) => Err(Need::Fetch(ballot, wanted)),
+            Fetched::Absent | Fetched::Unreadable => Err(from_peer()),
         }
     }
 }
