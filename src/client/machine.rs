@@ -342,6 +342,7 @@ impl Client {
                 row.phase = Phase::Placing;
                 self.place(now, id, row, out);
             }
+            Phase::Classifying => self.park(id, row),
             Phase::Waiting { server, .. } => match self.servers.peer_mut(server) {
                 Some(peer) if peer.is_overdue(now) => {
                     let why = peer.no_welcome();
@@ -415,7 +416,7 @@ impl Client {
         let no_welcome = match row.phase {
             Phase::Waiting { server, .. } if self.servers.is_slow(server, now) => self.servers.peer(server),
             Phase::Waiting { .. } => None,
-            Phase::Placing | Phase::Resting | Phase::Sent { .. } => None,
+            Phase::Placing | Phase::Resting | Phase::Classifying | Phase::Sent { .. } => None,
         };
         match (&row.trouble, no_welcome) {
             (Trouble::None, Some(peer)) => {

@@ -257,6 +257,9 @@ gtstore dump             the table: who owns which sectors ('2>4': moving from n
 gtstore dump --node N    what node N itself holds of the keyspace: sector, key, versions
                          (deleted keys included, until they can be forgotten)
 
+In a strong keyspace it shows 0.0:BALLOT, which orders the copies of a key and is not the
+version that --if-version takes.
+
 -o json gives the table as one object, and a line per key with --node.
 ";
 

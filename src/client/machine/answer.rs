@@ -180,6 +180,12 @@ impl Client {
         }
         let error = Error::refused(row.intent(), reason, &by);
         let in_doubt = self.is_in_doubt(&row) && !reason.is_caller_fault();
+        if reason == Reason::Unconfirmed && !in_doubt && self.is_worth_classifying(now, &row) {
+            (row.trouble, row.avoid) = (Trouble::Refused(reason, by), Some(server));
+            (row.phase, row.wake) = (Phase::Classifying, row.deadline);
+            self.park(id, row);
+            return self.ask_table(now, out);
+        }
         if reason.retry() != Retry::Soon && !in_doubt {
             return self.finish(now, &row, Err(error), out);
         }
@@ -294,6 +300,7 @@ impl Client {
             }
             None => self.route.go_without_table(now),
         }
+        self.classify_waiting(now, out);
         self.place_waiting(now, out);
     }
 

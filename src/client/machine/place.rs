@@ -111,7 +111,11 @@ impl Client {
                 row.phase = Phase::Placing;
                 self.place(now, id, row, out);
             }
-            Phase::Waiting { .. } | Phase::Placing | Phase::Resting | Phase::Sent { .. } => {
+            Phase::Waiting { .. }
+            | Phase::Placing
+            | Phase::Resting
+            | Phase::Classifying
+            | Phase::Sent { .. } => {
                 self.park(id, row);
             }
         }

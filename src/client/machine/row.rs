@@ -7,7 +7,7 @@
 //!     +-----------------+-----------------------+
 //! ```
 //! *Placing* is waiting without a server, for contacts or for a table. A row that was refused and
-//! may be retried is *Resting* first.
+//! may be retried is *Resting* first, and *Classifying* before that if it depends on the kind of its keyspace.
 
 use crate::client::error::Intent;
 use crate::client::io::{CallId, ServerId, Target};
@@ -61,6 +61,8 @@ pub(crate) enum Phase {
     Placing,
     /// Was refused: looks for a server again when it wakes.
     Resting,
+    /// An unconfirmed write that waits for the table, which says whether its keyspace is strong.
+    Classifying,
     /// Goes to this server as soon as it has welcomed us.
     Waiting { server: ServerId, direct: bool },
     /// Sent at `at`.
@@ -183,7 +185,7 @@ impl Row {
     /// Whether it was sent to, or waits for, this server.
     pub(crate) fn is_at(&self, id: ServerId) -> bool {
         match self.phase {
-            Phase::Placing | Phase::Resting => false,
+            Phase::Placing | Phase::Resting | Phase::Classifying => false,
             Phase::Waiting { server, .. } | Phase::Sent { server, .. } => server == id,
         }
     }

@@ -6,7 +6,7 @@
 use super::Client;
 use super::row::{Applied, Job, Phase, Row, RowId};
 use crate::client::io::Output;
-use crate::limits::CLIENT_RETRIES_MAX;
+use crate::limits::{CLIENT_RETRIES_MAX, CLIENT_RETRY_WORTH_MS};
 use crate::types::{Instant, Now, Stamp, WallMs};
 use crate::version::Context;
 use crate::wire::client::{Command, Reason};
@@ -46,6 +46,26 @@ impl Client {
     /// ends it with an unknown outcome.
     pub(super) fn is_in_doubt(&self, row: &Row) -> bool {
         matches!(row.job, Job::Write { applied: Applied::Maybe, .. }) && self.is_strong_write(row)
+    }
+
+    /// Whether the row is a write to a keyspace of unknown kind, with time left for a repeat.
+    pub(super) fn is_worth_classifying(&self, now: Now, row: &Row) -> bool {
+        let Job::Write { terms, .. } = &row.job else { return false };
+        !terms.keyspace.is_empty()
+            && self.route.table().is_none_or(|table| table.keyspace(&terms.keyspace).is_none())
+            && row.deadline.ms_left(now.mono) >= CLIENT_RETRY_WORTH_MS
+    }
+
+    /// After a request for the table: repeats the unconfirmed writes that it shows to be strong, and ends the others.
+    pub(super) fn classify_waiting(&mut self, now: Now, out: &mut Vec<Output>) {
+        for id in self.rows_where(|row| row.phase == Phase::Classifying) {
+            let Some(row) = self.take(id) else { continue };
+            if self.is_in_doubt(&row) {
+                self.repeat_later(now, id, row);
+            } else {
+                self.finish(now, &row, Err(Self::trouble_error(&row, &row.trouble)), out);
+            }
+        }
     }
 
     /// Repeats a write that is in doubt, after a pause.

@@ -1,7 +1,8 @@
 //! Writes to strong keyspaces: their ids, stamps and repeats.
 
 use super::*;
-use crate::client::{Action, Command, Condition, Effect, Status};
+use crate::client::{Action, Command, Condition, Effect, KeyspaceId, KeyspaceSettings, Status};
+use crate::ring::Keyspace;
 
 const SUM: Effect = Effect { status: Status::Applied, version: 5, number: 1 };
 
@@ -139,4 +140,21 @@ fn a_plain_delete_of_a_strong_key_does_not_depend_on_the_version_it_read() {
         DataResult::Found { values: Vec::new(), context: Context::of_version(5, 0) },
     );
     assert_eq!(world.answer_write(stored()).context, None);
+}
+
+#[test]
+fn a_first_put_that_is_unconfirmed_is_repeated_only_if_the_table_shows_a_strong_keyspace() {
+    for id in [KeyspaceId(1), KeyspaceId::FIRST_STRONG] {
+        let mut world = World::new(Routing::Forwarder);
+        let keyspace = Keyspace { name: "named".to_owned(), settings: KeyspaceSettings::majority(3) };
+        world.table.insert(table(1, 1)).keyspaces.insert(id, keyspace);
+        world.call(Call::Put { item: Item::new("named", "k"), value: "v".into(), context: None });
+        let first = world.answer_write(DataResult::Refused(Reason::Unconfirmed));
+        if id.is_strong() {
+            world.pass_until_sent_or_done();
+            assert_eq!(world.answer_write(stored()), Write { attempt: 1, ..first });
+        } else {
+            assert_eq!(world.outcome().unwrap_err().kind, ErrorKind::Unknown);
+        }
+    }
 }
