@@ -56,12 +56,17 @@ const REGRESSIONS: &[(u64, &str)] = &[
     (3569, "a node got its place back from a clone, and its peers went on refusing it"),
 ];
 
-fn one(seed: u64, planted: Planted) -> Report {
-    run(Settings { seed, ops: OPS, planted, left_out: LeftOut::default(), journal: false })
+/// Whether runs have a strong keyspace: as their seeds draw it, all of them, or none.
+const DRAWN: Option<bool> = None;
+const STRONG: Option<bool> = Some(true);
+const EVENTUAL: Option<bool> = Some(false);
+
+fn one(seed: u64, strong: Option<bool>, planted: Planted) -> Report {
+    run(Settings { seed, ops: OPS, strong, planted, left_out: LeftOut::default(), journal: false })
 }
 
 /// Runs seeds on all cores until one of them is broken; gives the broken one of the lowest seed.
-fn first_broken(seeds: impl Iterator<Item = u64>, planted: Planted) -> Option<Report> {
+fn first_broken(seeds: impl Iterator<Item = u64>, strong: Option<bool>, planted: Planted) -> Option<Report> {
     let seeds: Vec<u64> = seeds.collect();
     let next = AtomicU64::new(0);
     let broken: Mutex<Vec<Report>> = Mutex::new(Vec::new());
@@ -71,7 +76,7 @@ fn first_broken(seeds: impl Iterator<Item = u64>, planted: Planted) -> Option<Re
                 while broken.lock().unwrap().is_empty() {
                     let at = usize::try_from(next.fetch_add(1, Ordering::Relaxed)).unwrap();
                     let Some(&seed) = seeds.get(at) else { return };
-                    let report = one(seed, planted);
+                    let report = one(seed, strong, planted);
                     if !report.broken.is_empty() {
                         broken.lock().unwrap().push(report);
                     }
@@ -85,32 +90,33 @@ fn first_broken(seeds: impl Iterator<Item = u64>, planted: Planted) -> Option<Re
 fn insist(broken: Option<Report>) {
     if let Some(report) = broken {
         panic!(
-            "seed {} is broken:\n  {}\nreplay: cargo run --release --bin gtstore-sim -- --seed {} --ops {OPS}",
+            "seed {} is broken:\n  {}\nreplay: cargo run --release --bin gtstore-sim -- --seed {} --ops {OPS} {}",
             report.seed,
             report.broken.join("\n  "),
             report.seed,
+            if report.strong.is_some() { "--strong" } else { "--eventual" },
         );
     }
 }
 
 #[test]
 fn every_seed_keeps_every_promise() {
-    insist(first_broken(0..SEEDS, Planted::NONE));
+    insist(first_broken(0..SEEDS, DRAWN, Planted::NONE));
 }
 
 #[test]
 fn seeds_that_once_failed_stay_mended() {
-    insist(first_broken(REGRESSIONS.iter().map(|entry| entry.0), Planted::NONE));
+    insist(first_broken(REGRESSIONS.iter().map(|entry| entry.0), EVENTUAL, Planted::NONE));
 }
 
 #[test]
 fn the_same_seed_is_the_same_run() {
-    for seed in [1, 2, 3] {
-        let (first, second) = (one(seed, Planted::NONE), one(seed, Planted::NONE));
+    for (seed, strong) in [(1, EVENTUAL), (2, EVENTUAL), (3, STRONG), (4, STRONG)] {
+        let (first, second) = (one(seed, strong, Planted::NONE), one(seed, strong, Planted::NONE));
         assert_eq!(first.trace_hash, second.trace_hash, "seed {seed}");
         assert_eq!(first.events, second.events, "seed {seed}");
     }
-    assert_ne!(one(1, Planted::NONE).trace_hash, one(2, Planted::NONE).trace_hash);
+    assert_ne!(one(1, DRAWN, Planted::NONE).trace_hash, one(2, DRAWN, Planted::NONE).trace_hash);
 }
 
 #[test]
@@ -139,7 +145,7 @@ fn a_cluster_that_is_asked_for_three_times_its_peak_does_most_of_that_in_time() 
 
 #[test]
 fn runs_are_stormy_and_mostly_answered() {
-    let reports: Vec<Report> = (0..20).map(|seed| one(seed, Planted::NONE)).collect();
+    let reports: Vec<Report> = (0..20).map(|seed| one(seed, EVENTUAL, Planted::NONE)).collect();
     let calls: usize = reports.iter().map(|report| report.ops).sum();
     let stored: usize = reports.iter().map(|report| report.outcomes.0).sum();
     let read: usize = reports.iter().map(|report| report.outcomes.1).sum();
@@ -151,22 +157,23 @@ fn runs_are_stormy_and_mostly_answered() {
 }
 
 /// Searches all seeds, from the one that caught the bug last. Most changes leave that seed's run alone.
-fn caught(mutant: Mutant, last_seed: u64) {
-    let broken = first_broken((last_seed..MUTANT_SEEDS).chain(0..last_seed), Planted::one(mutant));
+fn caught(mutant: Mutant, strong: Option<bool>, last_seed: u64) {
+    let broken = first_broken((last_seed..MUTANT_SEEDS).chain(0..last_seed), strong, Planted::one(mutant));
     assert!(broken.is_some(), "{mutant:?} was planted and nothing noticed in {MUTANT_SEEDS} seeds");
 }
 
 /// One test for each planted bug. `gtstore-sim --mutants --seeds 0..2000` finds new seeds when these tests get slow.
 macro_rules! planted {
-    ($($test:ident: $mutant:ident, $seed:literal;)*) => {$(
+    ($strong:ident; $($test:ident: $mutant:ident, $seed:literal;)*) => {$(
         #[test]
         fn $test() {
-            caught(Mutant::$mutant, $seed);
+            caught(Mutant::$mutant, $strong, $seed);
         }
     )*};
 }
 
 planted! {
+    EVENTUAL;
     ack_before_durable_is_caught: AckBeforeDurable, 0;
     count_duplicate_ack_is_caught: CountDuplicateAck, 3;
     ignore_newer_replica_is_caught: IgnoreNewerReplica, 1;

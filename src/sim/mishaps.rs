@@ -2,7 +2,7 @@
 
 use super::process::{ProcId, Running};
 use super::rng::Rng;
-use super::world::{Outside, Snapshot, World};
+use super::world::{Harm, Outside, Snapshot, World};
 use crate::node::io::Input;
 
 /// How long a process is down, in microseconds.
@@ -33,6 +33,7 @@ impl World {
         self.procs[of.0].replace_disk(snapshot.disk);
         self.procs[of.0].boot_id += u64::from(snapshot.was_running);
         self.seen.note_put_back(self.now_us, of);
+        self.seen.harms.push((of, Harm::Restored));
         Some(of)
     }
 

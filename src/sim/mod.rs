@@ -19,6 +19,7 @@
 //! | `operator` | membership changes during faults |
 //! | `workload` | client calls and their history |
 //! | `checks` | consistency checks on a history, independent of the code under test |
+//! | `strong` | the clients of a strong keyspace, and the check that each key is linearizable |
 //! | `staleness` | how soon reads see a write, measured and computed |
 //! | `overload` | goodput under overload |
 //! | `scale` | traffic of large clusters, idle and during membership changes |
@@ -38,6 +39,7 @@ mod rng;
 mod run;
 pub mod scale;
 pub mod staleness;
+mod strong;
 mod swarm;
 mod weather;
 mod workload;
@@ -47,4 +49,5 @@ pub use crash::{CrashReport, CrashSettings, FlipReport, crash_sweep, flip_sweep}
 pub use disk::{DiskCall, Replay, SimDisk};
 pub use rng::Rng;
 pub use run::{Report, Settings, Shape, run};
+pub use strong::{Excuse, StrongReport};
 pub use weather::{Fault, LeftOut};

@@ -5,6 +5,7 @@ mod ending;
 mod evicting;
 mod leaving;
 mod rebuilds;
+mod strong;
 
 use super::boot::{open_manager, open_node};
 use super::checks::check;
@@ -12,6 +13,7 @@ use super::climate::Climate;
 use super::clocks::Clocks;
 use super::process::{ProcId, Running};
 use super::rng::Rng;
+use super::strong::{Strong, StrongReport};
 use super::swarm::{Mix, Space, Tuning, draw_spaces, draw_zones, thin_out};
 use super::weather::{Fault, LeftOut, Weather};
 use super::workload::{Driver, History, Told};
@@ -30,6 +32,8 @@ pub struct Settings {
     pub seed: u64,
     /// Calls that clients make in all.
     pub ops: usize,
+    /// Whether the run has a strong keyspace; `None` leaves that to the seed.
+    pub strong: Option<bool>,
     /// A planted bug.
     pub planted: Planted,
     /// Faults to draw but skip.
@@ -60,7 +64,9 @@ pub struct Report {
     pub seed: u64,
     /// The cluster it drew.
     pub shape: Shape,
-    /// Calls made.
+    /// Its strong keyspace, if it had one.
+    pub strong: Option<StrongReport>,
+    /// Calls made in eventual keyspaces.
     pub ops: usize,
     /// Writes acknowledged, reads answered, writes of unknown outcome, calls that failed.
     pub outcomes: (usize, usize, usize, usize),
@@ -84,6 +90,10 @@ pub struct Report {
 
 /// The time by which the cluster must have formed.
 const FORM_US: u64 = 20_000_000;
+/// After healing: the time by which every key must be answered.
+const HEAL_US: u64 = 60_000_000;
+/// Beside a strong keyspace, eventual ones get one in this many calls.
+const EVENTUAL_ONE_IN: usize = 4;
 /// The time between the calls of a crowd. A run then lasts about as long as with a quarter of the clients.
 const CROWD_BEAT_US: u64 = 150_000;
 /// Number of recent calls whose copies are counted before each fault.
@@ -111,6 +121,7 @@ struct Run {
     mix: Mix,
     drivers: Vec<Driver>,
     history: History,
+    strong: Option<Strong>,
     broken: Vec<String>,
     quarantines: Quarantines,
     /// The eviction delay for managers started from now on.
@@ -160,6 +171,15 @@ impl Run {
         if clocks.is_some() {
             (mix.fleeting_per_mille, mix.ttl_ms) = (500, Clocks::ttl_ms());
         }
+        let strong = Strong::draw(settings.seed, settings.strong, n);
+        if strong.is_some() {
+            let mut rng = Rng::new(settings.seed.rotate_left(53));
+            if rng.once_in(2) {
+                weather.add(Fault::Absence);
+            }
+            // Lifetimes are checked exactly only if the clocks agree.
+            storm.clock_skew_ms *= rng.below(2);
+        }
         let fresh = Rng::new(rng.any());
         let fair = Climate { clock_skew_ms: storm.clock_skew_ms, ..Climate::FAIR };
         let mut world = World::new(rng.any(), fair);
@@ -176,6 +196,7 @@ impl Run {
             mix,
             drivers: Vec::new(),
             history: History::default(),
+            strong,
             broken: Vec::new(),
             quarantines: Quarantines::new(),
             evict_after_ms: None,
@@ -190,6 +211,7 @@ impl Run {
             self.heal();
             self.count_owners();
             self.converge();
+            self.converge_strong(false);
             self.count_copies(usize::MAX);
             self.demand();
             self.drain();
@@ -204,6 +226,7 @@ impl Run {
             self.world.skew_ms_max,
             self.clocks.as_ref(),
         ));
+        self.broken.extend(self.strong.iter_mut().flat_map(Strong::judge));
         self.broken.append(&mut self.world.fatal);
         self.report()
     }
@@ -226,7 +249,8 @@ impl Run {
         for node in 1..=first {
             self.start(ProcId(node));
         }
-        let each = self.settings.ops / self.shape.clients;
+        let eventual = self.settings.ops / self.eventual_one_in();
+        let each = eventual / self.shape.clients;
         for at in 0..self.shape.clients {
             let proc = self.world.add(&format!("client{at}"));
             self.drivers.push(Driver::new(proc, each));
@@ -235,6 +259,11 @@ impl Run {
         let formed = |run: &Self| run.world.is_whole(first);
         self.until(FORM_US, "the cluster did not form", formed);
         self.make_keyspaces();
+        self.form_strong(self.settings.ops - eventual);
+    }
+
+    fn eventual_one_in(&self) -> usize {
+        if self.strong.is_some() { EVENTUAL_ONE_IN } else { 1 }
     }
 
     fn make_keyspaces(&mut self) {
@@ -297,12 +326,14 @@ impl Run {
         if self.clocks.is_some() {
             self.world.order(pause_us, Outside::Clocks);
         }
-        for at in 0..self.drivers.len() {
-            let proc = self.drivers[at].proc;
+        let eventual = self.drivers.iter().map(|driver| driver.proc);
+        for proc in eventual.chain(self.strong.iter().flat_map(Strong::clients)) {
             let pause_us = self.world.rng.below(50_000);
             self.world.order(pause_us, Outside::Client(proc));
         }
-        while self.drivers.iter().any(|driver| driver.left > 0 || driver.current.is_some()) {
+        while self.is_strong_busy()
+            || self.drivers.iter().any(|driver| driver.left > 0 || driver.current.is_some())
+        {
             self.step(true);
         }
     }
@@ -310,7 +341,8 @@ impl Run {
     // ---- steps -----------------------------------------------------------------------------
 
     fn step(&mut self, stormy: bool) {
-        match self.world.step() {
+        let event = self.world.step();
+        match event {
             Some(Outside::Fault) if stormy => {
                 self.count_copies(RECENT);
                 self.weather.strike(&mut self.world);
@@ -332,6 +364,9 @@ impl Run {
             self.answered(proc, call, outcome);
         }
         self.audit_rebuilds();
+        if let Some(strong) = &mut self.strong {
+            strong.watch(&mut self.world, matches!(event, Some(Outside::Fault | Outside::Clocks)));
+        }
     }
 
     /// Skews or corrects clocks. A long error can lose copies, so it is confined to the one node allowed to lose data.
@@ -348,6 +383,9 @@ impl Run {
     }
 
     fn next_call(&mut self, proc: ProcId) {
+        if let Some(strong) = &mut self.strong {
+            strong.next_call(proc, &mut self.world);
+        }
         let (mix, keys, now_us) = (self.mix, self.shape.keys, self.world.now_us);
         let Some(driver) = self.drivers.iter_mut().find(|driver| driver.proc == proc) else { return };
         if driver.left > 0 && driver.current.is_none() {
@@ -362,11 +400,14 @@ impl Run {
         let sent = self.sent_write(proc);
         let now_us = self.world.now_us;
         self.world.note(|| format!("{proc:?} is told {outcome:?}"));
+        if let Some(strong) = &mut self.strong {
+            strong.answered(proc, &outcome, &mut self.world);
+        }
         let Some(driver) = self.drivers.iter_mut().find(|driver| driver.proc == proc) else { return };
         driver.answered(now_us, outcome, sent, &mut self.history);
         let think_us = match self.mix.beat_us {
             Some(beat_us) => beat_us - now_us % beat_us,
-            None => self.world.rng.below(60_000),
+            None => self.world.rng.below(60_000) * self.eventual_one_in() as u64,
         };
         self.world.order(think_us, Outside::Client(proc));
     }
@@ -420,6 +461,7 @@ impl Run {
         Report {
             seed: self.settings.seed,
             shape: self.shape,
+            strong: self.strong.map(|strong| strong.report),
             ops: self.history.ops.len(),
             outcomes: (
                 count(|told| matches!(told, Told::Stored(_))),

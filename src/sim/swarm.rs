@@ -158,6 +158,6 @@ fn draw_conflict(rng: &mut Rng) -> Conflict {
     if rng.once_in(2) { Conflict::Lww } else { Conflict::Siblings }
 }
 
-fn one_of<T: Copy, const N: usize>(rng: &mut Rng, list: &[T; N]) -> T {
+pub(super) fn one_of<T: Copy, const N: usize>(rng: &mut Rng, list: &[T; N]) -> T {
     list[usize::try_from(rng.below(N as u64)).unwrap_or(0)]
 }

@@ -3,7 +3,7 @@
 use super::operator::{self, Begun};
 use super::process::{ProcId, Running};
 use super::rng::Rng;
-use super::world::{MANAGER, Outside, Rot, World};
+use super::world::{Harm, MANAGER, Outside, Rot, World};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A kind of fault.
@@ -46,11 +46,13 @@ pub enum Fault {
     FailedSync,
     /// A node is stopped gracefully.
     Stop,
+    /// A node is down for so long that the others reap strong keys without it. Affects one node at a time.
+    Absence,
 }
 
 impl Fault {
     /// All kinds of fault.
-    pub const ALL: [Fault; 18] = [
+    pub const ALL: [Fault; 19] = [
         Fault::Kill,
         Fault::PowerLoss,
         Fault::TornWrite,
@@ -69,6 +71,7 @@ impl Fault {
         Fault::Clone,
         Fault::FailedSync,
         Fault::Stop,
+        Fault::Absence,
     ];
 }
 
@@ -106,6 +109,8 @@ pub(super) struct Weather {
     pub(super) sequence: Vec<(u64, Fault)>,
     /// Faults drawn so far, whether or not they happened.
     drawn: u64,
+    /// No absence begins before this time.
+    absence_from_us: u64,
 }
 
 impl Weather {
@@ -121,6 +126,7 @@ impl Weather {
                     | Fault::Clone
                     | Fault::FailedSync
                     | Fault::Stop
+                    | Fault::Absence
             )
         };
         let all = || Fault::ALL.into_iter().filter(is_drawn);
@@ -141,6 +147,7 @@ impl Weather {
             happened: BTreeMap::new(),
             sequence: Vec::new(),
             drawn: 0,
+            absence_from_us: 0,
         }
     }
 
@@ -261,12 +268,20 @@ impl Weather {
             Fault::FailedSync => world.procs[victim.0].sync_fails = true,
             Fault::Stop if victim == MANAGER => return false,
             Fault::Stop => world.stop_in_order(victim),
+            Fault::Absence if victim == MANAGER || world.now_us < self.absence_from_us => return false,
+            Fault::Absence => {
+                let away_us = rng.range(ABSENCE_US.0, ABSENCE_US.1);
+                self.absence_from_us = world.now_us + 2 * away_us;
+                world.crash(victim, false);
+                world.order(away_us, Outside::Restart(victim));
+            }
             Fault::BitRot => {
                 let candidates = self.rotten.map_or(up, |rotten| vec![rotten]);
                 let mut found = candidates.into_iter().filter_map(|node| Some((node, world.rot(rng, node)?)));
                 let Some((rotten, rot)) = found.next() else { return false };
                 self.rotten = Some(rotten);
                 world.seen.note_rot(rotten);
+                world.seen.harms.push((rotten, Harm::Rot));
                 match rot {
                     Rot::Value => {}
                     Rot::Log => {
@@ -280,6 +295,8 @@ impl Weather {
     }
 }
 
+/// How long an absence lasts.
+const ABSENCE_US: (u64, u64) = (6_000_000, 16_000_000);
 /// Maximum free bytes left by a full-disk fault.
 const ROOM_BYTES: u64 = 2000;
 

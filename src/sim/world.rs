@@ -12,7 +12,7 @@ mod rot;
 mod seen;
 
 pub(super) use rot::Rot;
-pub(super) use seen::Seen;
+pub(super) use seen::{Harm, Seen};
 
 use super::climate::Climate;
 use super::disk::SimDisk;
@@ -356,14 +356,18 @@ impl World {
         let image_of = self.images.get(&proc).copied();
         match &input {
             node::io::Input::PeerReply {
-                message: PeerReply::Cluster(ClusterReply::Introduced(Introduction { missed: Some(_), .. })),
+                message: PeerReply::Cluster(ClusterReply::Introduced(Introduction { missed, .. })),
                 ..
             } => {
-                self.seen.note_told(self.now_us, image_of.unwrap_or(proc));
+                self.seen.harms.push((proc, Harm::Introduced { is_told: missed.is_some() }));
+                if missed.is_some() {
+                    self.seen.note_told(self.now_us, image_of.unwrap_or(proc));
+                }
             }
             // The node goes on from this directory, which may lack what was written to the other one.
             node::io::Input::Manager(ManagerToNode::Joined { .. }) if let Some(node) = image_of => {
                 self.seen.note_put_back(self.now_us, node);
+                self.seen.harms.push((proc, Harm::Restored));
             }
             _ => {}
         }
@@ -405,6 +409,7 @@ impl World {
     /// Permanently kills a node along with its disk.
     pub(super) fn lose_for_good(&mut self, proc: ProcId) {
         self.end_for_good(proc, true);
+        self.seen.harms.push((proc, Harm::Dead));
         self.seen.note_loss(u64::MAX, proc, Durability::Sync);
     }
 

@@ -8,6 +8,7 @@ mod mutants;
 mod scale;
 mod shrink;
 mod staleness;
+mod strong;
 mod sweep;
 
 use getopts::{Matches, Options};
@@ -15,7 +16,7 @@ use getopts::{Matches, Options};
 use gtstore::mutant::Mutant;
 use gtstore::mutant::Planted;
 use gtstore::shell::args::{self, Program};
-use gtstore::sim::{LeftOut, Report, Settings, run};
+use gtstore::sim::{LeftOut, Report, Settings, StrongReport, run};
 use signal_hook::consts::SIGPIPE;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -30,6 +31,8 @@ const OPS: usize = 1000;
 struct Asked {
     seeds: Range<u64>,
     ops: usize,
+    /// Whether every run has a strong keyspace, or none.
+    strong: Option<bool>,
     planted: Planted,
     left_out: LeftOut,
     mutant: Option<String>,
@@ -46,7 +49,14 @@ struct Asked {
 
 impl Asked {
     fn settings(&self, seed: u64, journal: bool) -> Settings {
-        Settings { seed, ops: self.ops, planted: self.planted, left_out: self.left_out.clone(), journal }
+        Settings {
+            seed,
+            ops: self.ops,
+            strong: self.strong,
+            planted: self.planted,
+            left_out: self.left_out.clone(),
+            journal,
+        }
     }
 }
 
@@ -87,6 +97,8 @@ fn program() -> Program {
     let mut options = Options::new();
     options.optopt("s", "seed", "replay one seed, and say all about it", "S");
     options.optopt("", "seeds", "sweep a range of seeds, the end left out", "A..B");
+    options.optflag("", "strong", "give every run a strong keyspace (default: one seed in three)");
+    options.optflag("", "eventual", "give no run a strong keyspace");
     options.optflag("", "crash", "crash one storage engine, at every operation of its disk");
     options.optflag("", "staleness", "measure how soon reads see a write (default seeds 0..40)");
     options.optopt("", "scale", "what clusters of so many nodes cost, and changes of them", "NODES,...");
@@ -109,6 +121,10 @@ fn program() -> Program {
         summary: "runs simulated GTStore clusters: one seed, one run, the same every time.",
         examples: &[
             ("gtstore-sim --seeds 0..300", "300 runs; the first one that breaks a promise is told"),
+            (
+                "gtstore-sim --strong --seeds 0..300",
+                "each run with a strong keyspace, checked for linearizability",
+            ),
             ("gtstore-sim --crash --seeds 0..60", "about 100,000 crashes of one engine"),
             ("gtstore-sim --mutants --seeds 0..2000", "how soon each planted bug is caught"),
             ("gtstore-sim --staleness", "reads that see a write t after it, for each R and W; checked"),
@@ -142,7 +158,12 @@ fn asked(matches: &Matches) -> Result<Asked, String> {
     };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = some("threads", cores as u64)?;
+    let strong = match (matches.opt_present("strong"), matches.opt_present("eventual")) {
+        (true, true) => return Err("give --strong or --eventual, not both".to_owned()),
+        (strong, eventual) => (strong || eventual).then_some(strong),
+    };
     Ok(Asked {
+        strong,
         seeds,
         ops: usize::try_from(some("ops", OPS as u64)?).map_err(|_| "too many --ops")?,
         planted: planted(matches.opt_str("mutant"))?,
@@ -181,10 +202,15 @@ fn planted(name: Option<String>) -> Result<Planted, String> {
 
 fn sweep(asked: &Asked) -> ExitCode {
     let (ops, events) = (AtomicU64::new(0), AtomicU64::new(0));
+    let strong = strong::Totals::default();
     let swept = over_seeds(asked, |seed| {
         let report =
             run(asked.settings(seed, asked.verbose && (asked.follow.is_some() || asked.log.is_some())));
-        ops.fetch_add(report.ops as u64, Ordering::Relaxed);
+        report.strong.iter().for_each(|report| strong.add(report));
+        ops.fetch_add(
+            (report.ops + report.strong.as_ref().map_or(0, StrongReport::calls)) as u64,
+            Ordering::Relaxed,
+        );
         events.fetch_add(report.events, Ordering::Relaxed);
         if asked.verbose {
             journal::tell(asked, &report);
@@ -197,6 +223,7 @@ fn sweep(asked: &Asked) -> ExitCode {
         // Shrink only the first failure.
         print_failure(report, asked, asked.shrinks && at == 0);
     }
+    strong.print();
     println!(
         "{} seeds, {failed} failed; {} calls, {} events in {:.1} s ({:.1} seeds a second on {} threads)",
         swept.done,
@@ -215,6 +242,7 @@ fn print_report(report: &Report) {
     println!("  faults {:?}", report.faults);
     println!("  {} keys reaped, {} contexts trimmed", report.reaped.0, report.reaped.1);
     println!("  {} calls: {stored} stored, {read} read, {unknown} unknown, {failed} failed", report.ops);
+    report.strong.iter().for_each(strong::print_one);
     println!(
         "  {} events in {} virtual ms, trace {:016x}",
         report.events, report.virtual_ms, report.trace_hash
@@ -254,5 +282,11 @@ fn print_failure(report: Report, asked: &Asked, shrinks: bool) {
 /// The command line that replays a seed.
 fn replay(report: &Report, asked: &Asked, left_out: &LeftOut) -> String {
     let mutant = asked.mutant.as_ref().map_or(String::new(), |name| format!(" --mutant {name}"));
-    format!("gtstore-sim --seed {} --ops {}{mutant}{}", report.seed, asked.ops, shrink::options(left_out))
+    let kind = asked.strong.map_or("", |strong| if strong { " --strong" } else { " --eventual" });
+    format!(
+        "gtstore-sim --seed {} --ops {}{kind}{mutant}{}",
+        report.seed,
+        asked.ops,
+        shrink::options(left_out)
+    )
 }

@@ -1,6 +1,6 @@
 //! The end of a run: faults heal, and the cluster must answer and converge.
 
-use super::Run;
+use super::{HEAL_US, Run};
 use crate::client::{Call, Item};
 use crate::engine::{Kind, Outline, Stored};
 use crate::ring::Durability;
@@ -13,8 +13,6 @@ use crate::types::KeyspaceId;
 use crate::version::Sibling;
 use crate::wire::hello::Server;
 
-/// After healing: the time by which every key must be answered.
-const HEAL_US: u64 = 60_000_000;
 /// After healing: the longest that a request (2 s) or a broken link (3 s and a redial) lives on.
 const QUIET_US: u64 = 6_000_000;
 /// After the last reply: the time by which no request may be in flight.
@@ -122,6 +120,7 @@ impl Run {
             }
         }
         self.drivers.push(driver);
+        self.demand_strong();
     }
 
     fn demand_one(&mut self, driver: &mut Driver, space: usize, key: usize, until: u64) {
@@ -176,6 +175,7 @@ impl Run {
         // A repair read behind a fence may have restored a trimmed context, and the scrub may have found corruption.
         // Both heal on their own.
         self.converge();
+        self.converge_strong(true);
         self.compare_contents();
     }
 
@@ -189,7 +189,7 @@ impl Run {
             broken.extend(
                 node.engine().quarantined().map(|at| format!("node{}: {at:?} is in quarantine", proc.0)),
             );
-            for at in node.engine().places(Default::default()) {
+            for at in node.engine().places(Default::default()).filter(|at| !at.0.is_strong()) {
                 let n = table.keyspaces.get(&at.0).map_or(0, |keyspace| usize::from(keyspace.settings.n));
                 // A former owner's copy is never read.
                 if !table.sector(at.1).nodes(n).any(|owner| owner == me) {

@@ -94,8 +94,11 @@ impl Run {
 
     /// Kills or permanently pauses as many members as the cluster can lose.
     fn let_die(&mut self, rng: &mut Rng, table: &Table, mut members: Vec<NodeId>) -> BTreeSet<NodeId> {
-        let copies = table.keyspaces.values().map(|keyspace| usize::from(keyspace.settings.n));
-        let spare_copies = copies.min().unwrap_or(1) - 1;
+        let spare_copies = table.keyspaces.iter().map(|(id, keyspace)| {
+            let n = usize::from(keyspace.settings.n);
+            if id.is_strong() { n / 2 } else { n - 1 }
+        });
+        let spare_copies = spare_copies.min().unwrap_or(0);
         let spare = members.len().saturating_sub(usize::from(table.n)).min((members.len() - 1) / 2);
         let mut victims = BTreeSet::new();
         for _ in 0..spare.min(spare_copies) {

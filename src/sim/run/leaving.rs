@@ -8,6 +8,7 @@ use crate::ring::{Change, MemberState, Table};
 use crate::sim::climate::Climate;
 use crate::sim::process::{ProcId, Running};
 use crate::sim::rng::Rng;
+use crate::sim::strong::KEYSPACE;
 use crate::sim::workload::key_bytes;
 use crate::sim::world::{MANAGER, Outside};
 use crate::types::NodeId;
@@ -62,7 +63,9 @@ impl Run {
     }
 
     fn write_on(&mut self, proc: ProcId, call: CallId, key: &Bytes) {
-        let item = Item::new("", key.clone());
+        // The key lies in the same sector in every keyspace.
+        let keyspace = if self.strong.is_some() && call.0 > 0 { KEYSPACE } else { "" };
+        let item = Item::new(keyspace, key.clone());
         let request = Call::Put { item, value: Bytes::from_static(b"again"), context: None };
         self.world.tell_client(proc, client::Input::Call { call, request, ttl_ms: 0 });
     }

@@ -27,10 +27,27 @@ pub(in crate::sim) struct Seen {
     pub(in crate::sim) last_op: BTreeMap<ClientId, (OpId, Context)>,
     /// Each epoch's table, by a hash.
     pub(in crate::sim) tables: BTreeMap<u64, u64>,
+    /// Events that the watch over the strong keyspace has not taken yet.
+    pub(in crate::sim) harms: Vec<(ProcId, Harm)>,
     /// Data losses so far.
     losses: Vec<Loss>,
     /// Reap events, by keyspace and key.
     reaped: BTreeMap<(KeyspaceId, Key), Vec<Reaped>>,
+}
+
+/// An event that bears on whether a node has lost its copies of strong keys.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::sim) enum Harm {
+    /// Its unsynced writes may be gone.
+    Unsynced,
+    /// A bit has flipped on its disk.
+    Rot,
+    /// It has died with its disk.
+    Dead,
+    /// It goes on from a snapshot or a clone.
+    Restored,
+    /// A peer has answered its introduction, and has told it of a restore or not.
+    Introduced { is_told: bool },
 }
 
 /// A node has lost data of durability `of` or weaker.
@@ -70,6 +87,7 @@ impl Seen {
     }
 
     pub(in crate::sim) fn note_loss(&mut self, at_us: u64, node: ProcId, of: Durability) {
+        self.harms.extend((of == Durability::Os).then_some((node, Harm::Unsynced)));
         self.losses.push(Loss { at_us, node, of, is_put_back: false, told_us: u64::MAX });
     }
 

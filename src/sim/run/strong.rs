@@ -1,0 +1,68 @@
+//! What a run does for its strong keyspace, if it has one: it creates it, and makes demands of it after healing.
+
+use super::{FORM_US, HEAL_US, Run};
+use crate::client::{Call, Target};
+use crate::ring::KeyspaceSettings;
+use crate::sim::strong::{Asked, KEYSPACE, Strong};
+use crate::wire::client::ClientRequest;
+
+/// The pause before a call is repeated, or the copies are looked at again.
+const AGAIN_US: u64 = 250_000;
+
+impl Run {
+    /// Creates the keyspace, and starts clients that will make `calls` in all.
+    pub(super) fn form_strong(&mut self, calls: usize) {
+        let Some(strong) = &mut self.strong else { return };
+        let settings = KeyspaceSettings::strong(strong.report.n, strong.report.durability);
+        let clients = strong.add_clients(calls, &mut self.world);
+        clients.iter().for_each(|&proc| self.start(proc));
+        let request = ClientRequest::CreateKeyspace { name: KEYSPACE.to_owned(), settings };
+        let outcome = self.ask(clients[0], Call::Ask { to: Target::Manager, request }, FORM_US);
+        if !matches!(outcome, Some(Ok(_))) {
+            self.broken.push(format!("the strong keyspace could not be made: {outcome:?}"));
+        }
+    }
+
+    /// Every key must be read and written.
+    pub(super) fn demand_strong(&mut self) {
+        let Some(strong) = &mut self.strong else { return };
+        let calls: Vec<Asked> = (0..strong.report.keys).flat_map(|key| strong.last_calls(key)).collect();
+        let until = self.world.now_us + HEAL_US;
+        for asked in calls {
+            while !self.is_answered(&asked) {
+                if self.world.now_us > until {
+                    return self.broken.push(format!("after healing, no answer to {asked:?}"));
+                }
+                self.pass(AGAIN_US);
+            }
+        }
+    }
+
+    /// Without any calls, the copies must become equal and all vote. After the last calls, dead keys must go too.
+    pub(super) fn converge_strong(&mut self, after_last_calls: bool) {
+        let until = self.world.now_us + HEAL_US;
+        while let Some(strong) = &self.strong {
+            let flaws = strong.flaws(&self.world, after_last_calls);
+            if flaws.is_empty() || self.world.now_us > until {
+                return self.broken.extend(flaws);
+            }
+            self.pass(AGAIN_US);
+        }
+    }
+
+    pub(super) fn is_strong_busy(&self) -> bool {
+        self.strong.as_ref().is_some_and(Strong::is_busy)
+    }
+
+    fn is_answered(&mut self, asked: &Asked) -> bool {
+        let Some(strong) = &mut self.strong else { return false };
+        let (answered, Some(proc)) = (strong.report.outcomes.0, strong.clients().next()) else {
+            return false;
+        };
+        strong.call(proc, asked.clone(), &mut self.world);
+        while self.is_strong_busy() {
+            self.step(false);
+        }
+        self.strong.as_ref().is_some_and(|strong| strong.report.outcomes.0 > answered)
+    }
+}

@@ -1,0 +1,66 @@
+//! Looks at the owners' copies of one strong key.
+
+use super::workload::{KEYSPACE, key_bytes};
+use crate::engine::Outline;
+use crate::node::Node;
+use crate::ring::{Slot, Table};
+use crate::sim::world::World;
+use crate::types::{Key, NodeId, Shard};
+use std::collections::BTreeSet;
+
+pub(super) struct Copies<'a> {
+    world: &'a World,
+    table: &'a Table,
+    key: Key,
+    shard: Shard,
+    pub(super) slots: &'a [Slot],
+}
+
+impl<'a> Copies<'a> {
+    pub(super) fn of(key: usize, table: &'a Table, world: &'a World) -> Self {
+        let key = key_bytes(key);
+        let (id, n) =
+            table.keyspace(KEYSPACE).map(|(id, keyspace)| (id, keyspace.settings.n)).unwrap_or_default();
+        let sector = table.sector_of(&key);
+        Self { world, table, key, shard: (id, sector), slots: table.slots(sector, n) }
+    }
+
+    /// How many slots have one of these nodes.
+    pub(super) fn slots_of(&self, nodes: &BTreeSet<NodeId>) -> usize {
+        let has = |slot: &&Slot| slot.nodes().any(|node| nodes.contains(&node));
+        self.slots.iter().filter(has).count()
+    }
+
+    /// Whether a node knows its copy to be lost; `None` if it is down.
+    pub(super) fn is_lost(&self, node: NodeId) -> Option<bool> {
+        let is_damaged = |held: Outline| held.siblings().iter().any(|sibling| sibling.content.damaged);
+        Some(self.running(node)?.is_learner(self.shard) || self.held_by(node).is_some_and(is_damaged))
+    }
+
+    /// Whether all owners vote, and hold the same.
+    pub(super) fn are_equal(&self) -> bool {
+        self.owners().all(|node| self.is_lost(node) == Some(false))
+            && self.ballots().windows(2).all(|pair| pair[0].1 == pair[1].1)
+    }
+
+    /// The ballot of each owner's register, if it has one.
+    pub(super) fn ballots(&self) -> Vec<(NodeId, Option<u64>)> {
+        let ballot = |node| Some(self.held_by(node)?.siblings().first()?.dot.seq);
+        self.owners().map(|node| (node, ballot(node))).collect()
+    }
+
+    fn owners(&self) -> impl Iterator<Item = NodeId> {
+        self.slots.iter().flat_map(Slot::nodes)
+    }
+
+    fn held_by(&self, node: NodeId) -> Option<Outline> {
+        self.running(node)?.engine().outline(self.shard, &self.key)
+    }
+
+    /// The process at the node's address, and not a clone of it.
+    fn running(&self, node: NodeId) -> Option<&Node> {
+        let addr = &self.table.members.get(&node)?.addr;
+        let is_it = |proc| self.world.node_id(proc) == Some(node) && self.world.name_of(proc) == addr;
+        self.world.nodes().find(|entry| is_it(entry.0)).map(|entry| entry.1)
+    }
+}

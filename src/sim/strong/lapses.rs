@@ -1,0 +1,97 @@
+//! Finds the *lapses* of each key: the times in which faults went beyond what a strong keyspace promises to survive.
+//!
+//! A lapse begins when a majority of the key's copies is lost at once, or when a restored owner is accepted by a peer
+//! that cannot know better. It ends when all owners vote and hold the same.
+
+use super::copies::Copies;
+use crate::ring::{Durability, Table};
+use crate::sim::process::ProcId;
+use crate::sim::world::{Harm, World};
+use crate::types::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Why the promise does not apply to a key.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Excuse {
+    /// A majority of its copies was lost at once.
+    MajorityLost,
+    /// An owner's directory was restored from a snapshot, and a peer could not notice.
+    RestoreUnnoticed,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Lapse {
+    pub(super) from_us: u64,
+    pub(super) until_us: u64,
+    pub(super) why: Excuse,
+}
+
+/// The losses of one key.
+#[derive(Clone, Debug, Default)]
+struct Losses {
+    /// Nodes whose copy is lost and not yet rebuilt.
+    lost: BTreeSet<NodeId>,
+    lapses: Vec<Lapse>,
+}
+
+#[derive(Debug)]
+pub(super) struct Lapses {
+    keys: Vec<Losses>,
+    /// The node that each process ran last.
+    nodes: BTreeMap<ProcId, NodeId>,
+    /// Nodes that a fault has harmed. No other node may claim a loss.
+    harmed: BTreeSet<NodeId>,
+    /// Restored nodes that no peer has told so.
+    unaware: BTreeSet<NodeId>,
+}
+
+impl Lapses {
+    pub(super) fn new(keys: usize) -> Self {
+        Self {
+            keys: vec![Losses::default(); keys],
+            nodes: BTreeMap::new(),
+            harmed: BTreeSet::new(),
+            unaware: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn of(&self, key: usize) -> &[Lapse] {
+        &self.keys[key].lapses
+    }
+
+    pub(super) fn watch(&mut self, world: &mut World, table: &Table, durability: Durability) {
+        self.nodes.extend(world.nodes().filter_map(|(proc, _)| Some((proc, world.node_id(proc)?))));
+        let (mut hit, mut unnoticed) = (BTreeSet::new(), BTreeSet::new());
+        for (proc, harm) in std::mem::take(&mut world.seen.harms) {
+            let Some(&node) = self.nodes.get(&proc) else { continue };
+            match harm {
+                Harm::Unsynced => durability == Durability::Os && hit.insert(node),
+                Harm::Dead => hit.insert(node),
+                Harm::Rot => self.harmed.insert(node),
+                Harm::Restored => hit.insert(node) | self.unaware.insert(node),
+                Harm::Introduced { is_told: true } => self.unaware.remove(&node),
+                Harm::Introduced { is_told: false } => self.unaware.contains(&node) && unnoticed.insert(node),
+            };
+        }
+        self.harmed.extend(&hit);
+        for (key, losses) in self.keys.iter_mut().enumerate().filter(|_| !self.harmed.is_empty()) {
+            let copies = Copies::of(key, table, world);
+            let is_lost = |node: &NodeId| {
+                hit.contains(node) || copies.is_lost(*node).unwrap_or(losses.lost.contains(node))
+            };
+            losses.lost = self.harmed.iter().copied().filter(is_lost).collect();
+            let why = if 2 * copies.slots_of(&losses.lost) > copies.slots.len() {
+                Some(Excuse::MajorityLost)
+            } else {
+                (copies.slots_of(&unnoticed) > 0).then_some(Excuse::RestoreUnnoticed)
+            };
+            match (losses.lapses.last_mut().filter(|last| last.until_us == u64::MAX), why) {
+                (None, Some(why)) => {
+                    losses.lapses.push(Lapse { from_us: world.now_us, until_us: u64::MAX, why })
+                }
+                (Some(open), None) if copies.are_equal() => open.until_us = world.now_us,
+                (Some(_), _) | (None, None) => {}
+            }
+        }
+    }
+}

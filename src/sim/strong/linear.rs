@@ -1,0 +1,204 @@
+//! Decides whether the history of one key is linearizable.
+//!
+//! This is the search of Wing and Gong with a memory of visited states. It orders the answered calls one by one. Between
+//! them the value may expire, and calls of unknown outcome may take effect. These rules keep the search small. They only
+//! leave orders out, so none of them can hide a violation:
+//!
+//! - Calls are ordered by the versions that they were told.
+//! - A call that changes nothing is ordered as soon as it fits.
+//! - A state is skipped if it was reached before with a subset of the unknown calls.
+//! - Unknown calls that no client could tell apart take effect in the order of their start.
+//! - An unknown append whose text was read takes effect only where it was read. Each text must be unique for that.
+
+#[cfg(test)]
+mod tests;
+
+use super::model::{Event, Life, Op, State};
+use crate::wire::client::{Action, Command, Condition};
+use bytes::Bytes;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+
+/// The search gives up after this many steps without ordering a further call.
+const STEPS_MAX: usize = 50_000;
+/// Fills the texts that no client has read.
+const UNREAD: u8 = b'?';
+
+/// Finds an order of the calls that explains their outcomes. The error names the call at which the search got stuck.
+pub(super) fn check(ops: &[Op]) -> Result<(), String> {
+    Search::new(ops).run()
+}
+
+/// The first part of an order. The greatest is continued first.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+struct Prefix {
+    /// How many answered calls it has, and how many unknown ones.
+    length: (usize, Reverse<usize>),
+    answered: Ordered,
+    state: State,
+    unknown: Vec<usize>,
+}
+
+/// A set of answered calls: those below `first`, and those in `later`.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+struct Ordered {
+    first: usize,
+    later: BTreeSet<usize>,
+}
+
+struct Search {
+    /// By their start.
+    answered: Vec<Op>,
+    /// Groups of equal calls, each by their start.
+    unknown: Vec<Vec<(usize, Op)>>,
+    /// The values that clients have read or expected.
+    seen: BTreeSet<Bytes>,
+    visited: BTreeMap<(Ordered, State), Vec<Vec<usize>>>,
+    queue: BinaryHeap<Prefix>,
+}
+
+impl Search {
+    fn new(ops: &[Op]) -> Self {
+        let seen = ops.iter().filter_map(|op| seen_in(&op.event)).cloned().collect();
+        let mut ops = ops.to_vec();
+        ops.sort_by_key(|op| op.start_us);
+        let (mut answered, mut unknown) = (Vec::new(), Vec::<Vec<(usize, Op)>>::new());
+        for (id, mut op) in ops.into_iter().enumerate() {
+            let Event::Unknown(command) = &mut op.event else {
+                answered.push(op);
+                continue;
+            };
+            blank_unread(command, &seen);
+            match unknown.iter_mut().find(|group| group.last().is_some_and(|last| stands_for(&last.1, &op))) {
+                Some(group) => group.push((id, op)),
+                None => unknown.push(vec![(id, op)]),
+            }
+        }
+        Self { answered, unknown, seen, visited: BTreeMap::new(), queue: [Prefix::default()].into() }
+    }
+
+    fn run(mut self) -> Result<(), String> {
+        let (mut longest, mut steps) = (Prefix::default(), 0);
+        while let Some(prefix) = self.queue.pop().filter(|_| steps < STEPS_MAX) {
+            if prefix.length.0 == self.answered.len() {
+                return Ok(());
+            }
+            self.extend(&prefix);
+            steps += 1;
+            if prefix.length.0 > longest.length.0 {
+                (longest, steps) = (prefix, 0);
+            }
+        }
+        let verdict =
+            if steps < STEPS_MAX { "is not linearizable" } else { "has no order that the search finds" };
+        let next = self.candidates(&longest.answered).0.into_iter().map(|at| &self.answered[at]);
+        let stuck = next.min_by_key(|op| op.end_us).map(|op| format!("{op:?}")).unwrap_or_default();
+        Err(format!("{verdict}: {stuck} cannot follow {:?}", longest.state))
+    }
+
+    /// The answered calls that may come next, and the time at which the first of them ended.
+    fn candidates(&self, ordered: &Ordered) -> (Vec<usize>, u64) {
+        let (mut candidates, mut by_us) = (Vec::new(), u64::MAX);
+        for at in (ordered.first..self.answered.len()).filter(|at| !ordered.later.contains(at)) {
+            if self.answered[at].start_us > by_us {
+                break;
+            }
+            by_us = by_us.min(self.answered[at].end_us);
+            candidates.push(at);
+        }
+        (candidates, by_us)
+    }
+
+    fn extend(&mut self, prefix: &Prefix) {
+        let (candidates, by_us) = self.candidates(&prefix.answered);
+        let lowest = candidates.iter().filter_map(|&at| self.answered[at].event.version()).min();
+        let mut longer = Vec::new();
+        for at in candidates {
+            let op = &self.answered[at];
+            let Some(state) = prefix.state.after(op).filter(|_| op.event.version() <= lowest) else {
+                continue;
+            };
+            if op.event.is_read_only() && state == prefix.state {
+                return self.visit(prefix.with_answered(at, state));
+            }
+            longer.push(prefix.with_answered(at, state));
+        }
+        longer.extend(prefix.state.expired(by_us).map(|state| Prefix { state, ..prefix.clone() }));
+        let unused =
+            self.unknown.iter().filter_map(|group| group.iter().find(|(id, _)| !prefix.unknown.contains(id)));
+        for (id, op) in unused.filter(|(_, op)| op.start_us <= by_us) {
+            let state = prefix.state.after(op).filter(|state| self.is_as_read(op, state));
+            longer.extend(state.map(|state| prefix.with_unknown(*id, state)));
+        }
+        longer.into_iter().for_each(|prefix| self.visit(prefix));
+    }
+
+    /// False if an unknown append gives a value with which no read begins, although its text was read.
+    fn is_as_read(&self, op: &Op, after: &State) -> bool {
+        let (Event::Unknown(Command { action: Action::Append(text), .. }), Some(value)) =
+            (&op.event, &after.value)
+        else {
+            return true;
+        };
+        text.contains(&UNREAD)
+            || self.seen.range(value.clone()..).next().is_some_and(|seen| seen.starts_with(value))
+    }
+
+    fn visit(&mut self, prefix: Prefix) {
+        let before = self.visited.entry((prefix.answered.clone(), prefix.state.clone())).or_default();
+        if !before.iter().any(|used| used.iter().all(|id| prefix.unknown.contains(id))) {
+            before.push(prefix.unknown.clone());
+            self.queue.push(prefix);
+        }
+    }
+}
+
+impl Prefix {
+    fn with_answered(&self, at: usize, state: State) -> Self {
+        let mut next = Self { state, ..self.clone() };
+        next.length.0 += 1;
+        next.answered.later.insert(at);
+        while next.answered.later.remove(&next.answered.first) {
+            next.answered.first += 1;
+        }
+        next
+    }
+
+    fn with_unknown(&self, id: usize, state: State) -> Self {
+        let mut next = Self { state, ..self.clone() };
+        next.unknown.push(id);
+        next.length.1 = Reverse(next.unknown.len());
+        next
+    }
+}
+
+fn seen_in(event: &Event) -> Option<&Bytes> {
+    match event {
+        Event::Read(value, _) => value.as_ref(),
+        Event::Done(command, _) | Event::Unknown(command) => {
+            if let Condition::Value(value) = &command.condition { Some(value) } else { None }
+        }
+        Event::Changed(_) | Event::Lapse => None,
+    }
+}
+
+/// Only the length of a text matters if no client has read it. Numbers stay, because sums reveal them.
+fn blank_unread(command: &mut Command, seen: &BTreeSet<Bytes>) {
+    if let Action::Put(text) | Action::Append(text) = &mut command.action
+        && !text.iter().all(u8::is_ascii_digit)
+        && !seen.iter().any(|value| value.windows(text.len()).any(|part| part == &text[..]))
+    {
+        *text = vec![UNREAD; text.len()].into();
+    }
+}
+
+/// Whether an earlier unknown call explains everything that a later one does.
+fn stands_for(earlier: &Op, later: &Op) -> bool {
+    earlier.event == later.event
+        && match (earlier.life, later.life) {
+            (Life::Ends { from_us, until_us }, Life::Ends { from_us: from, until_us: until }) => {
+                from_us <= from && until <= until_us
+            }
+            (one, other) => one == other,
+        }
+}

@@ -1,0 +1,269 @@
+//! The strong keyspace of a run: its clients, their history, and the verdict on it. `run::strong` drives it.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `workload` | the calls |
+//! | `model` | what a key must do |
+//! | `linear` | the search for an order of a key's calls |
+//! | `time` | when a lifetime may end |
+//! | `lapses` | when the promise does not apply |
+//! | `copies` | what the owners hold |
+
+mod copies;
+mod lapses;
+mod linear;
+mod model;
+mod time;
+mod workload;
+
+pub use lapses::Excuse;
+pub(super) use workload::{Asked, KEYSPACE};
+
+use super::process::{ProcId, Running};
+use super::rng::Rng;
+use super::swarm::one_of;
+use super::world::{MANAGER, Outside, World};
+use crate::client::{self, CallId, Outcome};
+use crate::ring::{Durability, Table};
+use crate::wire::client::{Action, Command, Condition};
+use copies::Copies;
+use lapses::{Lapse, Lapses};
+use model::{Event, Life, Op};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use time::Timeline;
+use workload::Workload;
+
+/// One in this many seeds has a strong keyspace.
+const ONE_IN: u64 = 3;
+/// The mean time between two calls of all clients together.
+const PACE_US: u64 = 30_000;
+/// How often the copies are looked at between faults.
+const WATCH_US: u64 = 20_000;
+const HOUR_MS: i64 = 3_600_000;
+
+/// The strong keyspace that a seed drew, and what came of it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StrongReport {
+    /// Replicas of each key.
+    pub n: u8,
+    /// `sync` or `os`.
+    pub durability: Durability,
+    /// Its own clients.
+    pub clients: usize,
+    /// Keys. Each has a history of its own.
+    pub keys: usize,
+    /// Calls that were answered, writes of unknown outcome, and calls that failed.
+    pub outcomes: (usize, usize, usize),
+    /// One entry for each key whose history is linearizable only outside of its lapses.
+    pub excused: Vec<Excuse>,
+}
+
+impl StrongReport {
+    /// The number of calls made.
+    #[must_use]
+    pub fn calls(&self) -> usize {
+        self.outcomes.0 + self.outcomes.1 + self.outcomes.2
+    }
+}
+
+#[derive(Debug)]
+struct Client {
+    left: usize,
+    /// The call in flight, and its start.
+    current: Option<(Asked, u64)>,
+}
+
+#[derive(Debug)]
+pub(super) struct Strong {
+    pub(super) report: StrongReport,
+    /// The clients call at the same instants, so that their calls meet.
+    is_in_step: bool,
+    rng: Rng,
+    clients: BTreeMap<ProcId, Client>,
+    workload: Workload,
+    /// Each key's calls, with the lifetimes that they asked for.
+    histories: Vec<Vec<(Op, Option<u64>)>>,
+    timeline: Timeline,
+    lapses: Lapses,
+    /// The latest table that a node has had.
+    table: Option<Arc<Table>>,
+    watch_at_us: u64,
+    broken: Vec<String>,
+}
+
+impl Strong {
+    /// Draws the keyspace for a cluster of `n` replicas. `wanted` overrides whether this seed has one.
+    pub(super) fn draw(seed: u64, wanted: Option<bool>, n: u8) -> Option<Self> {
+        // A separate random stream, so that other seeds' runs are unchanged.
+        let mut rng = Rng::new(seed.rotate_left(49));
+        wanted.unwrap_or(rng.once_in(ONE_IN)).then_some(())?;
+        let n = if n > 2 && rng.once_in(6) { rng.range(2, u64::from(n) - 1) as u8 } else { n };
+        let durability = if rng.once_in(3) { Durability::Os } else { Durability::Sync };
+        let (clients, keys) = (one_of(&mut rng, &[3, 5, 8]), one_of(&mut rng, &[2, 5, 8, 12]));
+        Some(Self {
+            report: StrongReport { n, durability, clients, keys, outcomes: (0, 0, 0), excused: Vec::new() },
+            is_in_step: rng.once_in(2),
+            workload: Workload::draw(&mut rng, keys),
+            rng,
+            clients: BTreeMap::new(),
+            histories: vec![Vec::new(); keys],
+            timeline: Timeline::default(),
+            lapses: Lapses::new(keys),
+            table: None,
+            watch_at_us: 0,
+            broken: Vec::new(),
+        })
+    }
+
+    /// Adds the processes of clients that make `calls` in all. Some have wrong clocks, and so may the manager.
+    pub(super) fn add_clients(&mut self, calls: usize, world: &mut World) -> Vec<ProcId> {
+        for at in 0..self.report.clients {
+            let proc = world.add(&format!("strong-client{at}"));
+            self.clients.insert(proc, Client { left: calls / self.report.clients, current: None });
+        }
+        for proc in self.clients.keys().chain([&MANAGER]) {
+            if self.rng.once_in(8) {
+                world.procs[proc.0].wall_skew_ms += one_of(&mut self.rng, &[-HOUR_MS, -8000, 900, HOUR_MS]);
+            }
+        }
+        self.clients().collect()
+    }
+
+    pub(super) fn next_call(&mut self, proc: ProcId, world: &mut World) {
+        let Some(client) = self.clients.get_mut(&proc).filter(|client| client.left > 0) else { return };
+        client.left -= 1;
+        let asked = self.workload.next(proc.0, world.now_us);
+        self.call(proc, asked, world);
+    }
+
+    pub(super) fn call(&mut self, proc: ProcId, asked: Asked, world: &mut World) {
+        let Some(client) = self.clients.get_mut(&proc) else { return };
+        world.note(|| {
+            format!("{proc:?} asks of reg{}: {:?}, ttl {:?}", asked.key, asked.command, asked.ttl_ms)
+        });
+        let request = asked.call.clone();
+        client.current = Some((asked, world.now_us));
+        world.tell_client(proc, client::Input::Call { call: CallId(0), request, ttl_ms: 0 });
+    }
+
+    pub(super) fn answered(&mut self, proc: ProcId, outcome: &Outcome, world: &mut World) {
+        let Some(client) = self.clients.get_mut(&proc) else { return };
+        let Some((asked, start_us)) = client.current.take() else { return };
+        if client.left > 0 {
+            let beat_us = PACE_US * self.report.clients as u64;
+            let think_us =
+                if self.is_in_step { beat_us - world.now_us % beat_us } else { self.rng.below(2 * beat_us) };
+            world.order(think_us, Outside::Client(proc));
+        }
+        let event = asked.event(outcome).map_err(|text| self.broken.push(text)).unwrap_or_default();
+        world.note(|| format!("{proc:?} is told of reg{}, asked at {start_us}: {event:?}", asked.key));
+        if let Ok(answer) = outcome {
+            self.workload.learn(proc.0, &asked, answer);
+        }
+        let (answered, unknown, failed) = &mut self.report.outcomes;
+        let Some(event) = event else { return *failed += 1 };
+        *if matches!(event, Event::Unknown(_)) { unknown } else { answered } += 1;
+        self.histories[asked.key]
+            .push((Op { start_us, end_us: world.now_us, event, life: Life::Endless }, asked.ttl_ms));
+    }
+
+    /// Follows the clocks and the losses. Called after every event.
+    pub(super) fn watch(&mut self, world: &mut World, after_fault: bool) {
+        if !after_fault && world.now_us < self.watch_at_us && world.seen.harms.is_empty() {
+            return;
+        }
+        self.watch_at_us = world.now_us + WATCH_US;
+        self.timeline.watch(world);
+        let tables = world.nodes().filter_map(|(_, node)| node.table()).chain(&self.table);
+        self.table = tables.max_by_key(|table| table.epoch).cloned();
+        if let Some(table) = &self.table {
+            self.lapses.watch(world, table, self.report.durability);
+        }
+    }
+
+    /// The calls that must succeed on a key after healing: a read, a write, and for most keys their end.
+    pub(super) fn last_calls(&mut self, key: usize) -> Vec<Asked> {
+        let end =
+            last_action(key).map(|action| Asked::command(key, Command::new(Condition::Always, action), None));
+        let put = Asked::plain(key, Some(self.workload.value(key)), None, None);
+        [Asked::get(key), put].into_iter().chain(end).collect()
+    }
+
+    pub(super) fn clients(&self) -> impl Iterator<Item = ProcId> {
+        self.clients.keys().copied()
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        self.clients.values().any(|client| client.left > 0 || client.current.is_some())
+    }
+
+    /// What a healed cluster must still repair. After the last calls, that includes the keys that they ended.
+    pub(super) fn flaws(&self, world: &World, after_last_calls: bool) -> Vec<String> {
+        let Running::Manager(manager) = &world.procs[MANAGER.0].running else { return Vec::new() };
+        let must_reap = after_last_calls && !self.timeline.was_far_ahead();
+        let learners = world.nodes().filter(|(_, node)| node.strong_counts().learners > 0);
+        let mut flaws: Vec<String> =
+            learners.map(|(proc, _)| format!("node{} is still a learner", proc.0)).collect();
+        for key in 0..self.report.keys {
+            let copies = Copies::of(key, manager.table(), world);
+            let ballots = copies.ballots();
+            if !copies.are_equal() {
+                flaws.push(format!("reg{key}: the copies differ after healing: {ballots:?}"));
+            } else if must_reap && last_action(key).is_some() && ballots.iter().any(|held| held.1.is_some()) {
+                flaws.push(format!("reg{key} is dead, and was not reaped: {ballots:?}"));
+            }
+        }
+        flaws
+    }
+
+    /// Checks the history of every key, and returns the violations.
+    pub(super) fn judge(&mut self) -> Vec<String> {
+        for key in 0..self.report.keys {
+            let Err(mut text) = linear::check(&self.history(key, &[])) else { continue };
+            let lapses = self.lapses.of(key);
+            if let Some(first) = lapses.first() {
+                let Err(still) = linear::check(&self.history(key, lapses)) else {
+                    self.report.excused.push(first.why);
+                    continue;
+                };
+                text = format!("{still}, despite {lapses:?}");
+            }
+            self.broken.push(format!("reg{key} {text}"));
+        }
+        std::mem::take(&mut self.broken)
+    }
+
+    /// A key's history. The answers to calls that overlap a lapse count for nothing.
+    fn history(&self, key: usize, lapses: &[Lapse]) -> Vec<Op> {
+        let calls = self.histories[key].iter().filter_map(|(op, ttl_ms)| {
+            let is_void =
+                lapses.iter().any(|lapse| op.start_us <= lapse.until_us && lapse.from_us <= op.end_us);
+            let event = match op.event.clone() {
+                event if !is_void => event,
+                Event::Done(command, _) | Event::Unknown(command) => Event::Unknown(command),
+                Event::Read(..) | Event::Changed(_) | Event::Lapse => return None,
+            };
+            let end_us = if matches!(event, Event::Unknown(_)) { u64::MAX } else { op.end_us };
+            let life =
+                ttl_ms.map_or(Life::Endless, |ttl_ms| self.timeline.life((op.start_us, end_us), ttl_ms));
+            Some(Op { start_us: op.start_us, end_us, event, life })
+        });
+        let as_op = |lapse: &Lapse| Op {
+            start_us: lapse.from_us,
+            end_us: lapse.until_us,
+            event: Event::Lapse,
+            life: Life::Endless,
+        };
+        calls.chain(lapses.iter().map(as_op)).collect()
+    }
+}
+
+/// How the last calls end a key, if they do.
+fn last_action(key: usize) -> Option<Action> {
+    match key % 4 {
+        1 => Some(Action::Expire(100)),
+        2 => Some(Action::Delete),
+        _ => None,
+    }
+}
