@@ -1,26 +1,30 @@
 //! `/v1/batch`: many independent operations in one request. It is not a transaction: each has its own result.
 
 use super::http::Response;
-use super::keys::{entry, json, not_deleted, written};
+use super::keys::{Deleted, delete_after, entry, json, not_deleted, written};
 use super::params::{Params, Terms, Use};
 use super::problem::{status_of, wrong};
+use super::strong::{self, Executed};
 use super::{Answered, Next};
-use crate::client::{Call, Context, Entry, Error, Outcome};
+use crate::client::{Call, Context, Entry, Error, Item, Outcome, Written};
 use crate::limits::BATCH_OPERATIONS_MAX;
 use crate::report::json::{json_provenance, json_version, object};
 use crate::text::{bytes_of_json, context_from_hex, json_bytes};
 use crate::types::Key;
+use crate::wire::client::{Action, Command, Condition};
 use bytes::Bytes;
 use serde_json::{Map, Value};
 
 /// The kind of one operation.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 enum Kind {
     Get,
     Put,
     Delete,
     /// A delete without a context, which reads the key first.
     DeleteUnseen,
+    /// A command for a strong key.
+    Command(Action),
 }
 
 /// `POST /v1/batch`.
@@ -48,9 +52,8 @@ pub(super) fn batch(body: &Bytes, mut params: Params) -> Answered {
             for ((kind, key), outcome) in kinds.into_iter().zip(outcomes) {
                 let seen =
                     if kind == Kind::DeleteUnseen { outcome.clone().and_then(entry).ok() } else { None };
-                if let Some(Entry { context, .. }) = seen.filter(|seen| !seen.values.is_empty()) {
-                    let item = terms.to_write(key.clone());
-                    deletes.push((rows.len(), key.clone(), Call::Delete { item, context: Some(context) }));
+                if let Some(call) = seen.and_then(|seen| delete_after(&seen, terms.to_write(key.clone()))) {
+                    deletes.push((rows.len(), key.clone(), call));
                 }
                 rows.push(row(kind, &key, outcome));
             }
@@ -78,8 +81,19 @@ fn tell(rows: Vec<Value>) -> Response {
 
 fn read(operation: &Value, terms: &Terms) -> Result<(Kind, Key, Call), String> {
     let fields = operation.as_object().ok_or("it is no object")?;
-    const NAMES: [&str; 7] = ["op", "key", "key_base64", "value", "value_base64", "context", "ttl_ms"];
-    if let Some(name) = fields.keys().find(|name| !NAMES.contains(&name.as_str())) {
+    let op = fields.get("op").and_then(Value::as_str).unwrap_or_default();
+    let own: &[&str] = match op {
+        "get" => &["value", "value_base64", "context", "ttl_ms"],
+        "put" | "delete" => &["value", "value_base64", "context", "ttl_ms", "if_version"],
+        "incr" => &["by", "ttl_ms", "if_version"],
+        "append" => &["value", "value_base64", "ttl_ms", "if_version"],
+        "cas" => &["old", "old_base64", "value", "value_base64", "ttl_ms"],
+        "expire" => &["ttl_ms", "if_version"],
+        "persist" | "ttl" => &["if_version"],
+        _ => return Err("its op is get, put, delete, incr, append, cas, expire, persist or ttl".to_owned()),
+    };
+    let is_known = |name: &str| ["op", "key", "key_base64"].contains(&name) || own.contains(&name);
+    if let Some(name) = fields.keys().find(|name| !is_known(name)) {
         return Err(format!("there is no field {name:?}"));
     }
     let key = Key::from(bytes_of_json(fields, "key")?);
@@ -87,47 +101,88 @@ fn read(operation: &Value, terms: &Terms) -> Result<(Kind, Key, Call), String> {
         None | Some(Value::Null) => None,
         Some(text) => Some(text.as_str().and_then(context_from_hex).ok_or("its context is none")?),
     };
-    let (kind, call) = match fields.get("op").and_then(Value::as_str) {
-        Some("get") => (Kind::Get, Call::Get { item: terms.to_read(key.clone()) }),
-        Some("put") => {
-            let mut item = terms.to_write(key.clone());
-            item.ttl_ms = match fields.get("ttl_ms") {
-                None | Some(Value::Null) => None,
-                Some(ms) => Some(ms.as_u64().filter(|&ms| ms > 0).ok_or("its ttl_ms is no time")?),
-            };
-            (Kind::Put, Call::Put { item, value: bytes_of_json(fields, "value")?.into(), context })
+    let item = || ttl_ms(fields).map(|ttl_ms| Item { ttl_ms, ..terms.to_write(key.clone()) });
+    let (kind, call) = match (command(op, fields)?, op) {
+        (Some(_), _) if context.is_some() => return Err("it has both a context and if_version".to_owned()),
+        (Some(command), _) => {
+            let call = strong::call(&command, item()?).map_err(|error| error.text)?;
+            (Kind::Command(command.action), call)
         }
-        Some("delete") if context.is_some() => {
+        (None, "get") => (Kind::Get, Call::Get { item: terms.to_read(key.clone()) }),
+        (None, "put") => {
+            (Kind::Put, Call::Put { item: item()?, value: bytes_of_json(fields, "value")?.into(), context })
+        }
+        (None, _) if context.is_some() => {
             (Kind::Delete, Call::Delete { item: terms.to_write(key.clone()), context })
         }
-        Some("delete") => (Kind::DeleteUnseen, Call::Get { item: terms.to_read(key.clone()) }),
-        Some(_) | None => return Err("its op is get, put or delete".to_owned()),
+        (None, _) => (Kind::DeleteUnseen, Call::Get { item: terms.to_read(key.clone()) }),
     };
     Ok((kind, key, call))
 }
 
+/// The command of an operation, if it needs a strong keyspace.
+fn command(op: &str, fields: &Map<String, Value>) -> Result<Option<Command>, String> {
+    let bytes = |name| bytes_of_json(fields, name).map(Bytes::from);
+    let condition = match fields.get("if_version") {
+        Some(version) => {
+            let version = version.as_str().and_then(|text| text.parse().ok());
+            Condition::Version(version.ok_or("its if_version is a string of digits, \"0\" for no value")?)
+        }
+        None if op == "cas" => Condition::Value(bytes("old")?),
+        None => Condition::Always,
+    };
+    let action = match op {
+        "put" | "cas" if condition != Condition::Always => Action::Put(bytes("value")?),
+        "delete" if condition != Condition::Always => Action::Delete,
+        "incr" => {
+            Action::Add(fields.get("by").map_or(Some(1), Value::as_i64).ok_or("its by is no 64-bit integer")?)
+        }
+        "append" => Action::Append(bytes("value")?),
+        "expire" => Action::Expire(ttl_ms(fields)?.ok_or("it needs ttl_ms")?),
+        "persist" => Action::Persist,
+        "ttl" => Action::Ttl,
+        _ => return Ok(None),
+    };
+    Ok(Some(Command::new(condition, action)))
+}
+
+fn ttl_ms(fields: &Map<String, Value>) -> Result<Option<u64>, &'static str> {
+    match fields.get("ttl_ms") {
+        None | Some(Value::Null) => Ok(None),
+        Some(ms) => ms.as_u64().filter(|&ms| ms > 0).map(Some).ok_or("its ttl_ms is no time"),
+    }
+}
+
 /// One operation's result, with the status that its single-key route would give.
 fn row(kind: Kind, key: &Key, outcome: Outcome) -> Value {
-    let outcome = if kind == Kind::DeleteUnseen { outcome.map_err(not_deleted) } else { outcome };
     let told = match kind {
-        Kind::Get | Kind::DeleteUnseen => outcome.and_then(entry).map(|entry| {
-            let status = if entry.values.is_empty() { 404 } else { 200 };
-            let mut line = object([("status", status.into()), ("found", (status == 200).into())]);
-            json_bytes(&mut line, "key", key);
-            let values: Vec<Value> = entry.values.iter().map(json_version).collect();
-            line.insert("values".to_owned(), values.into());
-            json_provenance(&mut line, &entry.by, &entry.context);
-            line
-        }),
-        Kind::Put | Kind::Delete => outcome.and_then(written).map(|written| {
-            let result = if kind == Kind::Put { "stored" } else { "deleted" };
-            let mut line = object([("status", 200.into()), ("result", result.into())]);
-            json_bytes(&mut line, "key", key);
-            json_provenance(&mut line, &written.by, &written.context);
-            line
-        }),
+        Kind::Get => outcome.and_then(entry).map(|entry| read_row(key, &entry)),
+        Kind::DeleteUnseen => outcome.map_err(not_deleted).and_then(entry).map(|entry| read_row(key, &entry)),
+        Kind::Put => outcome.and_then(written).map(|written| written_row("stored", key, &written)),
+        Kind::Delete => match Deleted::of(outcome) {
+            Deleted::Done(written) => Ok(written_row("deleted", key, &written)),
+            Deleted::Missing(entry) => Ok(read_row(key, &entry)),
+            Deleted::Failed(error) => Err(error),
+        },
+        Kind::Command(action) => outcome.and_then(Executed::of).map(|done| done.row(key, &action)),
     };
     told.unwrap_or_else(|error| refused(key, &error)).into()
+}
+
+fn read_row(key: &Key, entry: &Entry) -> Map<String, Value> {
+    let status = if entry.values.is_empty() { 404 } else { 200 };
+    let mut line = object([("status", status.into()), ("found", (status == 200).into())]);
+    json_bytes(&mut line, "key", key);
+    line.insert("values".to_owned(), entry.values.iter().map(json_version).collect());
+    json_provenance(&mut line, &entry.by, &entry.context);
+    line
+}
+
+fn written_row(result: &str, key: &Key, written: &Written) -> Map<String, Value> {
+    let mut line = object([("status", 200.into()), ("result", result.into())]);
+    json_bytes(&mut line, "key", key);
+    json_provenance(&mut line, &written.by, &written.context);
+    line
 }
 
 fn refused(key: &Key, error: &Error) -> Map<String, Value> {

@@ -1,14 +1,17 @@
 //! `/v1/kv`, `/v1/siblings`, `/v1/owners`, `/v1/trace`: one key.
 
 use super::ask::ask_table;
-use super::http::{Header, Method, Request, Response};
+use super::http::{Header, Request, Response};
 use super::params::{Params, Terms, Use};
 use super::problem::{failed, not_found, problem, wrong};
-use super::{Answered, Next, upload};
-use crate::client::{Answer, Call, Context, Entry, Error, ErrorKind, Provenance, Version, Written};
+use super::{Answered, Next};
+use crate::client::{
+    Answer, Call, Context, Entry, Error, ErrorKind, Item, Outcome, Provenance, Version, Written,
+};
 use crate::report::json::{json_owners, json_provenance, json_siblings, json_steps, object};
 use crate::text::{context_from_hex, context_hex, json_bytes, quoted};
 use crate::types::{Key, Now};
+use crate::wire::client::{Action, Command, Condition, Effect, Status};
 use bytes::Bytes;
 use serde_json::Value;
 use std::time::Duration;
@@ -16,61 +19,16 @@ use std::time::Duration;
 /// The media type of values.
 const RAW: &str = "application/octet-stream";
 
-/// `GET`, `PUT` or `DELETE` of `/v1/kv/KEY`.
-pub(super) fn kv(request: &Request, key: Key, mut params: Params) -> Answered {
-    let terms = params.terms(match request.method {
-        Method::Get | Method::Head => Use::Reads,
-        Method::Put => Use::Writes,
-        Method::Delete | Method::Post | Method::Other => Use::Both,
-    })?;
-    match request.method {
-        Method::Get | Method::Head => {
-            let latest = match params.take("resolve").as_deref() {
-                None => false,
-                Some(b"lww") => true,
-                Some(_) => return Err(wrong("resolve is lww")),
-            };
-            params.finish()?;
-            read(request, key, &terms, latest)
-        }
-        Method::Put => {
-            let ttl = params.number("ttl", 1, u32::MAX)?;
-            params.finish()?;
-            has_no_condition(request)?;
-            let value = upload::body(request)?.clone();
-            let mut item = terms.to_write(key.clone());
-            item.ttl_ms = ttl.map(|seconds| u64::from(seconds) * 1000);
-            let call = Call::Put { item, value, context: context(request)? };
-            Next::ask(call, terms.timeout_ms, move |_, _, outcome| {
-                let written = outcome.and_then(written).map_err(|error| failed(&error))?;
-                Ok(Next::Respond(told_written("stored", &key, &written)))
-            })
-        }
-        Method::Delete => {
-            params.finish()?;
-            has_no_condition(request)?;
-            delete(key, terms, context(request)?, told_deleted)
-        }
-        Method::Post | Method::Other => {
-            let refused = problem(405, "method_not_allowed", "a key is read, put or deleted");
-            Err(refused.with("Allow", "GET, HEAD, PUT, DELETE"))
-        }
-    }
-}
-
-/// Rejects conditional writes. They are unsupported, and must not silently become unconditional.
-fn has_no_condition(request: &Request) -> Result<(), Response> {
-    if [Header::IfMatch, Header::IfNoneMatch].into_iter().any(|header| request.header(header).is_some()) {
-        return Err(wrong("there is no compare-and-swap: say what you saw with X-GTStore-Context"));
-    }
-    Ok(())
+/// Takes the parameter `ttl`, which is in seconds.
+pub(super) fn ttl_ms(params: &mut Params) -> Result<Option<u64>, Response> {
+    Ok(params.number("ttl", 1, u32::MAX)?.map(|seconds| u64::from(seconds) * 1000))
 }
 
 /// The outcome of a delete.
 pub(super) enum Deleted {
     /// The key was deleted.
     Done(Written),
-    /// The preceding read found no value.
+    /// The key had no value.
     Missing(Entry),
     /// The delete failed, or its outcome is unknown.
     Failed(Error),
@@ -83,21 +41,44 @@ pub(super) fn delete(
     context: Option<Context>,
     tell: fn(&Key, Deleted) -> Response,
 ) -> Answered {
-    let Some(context) = context else {
-        let item = terms.to_read(key.clone());
-        return Next::ask(Call::Get { item }, terms.timeout_ms, move |_, _, outcome| {
-            match outcome.and_then(entry) {
-                Ok(found) if found.values.is_empty() => Err(tell(&key, Deleted::Missing(found))),
-                Ok(found) => delete(key, terms, Some(found.context), tell),
-                Err(error) => Err(tell(&key, Deleted::Failed(not_deleted(error)))),
-            }
-        });
+    let timeout_ms = terms.timeout_ms;
+    let (to_read, item) = (terms.to_read(key.clone()), terms.to_write(key.clone()));
+    let finish = move |key: Key, call| {
+        Next::ask(call, timeout_ms, move |_, _, outcome| Ok(Next::Respond(tell(&key, Deleted::of(outcome)))))
     };
-    let item = terms.to_write(key.clone());
-    Next::ask(Call::Delete { item, context: Some(context) }, terms.timeout_ms, move |_, _, outcome| {
-        let deleted = outcome.and_then(written).map_or_else(Deleted::Failed, Deleted::Done);
-        Ok(Next::Respond(tell(&key, deleted)))
+    if context.is_some() {
+        return finish(key, Call::Delete { item, context });
+    }
+    Next::ask(Call::Get { item: to_read }, timeout_ms, move |_, _, outcome| match outcome.and_then(entry) {
+        Ok(found) => match delete_after(&found, item) {
+            Some(call) => finish(key, call),
+            None => Err(tell(&key, Deleted::Missing(found))),
+        },
+        Err(error) => Err(tell(&key, Deleted::Failed(not_deleted(error)))),
     })
+}
+
+/// The delete that follows a read, if one is needed.
+pub(super) fn delete_after(found: &Entry, item: Item) -> Option<Call> {
+    if found.context.version().is_some() {
+        // A strong key's context would be a condition, which fails beside another writer.
+        return Some(Command::new(Condition::Exists, Action::Delete).call(item));
+    }
+    (!found.values.is_empty()).then(|| Call::Delete { item, context: Some(found.context.clone()) })
+}
+
+impl Deleted {
+    /// Reads the outcome of a delete, or of the command from [`delete_after`].
+    pub(super) fn of(outcome: Outcome) -> Self {
+        let Ok(Answer::Found { values, context, by }) = outcome else {
+            return outcome.and_then(written).map_or_else(Self::Failed, Self::Done);
+        };
+        match Effect::among(&values).map(|effect| effect.status == Status::Applied) {
+            Some(true) => Self::Done(Written { written: true, context, by }),
+            Some(false) => Self::Missing(Entry { values: Vec::new(), context, by }),
+            None => Self::Failed(other_answer()),
+        }
+    }
 }
 
 /// The error for a failed read before a delete: nothing was deleted.
@@ -105,7 +86,7 @@ pub(super) fn not_deleted(error: Error) -> Error {
     Error { text: format!("nothing was deleted: {}", error.text), ..error }
 }
 
-fn told_deleted(key: &Key, deleted: Deleted) -> Response {
+pub(super) fn told_deleted(key: &Key, deleted: Deleted) -> Response {
     match deleted {
         Deleted::Done(written) => told_written("deleted", key, &written),
         Deleted::Missing(found) => missing(&found),
@@ -113,14 +94,15 @@ fn told_deleted(key: &Key, deleted: Deleted) -> Response {
     }
 }
 
-fn read(request: &Request, key: Key, terms: &Terms, latest: bool) -> Answered {
+pub(super) fn read(request: &Request, key: Key, terms: &Terms, latest: bool) -> Answered {
     let known = request.header(Header::IfNoneMatch);
     let item = terms.to_read(key.clone());
     Next::ask(Call::Get { item }, terms.timeout_ms, move |_, _, outcome| {
         let entry = outcome.and_then(entry).map_err(|error| failed(&error))?;
-        let tag = tag(&entry.values);
+        let version = entry.context.version();
+        let tag = version.map_or_else(|| tag(&entry.values), version_tag);
         let response = match &entry.values[..] {
-            [] => return Err(missing(&entry)),
+            [] => not_found(&entry.by),
             _ if known.is_some_and(|known| names(&known, &tag)) => {
                 Response { status: 304, ..Response::default() }
             }
@@ -128,7 +110,12 @@ fn read(request: &Request, key: Key, terms: &Terms, latest: bool) -> Answered {
             [.., last] if latest => Response::new(200, RAW, last.value.clone()),
             [..] => json(300, json_siblings(&key, &in_order(entry.clone()))),
         };
-        Ok(Next::Respond(known_by(response.with("ETag", &tag), &entry.by, &entry.context)))
+        let response = match version {
+            None if !entry.values.is_empty() => response.with("ETag", &tag),
+            Some(_) if entry.by.needed <= entry.by.slots / 2 => response.with("X-GTStore-Read", "local"),
+            Some(_) | None => response,
+        };
+        Ok(Next::Respond(known_by(response, &entry.by, &entry.context)))
     })
 }
 
@@ -149,6 +136,11 @@ fn tag(values: &[Version]) -> String {
     format!("\"{}\"", dots.join("+"))
 }
 
+/// The entity tag of a strong key.
+fn version_tag(version: u64) -> String {
+    format!("\"{version}\"")
+}
+
 /// Whether a list of entity tags names this one.
 pub(super) fn names(list: &Bytes, tag: &str) -> bool {
     let mut tags = list.split(|&byte| byte == b',').map(<[u8]>::trim_ascii);
@@ -156,7 +148,7 @@ pub(super) fn names(list: &Bytes, tag: &str) -> bool {
 }
 
 /// The causal context from `X-GTStore-Context`, if sent.
-fn context(request: &Request) -> Result<Option<Context>, Response> {
+pub(super) fn context(request: &Request) -> Result<Option<Context>, Response> {
     let Some(text) = request.header(Header::Context) else { return Ok(None) };
     let context = std::str::from_utf8(&text).ok().and_then(context_from_hex);
     context.map(Some).ok_or_else(|| wrong("X-GTStore-Context is not one that was given out here"))
@@ -166,15 +158,19 @@ fn missing(entry: &Entry) -> Response {
     known_by(not_found(&entry.by), &entry.by, &entry.context)
 }
 
-/// Adds the headers of every response about a key: the fallback count and the context for the next write.
-fn known_by(response: Response, by: &Provenance, context: &Context) -> Response {
+/// Adds the headers of every response about a key: the fallback count, the context for the next write, and the
+/// version of a strong key that has a value.
+pub(super) fn known_by(mut response: Response, by: &Provenance, context: &Context) -> Response {
+    if let Some(version @ 1..) = context.version() {
+        response = response.with("ETag", &version_tag(version));
+    }
     response
         .with("X-GTStore-Fallbacks", &by.fallbacks.to_string())
         .with("X-GTStore-Context", &context_hex(context))
 }
 
 /// A write's result, in the JSON form of the command line.
-fn told_written(verb: &str, key: &Key, written: &Written) -> Response {
+pub(super) fn told_written(verb: &str, key: &Key, written: &Written) -> Response {
     let mut line = object([("result", verb.into())]);
     json_bytes(&mut line, "key", key);
     json_provenance(&mut line, &written.by, &written.context);
@@ -251,6 +247,6 @@ pub(super) fn written(answer: Answer) -> Result<Written, Error> {
     }
 }
 
-fn other_answer() -> Error {
+pub(super) fn other_answer() -> Error {
     Error::new(ErrorKind::Unknown, "the answer fits no question")
 }

@@ -33,6 +33,7 @@ type Place = (SectorId, u32, Key);
 /// A listing in progress.
 struct Search {
     keyspace: String,
+    is_strong: bool,
     prefix: Vec<u8>,
     limit: usize,
     after: Option<(SectorId, Key)>,
@@ -47,8 +48,9 @@ struct Search {
 /// `GET /v1/keys?prefix=P&limit=N&cursor=C&keyspace=K`.
 pub(super) fn keys(now: Now, mut params: Params) -> Answered {
     let cursor = params.take("cursor").map(|text| read_cursor(&text)).transpose()?;
-    let search = Search {
+    let mut search = Search {
         keyspace: params.parsed("keyspace")?.unwrap_or_default(),
+        is_strong: false,
         prefix: params.take("prefix").unwrap_or_default().to_vec(),
         limit: params.number("limit", 1, KEYS_MAX)?.unwrap_or(KEYS_DEFAULT) as usize,
         after: cursor,
@@ -59,9 +61,10 @@ pub(super) fn keys(now: Now, mut params: Params) -> Answered {
     };
     params.finish()?;
     ask_table(move |_, _, table| {
-        if table.keyspace(&search.keyspace).is_none() {
+        let Some((id, _)) = table.keyspace(&search.keyspace) else {
             return Err(problem(404, "unknown_keyspace", "there is no such keyspace"));
-        }
+        };
+        search.is_strong = id.is_strong();
         ask_status(move |_, _, status| search.go_on(Roster::presumed(&status)))
     })
 }
@@ -94,8 +97,11 @@ impl Search {
             }
             for entry in entries {
                 let place = (entry.sector, tag_of(&entry.key), entry.key.clone());
-                let latest =
-                    |entry: &DumpEntry| entry.siblings.iter().map(|sibling| (sibling.1, sibling.0)).max();
+                // The copies of a strong key are ordered by their ballots, which are their dots.
+                let stamp = |stamp| (!self.is_strong).then_some(stamp);
+                let latest = |entry: &DumpEntry| {
+                    entry.siblings.iter().map(|sibling| (stamp(sibling.1), sibling.0)).max()
+                };
                 if merged.get(&place).is_none_or(|held| latest(held) < latest(&entry)) {
                     merged.insert(place, entry);
                 }

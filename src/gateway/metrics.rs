@@ -7,6 +7,7 @@ use super::params::Params;
 use super::{Answered, Gateway, Next};
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::histogram::{Histogram, end_us};
+use crate::node::StrongCounts;
 use crate::report::quorum::without_quorum;
 use crate::ring::Table;
 use crate::types::{Epoch, Room, WallMs};
@@ -34,6 +35,7 @@ pub(super) fn metrics(params: Params) -> Answered {
         Box::new(|gateway, _, outcomes| {
             let mut text = Text::default();
             text.gateway(gateway);
+            gateway.strong_counts.iter().for_each(|counts| text.strong(counts));
             let mut seen = None;
             for outcome in outcomes {
                 match outcome {
@@ -189,6 +191,20 @@ impl Text {
             "Time that other owners took to answer for a copy.",
         );
         self.histogram("gtstore_replica_seconds", "", &figures.copies);
+    }
+
+    fn strong(&mut self, counts: &StrongCounts) {
+        let help = "Strong writes led by this node; direct ones took one round trip between nodes.";
+        let writes = [("direct", counts.writes_direct), ("delayed", counts.writes_delayed)];
+        self.by("gtstore_strong_writes_total", "counter", help, "path", writes);
+        let help = "Elections that this node began, to lead a strong shard.";
+        self.one("gtstore_strong_elections_total", "counter", help, counts.elections);
+        let help = "Checkpoints of strong shards that this node proposed.";
+        self.one("gtstore_strong_checkpoints_total", "counter", help, counts.checkpoints);
+        let help = "Tombstones and expired values in the checkpoints that this node proposed.";
+        self.one("gtstore_strong_reaped_total", "counter", help, counts.reaped);
+        let help = "Strong shards in which this node does not vote, because it may have lost data.";
+        self.one("gtstore_strong_learners", "gauge", help, counts.learners);
     }
 
     fn hints(&mut self, hints: &[HintStatus]) {

@@ -19,7 +19,8 @@
 //! | `own`, `problem` | calls to the local machine; error responses |
 //! | `upload`, `body` | checks on request bodies; JSON bodies |
 //! | `room` | the memory cap on responses |
-//! | `keys`, `listing`, `batch` | reading and writing keys |
+//! | `kv`, `keys`, `listing`, `batch` | reading and writing keys |
+//! | `strong` | conditions and commands in strong keyspaces |
 //! | `compat` | the routes of two earlier systems |
 //! | `ask` | requests about the cluster |
 //! | `cluster`, `moves`, `pace`, `checkup` | reports about the cluster |
@@ -37,6 +38,7 @@ mod guard;
 pub mod http;
 mod io;
 mod keys;
+mod kv;
 mod listing;
 mod metrics;
 mod moves;
@@ -46,6 +48,7 @@ mod params;
 mod problem;
 mod room;
 mod routes;
+mod strong;
 #[cfg(test)]
 mod tests;
 mod ui;
@@ -57,7 +60,7 @@ pub use io::{Input, Output};
 use crate::client::{self, Call, CallId, Client, Intent, Outcome, Routing, Target};
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BYTES_MAX, REQUEST_TTL_MS};
 use crate::machine::Machine;
-use crate::node::is_late;
+use crate::node::{StrongCounts, is_late};
 use crate::report::tally::Tally;
 use crate::types::{ClientId, ConnId, Instant, Now, RequestId};
 use crate::wire::client::ClientReply;
@@ -104,6 +107,8 @@ pub struct Gateway {
     moves: Tally,
     /// Responses sent, by status.
     responses: BTreeMap<u16, u64>,
+    /// The local node's counts for `/metrics`; `None` at the manager.
+    strong_counts: Option<StrongCounts>,
     /// Whether a storage node has ever been seen.
     has_nodes: bool,
     /// Bytes that the connections may still buffer.
@@ -156,6 +161,8 @@ struct Asked {
     work: u64,
     place: usize,
     intent: Intent,
+    /// The slot that a write holds in [`Own`].
+    slot: Option<usize>,
 }
 
 /// A continuation that receives the outcomes in the order of their calls.
@@ -216,11 +223,17 @@ impl Gateway {
             events: Events::default(),
             moves: Tally::default(),
             responses: BTreeMap::new(),
+            strong_counts: None,
             has_nodes: options.holds_keys,
             free_bytes: HTTP_BYTES_MAX,
             value_bytes: 0,
             options,
         }
+    }
+
+    /// Sets the counts that `/metrics` reports. A node's shell calls this when it is asked for the process's figures.
+    pub fn set_strong_counts(&mut self, counts: StrongCounts) {
+        self.strong_counts = Some(counts);
     }
 
     /// The id of the embedded client.
@@ -238,7 +251,11 @@ impl Gateway {
     ) {
         let (head_only, closes, only_reads, next) = match &request {
             // A batch's results must always be sent, so it starts only if there is memory for them.
-            Ok(request) if request.method == Method::Post && self.free_bytes < HTTP_BODY_BYTES_MAX => {
+            Ok(request)
+                if request.method == Method::Post
+                    && !request.target().starts_with(b"/v1/kv/")
+                    && self.free_bytes < HTTP_BODY_BYTES_MAX =>
+            {
                 (false, !request.keeps, false, Err(problem::no_room()))
             }
             Ok(request) => {
@@ -312,17 +329,21 @@ impl Gateway {
             Call::Get { .. } | Call::Put { .. } | Call::Delete { .. } => self.options.holds_keys,
         };
         if is_own {
-            let (message, intent) = self.own.request(now, call, ttl_ms);
-            self.calls.insert(name, Asked { work, place, intent });
+            let (mut message, intent) = self.own.request(now, call, ttl_ms);
+            let slot = self.own.hold(&mut message);
+            self.calls.insert(name, Asked { work, place, intent, slot });
             out.push(Output::Ask { request: RequestId(name), message });
         } else {
-            self.calls.insert(name, Asked { work, place, intent: Intent::Read });
+            self.calls.insert(name, Asked { work, place, intent: Intent::Read, slot: None });
             self.tell_client(now, client::Input::Call { call: CallId(name), request: call, ttl_ms }, out);
         }
     }
 
     fn told(&mut self, now: Now, name: u64, message: ClientReply, out: &mut Vec<Output>) {
-        let Some(intent) = self.calls.get(&name).map(|asked| asked.intent) else { return };
+        let Some(&Asked { intent, slot, .. }) = self.calls.get(&name) else { return };
+        if let Some(message) = slot.and_then(|slot| self.own.release_or_restamp(slot, &message)) {
+            return out.push(Output::Ask { request: RequestId(name), message });
+        }
         self.done(now, name, own::outcome(intent, message), out);
     }
 

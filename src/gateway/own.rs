@@ -7,6 +7,7 @@ use crate::types::{ClientId, Now, OpId, Stamp};
 use crate::version::{Content, Context};
 use crate::wire::client::{ClientReply, ClientRequest, DataReply, DataRequest, DataResult, Terms, Write};
 use crate::wire::peer::TimeLeft;
+use slab::Slab;
 
 /// The gateway's client identity toward the local machine. It assigns ids and stamps to writes.
 #[derive(Debug)]
@@ -14,11 +15,13 @@ pub(super) struct Own {
     id: ClientId,
     writes: u64,
     clock: HybridClock,
+    /// Writes in flight that may be strong, each with its request until that has been restamped.
+    slots: Slab<Option<ClientRequest>>,
 }
 
 impl Own {
     pub(super) fn new(id: ClientId) -> Self {
-        Self { id, writes: 0, clock: HybridClock::default() }
+        Self { id, writes: 0, clock: HybridClock::default(), slots: Slab::new() }
     }
 
     /// Turns a call into a request, with the intent needed to interpret a refusal.
@@ -38,6 +41,35 @@ impl Own {
         }
     }
 
+    /// Gives a write a client id that no other write in flight has, because a strong key remembers only the latest
+    /// write of each client. The default keyspace is never strong, so its writes need no slot.
+    pub(super) fn hold(&mut self, request: &mut ClientRequest) -> Option<usize> {
+        let ClientRequest::Data { request: DataRequest::Put { terms, write }, .. } = request else {
+            return None;
+        };
+        if terms.keyspace.is_empty() {
+            return None;
+        }
+        write.op.client = ClientId(self.id.0.wrapping_add(self.slots.vacant_key() as u128));
+        Some(self.slots.insert(Some(request.clone())))
+    }
+
+    /// Frees the slot of an answered write. If it was refused because this machine's clock is wrong, it keeps its
+    /// slot and is returned, once, with a new id and the cluster's time.
+    pub(super) fn release_or_restamp(&mut self, slot: usize, reply: &ClientReply) -> Option<ClientRequest> {
+        let mut request = self.slots.get_mut(slot)?.take();
+        if let ClientReply::Data(reply) = reply
+            && let Some(time) = reply.cluster_time()
+            && let Some(ClientRequest::Data { request: DataRequest::Put { write, .. }, .. }) = &mut request
+        {
+            self.writes += 1;
+            (write.op.seq, write.stamp) = (self.writes, time);
+            return request;
+        }
+        self.slots.remove(slot);
+        None
+    }
+
     fn write(
         &mut self,
         now: Now,
@@ -48,7 +80,11 @@ impl Own {
     ) -> (ClientRequest, Intent) {
         self.writes += 1;
         let op = OpId { client: self.id, seq: self.writes };
-        let floor = context.as_ref().map_or(Stamp::default(), |context| context.stamp);
+        // A strong key's context has a version in the place of a stamp.
+        let floor = context
+            .as_ref()
+            .filter(|context| context.version().is_none())
+            .map_or(Stamp::default(), |context| context.stamp);
         let stamp = self.clock.stamp(now.wall, floor);
         let write = Write { content, context, op, attempt: 0, stamp, ttl_ms: item.ttl_ms };
         let request = DataRequest::Put { terms: terms(item), write };

@@ -10,12 +10,16 @@ use serde_json::Value;
 pub(super) const NO_ROOM: &str =
     "answers on their way to clients fill the memory for them; nothing was done: ask again in a moment";
 
+/// The code of a 412.
+pub(super) const UNMET: &str = "condition_failed";
+
 /// An error response. `code` is the machine-readable identifier.
 pub(super) fn problem(status: u16, code: &str, detail: &str) -> Response {
     json_problem(status, code, detail, Vec::new())
 }
 
-fn json_problem(status: u16, code: &str, detail: &str, more: Vec<(&str, Value)>) -> Response {
+/// An error response with further fields.
+pub(super) fn json_problem(status: u16, code: &str, detail: &str, more: Vec<(&str, Value)>) -> Response {
     let mut fields = object([
         ("type", "about:blank".into()),
         ("title", Response::title(status).into()),
@@ -104,6 +108,9 @@ pub(super) fn status_of(error: &Error) -> (u16, &'static str) {
 
 fn status_of_reason(reason: Reason) -> (u16, &'static str) {
     match reason {
+        Reason::CHANGED => (412, UNMET),
+        Reason::NOT_STRONG | Reason::BAD_COMMAND => (400, "bad_request"),
+        Reason::WRONG_CLOCK => (503, "wrong_clock"),
         Reason::NotServing { .. } => (503, "not_serving"),
         Reason::NoQuorum | Reason::NotOwner(_) | Reason::NotOnDataPath => (503, "no_quorum"),
         Reason::Stopping => (503, "stopping"),

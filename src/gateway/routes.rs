@@ -5,8 +5,8 @@ use super::http::{Method, Request, Response, decoded};
 use super::params::Params;
 use super::problem::{problem, wrong};
 use super::{
-    Answered, Gateway, Next, batch, checkup, cluster, compat, guard, keys, listing, metrics, moves, pace, ui,
-    upload,
+    Answered, Gateway, Next, batch, checkup, cluster, compat, guard, keys, kv, listing, metrics, moves, pace,
+    ui, upload,
 };
 use crate::types::{Key, Now};
 use bytes::Bytes;
@@ -37,7 +37,7 @@ pub(super) fn begin(gateway: &mut Gateway, now: Now, request: &Request) -> Answe
     }
     let mut params = params?;
     if let Some(key) = key_in(&path, b"/v1/kv/", &mut params)? {
-        return keys::kv(request, key, params);
+        return kv::kv(request, key, params);
     }
     match &path[..] {
         b"/put" => compat::put(request, params),

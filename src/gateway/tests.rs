@@ -9,8 +9,8 @@ use crate::types::{
 };
 use crate::version::Context;
 use crate::wire::client::{
-    ClientRequest, ClusterStatus, DataReply, DataRequest, DataResult, DumpEntry, Figures, NodeStatus,
-    Provenance, Reason, Version,
+    ClientRequest, ClusterStatus, Command, DataReply, DataRequest, DataResult, DumpEntry, Effect, Figures,
+    NodeStatus, Provenance, Reason, Status, Version,
 };
 use crate::wire::hello::Server;
 use crate::wire::{Vitals, encode_table};
@@ -25,6 +25,8 @@ enum Node {
     /// A mebibyte under every key.
     IsLarge,
     Refuses(Reason),
+    /// Every key is strong and holds a mebibyte, and every command ends with this status.
+    Executes(Status),
     /// Too few members have joined, and fault injection is off.
     Waits,
     /// It lost its directory, joined anew as node 4, and waits to own something.
@@ -78,7 +80,12 @@ impl Node {
             Node::IsBesideSilence => {
                 vec![row.clone(), NodeStatus { node: NodeId(2), addr: SILENT.to_owned(), ..row }]
             }
-            Node::Holds(_) | Node::IsLarge | Node::Refuses(_) | Node::Waits | Node::HoldsOneBehindMany => {
+            Node::Holds(_)
+            | Node::Executes(_)
+            | Node::IsLarge
+            | Node::Refuses(_)
+            | Node::Waits
+            | Node::HoldsOneBehindMany => {
                 vec![row]
             }
         };
@@ -105,9 +112,15 @@ impl Node {
         let result = match (self, request) {
             (Node::Refuses(reason), _) => DataResult::Refused(reason),
             (Node::Waits, _) => DataResult::Refused(Reason::NotServing { members: 1, needed: 3 }),
-            (Node::IsLarge, DataRequest::Get { .. }) => {
+            (Node::IsLarge | Node::Executes(_), DataRequest::Get { .. }) => {
                 let value = Bytes::from(vec![b'v'; 1 << 20]);
                 DataResult::Found { values: vec![Version { value, ..version(1) }], context }
+            }
+            (Node::Executes(status), DataRequest::Put { .. }) => {
+                Effect { status, version: 7, number: 1 }.into_result(0)
+            }
+            (_, DataRequest::Put { terms, .. }) if terms.quorum == Command::QUORUM => {
+                DataResult::Refused(Reason::NOT_STRONG)
             }
             (_, DataRequest::Put { .. }) => DataResult::Stored { context },
             (
@@ -266,6 +279,7 @@ const LARGE: Node = Node::Refuses(Reason::ValueTooLarge { max: 1000 });
 const MANY: Node = Node::Refuses(Reason::TooManySiblings { max: 64 });
 const BEYOND: Node = Node::Refuses(Reason::BadQuorum { n: 3 });
 const ELSEWHERE: Node = Node::Refuses(Reason::UnknownKeyspace);
+const UNMET: Node = Node::Executes(Status::Unmet);
 
 const KV: &str = "/v1/kv/{key}";
 /// A page of another site.
@@ -294,6 +308,17 @@ const CASES: &[Case] = &[
     ("put", KV, "/v1/kv/k", "v", AWAY, 503),
     ("put", KV, "/v1/kv/k", "v", LATE, 504),
     ("put", KV, "/v1/kv/k HTTP/1.1\r\nContent-Type: multipart/form-data", "v", ONE, 415),
+    ("put", KV, "/v1/kv/k HTTP/1.1\r\nIf-None-Match: *", "v", UNMET, 412),
+    ("post", KV, "/v1/kv/k?op=incr&by=-2", "", Node::Executes(Status::Applied), 200),
+    ("post", KV, "/v1/kv/k?op=incr", "", ONE, 400),
+    ("post", KV, "/v1/kv/k?op=ttl", "", Node::Executes(Status::Missing), 404),
+    ("post", KV, "/v1/kv/k?op=incr", "", Node::Executes(Status::Overflow), 409),
+    ("post", KV, "/v1/kv/k?op=cas&old=a", "b", UNMET, 412),
+    ("post", KV, "/v1/kv/k?op=append", "b", Node::Executes(Status::TooLarge), 413),
+    ("post", KV, "/v1/kv/k?op=incr", "", FULL, 429),
+    ("post", KV, "/v1/kv/k?op=incr", "", AWAY, 503),
+    ("post", KV, "/v1/kv/k?op=incr", "", LATE, 504),
+    ("delete", KV, "/v1/kv/k HTTP/1.1\r\nIf-Match: \"6\"", "", UNMET, 412),
     ("delete", KV, "/v1/kv/k", "", ONE, 200),
     ("delete", KV, "/v1/kv/k?ttl=1", "", ONE, 400),
     ("delete", KV, concat!("/v1/kv/k", " HTTP/1.1\r\nOrigin: null\r\nX-Rest:"), "", ONE, 403),
@@ -436,7 +461,7 @@ fn the_api_is_what_its_file_says() {
 #[test]
 fn other_methods_are_told_which_ones_there_are() {
     for (path, allowed) in [
-        ("/v1/kv/k", "GET, HEAD, PUT, DELETE"),
+        ("/v1/kv/k", "GET, HEAD, PUT, DELETE, POST"),
         ("/v1/batch", "POST"),
         ("/metrics", "GET, HEAD"),
         ("/", "GET, HEAD, PUT, DELETE"),
@@ -585,11 +610,12 @@ fn what_may_have_waited_for_long_changes_nothing() {
 }
 
 #[test]
-fn a_write_under_a_condition_is_refused_and_not_done_without_it() {
+fn an_eventual_keyspace_refuses_a_condition_and_names_the_way_out() {
     for method in ["PUT", "DELETE"] {
         for condition in ["If-Match: \"1.1:1\"", "If-None-Match: *"] {
             let response = Bench::new(ONE).ask(&format!("{method} /v1/kv/k HTTP/1.1\r\n{condition}"), "");
             assert_eq!(response.status, 400, "{method} {condition}");
+            assert!(String::from_utf8_lossy(&response.body).contains("--strong"), "{response:?}");
         }
     }
 }
@@ -608,4 +634,45 @@ fn a_body_that_is_a_part_or_wrapped_is_refused() {
     let batch =
         Bench::new(ONE).ask("POST /v1/batch HTTP/1.1\r\nContent-Range: bytes 0-16/90", "{\"operations\":[]}");
     assert_eq!(batch.status, 400);
+}
+
+#[test]
+fn a_command_is_refused_if_any_part_of_it_would_be_ignored() {
+    let mut bench = Bench::new(Node::Executes(Status::Applied));
+    for (query, header, body) in [
+        ("", "", "v"),
+        ("op=incr", "", "by=5"),
+        ("op=incr&by=1.5", "", ""),
+        ("op=append&by=1", "", "v"),
+        ("op=cas", "", "v"),
+        ("op=expire", "", ""),
+        ("op=persist&ttl=5", "", ""),
+        ("op=cas&old=a", "\r\nIf-Match: *", "v"),
+        ("op=incr", "\r\nIf-Match: \"1\", \"2\"", ""),
+        ("op=incr", "\r\nIf-Match: W/\"1\"", ""),
+        ("op=incr", "\r\nIf-Match:", ""),
+        ("op=incr", "\r\nIf-None-Match: \"1\"", ""),
+        ("op=incr", "\r\nIf-Match: *\r\nIf-None-Match: *", ""),
+        ("op=incr", "\r\nX-GTStore-Context: 00", ""),
+    ] {
+        let response = bench.ask(&format!("POST /v1/kv/k?{query} HTTP/1.1{header}"), body);
+        assert_eq!(response.status, 400, "{query} {header}");
+    }
+    for rest in
+        [r#""get","if_version":"1""#, r#""delete","if_version":1"#, r#""incr","value":"5""#, r#""expire""#]
+    {
+        let body = format!(r#"{{"operations":[{{"key":"k","op":{rest}}}]}}"#);
+        assert_eq!(bench.ask("POST /v1/batch HTTP/1.1", &body).status, 400, "{rest}");
+    }
+}
+
+#[test]
+fn an_applied_command_is_reported_even_if_values_fill_the_answer() {
+    let reads = r#"{"op":"get","key":"k"},"#.repeat(10);
+    let body = format!(r#"{{"operations":[{reads}{{"op":"incr","key":"k"}}]}}"#);
+    let mut bench = Bench::new(Node::Executes(Status::Applied));
+    let told: Value = serde_json::from_slice(&bench.ask("POST /v1/batch HTTP/1.1", &body).body).unwrap();
+    assert_eq!([&told["results"][9]["status"], &told["results"][10]["status"]], [503, 200]);
+    bench.gateway.make_room(0);
+    assert_eq!(bench.ask("POST /v1/kv/k?op=incr HTTP/1.1", "").status, 200);
 }

@@ -273,6 +273,10 @@ impl Process {
     /// Feeds the node one input and executes its outputs in order.
     fn handle(&mut self, now: Now, input: Input) -> Result<(), String> {
         if let Input::Client { conn, request, message: ClientRequest::Process } = input {
+            // `/metrics` begins with this request. The client protocol has no place for these counts.
+            if let Some(web) = self.web.as_mut().filter(|_| conn == gateway::OWN) {
+                web.set_strong_counts(self.node.strong_counts());
+            }
             let (manager, manager_trouble) = self.links.manager();
             let figures = ProcessFigures { manager, manager_trouble, ..self.server.figures() };
             let message = ClientReply::Process(Box::new(figures));

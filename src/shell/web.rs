@@ -10,6 +10,7 @@ use super::random;
 use super::server::announce;
 use crate::gateway::{Gateway, Hosts, Input, Options, Output};
 use crate::machine::Machine;
+use crate::node::StrongCounts;
 use crate::types::{ClientId, Instant, Now, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest};
 use getopts::Matches;
@@ -160,6 +161,11 @@ impl Web {
     /// Passes a reply from the local node or manager to the gateway.
     pub(super) fn told(&mut self, net: &mut Net, now: Now, request: RequestId, message: ClientReply) {
         self.handle(net, now, Input::Told { request, message });
+    }
+
+    /// Passes the node's counts to `/metrics`.
+    pub(super) fn set_strong_counts(&mut self, counts: StrongCounts) {
+        self.gateway.set_strong_counts(counts);
     }
 
     /// Drains the requests for the local node or manager, to be sent as [`OWN`](crate::gateway::OWN).

@@ -37,20 +37,28 @@ export async function openKey(box, path, keyspace, changed) {
   }
   if (isLeft()) return;
 
+  /** Returns null if the key has changed. A strong keyspace checks that atomically, by the context. */
+  async function writeIfUnchanged(method, params, body) {
+    if (found.version == null && dots(await read()) !== dots(found)) return null;
+    const headers = found.context ? { "X-GTStore-Context": found.context } : {};
+    return ask(method, keyRoute("kv", path, query, params), { body, headers }).catch((refusal) => {
+      if (refusal.status !== 412) throw refusal;
+      return null;
+    });
+  }
+
   /** Carries out a change, says how it went, and shows the key as it is then. `sent` is the draft in it, if any. */
   async function change(method, params, body, sent) {
     if (isBusy) return;
     isBusy = true;
     try {
-      const latest = await read();
-      if (dots(latest) !== dots(found)) {
+      const done = await writeIfUnchanged(method, params, body);
+      if (!done) {
         // A user who repeats the change after the warning intends to replace this version.
-        found = latest;
-        answer.replaceChildren(overtaken(latest));
+        found = await read();
+        answer.replaceChildren(overtaken(found));
         return;
       }
-      const headers = found.context ? { "X-GTStore-Context": found.context } : {};
-      const done = await ask(method, keyRoute("kv", path, query, params), { body, headers });
       if (drafts.get(name) === sent) drafts.delete(name);
       changed();
       if (isLeft()) return;
@@ -81,7 +89,7 @@ export async function openKey(box, path, keyspace, changed) {
     title,
     versions.length > 1
       ? siblings(versions, (version) => change("PUT", lifetime(secondsLeft(version)), content(version)))
-      : facts(versions[0]),
+      : facts(found),
     form(versions, change, draft, keep),
     answer,
     copies,
@@ -94,19 +102,19 @@ function doneText({ result, coordinator, answered, replicas, needed }) {
   return `${word} by node ${coordinator}: ${answered} of ${replicas} copies confirmed, ${needed} needed.`;
 }
 
-/** The dots of the versions that were read. */
-function dots({ versions }) {
-  return versions.map(({ dot }) => dot).join(" ");
+/** The dots of the versions that were read, or a strong key's version. */
+function dots({ version, versions }) {
+  return version ?? versions.map(({ dot }) => dot).join(" ");
 }
 
 /** Notes that the form holds an earlier draft, and warns if it would replace an unseen version. */
-function unsaved({ versions }, draft, drop) {
-  const isSame = dots({ versions }) === draft.dots;
+function unsaved(found, draft, drop) {
+  const isSame = dots(found) === draft.dots;
   return notice(
     "warn",
     "What you have typed here is not saved. ",
     isSame ? null : "Since then the key has changed. ",
-    isSame ? null : shower(versions),
+    isSame ? null : shower(found.versions),
     el("button", { type: "button", click: drop }, "Discard my text"),
   );
 }
@@ -137,10 +145,11 @@ function overtaken({ versions }) {
   );
 }
 
-function facts(version) {
+function facts({ versions: [version], version: number }) {
   if (!version) return el("p.note", null, "There is no such key yet. Saving a value makes it.");
   const until = version.expires_ms == null ? "" : `, kept until ${moment(version.expires_ms)}`;
-  return el("p.note", null, `${bytes(version.bytes)}, written ${moment(version.wall_ms)}${until}`);
+  const strong = number == null ? "" : `, version ${number}`;
+  return el("p.note", null, `${bytes(version.bytes)}, written ${moment(version.wall_ms)}${until}${strong}`);
 }
 
 /** A value as text, or null if a text field would alter it, as it does by normalising line endings. */

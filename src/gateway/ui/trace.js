@@ -17,7 +17,8 @@ const HOLDERS = new Set(["coordinator", "replica"]);
 
 /** Fills `box` for the key at `path`. `found` is what a read answered: the versions that there should be. */
 export async function drawTrace(box, path, query, found) {
-  const rows = traceTable();
+  const isStrong = found.version != null;
+  const rows = traceTable(isStrong);
   const [place, words] = [el("p.note"), el("p.note")];
   const again = el("button", { type: "button", click: () => look() }, "Read again");
   box.append(el("h3", null, "Copies"), place, rows.node, el("p.buttons", null, again, words));
@@ -28,7 +29,10 @@ export async function drawTrace(box, path, query, found) {
       place.replaceChildren(
         "In ",
         el("a", { href: `#/ring/${sector}` }, `sector ${sector}`),
-        `, on ${nodes(owners.map(({ id }) => id))}. A version is named node.incarnation:write, after the node that made it.`,
+        `, on ${nodes(owners.map(({ id }) => id))}. `,
+        isStrong
+          ? "This key is strong: its leader answers once a majority of the owners has confirmed."
+          : "A version is named node.incarnation:write, after the node that made it.",
       );
       const trace = await traceAll(path, query, owners);
       const most = Math.max(trace.ms * 1000, 1);
@@ -59,7 +63,8 @@ async function traceAll(path, query, owners) {
   });
 }
 
-function traceTable() {
+/** The owners of a strong key confirm their leader and report no versions, so that column is left out. */
+function traceTable(isStrong) {
   return table(
     "What each node did",
     [
@@ -81,7 +86,7 @@ function traceTable() {
         text: (step) => `${step.asked_us} ${step.answered_us} ${step.most}`,
         build: bar,
       },
-    ],
+    ].filter(({ head }) => !isStrong || head !== "Version"),
     ({ node, role }) => `${node} ${role}`,
   );
 }

@@ -143,7 +143,8 @@ export function keys(page) {
   page.until(() => (asked += 1));
   page.follow("keyspaces", (all) => {
     if (keyspaces.children.length === all.length) return;
-    keyspaces.replaceChildren(...all.map(({ name }) => el("option", null, name)));
+    const option = ({ name, strong }) => el("option", { value: name }, `${name} (${strong ? "strong" : "eventual"})`);
+    keyspaces.replaceChildren(...all.map(option));
     keyspaces.value = keyspace;
     choice.hidden = all.length < 2;
   });

@@ -79,6 +79,38 @@ fn every_tab_fits_every_screen() {
 }
 
 #[test]
+fn the_editor_of_a_strong_key_never_replaces_an_unseen_version() {
+    let Some(browser) = browser() else { return };
+    let port = Port::any();
+    let (cluster, page) = open_cluster(&browser, &port);
+    cluster.create_strong("accounts", Durability::Sync);
+    let mut store = cluster.store_in("accounts", 0);
+    let version = store.put("ann", "100").unwrap().context.version().unwrap();
+    let (_, width, height) = SCREENS[0];
+    browser.resize(width, height);
+    browser.open("about:blank");
+    browser.open(&format!("{page}#/keys/ann?keyspace=accounts"));
+    browser.wait_for(".browser option:checked", "accounts (strong)");
+    browser.wait_for(".editor", &format!("version {version}"));
+    browser.wait_for(".editor table", "coordinates");
+    browser.run(&format!("window.fast = window.fetch; {SLOW}"), &[]);
+    browser.fill("//textarea", "90");
+    browser.press("Save");
+    // The other write comes after any check that the page could make.
+    browser.run("return window.isSent", &[]);
+    store.put("ann", "250").unwrap();
+    browser.run("window.fetch = window.fast; window.go()", &[]);
+    browser.wait_for("output", "Nothing was done: this key has changed");
+    assert_eq!(store.get("ann").unwrap().value().unwrap(), "250".as_bytes());
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("page");
+    fs::create_dir_all(&folder).unwrap();
+    browser.photograph(&folder.join("strong-key.png"));
+    browser.press("Save");
+    browser.wait_for("output", "Stored by node");
+    assert_eq!(store.get("ann").unwrap().value().unwrap(), "90".as_bytes());
+}
+
+#[test]
 fn a_person_can_use_the_page() {
     let Some(browser) = browser() else { return };
     let port = Port::any();

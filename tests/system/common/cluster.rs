@@ -140,6 +140,15 @@ impl Cluster {
             durability,
             ..KeyspaceSettings::majority(self.rep.try_into().unwrap())
         };
+        self.create(name, settings);
+    }
+
+    /// Makes a strong keyspace of all the cluster's copies, and waits until every node knows it.
+    pub fn create_strong(&self, name: &str, durability: Durability) {
+        self.create(name, KeyspaceSettings::strong(self.rep.try_into().unwrap(), durability));
+    }
+
+    fn create(&self, name: &str, settings: KeyspaceSettings) {
         let request = ClientRequest::CreateKeyspace { name: name.to_owned(), settings };
         let reply = self.store().ask(Target::Manager, request).unwrap();
         assert!(matches!(reply, ClientReply::KeyspaceCreated(_)), "{reply:?}");

@@ -5,6 +5,7 @@ mod client;
 mod compat;
 mod mean;
 mod monitoring;
+mod strong;
 
 use crate::common::cluster::Cluster;
 use crate::common::process::Server;
