@@ -6,6 +6,7 @@ use crate::common::client::Client;
 use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Process};
 use crate::common::wait_until;
+use gtstore::ring::Durability;
 use serde_json::Value;
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
@@ -37,6 +38,23 @@ fn a_load_asks_as_often_as_it_was_told_and_finds_no_fault_with_a_healthy_cluster
         assert_eq!(told["get"]["count"].as_u64().unwrap() + told["put"]["count"].as_u64().unwrap(), 3000);
         assert!(told["put"]["p50_us"].as_u64() > Some(0) && told["ops_per_second"].as_f64() > Some(0.0));
     }
+}
+
+#[test]
+fn concurrent_writes_to_few_strong_keys_all_succeed() {
+    let cluster = Cluster::new(3, 3);
+    cluster.create_strong("strong", Durability::Sync);
+    for rest in [
+        "--workload a --pipeline 16 --verify",
+        "--workload f --pipeline 2 --routing direct --verify",
+        "--ratio 0 --distribution sequential --ttl-ms 100",
+    ] {
+        let args = format!("-k strong --ops 400 --conns 3 --keys 20 {rest}");
+        let (status, told) = load(&cluster, &args.split(' ').collect::<Vec<_>>());
+        assert!(status.success() && told["operations"] == 400, "{rest}: {told}");
+    }
+    let mut store = cluster.store_in("strong", 0);
+    wait_until("the last values to end", || store.get("load:0").unwrap().value().is_none().then_some(()));
 }
 
 /// What a file holds that a load has written.

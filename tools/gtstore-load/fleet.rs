@@ -10,7 +10,7 @@ use crate::options::Routing;
 use gtstore::limits::REDIAL_MS;
 use gtstore::shell::net::Net;
 use gtstore::shell::random;
-use gtstore::types::{ClientId, ClusterId, ConnId, Incarnation, Instant, NodeId, OpId};
+use gtstore::types::{ClientId, ClusterId, ConnId, Incarnation, Instant, NodeId};
 use gtstore::wire::hello::{Hello, Role};
 use std::io;
 
@@ -29,10 +29,8 @@ pub struct Fleet {
 struct Link {
     /// Index into `targets`.
     target: usize,
-    /// The client id in its writes' operation ids.
+    /// The client id in its Hello.
     client: ClientId,
-    /// Writes so far.
-    writes: u64,
     state: State,
     /// When it last received a reply.
     heard: Instant,
@@ -58,7 +56,6 @@ impl Fleet {
             links.push(Link {
                 target: at % targets.len().max(1),
                 client: ClientId(random::id()?),
-                writes: 0,
                 state: State::Waiting { until: Instant(0) },
                 heard: Instant(0),
                 backoff_ms: REDIAL_MS.0,
@@ -156,13 +153,6 @@ impl Fleet {
             .find(|&at| self.links.get(at).is_some_and(|link| link.is_up() && fits(link)))?;
         self.turn = found;
         Some(found)
-    }
-
-    /// An operation id for the next write on this connection.
-    pub fn name_write(&mut self, link: usize) -> OpId {
-        let Some(link) = self.links.get_mut(link) else { return OpId::default() };
-        link.writes += 1;
-        OpId { client: link.client, seq: link.writes }
     }
 
     /// The numbers of open and of configured connections.

@@ -37,6 +37,7 @@ use gtstore::limits::CLIENT_HOP_MS;
 use gtstore::ring::{KeyspaceSettings, Table};
 use gtstore::shell::clock::Clock;
 use gtstore::shell::net::Net;
+use gtstore::shell::random;
 use gtstore::types::{ConnId, Instant, OpId, Stamp};
 use gtstore::version::Context;
 use messages::Messages;
@@ -78,6 +79,10 @@ pub struct Load {
     net: Net,
     clock: Clock,
     stamps: HybridClock,
+    /// The first worker's client id. Each has its own, because a strong key remembers only a client's latest write.
+    client: u128,
+    /// Writes begun so far.
+    writes: u64,
     stop: Arc<AtomicBool>,
     until: Until,
     rate: Option<u64>,
@@ -188,6 +193,8 @@ impl Load {
             net,
             clock,
             stamps: HybridClock::default(),
+            client: random::id().map_err(|error| format!("no random ids: {error}"))?,
+            writes: 0,
             stop,
             until: settings.until,
             rate: None,

@@ -54,6 +54,8 @@ pub struct Settings {
     pub spread: Spread,
     /// Bytes of the smallest and of the largest value.
     pub value_bytes: (usize, usize),
+    /// The lifetime of written values.
+    pub ttl_ms: Option<u64>,
     /// Keys are numbered 0..keys.
     pub keys: u64,
     /// The text before each key's number.
@@ -154,6 +156,7 @@ impl Settings {
             mix,
             spread,
             value_bytes: value_bytes(matches)?,
+            ttl_ms: matches.opt_present("ttl-ms").then(|| value(matches, "ttl-ms", 0)).transpose()?,
             keys: value(matches, "keys", 100_000)?,
             key_prefix: matches.opt_str("key-prefix").unwrap_or_else(|| "load:".to_owned()),
             keyspace: match matches.opt_str("keyspace") {
@@ -193,6 +196,12 @@ impl Settings {
         // Leave key numbers for inserts.
         within("keys", self.keys, 1, u64::MAX / 2)?;
         within("timeout-ms", self.timeout_ms.into(), 1, REQUEST_TTL_MS_MAX.into())?;
+        within("ttl-ms", self.ttl_ms.unwrap_or(1), 1, u32::MAX.into())?;
+        if self.verify && self.ttl_ms.is_some() {
+            return Err(
+                "give --verify or --ttl-ms, not both: an expired value would count as lost".to_owned()
+            );
+        }
         if self.verify && self.value_bytes.0 < HEAD_BYTES {
             return Err(format!(
                 "--verify needs --value-bytes of {HEAD_BYTES} or more, to tell writes apart"

@@ -59,10 +59,15 @@ pub fn head(settings: &Settings, cluster: &Cluster, keyspace: &KeyspaceSettings)
         mix.iter().map(|(kind, share)| format!("{:.0} % {}s", share * 100.0, kind.name())).collect();
     let (low, high) = settings.value_bytes;
     format!(
-        "{} nodes, keyspace {} (n {n}, r {}, w {}{}, {durability}); {} connections x {}, {}; \
+        "{} nodes, keyspace {} ({}n {n}, r {}, w {}{}, {durability}); {} connections x {}, {}; \
          {}, {}, {} keys ({}), values of {} bytes, seed {}",
         cluster.targets(settings.routing).len(),
         name_of(&settings.keyspace),
+        if cluster.table.keyspace(&settings.keyspace).is_some_and(|(id, _)| id.is_strong()) {
+            "strong, "
+        } else {
+            ""
+        },
         or(settings.r, *r),
         or(settings.w, *w),
         if settings.strict { ", strict" } else { "" },

@@ -5,7 +5,7 @@ use super::{InFlight, Load, NamedWrite, Phase};
 use crate::options::{Routing, Until, WORKERS_MAX};
 use crate::stats::{Done, Trouble};
 use crate::workload::OpKind;
-use gtstore::types::{Instant, Now, RequestId, Stamp};
+use gtstore::types::{ClientId, Instant, Now, OpId, RequestId, Stamp};
 use gtstore::wire::peer::TimeLeft;
 
 /// Layout of a request id, from the lowest bit: worker index, key index within a scan, worker generation.
@@ -153,8 +153,15 @@ impl Load {
             OpKind::Modify => row.seen.is_some(),
         };
         if is_write && new.write.is_none() {
-            let floor = row.seen.as_ref().map_or(Stamp::default(), |context| context.stamp);
-            let (name, stamp) = (self.fleet.name_write(link), self.stamps.stamp(now.wall, floor));
+            // A strong key's context has a version in the place of a stamp.
+            let floor = row
+                .seen
+                .as_ref()
+                .filter(|context| context.version().is_none())
+                .map_or(Stamp::default(), |context| context.stamp);
+            self.writes += 1;
+            let name = OpId { client: ClientId(self.client.wrapping_add(worker as u128)), seq: self.writes };
+            let stamp = self.stamps.stamp(now.wall, floor);
             new.write = Some(NamedWrite { name, stamp, horizon: self.horizon });
         }
         let writing = new.write.map(|write| Writing {

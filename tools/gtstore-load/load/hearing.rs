@@ -53,6 +53,10 @@ impl Load {
         request.awaited = request.awaited.saturating_sub(1);
         let request = *request;
         let (done, context) = match ClientReply::decode(frame.kind, frame.body) {
+            // Another write to a strong key came first, so the read-modify-write starts over.
+            Ok(ClientReply::Data(DataReply { result: DataResult::Refused(Reason::CHANGED), .. })) => {
+                return self.go_on(now, worker, InFlight { write: None, ..request }, None);
+            }
             Ok(ClientReply::Data(reply)) => self.judge(now.mono, conn, &request, part, reply),
             Ok(_) | Err(_) => (Done::Failed(Trouble::Wrong), None),
         };
@@ -75,7 +79,7 @@ impl Load {
         }
     }
 
-    /// Starts the write of a read-modify-write.
+    /// Starts the write of a read-modify-write, or without `seen` its read.
     fn go_on(&mut self, now: Now, worker: usize, request: InFlight, seen: Option<Context>) {
         let Some(row) = self.workers.get_mut(worker) else { return };
         row.generation = row.generation.wrapping_add(1);

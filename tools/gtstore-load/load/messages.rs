@@ -45,7 +45,7 @@ impl Messages {
             op: OpId::default(),
             attempt: 0,
             stamp: Stamp::default(),
-            ttl_ms: None,
+            ttl_ms: settings.ttl_ms,
         };
         let data = |request| ClientRequest::Data { time_left: TimeLeft::default(), request };
         let w = if settings.w == 0 { keyspace.w } else { settings.w };

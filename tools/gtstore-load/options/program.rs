@@ -65,6 +65,7 @@ fn what_is_asked(options: &mut Options) {
         )
         .optopt("", "key-prefix", "what stands before each key's number (load:)", "TEXT")
         .optopt("", "value-bytes", "size of each value, or smallest and largest, as 100-2KiB (100)", "SIZE")
+        .optopt("", "ttl-ms", "lifetime of each value that is written (for ever)", "MS")
         .optopt("k", "keyspace", "keyspace to read and write (default)", "NAME")
         .optopt("", "seed", "repeats a sequence of operations (random)", "S")
         .optflag("", "fill", "first put each key once")

@@ -60,6 +60,8 @@ fn values_that_cannot_work_are_refused_by_name() {
         (&["--value-bytes", "9-8"], "--value-bytes"),
         (&["--value-bytes", "9-"], "--value-bytes"),
         (&["--value-bytes", "15", "--verify"], "--verify"),
+        (&["--ttl-ms", "0"], "--ttl-ms"),
+        (&["--ttl-ms", "5", "--verify"], "--ttl-ms"),
         (&["--workload", "g"], "--workload"),
         (&["--workload", "a", "--ratio", "1"], "--ratio"),
         (&["--distribution", "normal"], "--distribution"),

@@ -92,6 +92,7 @@ pub fn json(settings: &Settings, outcome: &Outcome) -> Value {
         "keys": settings.keys,
         "distribution": settings.spread.name(),
         "value_bytes": value_bytes,
+        "ttl_ms": settings.ttl_ms,
         "seed": settings.seed,
     });
     told.insert("is_cut".to_owned(), json!(outcome.is_cut));
