@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod ledger;
 pub mod preload;
 pub mod process;
+pub mod proxy;
 
 use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
