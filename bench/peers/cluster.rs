@@ -1,7 +1,7 @@
 //! A GTStore cluster of one directory's programs: a manager, three nodes and a keyspace. A node can die or join.
 
 use super::native::KEYSPACE;
-use super::servers::{Servers, wait_until};
+use super::servers::{Servers, free_ports, local, wait_until};
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -14,6 +14,7 @@ pub struct Cluster {
     pub servers: Servers,
     pub programs: Programs,
     transfer_kib: u64,
+    is_strong: bool,
 }
 
 /// A directory of programs, and the address of the manager or node that they are to use.
@@ -28,17 +29,21 @@ impl Cluster {
     pub fn start(bin: &Path, dir: &Path, keyspace: &[&str], transfer_kib: u64) -> Result<Self, String> {
         let mut servers = Servers::default();
         let mut manager = Command::new(bin.join("gtstore-manager"));
-        let manager = servers.add(on_loopback(&mut manager, &dir.join("manager")))?.to_string();
-        let mut cluster = Self { servers, programs: Programs { bin: bin.to_owned(), manager }, transfer_kib };
+        let manager = servers.add(on_loopback(&mut manager, &dir.join("manager"), "off"))?.to_string();
+        let is_strong = keyspace.contains(&"--strong");
+        let mut cluster =
+            Self { servers, programs: Programs { bin: bin.to_owned(), manager }, transfer_kib, is_strong };
         for at in 1..=NODES {
             let contact = cluster.add_node(&dir.join(format!("node-{at}")))?;
             cluster.servers.contacts.push(contact);
         }
         let create = [&["keyspace", "create", KEYSPACE], keyspace].concat();
         wait_until("the keyspace", || cluster.programs.succeeds(&create))?;
+        let quorum: &[&str] = if is_strong { &[] } else { &["-w", "3"] };
+        let put = [quorum, &["-k", KEYSPACE, "put", "ready", "yes"]].concat();
         for contact in &cluster.servers.contacts {
             let node = Programs { bin: bin.to_owned(), manager: contact.to_string() };
-            wait_until("a node", || node.succeeds(&["-k", KEYSPACE, "-w", "3", "put", "ready", "yes"]))?;
+            wait_until("a node", || node.succeeds(&put))?;
         }
         Ok(cluster)
     }
@@ -47,7 +52,13 @@ impl Cluster {
     pub fn add_node(&mut self, dir: &Path) -> Result<SocketAddr, String> {
         let mut command = self.programs.command("gtstore-storage");
         command.args(["--transfer-bytes-per-second", &format!("{}KiB", self.transfer_kib)]);
-        self.servers.add(on_loopback(&mut command, dir))
+        let http = if self.is_strong { Some(local(free_ports(1)?[0])) } else { None };
+        self.servers.metrics.extend(http);
+        self.servers.add(on_loopback(
+            &mut command,
+            dir,
+            &http.map_or("off".to_owned(), |addr| addr.to_string()),
+        ))
     }
 
     /// The number of sector copies that have yet to arrive at a new owner.
@@ -78,6 +89,6 @@ impl Programs {
     }
 }
 
-fn on_loopback<'a>(server: &'a mut Command, dir: &Path) -> &'a mut Command {
-    server.args(["--listen", "127.0.0.1:0", "--http", "off", "--data-dir"]).arg(dir)
+fn on_loopback<'a>(server: &'a mut Command, dir: &Path, http: &str) -> &'a mut Command {
+    server.args(["--listen", "127.0.0.1:0", "--http", http, "--data-dir"]).arg(dir)
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 const SCRATCH_BYTES: usize = 256 << 10;
 const PATIENCE: Duration = Duration::from_secs(10);
-const FILL_PIPELINE: usize = 16;
+pub const FILL_PIPELINE: usize = 16;
 const FILL_ATTEMPTS: usize = 5;
 /// The offset of a key's number, which is decimal.
 const DIGITS_AT: usize = 5;
@@ -187,7 +187,8 @@ impl Conn {
     }
 }
 
-fn key(mut number: u32) -> [u8; super::floor::KEY_BYTES] {
+/// The key with this number.
+pub fn key(mut number: u32) -> [u8; super::floor::KEY_BYTES] {
     let mut key = *b"load:00000000000";
     for digit in key[DIGITS_AT..].iter_mut().rev() {
         *digit = b'0' + (number % 10) as u8;

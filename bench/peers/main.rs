@@ -1,4 +1,5 @@
 //! Compares GTStore with other [`stores`], with the bare messages of a quorum ([`floor`]), or with other [`releases`].
+//! Strong keyspaces have their own comparison, [`strong`].
 //!
 //! `cargo bench --bench peers [-- --help]`. The compared servers run at once on loopback and are loaded in turn
 //! ([`rounds`]), so that other work on the machine affects them equally. The meaningful result is the ratio of total
@@ -22,6 +23,7 @@ mod releases;
 mod rounds;
 mod servers;
 mod stores;
+mod strong;
 
 use getopts::Options;
 use gtstore::shell::args::{Program, of_process, value};
@@ -46,6 +48,7 @@ struct Settings {
     only: Filter,
     work: Filter,
     is_headline: bool,
+    is_strong: bool,
     out: PathBuf,
 }
 
@@ -83,21 +86,24 @@ fn program() -> Program {
     let mut options = Options::new();
     options
         .optopt("", "against", "compare with the GTStore programs in DIR, not with other stores", "DIR")
+        .optflag("", "strong", "a strong keyspace beside etcd, and its counter beside Redis")
         .optflag("", "headline", "only five comparisons: the floor at 1 in flight, Redis at 16")
         .optopt(
             "",
             "only",
             "stores beside GTStore: direct, floor, redis-replicas, redis-wait, redis-alone, memcached, \
-             etcd. With --against, conditions: up, dead, joining",
+             etcd. With --against, conditions: up, dead, joining. With --strong: direct, eventual, \
+             etcd-all, etcd-leader",
             "NAME[,...]",
         )
         .optopt(
             "",
             "work",
-            "put, synced, get. With --against: plain, lifetime, context, siblings, 8kib, delete",
+            "put, synced, get. With --against: plain, lifetime, context, siblings, 8kib, delete. \
+             With --strong: put, get, counter",
             "NAME[,...]",
         )
-        .optopt("", "rounds", "turns of each row; medians are reported (9)", "N")
+        .optopt("", "rounds", "turns of each row; medians are reported (9; with --strong 7)", "N")
         .optopt("", "seconds", "length of a turn (1). With --against a turn writes half of the keys", "S")
         .optopt("c", "conns", "connections (50)", "C")
         .optopt("p", "pipelines", "requests in flight on each (1,16; with --against 16)", "P[,...]")
@@ -117,6 +123,7 @@ fn program() -> Program {
                 "of the programs that tools/release.sh makes",
             ),
             ("cargo bench --bench peers -- --only floor,redis --work get", "gets beside the floor and Redis"),
+            ("cargo bench --bench peers -- --strong", "strong keyspaces, some four minutes"),
             ("cargo bench --bench peers -- --against ../old/target/release", "beside another release"),
         ],
         options,
@@ -125,6 +132,11 @@ fn program() -> Program {
 
 impl Settings {
     fn new(matches: &getopts::Matches) -> Result<Self, String> {
+        if ["against", "headline"].iter().any(|name| matches.opt_present(name))
+            && matches.opt_present("strong")
+        {
+            return Err("--strong goes with neither --against nor --headline".to_owned());
+        }
         let against = matches.opt_str("against").map(PathBuf::from);
         let usual = if against.is_some() { "16" } else { "1,16" };
         let pipelines = matches.opt_str("pipelines").unwrap_or_else(|| usual.to_owned());
@@ -137,13 +149,14 @@ impl Settings {
             conns: value(matches, "conns", 50)?,
             pipelines: pipelines.map_err(|_| "--pipelines takes numbers, as 1,16")?,
             keys: value(matches, "keys", 100_000)?,
-            rounds: value(matches, "rounds", 9)?,
+            rounds: value(matches, "rounds", if matches.opt_present("strong") { 7 } else { 9 })?,
             duration: Duration::try_from_secs_f64(value(matches, "seconds", 1.0)?)
                 .map_err(|_| "--seconds takes a number")?,
             transfer_kib: value(matches, "transfer-kib", 48)?,
             only: filter("only"),
             work: filter("work"),
             is_headline: matches.opt_present("headline"),
+            is_strong: matches.opt_present("strong"),
             out: matches.opt_str("out").map_or_else(|| PathBuf::from("target/peers.md"), PathBuf::from),
         };
         let is_some =
@@ -168,6 +181,7 @@ impl Filter {
 fn run(settings: &Settings) -> Result<(), String> {
     let text = match &settings.against {
         Some(other) => releases::compare(settings, other)?,
+        None if settings.is_strong => strong::compare(settings)?,
         None => stores::compare(settings)?,
     };
     let above = settings.out.parent().map_or(Ok(()), std::fs::create_dir_all);

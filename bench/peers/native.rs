@@ -6,7 +6,8 @@
 use super::driver::{Protocol, key_number};
 use bytes::{Buf, BufMut, Bytes};
 use gtstore::wire::Message;
-use gtstore::wire::client::ClientReply;
+use gtstore::wire::client::{ClientReply, Command};
+use slab::Slab;
 use std::cell::RefCell;
 use std::hash::{BuildHasher, RandomState};
 use std::rc::Rc;
@@ -44,6 +45,8 @@ pub struct Writes {
     pub ttl_ms: u64,
     /// Send a tombstone instead of the value.
     pub is_delete: bool,
+    /// The value is an encoded command for a strong key.
+    pub is_command: bool,
     /// If contexts are sent: the encoded context of each key's last reply, by key number. Connections share it.
     pub contexts: Option<Rc<RefCell<Vec<Vec<u8>>>>>,
 }
@@ -54,6 +57,9 @@ pub struct Native {
     client: u128,
     opened: Instant,
     seq: u64,
+    /// Each request in flight has a slot, which is added to the client id. A strong key remembers only the latest
+    /// write of each client.
+    slots: Slab<()>,
     stamp: u64,
     /// The open frame: when it was begun, its messages, and their entries in a pack's trailer.
     sent_us: u64,
@@ -69,6 +75,7 @@ impl Native {
             client: RandomState::new().hash_one(0).into(),
             opened: Instant::now(),
             seq: 0,
+            slots: Slab::new(),
             stamp: 0,
             sent_us: 0,
             bodies: Vec::new(),
@@ -78,10 +85,10 @@ impl Native {
     }
 
     /// Appends the fields that a put has beyond those of a get.
-    fn write(&mut self, key: u32, value: &[u8]) {
+    fn write(&mut self, slot: usize, key: u32, value: &[u8]) {
         self.stamp += 1;
         let body = &mut self.bodies;
-        body.put_u128_le(self.client);
+        body.put_u128_le(self.client + slot as u128);
         body.put_u64_le(self.seq);
         body.put_u8(0); // The first attempt.
         body.put_u64_le(self.stamp);
@@ -97,6 +104,7 @@ impl Native {
     }
 
     fn reply(&mut self, kind: u8, request: u64, body: &[u8]) -> Result<(), String> {
+        self.slots.try_remove(usize::from((request >> 32) as u16));
         match (kind, body.get(RESULT_AT..)) {
             (REPLY, Some([STORED, context @ ..])) => {
                 if let Some(contexts) = &self.writes.contexts {
@@ -143,7 +151,7 @@ impl Protocol for Native {
     }
 
     fn ask(&mut self, key: &[u8], value: Option<&[u8]>, out: &mut Vec<u8>) {
-        let (start, number) = (self.bodies.len(), key_number(key));
+        let (start, number, slot) = (self.bodies.len(), key_number(key), self.slots.insert(()));
         if start == 0 {
             self.sent_us = self.opened.elapsed().as_micros() as u64;
             let wall_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
@@ -155,12 +163,13 @@ impl Protocol for Native {
         self.bodies.put_u8(if value.is_some() { PUT } else { GET });
         sized(&mut self.bodies, KEYSPACE.as_bytes());
         sized(&mut self.bodies, key);
-        self.bodies.put_slice(&[0, 0]); // The keyspace's quorum, and no flags.
+        self.bodies.put_u8(if self.writes.is_command { Command::QUORUM } else { 0 });
+        self.bodies.put_u8(0); // No flags.
         if let Some(value) = value {
-            self.write(number, value);
+            self.write(slot, number, value);
         }
-        // Replies may come out of order, so the request id carries the key's number.
-        self.entries.put_u64_le(self.seq << 32 | u64::from(number));
+        // Replies may come out of order, so the request id carries the slot and the key's number.
+        self.entries.put_u64_le(self.seq << 48 | (slot as u64) << 32 | u64::from(number));
         self.entries.put_u16_le((self.bodies.len() - start) as u16);
         self.entries.put_u8(REQUEST);
         if self.bodies.len() > PACK_BYTES_MAX {

@@ -69,6 +69,29 @@ impl Protocol for Redis {
     }
 }
 
+/// Redis: each request is an INCR, sent together with `WAIT 1 0`.
+pub struct RedisCounter;
+
+impl Protocol for RedisCounter {
+    fn ask(&mut self, key: &[u8], _value: Option<&[u8]>, out: &mut Vec<u8>) {
+        array(out, &[b"INCR", key]);
+        array(out, &[b"WAIT", b"1", b"0"]);
+    }
+
+    fn hear(&mut self, input: &[u8], _out: &mut Vec<u8>) -> Result<(usize, usize), String> {
+        let (mut done, mut answered) = (0, 0);
+        while let Some(sum) = line(&input[done..]) {
+            let Some(replicas) = line(&input[done + sum.len() + 2..]) else { break };
+            if let Some(error) = [sum, replicas].into_iter().find(|line| !line.starts_with(b":")) {
+                return Err(String::from_utf8_lossy(error).into_owned());
+            }
+            done += sum.len() + replicas.len() + 4;
+            answered += 1;
+        }
+        Ok((done, answered))
+    }
+}
+
 fn array(out: &mut Vec<u8>, words: &[&[u8]]) {
     let _ = write!(out, "*{}\r\n", words.len());
     for word in words {
@@ -129,6 +152,8 @@ impl Protocol for Memcached {
 #[derive(Default)]
 pub struct Etcd {
     stream: u32,
+    /// The previous request's path.
+    path: &'static [u8],
     /// The length of the value that each reply must hold.
     value_bytes: usize,
     /// Streams whose message has begun.
@@ -161,10 +186,16 @@ impl Protocol for Etcd {
         // Clients' streams have odd numbers.
         self.stream = if self.stream == 0 { 1 } else { self.stream + 2 };
         let path: &[u8] = if value.is_some() { b"/etcdserverpb.KV/Put" } else { b"/etcdserverpb.KV/Range" };
-        // HPACK: ":method POST" and ":scheme http" from the static table, the others spelled out.
-        let mut head = vec![0x83, 0x86, 0x04, path.len() as u8];
-        head.extend_from_slice(path);
-        head.extend_from_slice(b"\x01\x04etcd\x0f\x10\x10application/grpc\x00\x02te\x08trailers");
+        // HPACK: ":method POST" and ":scheme http" are in the static table. As in a gRPC library, the other four
+        // headers are spelled out once, and then taken from the dynamic table.
+        let mut head = vec![0x83, 0x86];
+        if std::mem::replace(&mut self.path, path) == path {
+            head.extend_from_slice(&[0xc1, 0xc0, 0xbf, 0xbe]);
+        } else {
+            head.extend_from_slice(&[0x44, path.len() as u8]);
+            head.extend_from_slice(path);
+            head.extend_from_slice(b"\x41\x04etcd\x5f\x10application/grpc\x40\x02te\x08trailers");
+        }
         frame(out, HEADERS, END_HEADERS, self.stream, &head);
         // Both requests have the key as field 1; a put has the value as field 2.
         let mut message = vec![0x0a, key.len() as u8];

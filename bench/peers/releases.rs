@@ -107,7 +107,8 @@ fn measure(
         let mut cluster = Cluster::start(bin, &dir.path().join(name), &keyspace, transfer_kib)?;
         let contexts = work.has_context.then(|| Rc::new(RefCell::new(vec![Vec::new(); key_count as usize])));
         let connect = |cluster: &Cluster, is_delete| {
-            let writes = Writes { ttl_ms: work.ttl_ms, is_delete, contexts: contexts.clone() };
+            let writes =
+                Writes { ttl_ms: work.ttl_ms, is_delete, is_command: false, contexts: contexts.clone() };
             Driver::connect(&cluster.servers.contacts, settings.conns, || {
                 Box::new(Native::new(writes.clone()))
             })
@@ -128,7 +129,7 @@ fn measure(
     Ok(vec![
         format!("{:.2}", own.median(Turn::cpu_us)),
         format!("{:.2}", other.median(Turn::cpu_us)),
-        format!("{:.2}", own.median_ratio(other)),
+        format!("{:.2}", own.median_ratio(other, Turn::cpu_us)),
         format!("{:.2}", own.total_ratio(other)),
         format!("{} / {}", own.refused(), other.refused()),
         to_move.map(|before| moved(&clusters, before)).transpose()?.unwrap_or_default(),

@@ -67,12 +67,12 @@ impl Turns {
         median(self.0.iter().map(figure).collect())
     }
 
-    /// CPU time per operation as a multiple of `other`'s: the median of the rounds' ratios.
-    pub fn median_ratio(&self, other: &Self) -> f64 {
-        median(self.0.iter().zip(&other.0).map(|(own, other)| own.cpu_us() / other.cpu_us()).collect())
+    /// A figure as a multiple of `other`'s: the median of the rounds' ratios.
+    pub fn median_ratio(&self, other: &Self, figure: fn(&Turn) -> f64) -> f64 {
+        median(self.0.iter().zip(&other.0).map(|(own, other)| figure(own) / figure(other)).collect())
     }
 
-    /// That ratio over the whole run. Unlike a median, it includes work that falls into only a few rounds.
+    /// The ratio of CPU time over the whole run. Unlike a median, it includes work that falls into only a few rounds.
     pub fn total_ratio(&self, other: &Self) -> f64 {
         let mean_ns = |Self(turns): &Self| {
             let operations: u64 = turns.iter().map(|turn| turn.outcome.operations).sum();

@@ -16,6 +16,8 @@ const READY_POLL: Duration = Duration::from_millis(50);
 pub struct Servers {
     /// Client addresses. For replicated Redis, only the primary's.
     pub contacts: Vec<SocketAddr>,
+    /// The HTTP addresses of GTStore's nodes, if they have a strong keyspace.
+    pub metrics: Vec<SocketAddr>,
     started: Vec<Started>,
 }
 
@@ -119,8 +121,15 @@ impl Servers {
         Ok(servers)
     }
 
+    /// An etcd cluster whose only contact is its leader, so that no request is forwarded.
+    pub fn etcd_leader(dir: &Path) -> Result<Self, String> {
+        let mut servers = Self::etcd(dir)?;
+        servers.contacts.retain(|member| metric(*member, "etcd_server_is_leader") == Ok(1.0));
+        if servers.contacts.len() == 1 { Ok(servers) } else { Err("etcd has no leader".to_owned()) }
+    }
+
     fn of(started: Vec<Started>, contacts: Vec<SocketAddr>) -> Self {
-        Self { contacts, started }
+        Self { contacts, metrics: Vec::new(), started }
     }
 
     /// Starts a server that picks its own port, and prints its address at the end of a line. Returns that address.
@@ -168,12 +177,12 @@ fn start(command: &mut Command) -> Result<Started, String> {
     command.stderr(Stdio::null()).spawn().map(Started).map_err(|error| format!("{name}: {error}"))
 }
 
-fn local(port: u16) -> SocketAddr {
+pub fn local(port: u16) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, port).into()
 }
 
 /// Finds currently free ports, for servers that cannot pick their own.
-fn free_ports(count: usize) -> Result<Vec<u16>, String> {
+pub fn free_ports(count: usize) -> Result<Vec<u16>, String> {
     let held: Result<Vec<_>, _> = (0..count).map(|_| TcpListener::bind(local(0))).collect();
     let held = held.map_err(|error| format!("no free port: {error}"))?;
     let ports: Result<Vec<_>, _> = held.iter().map(|socket| Ok(socket.local_addr()?.port())).collect();
@@ -185,7 +194,7 @@ fn ask(server: SocketAddr, question: &[u8]) -> Option<String> {
     let mut socket = TcpStream::connect(server).ok()?;
     socket.set_read_timeout(Some(Duration::from_secs(1))).ok()?;
     socket.write_all(question).ok()?;
-    let mut answer = vec![0; 4096];
+    let mut answer = vec![0; 1 << 20];
     let mut length = 0;
     // An HTTP header and body may arrive separately.
     while let Ok(count @ 1..) = socket.read(&mut answer[length..]) {
@@ -195,6 +204,13 @@ fn ask(server: SocketAddr, question: &[u8]) -> Option<String> {
         }
     }
     Some(String::from_utf8_lossy(&answer[..length]).into_owned())
+}
+
+/// The value of a server's Prometheus metric. `name` includes its labels.
+pub fn metric(server: SocketAddr, name: &str) -> Result<f64, String> {
+    let text = ask(server, b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n").unwrap_or_default();
+    let value = text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
+    value.ok_or_else(|| format!("{server} does not report {name}"))
 }
 
 pub fn wait_until(name: &str, is_ready: impl Fn() -> bool) -> Result<(), String> {

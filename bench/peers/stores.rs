@@ -2,7 +2,7 @@
 
 use super::Settings;
 use super::cluster::{Cluster, Programs};
-use super::driver::{Driver, Outcome, Protocol, Random};
+use super::driver::{Driver, FILL_PIPELINE, Outcome, Protocol, Random};
 use super::floor::{KEY_BYTES, VALUE_BYTES};
 use super::native::{KEYSPACE, Native, Writes};
 use super::protocols::{Bare, Etcd, Memcached, Redis};
@@ -29,7 +29,7 @@ enum Store {
 
 /// The work of one table, which its stores do with roughly the same guarantee.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Work {
+pub enum Work {
     Put,
     Synced,
     Get,
@@ -64,7 +64,8 @@ const HEADLINE: [(Work, usize, Store); 5] = [
     (Work::Get, 16, Store::RedisAlone),
 ];
 
-enum Client {
+/// What loads a row's servers.
+pub enum Client {
     Light(Driver),
     Direct(Programs),
 }
@@ -112,14 +113,8 @@ fn table(
         }
     }
     let servers: Vec<_> = running.iter().collect();
-    let turns = alternate(&servers, settings.rounds, |at, round| match &mut clients[at] {
-        Client::Light(driver) => {
-            let mut random = Random::new(round);
-            let keys = std::iter::repeat_with(|| random.below(settings.keys));
-            driver.run(keys, (work != Work::Get).then_some(&VALUE), pipeline, settings.duration)
-        }
-        Client::Direct(programs) => run_direct(settings, programs, work, pipeline, round == 0),
-    })?;
+    let turns =
+        alternate(&servers, settings.rounds, |at, round| clients[at].run(settings, work, pipeline, round))?;
     let rows = labels.iter().zip(&turns).map(|(label, own)| {
         vec![
             (*label).to_owned(),
@@ -127,7 +122,7 @@ fn table(
             format!("{:.0}", own.median(|turn| turn.outcome.p50_us)),
             format!("{:.0}", own.median(|turn| turn.outcome.p99_us)),
             format!("{:.2}", own.median(Turn::cpu_us)),
-            format!("{:.2} x", turns[0].median_ratio(own)),
+            format!("{:.2} x", turns[0].median_ratio(own, Turn::cpu_us)),
             format!("{:.2} x", turns[0].total_ratio(own)),
             own.refused(),
         ]
@@ -142,12 +137,12 @@ fn table(
     ))
 }
 
-/// Starts a row's servers. The light client also connects and puts every key.
+/// Starts a row's servers, and puts every key.
 fn start(settings: &Settings, store: Store, sync: bool, dir: &Path) -> Result<(Servers, Client), String> {
     let keyspace = ["--durability", if sync { "sync" } else { "os" }];
     let cluster = |name| Cluster::start(&settings.bin, &dir.join(name), &keyspace, settings.transfer_kib);
     let (servers, protocol): (_, fn() -> Box<dyn Protocol>) = match store {
-        Store::Direct => return cluster("direct").map(|own| (own.servers, Client::Direct(own.programs))),
+        Store::Direct => return Client::direct(settings, cluster("direct")?),
         Store::Native => (cluster("gtstore")?.servers, || Box::new(Native::new(Writes::default()))),
         Store::Floor => (Servers::floor(dir, sync)?, || Box::new(Bare)),
         Store::RedisReplicas => (Servers::redis(dir, 2, sync)?, || Box::new(Redis { wait: false })),
@@ -156,9 +151,44 @@ fn start(settings: &Settings, store: Store, sync: bool, dir: &Path) -> Result<(S
         Store::Memcached => (Servers::memcached()?, || Box::new(Memcached::default())),
         Store::Etcd => (Servers::etcd(dir)?, || Box::new(Etcd::default())),
     };
-    let mut driver = Driver::connect(&servers.contacts, settings.conns, protocol)?;
-    driver.fill(settings.keys, &VALUE)?;
-    Ok((servers, Client::Light(driver)))
+    Client::light(settings, servers, protocol)
+}
+
+impl Client {
+    /// Connects the light client, and puts every key.
+    pub fn light(
+        settings: &Settings,
+        servers: Servers,
+        protocol: fn() -> Box<dyn Protocol>,
+    ) -> Result<(Servers, Self), String> {
+        let mut driver = Driver::connect(&servers.contacts, settings.conns, protocol)?;
+        driver.fill(settings.keys, &VALUE)?;
+        Ok((servers, Self::Light(driver)))
+    }
+
+    /// Puts every key with `gtstore-load`.
+    pub fn direct(settings: &Settings, cluster: Cluster) -> Result<(Servers, Self), String> {
+        run_direct(settings, &cluster.programs, Work::Get, FILL_PIPELINE, true)?;
+        Ok((cluster.servers, Self::Direct(cluster.programs)))
+    }
+
+    /// Runs one turn.
+    pub fn run(
+        &mut self,
+        settings: &Settings,
+        work: Work,
+        pipeline: usize,
+        round: usize,
+    ) -> Result<Outcome, String> {
+        match self {
+            Self::Light(driver) => {
+                let mut random = Random::new(round);
+                let keys = std::iter::repeat_with(|| random.below(settings.keys));
+                driver.run(keys, (work != Work::Get).then_some(&VALUE), pipeline, settings.duration)
+            }
+            Self::Direct(programs) => run_direct(settings, programs, work, pipeline, false),
+        }
+    }
 }
 
 /// Runs `gtstore-load` for one turn. With `fill` it first puts every key.
