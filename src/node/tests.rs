@@ -14,6 +14,7 @@ mod raising;
 mod reaping;
 mod rebuild;
 mod slow_disk;
+mod strong;
 mod transfer;
 
 use super::base::NO_ROW;

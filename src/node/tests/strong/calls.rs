@@ -1,0 +1,74 @@
+//! Calls on the one key of a scenario. They arrive as forwarded requests, so the node that is asked tries to lead.
+
+use super::cluster::{CALLER, Cluster, KEYSPACE};
+use crate::node::io::Input;
+use crate::node::tests::terms;
+use crate::types::{ClientId, KeyspaceId, NodeId, OpId, RequestId, SectorId, Shard, Stamp};
+use crate::version::Content;
+use crate::wire::client::{Action, Command, Condition, DataRequest, DataResult, Effect, Terms, Write};
+use crate::wire::peer::{PeerRequest, TimeLeft};
+
+const SHARD: Shard = (KeyspaceId::FIRST_STRONG, SectorId(0));
+
+impl Cluster {
+    /// Returns the value, "missing", or "failed".
+    pub(super) fn get(&mut self, at: u32) -> String {
+        self.call(at, DataRequest::Get { terms: Terms { keyspace: KEYSPACE.to_owned(), ..terms() } })
+    }
+
+    pub(super) fn put(&mut self, at: u32, value: &'static str) -> String {
+        self.act(at, Action::Put(value.into()))
+    }
+
+    pub(super) fn act(&mut self, at: u32, action: Action) -> String {
+        let write = self.command(Condition::Always, action);
+        self.attempt(at, &write)
+    }
+
+    /// The command of a new client.
+    pub(super) fn command(&mut self, condition: Condition, action: Action) -> Write {
+        self.calls += 1;
+        let (op, stamp) = (OpId { client: ClientId(self.calls.into()), seq: 1 }, Stamp::at(self.now().wall));
+        let content = Content::Value(Command::new(condition, action).encoded());
+        Write { op, attempt: 0, stamp, context: None, content, ttl_ms: None }
+    }
+
+    /// Returns "applied", "unmet", "unknown", or "failed".
+    pub(super) fn attempt(&mut self, at: u32, write: &Write) -> String {
+        let terms = Terms { keyspace: KEYSPACE.to_owned(), quorum: Command::QUORUM, ..terms() };
+        self.call(at, DataRequest::Put { terms, write: write.clone() })
+    }
+
+    /// Deletes the key, and waits until the node has removed its tombstone.
+    pub(super) fn delete_and_reap(&mut self, at: u32) {
+        assert_eq!(self.act(at, Action::Delete), "applied");
+        self.until(|cluster| cluster.node(at).engine().count(SHARD) == 0);
+    }
+
+    pub(super) fn ask_for_checkpoint(&mut self, leader: u32) {
+        self.request(leader, PeerRequest::Tend { shard: SHARD, stale: Vec::new() });
+    }
+
+    fn call(&mut self, at: u32, request: DataRequest) -> String {
+        let time_left = TimeLeft { ttl_ms: 2000, sent_us: self.now().mono.0 };
+        let id = self.request(at, PeerRequest::Forward { time_left, begin_ms: 400, request });
+        self.until(|cluster| cluster.results.contains_key(&id));
+        let text = match &self.results[&id] {
+            DataResult::Found { values, .. } => match Effect::among(values) {
+                Some(effect) => format!("{:?}", effect.status),
+                None => String::from_utf8_lossy(&values[0].value).into_owned(),
+            },
+            DataResult::Missing { .. } => "missing".to_owned(),
+            DataResult::Refused(reason) => format!("{:?}", reason.outcome()),
+            DataResult::Stored { .. } => panic!("a command was answered as a put"),
+        };
+        text.to_lowercase()
+    }
+
+    fn request(&mut self, at: u32, message: PeerRequest) -> RequestId {
+        self.calls += 1;
+        let request = RequestId(self.calls);
+        self.tell(at, Input::Peer { conn: CALLER, from: NodeId(at % 3 + 1), request, message });
+        request
+    }
+}

@@ -1,0 +1,54 @@
+//! Checkpoints, and the keys that they remove while an owner is away.
+
+use super::*;
+
+#[test]
+fn owners_with_different_copies_serve_without_a_checkpoint() {
+    shows(Mutant::CheckpointUncompared, ["a"], ["failed"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        cluster.connect(&[1, 2]);
+        cluster.put(1, "a");
+        cluster.connect(&[2, 3]);
+        [cluster.get(3)]
+    });
+}
+
+#[test]
+fn a_checkpoint_does_not_vouch_for_a_copy_that_lacks_a_write() {
+    shows(Mutant::CheckpointUnequal, ["applied", "a"], ["applied", "missing"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        cluster.connect(&[1, 2]);
+        let put = cluster.put(1, "a");
+        cluster.connect(&[1, 2, 3]);
+        cluster.ask_for_checkpoint(1);
+        cluster.pass(100);
+        cluster.connect(&[2, 3]);
+        [put, cluster.get(3)]
+    });
+}
+
+#[test]
+fn a_repair_does_not_bring_a_reaped_key_back() {
+    shows(Mutant::MergeBelowFloor, ["missing"], ["a"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        cluster.put(1, "a");
+        cluster.connect(&[1, 2]);
+        cluster.delete_and_reap(1);
+        cluster.repairs = true;
+        cluster.connect(&[1, 2, 3]);
+        cluster.pass(30_000);
+        [cluster.get(1)]
+    });
+}
+
+#[test]
+fn a_leader_that_was_away_does_not_bring_a_reaped_key_back() {
+    shows(Mutant::TellWithoutFloor, ["missing"], ["a"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        cluster.put(1, "a");
+        cluster.connect(&[1, 2]);
+        cluster.delete_and_reap(1);
+        cluster.connect(&[2, 3]);
+        [cluster.get(3)]
+    });
+}

@@ -1,0 +1,28 @@
+//! One scenario for each rule of strong keyspaces. It runs as it is, and again with the bug that breaks the rule.
+
+mod calls;
+mod checkpoints;
+mod cluster;
+mod lifetimes;
+mod losses;
+mod moves;
+mod retries;
+mod terms;
+
+use crate::mutant::{Mutant, Planted};
+use crate::ring::Durability;
+use crate::wire::client::{Action, Condition};
+use cluster::Cluster;
+use cluster::Kind::{Proposal, Vote};
+
+/// Clients get the `right` answers in a scenario, and the `wrong` ones if the bug is planted.
+#[track_caller]
+fn shows<const N: usize>(
+    bug: Mutant,
+    right: [&str; N],
+    wrong: [&str; N],
+    scenario: impl Fn(Planted) -> [String; N],
+) {
+    assert_eq!(scenario(Planted::NONE), right);
+    assert_eq!(scenario(Planted::one(bug)), wrong, "with {bug:?}");
+}

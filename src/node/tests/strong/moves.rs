@@ -1,0 +1,78 @@
+//! Node 3's copy moves to node 4.
+
+use super::*;
+
+#[test]
+fn a_new_owner_makes_no_majority_before_it_has_the_copy() {
+    shows(Mutant::NewOwnerCountsAlone, ["applied", "failed"], ["applied", "a"], |planted| {
+        let mut cluster = Cluster::new(4, 3, Durability::Sync, planted);
+        cluster.put(1, "a");
+        cluster.connect(&[2, 3]);
+        let put = cluster.put(2, "b");
+        cluster.connect(&[1, 4]);
+        cluster.begin_move(&[1, 2, 3, 4]);
+        [put, cluster.get(1)]
+    });
+}
+
+#[test]
+fn a_former_owner_makes_no_majority() {
+    shows(Mutant::AcceptOldOwners, ["applied", "failed"], ["applied", "a"], |planted| {
+        let mut cluster = Cluster::new(4, 3, Durability::Sync, planted);
+        cluster.put(1, "a");
+        cluster.connect(&[2, 3, 4]);
+        cluster.begin_move(&[2, 3, 4]);
+        cluster.finish_move(&[2, 3, 4]);
+        let put = cluster.put(2, "b");
+        cluster.connect(&[1, 3]);
+        [put, cluster.get(1)]
+    });
+}
+
+#[test]
+fn a_new_owner_knows_what_was_reaped_before_the_move() {
+    for bug in [Mutant::MoveWithoutCheckpoint, Mutant::SwitchWithoutStream] {
+        shows(bug, ["missing"], ["a"], |planted| {
+            let mut cluster = Cluster::new(4, 3, Durability::Sync, planted);
+            cluster.put(1, "a");
+            cluster.connect(&[2, 3, 4]);
+            cluster.delete_and_reap(2);
+            cluster.hold(|message| matches!(message, (Proposal, ..)));
+            cluster.begin_move(&[1, 2, 3, 4]);
+            cluster.pass(3000);
+            if !cluster.has_arrived {
+                cluster.hold(|_| false);
+            }
+            cluster.finish_move(&[1, 2, 3, 4]);
+            cluster.lose_held();
+            cluster.connect(&[1, 4]);
+            [cluster.get(1)]
+        });
+    }
+}
+
+#[test]
+fn a_comparison_from_before_a_move_does_not_complete_it() {
+    shows(Mutant::KeepTermOverEpochs, ["failed", "a"], ["applied", "a"], |planted| {
+        let mut cluster = Cluster::new(4, 3, Durability::Sync, planted);
+        cluster.put(1, "a");
+        // Node 1 compares the copies. Before it has the votes, node 2 takes the second term and the move begins.
+        cluster.hold(|message| matches!(message, (Vote | Proposal, _, 1)));
+        cluster.ask_for_checkpoint(1);
+        cluster.get(2);
+        cluster.begin_move(&[1, 2, 3, 4]);
+        cluster.pass(1500);
+        // A checkpoint of the first term would leave node 4 free to promise the second one again.
+        cluster.hold(|message| matches!(message, (Proposal, _, 1..=3)));
+        cluster.pass(3000);
+        if cluster.has_arrived {
+            cluster.finish_move(&[1, 2, 3, 4]);
+        }
+        cluster.lose_held();
+        cluster.cut_power(1);
+        cluster.connect(&[1, 4]);
+        let put = cluster.put(1, "b");
+        cluster.connect(&[2, 3, 4]);
+        [put, cluster.get(2)]
+    });
+}

@@ -1,0 +1,61 @@
+//! Changes of the leader.
+
+use super::*;
+
+#[test]
+fn a_term_has_one_leader() {
+    shows(Mutant::PromiseTwice, ["applied", "b"], ["applied", "a"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        cluster.connect(&[2, 3]);
+        cluster.put(2, "a");
+        // Node 1 has not heard of the second term, and asks for it too.
+        cluster.cut_power(1);
+        cluster.connect(&[1, 3]);
+        let put = cluster.put(1, "b");
+        cluster.connect(&[2, 3]);
+        [put, cluster.get(2)]
+    });
+}
+
+#[test]
+fn a_deposed_leader_does_not_answer_from_its_copy() {
+    for bug in [Mutant::AcceptOldTerm, Mutant::ReadWithoutConfirm] {
+        shows(bug, ["applied", "b"], ["applied", "a"], |planted| {
+            let mut cluster = Cluster::of_three(planted);
+            cluster.put(1, "a");
+            cluster.connect(&[2, 3]);
+            let put = cluster.put(2, "b");
+            cluster.connect(&[1, 3]);
+            [put, cluster.get(1)]
+        });
+    }
+}
+
+#[test]
+fn a_new_leader_finds_the_write_that_it_missed() {
+    shows(Mutant::TrustOwnRegister, ["applied", "b"], ["applied", "a"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        cluster.put(1, "a");
+        cluster.connect(&[1, 2]);
+        let put = cluster.put(1, "b");
+        cluster.connect(&[2, 3]);
+        [put, cluster.get(3)]
+    });
+}
+
+#[test]
+fn a_write_that_only_its_leader_had_stays_once_it_is_read() {
+    for bug in [Mutant::ReadWithoutWriteBack, Mutant::KeepTermInDoubt] {
+        shows(bug, ["b", "b"], ["b", "a"], |planted| {
+            let mut cluster = Cluster::of_three(planted);
+            cluster.put(1, "a");
+            cluster.hold(|message| matches!(message, (Proposal, ..)));
+            assert_eq!(cluster.put(1, "b"), "unknown");
+            cluster.lose_held();
+            cluster.connect(&[1, 2]);
+            let first = cluster.get(1);
+            cluster.connect(&[2, 3]);
+            [first, cluster.get(2)]
+        });
+    }
+}
