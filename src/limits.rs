@@ -503,8 +503,8 @@ pub const STRONG_SWEEP_MS: (u64, u64) = (5, 1000);
 pub const STRONG_SWEEP_SHARDS: usize = 128;
 /// Keys walked in one step of that sweep: about a quarter of a millisecond.
 pub const STRONG_SWEEP_KEYS: usize = 2000;
-/// Passes of that sweep for which a shard's dead keys wait while an owner's copy is being repaired.
-pub const UNEQUAL_SWEEPS_MAX: u32 = 30;
+/// How long a strong shard's dead keys wait while an owner's copy is being repaired.
+pub const REMOVAL_WAIT_MS: u64 = 30_000;
 /// How often the other clocks are read, if there is a strong keyspace.
 pub const CLOCK_ASK_MS: u64 = 1000;
 /// A slower reading of a clock is ignored. A key may end twice this late.

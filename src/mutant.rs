@@ -169,6 +169,8 @@ pub enum Mutant {
     KeepTermOverEpochs,
     /// A leader proposes a checkpoint although no majority has the same copy.
     CheckpointUncompared,
+    /// A leader proposes a checkpoint although anti-entropy has changed its copy since the comparison.
+    CheckpointAfterMerge,
     /// A replica accepts a checkpoint of a copy that differs from its own.
     CheckpointUnequal,
     /// A replica stores a register that is older than its last checkpoint.
@@ -283,6 +285,7 @@ impl Mutant {
         ("keep-term-in-doubt", Mutant::KeepTermInDoubt),
         ("keep-term-over-epochs", Mutant::KeepTermOverEpochs),
         ("checkpoint-uncompared", Mutant::CheckpointUncompared),
+        ("checkpoint-after-merge", Mutant::CheckpointAfterMerge),
         ("checkpoint-unequal", Mutant::CheckpointUnequal),
         ("merge-below-floor", Mutant::MergeBelowFloor),
         ("tell-without-floor", Mutant::TellWithoutFloor),

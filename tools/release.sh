@@ -72,6 +72,10 @@ for keyspace in os default; do
     done
   done
 done
+"$bin/gtstore" keyspace create strong --strong >/dev/null
+for pipeline in 1 16; do
+  train strong --fill --routing direct --pipeline "$pipeline" --duration 2
+done
 # Workload f writes with the context of a read.
 for keyspace in os siblings; do
   train "$keyspace" --fill --workload f --distribution uniform --pipeline 16 --duration 3

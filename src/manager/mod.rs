@@ -518,13 +518,10 @@ impl Manager {
 /// Adds a keyspace, or finds the one of equal name and settings.
 fn make_keyspace(table: &mut Table, name: &str, settings: KeyspaceSettings) -> Result<KeyspaceId, String> {
     use crate::ring::{Durability, NameError};
-    let is_strong = settings == KeyspaceSettings::strong(settings.n, settings.durability);
+    let (settings, is_strong) = settings.resolved();
     if is_strong && settings.durability == Durability::Memory {
         return Err("a strong keyspace needs the disk: its durability is sync or os".to_owned());
     }
-    let majority = settings.n / 2 + 1;
-    let settings =
-        if is_strong { KeyspaceSettings { r: majority, w: majority, ..settings } } else { settings };
     Keyspace::check(name, &settings, table.n).map_err(|error| match error {
         NameError::BadName => format!("{name:?} is no keyspace name: 1 to 64 of a-z A-Z 0-9 _ . -"),
         NameError::BadQuorum { n_max } => {

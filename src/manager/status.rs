@@ -24,7 +24,7 @@ impl Manager {
             && self.created.len() < WISHES_MAX
             && let Some((keyspace, entry)) = self.table.keyspace(name)
             && entry.name == *name
-            && entry.settings == *settings
+            && (entry.settings, keyspace.is_strong()) == settings.resolved()
         {
             // Scripts repeat the creation at every start, perhaps of the whole cluster. Keyspaces are permanent,
             // so no new table is needed.

@@ -39,7 +39,7 @@ impl Node {
             Input::LinkDown { peer, lane } => {
                 env.peers.set_link(peer, lane, false, now);
                 env.peers.schedule.check_soon(now);
-                self.route_to_all(|| Event::Lost(peer, lane));
+                self.lose(peer, lane);
             }
             Input::ManagerUp => self.on_manager_up(),
             Input::ManagerDown => self.is_manager_up = false,
@@ -268,6 +268,12 @@ impl Node {
             }
             base.out.push(Output::Stopped);
         }
+    }
+
+    /// No more replies will come from a peer on this lane.
+    pub(super) fn lose(&mut self, peer: NodeId, lane: Lane) {
+        self.route_to_all(|| Event::Lost(peer, lane));
+        self.requests.strong.on_peer_lost(&self.env);
     }
 
     /// Passes an event to every row.

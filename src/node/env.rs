@@ -77,15 +77,19 @@ impl Env {
             .filter(|&node| node != self.me() && self.reaches(node))
     }
 
-    /// The owner that should lead a strong shard: the first that is well and has room. Nodes that disagree about this
-    /// take terms from each other, which is slow but safe.
+    /// The owner that should lead a strong shard: the first that is well, with room and no damage. Nodes that disagree
+    /// about this take terms from each other, which is slow but safe.
     pub fn leader_of(&self, shard: Shard) -> Option<NodeId> {
         let mut best = None;
         for node in self.base.view.slots_of(shard).iter().map(Slot::holder) {
-            match if node == self.me() { Some(self.replica.room()) } else { self.peers.fitness(node) } {
-                Some(Room::Enough) => return Some(node),
-                Some(Room::Low) => best = best.or(Some(node)),
-                Some(Room::Full) | None => {}
+            let state = match node == self.me() {
+                true => Some((self.replica.room(), self.replica.engine.quarantined().next().is_some())),
+                false => self.peers.vitals_if_well(node).map(|vitals| (vitals.room, vitals.damaged > 0)),
+            };
+            match state {
+                Some((Room::Enough, false)) => return Some(node),
+                Some((Room::Enough | Room::Low, _)) => best = best.or(Some(node)),
+                Some((Room::Full, _)) | None => {}
             }
         }
         best

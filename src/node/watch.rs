@@ -12,7 +12,6 @@ use super::base::Asker;
 use super::env::Env;
 use super::io::{Lane, Output};
 use super::peers::Next;
-use super::pending::Event;
 use crate::engine::FileName;
 use crate::limits::STALL_MS;
 use crate::types::{Epoch, Health, Lived, NodeId};
@@ -161,6 +160,6 @@ impl Node {
             Health::Down => log::warn!("node {peer} is down: it answers nobody who was asked"),
             Health::Up | Health::Suspected => {}
         }
-        self.route_to_all(|| Event::Lost(peer, Lane::Foreground));
+        self.lose(peer, Lane::Foreground);
     }
 }

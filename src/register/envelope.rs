@@ -54,10 +54,7 @@ impl Register {
         let is_deleted = sibling.expiry == Some(WallMs::DELETED);
         let Content::Value(bytes) = &sibling.content else {
             // Compaction has emptied it. Other owners may still have the value, so its end must be accepted.
-            return Ok(Self {
-                expiry: (!is_deleted).then_some(WallMs(0)),
-                ..Self::absent(last_change(sibling.stamp))
-            });
+            return Ok(Self { expiry: Some(WallMs(0)), ..Self::absent(last_change(sibling.stamp)) });
         };
         let mut reader = Reader::new(bytes.clone());
         let (version, changed, horizon) = (reader.u64()?, Stamp(reader.u64()?), Stamp(reader.u64()?));

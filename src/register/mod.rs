@@ -127,7 +127,7 @@ impl Register {
             Some(_) | None => {}
         }
         if !self.takes(operation.stamp, rules) {
-            return Ran::WrongClock(self.horizon.max(Stamp::at(time.latest)));
+            return Ran::WrongClock(last_change(self.horizon).next().max(Stamp::at(time.latest)));
         }
         let asked = if planted.is(Mutant::ReceiptBelowStamp) { Stamp(0) } else { operation.stamp };
         let stamp = self.changed.max(asked).max(Stamp::at(time.earliest)).next();

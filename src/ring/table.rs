@@ -243,6 +243,15 @@ impl Member {
 }
 
 impl KeyspaceSettings {
+    /// What a request to create a keyspace means: the settings for the table, and whether the keyspace is strong.
+    pub(crate) fn resolved(self) -> (Self, bool) {
+        let is_strong = self == Self::strong(self.n, self.durability);
+        (
+            if is_strong { Self { durability: self.durability, ..Self::majority(self.n) } } else { self },
+            is_strong,
+        )
+    }
+
     /// The settings that create a strong keyspace with `n` copies. R and W are 0, because it always uses majorities.
     #[must_use]
     pub fn strong(n: u8, durability: Durability) -> Self {

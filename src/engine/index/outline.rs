@@ -109,7 +109,7 @@ pub(crate) const MS_PER_HOUR: u64 = 3_600_000;
 /// The hour in which a value expires, if it has an expiry.
 pub(crate) fn last_hour(expiry: Option<WallMs>, kind: Kind) -> Option<u64> {
     match kind {
-        Kind::Value(_) => expiry.map(|at| at.0 / MS_PER_HOUR),
+        Kind::Value(_) => expiry.filter(|&at| at != WallMs::DELETED).map(|at| at.0 / MS_PER_HOUR),
         Kind::Tombstone | Kind::Emptied => None,
     }
 }

@@ -28,7 +28,7 @@ use crate::engine::{DiskEvent, Engine, FileName, Intent, ReadFault, Stretch, Tic
 use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, SPACE_PERCENT_TIGHT};
 use crate::mutant::Mutant;
 use crate::ring::Durability;
-use crate::types::{Dot, Instant, Key, Now, Shard};
+use crate::types::{Dot, Instant, Key, Now, Shard, WallMs};
 use crate::version::{Content, Sibling};
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -315,11 +315,14 @@ impl Engine {
             location.is_some_and(|location| location.position == position)
         };
         let past = self.empties_before();
+        // A strong key's tombstone keeps its receipts until a checkpoint removes it.
+        let is_spent =
+            |sibling: &Sibling| sibling.has_expired(past) && sibling.expiry != Some(WallMs::DELETED);
         let needed: Vec<Sibling> = merge
             .added
             .into_iter()
             .filter(|sibling| lies_here(sibling.dot))
-            .map(|sibling| if sibling.has_expired(past) { emptied(sibling) } else { sibling })
+            .map(|sibling| if is_spent(&sibling) { emptied(sibling) } else { sibling })
             .collect();
         if needed.is_empty() {
             return;

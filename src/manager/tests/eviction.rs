@@ -44,6 +44,20 @@ fn of_two_that_are_gone_at_once_both_are_given_up_and_all_they_had_is_rebuilt() 
 }
 
 #[test]
+fn a_strong_keyspace_never_loses_a_majority_to_automatic_eviction() {
+    let mut bench = cluster(3, 6);
+    let settings = KeyspaceSettings::strong(3, crate::ring::Durability::Sync);
+    let message = ClientRequest::CreateKeyspace { name: "locks".to_owned(), settings };
+    bench.tell(Input::Client { conn: ConnId(99), request: RequestId(1), message });
+    (5..=6).for_each(|node| bench.die(node));
+    settle(&mut bench, 3 * EVICT_AFTER_MS);
+    assert_eq!(states(&bench, [5, 6]), [Normal, Normal]);
+    bench.join(5);
+    settle(&mut bench, EVICT_AFTER_MS);
+    assert_eq!(states(&bench, [5, 6]), [Normal, Removed]);
+}
+
+#[test]
 fn while_one_is_rebuilt_another_that_this_does_not_wait_for_is_kept() {
     let evict_after_ms = Some(EVICT_AFTER_MS);
     let mut bench = Bench::of(Options { sectors: Some(1), evict_after_ms, ..Bench::options() }, 6, |_| "");

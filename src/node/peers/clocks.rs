@@ -1,8 +1,8 @@
-//! The cluster's time, by which strong keys expire: the median of the clocks of all nodes and of the manager.
+//! The cluster's time, by which strong keys expire: the median of the clocks of all nodes.
 //!
 //! Each clock is asked once a second. A reading is kept as two bounds on its distance from this node's monotonic
 //! clock, so a slow reply widens the bounds and does not shift them, and a node that has died still counts for a while.
-//! The manager is the third clock when two nodes are left and disagree.
+//! The manager's clock breaks the tie among an even number. It does not count otherwise, since it is often a node's.
 
 use crate::limits::{
     CLOCK_ASK_MS, CLOCK_READING_KEPT_MS, CLOCK_REPLY_MS_MAX, CLOCK_STEP_MS, CLOCKS_AGREE_MS,
@@ -70,7 +70,9 @@ impl Clocks {
     }
 
     fn find_median(&mut self) {
-        let all = self.readings.values().map(|reading| reading.bounds_ms).chain([(self.own_ms, self.own_ms)]);
+        let nodes = self.readings.range(NodeId(1)..).map(|(_, reading)| reading);
+        let manager = self.readings.get(&NodeId(0)).filter(|_| nodes.clone().count() % 2 == 1);
+        let all = nodes.chain(manager).map(|reading| reading.bounds_ms).chain([(self.own_ms, self.own_ms)]);
         let (mut lows, mut highs): (Vec<i64>, Vec<i64>) = all.unzip();
         let count = lows.len();
         let (low, high) =
@@ -96,10 +98,14 @@ mod tests {
     const HOUR: u64 = 3_600_000;
     const START: Instant = Instant(5_000_000);
 
+    /// `others` are the clocks of a peer, the manager, and another peer.
     fn time_with(own: u64, others: &[u64]) -> (Clocks, Option<(u64, u64)>) {
         let (mut clocks, now) = (Clocks::default(), Now { mono: START, wall: WallMs(own) });
         assert!(clocks.take_turn(now));
-        (0..).zip(others).for_each(|(node, &wall)| clocks.note(NodeId(node), START, WallMs(wall), START));
+        [1, 0, 2]
+            .into_iter()
+            .zip(others)
+            .for_each(|(node, &wall)| clocks.note(NodeId(node), START, WallMs(wall), START));
         let time = clocks.time(now).map(|time| (time.earliest.0, time.latest.0));
         (clocks, time)
     }
@@ -108,7 +114,7 @@ mod tests {
     fn one_wrong_clock_moves_nothing() {
         for wrong in [NOON - HOUR, NOON + HOUR] {
             for (own, others) in
-                [(wrong, &[NOON, NOON][..]), (NOON, &[wrong, NOON]), (NOON, &[NOON, wrong, NOON])]
+                [(wrong, &[NOON, NOON][..]), (NOON, &[wrong, NOON]), (NOON, &[wrong, wrong, NOON])]
             {
                 assert_eq!(time_with(own, others).1, Some((NOON - 1, NOON + 2)));
             }

@@ -25,7 +25,8 @@ use super::io::{Lane, Output};
 use crate::limits::{PEER_SUSPECT_MS, PROBE_MS};
 use crate::mutant::Planted;
 use crate::ring::Table;
-use crate::types::{Health, Incarnation, Instant, Lived, NodeId, Room};
+use crate::types::{Health, Incarnation, Instant, Lived, NodeId};
+use crate::wire::Vitals;
 use crate::wire::peer::Heartbeat;
 use clocks::Clocks;
 use full_fallbacks::FullFallbacks;
@@ -234,9 +235,9 @@ impl Peers {
         self.peers.get(&node).is_some_and(|peer| peer.has_link(lane) && peer.is_well())
     }
 
-    /// Whether a peer can lead strong shards: none unless it is well, and otherwise the state of its disk.
-    pub fn fitness(&self, node: NodeId) -> Option<Room> {
-        self.peers.get(&node).filter(|peer| peer.is_well()).map(|peer| peer.heartbeat.vitals.room)
+    /// The vitals of a peer that is well.
+    pub fn vitals_if_well(&self, node: NodeId) -> Option<&Vitals> {
+        self.peers.get(&node).filter(|peer| peer.is_well()).map(|peer| &peer.heartbeat.vitals)
     }
 
     /// Whether a lane's link is open, even if the peer is silent.

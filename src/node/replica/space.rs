@@ -114,7 +114,7 @@ impl Replica {
         if self.space.takes(is_delete) { Ok(()) } else { Err(Reason::DiskFull { node: self.identity.node }) }
     }
 
-    /// Refuses a vote that has no room. A value is held to the limit for copies, because a read may have to write it.
+    /// Refuses a vote that has no room. A value may use most of the reserve, because a read may have to write it.
     pub(super) fn check_space_for_vote(
         &self,
         adds_value: bool,
@@ -123,7 +123,7 @@ impl Replica {
         if self.engine.is_disk_behind(durability) {
             return Err(Refusal::Overloaded);
         }
-        if self.space.is_full || adds_value && self.space.is_scarce { Err(Refusal::Full) } else { Ok(()) }
+        if self.space.is_full || adds_value && self.space.is_last { Err(Refusal::Full) } else { Ok(()) }
     }
 
     /// Whether there is room for a coordinator's write `dot`, or for the whole object if there is no dot.

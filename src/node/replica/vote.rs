@@ -23,6 +23,8 @@ pub struct Voter {
     written: Ticket,
     /// For shards that are moving here: the configuration under which a checkpoint was last accepted.
     arrived: BTreeMap<Shard, Epoch>,
+    /// Shards that a move or a repair has changed since this node last had them compared.
+    pub repaired: BTreeSet<Shard>,
     /// The shards in which this node is a learner.
     pub learning: BTreeSet<Shard>,
     /// Shards that need their leader's attention, each with the keys that it must write again.
@@ -51,7 +53,10 @@ impl Replica {
             self.prefetch_accepts(group);
             votes.extend(group.iter().map(|proposal| self.vote(proposal, base)));
         }
-        match proposals.iter().find(|proposal| proposal.motion != Motion::Confirm) {
+        // Refusals do not wait, or they would pile up behind a disk that hangs.
+        // "Promised" does: it may answer a repeated election, and must not overtake the first vote.
+        let waits = votes.iter().any(|vote| !matches!(vote, Vote::Refused(_)));
+        match proposals.iter().find(|proposal| waits && proposal.motion != Motion::Confirm) {
             Some(first) if !self.planted.is(Mutant::VoteBeforeDurable) => {
                 let durability = base.view.durability(first.place.keyspace);
                 self.reply_when_durable(
@@ -96,6 +101,7 @@ impl Replica {
                 self.promise(shard, ballot, durability);
                 let merged = self.engine.merge(shard, key, object, durability);
                 if merged.changed {
+                    self.voter.repaired.insert(shard);
                     self.voter.note(merged.ticket, durability);
                 }
             }
@@ -109,13 +115,14 @@ impl Replica {
     }
 
     /// Acknowledges that these shards, which are moving here, have each accepted a checkpoint during the move.
+    /// Otherwise their leaders are asked for one, and the sender must ask again.
     pub fn confirm_arrival(&mut self, to: Asker, places: &[Place], base: &mut Base) -> Result<(), Refusal> {
         let mut outcome = Ok(());
         for &place in places {
             base.view.check_owner(place, None)?;
             if self.voter.arrived.get(&place.shard()) != Some(&place.conf_epoch) {
                 self.voter.untended.entry(place.shard()).or_default();
-                outcome = Err(Refusal::Unreadable);
+                outcome = Err(Refusal::Overloaded);
             }
         }
         outcome.map(|()| {
@@ -137,7 +144,7 @@ impl Replica {
         if !place.keyspace.is_strong() || !ballot.is_valid() || self.withholds(shard) {
             return Err(Refusal::Unreadable);
         }
-        let Votes { promised, reaped, is_learner, .. } = self.engine.votes(shard);
+        let Votes { promised, floor, reaped, is_learner } = self.engine.votes(shard);
         let is_late = match motion {
             Motion::Elect(_) if !self.planted.is(Mutant::PromiseTwice) => ballot.term() <= promised,
             _ => ballot.term() < promised && !self.planted.is(Mutant::AcceptOldTerm),
@@ -170,7 +177,16 @@ impl Replica {
                 let (reaped, is_learner) = (reaped.max(raised), is_learner && !admits);
                 let votes =
                     Votes { promised: promised.max(ballot.term()), floor: ballot, reaped, is_learner };
-                self.accept_checkpoint(place, (root, dead), votes, base)?;
+                let is_new = ballot > floor;
+                if is_new
+                    && root != self.engine.tree_root(shard)
+                    && !self.planted.is(Mutant::CheckpointUnequal)
+                {
+                    return Ok(Vote::Differs);
+                }
+                if is_new {
+                    self.accept_checkpoint(place, dead, votes, base);
+                }
             }
         }
         Ok(Vote::Agreed { is_learner: is_learner && !self.planted.is(Mutant::LearnerVotes), report })
@@ -189,20 +205,8 @@ impl Replica {
         }
     }
 
-    fn accept_checkpoint(
-        &mut self,
-        place: Place,
-        (root, dead): (u64, &[Key]),
-        votes: Votes,
-        base: &Base,
-    ) -> Result<(), Refusal> {
+    fn accept_checkpoint(&mut self, place: Place, dead: &[Key], votes: Votes, base: &Base) {
         let (shard, durability) = (place.shard(), base.view.durability(place.keyspace));
-        if votes.floor <= self.engine.votes(shard).floor {
-            return Ok(());
-        }
-        if root != self.engine.tree_root(shard) && !self.planted.is(Mutant::CheckpointUnequal) {
-            return Err(Refusal::Unreadable);
-        }
         // The floor is logged first: without it, a removed key would look as if it had never been written.
         if base.view.is_arriving(place.sector, base.view.me()) && !votes.is_learner {
             // Synced in an `os` keyspace, too, because the old owner will drop its copy.
@@ -215,7 +219,6 @@ impl Replica {
             let removed = self.engine.forget(shard, key, &votes.floor.dot().into(), durability);
             self.voter.note(removed.ticket, durability);
         }
-        Ok(())
     }
 
     fn promise(&mut self, shard: Shard, ballot: Ballot, durability: Durability) {

@@ -72,6 +72,8 @@ pub enum Vote {
     },
     /// It has promised this term.
     Promised(Term),
+    /// Its copy is not the checkpoint's.
+    Differs,
     /// It cannot take part.
     Refused(Refusal),
 }
@@ -150,6 +152,6 @@ enums! {
         4 => Confirm,
         5 => Checkpoint { root, dead: List<REAPED_AT_ONCE, Max<KEY_BYTES_MAX>>, reaped, admits },
     }
-    Vote, "vote" { 0 => Agreed { is_learner, report }, 1 => Promised(term), 2 => Refused(refusal) }
+    Vote, "vote" { 0 => Agreed { is_learner, report }, 1 => Promised(term), 2 => Refused(refusal), 3 => Differs }
     Report, "report" { 0 => Nothing, 1 => Shard { is_same, reaped }, 2 => Key { accepted, reaped } }
 }

@@ -6,7 +6,8 @@ use crate::node::env::Env;
 use crate::node::requests::check::Checked;
 use crate::node::requests::request::{NotBegun, ReplyTo};
 use crate::register::{Operation, Ran, Register, Rules};
-use crate::types::{Actor, Dot, Instant, Key, Stamp};
+use crate::ring::Slot;
+use crate::types::{Actor, Dot, Instant, Key, NodeId, Room, Stamp};
 use crate::version::{Content, Context};
 use crate::wire::client::{
     Action, Command, Condition, DataReply, DataRequest, DataResult, Provenance, Reason, RequestRef, Status,
@@ -72,6 +73,9 @@ impl Call {
         };
         let adds_value = matches!(command.action, Action::Put(_) | Action::Add(_) | Action::Append(_));
         env.replica.check_space(!adds_value, checked.settings.durability)?;
+        if adds_value {
+            check_room(checked, env)?;
+        }
         call.operation = Some(Operation { id: write.op, stamp: write.stamp, command, ttl_ms: write.ttl_ms });
         call.may_be_applied = write.attempt > 0;
         call.bytes += write.value.map_or(0, <[u8]>::len);
@@ -87,7 +91,7 @@ impl Call {
         Outcome::Ran(ran)
     }
 
-    pub(super) fn answer(&self, outcome: Outcome, key_mark: u32, by: Provenance, env: &mut Env) {
+    pub(super) fn answer(&self, outcome: Outcome, key_mark: u32, mut by: Provenance, env: &mut Env) {
         env.traffic.quorum_answered(env.base.now, self.started);
         if let Outcome::Ran(Ran::Now(_)) = outcome {
             let counts = &mut env.traffic.strong;
@@ -107,6 +111,10 @@ impl Call {
             }
             Outcome::Ran(Ran::WrongClock(_) | Ran::Superseded) => DataResult::Refused(Reason::Unconfirmed),
         };
+        if let DataResult::Stored { context } | DataResult::Found { context, .. } = &result {
+            let voters = by.trace.iter_mut().filter(|step| step.answered_us.is_some());
+            voters.for_each(|step| step.dots = vec![Dot { actor: Actor::default(), seq: context.stamp.0 }]);
+        }
         self.to.send(DataReply { by, result }, env);
     }
 
@@ -163,6 +171,15 @@ pub(super) fn read_local(
     let result = found(shown(&register), env.replica.key_marks(checked.place.keyspace).of(key));
     to.send(DataReply { by: Provenance { answered: 1, ..checked.provenance(env.me(), env) }, result }, env);
     Ok(())
+}
+
+/// Refuses a new value if the owners that have room are no majority. The leader could not take it back.
+fn check_room(checked: &Checked, env: &Env) -> Result<(), Reason> {
+    let holders = || checked.slots(env).iter().map(Slot::holder);
+    let lacks_room = |&node: &NodeId| env.peers.heartbeat(node).vitals.room != Room::Enough;
+    let Some(node) = holders().find(lacks_room) else { return Ok(()) };
+    let fit = holders().filter(|node| env.reaches(*node) && !lacks_room(node));
+    if fit.count() >= usize::from(checked.quorum) { Ok(()) } else { Err(Reason::DiskFull { node }) }
 }
 
 fn shown(register: &Register) -> Option<Version> {

@@ -11,7 +11,7 @@
 
 use super::dead::is_dead;
 use super::round::{Decision, Proposer, Rounds};
-use crate::limits::{ELECTION_PAUSE_MS, UNEQUAL_SWEEPS_MAX};
+use crate::limits::{ELECTION_PAUSE_MS, REMOVAL_WAIT_MS};
 use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::register::last_change;
@@ -44,8 +44,8 @@ pub(super) struct Lead {
     pub(super) dead: Vec<Key>,
     /// Owners that have asked for a checkpoint.
     askers: Vec<NodeId>,
-    /// Comparisons in a row in which some owner differed.
-    unequal: u32,
+    /// While some owner's copy differs: until when removals wait for its repair.
+    repair_by: Option<Instant>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -81,6 +81,15 @@ pub(super) fn can_lead(shard: Shard, env: &Env) -> bool {
 }
 
 impl Leads {
+    /// Ends the terms that have lost their majority. New writes then fail, where their outcome would be unknown.
+    pub(super) fn resign_if_unable(&mut self, env: &Env) {
+        for lead in self.0.values_mut().flatten().flatten() {
+            if lead.phase == Phase::Leading && !can_lead(lead.place.shard(), env) {
+                lead.resign(env);
+            }
+        }
+    }
+
     pub(super) fn of(&mut self, shard: Shard, env: &Env) -> &mut Lead {
         let (sectors, at) = (self.0.entry(shard.0).or_default(), usize::from(shard.1.0));
         if sectors.len() <= at {
@@ -92,7 +101,7 @@ impl Leads {
 
 impl Lead {
     fn new(place: Place) -> Self {
-        let (ballot, rival, failures, parked, due, dead, askers, unequal) = Default::default();
+        let (ballot, rival, failures, parked, due, dead, askers, repair_by) = Default::default();
         Self {
             place,
             ballot,
@@ -103,7 +112,7 @@ impl Lead {
             due,
             dead,
             askers,
-            unequal,
+            repair_by,
         }
     }
 
@@ -146,7 +155,7 @@ impl Lead {
         let is_needed = !self.has_checkpoint(env) || !self.askers.is_empty() || !self.dead.is_empty();
         if self.phase == Phase::Leading && is_needed {
             self.phase = Phase::Comparing;
-            self.propose(Motion::Compare(self.root(env)), Proposer::Lead, rounds, env);
+            self.propose(Motion::Compare(self.root_to_compare(env)), Proposer::Lead, rounds, env);
         }
     }
 
@@ -176,6 +185,11 @@ impl Lead {
         matches!(self.phase, Phase::Electing | Phase::Checkpointing)
     }
 
+    /// Whether a checkpoint would now remove dead keys, as far as is known.
+    pub(super) fn removes(&self, env: &Env) -> bool {
+        self.has_checkpoint(env) && self.repair_by.is_none() && !env.base.view.is_moving(self.place.sector)
+    }
+
     /// Whether all keys have been taken over in this term.
     pub(super) fn has_checkpoint(&self, env: &Env) -> bool {
         self.is_active() && env.replica.engine.votes(self.place.shard()).floor.term() == self.ballot.term()
@@ -202,7 +216,7 @@ impl Lead {
         (self.place, self.ballot) = (env.base.view.place(shard), Ballot::after(highest));
         (self.phase, self.due) = (Phase::Electing, WallMs(0));
         env.traffic.strong.elections += 1;
-        match self.propose(Motion::Elect(self.root(env)), Proposer::Lead, rounds, env) {
+        match self.propose(Motion::Elect(self.root_to_compare(env)), Proposer::Lead, rounds, env) {
             true => Standing::Deciding,
             false => Standing::Paused,
         }
@@ -226,14 +240,18 @@ impl Lead {
         let differing = decision.differing.iter().filter(|&&node| is_streamed(node));
         env.replica.ledger.unhinted.extend(differing.map(|&node| (node, shard)));
         // Removals would make a copy that is being repaired differ again, so they wait for a while.
-        self.unequal =
-            if decision.differing.is_empty() { 0 } else { (self.unequal + 1) % UNEQUAL_SWEEPS_MAX };
+        let (now, differs) = (env.now(), !decision.differing.is_empty());
+        self.repair_by =
+            self.repair_by.or(Some(now.after_ms(REMOVAL_WAIT_MS))).filter(|&by| differs && now < by);
         let mut dead = std::mem::take(&mut self.dead);
-        if self.unequal > 0 || env.base.view.is_moving(shard.1) {
+        if self.repair_by.is_some() || env.base.view.is_moving(shard.1) {
             dead.clear();
         }
         let is_needed = !self.has_checkpoint(env) || !askers.is_empty() || !dead.is_empty();
-        if is_needed && (decision.is_same || env.is_planted(Mutant::CheckpointUncompared)) {
+        // A register that anti-entropy has brought meanwhile may be below the majority's floor.
+        let is_unchanged =
+            !env.replica.voter.repaired.contains(&shard) || env.is_planted(Mutant::CheckpointAfterMerge);
+        if is_needed && is_unchanged && (decision.is_same || env.is_planted(Mutant::CheckpointUncompared)) {
             let admits = decision.is_unanimous || env.is_planted(Mutant::AdmitByMajority);
             self.checkpoint(dead, decision.reports.reaped, admits, rounds, env);
         }
@@ -274,6 +292,11 @@ impl Lead {
         let chance = XxHash3_64::oneshot_with_seed(env.me().0.into(), &self.ballot.0.to_le_bytes());
         self.phase = Phase::Following(env.now().after_us(pause_us / 2 + chance % pause_us));
         self.failures = self.failures.saturating_add(1);
+    }
+
+    fn root_to_compare(&self, env: &mut Env) -> u64 {
+        env.replica.voter.repaired.remove(&self.place.shard());
+        self.root(env)
     }
 
     fn root(&self, env: &Env) -> u64 {

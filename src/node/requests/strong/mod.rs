@@ -138,6 +138,11 @@ impl Strong {
         }
     }
 
+    /// A peer can no longer be reached.
+    pub fn on_peer_lost(&mut self, env: &Env) {
+        self.leads.resign_if_unable(env);
+    }
+
     /// Does a slice of the sweep, if it is time.
     pub fn tick(&mut self, env: &mut Env) {
         if env.base.view.has_strong() {

@@ -16,7 +16,7 @@ use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::replica::ballot_of;
 use crate::register::{ClusterTime, Operation, Ran, Register, Rules, last_change};
-use crate::types::{Ballot, Key, Shard, Term, WallMs};
+use crate::types::{Ballot, Key, Shard, Stamp, Term, WallMs};
 use crate::version::{Few, Object};
 use crate::wire::client::Provenance;
 use crate::wire::peer::Motion;
@@ -157,10 +157,13 @@ impl Queue {
             return open(object).ok_or_else(from_peer);
         }
         // An overwrite does not need the old register once its receipts have run out.
-        let changed = last_change(own.ok_or_else(from_peer)?.highest_stamp());
+        // A register whose record was lost has no stamp.
+        let stamp = own.map(|own| own.highest_stamp()).ok_or_else(from_peer)?;
+        let changed = last_change(stamp);
         let (blank, first) =
             (Register::absent(changed), self.calls.first().and_then(|(call, _)| call.operation.as_ref()));
-        if changed <= rules.time.receipts_end()
+        if stamp != Stamp(0)
+            && changed <= rules.time.receipts_end()
             && first.is_some_and(|first| first.overwrites(rules) && blank.takes(first.stamp, rules))
         {
             return Ok(blank);

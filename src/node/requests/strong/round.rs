@@ -85,6 +85,8 @@ struct Round {
     /// Owners whose votes count: they have arrived, and are durable.
     voted: Owners,
     lost: Owners,
+    /// Every owner was reachable at the start, so none can have lost data after another had voted.
+    reached_all: bool,
     started: Instant,
     again_at: Instant,
     /// The timer has fired, so comparisons no longer wait for all owners.
@@ -161,7 +163,7 @@ impl Rounds {
     /// Takes a round's decisions, and keeps it if some are open.
     fn file(&mut self, id: RowId, mut round: Round, env: &mut Env) {
         for at in 0..round.counts.len() {
-            self.decided.extend(round.decide(at, env.me()));
+            self.decided.extend(round.decide(at, env));
         }
         if round.counts.iter().all(|count| count.proposer.is_none()) {
             return env.base.pending.end(id);
@@ -192,8 +194,10 @@ impl Round {
             ),
             false => (majority.all(), now.after_ms(PROPOSE_AGAIN_MS)),
         };
+        let lost = majority.select(|node| !env.reaches(node));
         let mut round = Self {
-            lost: majority.select(|node| !env.reaches(node)),
+            lost,
+            reached_all: lost == 0,
             majority,
             proposals: Arc::new(proposals),
             counts,
@@ -232,6 +236,8 @@ impl Round {
 
     /// Asks the owners that were not asked yet or else the silent ones, with doubling pauses.
     fn ask_again(&mut self, id: RowId, env: &mut Env) {
+        // An owner that was away at the start may be back.
+        self.lost &= self.asked | self.majority.select(|node| !env.reaches(node));
         let (now, awaited) = (env.now(), self.awaited());
         env.peers.pass_over_silent(self.majority.nodes(awaited & self.asked), self.started, now);
         let waited_us = now.micros_since(self.started);
@@ -258,7 +264,7 @@ impl Round {
     }
 
     /// Decides a proposal if its votes allow that. A comparison waits for all owners, to find those that differ.
-    fn decide(&mut self, at: usize, me: NodeId) -> Option<Decision> {
+    fn decide(&mut self, at: usize, env: &Env) -> Option<Decision> {
         let (awaited, majority) = (self.awaited(), &self.majority);
         let (Proposal { place, ballot, motion }, count) = (&self.proposals[at], &mut self.counts[at]);
         let proposer = count.proposer?;
@@ -266,6 +272,13 @@ impl Round {
         let is_carried = majority.decides(agreed, count.learners);
         let waits = match is_carried {
             true => matches!(motion, Motion::Compare(_)) && awaited != 0 && !self.is_overdue,
+            // The awaited owner's disk may hang, while one that has dropped out would agree in a new term.
+            false
+                if self.asked & !agreed & !awaited != 0
+                    && env.now() >= self.started.after_ms(2 * PROPOSE_AGAIN_MS) =>
+            {
+                false
+            }
             false => majority.decides(agreed | awaited, count.learners),
         };
         if waits {
@@ -280,11 +293,11 @@ impl Round {
             term: ballot.term(),
             is_carried,
             reports: count.reports,
-            is_unanimous: agreed & !self.lost == majority.all(),
+            is_unanimous: agreed & !self.lost == majority.all() && self.reached_all,
             is_same: majority.decides(agreed & !count.differing, count.learners),
             differing: majority.nodes(count.differing).collect(),
             may_lack_writes: majority.count(agreed & !count.learners) + needed <= slots,
-            by: Provenance { coordinator: me, answered, fallbacks: 0, needed, slots, trace },
+            by: Provenance { coordinator: env.me(), answered, fallbacks: 0, needed, slots, trace },
         })
     }
 
@@ -298,7 +311,7 @@ impl Count {
         let (is_learner, report) = match vote {
             Vote::Agreed { is_learner, report } => (is_learner, report),
             Vote::Promised(term) => return self.reports.promised = self.reports.promised.max(term),
-            Vote::Refused(_) => return,
+            Vote::Differs | Vote::Refused(_) => return,
         };
         self.agreed |= owner;
         self.learners |= if is_learner { owner } else { 0 };

@@ -65,7 +65,7 @@ impl Sweep {
             (self.walk, lead.due) = (Some(Walk::default()), WallMs(u64::MAX));
         }
         if let Some(walk) = self.walk.take_if(|walk| walk.step(shard, &mut lead.due, budget, env)) {
-            self.is_behind |= walk.is_full();
+            self.is_behind |= walk.is_full() && lead.removes(env);
             lead.dead = walk.dead;
         }
         if should_lead && self.walk.is_none() {

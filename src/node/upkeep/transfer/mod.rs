@@ -136,10 +136,13 @@ impl Stream {
         self.phase = if is_done { Phase::Streamed } else { Phase::Ready(cursor) };
     }
 
-    /// The strong shards whose checkpoint the new owner has yet to confirm.
+    /// The strong shards whose checkpoint the new owner has yet to confirm. One whose holders were all evicted has no
+    /// leader, and starts empty.
     fn unconfirmed(&self, env: &Env) -> Vec<Place> {
         let strong = self.start.shards(env).filter(|shard| shard.0.is_strong() && !self.is_confirmed);
-        strong.map(|shard| env.base.view.place(shard)).collect()
+        let is_held =
+            |&shard: &Shard| env.base.view.route_of(shard).is_holder || env.base.view.has_other_holder(shard);
+        strong.filter(is_held).map(|shard| env.base.view.place(shard)).collect()
     }
 
     fn resume_at(&mut self, mut cursor: Cursor) -> Cursor {
