@@ -54,6 +54,7 @@ pub fn main(args: &[String]) -> ExitCode {
     match Path::new(name).file_name().and_then(|name| name.to_str()) {
         Some("gtstore-manager") => return crate::shell::manager::main(rest),
         Some("gtstore-storage") => return crate::shell::storage::main(rest),
+        Some(lock::STARTER_NAME) => return lock::become_command(rest),
         Some(dev::WATCH_NAME) => return dev::watch(),
         Some(_) | None => {}
     }

@@ -19,13 +19,17 @@ use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SI
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 use std::io::{self, IsTerminal};
-use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::process::{Command, ExitStatus};
+use std::os::unix::process::{CommandExt, ExitStatusExt, parent_id};
+use std::process::{Command, ExitCode, ExitStatus};
 use std::time::Duration;
 use tree::Tree;
 
 /// The program name under which this executable runs as the holder.
 const HOLDER_NAME: &str = "gtstore-lock-holder";
+/// The program name under which it runs just before it becomes the command.
+pub(super) const STARTER_NAME: &str = "gtstore-lock-starter";
+/// The time between SIGTERM and SIGKILL is the lease divided by this.
+const GRACE_SHARE: u32 = 5;
 /// The environment variable that gives the command its fencing number.
 const FENCE_VARIABLE: &str = "GTSTORE_FENCE";
 const PASSED_ON: [i32; 6] = [SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2];
@@ -75,7 +79,9 @@ pub(super) fn supervise() -> CommandResult {
 /// The holder's work.
 pub(super) fn hold(store: &mut Store, locked: &Locked) -> CommandResult {
     let tree = Tree::adopt()?;
-    tree::end_with_parent()?;
+    tree::end_with_parent(Signal::TERM)?;
+    // Under another name it survives `killall -9 gtstore`, and can end the command's children.
+    let _ = std::fs::write("/proc/self/comm", "lock-holder");
     let what = format!("lock {}", quoted(locked.name.as_bytes()));
     let lock = acquire(store, locked, &what)?;
     let mut signals = catch_signals()?;
@@ -118,14 +124,35 @@ fn acquire(store: &mut Store, locked: &Locked, what: &str) -> Result<Lock, Failu
 }
 
 fn start(locked: &Locked, lock: &Lock, group: Pid) -> Result<Pid, Failure> {
-    let mut command = Command::new(&locked.program);
-    command.args(&locked.arguments).env(FENCE_VARIABLE, lock.fence().to_string());
-    let child = command.process_group(group.as_raw_pid()).spawn().map_err(|error| {
-        // The codes that shells use.
-        let code = if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 };
-        Failure::new(Exit::Asked(code), format!("cannot run '{}': {error}", locked.program))
-    })?;
-    Ok(Pid::from_child(&child))
+    // This process may have been stopped since it took the lock.
+    if lock.time_left() <= locked.lease / GRACE_SHARE {
+        return Err(Failure::new(
+            Exit::Conflict,
+            "the lock's lease ran out at once; the command was not run",
+        ));
+    }
+    // This path also works if the executable was replaced during the wait.
+    let mut starter = Command::new("/proc/self/exe");
+    starter
+        .arg0(STARTER_NAME)
+        .arg(std::process::id().to_string())
+        .arg(&locked.program)
+        .args(&locked.arguments);
+    starter.env(FENCE_VARIABLE, lock.fence().to_string()).process_group(group.as_raw_pid());
+    Ok(Pid::from_child(&starter.spawn()?))
+}
+
+/// The starter's work: has the kernel kill this process when the holder dies, and turns it into the command. That
+/// covers the death of both other processes. Returns only on failure, with the codes that shells use.
+pub(super) fn become_command(args: &[String]) -> ExitCode {
+    let [holder, program, arguments @ ..] = args else { return Exit::Usage.into() };
+    let error = match tree::end_with_parent(Signal::KILL) {
+        Ok(()) if parent_id().to_string() == *holder => Command::new(program).args(arguments).exec(),
+        Ok(()) => io::Error::other("the lock's holder has died"),
+        Err(error) => error,
+    };
+    eprintln!("gtstore: cannot run '{program}': {error}");
+    ExitCode::from(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 })
 }
 
 /// Waits for the command. Returns `None` if it had to be ended because the lock was lost.
@@ -137,7 +164,7 @@ fn watch(
     lease: Duration,
 ) -> Option<ExitStatus> {
     let mut told_to_stop = false;
-    let grace = lease / 5;
+    let grace = lease / GRACE_SHARE;
     while lock.time_left() > grace {
         for caught in signals.pending() {
             told_to_stop |= !matches!(caught.si_signo, SIGUSR1 | SIGUSR2);

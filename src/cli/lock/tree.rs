@@ -51,10 +51,10 @@ impl Tree {
     }
 }
 
-/// Asks for SIGTERM when this process's parent dies.
-pub(super) fn end_with_parent() -> io::Result<()> {
+/// Asks for a signal when this process's parent dies.
+pub(super) fn end_with_parent(signal: Signal) -> io::Result<()> {
     #[cfg(target_os = "linux")]
-    process::set_parent_process_death_signal(Some(Signal::TERM))?;
+    process::set_parent_process_death_signal(Some(signal))?;
     Ok(())
 }
 

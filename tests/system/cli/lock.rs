@@ -118,6 +118,17 @@ fn killing_either_process_ends_the_command_before_the_lock_is_free() {
 }
 
 #[test]
+fn the_command_dies_with_its_holder_even_if_the_other_process_cannot_act() {
+    let dev = Dev::strong();
+    let mut held = Held::start(&dev, LONG, "");
+    kill("STOP", held.child.id().into());
+    kill("KILL", held.holder);
+    wait_until("the command dies", || (!is_running(held.command)).then_some(()));
+    kill("CONT", held.child.id().into());
+    assert_eq!(held.end(), 128 + 9);
+}
+
+#[test]
 fn holders_take_turns_with_rising_fences() {
     let dev = Dev::strong();
     let fences = Mutex::new(Vec::new());
