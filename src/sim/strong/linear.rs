@@ -1,14 +1,14 @@
 //! Decides whether the history of one key is linearizable.
 //!
-//! This is the search of Wing and Gong with a memory of visited states. It orders the answered calls one by one. Between
-//! them the value may expire, and calls of unknown outcome may take effect. These rules keep the search small. They only
-//! leave orders out, so none of them can hide a violation:
+//! This is the search of Wing and Gong with a memory of visited states. It orders the answered calls one by one.
+//! Between them the value may expire, and calls of unknown outcome may take effect. These rules keep the search small.
+//! They only leave orders out, so none of them can hide a violation:
 //!
-//! - Calls are ordered by the versions that they were told.
+//! - Calls are ordered by the versions that they were told, and a version has the value that was read with it.
 //! - A call that changes nothing is ordered as soon as it fits.
 //! - A state is skipped if it was reached before with a subset of the unknown calls.
 //! - Unknown calls that no client could tell apart take effect in the order of their start.
-//! - An unknown append whose text was read takes effect only where it was read. Each text must be unique for that.
+//! - An append whose text was read takes effect only where it was read. Each text must be unique for that.
 
 #[cfg(test)]
 mod tests;
@@ -26,14 +26,26 @@ const UNREAD: u8 = b'?';
 
 /// Finds an order of the calls that explains their outcomes. The error names the call at which the search got stuck.
 pub(super) fn check(ops: &[Op]) -> Result<(), String> {
-    Search::new(ops).run()
+    // Depth first is fastest, but can lose itself among unknown calls after a wrong choice.
+    let mut found = Search::new(ops, 0).run();
+    if found.as_ref().is_err_and(|stuck| !stuck.is_proof) {
+        found = Search::new(ops, 1).run();
+    }
+    found.map_err(|Stuck { is_proof, at }| match is_proof {
+        true => format!("is not linearizable: {at}"),
+        false => format!("has no order that the search finds: {at}"),
+    })
 }
 
-/// The first part of an order. The greatest is continued first.
+struct Stuck {
+    /// The search has tried every order.
+    is_proof: bool,
+    at: String,
+}
+
+/// The first part of an order.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 struct Prefix {
-    /// How many answered calls it has, and how many unknown ones.
-    length: (usize, Reverse<usize>),
     answered: Ordered,
     state: State,
     unknown: Vec<usize>,
@@ -49,51 +61,66 @@ struct Ordered {
 struct Search {
     /// By their start.
     answered: Vec<Op>,
+    /// For each of them, the value that was read with its version.
+    values: Vec<Option<Bytes>>,
     /// Groups of equal calls, each by their start.
     unknown: Vec<Vec<(usize, Op)>>,
     /// The values that clients have read or expected.
     seen: BTreeSet<Bytes>,
     visited: BTreeMap<(Ordered, State), Vec<Vec<usize>>>,
-    queue: BinaryHeap<Prefix>,
+    /// Long prefixes come first, and then those with few unknown calls.
+    queue: BinaryHeap<(isize, Reverse<usize>, Prefix)>,
+    /// By how many answered calls an unknown one sets a prefix back in the queue.
+    penalty: usize,
 }
 
 impl Search {
-    fn new(ops: &[Op]) -> Self {
+    fn new(ops: &[Op], penalty: usize) -> Self {
         let seen = ops.iter().filter_map(|op| seen_in(&op.event)).cloned().collect();
         let mut ops = ops.to_vec();
         ops.sort_by_key(|op| op.start_us);
         let (mut answered, mut unknown) = (Vec::new(), Vec::<Vec<(usize, Op)>>::new());
         for (id, mut op) in ops.into_iter().enumerate() {
-            let Event::Unknown(command) = &mut op.event else {
+            if let Event::Done(command, _) | Event::Unknown(command) = &mut op.event {
+                blank_unread(command, &seen);
+            }
+            if !matches!(op.event, Event::Unknown(_)) {
                 answered.push(op);
                 continue;
-            };
-            blank_unread(command, &seen);
+            }
             match unknown.iter_mut().find(|group| group.last().is_some_and(|last| stands_for(&last.1, &op))) {
                 Some(group) => group.push((id, op)),
                 None => unknown.push(vec![(id, op)]),
             }
         }
-        Self { answered, unknown, seen, visited: BTreeMap::new(), queue: [Prefix::default()].into() }
+        // A version may be used again after a lapse.
+        let values = answered.split_inclusive(|op| op.event == Event::Lapse).flat_map(values_read).collect();
+        Self {
+            answered,
+            values,
+            unknown,
+            seen,
+            visited: BTreeMap::new(),
+            queue: [Default::default()].into(),
+            penalty,
+        }
     }
 
-    fn run(mut self) -> Result<(), String> {
+    fn run(mut self) -> Result<(), Stuck> {
         let (mut longest, mut steps) = (Prefix::default(), 0);
-        while let Some(prefix) = self.queue.pop().filter(|_| steps < STEPS_MAX) {
-            if prefix.length.0 == self.answered.len() {
+        while let Some((.., prefix)) = self.queue.pop().filter(|_| steps < STEPS_MAX) {
+            if prefix.length() == self.answered.len() {
                 return Ok(());
             }
             self.extend(&prefix);
             steps += 1;
-            if prefix.length.0 > longest.length.0 {
+            if prefix.length() > longest.length() {
                 (longest, steps) = (prefix, 0);
             }
         }
-        let verdict =
-            if steps < STEPS_MAX { "is not linearizable" } else { "has no order that the search finds" };
         let next = self.candidates(&longest.answered).0.into_iter().map(|at| &self.answered[at]);
         let stuck = next.min_by_key(|op| op.end_us).map(|op| format!("{op:?}")).unwrap_or_default();
-        Err(format!("{verdict}: {stuck} cannot follow {:?}", longest.state))
+        Err(Stuck { is_proof: steps < STEPS_MAX, at: format!("{stuck} cannot follow {:?}", longest.state) })
     }
 
     /// The answered calls that may come next, and the time at which the first of them ended.
@@ -111,13 +138,17 @@ impl Search {
 
     fn extend(&mut self, prefix: &Prefix) {
         let (candidates, by_us) = self.candidates(&prefix.answered);
-        let lowest = candidates.iter().filter_map(|&at| self.answered[at].event.version()).min();
+        let lowest = candidates.iter().filter_map(|&at| self.answered[at].event.rank()).min();
         let mut longer = Vec::new();
         for at in candidates {
             let op = &self.answered[at];
-            let Some(state) = prefix.state.after(op).filter(|_| op.event.version() <= lowest) else {
+            let Some(state) = prefix.state.after(op).filter(|_| op.event.rank() <= lowest) else {
                 continue;
             };
+            let is_other = self.values[at].iter().zip(&state.value).any(|(read, value)| read != value);
+            if is_other || !self.is_as_read(op, &state) {
+                continue;
+            }
             if op.event.is_read_only() && state == prefix.state {
                 return self.visit(prefix.with_answered(at, state));
             }
@@ -133,13 +164,10 @@ impl Search {
         longer.into_iter().for_each(|prefix| self.visit(prefix));
     }
 
-    /// False if an unknown append gives a value with which no read begins, although its text was read.
+    /// False if an append gives a value with which no read begins, although its text was read.
     fn is_as_read(&self, op: &Op, after: &State) -> bool {
-        let (Event::Unknown(Command { action: Action::Append(text), .. }), Some(value)) =
-            (&op.event, &after.value)
-        else {
-            return true;
-        };
+        let (Event::Done(command, _) | Event::Unknown(command)) = &op.event else { return true };
+        let (Action::Append(text), Some(value)) = (&command.action, &after.value) else { return true };
         text.contains(&UNREAD)
             || self.seen.range(value.clone()..).next().is_some_and(|seen| seen.starts_with(value))
     }
@@ -148,15 +176,23 @@ impl Search {
         let before = self.visited.entry((prefix.answered.clone(), prefix.state.clone())).or_default();
         if !before.iter().any(|used| used.iter().all(|id| prefix.unknown.contains(id))) {
             before.push(prefix.unknown.clone());
-            self.queue.push(prefix);
+            let unknown = prefix.unknown.len();
+            self.queue.push((
+                prefix.length() as isize - (self.penalty * unknown) as isize,
+                Reverse(unknown),
+                prefix,
+            ));
         }
     }
 }
 
 impl Prefix {
+    fn length(&self) -> usize {
+        self.answered.first + self.answered.later.len()
+    }
+
     fn with_answered(&self, at: usize, state: State) -> Self {
         let mut next = Self { state, ..self.clone() };
-        next.length.0 += 1;
         next.answered.later.insert(at);
         while next.answered.later.remove(&next.answered.first) {
             next.answered.first += 1;
@@ -167,9 +203,15 @@ impl Prefix {
     fn with_unknown(&self, id: usize, state: State) -> Self {
         let mut next = Self { state, ..self.clone() };
         next.unknown.push(id);
-        next.length.1 = Reverse(next.unknown.len());
         next
     }
+}
+
+fn values_read(ops: &[Op]) -> impl Iterator<Item = Option<Bytes>> {
+    let reads = ops.iter().filter(|op| matches!(op.event, Event::Read(..)));
+    let values: BTreeMap<u64, &Bytes> =
+        reads.filter_map(|op| op.event.version().zip(seen_in(&op.event))).collect();
+    ops.iter().map(move |op| values.get(&op.event.version()?).copied().cloned())
 }
 
 fn seen_in(event: &Event) -> Option<&Bytes> {

@@ -89,6 +89,8 @@ pub(super) struct Strong {
     /// The latest table that a node has had.
     table: Option<Arc<Table>>,
     watch_at_us: u64,
+    /// Clients stop at this time. Without a majority each call takes seconds, and the run would be long.
+    until_us: u64,
     broken: Vec<String>,
 }
 
@@ -112,12 +114,14 @@ impl Strong {
             lapses: Lapses::new(keys),
             table: None,
             watch_at_us: 0,
+            until_us: 0,
             broken: Vec::new(),
         })
     }
 
     /// Adds the processes of clients that make `calls` in all. Some have wrong clocks, and so may the manager.
     pub(super) fn add_clients(&mut self, calls: usize, world: &mut World) -> Vec<ProcId> {
+        self.until_us = world.now_us + 2 * PACE_US * calls as u64;
         for at in 0..self.report.clients {
             let proc = world.add(&format!("strong-client{at}"));
             self.clients.insert(proc, Client { left: calls / self.report.clients, current: None });
@@ -132,7 +136,7 @@ impl Strong {
 
     pub(super) fn next_call(&mut self, proc: ProcId, world: &mut World) {
         let Some(client) = self.clients.get_mut(&proc).filter(|client| client.left > 0) else { return };
-        client.left -= 1;
+        client.left = if world.now_us < self.until_us { client.left - 1 } else { 0 };
         let asked = self.workload.next(proc.0, world.now_us);
         self.call(proc, asked, world);
     }

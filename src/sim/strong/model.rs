@@ -63,6 +63,15 @@ impl Event {
         }
     }
 
+    /// Calls that were told a version take effect in this order. The call that made the version is its first.
+    pub(super) fn rank(&self) -> Option<(u64, bool)> {
+        let stores = matches!(
+            self,
+            Event::Done(Command { action: Action::Put(_) | Action::Add(_) | Action::Append(_), .. }, _)
+        );
+        self.version().map(|version| (version, !stores || self.is_read_only()))
+    }
+
     pub(super) fn is_read_only(&self) -> bool {
         match self {
             Event::Read(..) | Event::Changed(_) => true,
