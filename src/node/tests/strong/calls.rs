@@ -5,7 +5,9 @@ use crate::node::io::Input;
 use crate::node::tests::terms;
 use crate::types::{ClientId, KeyspaceId, NodeId, OpId, RequestId, SectorId, Shard, Stamp};
 use crate::version::Content;
-use crate::wire::client::{Action, Command, Condition, DataRequest, DataResult, Effect, Terms, Write};
+use crate::wire::client::{
+    Action, Command, Condition, DataRequest, DataResult, Effect, Reason, Terms, Write,
+};
 use crate::wire::peer::{PeerRequest, TimeLeft};
 
 const SHARD: Shard = (KeyspaceId::FIRST_STRONG, SectorId(0));
@@ -13,7 +15,9 @@ const SHARD: Shard = (KeyspaceId::FIRST_STRONG, SectorId(0));
 impl Cluster {
     /// Returns the value, "missing", or "failed".
     pub(super) fn get(&mut self, at: u32) -> String {
-        self.call(at, DataRequest::Get { terms: Terms { keyspace: KEYSPACE.to_owned(), ..terms() } })
+        let id =
+            self.forward(at, DataRequest::Get { terms: Terms { keyspace: KEYSPACE.to_owned(), ..terms() } });
+        self.answer(id)
     }
 
     pub(super) fn put(&mut self, at: u32, value: &'static str) -> String {
@@ -33,25 +37,38 @@ impl Cluster {
         Write { op, attempt: 0, stamp, context: None, content, ttl_ms: None }
     }
 
-    /// Returns "applied", "unmet", "unknown", or "failed".
+    /// Returns "applied", "unmet", "unknown", "disk full", or "failed".
     pub(super) fn attempt(&mut self, at: u32, write: &Write) -> String {
+        let id = self.begin(at, write);
+        self.answer(id)
+    }
+
+    /// Sends a command, and does not wait for its answer.
+    pub(super) fn begin(&mut self, at: u32, write: &Write) -> RequestId {
         let terms = Terms { keyspace: KEYSPACE.to_owned(), quorum: Command::QUORUM, ..terms() };
-        self.call(at, DataRequest::Put { terms, write: write.clone() })
+        self.forward(at, DataRequest::Put { terms, write: write.clone() })
     }
 
     /// Deletes the key, and waits until the node has removed its tombstone.
     pub(super) fn delete_and_reap(&mut self, at: u32) {
         assert_eq!(self.act(at, Action::Delete), "applied");
-        self.until(|cluster| cluster.node(at).engine().count(SHARD) == 0);
+        self.until(|cluster| !cluster.stores_key(at));
+    }
+
+    pub(super) fn stores_key(&self, at: u32) -> bool {
+        self.node(at).engine().count(SHARD) > 0
     }
 
     pub(super) fn ask_for_checkpoint(&mut self, leader: u32) {
         self.request(leader, PeerRequest::Tend { shard: SHARD, stale: Vec::new() });
     }
 
-    fn call(&mut self, at: u32, request: DataRequest) -> String {
+    fn forward(&mut self, at: u32, request: DataRequest) -> RequestId {
         let time_left = TimeLeft { ttl_ms: 2000, sent_us: self.now().mono.0 };
-        let id = self.request(at, PeerRequest::Forward { time_left, begin_ms: 400, request });
+        self.request(at, PeerRequest::Forward { time_left, begin_ms: 400, request })
+    }
+
+    pub(super) fn answer(&mut self, id: RequestId) -> String {
         self.until(|cluster| cluster.results.contains_key(&id));
         let text = match &self.results[&id] {
             DataResult::Found { values, .. } => match Effect::among(values) {
@@ -59,6 +76,7 @@ impl Cluster {
                 None => String::from_utf8_lossy(&values[0].value).into_owned(),
             },
             DataResult::Missing { .. } => "missing".to_owned(),
+            DataResult::Refused(Reason::DiskFull { .. }) => "disk full".to_owned(),
             DataResult::Refused(reason) => format!("{:?}", reason.outcome()),
             DataResult::Stored { .. } => panic!("a command was answered as a put"),
         };

@@ -52,3 +52,24 @@ fn a_leader_that_was_away_does_not_bring_a_reaped_key_back() {
         [cluster.get(3)]
     });
 }
+
+#[test]
+fn a_reaped_key_that_a_repair_brings_during_an_election_gets_no_checkpoint() {
+    shows(Mutant::CheckpointAfterMerge, ["missing"], ["a"], |planted| {
+        let mut cluster = Cluster::new(5, 5, Durability::Sync, planted);
+        cluster.connect(&[1, 2, 3, 4]);
+        cluster.put(1, "a");
+        cluster.connect(&[1, 2, 3]);
+        cluster.delete_and_reap(1);
+        // Node 5 has missed all that, so its copy equals the majority's. Then it gets the key from node 4.
+        cluster.hold(|message| matches!(message, (Vote, ..) | (Proposal, 1..=4, _)));
+        cluster.connect(&[1, 2, 3, 4, 5]);
+        cluster.get(5);
+        cluster.repairs = true;
+        cluster.until(|cluster| cluster.stores_key(5));
+        cluster.hold(|message| matches!(message, (Proposal, ..)));
+        cluster.lose_held();
+        cluster.connect(&[2, 3, 5]);
+        [cluster.get(5)]
+    });
+}

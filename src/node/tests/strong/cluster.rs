@@ -8,7 +8,7 @@ use crate::mutant::Planted;
 use crate::node::io::{Input, Lane, Output};
 use crate::node::tests::{CLUSTER, options, settled, table};
 use crate::node::{Node, Options};
-use crate::ring::{Durability, Keyspace, KeyspaceSettings, Member, Slot, Table};
+use crate::ring::{Durability, Keyspace, KeyspaceSettings, Member, MemberState, Slot, Table};
 use crate::sim::SimDisk;
 use crate::types::{ConnId, DiskUuid, Epoch, Instant, KeyspaceId, NodeId, Now, RequestId, WallMs};
 use crate::wire::client::DataResult;
@@ -80,7 +80,9 @@ impl Cluster {
         let ids: Vec<u32> = (1..=nodes).collect();
         let hosts: BTreeMap<u32, Host> =
             ids.iter().map(|&id| (id, Host::boot(id, SimDisk::default(), 1, planted))).collect();
-        let mut table = Table { n, next_node: NodeId(nodes + 1), ..table(1, settled(&ids[..n.into()])) };
+        let slots = n.max(3);
+        let mut table =
+            Table { n: slots, next_node: NodeId(nodes + 1), ..table(1, settled(&ids[..slots.into()])) };
         let first = table.members[&NodeId(1)].clone();
         let member =
             |id: u32| Member { addr: format!("node{id}"), disk_uuid: DiskUuid(id.into()), ..first.clone() };
@@ -143,13 +145,21 @@ impl Cluster {
     /// Makes a table in which node 3's slot moves to node 4, and tells these nodes.
     pub(super) fn begin_move(&mut self, told: &[u32]) {
         let since = Epoch(self.table.epoch.0 + 1);
-        self.set_third_slot(Slot::Moving { old: NodeId(3), new: NodeId(4), since }, told);
+        self.set_slot(2, Slot::Moving { old: NodeId(3), new: NodeId(4), since }, told);
+    }
+
+    /// Makes a table in which node 1 is evicted and node 4 gets its slot, and tells these nodes.
+    pub(super) fn begin_replacement(&mut self, told: &[u32]) {
+        self.table.members.get_mut(&NodeId(1)).unwrap().state = MemberState::Lost;
+        let since = Epoch(self.table.epoch.0 + 1);
+        self.set_slot(0, Slot::Moving { old: NodeId(1), new: NodeId(4), since }, told);
     }
 
     /// Waits until the slot has arrived, makes it node 4's, and tells these nodes.
     pub(super) fn finish_move(&mut self, told: &[u32]) {
         self.until(|cluster| cluster.has_arrived);
-        self.set_third_slot(Slot::Settled(NodeId(4)), told);
+        let at = self.table.sectors[0].slots.iter().position(|slot| matches!(slot, Slot::Moving { .. }));
+        self.set_slot(at.unwrap(), Slot::Settled(NodeId(4)), told);
     }
 
     /// Gives these nodes the latest table.
@@ -205,9 +215,9 @@ impl Cluster {
         self.tell(id, Input::Manager(ManagerToNode::Joined { node: NodeId(id), cluster_id: CLUSTER }));
     }
 
-    fn set_third_slot(&mut self, slot: Slot, told: &[u32]) {
+    fn set_slot(&mut self, at: usize, slot: Slot, told: &[u32]) {
         self.table.epoch.0 += 1;
-        (self.table.sectors[0].conf_epoch, self.table.sectors[0].slots[2]) = (self.table.epoch, slot);
+        (self.table.sectors[0].conf_epoch, self.table.sectors[0].slots[at]) = (self.table.epoch, slot);
         self.publish(told);
     }
 

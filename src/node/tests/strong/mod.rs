@@ -3,6 +3,7 @@
 mod calls;
 mod checkpoints;
 mod cluster;
+mod disks;
 mod lifetimes;
 mod losses;
 mod moves;

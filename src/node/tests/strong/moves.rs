@@ -1,4 +1,4 @@
-//! Node 3's copy moves to node 4.
+//! A copy moves to node 4.
 
 use super::*;
 
@@ -68,11 +68,20 @@ fn a_comparison_from_before_a_move_does_not_complete_it() {
         if cluster.has_arrived {
             cluster.finish_move(&[1, 2, 3, 4]);
         }
-        cluster.lose_held();
         cluster.cut_power(1);
-        cluster.connect(&[1, 4]);
         let put = cluster.put(1, "b");
         cluster.connect(&[2, 3, 4]);
+        cluster.hold(|_| false);
         [put, cluster.get(2)]
     });
+}
+
+#[test]
+fn the_only_owner_is_replaced_by_an_empty_one() {
+    let mut cluster = Cluster::new(4, 1, Durability::Sync, Planted::NONE);
+    assert_eq!(cluster.put(1, "a"), "applied");
+    cluster.connect(&[2, 3, 4]);
+    cluster.begin_replacement(&[2, 3, 4]);
+    cluster.finish_move(&[2, 3, 4]);
+    assert_eq!([cluster.get(4), cluster.put(4, "b"), cluster.get(4)], ["missing", "applied", "b"]);
 }

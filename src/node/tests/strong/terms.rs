@@ -23,10 +23,8 @@ fn a_deposed_leader_does_not_answer_from_its_copy() {
         shows(bug, ["applied", "b"], ["applied", "a"], |planted| {
             let mut cluster = Cluster::of_three(planted);
             cluster.put(1, "a");
-            cluster.connect(&[2, 3]);
-            let put = cluster.put(2, "b");
-            cluster.connect(&[1, 3]);
-            [put, cluster.get(1)]
+            cluster.hold(|message| matches!(message, (Proposal, _, 1)));
+            [cluster.put(2, "b"), cluster.get(1)]
         });
     }
 }
@@ -51,8 +49,11 @@ fn a_write_that_only_its_leader_had_stays_once_it_is_read() {
             cluster.put(1, "a");
             cluster.hold(|message| matches!(message, (Proposal, ..)));
             assert_eq!(cluster.put(1, "b"), "unknown");
-            cluster.lose_held();
+            // The links break one after the other, so node 1 always reaches a majority.
+            cluster.connect(&[1, 3]);
+            cluster.connect(&[1, 2, 3]);
             cluster.connect(&[1, 2]);
+            cluster.hold(|_| false);
             let first = cluster.get(1);
             cluster.connect(&[2, 3]);
             [first, cluster.get(2)]
