@@ -72,6 +72,7 @@ pub mod register;
 pub(crate) mod report;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod ring;
+pub(crate) mod shard_map;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod shell;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]

@@ -483,7 +483,7 @@ pub const ZONE_BYTES_MAX: usize = 64;
 pub const STORED_VALUE_BYTES_MAX: usize = VALUE_BYTES_MAX + (64 << 10);
 /// How long a strong key remembers a command, so that a retry is applied once. Five times the default deadline.
 pub const RECEIPT_MS: u64 = 10_000;
-/// Clients whose latest command a strong key remembers. Their receipts are written with each change: 41 KiB at most.
+/// Clients whose latest command a strong key remembers. Their receipts are written with each change: 42 KiB at most.
 pub const RECEIPTS_MAX: usize = 1024;
 /// Requests for one strong key that share a proposal. Their receipts must outlast the next proposal.
 pub const CALLS_PER_PROPOSAL: usize = RECEIPTS_MAX / 2;

@@ -1,4 +1,4 @@
-//! A hash map that cannot be iterated.
+//! Hash maps that cannot be iterated.
 //!
 //! The pure core must not depend on hash order: it differs between builds and machines, so simulator runs would not
 //! be reproducible. Use a `BTreeMap` where iteration is needed.
@@ -6,12 +6,27 @@
 use crate::limits::PREFETCHED_KEYS;
 use ahash::RandomState;
 use smallvec::SmallVec;
+use std::collections::HashMap;
 use std::hash::Hash;
 
 /// Marks per bucket, which fill one cache line.
 const MARKS: usize = 8;
 /// Average entries per bucket. At half load, overflows are rare.
 const SHARE: usize = MARKS / 2;
+
+/// A map that keeps its entries until they are removed.
+#[derive(Debug, Default)]
+pub(crate) struct Unordered<K, V>(HashMap<K, V, RandomState>);
+
+impl<K: Hash + Eq, V: Default> Unordered<K, V> {
+    pub(crate) fn or_default(&mut self, key: K) -> &mut V {
+        self.0.entry(key).or_default()
+    }
+
+    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
+        self.0.remove(key)
+    }
+}
 
 /// A bounded map that forgets its oldest entry when it is full.
 ///

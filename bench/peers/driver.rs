@@ -7,6 +7,7 @@ use mio::{Events, Interest, Poll, Token};
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 const SCRATCH_BYTES: usize = 256 << 10;
@@ -59,6 +60,8 @@ struct Conn {
     input: Vec<u8>,
     output: Vec<u8>,
     asked: VecDeque<Instant>,
+    /// If there are any, it asks only for these keys.
+    own_keys: Rc<[u32]>,
 }
 
 impl Driver {
@@ -71,6 +74,13 @@ impl Driver {
         let poll = Poll::new().map_err(failed)?;
         let conns = (0..count).map(|at| Conn::open(&poll, at, servers[at % servers.len()], protocol()));
         Ok(Self { conns: conns.collect::<Result<_, _>>().map_err(failed)?, poll })
+    }
+
+    /// Limits each server's connections to that server's keys.
+    pub fn route(&mut self, keys_by_server: &[Rc<[u32]>]) {
+        for (conn, keys) in self.conns.iter_mut().zip(keys_by_server.iter().cycle()) {
+            conn.own_keys = Rc::clone(keys);
+        }
     }
 
     /// Puts every key. Starts over if a put was refused.
@@ -143,8 +153,14 @@ impl Conn {
         socket.set_nonblocking(true)?;
         let mut socket = TcpStream::from_std(socket);
         poll.registry().register(&mut socket, Token(at), Interest::READABLE | Interest::WRITABLE)?;
-        let mut conn =
-            Self { socket, protocol, input: Vec::new(), output: Vec::new(), asked: VecDeque::new() };
+        let mut conn = Self {
+            socket,
+            protocol,
+            input: Vec::new(),
+            output: Vec::new(),
+            asked: VecDeque::new(),
+            own_keys: Rc::default(),
+        };
         conn.protocol.open(&mut conn.output);
         conn.flush();
         Ok(conn)
@@ -153,6 +169,8 @@ impl Conn {
     /// Sends a request for each key, after any bytes that are still queued.
     fn ask(&mut self, keys: impl Iterator<Item = u32>, value: Option<&[u8]>, now: Instant) {
         for number in keys {
+            let number =
+                (number as usize).checked_rem(self.own_keys.len()).map_or(number, |at| self.own_keys[at]);
             self.protocol.ask(&key(number), value, &mut self.output);
             self.asked.push_back(now);
         }

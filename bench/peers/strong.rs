@@ -10,8 +10,10 @@ use super::protocols::{Etcd, RedisCounter};
 use super::rounds::{Turn, alternate, print_table};
 use super::servers::{Servers, metric, new_dir};
 use super::stores::{Client, Work};
-use gtstore::client::{Action, Command, Condition};
+use gtstore::client::{Action, ClientReply, ClientRequest, Command, Condition, Epoch, Target};
+use gtstore::wire::decode_table;
 use std::path::Path;
+use std::rc::Rc;
 
 /// The clients of the counter. Each has a connection and one increment in flight.
 const COUNTER_CLIENTS: usize = 100;
@@ -27,8 +29,8 @@ enum Store {
 
 /// Each store's name for `--only`, and its label. The ratios refer to the first.
 const STORES: [(Store, &str, &str); 5] = [
-    (Store::Strong, "gtstore", "strong"),
-    (Store::Direct, "direct", "strong, gtstore-load, direct"),
+    (Store::Strong, "gtstore", "strong, clients at all nodes"),
+    (Store::Direct, "direct", "strong, clients at the leaders"),
     (Store::Eventual, "eventual", "eventual, synced"),
     (Store::Etcd, "etcd-all", "etcd, clients at all members"),
     (Store::EtcdLeader, "etcd-leader", "etcd, clients at the leader"),
@@ -81,13 +83,27 @@ fn start(settings: &Settings, store: Store, dir: &Path) -> Result<(Servers, Clie
     let cluster = |keyspace| Cluster::start(&settings.bin, dir, keyspace, settings.transfer_kib);
     let native = || -> Box<dyn Protocol> { Box::new(Native::new(Writes::default())) };
     let (servers, protocol): (_, fn() -> Box<dyn Protocol>) = match store {
-        Store::Direct => return Client::direct(settings, cluster(&["--strong"])?),
-        Store::Strong => (cluster(&["--strong"])?.servers, native),
+        Store::Strong | Store::Direct => (cluster(&["--strong"])?.servers, native),
         Store::Eventual => (cluster(&["--durability", "sync"])?.servers, native),
         Store::Etcd => (Servers::etcd(dir)?, || Box::new(Etcd::default())),
         Store::EtcdLeader => (Servers::etcd_leader(dir)?, || Box::new(Etcd::default())),
     };
-    Client::light(settings, servers, protocol)
+    let (servers, mut client) = Client::light(settings, servers, protocol)?;
+    if let (Store::Direct, Client::Light(driver)) = (store, &mut client) {
+        driver.route(&keys_by_leader(&servers, settings.keys)?);
+    }
+    Ok((servers, client))
+}
+
+/// For each node the keys whose first owner it is, as `--routing direct` would send them.
+fn keys_by_leader(servers: &Servers, keys: u32) -> Result<Vec<Rc<[u32]>>, String> {
+    let reply = gtstore::client::Store::connect(&servers.contacts[0].to_string())
+        .and_then(|mut store| store.ask(Target::Any, ClientRequest::Table { known: Epoch(0) }));
+    let Ok(ClientReply::Table(bytes)) = reply else { return Err(format!("no table: {reply:?}")) };
+    let table = decode_table(bytes).map_err(|error| error.to_string())?;
+    let leader = |number| &table.members[&table.slots(table.sector_of(&key(number)), 1)[0].holder()].addr;
+    let keys_of = |addr: String| (0..keys).filter(|&number| *leader(number) == addr).collect();
+    Ok(servers.contacts.iter().map(ToString::to_string).map(keys_of).collect())
 }
 
 fn counter(settings: &Settings, dir: &Path) -> Result<String, String> {

@@ -62,7 +62,8 @@ pub use usage::Figures;
 pub use write::Merged;
 
 use crate::mutant::Mutant;
-use crate::types::{Shard, WallMs};
+use crate::shard_map::ShardMap;
+use crate::types::WallMs;
 use index::Index;
 use log::appender::Appender;
 use log::reads::Reads;
@@ -70,7 +71,6 @@ use log::segments::Segments;
 use log::valueless::ValuelessRecords;
 use recovery::quarantine::Quarantine;
 use settings::Settings;
-use std::collections::BTreeMap;
 use upkeep::compaction::Compaction;
 use upkeep::emptied::Emptied;
 use upkeep::past::Past;
@@ -93,7 +93,7 @@ pub struct Engine {
     scrub: Scrub,
     salvage: Salvage,
     quarantine: Quarantine,
-    shelf_records: BTreeMap<Shard, (ShelfRecord, Location)>,
+    shelf_records: ShardMap<(ShelfRecord, Location)>,
     unreadable: u64,
 }
 

@@ -67,8 +67,9 @@ impl Engine {
 
     /// What this node has agreed to for a strong shard.
     #[must_use]
+    #[inline]
     pub fn votes(&self, shard: Shard) -> Votes {
-        self.shelf_record(shard).votes
+        self.shelf_records.get(&shard).map(|entry| entry.0.votes).unwrap_or_default()
     }
 
     /// Logs new votes for a strong shard.
@@ -87,7 +88,7 @@ impl Engine {
         let location = self.append(&Record::Shelf(record), sync);
         self.segments.add_live(location, None);
         let shard = (record.keyspace, record.sector);
-        if let Some((_, old)) = self.shelf_records.insert(shard, (record, location)) {
+        if let Some((_, old)) = self.shelf_records.slot(shard).replace((record, location)) {
             self.segments.drop_live(old, None);
         }
     }

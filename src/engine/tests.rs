@@ -299,7 +299,7 @@ fn what_is_owed_since_a_place_was_given_up_is_known_after_its_header_was_written
     let debt = Object::from_sorted(VersionVector::from_entries([(dot.actor, dot.seq)]), Few::default());
     bench.engine.merge(SHARD, &Key::from("owed"), &debt, Durability::Sync);
     bench.turn();
-    let header = bench.engine.shelf_records[&SHARD].0;
+    let header = bench.engine.shelf_records.get(&SHARD).unwrap().0;
     bench.engine.write_shelf(header, true);
     bench.turn();
     assert_eq!(keys(&Bench::open(bench.disk).engine, SHARD), ["owed"]);

@@ -69,6 +69,18 @@ impl Node {
     }
 
     fn begin_group(&mut self, group: &mut Group<'_>) {
+        // A strong request touches its key only at the leader, which prefetches for itself.
+        if !group.iter().all(|(.., checked)| checked.is_strong()) {
+            self.prefetch(group);
+        }
+        let nothing = Loaded::new();
+        for (to, request, checked) in group.iter() {
+            self.requests.begin(*to, request, checked, &nothing, &mut self.env);
+        }
+        group.clear();
+    }
+
+    fn prefetch(&self, group: &Group<'_>) {
         let replica = &self.env.replica;
         replica.recent.prefetch(group.iter().filter_map(|(_, request, checked)| {
             Some(WriteName::new(request.write.as_ref()?.op, checked.key(request.key)))
@@ -76,10 +88,5 @@ impl Node {
         replica.engine.prefetch(group.iter().map(|(_, request, checked)| {
             (checked.key(request.key), if request.write.is_some() { Prefetch::Leaf } else { Prefetch::Value })
         }));
-        let nothing = Loaded::new();
-        for (to, request, checked) in group.iter() {
-            self.requests.begin(*to, request, checked, &nothing, &mut self.env);
-        }
-        group.clear();
     }
 }

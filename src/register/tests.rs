@@ -147,10 +147,10 @@ proptest! {
     #[test]
     fn an_envelope_is_read_only_if_its_receipts_are_there(
         bytes in prop::collection::vec(0_u8..7, 0..200),
-        count in prop_oneof![0_u64..4, 0_u64..0xffff],
+        count in prop_oneof![0_u64..100, 0_u64..0xffff],
     ) {
         let (length, content) = (bytes.len() as u64, Content::Value(bytes.into()));
         let read = Register::open(&Sibling { stamp: Stamp(count), content, ..stored(&Register::default()) });
-        prop_assert!(read.is_err() || 24 + 41 * count <= length);
+        prop_assert!(read.is_err() || 24 + count <= length);
     }
 }

@@ -18,9 +18,9 @@ use crate::engine::upkeep::past::Past;
 use crate::engine::upkeep::salvage::Salvage;
 use crate::engine::upkeep::scrub::Scrub;
 use crate::engine::{Engine, Recovered, RecoveryError, Storage};
+use crate::shard_map::ShardMap;
 use crate::types::{Dot, Key, Stamp};
 use crate::version::Sibling;
-use std::collections::BTreeMap;
 
 impl Engine {
     /// Recovers a data directory's log and rebuilds the index.
@@ -42,7 +42,7 @@ impl Engine {
             scrub: Scrub::default(),
             salvage: Salvage::default(),
             quarantine: Quarantine::default(),
-            shelf_records: BTreeMap::new(),
+            shelf_records: ShardMap::default(),
             unreadable: 0,
         };
         let found =
@@ -113,7 +113,7 @@ impl Engine {
                     self.valueless.remove_older(shard, record.dropped_below);
                 }
                 self.quarantine.replay(record);
-                self.shelf_records.insert(shard, (*record, told.location));
+                *self.shelf_records.slot(shard) = Some((*record, told.location));
             }
             OutlineRecord::Settled(stretch) => self.quarantine.replay_settled(*stretch, told.location),
             OutlineRecord::Batch { .. } => {}

@@ -77,6 +77,10 @@ impl Checked {
         quorum(self) == quorum(other)
     }
 
+    pub fn is_strong(&self) -> bool {
+        self.place.keyspace.is_strong()
+    }
+
     /// Whether a request to a strong keyspace reads one copy, and needs no leader.
     pub(super) fn is_local(&self) -> bool {
         self.quorum < self.settings.r
@@ -84,7 +88,7 @@ impl Checked {
 
     /// The owner that should coordinate, if the request needs a leader.
     pub(super) fn leader(&self, env: &Env) -> Option<NodeId> {
-        (self.place.keyspace.is_strong() && !self.is_local()).then(|| env.leader_of(self.place.shard()))?
+        (self.is_strong() && !self.is_local()).then(|| env.leader_of(self.place.shard()))?
     }
 
     /// N - W + 1: that many owners include one of every acknowledged write.

@@ -215,7 +215,7 @@ impl Requests {
             return Err(Reason::Unreadable { copies: 1 }.into());
         }
         let ready = match &request.write {
-            _ if checked.place.keyspace.is_strong() => {
+            _ if checked.is_strong() => {
                 self.strong.begin(to, request, checked, loaded, env).map(|()| None)?
             }
             Some(write) => self.write(to, (request, write), checked, loaded, env)?.map(Row::Write),

@@ -5,7 +5,7 @@
 //!
 //! | what | travels as |
 //! |---|---|
-//! | a [`Command`] | a put with quorum 255, whose value is the encoded command. An eventual keyspace refuses that quorum |
+//! | a [`Command`] | a put with quorum 255, whose value is the encoded command. Eventual keyspaces refuse that quorum |
 //! | its [`Effect`] | "found", with one value without a dot: the encoded effect |
 //! | a key's version | the stamp of a context whose only actor is node 0 |
 //! | the cluster's time, for a client with a wrong clock | a dot in the trace of the refusal |

@@ -180,7 +180,9 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
 Reason::CHANGED => f.write_str("the key has changed since it was read; read it, and try again"),
-Reason::WRONG_CLOCK => f.write_str("this client's clock is too far from the cluster's; nothing was written; set the clock"),
+Reason::WRONG_CLOCK => f.write_str(
+"this client's clock is too far from the cluster's; nothing was written; \
+                 set the clock"),
             Reason::NOT_STRONG => f.write_str(
                 "this needs a strong keyspace, and the keyspace is eventual; make one with \
                  `gtstore keyspace create NAME --strong`",

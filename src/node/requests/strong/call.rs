@@ -13,7 +13,23 @@ use crate::wire::client::{
     Action, Command, Condition, DataReply, DataRequest, DataResult, Provenance, Reason, RequestRef, Status,
     Terms, Version, Write,
 };
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
+
+/// Copies keys and small values into shared blocks, which saves two allocations for each.
+#[derive(Debug, Default)]
+pub(super) struct Copies(BytesMut);
+
+impl Copies {
+    const BLOCK_BYTES: usize = 4096;
+
+    pub(super) fn of(&mut self, bytes: &[u8]) -> Bytes {
+        if self.0.capacity() < bytes.len() {
+            self.0 = BytesMut::with_capacity(bytes.len().max(Self::BLOCK_BYTES));
+        }
+        self.0.extend_from_slice(bytes);
+        self.0.split().freeze()
+    }
+}
 
 /// See the module.
 #[derive(Debug)]
@@ -45,6 +61,7 @@ impl Call {
         to: ReplyTo,
         request: &RequestRef<'_>,
         checked: &Checked,
+        copies: &mut Copies,
         env: &Env,
     ) -> Result<Self, Reason> {
         let mut call = Self {
@@ -59,7 +76,7 @@ impl Call {
             started: env.now(),
         };
         let Some(write) = &request.write else { return Ok(call) };
-        let value = write.value.map(Bytes::copy_from_slice);
+        let value = write.value.map(|value| copies.of(value));
         let command = if call.is_command {
             value.and_then(|value| Command::decode(value).ok()).ok_or(Reason::BAD_COMMAND)?
         } else {

@@ -6,7 +6,7 @@
 //!     |                                 Leading --the sweep--> Comparing --as after an election--> ...
 //!     '--a proposal fails, a later term is promised, or the owners change
 //! ```
-//! A term ends with the first proposal that fails. So whatever this node stores under its present term has been accepted
+//! A term ends with the first proposal that fails. So all that this node stores under its present term was accepted
 //! by a majority, or is in flight. No lease and no clock is involved: any owner may take the next term at any time.
 
 use super::dead::is_dead;
@@ -15,14 +15,14 @@ use crate::limits::{ELECTION_PAUSE_MS, REMOVAL_WAIT_MS};
 use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::register::last_change;
-use crate::types::{Ballot, Instant, Key, KeyspaceId, NodeId, Room, Shard, Stamp, Term, WallMs};
+use crate::shard_map::ShardMap;
+use crate::types::{Ballot, Instant, Key, NodeId, Room, Shard, Stamp, Term, WallMs};
 use crate::wire::peer::{Motion, Place, Proposal};
-use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
 
-/// The leads of all strong shards, by keyspace and then by sector.
+/// The leads of all strong shards.
 #[derive(Debug, Default)]
-pub(super) struct Leads(BTreeMap<KeyspaceId, Vec<Option<Box<Lead>>>>);
+pub(super) struct Leads(ShardMap<Lead>);
 
 /// See the module.
 #[derive(Debug)]
@@ -83,7 +83,7 @@ pub(super) fn can_lead(shard: Shard, env: &Env) -> bool {
 impl Leads {
     /// Ends the terms that have lost their majority. New writes then fail, where their outcome would be unknown.
     pub(super) fn resign_if_unable(&mut self, env: &Env) {
-        for lead in self.0.values_mut().flatten().flatten() {
+        for lead in self.0.values_mut() {
             if lead.phase == Phase::Leading && !can_lead(lead.place.shard(), env) {
                 lead.resign(env);
             }
@@ -91,11 +91,7 @@ impl Leads {
     }
 
     pub(super) fn of(&mut self, shard: Shard, env: &Env) -> &mut Lead {
-        let (sectors, at) = (self.0.entry(shard.0).or_default(), usize::from(shard.1.0));
-        if sectors.len() <= at {
-            sectors.resize_with(at + 1, || None);
-        }
-        sectors[at].get_or_insert_with(|| Box::new(Lead::new(env.base.view.place(shard))))
+        self.0.slot(shard).get_or_insert_with(|| Lead::new(env.base.view.place(shard)))
     }
 }
 

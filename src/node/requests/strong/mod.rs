@@ -26,22 +26,23 @@ mod sweep;
 
 use super::check::Checked;
 use super::request::{NotBegun, ReplyTo};
-use crate::engine::{HashedKey, Loaded};
-use crate::limits::{PENDING_ROWS_MAX, QUEUE_LOOK_MS};
+use crate::engine::{HashedKey, Loaded, Prefetch};
+use crate::limits::{PENDING_ROWS_MAX, PREFETCHED_KEYS, QUEUE_LOOK_MS};
+use crate::lookup::Unordered;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Wait};
 use crate::types::{Instant, Key, NodeId, Shard};
 use crate::wire::client::{Reason, RequestRef};
 use crate::wire::peer::{Motion, PeerRequest};
-use call::Call;
+use call::{Call, Copies};
 use fetch::{Fetch, Progress};
 use lead::{Leads, Standing};
 use queue::{Need, Queue};
 use round::{Decision, Proposer, Rounds};
 use slab::Slab;
 use smallvec::SmallVec;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use sweep::Sweep;
 
 /// See the module.
@@ -49,14 +50,15 @@ use sweep::Sweep;
 pub struct Strong {
     queues: Slab<Queue>,
     /// The queues by the hash of their key.
-    by_hash: BTreeMap<u64, SmallVec<[usize; 1]>>,
-    ready: VecDeque<usize>,
+    by_hash: Unordered<u64, SmallVec<[usize; 1]>>,
+    ready: Vec<usize>,
     /// Queues that go on at the next look.
     paused: Vec<usize>,
     fetches: BTreeMap<RowId, Fetch>,
     leads: Leads,
     rounds: Rounds,
     sweep: Sweep,
+    copies: Copies,
     /// The number and the bytes of all calls.
     pub(super) calls: usize,
     pub(super) bytes: usize,
@@ -84,7 +86,7 @@ impl Strong {
         if !self.leads.of(shard, env).is_active() && !lead::can_lead(shard, env) {
             return Err(Reason::NoQuorum.into());
         }
-        let call = Call::new(to, request, checked, env)?;
+        let call = Call::new(to, request, checked, &mut self.copies, env)?;
         (self.calls, self.bytes) = (self.calls + 1, self.bytes + call.bytes);
         self.look_by(checked.deadline);
         self.queue_of(checked.key(request.key)).calls.push((call, None));
@@ -115,8 +117,11 @@ impl Strong {
             }
         }
         while !self.ready.is_empty() || !self.rounds.is_settled() {
-            while let Some(id) = self.ready.pop_front() {
-                self.advance(id, env);
+            for group in std::mem::take(&mut self.ready).chunks(PREFETCHED_KEYS) {
+                env.replica
+                    .engine
+                    .prefetch(group.iter().map(|&id| (self.queues[id].hashed_key(), Prefetch::Value)));
+                group.iter().for_each(|&id| self.advance(id, env));
             }
             self.rounds.seal(env);
             self.take_decisions(env);
@@ -156,15 +161,15 @@ impl Strong {
     }
 
     fn queue_of(&mut self, key: HashedKey<'_>) -> &mut Queue {
-        let ids = self.by_hash.entry(key.hash).or_default();
+        let ids = self.by_hash.or_default(key.hash);
         let known = ids
             .iter()
             .copied()
             .find(|&id| self.queues[id].shard == key.shard && self.queues[id].key == key.bytes);
         let id = known.unwrap_or_else(|| {
-            let id = self.queues.insert(Queue::new(key.shard, Key::copy_from_slice(key.bytes)));
+            let id = self.queues.insert(Queue::new(key, &mut self.copies));
             ids.push(id);
-            self.ready.push_back(id);
+            self.ready.push(id);
             id
         });
         &mut self.queues[id]
@@ -215,7 +220,7 @@ impl Strong {
                 self.fetches.insert(fetch.row, fetch);
                 return;
             }
-            Progress::Fetched => self.ready.push_back(id),
+            Progress::Fetched => self.ready.push(id),
             Progress::Failed => {
                 self.queues[id].forget_reports();
                 self.pause(id, env);
@@ -230,12 +235,16 @@ impl Strong {
             let lead = self.leads.of(shard, env);
             lead.on(&decision, &mut self.rounds, env);
             if !lead.is_deciding() {
-                self.ready.extend(lead.parked.drain(..));
+                self.ready.append(&mut lead.parked);
             }
             if let Proposer::Queue { id, .. } = proposer {
                 let (calls, bytes) = self.queues[id].on(&decision, env);
                 (self.calls, self.bytes) = (self.calls - calls, self.bytes - bytes);
-                self.ready.push_back(id);
+                if self.queues[id].is_done() {
+                    self.close(id, env);
+                } else {
+                    self.ready.push(id);
+                }
             }
         }
     }
@@ -248,11 +257,10 @@ impl Strong {
 
     /// Removes a queue. Its calls go on at another owner; a forwarder sees to that itself if nothing was applied.
     fn close(&mut self, id: usize, env: &mut Env) {
-        let Queue { shard, key, calls, .. } = self.queues.remove(id);
-        let hash = HashedKey::new(shard, &key).hash;
+        let Queue { key, hash, calls, .. } = self.queues.remove(id);
         if let Some(mut ids) = self.by_hash.remove(&hash).filter(|ids| ids.len() > 1) {
             ids.retain(|other| *other != id);
-            self.by_hash.insert(hash, ids);
+            *self.by_hash.or_default(hash) = ids;
         }
         for (call, _) in calls {
             (self.calls, self.bytes) = (self.calls - 1, self.bytes - call.bytes);
@@ -265,7 +273,7 @@ impl Strong {
 
     /// Resumes the paused queues, and answers the calls whose deadline has passed.
     fn look(&mut self, env: &mut Env) {
-        self.ready.extend(self.paused.drain(..));
+        self.ready.append(&mut self.paused);
         let (now, mut next) = (env.now(), Instant(u64::MAX));
         for (_, queue) in &mut self.queues {
             queue.calls.retain(|(call, _)| {

@@ -8,9 +8,9 @@
 //! A register of an earlier term always counts as changed. After a failed proposal the calls run again under the next
 //! term, where their receipts show whether they were applied.
 
-use super::call::{Call, Outcome};
+use super::call::{Call, Copies, Outcome};
 use super::round::{Decision, Reports};
-use crate::engine::{Fetched, Loaded, Outline, Wanted};
+use crate::engine::{Fetched, HashedKey, Loaded, Outline, Wanted};
 use crate::limits::CALLS_PER_PROPOSAL;
 use crate::mutant::Mutant;
 use crate::node::env::Env;
@@ -26,6 +26,7 @@ use crate::wire::peer::Motion;
 pub(super) struct Queue {
     pub(super) shard: Shard,
     pub(super) key: Key,
+    pub(super) hash: u64,
     /// In order of arrival. Those in the proposal in flight come first, and have an outcome.
     pub(super) calls: Few<(Call, Option<Outcome>)>,
     /// An owner has a stale copy, so the register is to be written again even if no call changes it.
@@ -50,9 +51,9 @@ pub(super) enum Need {
 }
 
 impl Queue {
-    pub(super) fn new(shard: Shard, key: Key) -> Self {
+    pub(super) fn new(HashedKey { shard, bytes, hash }: HashedKey<'_>, copies: &mut Copies) -> Self {
         let (calls, must_rewrite, is_asking, told, loaded, fetched) = Default::default();
-        Self { shard, key, calls, must_rewrite, is_asking, told, loaded, fetched }
+        Self { shard, key: copies.of(bytes), hash, calls, must_rewrite, is_asking, told, loaded, fetched }
     }
 
     /// Takes the next step under a term that this node leads.
@@ -119,13 +120,17 @@ impl Queue {
         (self.told, self.must_rewrite) = (None, false);
     }
 
+    pub(super) fn hashed_key(&self) -> HashedKey<'_> {
+        HashedKey { shard: self.shard, bytes: &self.key, hash: self.hash }
+    }
+
     pub(super) fn is_done(&self) -> bool {
         self.calls.is_empty() && !self.must_rewrite
     }
 
     /// The register to build on, and whether it was accepted in this term.
     fn latest(&mut self, term: Term, rules: &Rules, env: &mut Env) -> Result<(Register, bool), Need> {
-        let outline = env.replica.engine.outline(self.shard, &self.key);
+        let outline = env.replica.engine.find(self.hashed_key()).outline;
         let own = env.replica.accepted(self.shard, outline.as_ref());
         let is_of_term = own.ballot.term() == term;
         let reports = match self.told {

@@ -1,0 +1,39 @@
+//! A map from shards, for state that every request looks up. Sectors are dense, so they index a vector.
+
+use crate::types::{KeyspaceId, Shard};
+use std::collections::BTreeMap;
+
+/// See the module. It iterates in the order of shards.
+#[derive(Debug)]
+pub(crate) struct ShardMap<T>(BTreeMap<KeyspaceId, Vec<Option<T>>>);
+
+impl<T> Default for ShardMap<T> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<T> ShardMap<T> {
+    /// The place of a shard's value.
+    #[inline]
+    pub(crate) fn slot(&mut self, (keyspace, sector): Shard) -> &mut Option<T> {
+        let (sectors, at) = (self.0.entry(keyspace).or_default(), usize::from(sector.0));
+        if sectors.len() <= at {
+            sectors.resize_with(at + 1, || None);
+        }
+        &mut sectors[at]
+    }
+
+    pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.0.values_mut().flatten().flatten()
+    }
+
+    #[inline]
+    pub(crate) fn get(&self, (keyspace, sector): &Shard) -> Option<&T> {
+        self.0.get(keyspace)?.get(usize::from(sector.0))?.as_ref()
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &T> {
+        self.0.values().flatten().flatten()
+    }
+}
