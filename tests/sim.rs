@@ -6,7 +6,7 @@
 use gtstore::mutant::{Mutant, Planted};
 use gtstore::sim::overload::overload;
 use gtstore::sim::scale::{ScaleSettings, measure};
-use gtstore::sim::{LeftOut, Report, Settings, run};
+use gtstore::sim::{LeftOut, Report, Settings, StrongReport, run};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -156,6 +156,16 @@ fn runs_are_stormy_and_mostly_answered() {
     assert!(kinds.len() >= 6, "only {kinds:?} happened");
 }
 
+#[test]
+fn many_seeds_have_a_strong_keyspace_that_mostly_answers_and_is_seldom_excused() {
+    let reports: Vec<StrongReport> =
+        (0..30).filter_map(|seed| one(seed, DRAWN, Planted::NONE).strong).collect();
+    let sum = |of: fn(&StrongReport) -> usize| reports.iter().map(of).sum::<usize>();
+    assert!(reports.len() >= 5, "{reports:?}");
+    assert!(sum(|report| report.outcomes.0) > sum(StrongReport::calls) / 2, "{reports:?}");
+    assert!(sum(|report| report.excused.len()) < sum(|report| report.keys) / 4, "{reports:?}");
+}
+
 /// Searches all seeds, from the one that caught the bug last. Most changes leave that seed's run alone.
 fn caught(mutant: Mutant, strong: Option<bool>, last_seed: u64) {
     let broken = first_broken((last_seed..MUTANT_SEEDS).chain(0..last_seed), strong, Planted::one(mutant));
@@ -221,4 +231,23 @@ planted! {
     ack_written_for_synced_is_caught: AckWrittenForSynced, 0;
     confirm_differing_is_caught: ConfirmDiffering, 1;
     await_silent_owner_is_caught: AwaitSilentOwner, 3;
+}
+
+// These and the rarer bugs of strong keyspaces also have scenarios, in `src/node/tests/strong`.
+planted! {
+    STRONG;
+    promise_twice_is_caught: PromiseTwice, 0;
+    accept_old_term_is_caught: AcceptOldTerm, 0;
+    own_vote_before_durable_is_caught: OwnVoteBeforeDurable, 5;
+    read_without_confirm_is_caught: ReadWithoutConfirm, 9;
+    read_without_write_back_is_caught: ReadWithoutWriteBack, 58;
+    trust_own_register_is_caught: TrustOwnRegister, 0;
+    checkpoint_uncompared_is_caught: CheckpointUncompared, 1;
+    checkpoint_unequal_is_caught: CheckpointUnequal, 25;
+    merge_below_floor_is_caught: MergeBelowFloor, 11;
+    no_receipts_is_caught: NoReceipts, 1;
+    no_reaped_horizon_is_caught: NoReapedHorizon, 16;
+    fail_after_proposal_is_caught: FailAfterProposal, 1;
+    expire_by_own_clock_is_caught: ExpireByOwnClock, 0;
+    missing_before_accepted_is_caught: MissingBeforeAccepted, 0;
 }

@@ -4,7 +4,7 @@ use super::sweep::over_seeds;
 use super::{Asked, planted};
 use gtstore::mutant::Mutant;
 use gtstore::sim::overload::overload;
-use gtstore::sim::{CrashSettings, crash_sweep, flip_sweep, run};
+use gtstore::sim::{CrashSettings, Settings, crash_sweep, flip_sweep, run};
 use std::process::ExitCode;
 
 /// The test that should catch a planted bug.
@@ -12,6 +12,10 @@ use std::process::ExitCode;
 enum Hunt {
     /// A cluster under random faults.
     Cluster,
+    /// Such a cluster with a strong keyspace.
+    Strong,
+    /// A scenario in `src/node/tests/strong`, which `cargo test` runs. Seeds seldom meet the bug.
+    Scenario,
     /// One engine, crashed at every operation of its disk.
     Crashes,
     /// One engine, with every bit of its files flipped.
@@ -34,6 +38,31 @@ impl Hunt {
             | Mutant::MoveBeforeWritten
             | Mutant::DropStatements => Hunt::Crashes,
             Mutant::TrustIndexFile | Mutant::IgnoreWatermark => Hunt::FlippedBits,
+            Mutant::PromiseTwice
+            | Mutant::AcceptOldTerm
+            | Mutant::OwnVoteBeforeDurable
+            | Mutant::ReadWithoutConfirm
+            | Mutant::ReadWithoutWriteBack
+            | Mutant::TrustOwnRegister
+            | Mutant::CheckpointUncompared
+            | Mutant::CheckpointUnequal
+            | Mutant::MergeBelowFloor
+            | Mutant::NoReceipts
+            | Mutant::NoReapedHorizon
+            | Mutant::FailAfterProposal
+            | Mutant::ExpireByOwnClock
+            | Mutant::MissingBeforeAccepted => Hunt::Strong,
+            Mutant::VoteBeforeDurable
+            | Mutant::KeepTermInDoubt
+            | Mutant::KeepTermOverEpochs
+            | Mutant::CheckpointAfterMerge
+            | Mutant::TellWithoutFloor
+            | Mutant::NoReceiptWhenUnmet
+            | Mutant::NoHorizon
+            | Mutant::ReceiptBelowStamp
+            | Mutant::LearnerVotes
+            | Mutant::AdmitByMajority
+            | Mutant::MoveWithoutCheckpoint => Hunt::Scenario,
             Mutant::AdmitAll => Hunt::Overload,
             Mutant::KeepLeftovers => Hunt::None,
             _ => Hunt::Cluster,
@@ -43,6 +72,8 @@ impl Hunt {
     fn name(self) -> &'static str {
         match self {
             Hunt::Cluster => "cluster",
+            Hunt::Strong => "strong keys",
+            Hunt::Scenario => "scenario",
             Hunt::Crashes => "crashes",
             Hunt::FlippedBits => "flipped bits",
             Hunt::Overload => "overload",
@@ -54,11 +85,14 @@ impl Hunt {
     fn catches(self, asked: &Asked, seed: u64) -> bool {
         let engine = |turns| CrashSettings { seed, turns, points_max: 400, planted: asked.planted };
         match self {
-            Hunt::Cluster => !run(asked.settings(seed, false)).broken.is_empty(),
+            Hunt::Cluster | Hunt::Strong => {
+                let strong = asked.strong.or(Some(self == Hunt::Strong));
+                !run(Settings { strong, ..asked.settings(seed, false) }).broken.is_empty()
+            }
             Hunt::Crashes => crash_sweep(engine(400)).broken.is_some(),
             Hunt::FlippedBits => flip_sweep(engine(60)).broken.is_some(),
             Hunt::Overload => overload(seed, asked.planted).is_ok_and(|(peak, over)| !over.holds(peak)),
-            Hunt::None => false,
+            Hunt::Scenario | Hunt::None => false,
         }
     }
 }
@@ -80,7 +114,7 @@ pub(crate) fn hunt(mut asked: Asked) -> Result<ExitCode, String> {
     {
         let hunt = Hunt::of(mutant);
         asked.planted = planted(Some(name.to_owned()))?;
-        if hunt == Hunt::None {
+        if matches!(hunt, Hunt::Scenario | Hunt::None) {
             println!("{name:<28} {:<12} {:>10} {:>8}", hunt.name(), "-", "-");
             continue;
         }

@@ -21,7 +21,7 @@ impl Totals {
             return;
         }
         let (answered, calls) = (sum(|report| report.outcomes.0), sum(StrongReport::calls));
-        println!("{} seeds with a strong keyspace: {answered} of {calls} calls answered", reports.len());
+        println!("seeds with a strong keyspace: {}; {answered} of its {calls} calls answered", reports.len());
         println!(
             "{} histories of strong keys; excused in part: {} for a lost majority, {} for an unnoticed restore",
             sum(|report| report.keys),

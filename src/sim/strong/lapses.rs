@@ -87,7 +87,7 @@ impl Lapses {
             };
             match (losses.lapses.last_mut().filter(|last| last.until_us == u64::MAX), why) {
                 (None, Some(why)) => {
-                    losses.lapses.push(Lapse { from_us: world.now_us, until_us: u64::MAX, why })
+                    losses.lapses.push(Lapse { from_us: world.now_us, until_us: u64::MAX, why });
                 }
                 (Some(open), None) if copies.are_equal() => open.until_us = world.now_us,
                 (Some(_), _) | (None, None) => {}

@@ -117,6 +117,15 @@ fn a_lapse_excuses_one_step_back_and_no_more() {
 }
 
 #[test]
+fn unknown_puts_do_not_distract_from_the_call_that_made_a_version() {
+    let mut ops: Vec<Op> = (1..60).map(|at| unknown(at, Action::Put(format!("{at}000").into()))).collect();
+    ops.extend((1..60).map(|at| unknown(at, Action::Add(1))));
+    ops.push(applied((100, 200), Condition::Always, Action::Add(1), 5, 7003));
+    ops.extend((101..108).map(|at| applied((at, 200), Condition::Always, Action::Persist, 5, 0)));
+    assert!(is_linear(&ops));
+}
+
+#[test]
 fn a_hundred_unknown_appends_are_decided() {
     let then_read = |value| {
         let appends = (0..100).map(|at| unknown(at, Action::Append(format!("{at:02},").into())));
