@@ -6,7 +6,6 @@
 use crate::limits::PREFETCHED_KEYS;
 use ahash::RandomState;
 use smallvec::SmallVec;
-use std::collections::HashMap;
 use std::hash::Hash;
 
 /// Marks per bucket, which fill one cache line.
@@ -16,7 +15,7 @@ const SHARE: usize = MARKS / 2;
 
 /// A map that keeps its entries until they are removed.
 #[derive(Debug, Default)]
-pub(crate) struct Unordered<K, V>(HashMap<K, V, RandomState>);
+pub(crate) struct Unordered<K, V>(std::collections::HashMap<K, V, RandomState>);
 
 impl<K: Hash + Eq, V: Default> Unordered<K, V> {
     pub(crate) fn or_default(&mut self, key: K) -> &mut V {

@@ -5,7 +5,7 @@
 use super::http::{Header, Request, Response};
 use super::keys::{json, known_by, other_answer, ttl_ms};
 use super::params::{Params, Terms};
-use super::problem::{UNMET, failed, json_problem, wrong};
+use super::problem::{UNMET, failed, json_problem, problem, wrong};
 use super::{Answered, Next, upload};
 use crate::client::{Answer, Call, Context, Error, Intent, Item, Provenance, Reason};
 use crate::limits::VALUE_BYTES_MAX;
@@ -66,7 +66,11 @@ pub(super) fn post(request: &Request, key: Key, terms: &Terms, mut params: Param
         }
         Some(b"persist") => Action::Persist,
         Some(b"ttl") => Action::Ttl,
-        Some(_) | None => {
+        None => {
+            let refused = problem(405, "method_not_allowed", "a POST needs an op; to store a value use PUT");
+            return Err(refused.with("Allow", "GET, HEAD, PUT, DELETE"));
+        }
+        Some(_) => {
             return Err(wrong("op is incr, append, cas, expire, persist or ttl; to store a value use PUT"));
         }
     };

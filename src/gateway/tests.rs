@@ -640,7 +640,7 @@ fn a_body_that_is_a_part_or_wrapped_is_refused() {
 fn a_command_is_refused_if_any_part_of_it_would_be_ignored() {
     let mut bench = Bench::new(Node::Executes(Status::Applied));
     for (query, header, body) in [
-        ("", "", "v"),
+        ("op=put", "", "v"),
         ("op=incr", "", "by=5"),
         ("op=incr&by=1.5", "", ""),
         ("op=append&by=1", "", "v"),
@@ -658,6 +658,7 @@ fn a_command_is_refused_if_any_part_of_it_would_be_ignored() {
         let response = bench.ask(&format!("POST /v1/kv/k?{query} HTTP/1.1{header}"), body);
         assert_eq!(response.status, 400, "{query} {header}");
     }
+    assert_eq!(bench.ask("POST /v1/kv/k HTTP/1.1", "v").status, 405);
     for rest in
         [r#""get","if_version":"1""#, r#""delete","if_version":1"#, r#""incr","value":"5""#, r#""expire""#]
     {

@@ -1,7 +1,7 @@
 //! Derives findings from a survey, or from a single status.
 
 use super::finding::{Debt, Finding, MANAGER, Sight, WaitsFor};
-use super::quorum::{is_served, without_quorum};
+use super::quorum::{is_served, without_majority, without_quorum};
 use super::standing::joined;
 use super::survey::Survey;
 use crate::ring::{MemberState, Sector, Slot, Table};
@@ -15,6 +15,7 @@ pub(crate) fn diagnose(survey: &Survey) -> Vec<Finding> {
     let no_quorum = survey.table.as_ref().and_then(|table| no_quorum(&survey.status, table));
     let is_refused = |finding: &Finding| !matches!(finding, Finding::NoQuorum { stood_in: true, .. });
     findings.extend(no_quorum.clone().filter(is_refused));
+    findings.extend(no_majority(&survey.status, survey.table.as_ref()));
     if let Some(Err(why)) = &survey.manager {
         findings.push(Finding::NoManager { why: why.clone() });
     }
@@ -42,6 +43,7 @@ pub(crate) fn diagnose(survey: &Survey) -> Vec<Finding> {
 /// The problems that one server's status shows, without asking any other server.
 pub(crate) fn diagnose_status(status: &ClusterStatus, table: Option<&Table>) -> Vec<Finding> {
     let mut findings = Vec::from_iter(not_serving(status, table));
+    findings.extend(no_majority(status, table));
     findings.extend(given_up(status).map(|(node, sectors)| Finding::GivenUp { node, sectors }));
     for row in &status.nodes {
         let (node, room) = (row.node, row.vitals.room);
@@ -78,6 +80,11 @@ fn no_quorum(status: &ClusterStatus, table: &Table) -> Option<Finding> {
     let sectors = without_quorum(status, table).count();
     let stood_in = is_served(status, table);
     (sectors > 0).then_some(Finding::NoQuorum { sectors, observer: status.observer, stood_in })
+}
+
+fn no_majority(status: &ClusterStatus, table: Option<&Table>) -> Option<Finding> {
+    let sectors = without_majority(status, table?);
+    (sectors > 0).then_some(Finding::NoMajority { sectors })
 }
 
 fn sight(survey: &Survey, node: NodeId) -> Sight {

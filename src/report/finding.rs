@@ -17,6 +17,8 @@ pub(crate) enum Finding {
     /// Sectors without a quorum of live owners in the observer's view. Requests for their keys are refused unless
     /// fallbacks are available (`stood_in`).
     NoQuorum { sectors: usize, observer: NodeId, stood_in: bool },
+    /// Sectors in which a strong keyspace has no majority of live owners.
+    NoMajority { sectors: usize },
     /// The manager does not answer.
     NoManager { why: String },
     /// The manager cannot store a new table.
@@ -146,6 +148,7 @@ impl Finding {
         match self {
             Finding::NotServing { .. } => "not_serving",
             Finding::NoQuorum { .. } => "no_quorum",
+            Finding::NoMajority { .. } => "no_majority",
             Finding::NoManager { .. } => "manager",
             Finding::ManagerFull => "manager_disk",
             Finding::Node(_) => "node",
@@ -174,6 +177,7 @@ impl Finding {
             | Finding::Overloaded { node, .. } => Some(*node),
             Finding::NotServing { .. }
             | Finding::NoQuorum { .. }
+            | Finding::NoMajority { .. }
             | Finding::NoManager { .. }
             | Finding::ManagerFull
             | Finding::Short { .. }
@@ -185,6 +189,7 @@ impl Finding {
     pub(crate) fn count(&self) -> Option<u64> {
         match self {
             Finding::NoQuorum { sectors, .. }
+            | Finding::NoMajority { sectors }
             | Finding::Short { sectors, .. }
             | Finding::Lost { sectors, .. } => Some(*sectors as u64),
             Finding::Owed { debt, .. } => Some(debt.hints),
@@ -218,6 +223,9 @@ impl Finding {
                 };
                 let observer = names(&BTreeSet::from([*observer]));
                 format!("{} no quorum of owners that are up, as seen by {observer}: {what}", have(*sectors))
+            }
+            Finding::NoMajority { sectors } => {
+                format!("{} no majority of owners that are up: their strong keys are refused", have(*sectors))
             }
             Finding::NoManager { why } => format!("the manager does not answer ({why})"),
             Finding::ManagerFull => "the manager can change nothing: its disk is full".to_owned(),
@@ -286,6 +294,10 @@ impl Finding {
                 "Reads and writes go on once enough owners are back. Until then a key that has one copy on a node \
                  that is up can be read with '-r 1'."
             }
+            Finding::NoMajority { .. } => {
+                "No node stands in for the owner of a strong key. Until a majority is back, 'get --local' reads one \
+                 copy, which may be old."
+            }
             Finding::NoManager { .. } => {
                 "Start the manager again. Reads and writes go on without it; no node can join, and no \
                  keyspace be made."
@@ -322,7 +334,8 @@ impl Finding {
             }
             Finding::Forgetful { .. } => {
                 "Stop no other node until the returned one has compared its copies, which takes a moment. Writes \
-                 that it missed, or held only in memory, may exist only on the other nodes."
+                 that it missed, or held only in memory, may exist only on the other nodes. After a loss of \
+                 data it votes on strong keys again only once all their owners are up, or replaced."
             }
             Finding::Overloaded { .. } => {
                 "Nodes that cannot keep up refuse requests that have waited too long, without applying them: reduce \

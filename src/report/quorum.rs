@@ -1,7 +1,9 @@
 //! Sectors with too few owners that are up, as one process sees them.
 
+use crate::mutant::Planted;
+use crate::register::Majority;
 use crate::ring::{Sector, Table};
-use crate::types::{Health, NodeId};
+use crate::types::{Health, KeyspaceId, NodeId};
 use crate::wire::client::{ClusterStatus, NodeStatus};
 use std::collections::BTreeSet;
 
@@ -17,6 +19,22 @@ pub(crate) fn without_quorum<'a>(
         let owners = sector.slots.iter().filter(|slot| slot.nodes().all(|node| there.contains(&node)));
         owners.count() < needed
     })
+}
+
+/// The number of sectors in which some strong keyspace has no majority of live owners.
+pub(crate) fn without_majority(status: &ClusterStatus, table: &Table) -> usize {
+    let there: BTreeSet<NodeId> = there(status).map(|row| row.node).collect();
+    let strong = table.keyspaces.range(KeyspaceId::FIRST_STRONG..);
+    let copies: BTreeSet<usize> = strong.map(|(_, keyspace)| keyspace.settings.n.into()).collect();
+    let lacks_one = |slots| {
+        let majority = Majority::new(slots, |node| table.is_lost(node), Planted::NONE);
+        !majority.decides(majority.select(|node| there.contains(&node)), 0)
+    };
+    table
+        .sectors
+        .iter()
+        .filter(|sector| copies.iter().any(|&n| sector.slots.get(..n).is_some_and(lacks_one)))
+        .count()
 }
 
 /// Whether enough nodes are up for a quorum, counting fallbacks. If not, every request that needs more than one

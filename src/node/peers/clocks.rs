@@ -16,6 +16,9 @@ use std::collections::BTreeMap;
 pub struct Clocks {
     /// The manager is node 0.
     readings: BTreeMap<NodeId, Reading>,
+    /// The readings from before this node's clock last jumped. They count again once a peer shows that the monotonic
+    /// clock has kept running.
+    suspect: BTreeMap<NodeId, Reading>,
     /// This node's wall clock minus its monotonic one, at the last look.
     own_ms: i64,
     /// When that last jumped. Replies to earlier questions are ignored.
@@ -36,14 +39,15 @@ impl Clocks {
     pub fn take_turn(&mut self, now: Now) -> bool {
         if self.has_stepped(now) {
             // The machine may have been suspended, which stops the monotonic clock and makes every reading wrong.
-            *self = Self { stepped_at: now.mono, ..Self::default() };
+            *self =
+                Self { stepped_at: now.mono, suspect: std::mem::take(&mut self.readings), ..Self::default() };
         }
         if now.mono < self.ask_at {
             return false;
         }
         (self.own_ms, self.ask_at) = (distance_ms(now.wall, now.mono), now.mono.after_ms(CLOCK_ASK_MS));
         self.readings.retain(|_, reading| now.mono < reading.at.after_ms(CLOCK_READING_KEPT_MS));
-        self.find_median();
+        self.find_median(now.mono);
         true
     }
 
@@ -56,8 +60,13 @@ impl Clocks {
     pub fn note(&mut self, node: NodeId, asked: Instant, wall: WallMs, now: Instant) {
         if (self.stepped_at..=now).contains(&asked) && now <= asked.after_ms(CLOCK_REPLY_MS_MAX) {
             let bounds_ms = (distance_ms(wall, now), distance_ms(wall, asked));
+            let is_unchanged = |old: &Reading| old.bounds_ms.0.abs_diff(bounds_ms.0) <= CLOCK_STEP_MS;
+            if node != NodeId(0) && self.suspect.get(&node).is_some_and(is_unchanged) {
+                self.suspect.append(&mut self.readings);
+                self.readings = std::mem::take(&mut self.suspect);
+            }
             self.readings.insert(node, Reading { bounds_ms, at: now });
-            self.find_median();
+            self.find_median(now);
         }
     }
 
@@ -69,9 +78,11 @@ impl Clocks {
         Some(ClusterTime { earliest: at(low.saturating_sub(1)), latest: at(high.saturating_add(2)) })
     }
 
-    fn find_median(&mut self) {
+    fn find_median(&mut self, now: Instant) {
+        // A tie is not one before all nodes have had the time to reply.
+        let is_complete = now >= self.stepped_at.after_ms(CLOCK_REPLY_MS_MAX);
         let nodes = self.readings.range(NodeId(1)..).map(|(_, reading)| reading);
-        let manager = self.readings.get(&NodeId(0)).filter(|_| nodes.clone().count() % 2 == 1);
+        let manager = self.readings.get(&NodeId(0)).filter(|_| is_complete && nodes.clone().count() % 2 == 1);
         let all = nodes.chain(manager).map(|reading| reading.bounds_ms).chain([(self.own_ms, self.own_ms)]);
         let (mut lows, mut highs): (Vec<i64>, Vec<i64>) = all.unzip();
         let count = lows.len();
@@ -101,7 +112,7 @@ mod tests {
     /// `others` are the clocks of a peer, the manager, and another peer.
     fn time_with(own: u64, others: &[u64]) -> (Clocks, Option<(u64, u64)>) {
         let (mut clocks, now) = (Clocks::default(), Now { mono: START, wall: WallMs(own) });
-        assert!(clocks.take_turn(now));
+        assert!(clocks.take_turn(Now { mono: Instant(0), wall: WallMs(own - START.0 / 1000) }));
         [1, 0, 2]
             .into_iter()
             .zip(others)
@@ -126,6 +137,18 @@ mod tests {
         assert_eq!(time_with(NOON, &[]).1, None);
         assert_eq!(time_with(NOON, &[NOON + HOUR]).1, None);
         assert_eq!(time_with(NOON, &[NOON + 40]).1, Some((NOON - 1, NOON + 42)));
+    }
+
+    #[test]
+    fn a_dead_node_outvotes_the_machine_of_a_node_and_the_manager_when_its_clock_jumps() {
+        let (mut clocks, _) = time_with(NOON, &[NOON, NOON, NOON]);
+        for later_ms in [1, 5000] {
+            let now = Now { mono: START.after_ms(later_ms), wall: WallMs(NOON + HOUR + later_ms) };
+            assert!(clocks.take_turn(now));
+            clocks.note(NodeId(0), now.mono, now.wall, now.mono);
+            clocks.note(NodeId(1), now.mono, WallMs(NOON + later_ms), now.mono);
+            assert_eq!(clocks.time(now).map(|time| time.earliest), Some(WallMs(NOON + later_ms - 1)));
+        }
     }
 
     #[test]

@@ -37,6 +37,12 @@ impl Voter {
         if durability == Durability::Sync { self.synced } else { self.written }
     }
 
+    /// Has the shard's leader write a key again, which replaces every owner's register.
+    pub fn ask_rewrite(&mut self, shard: Shard, key: &[u8]) {
+        let stale = self.untended.entry(shard).or_default();
+        stale.extend((stale.len() < REAPED_AT_ONCE).then(|| Key::copy_from_slice(key)));
+    }
+
     fn note(&mut self, ticket: Ticket, durability: Durability) {
         self.written = ticket;
         if durability == Durability::Sync {
@@ -105,10 +111,7 @@ impl Replica {
                     self.voter.note(merged.ticket, durability);
                 }
             }
-            Some(_) if ballot > held => {
-                let stale = self.voter.untended.entry(shard).or_default();
-                stale.extend((stale.len() < REAPED_AT_ONCE).then(|| Key::copy_from_slice(key)));
-            }
+            Some(_) if ballot > held => self.voter.ask_rewrite(shard, key),
             Some(_) | None => {}
         }
         self.voter.ticket(durability)

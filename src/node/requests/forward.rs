@@ -182,10 +182,11 @@ impl Forward {
 
     fn ask_next(&mut self, env: &mut Env) -> Step {
         self.phase = Phase::Pausing { until: env.now().after_ms(PAUSE_MS) };
-        if self.sends >= SENDS_MAX {
+        // A strong write that may have been applied is repeated until the deadline: its receipt will tell.
+        if self.sends >= SENDS_MAX && !(self.checked.is_strong() && self.was_attempted()) {
             return self.listen(env);
         }
-        self.sends += 1;
+        self.sends = self.sends.saturating_add(1);
         match self.next_owner(env) {
             Some(owner) => self.ask(owner, env),
             // A link may be back after the pause, but room will not.

@@ -40,6 +40,11 @@ impl Batch {
             Fetched::Whole(object) => self.entries.push((key.clone(), object)),
             Fetched::OnDisk(wanted) => self.on_disk.extend(wanted),
             Fetched::Absent => {}
+            // If the other owners have reaped the key, none of them has a copy to heal it with.
+            Fetched::Unreadable if shelf.0.is_strong() => {
+                env.replica.voter.ask_rewrite(shelf, name);
+                return false;
+            }
             Fetched::Unreadable => return false,
         }
         true

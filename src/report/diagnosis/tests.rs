@@ -1,8 +1,8 @@
 //! Findings for made-up surveys.
 
 use super::*;
-use crate::ring::Member;
-use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation};
+use crate::ring::{Keyspace, KeyspaceSettings, Member};
+use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, KeyspaceId};
 use crate::wire::Vitals;
 use crate::wire::client::HintStatus;
 
@@ -66,6 +66,19 @@ fn a_node_is_down_even_if_another_has_its_address() {
     ];
     assert_eq!(texts(&survey), expected);
     assert!(diagnose(&survey)[0].advice().contains("see 'gtstore help cluster replace'"));
+}
+
+#[test]
+fn a_strong_keyspace_needs_a_majority_of_its_own_copies() {
+    for (n, expected) in [(3, None), (2, Some(Finding::NoMajority { sectors: 1 }))] {
+        let slots = [1, 2, 3].map(|node| Slot::Settled(NodeId(node))).to_vec();
+        let mut table =
+            Table { sectors: vec![Sector { conf_epoch: Epoch(1), slots }], ..Table::new(ClusterId(1), 3, 1) };
+        let locks = Keyspace { name: "locks".to_owned(), settings: KeyspaceSettings::majority(n) };
+        table.keyspaces.insert(KeyspaceId::FIRST_STRONG, locks);
+        let survey = Survey { table: Some(table), ..survey(&[(1, &[UP, DOWN, UP]), (3, &[UP, DOWN, UP])]) };
+        assert_eq!(diagnose(&survey).into_iter().find(|finding| finding.kind() == "no_majority"), expected);
+    }
 }
 
 #[test]

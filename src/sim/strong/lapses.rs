@@ -80,7 +80,8 @@ impl Lapses {
                 hit.contains(node) || copies.is_lost(*node).unwrap_or(losses.lost.contains(node))
             };
             losses.lost = self.harmed.iter().copied().filter(is_lost).collect();
-            let why = if 2 * copies.slots_of(&losses.lost) > copies.slots.len() {
+            let lost = copies.slots.iter().filter(|slot| losses.lost.contains(&slot.holder()));
+            let why = if 2 * lost.count() > copies.slots.len() {
                 Some(Excuse::MajorityLost)
             } else {
                 (copies.slots_of(&unnoticed) > 0).then_some(Excuse::RestoreUnnoticed)

@@ -103,8 +103,9 @@ impl Call {
     pub(super) fn run(&mut self, register: &mut Register, rules: &Rules) -> Outcome {
         let Some(operation) = &self.operation else { return Outcome::Read(shown(register)) };
         let ran = register.run(operation, rules);
-        self.may_be_applied |=
-            matches!(ran, Ran::Now(_) | Ran::Before(_)) && !rules.planted.is(Mutant::FailAfterProposal);
+        self.may_be_applied |= matches!(ran, Ran::Now(_) | Ran::Before(_))
+            && !operation.is_read()
+            && !rules.planted.is(Mutant::FailAfterProposal);
         Outcome::Ran(ran)
     }
 

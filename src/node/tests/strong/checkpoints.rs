@@ -42,6 +42,19 @@ fn a_repair_does_not_bring_a_reaped_key_back() {
 }
 
 #[test]
+fn a_reaped_key_also_leaves_an_owner_that_cannot_read_it() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    cluster.put(1, "a");
+    cluster.connect(&[1, 2]);
+    cluster.delete_and_reap(1);
+    cluster.cut_power(3);
+    assert!(cluster.stores_key(3));
+    (cluster.host(3).is_rotten, cluster.repairs) = (true, true);
+    cluster.connect(&[1, 2, 3]);
+    cluster.until(|cluster| !cluster.stores_key(3));
+}
+
+#[test]
 fn a_leader_that_was_away_does_not_bring_a_reaped_key_back() {
     shows(Mutant::TellWithoutFloor, ["missing"], ["a"], |planted| {
         let mut cluster = Cluster::of_three(planted);

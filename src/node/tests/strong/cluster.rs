@@ -40,6 +40,8 @@ pub(super) struct Host {
     boot_id: u64,
     /// Its disk writes, and does not sync.
     pub(super) is_stalled: bool,
+    /// Its disk returns damaged records.
+    pub(super) is_rotten: bool,
     pub(super) clock_error_ms: i64,
 }
 
@@ -65,7 +67,15 @@ impl Host {
         let node =
             Node::open(&mut disk, Options { chance, boot_id, planted, ..options(&format!("node{id}")) })
                 .unwrap();
-        Self { node, disk, writer: LogWriter::default(), boot_id, is_stalled: false, clock_error_ms: 0 }
+        Self {
+            node,
+            disk,
+            writer: LogWriter::default(),
+            boot_id,
+            is_stalled: false,
+            is_rotten: false,
+            clock_error_ms: 0,
+        }
     }
 }
 
@@ -279,6 +289,8 @@ impl Cluster {
             }
             Output::Read(ReadRequest::Value(stretch) | ReadRequest::Scan(stretch)) => {
                 let result = read_stretch(&mut self.host(id).disk, &stretch);
+                let result =
+                    if self.host(id).is_rotten { Err(crate::engine::ReadFault::Damaged) } else { result };
                 self.send(own, Input::Read(ReadDone { id: stretch.id, result }));
             }
             Output::Fatal(text) => panic!("node {id}: {text}"),
