@@ -56,6 +56,9 @@ const REGRESSIONS: &[(u64, &str)] = &[
     (3569, "a node got its place back from a clone, and its peers went on refusing it"),
 ];
 
+/// The same for runs with a strong keyspace.
+const STRONG_REGRESSIONS: &[(u64, &str)] = &[(1828, "clones of a key's only owner served it side by side")];
+
 /// Whether runs have a strong keyspace: as their seeds draw it, all of them, or none.
 const DRAWN: Option<bool> = None;
 const STRONG: Option<bool> = Some(true);
@@ -107,6 +110,7 @@ fn every_seed_keeps_every_promise() {
 #[test]
 fn seeds_that_once_failed_stay_mended() {
     insist(first_broken(REGRESSIONS.iter().map(|entry| entry.0), EVENTUAL, Planted::NONE));
+    insist(first_broken(STRONG_REGRESSIONS.iter().map(|entry| entry.0), STRONG, Planted::NONE));
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Finds the *lapses* of each key: the times in which faults went beyond what a strong keyspace promises to survive.
 //!
 //! A lapse begins when a majority of the key's copies is lost at once, or when a restored owner is accepted by a peer
-//! that cannot know better. It ends when all owners vote and hold the same.
+//! that cannot know better. A key's only owner has no such peer, so a process that runs although its clone has taken
+//! over counts, too. The lapse ends when all owners vote and hold the same.
 
 use super::copies::Copies;
 use crate::ring::{Durability, Table};
@@ -43,6 +44,8 @@ pub(super) struct Lapses {
     harmed: BTreeSet<NodeId>,
     /// Restored nodes that no peer has told so.
     unaware: BTreeSet<NodeId>,
+    /// For restored or cloned nodes: the process from whose directory the node goes on.
+    admitted: BTreeMap<NodeId, ProcId>,
 }
 
 impl Lapses {
@@ -52,6 +55,7 @@ impl Lapses {
             nodes: BTreeMap::new(),
             harmed: BTreeSet::new(),
             unaware: BTreeSet::new(),
+            admitted: BTreeMap::new(),
         }
     }
 
@@ -68,12 +72,19 @@ impl Lapses {
                 Harm::Unsynced => durability == Durability::Os && hit.insert(node),
                 Harm::Dead => hit.insert(node),
                 Harm::Rot => self.harmed.insert(node),
-                Harm::Restored => hit.insert(node) | self.unaware.insert(node),
+                Harm::Restored => {
+                    self.admitted.insert(node, proc);
+                    hit.insert(node) | self.unaware.insert(node)
+                }
                 Harm::Introduced { is_told: true } => self.unaware.remove(&node),
                 Harm::Introduced { is_told: false } => self.unaware.contains(&node) && unnoticed.insert(node),
             };
         }
         self.harmed.extend(&hit);
+        let running = world.nodes().filter_map(|(proc, _)| Some((proc, world.node_id(proc)?)));
+        let is_outdated =
+            |&(proc, node): &(ProcId, NodeId)| self.admitted.get(&node).is_some_and(|&other| other != proc);
+        let doubled: BTreeSet<NodeId> = running.filter(is_outdated).map(|(_, node)| node).collect();
         for (key, losses) in self.keys.iter_mut().enumerate().filter(|_| !self.harmed.is_empty()) {
             let copies = Copies::of(key, table, world);
             let is_lost = |node: &NodeId| {
@@ -84,7 +95,8 @@ impl Lapses {
             let why = if 2 * lost.count() > copies.slots.len() {
                 Some(Excuse::MajorityLost)
             } else {
-                (copies.slots_of(&unnoticed) > 0).then_some(Excuse::RestoreUnnoticed)
+                let is_doubled = copies.slots.len() == 1 && copies.slots_of(&doubled) > 0;
+                (is_doubled || copies.slots_of(&unnoticed) > 0).then_some(Excuse::RestoreUnnoticed)
             };
             match (losses.lapses.last_mut().filter(|last| last.until_us == u64::MAX), why) {
                 (None, Some(why)) => {

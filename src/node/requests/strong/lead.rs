@@ -71,10 +71,11 @@ pub(super) enum Standing {
     Unable,
 }
 
-/// Whether this node could win an election.
+/// Whether this node could win an election. At an address that the manager has not admitted it may be a clone.
 pub(super) fn can_lead(shard: Shard, env: &Env) -> bool {
     let majority = env.base.view.majority(shard);
     env.base.view.route_of(shard).is_holder
+        && !env.base.has_moved()
         && !env.replica.withholds(shard)
         && env.replica.room() != Room::Full
         && majority.decides(majority.select(|node| env.reaches(node)), 0)
