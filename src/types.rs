@@ -333,8 +333,11 @@ impl fmt::Display for DiskUuid {
 }
 
 impl fmt::Display for Dot {
-    /// `node.incarnation:seq`, as in `3.1:42`.
+    /// `node.incarnation:seq`, as in `3.1:42`. A strong key's dot has no actor, and shows only its number.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.actor == Actor::default() {
+            return write!(f, "{}", self.seq);
+        }
         write!(f, "{}.{}:{}", self.actor.node.0, self.actor.incarnation.0, self.seq)
     }
 }

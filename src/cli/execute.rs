@@ -58,7 +58,7 @@ pub(super) fn execute(
             Err(Failure::new(Exit::Usage, format!("{text}\n  {program} health --watch -m {addrs}")))
         }
         Command::Shell | Command::Dev(_) | Command::Lock(_) => {
-            Err(Failure::usage("this is started from another terminal, not from inside the shell"))
+            Err(Failure::usage("run this in another terminal, not inside the shell"))
         }
     }
 }

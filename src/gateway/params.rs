@@ -111,6 +111,7 @@ impl Params {
     pub(super) fn finish(self) -> Result<(), Response> {
         match self.pairs.first() {
             None => Ok(()),
+            Some((name, _)) if name[..] == *b"op" => Err(wrong("an op needs POST /v1/kv/KEY")),
             Some((name, _)) => Err(wrong(&format!("there is no parameter {} here", shown(name)))),
         }
     }
