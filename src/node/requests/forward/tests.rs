@@ -6,9 +6,9 @@ use crate::node::Node;
 use crate::node::io::{Input, Output};
 use crate::node::tests::introduced;
 use crate::node::tests::options;
-use crate::ring::{Member, MemberState, Sector, Slot, Table};
+use crate::ring::{Keyspace, KeyspaceSettings, Member, MemberState, Sector, Slot, Table};
 use crate::sim::SimDisk;
-use crate::types::{ClusterId, ConnId, DiskUuid, Epoch, Now, OpId, RequestId, Stamp, WallMs};
+use crate::types::{ClusterId, ConnId, DiskUuid, Epoch, KeyspaceId, Now, OpId, RequestId, Stamp, WallMs};
 use crate::version::{Content, Context};
 use crate::wire::client::{ClientReply, ClientRequest, Terms, Write};
 use crate::wire::encode_table;
@@ -111,6 +111,21 @@ fn told(out: &[Output]) -> Option<DataResult> {
         let Output::Reply { message: ClientReply::Data(reply), .. } = output else { return None };
         Some(reply.result.clone())
     })
+}
+
+#[test]
+fn a_strong_write_that_may_be_applied_is_repeated_while_there_is_time() {
+    let (mut bench, mut table, mut put) = (Bench::new(&[OTHER]), table(&[OTHER]), put());
+    let locks = Keyspace { name: "locks".to_owned(), settings: KeyspaceSettings::majority(1) };
+    (table.epoch, put.terms_mut().keyspace) = (Epoch(2), locks.name.clone());
+    table.keyspaces.insert(KeyspaceId::FIRST_STRONG, locks);
+    bench.tell(Input::Manager(ManagerToNode::Table(encode_table(&table))));
+    bench.link();
+    assert_eq!(handed_on(&bench.ask(put)).len(), 1);
+    bench.tell(Input::LinkDown { peer: OTHER, lane: Lane::Foreground });
+    (0..2 * SENDS_MAX).for_each(|_| assert_eq!(told(&bench.tick_after_ms(PAUSE_MS)), None));
+    bench.link();
+    assert!(matches!(handed_on(&bench.tick_after_ms(PAUSE_MS))[..], [(_, 1)]));
 }
 
 #[test]
