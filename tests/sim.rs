@@ -57,7 +57,10 @@ const REGRESSIONS: &[(u64, &str)] = &[
 ];
 
 /// The same for runs with a strong keyspace.
-const STRONG_REGRESSIONS: &[(u64, &str)] = &[(1828, "clones of a key's only owner served it side by side")];
+const STRONG_REGRESSIONS: &[(u64, &str)] = &[
+    (1828, "clones of a key's only owner served it side by side"),
+    (3936, "an operator never admitted the waiting nodes that could replace a dead one"),
+];
 
 /// Whether runs have a strong keyspace: as their seeds draw it, all of them, or none.
 const DRAWN: Option<bool> = None;

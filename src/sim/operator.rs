@@ -123,6 +123,12 @@ impl World {
                 self.operate(ClusterCommand::Revert);
                 if table.eligible().filter(|(node, _)| *node != dead).count() < usize::from(table.n) {
                     self.operate(ClusterCommand::Cancel);
+                    // So may a join that was called off.
+                    for (&node, member) in &table.members {
+                        if member.state == MemberState::Waiting && node != dead {
+                            self.operate(ClusterCommand::Stage(Change::Join(node)));
+                        }
+                    }
                 }
                 self.operate(ClusterCommand::Stage(Change::Replace { dead, by: None }));
                 self.order(AGAIN_US / 2, Outside::Operator(Deed::Apply));
