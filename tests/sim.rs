@@ -60,6 +60,7 @@ const REGRESSIONS: &[(u64, &str)] = &[
 const STRONG_REGRESSIONS: &[(u64, &str)] = &[
     (1828, "clones of a key's only owner served it side by side"),
     (3936, "an operator never admitted the waiting nodes that could replace a dead one"),
+    (7575, "a restored node was a key's only owner by its restored table, and served it"),
 ];
 
 /// Whether runs have a strong keyspace: as their seeds draw it, all of them, or none.

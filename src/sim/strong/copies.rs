@@ -31,6 +31,12 @@ impl<'a> Copies<'a> {
         self.slots.iter().filter(has).count()
     }
 
+    /// Whether a node's own table makes it the key's only owner, although the key has moved on.
+    pub(super) fn is_claimed_by(&self, node: NodeId) -> bool {
+        let own = self.running(node).and_then(|node| node.table()).map(|table| table.slots(self.shard.1, 1));
+        self.slots.len() == 1 && own == Some(&[Slot::Settled(node)]) && own != Some(self.slots)
+    }
+
     /// Whether a node knows its copy to be lost; `None` if it is down.
     pub(super) fn is_lost(&self, node: NodeId) -> Option<bool> {
         let is_damaged = |held: Outline| held.siblings().iter().any(|sibling| sibling.content.damaged);

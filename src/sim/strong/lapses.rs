@@ -2,7 +2,8 @@
 //!
 //! A lapse begins when a majority of the key's copies is lost at once, or when a restored owner is accepted by a peer
 //! that cannot know better. A key's only owner has no such peer, so a process that runs although its clone has taken
-//! over counts, too. The lapse ends when all owners vote and hold the same.
+//! over counts, too, and so does a former only owner whose table was restored with it. The lapse ends when all owners
+//! vote and hold the same.
 
 use super::copies::Copies;
 use crate::ring::{Durability, Table};
@@ -96,7 +97,9 @@ impl Lapses {
                 Some(Excuse::MajorityLost)
             } else {
                 let is_doubled = copies.slots.len() == 1 && copies.slots_of(&doubled) > 0;
-                (is_doubled || copies.slots_of(&unnoticed) > 0).then_some(Excuse::RestoreUnnoticed)
+                let is_claimed = self.unaware.iter().any(|&node| copies.is_claimed_by(node));
+                (is_doubled || is_claimed || copies.slots_of(&unnoticed) > 0)
+                    .then_some(Excuse::RestoreUnnoticed)
             };
             match (losses.lapses.last_mut().filter(|last| last.until_us == u64::MAX), why) {
                 (None, Some(why)) => {
