@@ -6,12 +6,6 @@ use crate::wire::client::{Action, Condition, Effect, Status};
 use bytes::Bytes;
 
 impl Operation {
-    /// Whether it never changes the register.
-    #[must_use]
-    pub fn is_read(&self) -> bool {
-        matches!(self.command.action, Action::Ttl)
-    }
-
     /// Whether it stores a value regardless of the present one.
     #[must_use]
     pub fn overwrites(&self, rules: &Rules) -> bool {

@@ -13,7 +13,7 @@
 use super::{Receipt, Register};
 use crate::limits::{RECEIPTS_MAX, STORED_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::types::{Stamp, WallMs};
-use crate::version::{Content, Sibling};
+use crate::version::{Content, Object, Sibling};
 use crate::wire::client::{Effect, Status};
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::Field;
@@ -65,6 +65,12 @@ impl Register {
             expiry: if self.value.is_some() { self.expiry } else { Some(WallMs::DELETED) },
             bytes: out.into_bytes(),
         }
+    }
+
+    /// The register in an object; none if it holds no envelope.
+    #[must_use]
+    pub fn of(object: &Object) -> Option<Self> {
+        Self::open(object.winner()?).ok()
     }
 
     /// Reads a stored register.

@@ -116,7 +116,7 @@ impl Register {
     /// Runs an operation, unless it may have run before.
     pub fn run(&mut self, operation: &Operation, rules: &Rules) -> Ran {
         let Rules { time, planted, .. } = *rules;
-        if operation.is_read() {
+        if operation.command.is_read() {
             return Ran::Before(self.apply(operation, self.changed, rules));
         }
         let (client, seq) = (XxHash3_64::oneshot(&operation.id.client.0.to_le_bytes()), operation.id.seq);

@@ -139,6 +139,11 @@ impl Command {
         encode(self)
     }
 
+    /// Whether it never changes its key.
+    pub(crate) fn is_read(&self) -> bool {
+        self.action == Action::Ttl
+    }
+
     pub(crate) fn decode(value: Bytes) -> Result<Self, DecodeError> {
         decode(value)
     }

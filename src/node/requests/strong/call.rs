@@ -104,7 +104,7 @@ impl Call {
         let Some(operation) = &self.operation else { return Outcome::Read(shown(register)) };
         let ran = register.run(operation, rules);
         self.may_be_applied |= matches!(ran, Ran::Now(_) | Ran::Before(_))
-            && !operation.is_read()
+            && !operation.command.is_read()
             && !rules.planted.is(Mutant::FailAfterProposal);
         Outcome::Ran(ran)
     }
@@ -178,7 +178,7 @@ pub(super) fn read_local(
 ) -> Result<(), NotBegun> {
     let register = match env.replica.engine.read(checked.place.shard(), key, |_| true, loaded) {
         Fetched::Absent => Some(Register::default()),
-        Fetched::Whole(object) => object.winner().and_then(|sibling| Register::open(sibling).ok()),
+        Fetched::Whole(object) => Register::of(&object),
         Fetched::OnDisk(wanted) => return Err(NotBegun::OnDisk(wanted)),
         Fetched::Unreadable => None,
     };

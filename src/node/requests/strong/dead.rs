@@ -19,8 +19,9 @@ impl Walk {
     pub(super) fn step(&mut self, shard: Shard, due: &mut WallMs, budget: &mut usize, env: &Env) -> bool {
         let (after, now) = (self.after.take(), env.cluster_time().map_or(WallMs(0), |time| time.earliest));
         for (key, outline) in env.replica.engine.walk(shard, after.as_ref()) {
-            *due = (*due).min(removable_at(&outline, env));
-            if removable_at(&outline, env) <= now {
+            let at = removable_at(&outline, env);
+            *due = (*due).min(at);
+            if at <= now {
                 self.bytes += key.len();
                 self.dead.push(key.clone());
             }

@@ -159,7 +159,7 @@ impl Lead {
     /// Takes the decision on any proposal for the shard.
     pub(super) fn on(&mut self, decision: &Decision, rounds: &mut Rounds, env: &mut Env) {
         self.rival = self.rival.max(decision.reports.promised);
-        if decision.term != self.ballot.term() || matches!(self.phase, Phase::Following(_)) {
+        if decision.term != self.ballot.term() || !self.is_active() {
             return;
         }
         match decision.proposer {

@@ -157,9 +157,8 @@ impl Queue {
         env: &mut Env,
     ) -> Result<Register, Need> {
         let from_peer = || Need::Fetch(ballot, Vec::new());
-        let open = |object: &Object| object.winner().and_then(|sibling| Register::open(sibling).ok());
         if let Some(object) = self.fetched.as_deref().filter(|object| ballot_of(object) == Some(ballot)) {
-            return open(object).ok_or_else(from_peer);
+            return Register::of(object).ok_or_else(from_peer);
         }
         // An overwrite does not need the old register once its receipts have run out.
         // A register whose record was lost has no stamp.
@@ -174,7 +173,7 @@ impl Queue {
             return Ok(blank);
         }
         match env.replica.engine.read(self.shard, &self.key, |_| true, &self.loaded) {
-            Fetched::Whole(object) => open(&object).ok_or_else(from_peer),
+            Fetched::Whole(object) => Register::of(&object).ok_or_else(from_peer),
             Fetched::OnDisk(wanted) => Err(Need::Fetch(ballot, wanted)),
             Fetched::Absent | Fetched::Unreadable => Err(from_peer()),
         }
