@@ -1,7 +1,7 @@
 //! Locks: `gtstore lock`, and the library's.
 
 use super::{Dev, GTSTORE, code, is_running, kill, run, text};
-use crate::common::{wait_out, wait_until};
+use crate::common::wait_until;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
@@ -150,7 +150,11 @@ fn a_lock_is_renewed_while_its_program_is_busy_until_it_is_broken() {
     let dev = Dev::strong();
     let mut store = dev.strong_store();
     let first = store.lock("job", SHORT).unwrap();
-    wait_out(SHORT);
+    let taken = std::time::Instant::now();
+    wait_until("the lock has outlived its first lease", || {
+        assert!(first.is_held());
+        (taken.elapsed() >= SHORT).then_some(())
+    });
     assert!(first.is_held() && store.try_lock("job", LONG, Duration::ZERO).unwrap().is_none());
     store.delete("job").unwrap();
     let second = store.try_lock("job", LONG, Duration::ZERO).unwrap().unwrap();
