@@ -5,8 +5,8 @@
 //! ```
 //! The proposals of one turn with the same keyspace and owners form a round: one row, one message to each owner and
 //! one reply from each. Every proposal is decided by itself. Confirmations have rounds of their own, because they wait
-//! for no disk and need only the fewest owners. A round has no deadline: it is sent again until an owner votes or is
-//! found to be down.
+//! for no disk and need only the fewest owners. A round is sent again until an owner votes or is found to be down. A
+//! proposal times out only if an owner has dropped out of it, because that one may agree in a new term.
 
 use crate::limits::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, PROPOSE_AGAIN_MS};
 use crate::mutant::Mutant;
