@@ -22,6 +22,8 @@ const SUM_BYTES: usize = 8;
 const NUMBER_BYTES: usize = 8;
 /// The smallest value that holds its write's number.
 pub const HEAD_BYTES: usize = SUM_BYTES + NUMBER_BYTES;
+/// The length of the longest number in a key.
+const DIGITS_MAX: usize = 20;
 /// Size of the buffer, which holds many keys and values before it is reused.
 const BUFFER_BYTES: usize = 256 << 10;
 
@@ -47,6 +49,10 @@ impl Data {
 
     /// The key of this number.
     pub fn key(&mut self, number: u64) -> Bytes {
+        // With room for its value: the buffer cannot be reused while this key lies in it.
+        if self.buffer.capacity() < self.prefix.len() + DIGITS_MAX + HEAD_BYTES + self.filler.len() {
+            self.buffer.reserve(BUFFER_BYTES + self.filler.len());
+        }
         self.buffer.put_slice(self.prefix.as_bytes());
         // Writing to a growable buffer cannot fail.
         let _ = write!(self.buffer, "{number}");
@@ -141,11 +147,11 @@ mod tests {
     #[test]
     fn the_buffer_is_used_again_once_what_was_laid_into_it_is_gone() {
         let mut data = Data::new("p", 100);
-        let start = data.buffer.as_ptr() as usize;
+        let (start, capacity) = (data.buffer.as_ptr() as usize, data.buffer.capacity());
         for write in 0..100_000 {
             let key = data.key(write);
             let value = data.value(&key, write, 100);
-            assert!((start..start + 2 * BUFFER_BYTES).contains(&(value.as_ptr() as usize)));
+            assert!((start..start + capacity).contains(&(value.as_ptr() as usize)));
         }
     }
 }
