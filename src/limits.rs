@@ -515,3 +515,14 @@ pub const CLOCK_READING_KEPT_MS: u64 = 600_000;
 pub const CLOCK_STEP_MS: u64 = 250;
 /// Two clocks without a third give the cluster's time if they are this close.
 pub const CLOCKS_AGREE_MS: u64 = 1000;
+
+/// Most keys of a transaction. Each is locked and unlocked, so it costs two writes.
+pub const TRANSACTION_KEYS_MAX: usize = 128;
+/// Most comparisons of a transaction, and most operations of each of its branches.
+pub const TRANSACTION_OPS_MAX: usize = 4 * TRANSACTION_KEYS_MAX;
+/// Most prepared transactions of a keyspace. One register lists them, and is written for each.
+pub const PREPARED_MAX: usize = 1024;
+/// Runs of a transaction's closure before it ends as a conflict.
+pub const CLOSURE_RUNS_MAX: u32 = 64;
+/// The longest pause before a closure is run again, in milliseconds: initial and maximum. It doubles.
+pub const CLOSURE_PAUSE_MS: (u64, u64) = (2, 100);

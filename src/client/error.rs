@@ -1,7 +1,7 @@
 //! The error of a call: a kind that says whether a write was applied, and a message that says what failed, how
 //! many replicas replied, and what to do next.
 
-use crate::wire::client::{Outcome, Provenance, Reason, Retry, TraceStep};
+use crate::wire::client::{Outcome, Provenance, Reason, Retry, TraceStep, TransactionId};
 use std::fmt;
 
 /// How a call failed, and whether a write may have been applied.
@@ -90,6 +90,9 @@ impl Error {
             }
         };
         let text = match (intent, reason) {
+            (_, Reason::HELD) => {
+                TransactionId::in_trace(&by.trace).map_or_else(|| reason.to_string(), held_by)
+            }
             (Intent::Read, Reason::NoQuorum) => {
                 "too few owners of the key could be reached; see `gtstore health`".to_owned()
             }
@@ -158,6 +161,11 @@ impl Error {
         };
         Self::new(kind, text)
     }
+}
+
+/// The text of a conflict with a prepared transaction.
+pub(crate) fn held_by(id: TransactionId) -> String {
+    format!("the prepared transaction {id} holds the key; nothing was changed; see `gtstore tx list`")
 }
 
 impl fmt::Display for ErrorKind {

@@ -5,6 +5,7 @@
 //! | connect, get, put and delete | [`Store`], [`StoreOptions`] |
 //! | inspect results | [`Entry`], [`Written`], [`Error`] |
 //! | compare and swap, count, or lock, in a strong keyspace | [`Store::execute`], [`Command`], [`Store::lock`] |
+//! | change several keys at once | [`Store::commit`], [`Transaction`], [`Store::transact`] |
 //! | pipeline mixed calls, or set options for one call | [`Store::submit`], [`Call`], [`Item`] |
 //! | get the status, create keyspaces, change members | [`Store::ask`], [`ClientRequest`] |
 //! | run the client in your own event loop | [`Client`] |
@@ -27,14 +28,16 @@ mod entry;
 mod error;
 mod io;
 mod machine;
+mod transaction;
 
 #[doc(inline)]
-pub use crate::shell::blocking::{Lock, Store, StoreOptions};
+pub use crate::shell::blocking::{Draft, Lock, Store, StoreOptions};
 pub use entry::{Entry, Lifetime, Written};
 pub(crate) use error::Intent;
 pub use error::{Error, ErrorKind};
 pub use io::{Answer, Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, Target};
 pub use machine::{Client, Options};
+pub(crate) use transaction::mismatch;
 
 // Everything that the signatures above use, directly or through fields.
 #[doc(inline)]
@@ -53,6 +56,10 @@ pub use crate::{
         ContactInfo, DataReply, DataRequest, DataResult, DumpEntry, Effect, FigureStep, Figures, HintStatus,
         NodeStatus, Outcome as WriteOutcome, PlanRow, ProcessFigures, Provenance, Reason, RepairStatus,
         SectorLoad, Status, Terms, TraceRole, TraceStep, TransferStatus, Version, Work, Write,
+    },
+    wire::client::{
+        Comparison, InDoubt, Op, OpResult, Relation, Results, Test, Transaction, TransactionCall,
+        TransactionId, TransactionReply,
     },
     wire::hello::Server,
     wire::peer::TimeLeft,

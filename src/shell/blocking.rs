@@ -5,9 +5,11 @@
 
 mod lock;
 mod strong;
+mod transaction;
 
 pub use lock::Lock;
 pub(crate) use strong::{applied, executed};
+pub use transaction::Draft;
 
 use super::client_conns::ClientConns;
 use super::clock::Clock;

@@ -10,6 +10,7 @@ mod figures;
 mod membership;
 mod process;
 mod reason;
+mod transaction;
 
 pub(crate) use borrowed::{RequestRef, WriteRef, write_found, write_stored, write_value};
 pub use command::{Action, Command, Condition, Effect, Status};
@@ -19,6 +20,10 @@ pub use membership::{ClusterCommand, ClusterPlan, PlanRow, SectorLoad, TransferS
 pub use process::ProcessFigures;
 pub(crate) use reason::Retry;
 pub use reason::{Outcome, Reason};
+pub use transaction::{
+    Comparison, InDoubt, Op, OpResult, Relation, Results, Test, Transaction, TransactionCall, TransactionId,
+    TransactionReply,
+};
 
 use super::Vitals;
 use super::codec::Writer;

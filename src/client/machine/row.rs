@@ -13,7 +13,7 @@ use crate::client::error::Intent;
 use crate::client::io::{CallId, ServerId, Target};
 use crate::types::{Instant, RequestId};
 use crate::version::{Content, Context};
-use crate::wire::client::{ClientRequest, Command, Provenance, Reason, Terms, Write};
+use crate::wire::client::{ClientRequest, Command, Provenance, Reason, Terms, TransactionCall, Write};
 
 /// A row's key. Ids increase, so rows are visited in the order of their calls.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -215,8 +215,9 @@ impl Row {
     }
 }
 
-/// Whether a write carries a command that changes nothing.
+/// Whether a write carries a command or a transaction that changes nothing.
 fn only_reads(terms: &Terms, write: &Write) -> bool {
     let (Command::QUORUM, Content::Value(value)) = (terms.quorum, &write.content) else { return false };
     Command::decode(value.clone()).is_ok_and(|command| command.is_read())
+        || TransactionCall::decode(value.clone()).is_ok_and(|call| call.is_read())
 }

@@ -108,5 +108,5 @@ impl Row {
 /// Whether a refusal holds for all attempts of a write. A key would have answered from its receipt if an earlier
 /// attempt had been applied, and an eventual keyspace applies no command.
 pub(super) fn settles_all_attempts(reason: Reason) -> bool {
-    matches!(reason, Reason::CHANGED | Reason::NOT_STRONG)
+    matches!(reason, Reason::CHANGED | Reason::HELD | Reason::NOT_STRONG)
 }

@@ -40,6 +40,14 @@ pub struct StrongCounts {
     pub reaped: u64,
     /// The shards in which the node does not vote now, because it may have lost data.
     pub learners: u64,
+    /// Transactions that it has coordinated to their commit, or has prepared.
+    pub transactions: u64,
+    /// Runs of transactions that another node aborted because they held a key for too long.
+    pub runs_aborted: u64,
+    /// The prepared transactions of the keyspaces whose list this node leads. One node reports each, a second late.
+    pub prepared: u64,
+    /// The age of the oldest of them.
+    pub prepared_age_ms: u64,
 }
 
 impl Served {

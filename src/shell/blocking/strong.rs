@@ -5,7 +5,6 @@ use crate::client::{
     Action, Answer, Bytes, Call, ClientReply, ClientRequest, Command, Condition, Durability, Effect, Entry,
     Error, ErrorKind, KeyspaceSettings, Lifetime, Status, Target, Written,
 };
-use crate::limits::VALUE_BYTES_MAX;
 use std::time::Duration;
 
 /// # Strong keyspaces
@@ -158,13 +157,8 @@ pub(crate) fn executed(answer: Answer) -> Result<(Effect, Written), Error> {
 
 /// Turns a command that was not applied into a conflict that says why.
 pub(crate) fn applied(effect: Effect) -> Result<Effect, Error> {
-    let why = match effect.status {
-        Status::Applied => return Ok(effect),
-        Status::Unmet => "the condition does not hold",
-        Status::Missing => "the key does not exist",
-        Status::NotANumber => "the value is not a decimal 64-bit integer",
-        Status::Overflow => "the sum does not fit in a signed 64-bit integer",
-        Status::TooLarge => &format!("the value would be over the limit of {VALUE_BYTES_MAX} bytes"),
-    };
-    Err(Error::new(ErrorKind::Conflict, format!("{why}; nothing was changed")))
+    if effect.status == Status::Applied {
+        return Ok(effect);
+    }
+    Err(Error::new(ErrorKind::Conflict, format!("{}; nothing was changed", effect.status)))
 }

@@ -9,17 +9,19 @@
 //! | its [`Effect`] | "found", with one value without a dot: the encoded effect |
 //! | a key's version | the stamp of a context whose only actor is node 0 |
 //! | the cluster's time, for a client with a wrong clock | a dot in the trace of the refusal |
+//! | the prepared transaction that holds a key | likewise |
 //!
 //! So a command is routed, forwarded and retried like any write.
 
-use super::{DataReply, DataResult, Provenance, Reason, TraceRole, TraceStep, Version};
+use super::{DataReply, DataResult, Provenance, Reason, TraceRole, TraceStep, TransactionId, Version};
 use crate::limits::VALUE_BYTES_MAX;
-use crate::types::{Actor, Dot, Stamp};
+use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp};
 use crate::version::Context;
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::{Field, Max};
 use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
+use std::fmt;
 
 /// An atomic operation on one key of a strong keyspace.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -160,7 +162,8 @@ impl Effect {
     #[doc(hidden)]
     #[must_use]
     pub fn among(values: &[Version]) -> Option<Self> {
-        decode(values.first().filter(|carrier| carrier.dot == Dot::default())?.value.clone()).ok()
+        let carrier = values.first().filter(|carrier| (carrier.dot, carrier.stamp) == Default::default())?;
+        decode(carrier.value.clone()).ok()
     }
 }
 
@@ -180,11 +183,24 @@ impl Context {
 
 impl DataReply {
     /// Refuses a write whose stamp is too far from `time`. The client may send it again under a new id and stamp.
-    pub(crate) fn wrong_clock(mut by: Provenance, time: Stamp) -> Self {
-        let (node, dots) = (by.coordinator, vec![Dot { actor: Actor::default(), seq: time.0 }]);
-        by.trace =
-            vec![TraceStep { node, role: TraceRole::Coordinator, asked_us: 0, answered_us: None, dots }];
-        Self { by, result: DataResult::Refused(Reason::WRONG_CLOCK) }
+    pub(crate) fn wrong_clock(by: Provenance, time: Stamp) -> Self {
+        Self::refused_with(Reason::WRONG_CLOCK, by, vec![Dot { actor: Actor::default(), seq: time.0 }])
+    }
+
+    /// Refuses a write because a prepared transaction holds its key, or held it at the first attempt.
+    pub(crate) fn held(by: Provenance, holder: Option<TransactionId>) -> Self {
+        let dot = holder.map(|TransactionId(id)| {
+            let actor =
+                Actor { node: NodeId((id >> 96) as u32), incarnation: Incarnation((id >> 64) as u32) };
+            Dot { actor, seq: id as u64 }
+        });
+        Self::refused_with(Reason::HELD, by, dot.into_iter().collect())
+    }
+
+    fn refused_with(reason: Reason, mut by: Provenance, dots: Vec<Dot>) -> Self {
+        let (node, role) = (by.coordinator, TraceRole::Coordinator);
+        by.trace = vec![TraceStep { node, role, asked_us: 0, answered_us: None, dots }];
+        Self { by, result: DataResult::Refused(reason) }
     }
 
     /// The time in a [`wrong_clock`](Self::wrong_clock) reply.
@@ -195,13 +211,36 @@ impl DataReply {
     }
 }
 
-fn encode(value: &impl Field) -> Bytes {
+impl TransactionId {
+    /// The transaction that the trace of a [`DataReply::held`] names.
+    pub(crate) fn in_trace(trace: &[TraceStep]) -> Option<Self> {
+        let Dot { actor, seq } = *trace.last()?.dots.first()?;
+        Some(Self(u128::from(actor.node.0) << 96 | u128::from(actor.incarnation.0) << 64 | u128::from(seq)))
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Status::Applied => "applied",
+            Status::Unmet => "the condition does not hold",
+            Status::Missing => "the key does not exist",
+            Status::NotANumber => "the value is not a decimal 64-bit integer",
+            Status::Overflow => "the sum does not fit in a signed 64-bit integer",
+            Status::TooLarge => {
+                return write!(f, "the value would be over the limit of {VALUE_BYTES_MAX} bytes");
+            }
+        })
+    }
+}
+
+pub(super) fn encode(value: &impl Field) -> Bytes {
     let mut out = Writer::default();
     value.write(&mut out);
     out.into_bytes()
 }
 
-fn decode<T: Field>(bytes: Bytes) -> Result<T, DecodeError> {
+pub(super) fn decode<T: Field>(bytes: Bytes) -> Result<T, DecodeError> {
     let mut reader = Reader::new(bytes);
     let value = T::read(&mut reader, "command")?;
     reader.finish().map(|()| value)

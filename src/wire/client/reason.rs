@@ -1,5 +1,6 @@
 //! The reasons for refusing a read or write: what each implies, and its message for the user.
 
+use crate::limits::{TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX};
 use crate::types::{Epoch, NodeId};
 use std::fmt;
 
@@ -118,6 +119,12 @@ impl Reason {
     pub const NOT_STRONG: Self = Self::BadQuorum { n: 0 };
     /// The node cannot decode the command.
     pub const BAD_COMMAND: Self = Self::BadQuorum { n: u8::MAX };
+    /// In a strong keyspace: a prepared transaction holds the key.
+    pub const HELD: Self = Self::TooManySiblings { max: u16::MAX };
+    /// The transaction has too many keys, operations or bytes.
+    pub const TRANSACTION_TOO_LARGE: Self = Self::ValueTooLarge { max: 0 };
+    /// In a strong keyspace: the key has the prefix of transactions' records.
+    pub const RESERVED_KEY: Self = Self::KeyTooLong { max: 0 };
 
     /// Whether a write that was refused for this reason may have been applied.
     #[must_use]
@@ -179,15 +186,26 @@ impl Reason {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-Reason::CHANGED => f.write_str("the key has changed since it was read; read it, and try again"),
-Reason::WRONG_CLOCK => f.write_str(
-"this client's clock is too far from the cluster's; nothing was written; \
-                 set the clock"),
+            Reason::CHANGED => f.write_str("the key has changed since it was read; read it, and try again"),
+            Reason::WRONG_CLOCK => f.write_str(
+                "this client's clock is too far from the cluster's; nothing was written; set the clock",
+            ),
+            Reason::HELD => {
+                f.write_str("a prepared transaction holds the key; nothing was changed; see `gtstore tx list`")
+            }
+            Reason::TRANSACTION_TOO_LARGE => write!(
+                f,
+                "a transaction has at most {TRANSACTION_KEYS_MAX} keys, {TRANSACTION_OPS_MAX} comparisons, as many \
+                 operations in each branch, and {VALUE_BYTES_MAX} bytes in all"
+            ),
+            Reason::RESERVED_KEY => {
+                f.write_str("keys that begin with the bytes ff fe 00 74 78 are reserved in strong keyspaces")
+            }
             Reason::NOT_STRONG => f.write_str(
                 "this needs a strong keyspace, and the keyspace is eventual; make one with \
                  `gtstore keyspace create NAME --strong`",
             ),
-Reason::BAD_COMMAND => f.write_str("the node does not know this command; upgrade the servers"),
+            Reason::BAD_COMMAND => f.write_str("the node does not know this command; upgrade the servers"),
             Reason::NotServing { members: 0, .. } => {
                 f.write_str("the node has not joined a cluster yet; its log says what it waits for")
             }

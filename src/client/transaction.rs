@@ -1,0 +1,99 @@
+//! Turns requests about transactions into calls, and their replies into results or errors.
+
+use super::error::{Error, ErrorKind, Intent, held_by};
+use super::io::{Answer, Call, Item};
+use crate::limits::{PREPARED_MAX, VALUE_BYTES_MAX};
+use crate::wire::client::{Command, Provenance, Reason, Results, TransactionCall, TransactionReply};
+
+impl TransactionCall {
+    /// The call that makes this request. Keys without a keyspace are in `keyspace`, which is empty for `default`.
+    /// [`Answer::transaction`] gives the reply.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Usage`] if the transaction is over a limit.
+    pub fn call(mut self, keyspace: &str) -> Result<Call, Error> {
+        let refused = |reason| Error::refused(Intent::WriteUnapplied, reason, &Provenance::default());
+        // The key only chooses the node, and the keyspace the clock.
+        let mut item = Item::new(keyspace, "-");
+        if let Self::Run(transaction) | Self::Prepare(transaction) | Self::Vote(transaction) = &mut self {
+            let compared = transaction.compare.iter_mut().map(|comparison| &mut comparison.keyspace);
+            let used =
+                transaction.then.iter_mut().chain(&mut transaction.otherwise).map(|op| &mut op.keyspace);
+            compared.chain(used).filter(|name| name.is_empty()).for_each(|name| name.push_str(keyspace));
+            transaction.check().map_err(refused)?;
+            if let Some((keyspace, key)) = transaction.keys().next() {
+                item = Item::new(keyspace, key.clone());
+            }
+        }
+        let value = self.encoded();
+        if value.len() > VALUE_BYTES_MAX {
+            return Err(refused(Reason::TRANSACTION_TOO_LARGE));
+        }
+        Ok(Call::Put { item: Item { quorum: Command::QUORUM, ..item }, value, context: None })
+    }
+}
+
+impl Answer {
+    /// The reply to a [`TransactionCall`].
+    ///
+    /// # Errors
+    /// This answers another call.
+    pub fn transaction(&self) -> Result<TransactionReply, Error> {
+        let reply =
+            if let Answer::Found { values, .. } = self { TransactionReply::among(values) } else { None };
+        reply.ok_or_else(mismatch)
+    }
+}
+
+impl TransactionReply {
+    /// The results of a transaction that was applied or prepared.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Conflict`], with the reason why nothing was changed.
+    pub fn results(self) -> Result<Results, Error> {
+        let why = match self {
+            Self::Applied(results) | Self::Prepared(results) => return Ok(results),
+            Self::Rejected { succeeded, op, status } => {
+                format!("operation {} of `{}`: {status}", op + 1, if succeeded { "then" } else { "else" })
+            }
+            Self::ResultsTooLarge => {
+                format!("the values that it reads are over the limit of {VALUE_BYTES_MAX} bytes together")
+            }
+            Self::Blocked(id) => {
+                return Err(Error {
+                    reason: Some(Reason::HELD),
+                    ..Error::new(ErrorKind::Conflict, held_by(id))
+                });
+            }
+            Self::TooManyPrepared => {
+                format!(
+                    "the keyspace has its limit of {PREPARED_MAX} prepared transactions; see `gtstore tx list`"
+                )
+            }
+            Self::Committed | Self::Aborted | Self::NotPrepared | Self::Listed(_) => return Err(mismatch()),
+        };
+        Err(Error::new(ErrorKind::Conflict, format!("{why}; nothing was changed")))
+    }
+
+    /// Whether the reply to a commit, or else to an abort, confirms that decision.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Conflict`] if the transaction was decided the other way. [`ErrorKind::Refused`] if it is unknown.
+    pub fn confirms(&self, commit: bool) -> Result<(), Error> {
+        let (kind, text) = match (self, commit) {
+            (Self::Committed, true) | (Self::Aborted, false) => return Ok(()),
+            (Self::Committed, false) => (ErrorKind::Conflict, "the transaction is committed already"),
+            (Self::Aborted, true) => (ErrorKind::Conflict, "the transaction is aborted already"),
+            (Self::NotPrepared, _) => (
+                ErrorKind::Refused,
+                "no such transaction is prepared; it may have been decided earlier; see `gtstore tx list`",
+            ),
+            _ => return Err(mismatch()),
+        };
+        Err(Error::new(kind, text))
+    }
+}
+
+pub(crate) fn mismatch() -> Error {
+    Error::new(ErrorKind::Unknown, "the server's reply does not match the request about a transaction")
+}

@@ -1,0 +1,363 @@
+//! Transactions over the keys of strong keyspaces: what a client asks, and what it is told.
+//!
+//! They travel as [commands](super::command) do. A request is a put whose value begins with a byte that begins no
+//! command, and its reply is "found" with one value without a dot.
+
+mod builder;
+
+use super::command::{decode, encode};
+use super::{Action, DataResult, Status, Version};
+use crate::limits::{
+    KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, PREPARED_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX,
+    VALUE_BYTES_MAX,
+};
+use crate::types::{Dot, Key, KeyspaceId, NodeId, Stamp};
+use crate::version::Context;
+use crate::wire::codec::{DecodeError, Reader, Writer};
+use crate::wire::field::{Field, List, Max, NoneIsZero, Optional};
+use crate::wire::layout::{enums, structs};
+use bytes::Bytes;
+use std::fmt;
+
+/// The first byte of an encoded [`TransactionCall`].
+const MARK: u8 = u8::MAX;
+/// The stamp of the value that carries a [`TransactionReply`].
+const CARRIER: Stamp = Stamp(1);
+
+/// Comparisons, and the operations to apply atomically if all of them hold or if one does not.
+///
+/// ```
+/// use gtstore::client::{Comparison, Op, Relation, Transaction};
+///
+/// let transfer = Transaction::new()
+///     .when(Comparison::number("ann", Relation::AtLeast, 30))
+///     .then(Op::increment("ann", -30))
+///     .then(Op::increment("bob", 30))
+///     .or_else(Op::get("ann"));
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Transaction {
+    /// Without any, the transaction always succeeds.
+    pub compare: Vec<Comparison>,
+    /// Applied in order if it succeeds. An operation sees the earlier ones.
+    pub then: Vec<Op>,
+    /// Applied if it does not.
+    pub otherwise: Vec<Op>,
+}
+
+/// A test of one key.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Comparison {
+    /// Empty for the keyspace of the call.
+    pub keyspace: String,
+    /// The key.
+    pub key: Key,
+    /// What must be true of it.
+    pub test: Test,
+}
+
+/// What a [`Comparison`] requires. The key is on the left of the relation.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Test {
+    /// It has a value, or has none.
+    Exists(bool),
+    /// Its version, which is 0 without a value.
+    Version {
+        /// How it must relate to the operand.
+        relation: Relation,
+        /// The operand.
+        version: u64,
+    },
+    /// Its value, byte by byte. A missing key meets only [`Relation::NotEqual`].
+    Value {
+        /// How it must relate to the operand.
+        relation: Relation,
+        /// The operand.
+        value: Bytes,
+    },
+    /// Its value as a decimal integer. A missing key counts as 0, and other text meets only [`Relation::NotEqual`].
+    Number {
+        /// How it must relate to the operand.
+        relation: Relation,
+        /// The operand.
+        number: i64,
+    },
+}
+
+/// How a key must relate to the operand of a [`Test`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Relation {
+    /// `=`
+    Equal,
+    /// `!=`
+    NotEqual,
+    /// `<`
+    Less,
+    /// `<=`
+    AtMost,
+    /// `>`
+    Greater,
+    /// `>=`
+    AtLeast,
+}
+
+/// One operation of a [`Transaction`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Op {
+    /// Empty for the keyspace of the call.
+    pub keyspace: String,
+    /// The key.
+    pub key: Key,
+    /// `None` for a get.
+    pub action: Option<Action>,
+    /// The lifetime in milliseconds of a value that it creates.
+    pub ttl_ms: Option<u64>,
+}
+
+/// The result of an [`Op`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct OpResult {
+    /// Whether the key had a value before the operation.
+    pub existed: bool,
+    /// The key's version after it; 0 without a value.
+    pub version: u64,
+    /// As in [`Effect::number`](super::Effect::number).
+    pub number: i64,
+    /// The value that a get has found.
+    pub value: Option<Bytes>,
+}
+
+/// Names a transaction. It is written as 32 hexadecimal digits.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub struct TransactionId(pub(crate) u128);
+
+/// A request about transactions. Any node takes it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum TransactionCall {
+    /// Run a transaction and commit it.
+    Run(Transaction),
+    /// Run a transaction, and hold its keys until it is committed or aborted by its id.
+    Prepare(Transaction),
+    /// Prepare for a foreign two-phase-commit leader, and record the node that was asked as a voter. An equal
+    /// transaction that another node has voted for is joined. One whose comparisons fail is not held.
+    Vote(Transaction),
+    /// Commit a prepared transaction.
+    Commit(TransactionId),
+    /// Abort a prepared transaction.
+    Abort(TransactionId),
+    /// List the prepared transactions of all keyspaces, oldest first.
+    List,
+}
+
+/// The reply to a [`TransactionCall`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum TransactionReply {
+    /// The transaction has run, and is committed.
+    Applied(Results),
+    /// The transaction has run, and waits for a decision. The results hold if that is to commit.
+    Prepared(Results),
+    /// Nothing was changed, because an operation cannot be applied.
+    Rejected {
+        /// Which branch was chosen.
+        succeeded: bool,
+        /// The operation's position in that branch, from 0.
+        op: u16,
+        /// Why not.
+        status: Status,
+    },
+    /// Nothing was changed, because the values that it reads exceed the limit of one value together.
+    ResultsTooLarge,
+    /// Nothing was changed, because this prepared transaction holds one of the keys.
+    Blocked(TransactionId),
+    /// Nothing was changed, because the keyspace has its limit of prepared transactions.
+    TooManyPrepared,
+    /// The prepared transaction is committed, by this call or an earlier one.
+    Committed,
+    /// The prepared transaction is aborted, by this call or an earlier one.
+    Aborted,
+    /// No such transaction is prepared. A decision is remembered for ten seconds.
+    NotPrepared,
+    /// The prepared transactions.
+    Listed(Vec<InDoubt>),
+}
+
+/// What a transaction has found and done.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Results {
+    /// The transaction.
+    pub id: TransactionId,
+    /// Whether all comparisons held.
+    pub succeeded: bool,
+    /// The version of every value that it writes; 0 if the chosen branch only reads.
+    pub version: u64,
+    /// One for each operation of the chosen branch.
+    pub ops: Vec<OpResult>,
+}
+
+/// A prepared transaction that waits for its decision.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct InDoubt {
+    /// The transaction.
+    pub id: TransactionId,
+    /// Milliseconds since it was prepared.
+    pub age_ms: u64,
+    /// The node that prepared it. Any node can decide it.
+    pub node: NodeId,
+    /// The nodes that have [voted](TransactionCall::Vote) for it.
+    pub voters: Vec<NodeId>,
+    /// The number of keys that it holds.
+    pub key_count: u16,
+    /// Those keys, each with its keyspace. Some are left out if the whole list would be too large.
+    pub keys: Vec<(String, Key)>,
+}
+
+type Name = Max<KEYSPACE_NAME_BYTES_MAX>;
+type Ops = List<TRANSACTION_OPS_MAX>;
+
+structs! {
+    Transaction { compare: Ops, then: Ops, otherwise: Ops }
+    Comparison { keyspace: Name, key: Max<KEY_BYTES_MAX>, test }
+    Op { keyspace: Name, key: Max<KEY_BYTES_MAX>, action, ttl_ms: NoneIsZero }
+    OpResult { existed, version, number, value: Optional<Max<VALUE_BYTES_MAX>> }
+    Results { id, succeeded, version, ops: Ops }
+    InDoubt {
+        id, age_ms, node, voters: List<{ InDoubt::VOTERS_MAX }>, key_count,
+        keys: List<TRANSACTION_KEYS_MAX, (Name, Max<KEY_BYTES_MAX>)>,
+    }
+}
+
+enums! {
+    Test, "test" {
+        0 => Exists(exists),
+        1 => Version { relation, version },
+        2 => Value { relation, value: Max<VALUE_BYTES_MAX> },
+        3 => Number { relation, number },
+    }
+    Relation, "relation" { 0 => Equal, 1 => NotEqual, 2 => Less, 3 => AtMost, 4 => Greater, 5 => AtLeast }
+    TransactionCall, "transaction call" {
+        0 => Run(transaction), 1 => Prepare(transaction), 2 => Vote(transaction), 3 => Commit(id), 4 => Abort(id),
+        5 => List,
+    }
+    TransactionReply, "transaction reply" {
+        0 => Applied(results),
+        1 => Prepared(results),
+        2 => Rejected { succeeded, op, status },
+        3 => ResultsTooLarge,
+        4 => Blocked(id),
+        5 => TooManyPrepared,
+        6 => Committed,
+        7 => Aborted,
+        8 => NotPrepared,
+        9 => Listed(prepared: List<{ InDoubt::LISTED_MAX }>),
+    }
+}
+
+impl InDoubt {
+    /// Most nodes that vote for one transaction.
+    pub(crate) const VOTERS_MAX: usize = 32;
+    /// Most transactions in a list. Without their keys they fill less than half of a reply.
+    pub(crate) const LISTED_MAX: usize = 2 * PREPARED_MAX;
+}
+
+impl Field for TransactionId {
+    const BYTES_MIN: usize = 16;
+
+    fn write(&self, out: &mut Writer) {
+        out.u128(self.0);
+    }
+
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        reader.u128().map(Self)
+    }
+}
+
+impl TransactionId {
+    /// The keyspace of the transaction's record, which is in the low bits.
+    pub(crate) fn keyspace(self) -> KeyspaceId {
+        KeyspaceId(self.0 as u16)
+    }
+}
+
+impl fmt::Display for TransactionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:032x}", self.0)
+    }
+}
+
+impl std::str::FromStr for TransactionId {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let is_id = text.len() == 32 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
+        let id = u128::from_str_radix(text, 16).ok().filter(|_| is_id);
+        id.map(Self).ok_or_else(|| format!("{text:?} is no transaction id, which has 32 hexadecimal digits"))
+    }
+}
+
+impl TransactionCall {
+    /// The value of the put that carries it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn encoded(&self) -> Bytes {
+        let mut out = Writer::default();
+        out.u8(MARK);
+        self.write(&mut out);
+        out.into_bytes()
+    }
+
+    /// Whether the value of a command is one of these.
+    pub(crate) fn is_in(value: &[u8]) -> bool {
+        value.first() == Some(&MARK)
+    }
+
+    pub(crate) fn decode(value: Bytes) -> Result<Self, DecodeError> {
+        if Self::is_in(&value) {
+            decode(value.slice(1..))
+        } else {
+            Err(DecodeError::Invalid("transaction call"))
+        }
+    }
+
+    /// Whether it never changes a key.
+    pub(crate) fn is_read(&self) -> bool {
+        match self {
+            Self::Run(transaction) => transaction.then.iter().chain(&transaction.otherwise).all(Op::is_read),
+            Self::List => true,
+            Self::Prepare(_) | Self::Vote(_) | Self::Commit(_) | Self::Abort(_) => false,
+        }
+    }
+}
+
+impl TransactionReply {
+    pub(crate) fn encoded(&self) -> Bytes {
+        encode(self)
+    }
+
+    pub(crate) fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
+        decode(bytes)
+    }
+
+    /// The result that carries an encoded reply.
+    pub(crate) fn carrier(encoded: Bytes) -> DataResult {
+        let carrier = Version { dot: Dot::default(), stamp: CARRIER, expiry: None, value: encoded };
+        DataResult::Found { values: vec![carrier], context: Context::default() }
+    }
+
+    /// The reply in the values of a result, if that answers a [`TransactionCall`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn among(values: &[Version]) -> Option<Self> {
+        let carrier =
+            values.first().filter(|carrier| (carrier.dot, carrier.stamp) == (Dot::default(), CARRIER))?;
+        decode(carrier.value.clone()).ok()
+    }
+}
