@@ -9,6 +9,7 @@ use super::{Answered, Next};
 use crate::client::{Call, Context, Entry, Error, Item, Outcome, Written};
 use crate::limits::BATCH_OPERATIONS_MAX;
 use crate::report::json::{json_provenance, json_version, object};
+use crate::report::transaction::ttl_ms;
 use crate::text::{bytes_of_json, context_from_hex, json_bytes};
 use crate::types::Key;
 use crate::wire::client::{Action, Command, Condition};
@@ -144,13 +145,6 @@ fn command(op: &str, fields: &Map<String, Value>) -> Result<Option<Command>, Str
         _ => return Ok(None),
     };
     Ok(Some(Command::new(condition, action)))
-}
-
-fn ttl_ms(fields: &Map<String, Value>) -> Result<Option<u64>, &'static str> {
-    match fields.get("ttl_ms") {
-        None | Some(Value::Null) => Ok(None),
-        Some(ms) => ms.as_u64().filter(|&ms| ms > 0).map(Some).ok_or("its ttl_ms is no time"),
-    }
 }
 
 /// One operation's result, with the status that its single-key route would give.

@@ -41,17 +41,8 @@ pub(crate) fn json_effect(
     by: &Provenance,
     context: &Context,
 ) -> Map<String, Value> {
-    let number = effect.number;
     let (result, figure) = match effect.status {
-        Status::Applied => match action {
-            Action::Put(_) => ("stored", None),
-            Action::Delete => ("deleted", None),
-            Action::Add(_) => ("stored", Some(("value", number.to_string().into()))),
-            Action::Append(_) => ("stored", Some(("bytes", number.into()))),
-            Action::Expire(ttl_ms) => ("stored", Some(("ttl_ms", (*ttl_ms).into()))),
-            Action::Persist => ("stored", Some(("ttl_ms", Value::Null))),
-            Action::Ttl => ("found", Some(("ttl_ms", (number >= 0).then_some(number).into()))),
-        },
+        Status::Applied => applied(action, effect.number),
         Status::Unmet => ("condition_failed", None),
         Status::Missing => ("not_found", None),
         Status::NotANumber => ("not_a_number", None),
@@ -63,6 +54,19 @@ pub(crate) fn json_effect(
     line.extend(figure.map(|(name, value)| (name.to_owned(), value)));
     json_provenance(&mut line, by, context);
     line
+}
+
+/// The word for an action that was applied, and the field that holds its [number](Effect::number).
+pub(super) fn applied(action: &Action, number: i64) -> (&'static str, Option<(&'static str, Value)>) {
+    match action {
+        Action::Put(_) => ("stored", None),
+        Action::Delete => ("deleted", None),
+        Action::Add(_) => ("stored", Some(("value", number.to_string().into()))),
+        Action::Append(_) => ("stored", Some(("bytes", number.into()))),
+        Action::Expire(ttl_ms) => ("stored", Some(("ttl_ms", (*ttl_ms).into()))),
+        Action::Persist => ("stored", Some(("ttl_ms", Value::Null))),
+        Action::Ttl => ("found", Some(("ttl_ms", (number >= 0).then_some(number).into()))),
+    }
 }
 
 /// One value of a key, as JSON.

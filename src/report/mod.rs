@@ -8,7 +8,7 @@
 //! | `diagnosis`, `finding`, `checkup` | detecting problems; their text and advice; the health report |
 //! | `status`, `standing`, `quorum` | reading one status: vitals, member states, quorums |
 //! | `heat`, `tally`, `ranges` | load per sector; progress of moves; the table as ranges |
-//! | `json` | the JSON forms |
+//! | `json`, `transaction` | the JSON forms |
 
 pub(crate) mod checkup;
 pub(crate) mod diagnosis;
@@ -21,3 +21,4 @@ pub(crate) mod standing;
 pub(crate) mod status;
 pub(crate) mod survey;
 pub(crate) mod tally;
+pub(crate) mod transaction;
