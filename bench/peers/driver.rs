@@ -24,6 +24,10 @@ pub trait Protocol {
     fn open(&mut self, _out: &mut Vec<u8>) {}
     /// Appends a request for a 16-byte key: a put if there is a value, otherwise a get.
     fn ask(&mut self, key: &[u8], value: Option<&[u8]>, out: &mut Vec<u8>);
+    /// Appends a transaction that puts the value under each of these key numbers.
+    fn ask_transaction(&mut self, _keys: &[u32], _value: &[u8], _out: &mut Vec<u8>) {
+        unreachable!("only stores with transactions are in their tables");
+    }
     /// Appends the requests that `ask` has held back in order to send them together.
     fn end_batch(&mut self, _out: &mut Vec<u8>) {}
     /// Parses replies from `input`. Returns the bytes consumed and the requests answered, or an error for a failed
@@ -32,6 +36,19 @@ pub trait Protocol {
     /// The reason for each refusal among the replies just parsed. Only for a server that sheds load.
     fn take_refusals(&mut self) -> Vec<String> {
         Vec::new()
+    }
+}
+
+/// The key numbers of one request.
+pub enum Keys {
+    One(u32),
+    /// They differ from each other, because etcd refuses to put a key twice.
+    Transaction(Vec<u32>),
+}
+
+impl From<u32> for Keys {
+    fn from(number: u32) -> Self {
+        Self::One(number)
     }
 }
 
@@ -60,7 +77,7 @@ struct Conn {
     input: Vec<u8>,
     output: Vec<u8>,
     asked: VecDeque<Instant>,
-    /// If there are any, it asks only for these keys.
+    /// If there are any, the first key of each request is one of these.
     own_keys: Rc<[u32]>,
 }
 
@@ -99,7 +116,7 @@ impl Driver {
     /// is a value, otherwise gets.
     pub fn run(
         &mut self,
-        mut keys: impl Iterator<Item = u32>,
+        mut keys: impl Iterator<Item = impl Into<Keys>>,
         value: Option<&[u8]>,
         pipeline: usize,
         duration: Duration,
@@ -166,12 +183,19 @@ impl Conn {
         Ok(conn)
     }
 
-    /// Sends a request for each key, after any bytes that are still queued.
-    fn ask(&mut self, keys: impl Iterator<Item = u32>, value: Option<&[u8]>, now: Instant) {
-        for number in keys {
-            let number =
-                (number as usize).checked_rem(self.own_keys.len()).map_or(number, |at| self.own_keys[at]);
-            self.protocol.ask(&key(number), value, &mut self.output);
+    /// Sends requests, after any bytes that are still queued.
+    fn ask(&mut self, requests: impl Iterator<Item = impl Into<Keys>>, value: Option<&[u8]>, now: Instant) {
+        let own_keys = &self.own_keys;
+        let own =
+            |number: u32| (number as usize).checked_rem(own_keys.len()).map_or(number, |at| own_keys[at]);
+        for keys in requests {
+            match keys.into() {
+                Keys::One(number) => self.protocol.ask(&key(own(number)), value, &mut self.output),
+                Keys::Transaction(mut numbers) => {
+                    numbers[0] = own(numbers[0]);
+                    self.protocol.ask_transaction(&numbers, value.unwrap_or_default(), &mut self.output);
+                }
+            }
             self.asked.push_back(now);
         }
         self.protocol.end_batch(&mut self.output);
@@ -233,6 +257,18 @@ impl Random {
         self.0 ^= self.0 >> 7;
         self.0 ^= self.0 << 17;
         (self.0 >> 32) as u32 % count
+    }
+
+    /// `wanted` different numbers below `count`, which must be at least as large.
+    pub fn distinct(&mut self, wanted: u32, count: u32) -> Vec<u32> {
+        let mut numbers = Vec::with_capacity(wanted as usize);
+        while numbers.len() < wanted as usize {
+            let number = self.below(count);
+            if !numbers.contains(&number) {
+                numbers.push(number);
+            }
+        }
+        numbers
     }
 
     /// Each number below `count` once.

@@ -100,7 +100,7 @@ fn program() -> Program {
             "",
             "work",
             "put, synced, get. With --against: plain, lifetime, context, siblings, 8kib, delete. \
-             With --strong: put, get, counter",
+             With --strong: put, get, txn2, txn8 (txn for both), counter",
             "NAME[,...]",
         )
         .optopt("", "rounds", "turns of each row; medians are reported (9; with --strong 7)", "N")
@@ -123,7 +123,7 @@ fn program() -> Program {
                 "of the programs that tools/release.sh makes",
             ),
             ("cargo bench --bench peers -- --only floor,redis --work get", "gets beside the floor and Redis"),
-            ("cargo bench --bench peers -- --strong", "strong keyspaces, some four minutes"),
+            ("cargo bench --bench peers -- --strong", "strong keyspaces, some seven minutes"),
             ("cargo bench --bench peers -- --against ../old/target/release", "beside another release"),
         ],
         options,

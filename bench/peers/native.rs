@@ -3,10 +3,12 @@
 //! It sends a Hello, then requests in packs, in the layouts of `gtstore::wire`. Unlike the client library it does not
 //! route, retry, or verify the checksums of replies.
 
-use super::driver::{Protocol, key_number};
+use super::driver::{Protocol, key, key_number};
 use bytes::{Buf, BufMut, Bytes};
 use gtstore::wire::Message;
-use gtstore::wire::client::{ClientReply, Command};
+use gtstore::wire::client::{
+    ClientReply, Command, DataResult, Op, Transaction, TransactionCall, TransactionReply,
+};
 use slab::Slab;
 use std::cell::RefCell;
 use std::hash::{BuildHasher, RandomState};
@@ -58,8 +60,8 @@ pub struct Native {
     opened: Instant,
     seq: u64,
     /// Each request in flight has a slot, which is added to the client id. A strong key remembers only the latest
-    /// write of each client.
-    slots: Slab<()>,
+    /// write of each client. It holds whether the request is a transaction.
+    slots: Slab<bool>,
     stamp: u64,
     /// The open frame: when it was begun, its messages, and their entries in a pack's trailer.
     sent_us: u64,
@@ -84,6 +86,33 @@ impl Native {
         }
     }
 
+    fn request(&mut self, key: &[u8], value: Option<&[u8]>, is_transaction: bool, out: &mut Vec<u8>) {
+        let (start, number, slot) = (self.bodies.len(), key_number(key), self.slots.insert(is_transaction));
+        if start == 0 {
+            self.sent_us = self.opened.elapsed().as_micros() as u64;
+            let wall_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+            self.stamp = self.stamp.max(wall_ms << 16);
+        }
+        self.seq += 1;
+        self.bodies.put_u32_le(TIMEOUT_MS);
+        self.bodies.put_u64_le(self.sent_us);
+        self.bodies.put_u8(if value.is_some() { PUT } else { GET });
+        sized(&mut self.bodies, KEYSPACE.as_bytes());
+        sized(&mut self.bodies, key);
+        self.bodies.put_u8(if self.writes.is_command || is_transaction { Command::QUORUM } else { 0 });
+        self.bodies.put_u8(0); // No flags.
+        if let Some(value) = value {
+            self.write(slot, number, value);
+        }
+        // Replies may come out of order, so the request id carries the slot and the key's number.
+        self.entries.put_u64_le(self.seq << 48 | (slot as u64) << 32 | u64::from(number));
+        self.entries.put_u16_le((self.bodies.len() - start) as u16);
+        self.entries.put_u8(REQUEST);
+        if self.bodies.len() > PACK_BYTES_MAX {
+            self.end_batch(out);
+        }
+    }
+
     /// Appends the fields that a put has beyond those of a get.
     fn write(&mut self, slot: usize, key: u32, value: &[u8]) {
         self.stamp += 1;
@@ -104,9 +133,10 @@ impl Native {
     }
 
     fn reply(&mut self, kind: u8, request: u64, body: &[u8]) -> Result<(), String> {
-        self.slots.try_remove(usize::from((request >> 32) as u16));
+        let is_transaction = self.slots.try_remove(usize::from((request >> 32) as u16)) == Some(true);
         match (kind, body.get(RESULT_AT..)) {
-            (REPLY, Some([STORED, context @ ..])) => {
+            (REPLY, Some([FOUND, ..])) if is_transaction => return check_applied(body),
+            (REPLY, Some([STORED, context @ ..])) if !is_transaction => {
                 if let Some(contexts) = &self.writes.contexts {
                     context.clone_into(&mut contexts.borrow_mut()[request as u32 as usize]);
                 }
@@ -151,30 +181,14 @@ impl Protocol for Native {
     }
 
     fn ask(&mut self, key: &[u8], value: Option<&[u8]>, out: &mut Vec<u8>) {
-        let (start, number, slot) = (self.bodies.len(), key_number(key), self.slots.insert(()));
-        if start == 0 {
-            self.sent_us = self.opened.elapsed().as_micros() as u64;
-            let wall_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
-            self.stamp = self.stamp.max(wall_ms << 16);
-        }
-        self.seq += 1;
-        self.bodies.put_u32_le(TIMEOUT_MS);
-        self.bodies.put_u64_le(self.sent_us);
-        self.bodies.put_u8(if value.is_some() { PUT } else { GET });
-        sized(&mut self.bodies, KEYSPACE.as_bytes());
-        sized(&mut self.bodies, key);
-        self.bodies.put_u8(if self.writes.is_command { Command::QUORUM } else { 0 });
-        self.bodies.put_u8(0); // No flags.
-        if let Some(value) = value {
-            self.write(slot, number, value);
-        }
-        // Replies may come out of order, so the request id carries the slot and the key's number.
-        self.entries.put_u64_le(self.seq << 48 | (slot as u64) << 32 | u64::from(number));
-        self.entries.put_u16_le((self.bodies.len() - start) as u16);
-        self.entries.put_u8(REQUEST);
-        if self.bodies.len() > PACK_BYTES_MAX {
-            self.end_batch(out);
-        }
+        self.request(key, value, false, out);
+    }
+
+    fn ask_transaction(&mut self, keys: &[u32], value: &[u8], out: &mut Vec<u8>) {
+        let value = Bytes::copy_from_slice(value);
+        let puts = keys.iter().map(|&number| Op::put(key(number), value.clone()).in_keyspace(KEYSPACE));
+        let call = TransactionCall::Run(puts.fold(Transaction::new(), Transaction::then));
+        self.request(&key(keys[0]), Some(&call.encoded()), true, out);
     }
 
     fn end_batch(&mut self, out: &mut Vec<u8>) {
@@ -211,6 +225,18 @@ impl Protocol for Native {
     fn take_refusals(&mut self) -> Vec<String> {
         std::mem::take(&mut self.refusals)
     }
+}
+
+/// Fails unless a reply says that its transaction was applied.
+fn check_applied(body: &[u8]) -> Result<(), String> {
+    let reply = ClientReply::decode(REPLY, Bytes::copy_from_slice(body));
+    if let Ok(ClientReply::Data(reply)) = &reply
+        && let DataResult::Found { values, .. } = &reply.result
+        && let Some(TransactionReply::Applied(_)) = TransactionReply::among(values)
+    {
+        return Ok(());
+    }
+    Err(format!("a transaction was not applied: {reply:?}"))
 }
 
 /// Appends `bytes` after their length.

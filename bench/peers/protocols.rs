@@ -1,6 +1,6 @@
 //! Minimal client protocols for the compared servers.
 
-use super::driver::Protocol;
+use super::driver::{Protocol, key};
 use super::floor::{self, read_message, write_message};
 use std::io::Write;
 
@@ -175,17 +175,11 @@ const FRAME_HEAD_BYTES: usize = 9;
 /// Bytes between WINDOW_UPDATEs. The initial flow control window is 64 KiB.
 const WINDOW_STEP: u32 = 16 << 10;
 
-impl Protocol for Etcd {
-    fn open(&mut self, out: &mut Vec<u8>) {
-        out.extend_from_slice(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-        frame(out, SETTINGS, 0, 0, &[]);
-    }
-
-    fn ask(&mut self, key: &[u8], value: Option<&[u8]>, out: &mut Vec<u8>) {
-        self.value_bytes = if value.is_some() { 0 } else { floor::VALUE_BYTES };
+impl Etcd {
+    /// Appends a request on a new stream.
+    fn call(&mut self, path: &'static [u8], message: &[u8], out: &mut Vec<u8>) {
         // Clients' streams have odd numbers.
         self.stream = if self.stream == 0 { 1 } else { self.stream + 2 };
-        let path: &[u8] = if value.is_some() { b"/etcdserverpb.KV/Put" } else { b"/etcdserverpb.KV/Range" };
         // HPACK: ":method POST" and ":scheme http" are in the static table. As in a gRPC library, the other four
         // headers are spelled out once, and then taken from the dynamic table.
         let mut head = vec![0x83, 0x86];
@@ -197,17 +191,43 @@ impl Protocol for Etcd {
             head.extend_from_slice(b"\x41\x04etcd\x5f\x10application/grpc\x40\x02te\x08trailers");
         }
         frame(out, HEADERS, END_HEADERS, self.stream, &head);
-        // Both requests have the key as field 1; a put has the value as field 2.
-        let mut message = vec![0x0a, key.len() as u8];
-        message.extend_from_slice(key);
-        if let Some(value) = value {
-            message.extend_from_slice(&[0x12, value.len() as u8]);
-            message.extend_from_slice(value);
-        }
-        let mut body = vec![0];
-        body.extend_from_slice(&(message.len() as u32).to_be_bytes());
-        body.extend_from_slice(&message);
+        let body = [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat();
         frame(out, DATA, END_STREAM, self.stream, &body);
+    }
+}
+
+impl Protocol for Etcd {
+    fn open(&mut self, out: &mut Vec<u8>) {
+        out.extend_from_slice(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+        frame(out, SETTINGS, 0, 0, &[]);
+    }
+
+    fn ask(&mut self, key: &[u8], value: Option<&[u8]>, out: &mut Vec<u8>) {
+        self.value_bytes = if value.is_some() { 0 } else { floor::VALUE_BYTES };
+        // Both requests have the key as field 1; a put has the value as field 2.
+        let mut message = Vec::new();
+        field(&mut message, 1, key);
+        value.inspect(|value| field(&mut message, 2, value));
+        self.call(
+            if value.is_some() { b"/etcdserverpb.KV/Put" } else { b"/etcdserverpb.KV/Range" },
+            &message,
+            out,
+        );
+    }
+
+    fn ask_transaction(&mut self, keys: &[u32], value: &[u8], out: &mut Vec<u8>) {
+        self.value_bytes = 0;
+        let (mut put, mut op, mut message) = (Vec::new(), Vec::new(), Vec::new());
+        for &number in keys {
+            put.clear();
+            field(&mut put, 1, &key(number));
+            field(&mut put, 2, value);
+            // A put is field 2 of an operation. The `success` operations are field 2 of the request.
+            op.clear();
+            field(&mut op, 2, &put);
+            field(&mut message, 2, &op);
+        }
+        self.call(b"/etcdserverpb.KV/Txn", &message, out);
     }
 
     fn hear(&mut self, input: &[u8], out: &mut Vec<u8>) -> Result<(usize, usize), String> {
@@ -242,6 +262,13 @@ impl Protocol for Etcd {
         }
         Ok((done, answered))
     }
+}
+
+/// Appends a protobuf field of bytes. All of ours are shorter than 128, so the length takes one byte.
+fn field(out: &mut Vec<u8>, number: u8, bytes: &[u8]) {
+    assert!(bytes.len() < 128);
+    out.extend_from_slice(&[number << 3 | 2, bytes.len() as u8]);
+    out.extend_from_slice(bytes);
 }
 
 fn frame(out: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, body: &[u8]) {

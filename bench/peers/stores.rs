@@ -2,7 +2,7 @@
 
 use super::Settings;
 use super::cluster::{Cluster, Programs};
-use super::driver::{Driver, FILL_PIPELINE, Outcome, Protocol, Random};
+use super::driver::{Driver, FILL_PIPELINE, Keys, Outcome, Protocol, Random};
 use super::floor::{KEY_BYTES, VALUE_BYTES};
 use super::native::{KEYSPACE, Native, Writes};
 use super::protocols::{Bare, Etcd, Memcached, Redis};
@@ -33,6 +33,8 @@ pub enum Work {
     Put,
     Synced,
     Get,
+    /// Synced transactions that put this many keys. Only for the light client.
+    Transaction(u32),
 }
 
 /// Each work's name for `--work`, and its title.
@@ -183,7 +185,10 @@ impl Client {
         match self {
             Self::Light(driver) => {
                 let mut random = Random::new(round);
-                let keys = std::iter::repeat_with(|| random.below(settings.keys));
+                let keys = std::iter::repeat_with(|| match work {
+                    Work::Put | Work::Synced | Work::Get => Keys::One(random.below(settings.keys)),
+                    Work::Transaction(keys) => Keys::Transaction(random.distinct(keys, settings.keys)),
+                });
                 driver.run(keys, (work != Work::Get).then_some(&VALUE), pipeline, settings.duration)
             }
             Self::Direct(programs) => run_direct(settings, programs, work, pipeline, false),

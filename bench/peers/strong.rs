@@ -1,6 +1,6 @@
 //! Compares a strong keyspace (`--strong`) with etcd and a synced eventual keyspace, and its counter with Redis's.
 //!
-//! The tables of puts and gets share their servers, because filling etcd takes long.
+//! The tables of puts, gets and transactions share their servers, because filling etcd takes long.
 
 use super::Settings;
 use super::cluster::{Cluster, Programs};
@@ -36,13 +36,25 @@ const STORES: [(Store, &str, &str); 5] = [
     (Store::EtcdLeader, "etcd-leader", "etcd, clients at the leader"),
 ];
 
+/// Each work's name for `--work`, and its title.
+const WORKS: [(Work, &str, &str); 4] = [
+    (Work::Synced, "put", "put"),
+    (Work::Get, "get", "get"),
+    (Work::Transaction(2), "txn2", "transactions that put 2 keys"),
+    (Work::Transaction(8), "txn8", "transactions that put 8 keys"),
+];
+
 /// Prints each table when it is ready, and returns them all.
 pub fn compare(settings: &Settings) -> Result<String, String> {
     settings.only.check(&STORES.map(|store| store.1))?;
-    settings.work.check(&["put", "get", "counter"])?;
+    settings.work.check(&[&WORKS.map(|work| work.1)[..], &["counter"]].concat())?;
+    let works: Vec<_> = WORKS.into_iter().filter(|work| settings.work.has(work.1)).collect();
+    if works.iter().any(|work| matches!(work.0, Work::Transaction(keys) if keys > settings.keys)) {
+        return Err("--keys is less than the keys of one transaction".to_owned());
+    }
     let (dir, mut text) = (new_dir()?, String::new());
-    if settings.work.has("put") || settings.work.has("get") {
-        text += &puts_and_gets(settings, dir.path())?;
+    if !works.is_empty() {
+        text += &random_keys(settings, &works, dir.path())?;
     }
     if settings.work.has("counter") {
         text += &counter(settings, dir.path())?;
@@ -50,28 +62,36 @@ pub fn compare(settings: &Settings) -> Result<String, String> {
     Ok(text)
 }
 
-fn puts_and_gets(settings: &Settings, dir: &Path) -> Result<String, String> {
+impl Store {
+    fn does(self, work: Work) -> bool {
+        self != Self::Eventual || !matches!(work, Work::Transaction(_))
+    }
+}
+
+fn random_keys(settings: &Settings, works: &[(Work, &str, &str)], dir: &Path) -> Result<String, String> {
     let (mut rows, mut clients, mut text) = (Vec::new(), Vec::new(), String::new());
-    for (store, name, label) in
-        STORES.into_iter().filter(|row| row.0 == Store::Strong || settings.only.has(row.1))
-    {
+    let wanted = STORES.into_iter().filter(|row| row.0 == Store::Strong || settings.only.has(row.1));
+    for (store, name, label) in wanted.filter(|row| works.iter().any(|work| row.0.does(work.0))) {
         match start(settings, store, &dir.join(name)) {
             Ok((servers, client)) => {
                 rows.push((label, servers));
-                clients.push(client);
+                clients.push((store, client));
             }
             Err(why) if store == Store::Strong => return Err(why),
             Err(why) => eprintln!("{label} is left out: {why}"),
         }
     }
-    for (work, name) in
-        [(Work::Synced, "put"), (Work::Get, "get")].into_iter().filter(|work| settings.work.has(work.1))
-    {
+    for &(work, _, name) in works {
+        // Transactions come last, so a store without them can be stopped.
+        if let Some(at) = clients.iter().position(|(store, _)| !store.does(work)) {
+            clients.remove(at);
+            rows.remove(at);
+        }
         for &pipeline in &settings.pipelines {
             let title =
                 format!("{name}: {} connections x {pipeline}, {} keys", settings.conns, settings.keys);
             text += &table(settings, &title, &rows, |at, round| {
-                clients[at].run(settings, work, pipeline, round)
+                clients[at].1.run(settings, work, pipeline, round)
             })?;
         }
     }
@@ -124,7 +144,7 @@ fn counter(settings: &Settings, dir: &Path) -> Result<String, String> {
     let (mut applied, mut refused) = (0, 0);
     let text =
         table(settings, &format!("one counter: {COUNTER_CLIENTS} connections x 1"), &rows, |at, _| {
-            let outcome = drivers[at].run(std::iter::repeat(0), Some(&command), 1, settings.duration)?;
+            let outcome = drivers[at].run(std::iter::repeat(0_u32), Some(&command), 1, settings.duration)?;
             if at == 0 {
                 applied += outcome.operations;
                 refused += outcome.refusals.values().sum::<u64>();
