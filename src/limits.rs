@@ -479,8 +479,10 @@ const _: () = assert!(IMPORT_LINE_BYTES_MAX >= (KEY_BYTES_MAX + VALUE_BYTES_MAX)
 /// Longest zone name in bytes. Every member's zone is part of the table.
 pub const ZONE_BYTES_MAX: usize = 64;
 
-/// Largest value in the log: a client's, and the receipts of a strong key.
-pub const STORED_VALUE_BYTES_MAX: usize = VALUE_BYTES_MAX + (64 << 10);
+/// Largest value in the log: a strong key's, its receipts, and the writes of the transaction that has locked it.
+pub const STORED_VALUE_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX + (64 << 10);
+/// Largest value in a reply: a client's, or the values that a transaction has read with the rest of its results.
+pub const CARRIED_BYTES_MAX: usize = VALUE_BYTES_MAX + (16 << 10);
 /// How long a strong key remembers a command, so that a retry is applied once. Five times the default deadline.
 pub const RECEIPT_MS: u64 = 10_000;
 /// Clients whose latest command a strong key remembers. Their receipts are written with each change: 42 KiB at most.
@@ -522,6 +524,26 @@ pub const TRANSACTION_KEYS_MAX: usize = 128;
 pub const TRANSACTION_OPS_MAX: usize = 4 * TRANSACTION_KEYS_MAX;
 /// Most prepared transactions of a keyspace. One register lists them, and is written for each.
 pub const PREPARED_MAX: usize = 1024;
+/// How long a request waits for a lock before its holder's record is asked, in milliseconds: a few syncs.
+pub const LOCK_ASK_MS: u64 = 20;
+/// How long a record may take to answer before it is asked again, in milliseconds.
+pub const INQUIRY_AGAIN_MS: u64 = 500;
+/// Age of a lock at which a request that waits for it aborts its run, in milliseconds. Half the default deadline.
+pub const LOCK_BREAK_MS: u64 = 1000;
+/// Age at which the sweep looks after a lock or an unfinished record that nobody waits for, in milliseconds.
+pub const STUCK_MS: u64 = 5000;
+/// Most of those that one walk through a shard takes up.
+pub const STUCK_AT_ONCE: usize = 1024;
+/// How long a leader keeps a step of a transaction, in milliseconds. Its coordinator has repeated it by then.
+pub const STEP_MS: u64 = 1000;
+/// The pause before a refused step is sent to the next owner, in milliseconds. It doubles, up to four times.
+pub const STEP_PAUSE_MS: u64 = 10;
+/// Failures of a step at which an undecided transaction gives up and unlocks: one for each of three owners, and one.
+pub const STEP_TRIES_MAX: u8 = 4;
+/// How long a node tries to unlock a transaction's keys before it leaves them to others, in milliseconds.
+pub const FINISH_MS: u64 = 2000;
+/// Most aborted runs that a transaction's record lists. One more ends the transaction.
+pub const ABORTED_RUNS_MAX: usize = 128;
 /// Runs of a transaction's closure before it ends as a conflict.
 pub const CLOSURE_RUNS_MAX: u32 = 64;
 /// The longest pause before a closure is run again, in milliseconds: initial and maximum. It doubles.

@@ -22,6 +22,10 @@ impl<K: Hash + Eq, V: Default> Unordered<K, V> {
         self.0.entry(key).or_default()
     }
 
+    pub(crate) fn get(&self, key: &K) -> Option<&V> {
+        self.0.get(key)
+    }
+
     pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
         self.0.remove(key)
     }

@@ -199,6 +199,38 @@ pub enum Mutant {
     ExpireByOwnClock,
     /// An expired value is reported as missing before a majority has accepted its end.
     MissingBeforeAccepted,
+    /// A read returns the value of a locked key without asking the record.
+    IgnoreLocks,
+    /// What a record has said of one lock is applied to the key's next lock.
+    AbsentIsOld,
+    /// A read relies on an inquiry that was made before it arrived.
+    TrustEarlierInquiry,
+    /// A transaction that only reads does not read its keys a second time.
+    MultiReadOnce,
+    /// A lock is broken without a note in its transaction's record.
+    UnlockBeforeAbort,
+    /// A run that was aborted may commit.
+    CommitOverAbort,
+    /// A second run of a transaction replaces the first verdict.
+    DecideTwice,
+    /// A verdict is stored although its record may have been reaped.
+    LateCommit,
+    /// An abort leaves the record's stamp below the transaction's.
+    AbortUnstamped,
+    /// A lock that a late message has set after the commit applies its writes again.
+    LockAgain,
+    /// A late yield removes the lock that its run has set since.
+    YieldAnyLock,
+    /// A record may be reaped before all keys are unlocked.
+    CloseTooEarly,
+    /// A transaction is rejected without a verdict, so that a delayed attempt may commit.
+    RejectWithoutVerdict,
+    /// Locks of absent keys and unfinished records are reaped like tombstones.
+    ReapPinned,
+    /// The locks of a prepared transaction are broken when they are old.
+    BreakPrepared,
+    /// A prepared transaction can be decided a second time.
+    ResolveTwice,
 }
 
 impl Mutant {
@@ -300,6 +332,22 @@ impl Mutant {
         ("fail-after-proposal", Mutant::FailAfterProposal),
         ("expire-by-own-clock", Mutant::ExpireByOwnClock),
         ("missing-before-accepted", Mutant::MissingBeforeAccepted),
+        ("ignore-locks", Mutant::IgnoreLocks),
+        ("absent-is-old", Mutant::AbsentIsOld),
+        ("trust-earlier-inquiry", Mutant::TrustEarlierInquiry),
+        ("multi-read-once", Mutant::MultiReadOnce),
+        ("unlock-before-abort", Mutant::UnlockBeforeAbort),
+        ("commit-over-abort", Mutant::CommitOverAbort),
+        ("decide-twice", Mutant::DecideTwice),
+        ("late-commit", Mutant::LateCommit),
+        ("abort-unstamped", Mutant::AbortUnstamped),
+        ("lock-again", Mutant::LockAgain),
+        ("yield-any-lock", Mutant::YieldAnyLock),
+        ("close-too-early", Mutant::CloseTooEarly),
+        ("reject-without-verdict", Mutant::RejectWithoutVerdict),
+        ("reap-pinned", Mutant::ReapPinned),
+        ("break-prepared", Mutant::BreakPrepared),
+        ("resolve-twice", Mutant::ResolveTwice),
     ];
 }
 

@@ -128,6 +128,11 @@ impl Node {
             PeerRequest::Tend { shard, stale } => {
                 self.requests.strong.tend(from, shard, &stale, &mut self.env);
             }
+            PeerRequest::Steps(steps) => {
+                steps
+                    .iter()
+                    .for_each(|step| self.requests.strong.begin_step(Some(asker.conn), step, &mut self.env));
+            }
             PeerRequest::ConfirmArrival(places) => replica.confirm_arrival(asker, &places, base)?,
             PeerRequest::AskTime(asked) => {
                 base.reply(asker, ClusterReply::Time { asked, wall: base.now.wall });
@@ -168,6 +173,9 @@ impl Node {
         self.hear(from);
         if let PeerReply::Cluster(reply) = reply {
             return self.on_cluster_reply(from, reply);
+        }
+        if let PeerReply::Stepped(replies) = reply {
+            return self.requests.on_stepped(from, replies, &mut self.env);
         }
         for refusal in reply.refusals() {
             self.learn_from(from, refusal);
@@ -297,6 +305,7 @@ impl Node {
                 self.upkeep.anti_entropy.collect_gaps(&mut self.env);
             }
             Owner::Strong => self.requests.strong.on(id, event, &mut self.env),
+            Owner::Transactions => self.requests.on_transaction(id, &event, &mut self.env),
             Owner::Replica => self.env.replica.on(id, event, &mut self.env.base),
             Owner::Upkeep(task) => self.upkeep.on(task, id, event, &mut self.env),
             Owner::Disk if matches!(event, Event::Due) => self.end_disk_wait(id),
@@ -324,6 +333,7 @@ fn is_request_traffic(input: &Input) -> bool {
                     | Request::Store { .. }
                     | Request::Confirm(_)
                     | Request::Propose(_)
+                    | Request::Steps(_)
                     | Request::Tend { .. },
                 ..
             }
@@ -331,7 +341,8 @@ fn is_request_traffic(input: &Input) -> bool {
                 message: Reply::Forwarded(_)
                     | Reply::Stored { .. }
                     | Reply::Confirmed { .. }
-                    | Reply::Voted(_),
+                    | Reply::Voted(_)
+                    | Reply::Stepped(_),
                 ..
             }
     )

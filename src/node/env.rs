@@ -10,6 +10,7 @@ use crate::mutant::Mutant;
 use crate::register::ClusterTime;
 use crate::ring::{Slot, Table};
 use crate::types::{Instant, NodeId, Room, SectorId, Shard, WallMs};
+use crate::wire::client::Reason;
 use crate::wire::peer::PeerRequest;
 use std::sync::Arc;
 
@@ -46,6 +47,20 @@ impl Env {
 
     pub fn table(&self) -> Option<&Arc<Table>> {
         self.base.view.table()
+    }
+
+    /// The table, if this node takes clients' requests.
+    #[inline(always)]
+    pub fn serving_table(&self) -> Result<&Table, Reason> {
+        if self.base.is_stopping {
+            return Err(Reason::Stopping);
+        }
+        let table = self.table().ok_or(Reason::NotServing { members: 0, needed: 1 })?;
+        if !table.is_serving() {
+            let members = u16::try_from(table.present().count()).unwrap_or(u16::MAX);
+            return Err(Reason::NotServing { members, needed: table.members_min });
+        }
+        Ok(table)
     }
 
     pub fn is_planted(&self, mutant: Mutant) -> bool {
@@ -101,6 +116,11 @@ impl Env {
             return Some(ClusterTime { earliest: self.base.now.wall, latest: self.base.now.wall });
         }
         self.peers.clocks.time(self.base.now)
+    }
+
+    /// The cluster's time, or else this node's. For ages, on which no promise rests.
+    pub fn cluster_now(&self) -> WallMs {
+        self.cluster_time().map_or(self.base.now.wall, |time| time.latest)
     }
 
     /// A time that is long past by this node's clock and by most clocks of `nodes`. One wrong clock cannot advance it.

@@ -26,6 +26,11 @@ impl Node {
             for (id, body) in frame.messages() {
                 match RequestRef::read(body) {
                     _ if rejected == Some(conn) => {}
+                    Ok((time_left, request)) if request.transaction().is_some() => {
+                        let (to, deadline) = self.admit(Asker { conn, request: id }, time_left);
+                        self.begin_group(&mut group);
+                        self.requests.begin_transaction(to, &request, deadline, &mut self.env);
+                    }
                     Ok((time_left, request)) => {
                         let (to, deadline) = self.admit(Asker { conn, request: id }, time_left);
                         match deadline.and_then(|deadline| Checked::new(&request, deadline, &self.env)) {

@@ -26,6 +26,8 @@ pub enum Owner {
     Requests,
     /// The requests and proposals of strong keyspaces.
     Strong,
+    /// A transaction that this node coordinates or finishes.
+    Transactions,
     /// A peer's read of the local copy.
     Replica,
     /// Background work.

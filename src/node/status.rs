@@ -31,7 +31,13 @@ impl Node {
     /// The node's work on strong keyspaces.
     #[must_use]
     pub fn strong_counts(&self) -> StrongCounts {
-        StrongCounts { learners: self.env.replica.voter.learning.len() as u64, ..self.env.traffic.strong }
+        let prepared = self.env.traffic.prepared.values();
+        StrongCounts {
+            learners: self.env.replica.voter.learning.len() as u64,
+            prepared: prepared.clone().map(|&(count, _)| count).sum(),
+            prepared_age_ms: prepared.map(|&(_, age_ms)| age_ms).max().unwrap_or(0),
+            ..self.env.traffic.strong
+        }
     }
 
     pub(super) fn vitals(&self) -> Vitals {
@@ -169,9 +175,8 @@ impl Node {
         for place in places {
             let cursor = after.as_ref().filter(|cursor| cursor.0 == place.1).map(|cursor| &cursor.1);
             for key in self.engine().names(place, cursor) {
-                if let Some(outline) =
-                    key.starts_with(prefix).then(|| self.engine().outline(place, key)).flatten()
-                {
+                let is_listed = key.starts_with(prefix) && !(id.is_strong() && register::is_reserved(key));
+                if let Some(outline) = is_listed.then(|| self.engine().outline(place, key)).flatten() {
                     let entry = dump_entry(place, key, &outline, wall);
                     bytes += key.len() + entry.siblings.len() * 28;
                     entries.push(entry);

@@ -10,7 +10,7 @@ use crate::mutant::{Mutant, Planted};
 use crate::register::Majority;
 use crate::ring::{Ages, Changes, Durability, MemberState, Slot, Table};
 use crate::types::{Epoch, KeyspaceId, NodeId, SectorId, Shard};
-use crate::wire::peer::{Place, Refusal};
+use crate::wire::peer::{Address, Place, Refusal};
 use crate::wire::{decode_table, encode_table, table_sum};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -129,6 +129,13 @@ impl View {
     pub fn route_of(&self, (keyspace, sector): Shard) -> Route {
         let entry = self.table().and_then(|table| table.keyspaces.get(&keyspace));
         entry.map(|entry| self.route(sector, entry.settings.n)).unwrap_or_default()
+    }
+
+    /// The shard of a register; none if its keyspace is unknown or not strong.
+    pub fn shard_of(&self, &Address { keyspace, ref key }: &Address) -> Option<Shard> {
+        let table =
+            self.table().filter(|table| keyspace.is_strong() && table.keyspaces.contains_key(&keyspace))?;
+        Some((keyspace, table.sector_of(key)))
     }
 
     /// The owners that vote on a strong shard.

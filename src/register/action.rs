@@ -24,7 +24,7 @@ impl Register {
     /// Takes an operation's action if its condition holds. A new value gets `stamp` as its version.
     pub(super) fn apply(&mut self, operation: &Operation, stamp: Stamp, rules: &Rules) -> Effect {
         let done = match self.meets(&operation.command.condition) {
-            true => self.act(operation, stamp, rules),
+            true => self.act(&operation.command.action, operation.ttl_ms, stamp, rules),
             false => Err(Status::Unmet),
         };
         Effect {
@@ -49,12 +49,18 @@ impl Register {
     }
 
     /// Returns the effect's number.
-    fn act(&mut self, operation: &Operation, stamp: Stamp, rules: &Rules) -> Result<i64, Status> {
+    pub(super) fn act(
+        &mut self,
+        action: &Action,
+        ttl_ms: Option<u64>,
+        stamp: Stamp,
+        rules: &Rules,
+    ) -> Result<i64, Status> {
         let now = rules.time.latest.0;
         let after = |ttl_ms: u64| WallMs(now.saturating_add(ttl_ms));
-        let fresh = operation.ttl_ms.map(after);
+        let fresh = ttl_ms.map(after);
         let kept = if self.value.is_some() { self.expiry } else { fresh };
-        match operation.command.action {
+        match *action {
             Action::Put(ref value) => self.store(value.clone(), fresh, stamp, rules)?,
             Action::Add(by) => {
                 let held = self.value.as_deref().map_or(Some(0), integer).ok_or(Status::NotANumber)?;
@@ -96,6 +102,6 @@ impl Register {
     }
 }
 
-fn integer(value: &[u8]) -> Option<i64> {
+pub(super) fn integer(value: &[u8]) -> Option<i64> {
     std::str::from_utf8(value).ok()?.parse().ok()
 }

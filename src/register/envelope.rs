@@ -7,6 +7,12 @@
 //! value    | version u64 | last command u64 | horizon u64 | receipt ... | the client's value |
 //! receipt  | client u64 | seq u64 | stamp u64 | 0 for a put, or 1 | status u8 | version u64 | number i64 |
 //! ```
+//! A register with a part in transactions has a mark in the place of that count, and a longer value. If a transaction
+//! still needs it, it is *pinned*. Its expiry is then only inside, where compaction does not act on it.
+//!
+//! ```text
+//! value    | version | last command | horizon | bytes of receipts u16 | receipt ... | expiry u64 | hold | the client's |
+//! ```
 //! So log, index, cache, compaction, moves and anti-entropy need no second kind of entry, and the index alone shows
 //! a register's age, its value's length, and whether it is dead.
 
@@ -14,21 +20,33 @@ use super::{Receipt, Register};
 use crate::limits::{RECEIPTS_MAX, STORED_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::types::{Stamp, WallMs};
 use crate::version::{Content, Object, Sibling};
-use crate::wire::client::{Effect, Status};
+use crate::wire::client::{Command, Effect, Status};
 use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::field::Field;
+use crate::wire::field::{Field, NoneIsZero};
 use crate::wire::peer::Envelope;
 
 const HEAD_BYTES: usize = 24;
 const RECEIPT_BYTES_MIN: usize = 25;
 const RECEIPT_BYTES_MAX: usize = RECEIPT_BYTES_MIN + <Effect as Field>::BYTES_MIN;
+/// Enough for a lock with a small value, or the record of a few keys.
+const HOLD_BYTES_USUAL: usize = 256;
 /// The bits of a sibling's stamp that count the bytes of the receipts.
 const COUNT: u64 = 0xffff;
+/// The marks in those bits: the register has a hold, which does or does not pin it.
+const PINNED: u64 = COUNT;
+const UNPINNED: u64 = COUNT - 1;
 
-const _: () =
-    assert!(HEAD_BYTES + RECEIPTS_MAX * RECEIPT_BYTES_MAX + VALUE_BYTES_MAX <= STORED_VALUE_BYTES_MAX);
+const _: () = assert!(RECEIPTS_MAX * RECEIPT_BYTES_MAX < UNPINNED as usize);
+// A lock has less than its transaction's request, and a few fixed fields.
+const _: () = assert!(
+    RECEIPTS_MAX * RECEIPT_BYTES_MAX + VALUE_BYTES_MAX + Command::BYTES_MAX + 1024 <= STORED_VALUE_BYTES_MAX
+);
 
 impl Receipt {
+    fn bytes(&self) -> usize {
+        if self.effect == put_at(self.stamp) { RECEIPT_BYTES_MIN } else { RECEIPT_BYTES_MAX }
+    }
+
     fn write(&self, out: &mut Writer) {
         [self.client, self.seq, self.stamp.0].into_iter().for_each(|number| out.u64(number));
         <Option<Effect> as Field>::write(
@@ -54,15 +72,29 @@ impl Register {
     #[must_use]
     pub fn seal(&self) -> Envelope {
         let value = self.value.as_deref().unwrap_or_default();
-        let mut out =
-            Writer::with_capacity(HEAD_BYTES + self.receipts.len() * RECEIPT_BYTES_MAX + value.len());
+        let hold_bytes = if self.hold.is_some() { HOLD_BYTES_USUAL } else { 0 };
+        let mut out = Writer::with_capacity(
+            HEAD_BYTES + self.receipts.len() * RECEIPT_BYTES_MAX + hold_bytes + value.len(),
+        );
         [self.version, self.changed.0, self.horizon.0].into_iter().for_each(|number| out.u64(number));
+        if self.hold.is_some() {
+            out.u16(self.receipts.iter().map(Receipt::bytes).sum::<usize>() as u16);
+        }
         self.receipts.iter().for_each(|receipt| receipt.write(&mut out));
-        let receipt_bytes = out.len() - HEAD_BYTES;
+        let mut count = (out.len() - HEAD_BYTES) as u64;
+        if let Some(hold) = &self.hold {
+            Field::<NoneIsZero>::write(&self.expiry, &mut out);
+            hold.write(&mut out);
+            count = if self.is_pinned() { PINNED } else { UNPINNED };
+        }
         out.raw(value);
         Envelope {
-            stamp: Stamp(self.changed.0 & !COUNT | receipt_bytes as u64),
-            expiry: if self.value.is_some() { self.expiry } else { Some(WallMs::DELETED) },
+            stamp: Stamp(self.changed.0 & !COUNT | count),
+            expiry: if self.value.is_some() {
+                self.expiry.filter(|_| count != PINNED)
+            } else {
+                Some(WallMs::DELETED)
+            },
             bytes: out.into_bytes(),
         }
     }
@@ -85,23 +117,29 @@ impl Register {
         };
         let mut reader = Reader::new(bytes.clone());
         let (version, changed, horizon) = (reader.u64()?, Stamp(reader.u64()?), Stamp(reader.u64()?));
-        let receipt_bytes = (sibling.stamp.0 & COUNT) as usize;
-        let value_bytes = reader.left().checked_sub(receipt_bytes).ok_or(DecodeError::Truncated)?;
+        let has_hold = sibling.stamp.0 & COUNT >= UNPINNED;
+        let receipt_bytes = usize::from(if has_hold { reader.u16()? } else { sibling.stamp.0 as u16 });
+        let rest_bytes = reader.left().checked_sub(receipt_bytes).ok_or(DecodeError::Truncated)?;
         // With room for the next one.
         let mut receipts = Vec::with_capacity(receipt_bytes / RECEIPT_BYTES_MIN + 1);
-        while reader.left() > value_bytes {
+        while reader.left() > rest_bytes {
             receipts.push(Receipt::read(&mut reader)?);
         }
+        let (expiry, hold) = match has_hold {
+            true => {
+                (Field::<NoneIsZero>::read(&mut reader, "expiry")?, Some(Field::read(&mut reader, "hold")?))
+            }
+            false => (sibling.expiry.filter(|_| !is_deleted), None),
+        };
         let value = (!is_deleted).then(|| bytes.slice(bytes.len() - reader.left()..));
-        Ok(Self {
-            value,
-            expiry: sibling.expiry.filter(|_| !is_deleted),
-            version,
-            changed,
-            horizon,
-            receipts,
-        })
+        Ok(Self { value, expiry, version, changed, horizon, receipts, hold })
     }
+}
+
+/// Whether a transaction still needs the register whose sibling has this stamp.
+#[must_use]
+pub fn is_pinned(stamp: Stamp) -> bool {
+    stamp.0 & COUNT == PINNED
 }
 
 /// An upper bound on the version and the receipts of a register whose sibling has this stamp.
@@ -110,8 +148,9 @@ pub fn last_change(stamp: Stamp) -> Stamp {
     Stamp(stamp.0 | COUNT)
 }
 
-/// The length of the client's value, from the stamp and the length of its sibling.
+/// The length of the client's value, from the stamp and the length of its sibling. A lock counts as part of it.
 #[must_use]
 pub fn value_bytes(stamp: Stamp, stored_bytes: u32) -> u32 {
-    stored_bytes.saturating_sub(HEAD_BYTES as u32 + (stamp.0 & COUNT) as u32)
+    let receipt_bytes = if is_pinned(stamp) { 0 } else { stamp.0 & COUNT };
+    stored_bytes.saturating_sub(HEAD_BYTES as u32 + receipt_bytes as u32)
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | this one | applying a command exactly once |
 //! | `action` | what each command does to the value |
+//! | `hold`, `lock`, `record` | the steps of transactions: on a key, and on the registers that decide and list them |
 //! | `envelope` | a register as the engine stores it |
 //! | `majority` | which sets of owners decide |
 //!
@@ -11,11 +12,15 @@
 
 mod action;
 mod envelope;
+mod hold;
+mod lock;
 mod majority;
+mod record;
 #[cfg(test)]
 mod tests;
 
-pub use envelope::{last_change, value_bytes};
+pub use envelope::{is_pinned, last_change, value_bytes};
+pub use hold::{Holder, Lock, is_reserved};
 pub use majority::{Majority, Owners};
 
 use crate::limits::{RECEIPT_MS, RECEIPTS_MAX, STRONG_STAMP_AHEAD_MS};
@@ -23,6 +28,7 @@ use crate::mutant::{Mutant, Planted};
 use crate::types::{OpId, Stamp, WallMs};
 use crate::wire::client::{Command, Effect, Status};
 use bytes::Bytes;
+use hold::Hold;
 use twox_hash::XxHash3_64;
 
 /// The state of a strong key.
@@ -39,6 +45,7 @@ pub struct Register {
     /// The highest stamp of a receipt that was dropped.
     horizon: Stamp,
     receipts: Vec<Receipt>,
+    hold: Option<Box<Hold>>,
 }
 
 /// The result of one client's latest command, kept to answer a retry.
@@ -104,18 +111,19 @@ impl Register {
         Self { changed: horizon, horizon, ..Self::default() }
     }
 
-    /// Ends the value if its time is over. Returns whether it did.
+    /// Ends the value if its time is over and it is not locked. Returns whether it did.
     pub fn expire(&mut self, time: ClusterTime) -> bool {
-        let is_over = self.expiry.is_some_and(|expiry| expiry <= time.earliest);
+        let is_over = self.expiry.is_some_and(|expiry| expiry <= time.earliest) && self.lock().is_none();
         if is_over {
             self.delete();
         }
         is_over
     }
 
-    /// Runs an operation, unless it may have run before.
+    /// Runs an operation, unless it may have run before. A write to a locked key is refused, so the caller lets it
+    /// wait unless the holder is prepared.
     pub fn run(&mut self, operation: &Operation, rules: &Rules) -> Ran {
-        let Rules { time, planted, .. } = *rules;
+        let planted = rules.planted;
         if operation.command.is_read() {
             return Ran::Before(self.apply(operation, self.changed, rules));
         }
@@ -127,11 +135,11 @@ impl Register {
             Some(_) | None => {}
         }
         if !self.takes(operation.stamp, rules) {
-            return Ran::WrongClock(last_change(self.horizon).next().max(Stamp::at(time.latest)));
+            return Ran::WrongClock(self.acceptable_stamp(rules));
         }
         let asked = if planted.is(Mutant::ReceiptBelowStamp) { Stamp(0) } else { operation.stamp };
-        let stamp = self.changed.max(asked).max(Stamp::at(time.earliest)).next();
-        let effect = self.apply(operation, stamp, rules);
+        let stamp = self.next_stamp(asked, rules);
+        let effect = if self.lock().is_some() { Effect::HELD } else { self.apply(operation, stamp, rules) };
         // A refusal needs its receipt, too: a delayed attempt may come when the condition holds.
         if effect.status != Status::Applied && planted.is(Mutant::NoReceiptWhenUnmet) {
             return Ran::Before(effect);
@@ -162,6 +170,11 @@ impl Register {
     pub fn takes(&self, stamp: Stamp, rules: &Rules) -> bool {
         let ceiling = self.horizon.wall().max(rules.time.latest).0.saturating_add(STRONG_STAMP_AHEAD_MS);
         (stamp >= self.horizon || rules.planted.is(Mutant::NoHorizon)) && stamp.wall().0 <= ceiling
+    }
+
+    /// A stamp that it [takes](Self::takes).
+    fn acceptable_stamp(&self, rules: &Rules) -> Stamp {
+        last_change(self.horizon).next().max(Stamp::at(rules.time.latest))
     }
 }
 

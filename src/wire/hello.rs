@@ -19,7 +19,7 @@ const MAGIC: u32 = u32::from_le_bytes(*b"GTS1");
 /// The oldest and newest protocol version spoken with clients.
 pub const VERSIONS: (u16, u16) = (1, 1);
 /// The oldest and newest protocol version spoken between servers.
-const SERVER_VERSIONS: (u16, u16) = (4, 4);
+const SERVER_VERSIONS: (u16, u16) = (5, 5);
 /// The bit of `capabilities` for reading [packs](super::pack).
 pub const PACKS: u64 = 1;
 /// All capabilities of this build.

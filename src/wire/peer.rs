@@ -3,6 +3,7 @@
 mod encoding;
 mod proposal;
 mod records;
+mod step;
 
 pub(super) use encoding::TABLE_KINDS;
 pub(crate) use encoding::{
@@ -13,6 +14,11 @@ pub(crate) use encoding::{
 pub use super::time_left::TimeLeft;
 pub use proposal::{Accepted, Envelope, Motion, Proposal, Report, Vote};
 pub use records::{Body, Question, Questions, Record, Records};
+pub(crate) use step::Runs;
+pub use step::{
+    Address, Branch, Commit, End, Part, PartOp, Prepared, Run, Step, StepId, StepReply, StepRequest, Trial,
+    Verdict,
+};
 
 use super::Vitals;
 use super::client::{DataReply, DataRequest};
@@ -139,6 +145,8 @@ pub enum PeerRequest {
         /// Keys of which some owner has a register from before the last checkpoint.
         stale: Vec<Key>,
     },
+    /// Run these steps of transactions as their shards' leader. Each is answered when it is decided.
+    Steps(Vec<StepRequest>),
     /// Acknowledge that these strong shards, which are moving to the receiver, have accepted a checkpoint.
     ConfirmArrival(Vec<Place>),
     /// Asks for the wall clock. Carries the sender's monotonic clock.
@@ -278,6 +286,8 @@ pub enum PeerReply {
     },
     /// A vote on each proposal, in order.
     Voted(Vec<Vote>),
+    /// The replies to steps of transactions, of any earlier messages.
+    Stepped(Vec<(StepId, StepReply)>),
     /// The reply to a read.
     Read(ReadReply),
     /// A reply in anti-entropy.

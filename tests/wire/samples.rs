@@ -5,6 +5,7 @@
 
 mod manager;
 mod peer;
+mod steps;
 
 use bytes::Bytes;
 use gtstore::histogram::Histogram;
@@ -151,6 +152,7 @@ family!(PeerRequest {
     Doubt,
     Propose,
     Tend,
+    Steps,
     ConfirmArrival,
     AskTime,
     Probe,
@@ -167,7 +169,7 @@ family!(PeerRequest {
     Gossip
 });
 family!(
-    PeerReply { Forwarded, Stored, Confirmed, Voted, Refused },
+    PeerReply { Forwarded, Stored, Confirmed, Voted, Stepped, Refused },
     Read(ReadReply: Same, Held, Absent),
     Compare(CompareReply: Differ, Listing, Objects),
     Reap(ReapReply: Settled, FenceRaised),

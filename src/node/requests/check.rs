@@ -6,6 +6,7 @@ use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::routes::Route;
 use crate::quorum::Tally;
+use crate::register::is_reserved;
 use crate::ring::{KeyspaceSettings, Profile, Slot};
 use crate::types::{Instant, NodeId, Stamp, WallMs};
 use crate::version::Context;
@@ -30,14 +31,7 @@ pub struct Checked {
 impl Checked {
     #[inline(always)]
     pub(crate) fn new(request: &RequestRef<'_>, deadline: Instant, env: &Env) -> Result<Self, Reason> {
-        if env.base.is_stopping {
-            return Err(Reason::Stopping);
-        }
-        let table = env.table().ok_or(Reason::NotServing { members: 0, needed: 1 })?;
-        if !table.is_serving() {
-            let members = u16::try_from(table.present().count()).unwrap_or(u16::MAX);
-            return Err(Reason::NotServing { members, needed: table.members_min });
-        }
+        let table = env.serving_table()?;
         check_sizes(request, table.profile)?;
         let (keyspace, entry) = table.keyspace(request.keyspace).ok_or(Reason::UnknownKeyspace)?;
         if let Some(WriteRef { context: Some(context), .. }) = &request.write
@@ -45,6 +39,9 @@ impl Checked {
             && !env.is_planted(Mutant::TakeAnyContext)
         {
             return Err(Reason::ForeignContext);
+        }
+        if keyspace.is_strong() && is_reserved(request.key) {
+            return Err(Reason::RESERVED_KEY);
         }
         let settings = entry.settings;
         let quorum = match (request.quorum, &request.write) {
@@ -163,19 +160,23 @@ impl Checked {
 }
 
 #[inline]
+pub(super) fn check_key(key: &[u8], profile: Profile) -> Result<(), Reason> {
+    match key.len() {
+        0 => Err(Reason::EmptyKey),
+        bytes if bytes > profile.key_bytes_max() => {
+            Err(Reason::KeyTooLong { max: profile.key_bytes_max() as u32 })
+        }
+        _ => Ok(()),
+    }
+}
+
+#[inline]
 fn check_sizes(request: &RequestRef<'_>, profile: Profile) -> Result<(), Reason> {
-    let small = |size: usize| u32::try_from(size).unwrap_or(u32::MAX);
-    let key_bytes = request.key.len();
-    if key_bytes == 0 {
-        return Err(Reason::EmptyKey);
-    }
-    if key_bytes > profile.key_bytes_max() {
-        return Err(Reason::KeyTooLong { max: small(profile.key_bytes_max()) });
-    }
+    check_key(request.key, profile)?;
     if let Some(WriteRef { value: Some(value), .. }) = request.write
         && value.len() > if request.is_command() { Command::BYTES_MAX } else { profile.value_bytes_max() }
     {
-        return Err(Reason::ValueTooLarge { max: small(profile.value_bytes_max()) });
+        return Err(Reason::ValueTooLarge { max: profile.value_bytes_max() as u32 });
     }
     Ok(())
 }

@@ -235,7 +235,7 @@ impl Forward {
         }
         let DataResult::Refused(reason) = reply.result else { return self.relay(reply, env) };
         // It has a receipt, so it holds for every attempt.
-        if reason == Reason::CHANGED {
+        if matches!(reason, Reason::CHANGED | Reason::HELD) {
             return self.relay(reply, env);
         }
         if let Reason::NotOwner(epoch) = reason {

@@ -5,6 +5,7 @@
 //!             |  --a read--> draft --seal--> confirm, or else read --^
 //!             |  --a strong keyspace--> strong, at the shard's leader
 //!             '--this node does not hold the key, or cannot serve it--> forward --> begin, on an owner
+//! a transaction --> transaction --steps--> strong, at the leader of each key and of its record
 //! ```
 //! A draft collects the requests of one turn that have the same owners. It is no row yet and gets no events, so the
 //! node [seals](Requests::seal) all drafts before anything else happens.
@@ -19,6 +20,7 @@ mod read;
 mod request;
 mod strong;
 mod trace;
+mod transaction;
 mod write;
 
 pub use check::Checked;
@@ -29,16 +31,18 @@ use super::env::Env;
 use super::pending::{Event, Owner, RowId};
 use super::replica::WriteName;
 use crate::engine::Loaded;
-use crate::limits::PENDING_BYTES_MAX;
+use crate::limits::{PENDING_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::mutant::Mutant;
-use crate::types::Instant;
+use crate::types::{Instant, NodeId};
 use crate::wire::client::{DataReply, DataRequest, Reason, RequestRef, WriteRef};
+use crate::wire::peer::{StepId, StepReply};
 use confirm::{Added, Confirm};
 use forward::Forward;
 use read::Read;
 use request::{NotBegun, Request, Step};
 use std::collections::BTreeMap;
 use strong::Strong;
+use transaction::Transactions;
 use write::{Member, Write};
 
 /// See the module.
@@ -49,6 +53,7 @@ pub struct Requests {
     writes: write::Drafts,
     reads: confirm::Drafts,
     pub strong: Strong,
+    transactions: Transactions,
     /// Requests that begin once their values have come from the disk.
     deferred: BTreeMap<RowId, Deferred>,
     /// Bytes of keys and values in forwarded and deferred requests.
@@ -93,6 +98,9 @@ impl Requests {
         env: &mut Env,
     ) {
         let request = request.borrowed();
+        if request.transaction().is_some() {
+            return self.begin_transaction(to, &request, deadline, env);
+        }
         match deadline.and_then(|deadline| Checked::new(&request, deadline, env)) {
             Ok(checked) => self.begin(to, &request, &checked, loaded, env),
             Err(reason) => to.send(DataReply::refused(reason), env),
@@ -140,6 +148,39 @@ impl Requests {
         }
     }
 
+    /// Begins a request that carries a transaction, unless `deadline` is a reason to refuse it.
+    pub(crate) fn begin_transaction(
+        &mut self,
+        to: ReplyTo,
+        request: &RequestRef<'_>,
+        deadline: Result<Instant, Reason>,
+        env: &mut Env,
+    ) {
+        let begun = deadline.and_then(|deadline| match request.transaction() {
+            _ if self.is_full(env) || env.base.pending.owed_bytes() > PENDING_BYTES_MAX => {
+                Err(Reason::Overloaded)
+            }
+            Some((_, value)) if value.len() > VALUE_BYTES_MAX => Err(Reason::TRANSACTION_TOO_LARGE),
+            Some(call) => self.transactions.begin(to, call, deadline, &mut self.strong, env),
+            None => Err(Reason::BAD_COMMAND),
+        });
+        if let Err(reason) = begun {
+            to.send(DataReply::refused(reason), env);
+        }
+    }
+
+    /// Passes an event to its transaction.
+    pub fn on_transaction(&mut self, id: RowId, event: &Event, env: &mut Env) {
+        self.transactions.on(id, event, &mut self.strong, env);
+    }
+
+    /// Passes a leader's replies to their transactions.
+    pub fn on_stepped(&mut self, from: NodeId, replies: Vec<(StepId, StepReply)>, env: &mut Env) {
+        for (id, reply) in replies {
+            self.transactions.on_reply(from, id, reply, &mut self.strong, env);
+        }
+    }
+
     /// Sends the batches that were collected.
     pub fn seal(&mut self, env: &mut Env) {
         while let Some(write) = self.writes.seal_next(env) {
@@ -148,7 +189,12 @@ impl Requests {
         while let Some(confirm) = self.reads.seal_next(env) {
             self.start(Row::Confirm(confirm), env);
         }
+        // Steps for this node go first, so that they share the rounds of this turn.
+        self.transactions.exchange(&mut self.strong, env);
         self.strong.seal(env);
+        while self.transactions.exchange(&mut self.strong, env) {
+            self.strong.seal(env);
+        }
         for (key, call) in std::mem::take(&mut self.strong.returned) {
             self.forward(
                 call.to,
@@ -187,7 +233,7 @@ impl Requests {
 
     /// The number of requests and batches that this node forwards or coordinates.
     pub fn in_flight(&self) -> usize {
-        self.rows.iter().flatten().count() + self.strong.calls
+        self.rows.iter().flatten().count() + self.strong.calls + self.transactions.in_flight()
     }
 
     fn is_full(&self, env: &Env) -> bool {

@@ -16,7 +16,7 @@ mod pace;
 mod statistics;
 
 use super::options::Options;
-use crate::types::{Instant, Now};
+use crate::types::{Instant, KeyspaceId, Now};
 use admission::Admission;
 pub use admission::is_late;
 use freshness::Freshness;
@@ -24,6 +24,7 @@ use heat::Heat;
 use pace::Pace;
 use statistics::Statistics;
 pub use statistics::{Served, StrongCounts};
+use std::collections::BTreeMap;
 
 /// See the module.
 #[derive(Debug)]
@@ -32,6 +33,8 @@ pub struct Traffic {
     pub admission: Admission,
     pub statistics: Statistics,
     pub strong: StrongCounts,
+    /// For each directory that this node leads: its prepared transactions, and the age of the oldest in milliseconds.
+    pub prepared: BTreeMap<KeyspaceId, (u64, u64)>,
     pub heat: Heat,
     pub pace: Pace,
     /// Sectors are being streamed from here. Only then does `pace` measure latencies.
@@ -45,6 +48,7 @@ impl Traffic {
             admission: Admission::new(options.planted),
             statistics: Statistics::default(),
             strong: StrongCounts::default(),
+            prepared: BTreeMap::new(),
             heat: Heat::default(),
             pace: Pace::new(options.transfer_bytes_per_second),
             is_streaming: false,

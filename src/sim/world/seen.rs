@@ -240,6 +240,7 @@ impl World {
             | PeerRequest::FetchTable
             | PeerRequest::Propose(_)
             | PeerRequest::Tend { .. }
+            | PeerRequest::Steps(_)
             | PeerRequest::ConfirmArrival(_)
             | PeerRequest::AskTime(_) => {}
         }

@@ -3,7 +3,7 @@
 //! The bytes are those of the tables in `encoding`, which clients use. Tests compare the two.
 
 use super::encoding::{KEY_DECODED_BYTES_MAX, VALUE_DECODED_BYTES_MAX, read_flags};
-use super::{Command, DataRequest, Terms, Write};
+use super::{Command, DataRequest, Terms, TransactionCall, Write};
 use crate::limits::KEYSPACE_NAME_BYTES_MAX;
 use crate::types::{ClientId, Key, OpId, Stamp};
 use crate::version::{Content, Context, Sibling};
@@ -68,6 +68,13 @@ impl<'a> RequestRef<'a> {
     /// Whether it carries a [`Command`].
     pub(crate) fn is_command(&self) -> bool {
         self.quorum == Command::QUORUM && self.write.is_some()
+    }
+
+    /// Its write and the encoded [`TransactionCall`], if it carries one.
+    #[inline]
+    pub(crate) fn transaction(&self) -> Option<(&WriteRef<'a>, &'a [u8])> {
+        let write = self.write.as_ref().filter(|_| self.quorum == Command::QUORUM)?;
+        Some((write, write.value.filter(|value| TransactionCall::is_in(value))?))
     }
 
     /// A copy that can be kept beyond this turn.

@@ -151,7 +151,17 @@ impl Command {
     }
 }
 
+impl Action {
+    /// Whether it needs room on the disk.
+    pub(crate) fn adds_value(&self) -> bool {
+        matches!(self, Action::Put(_) | Action::Add(_) | Action::Append(_))
+    }
+}
+
 impl Effect {
+    /// In a receipt: a prepared transaction held the key. The client gets [`Reason::HELD`] for it.
+    pub(crate) const HELD: Self = Self { status: Status::Unmet, version: 0, number: -1 };
+
     /// The result that carries it.
     pub(crate) fn into_result(self, key_mark: u32) -> DataResult {
         let carrier = Version { dot: Dot::default(), stamp: Stamp(0), expiry: None, value: encode(&self) };

@@ -7,9 +7,9 @@ use super::{
     HintStatus, NodeStatus, Provenance, Reason, RepairStatus, Terms, TraceRole, TraceStep, Version, Write,
 };
 use crate::limits::{
-    ADDR_BYTES_MAX, DUMP_ENTRIES_MAX, KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, MANAGER_BODY_BYTES_MAX,
-    MEMBERS_MAX, SECTORS_MAX, SIBLINGS_DECODED_MAX, TEXT_BYTES_MAX, TRANSFERS_TOLD_MAX, VALUE_BYTES_MAX,
-    ZONE_BYTES_MAX,
+    ADDR_BYTES_MAX, CARRIED_BYTES_MAX, DUMP_ENTRIES_MAX, KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX,
+    MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX, SIBLINGS_DECODED_MAX, TEXT_BYTES_MAX,
+    TRANSFERS_TOLD_MAX, VALUE_BYTES_MAX, ZONE_BYTES_MAX,
 };
 use crate::types::{Epoch, Health, NodeId, OpId};
 use crate::version::Content;
@@ -83,7 +83,7 @@ structs! {
     OpId { client, seq }
     Write { op, attempt, stamp, ttl_ms: NoneIsZero, context, content }
     DataReply { by, result }
-    Version { dot, stamp, expiry: NoneIsZero, value: Shared<VALUE_BYTES_MAX> }
+    Version { dot, stamp, expiry: NoneIsZero, value: Shared<CARRIED_BYTES_MAX> }
     Provenance { coordinator, answered, fallbacks, needed, slots, trace: List<TRACE_STEPS_MAX> }
     TraceStep { node, role, asked_us, answered_us: NoneIsMax, dots: List<SIBLINGS_DECODED_MAX> }
     ContactInfo { client_number, stamp, nodes: List<MEMBERS_MAX, (Plain, Max<ADDR_BYTES_MAX>)> }

@@ -342,14 +342,17 @@ impl TransactionReply {
         encode(self)
     }
 
-    pub(crate) fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
-        decode(bytes)
-    }
-
     /// The result that carries an encoded reply.
     pub(crate) fn carrier(encoded: Bytes) -> DataResult {
         let carrier = Version { dot: Dot::default(), stamp: CARRIER, expiry: None, value: encoded };
         DataResult::Found { values: vec![carrier], context: Context::default() }
+    }
+
+    /// Whether these values carry the reply to a request that may have written.
+    pub(crate) fn is_of_write(values: &[Version]) -> bool {
+        Self::among(values).is_some_and(|reply| {
+            !matches!(reply, Self::Listed(_) | Self::Applied(Results { version: 0, .. }))
+        })
     }
 
     /// The reply in the values of a result, if that answers a [`TransactionCall`].

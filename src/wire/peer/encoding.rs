@@ -53,6 +53,7 @@ messages! {
         0x56 => Tend { shard, stale: List<REAPED_AT_ONCE, OneKey> },
         0x57 => ConfirmArrival(places: List<KEYSPACES_MAX>),
         0x58 => AskTime(asked),
+        0x59 => Steps(steps: List<BATCH_REQUESTS_MAX>),
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),
@@ -60,6 +61,7 @@ messages! {
         0x78 as CONFIRMED => Confirmed { except: List<BATCH_REQUESTS_MAX> },
         0x79 => Refused(refusal),
         0x7a => Voted(votes: List<BATCH_REQUESTS_MAX>),
+        0x7c => Stepped(replies: List<BATCH_REQUESTS_MAX>),
         ..Read(ReadReply),
         ..Compare(CompareReply),
         ..Reap(ReapReply),

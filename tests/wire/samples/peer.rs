@@ -110,6 +110,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("", PeerRequest::Introduce { lives: vec![lived(77), lived(79)] }),
         ("", PeerRequest::Propose(proposals().into())),
         ("", PeerRequest::Tend { shard: place().shard(), stale: vec![key()] }),
+        ("", PeerRequest::Steps(steps::requests())),
         ("", PeerRequest::ConfirmArrival(vec![place()])),
         ("", PeerRequest::AskTime(Instant(90))),
         ("", PeerRequest::FetchTable),
@@ -124,6 +125,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
         ("found", PeerReply::Forwarded(found())),
         ("all", PeerReply::STORED),
         ("", PeerReply::Voted(votes())),
+        ("", PeerReply::Stepped(steps::replies())),
         ("", PeerReply::Cluster(ClusterReply::Time { asked: Instant(90), wall: WallMs(91) })),
         (
             "exceptions",

@@ -5,13 +5,13 @@ use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::requests::check::Checked;
 use crate::node::requests::request::{NotBegun, ReplyTo};
-use crate::register::{Operation, Ran, Register, Rules};
+use crate::register::{Holder, Operation, Ran, Register, Rules};
 use crate::ring::Slot;
-use crate::types::{Actor, Dot, Instant, Key, NodeId, Room, Stamp};
+use crate::types::{Actor, Dot, Instant, Key, NodeId, Room, Shard, Stamp};
 use crate::version::{Content, Context};
 use crate::wire::client::{
-    Action, Command, Condition, DataReply, DataRequest, DataResult, Provenance, Reason, RequestRef, Status,
-    Terms, Version, Write,
+    Action, Command, Condition, DataReply, DataRequest, DataResult, Effect, Provenance, Reason, RequestRef,
+    Status, Terms, TransactionId, Version, Write,
 };
 use bytes::{Bytes, BytesMut};
 
@@ -46,6 +46,8 @@ pub(in crate::node::requests) struct Call {
     /// It has waited for more than its own round trip, not counting earlier requests for its key.
     pub(super) is_delayed: bool,
     pub(super) bytes: usize,
+    /// Its place among all arrivals at this node.
+    pub(super) arrival: u64,
     started: Instant,
 }
 
@@ -54,6 +56,8 @@ pub(in crate::node::requests) struct Call {
 pub(super) enum Outcome {
     Read(Option<Version>),
     Ran(Ran),
+    /// A prepared transaction holds the key. It is named if it still does.
+    Held(Option<TransactionId>),
 }
 
 impl Call {
@@ -61,7 +65,7 @@ impl Call {
         to: ReplyTo,
         request: &RequestRef<'_>,
         checked: &Checked,
-        copies: &mut Copies,
+        (copies, arrival): (&mut Copies, u64),
         env: &Env,
     ) -> Result<Self, Reason> {
         let mut call = Self {
@@ -73,6 +77,7 @@ impl Call {
             may_be_applied: false,
             is_delayed: false,
             bytes: request.key.len(),
+            arrival,
             started: env.now(),
         };
         let Some(write) = &request.write else { return Ok(call) };
@@ -88,10 +93,10 @@ impl Call {
                 value.map_or(Action::Delete, Action::Put),
             )
         };
-        let adds_value = matches!(command.action, Action::Put(_) | Action::Add(_) | Action::Append(_));
+        let adds_value = command.action.adds_value();
         env.replica.check_space(!adds_value, checked.settings.durability)?;
         if adds_value {
-            check_room(checked, env)?;
+            check_room(checked.place.shard(), env)?;
         }
         call.operation = Some(Operation { id: write.op, stamp: write.stamp, command, ttl_ms: write.ttl_ms });
         call.may_be_applied = write.attempt > 0;
@@ -99,14 +104,36 @@ impl Call {
         Ok(call)
     }
 
-    /// Runs the call on the register that is about to be proposed.
-    pub(super) fn run(&mut self, register: &mut Register, rules: &Rules) -> Outcome {
-        let Some(operation) = &self.operation else { return Outcome::Read(shown(register)) };
+    /// Runs the call on the register that is about to be proposed. Returns its outcome and whether the register has
+    /// changed, or nothing if it must wait for a lock.
+    pub(super) fn run(
+        &mut self,
+        register: &mut Register,
+        holder: Holder,
+        rules: &Rules,
+    ) -> Option<(Outcome, bool)> {
+        let may_run = match &self.operation {
+            Some(operation) if !operation.command.is_read() => {
+                register.lock().is_none() || holder == Holder::Prepared
+            }
+            Some(_) | None => register.is_readable(holder, rules),
+        };
+        if !may_run {
+            self.is_delayed = true;
+            return None;
+        }
+        let Some(operation) = &self.operation else { return Some((Outcome::Read(shown(register)), false)) };
         let ran = register.run(operation, rules);
         self.may_be_applied |= matches!(ran, Ran::Now(_) | Ran::Before(_))
             && !operation.command.is_read()
             && !rules.planted.is(Mutant::FailAfterProposal);
-        Outcome::Ran(ran)
+        let outcome = match ran {
+            Ran::Now(Effect::HELD) | Ran::Before(Effect::HELD) => Outcome::Held(
+                register.lock().filter(|_| holder == Holder::Prepared).map(|lock| lock.run.transaction),
+            ),
+            _ => Outcome::Ran(ran),
+        };
+        Some((outcome, matches!(ran, Ran::Now(_))))
     }
 
     pub(super) fn answer(&self, outcome: Outcome, key_mark: u32, mut by: Provenance, env: &mut Env) {
@@ -117,6 +144,7 @@ impl Call {
         }
         let result = match outcome {
             Outcome::Read(version) => found(version, key_mark),
+            Outcome::Held(holder) => return self.to.send(DataReply::held(by, holder), env),
             Outcome::Ran(Ran::Now(effect) | Ran::Before(effect)) => match effect.status {
                 _ if self.is_command => effect.into_result(key_mark),
                 Status::Applied => {
@@ -192,12 +220,12 @@ pub(super) fn read_local(
 }
 
 /// Refuses a new value if the owners that have room are no majority. The leader could not take it back.
-fn check_room(checked: &Checked, env: &Env) -> Result<(), Reason> {
-    let holders = || checked.slots(env).iter().map(Slot::holder);
+pub(super) fn check_room(shard: Shard, env: &Env) -> Result<(), Reason> {
+    let holders = || env.base.view.slots_of(shard).iter().map(Slot::holder);
     let lacks_room = |&node: &NodeId| env.peers.heartbeat(node).vitals.room != Room::Enough;
     let Some(node) = holders().find(lacks_room) else { return Ok(()) };
     let fit = holders().filter(|node| env.reaches(*node) && !lacks_room(node));
-    if fit.count() >= usize::from(checked.quorum) { Ok(()) } else { Err(Reason::DiskFull { node }) }
+    if fit.count() > holders().count() / 2 { Ok(()) } else { Err(Reason::DiskFull { node }) }
 }
 
 fn shown(register: &Register) -> Option<Version> {

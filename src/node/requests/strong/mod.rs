@@ -7,14 +7,15 @@
 //! | file | owns |
 //! |---|---|
 //! | [`call`] | one request and its answer |
+//! | [`step`] | one step of a transaction, and the wait for a lock |
 //! | [`queue`] | the requests for one key |
 //! | [`fetch`] | reading a register from the disk or a peer |
 //! | [`lead`] | the term of one shard, and its checkpoints |
 //! | [`round`] | sending proposals and counting votes |
 //! | [`sweep`], [`dead`] | early elections, and finding keys to remove |
 //!
-//! This file moves the queues on. Each is in exactly one place: ready, paused, parked at its lead, in a round, or
-//! fetching its register.
+//! This file moves the queues on. Each is in exactly one place: ready, paused, parked at its lead, in a round,
+//! fetching its register, or blocked by a lock.
 
 mod call;
 mod dead;
@@ -22,19 +23,23 @@ mod fetch;
 mod lead;
 mod queue;
 mod round;
+mod step;
 mod sweep;
+
+pub(super) use step::Inquiry;
 
 use super::check::Checked;
 use super::request::{NotBegun, ReplyTo};
 use crate::engine::{HashedKey, Loaded, Prefetch};
-use crate::limits::{PENDING_ROWS_MAX, PREFETCHED_KEYS, QUEUE_LOOK_MS};
+use crate::limits::{PENDING_BYTES_MAX, PENDING_ROWS_MAX, PREFETCHED_KEYS, QUEUE_LOOK_MS};
 use crate::lookup::Unordered;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Wait};
-use crate::types::{Instant, Key, NodeId, Shard};
+use crate::register::{Holder, Lock};
+use crate::types::{ConnId, Instant, Key, NodeId, Shard};
 use crate::wire::client::{Reason, RequestRef};
-use crate::wire::peer::{Motion, PeerRequest};
+use crate::wire::peer::{Address, End, Motion, PeerRequest, Step, StepReply, StepRequest};
 use call::{Call, Copies};
 use fetch::{Fetch, Progress};
 use lead::{Leads, Standing};
@@ -43,6 +48,7 @@ use round::{Decision, Proposer, Rounds};
 use slab::Slab;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
+use step::{StepAsker, StepCall, Watch};
 use sweep::Sweep;
 
 /// See the module.
@@ -59,7 +65,7 @@ pub struct Strong {
     rounds: Rounds,
     sweep: Sweep,
     copies: Copies,
-    /// The number and the bytes of all calls.
+    /// The number and the bytes of all calls and steps.
     pub(super) calls: usize,
     pub(super) bytes: usize,
     /// The row that counts them, and whose timer is the next look at deadlines and paused queues.
@@ -67,6 +73,12 @@ pub struct Strong {
     look_at: Option<Instant>,
     /// Calls that this node cannot finish, for the caller to forward.
     pub(super) returned: Vec<(Key, Call)>,
+    /// Counts calls and steps.
+    arrivals: u64,
+    /// For transactions to take: replies to steps, questions about locks, and old pinned registers.
+    pub(super) stepped: Vec<(StepAsker, StepReply)>,
+    pub(super) inquiries: Vec<Inquiry>,
+    pub(super) stuck: Vec<Address>,
 }
 
 impl Strong {
@@ -86,11 +98,45 @@ impl Strong {
         if !self.leads.of(shard, env).is_active() && !lead::can_lead(shard, env) {
             return Err(Reason::NoQuorum.into());
         }
-        let call = Call::new(to, request, checked, &mut self.copies, env)?;
+        self.arrivals += 1;
+        let call = Call::new(to, request, checked, (&mut self.copies, self.arrivals), env)?;
         (self.calls, self.bytes) = (self.calls + 1, self.bytes + call.bytes);
         self.look_by(checked.deadline);
         self.queue_of(checked.key(request.key)).calls.push((call, None));
         Ok(())
+    }
+
+    /// Queues a transaction's step, from a peer's connection or else from this node.
+    pub fn begin_step(&mut self, from: Option<ConnId>, request: &StepRequest, env: &mut Env) {
+        self.arrivals += 1;
+        let admitted = self.admit_step(from, request, env);
+        let (shard, call) = match admitted {
+            Ok(admitted) => admitted,
+            Err(reason) => return self.stepped.push(((from, request.id), StepReply::Refused(reason))),
+        };
+        env.traffic.heat.count(env.now(), shard.1);
+        (self.calls, self.bytes) = (self.calls + 1, self.bytes + call.bytes);
+        self.look_by(call.deadline);
+        let steps = &mut self.queue_of(HashedKey::new(shard, &request.address.key)).steps;
+        steps.push(call);
+        // A run that gives up must not get the lock for which it still waits.
+        if let Step::Unlock { run, end: End::Abort } = request.step {
+            let dropped = steps.extract_if(.., |step| step.waits_for(run));
+            let (count, bytes) = dropped.fold((0, 0), |(count, bytes), step| (count + 1, bytes + step.bytes));
+            (self.calls, self.bytes) = (self.calls - count, self.bytes - bytes);
+        }
+    }
+
+    /// Takes the answer to an inquiry, and lets its queue go on.
+    pub(super) fn on_inquired(&mut self, inquiry: &Inquiry, holder: Holder, env: &Env) {
+        let shard = env.base.view.shard_of(&inquiry.key);
+        let Some(id) = shard.and_then(|shard| self.find(HashedKey::new(shard, &inquiry.key.key))) else {
+            return;
+        };
+        if let Some(watch) = &mut self.queues[id].watch {
+            watch.on(inquiry, holder, env.now());
+        }
+        self.unblock(id);
     }
 
     /// An owner needs these keys written again or, if there are none, a checkpoint.
@@ -152,6 +198,7 @@ impl Strong {
     pub fn tick(&mut self, env: &mut Env) {
         if env.base.view.has_strong() {
             self.sweep.tick(&mut self.leads, &mut self.rounds, env);
+            self.stuck.append(&mut self.sweep.stuck);
         }
     }
 
@@ -160,19 +207,63 @@ impl Strong {
         env.base.view.has_strong().then_some(self.sweep.look_at)
     }
 
+    fn admit_step(
+        &mut self,
+        from: Option<ConnId>,
+        request: &StepRequest,
+        env: &Env,
+    ) -> Result<(Shard, StepCall), Reason> {
+        let shard = env.base.view.shard_of(&request.address).ok_or(Reason::NoQuorum)?;
+        let serves = env.base.view.route_of(shard).is_holder && !env.replica.withholds(shard);
+        // A node that stops still finishes its own transactions.
+        if !serves
+            || (env.base.is_stopping && from.is_some())
+            || !(self.leads.of(shard, env).is_active() || lead::can_lead(shard, env))
+        {
+            return Err(Reason::NoQuorum);
+        }
+        // Steps that end a transaction make room, so they get twice as much.
+        let share =
+            if matches!(request.step, Step::Lock { .. } | Step::Peek(_) | Step::Enlist(_)) { 1 } else { 2 };
+        if self.calls >= share * PENDING_ROWS_MAX || self.bytes > share * PENDING_BYTES_MAX {
+            return Err(Reason::Overloaded);
+        }
+        Ok((shard, StepCall::new(from, request, shard, self.arrivals, env)?))
+    }
+
+    fn find(&self, key: HashedKey<'_>) -> Option<usize> {
+        let mut ids = self.by_hash.get(&key.hash)?.iter().copied();
+        ids.find(|&id| self.queues[id].shard == key.shard && self.queues[id].key == key.bytes)
+    }
+
+    /// The queue of a key, which will be advanced.
     fn queue_of(&mut self, key: HashedKey<'_>) -> &mut Queue {
-        let ids = self.by_hash.or_default(key.hash);
-        let known = ids
-            .iter()
-            .copied()
-            .find(|&id| self.queues[id].shard == key.shard && self.queues[id].key == key.bytes);
-        let id = known.unwrap_or_else(|| {
+        let id = self.find(key).unwrap_or_else(|| {
             let id = self.queues.insert(Queue::new(key, &mut self.copies));
-            ids.push(id);
+            self.by_hash.or_default(key.hash).push(id);
             self.ready.push(id);
             id
         });
+        self.unblock(id);
         &mut self.queues[id]
+    }
+
+    /// Leaves a queue until something arrives for it, or it is time to ask about its lock.
+    fn block(&mut self, id: usize, lock: &Lock, env: &Env) {
+        let queue = &mut self.queues[id];
+        queue.watch.take_if(|watch| !watch.is_of(lock));
+        let watch = queue.watch.get_or_insert_with(|| Box::new(Watch::new(lock, env)));
+        let key = Address { keyspace: queue.shard.0, key: queue.key.clone() };
+        self.inquiries.extend(watch.inquire(key, lock, self.arrivals, env));
+        let ask_at = watch.ask_at;
+        queue.is_blocked = true;
+        self.look_by(ask_at);
+    }
+
+    fn unblock(&mut self, id: usize) {
+        if std::mem::take(&mut self.queues[id].is_blocked) {
+            self.ready.push(id);
+        }
     }
 
     fn advance(&mut self, id: usize, env: &mut Env) {
@@ -204,6 +295,7 @@ impl Strong {
                 let fetch = Fetch::start((id, queue), ballot, &wanted, env);
                 self.fetches.insert(fetch.row, fetch);
             }
+            Need::Unlock(lock) => self.block(id, &lock, env),
             Need::Time => {
                 log::warn!(
                     "keys with a lifetime wait for the cluster's time: too few clocks answer and agree"
@@ -238,7 +330,7 @@ impl Strong {
                 self.ready.append(&mut lead.parked);
             }
             if let Proposer::Queue { id, .. } = proposer {
-                let (calls, bytes) = self.queues[id].on(&decision, env);
+                let (calls, bytes) = self.queues[id].on(&decision, &mut self.stepped, env);
                 (self.calls, self.bytes) = (self.calls - calls, self.bytes - bytes);
                 if self.queues[id].is_done() {
                     self.close(id, env);
@@ -257,10 +349,14 @@ impl Strong {
 
     /// Removes a queue. Its calls go on at another owner; a forwarder sees to that itself if nothing was applied.
     fn close(&mut self, id: usize, env: &mut Env) {
-        let Queue { key, hash, calls, .. } = self.queues.remove(id);
+        let Queue { key, hash, calls, steps, .. } = self.queues.remove(id);
         if let Some(mut ids) = self.by_hash.remove(&hash).filter(|ids| ids.len() > 1) {
             ids.retain(|other| *other != id);
             *self.by_hash.or_default(hash) = ids;
+        }
+        for step in steps {
+            (self.calls, self.bytes) = (self.calls - 1, self.bytes - step.bytes);
+            self.stepped.push((step.to, StepReply::Refused(Reason::NoQuorum)));
         }
         for (call, _) in calls {
             (self.calls, self.bytes) = (self.calls - 1, self.bytes - call.bytes);
@@ -271,11 +367,11 @@ impl Strong {
         }
     }
 
-    /// Resumes the paused queues, and answers the calls whose deadline has passed.
+    /// Resumes the queues whose pause is over, and answers the calls and steps whose deadline has passed.
     fn look(&mut self, env: &mut Env) {
         self.ready.append(&mut self.paused);
         let (now, mut next) = (env.now(), Instant(u64::MAX));
-        for (_, queue) in &mut self.queues {
+        for (id, queue) in &mut self.queues {
             queue.calls.retain(|(call, _)| {
                 if now < call.checked.deadline {
                     next = next.min(call.checked.deadline);
@@ -285,6 +381,19 @@ impl Strong {
                 call.refuse(Reason::NoQuorum, env);
                 false
             });
+            for step in queue.steps.extract_if(.., |step| step.deadline <= now) {
+                (self.calls, self.bytes) = (self.calls - 1, self.bytes - step.bytes);
+                self.stepped.push((step.to, step.overdue()));
+            }
+            next = queue.steps.first().map_or(next, |step| step.deadline.min(next));
+            match queue.watch.as_ref().filter(|_| queue.is_blocked).map(|watch| watch.ask_at) {
+                Some(ask_at) if now < ask_at && !queue.is_done() => next = next.min(ask_at),
+                Some(_) => {
+                    queue.is_blocked = false;
+                    self.ready.push(id);
+                }
+                None => {}
+            }
         }
         self.look_at = Some(next.max(now.after_ms(QUEUE_LOOK_MS)));
     }

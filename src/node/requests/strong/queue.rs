@@ -6,20 +6,22 @@
 //! else: Tell --the latest ballot--> read it, here or at a peer --^               '--not-----> Confirm --> answers
 //! ```
 //! A register of an earlier term always counts as changed. After a failed proposal the calls run again under the next
-//! term, where their receipts show whether they were applied.
+//! term, where their receipts show whether they were applied. Calls that meet a transaction's lock stay without an
+//! outcome ([`step`](super::step)).
 
 use super::call::{Call, Copies, Outcome};
 use super::round::{Decision, Reports};
+use super::step::{StepAsker, StepCall, Watch};
 use crate::engine::{Fetched, HashedKey, Loaded, Outline, Wanted};
 use crate::limits::CALLS_PER_PROPOSAL;
 use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::replica::ballot_of;
-use crate::register::{ClusterTime, Operation, Ran, Register, Rules, last_change};
+use crate::register::{ClusterTime, Holder, Lock, Operation, Register, Rules, is_pinned, last_change};
 use crate::types::{Ballot, Key, Shard, Stamp, Term, WallMs};
 use crate::version::{Few, Object};
 use crate::wire::client::Provenance;
-use crate::wire::peer::Motion;
+use crate::wire::peer::{Motion, Step, StepReply};
 
 /// See the module.
 #[derive(Debug)]
@@ -27,8 +29,14 @@ pub(super) struct Queue {
     pub(super) shard: Shard,
     pub(super) key: Key,
     pub(super) hash: u64,
-    /// In order of arrival. Those in the proposal in flight come first, and have an outcome.
+    /// In order of arrival. Those in the proposal in flight have an outcome.
     pub(super) calls: Few<(Call, Option<Outcome>)>,
+    /// The steps of transactions, likewise.
+    pub(super) steps: Vec<StepCall>,
+    /// The last lock that something has waited for.
+    pub(super) watch: Option<Box<Watch>>,
+    /// Everything in it waits for that lock.
+    pub(super) is_blocked: bool,
     /// An owner has a stale copy, so the register is to be written again even if no call changes it.
     pub(super) must_rewrite: bool,
     /// The proposal in flight is a Tell.
@@ -48,12 +56,28 @@ pub(super) enum Need {
     Fetch(Ballot, Vec<Wanted>),
     /// The cluster's time, which is not known just now.
     Time,
+    /// The end of this lock, or news of it.
+    Unlock(Box<Lock>),
 }
 
 impl Queue {
     pub(super) fn new(HashedKey { shard, bytes, hash }: HashedKey<'_>, copies: &mut Copies) -> Self {
         let (calls, must_rewrite, is_asking, told, loaded, fetched) = Default::default();
-        Self { shard, key: copies.of(bytes), hash, calls, must_rewrite, is_asking, told, loaded, fetched }
+        let (steps, watch, is_blocked) = Default::default();
+        Self {
+            shard,
+            key: copies.of(bytes),
+            hash,
+            calls,
+            steps,
+            watch,
+            is_blocked,
+            must_rewrite,
+            is_asking,
+            told,
+            loaded,
+            fetched,
+        }
     }
 
     /// Takes the next step under a term that this node leads.
@@ -69,42 +93,53 @@ impl Queue {
             Err(need) => return need,
         };
         let sets_lifetime = |call: &Call| call.operation.as_ref().is_some_and(Operation::sets_lifetime);
-        if time.is_none()
-            && (register.expiry.is_some() || self.calls.iter().any(|(call, _)| sets_lifetime(call)))
+        if time.is_none() && (register.needs_time() || self.calls.iter().any(|(call, _)| sets_lifetime(call)))
         {
             return Need::Time;
         }
         let mut is_changed = std::mem::take(&mut self.must_rewrite);
         is_changed |= !is_of_term && !env.is_planted(Mutant::ReadWithoutWriteBack);
-        is_changed |= register.expire(rules.time) && !env.is_planted(Mutant::MissingBeforeAccepted);
-        for (call, outcome) in self.calls.iter_mut().take(CALLS_PER_PROPOSAL) {
-            is_changed |=
-                matches!(outcome.insert(call.run(&mut register, &rules)), Outcome::Ran(Ran::Now(_)));
-        }
+        is_changed |= self.run(&mut register, &rules);
         (self.is_asking, self.loaded, self.fetched) = (false, Loaded::new(), None);
         if !is_changed {
-            return Need::Propose(Motion::Confirm);
+            let has_answers = self.calls.iter().any(|call| call.1.is_some())
+                || self.steps.iter().any(|step| step.reply.is_some());
+            return match register.lock() {
+                Some(lock) if !has_answers => Need::Unlock(Box::new(lock.clone())),
+                Some(_) | None => Need::Propose(Motion::Confirm),
+            };
         }
         register.drop_receipts(rules.time);
         Need::Propose(Motion::Accept { key: self.key.clone(), envelope: register.seal() })
     }
 
     /// Takes the decision on the proposal in flight. Returns the number and the bytes of the calls that it answers.
-    pub(super) fn on(&mut self, decision: &Decision, env: &mut Env) -> (usize, usize) {
+    pub(super) fn on(
+        &mut self,
+        decision: &Decision,
+        stepped: &mut Vec<(StepAsker, StepReply)>,
+        env: &mut Env,
+    ) -> (usize, usize) {
         if !decision.is_carried || self.is_asking {
             self.told = decision.is_carried.then_some((decision.term, decision.reports));
             self.delay();
             return (0, 0);
         }
-        let key_mark = env.replica.key_marks(self.shard.0).of(&self.key);
         let (mut count, mut bytes) = (0, 0);
-        for (call, outcome) in &mut self.calls {
-            let Some(outcome) = outcome.take() else { break };
+        self.calls.retain(|(call, outcome)| {
+            let Some(outcome) = outcome.take() else { return true };
+            let key_mark = env.replica.key_marks(self.shard.0).of(&self.key);
             let trace = if call.is_traced { decision.by.trace.clone() } else { Vec::new() };
             call.answer(outcome, key_mark, Provenance { trace, ..decision.by }, env);
             (count, bytes) = (count + 1, bytes + call.bytes);
-        }
-        self.calls.drain(..count);
+            false
+        });
+        self.steps.retain_mut(|step| {
+            let Some(reply) = step.reply.take() else { return true };
+            stepped.push((step.to, reply));
+            (count, bytes) = (count + 1, bytes + step.bytes);
+            false
+        });
         (count, bytes)
     }
 
@@ -113,6 +148,7 @@ impl Queue {
         for (call, outcome) in &mut self.calls {
             (call.is_delayed, *outcome) = (true, None);
         }
+        self.steps.iter_mut().for_each(|step| step.reply = None);
     }
 
     /// The latest register could not be read. Its owner may be gone, so a majority is asked again.
@@ -125,7 +161,29 @@ impl Queue {
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.calls.is_empty() && !self.must_rewrite
+        self.calls.is_empty() && self.steps.is_empty() && !self.must_rewrite
+    }
+
+    /// Runs what waits, and returns whether the register has changed. Unlocking comes first, so that one proposal
+    /// ends a lock and serves those that have waited for it. Calls come before the next lock, so that none starves.
+    fn run(&mut self, register: &mut Register, rules: &Rules) -> bool {
+        let holder = |register: &Register, arrival| {
+            self.watch.as_ref().map_or(Holder::Unknown, |watch| watch.holder(register, arrival, rules))
+        };
+        let (unlocks, mut is_changed) = (|step: &StepCall| matches!(step.step, Step::Unlock { .. }), false);
+        for step in self.steps.iter_mut().filter(|step| unlocks(step)) {
+            is_changed |= step.run(register, Holder::Unknown, rules);
+        }
+        is_changed |= register.expire(rules.time) && !rules.planted.is(Mutant::MissingBeforeAccepted);
+        for (call, outcome) in self.calls.iter_mut().take(CALLS_PER_PROPOSAL) {
+            let ran = call.run(register, holder(register, call.arrival), rules);
+            is_changed |= ran.as_ref().is_some_and(|&(_, has_changed)| has_changed);
+            *outcome = ran.map(|(outcome, _)| outcome);
+        }
+        for step in self.steps.iter_mut().filter(|step| !unlocks(step)) {
+            is_changed |= step.run(register, holder(register, step.arrival), rules);
+        }
+        is_changed
     }
 
     /// The register to build on, and whether it was accepted in this term.
@@ -167,6 +225,7 @@ impl Queue {
         let (blank, first) =
             (Register::absent(changed), self.calls.first().and_then(|(call, _)| call.operation.as_ref()));
         if stamp != Stamp(0)
+            && !is_pinned(stamp)
             && changed <= rules.time.receipts_end()
             && first.is_some_and(|first| first.overwrites(rules) && blank.takes(first.stamp, rules))
         {

@@ -2,25 +2,30 @@
 //!
 //! A shard that this node should lead gets its election before any request needs it, and a checkpoint if it has dead
 //! keys. Its keys are walked only when one of them is due. A shard in which this node is a learner asks its leader for
-//! a checkpoint.
+//! a checkpoint. Old locks and records, and each directory of prepared transactions, are handed to `transaction`.
 
-use super::dead::Walk;
+use super::dead::{Walk, pinned_since};
 use super::lead::Leads;
 use super::round::Rounds;
 use crate::limits::{STRONG_SWEEP_KEYS, STRONG_SWEEP_MS, STRONG_SWEEP_SHARDS};
 use crate::node::env::Env;
 use crate::types::{Instant, KeyspaceId, SectorId, Shard, WallMs};
+use crate::wire::peer::Address;
 
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
     pub(super) look_at: Instant,
+    /// When the directories are next listed. Passes may follow each other at once.
+    list_at: Instant,
     /// The next shard; none between two passes.
     cursor: Option<Shard>,
     /// The unfinished walk through that shard.
     walk: Option<Walk>,
     /// A shard had more dead keys than one checkpoint removes, so the next pass begins at once.
     is_behind: bool,
+    /// For the caller to take.
+    pub(super) stuck: Vec<Address>,
 }
 
 impl Sweep {
@@ -29,6 +34,9 @@ impl Sweep {
         let (step_ms, rest_ms) = STRONG_SWEEP_MS;
         if env.now() < self.look_at {
             return;
+        }
+        if self.cursor.is_none() && !env.base.is_stopping {
+            self.find_directories(env);
         }
         let from = self.cursor.take().unwrap_or((KeyspaceId::FIRST_STRONG, SectorId(0)));
         let shards: Vec<Shard> = env.base.view.shards(from).take(STRONG_SWEEP_SHARDS + 1).collect();
@@ -41,6 +49,24 @@ impl Sweep {
         }
         let goes_on = self.cursor.is_some() || std::mem::take(&mut self.is_behind);
         self.look_at = env.now().after_ms(if goes_on { step_ms } else { rest_ms });
+    }
+
+    /// Finds the directories that this node leads and that are not empty, and forgets the counts of the others.
+    fn find_directories(&mut self, env: &mut Env) {
+        let strong =
+            env.table().into_iter().flat_map(|table| table.keyspaces.range(KeyspaceId::FIRST_STRONG..));
+        let led = strong.map(|(&id, _)| Address::directory(id)).filter(|directory| {
+            let shard =
+                env.base.view.shard_of(directory).filter(|&shard| env.leader_of(shard) == Some(env.me()));
+            let outline = shard.and_then(|shard| env.replica.engine.outline(shard, &directory.key));
+            outline.is_some_and(|outline| pinned_since(&outline, env).is_some())
+        });
+        let led: Vec<Address> = led.collect();
+        env.traffic.prepared.retain(|&id, _| led.iter().any(|directory| directory.keyspace == id));
+        if env.now() >= self.list_at {
+            self.list_at = env.now().after_ms(STRONG_SWEEP_MS.1);
+            self.stuck.extend(led);
+        }
     }
 
     /// Returns false if the shard's walk needs another turn.
@@ -67,6 +93,8 @@ impl Sweep {
         if let Some(walk) = self.walk.take_if(|walk| walk.step(shard, &mut lead.due, budget, env)) {
             self.is_behind |= walk.is_full() && lead.removes(env);
             lead.dead = walk.dead;
+            let stuck = walk.stuck.into_iter().map(|key| Address { keyspace: shard.0, key });
+            self.stuck.extend(stuck.filter(|_| !env.base.pending.is_crowded()));
         }
         if should_lead && self.walk.is_none() {
             lead.tend(None, rounds, env);

@@ -83,7 +83,7 @@ impl Cluster {
         text.to_lowercase()
     }
 
-    fn request(&mut self, at: u32, message: PeerRequest) -> RequestId {
+    pub(super) fn request(&mut self, at: u32, message: PeerRequest) -> RequestId {
         self.calls += 1;
         let request = RequestId(self.calls);
         self.tell(at, Input::Peer { conn: CALLER, from: NodeId(at % 3 + 1), request, message });

@@ -11,10 +11,10 @@ use crate::node::{Node, Options};
 use crate::ring::{Durability, Keyspace, KeyspaceSettings, Member, MemberState, Slot, Table};
 use crate::sim::SimDisk;
 use crate::types::{ConnId, DiskUuid, Epoch, Instant, KeyspaceId, NodeId, Now, RequestId, WallMs};
-use crate::wire::client::DataResult;
+use crate::wire::client::{ClientReply, DataResult};
 use crate::wire::encode_table;
 use crate::wire::manager::{ManagerToNode, NodeToManager};
-use crate::wire::peer::{PeerReply, PeerRequest, TransferRole};
+use crate::wire::peer::{PeerReply, PeerRequest, Step, StepReply, TransferRole};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const KEYSPACE: &str = "strong";
@@ -48,7 +48,8 @@ pub(super) struct Host {
 pub(super) struct Cluster {
     hosts: BTreeMap<u32, Host>,
     table: Table,
-    planted: Planted,
+    /// What all nodes have in common.
+    options: Options,
     now_ms: u64,
     links: BTreeSet<(u32, u32)>,
     in_flight: Vec<(Label, Input)>,
@@ -59,14 +60,15 @@ pub(super) struct Cluster {
     pub(super) has_arrived: bool,
     pub(super) calls: u64,
     pub(super) results: BTreeMap<RequestId, DataResult>,
+    pub(super) stepped: BTreeMap<RequestId, StepReply>,
+    /// The steps of transactions that get lost between nodes.
+    pub(super) loses: fn(&Step) -> bool,
 }
 
 impl Host {
-    fn boot(id: u32, mut disk: SimDisk, boot_id: u64, planted: Planted) -> Self {
-        let chance = u128::from(id);
-        let node =
-            Node::open(&mut disk, Options { chance, boot_id, planted, ..options(&format!("node{id}")) })
-                .unwrap();
+    fn boot(id: u32, mut disk: SimDisk, boot_id: u64, common: &Options) -> Self {
+        let (chance, addr) = (u128::from(id), format!("node{id}"));
+        let node = Node::open(&mut disk, Options { chance, boot_id, addr, ..common.clone() }).unwrap();
         Self {
             node,
             disk,
@@ -87,9 +89,18 @@ impl Cluster {
 
     /// The first `n` of the nodes own the shard, and node 1 leads it.
     pub(super) fn new(nodes: u32, n: u8, durability: Durability, planted: Planted) -> Self {
+        Self::with(nodes, n, durability, Options { planted, ..options("") })
+    }
+
+    /// Nodes 1 to 3 of four own the shard, and keep no tombstones for their receipts.
+    pub(super) fn reaping_at_once(planted: Planted) -> Self {
+        Self::with(4, 3, Durability::Sync, Options { planted, reap_after_ms: 0, ..options("") })
+    }
+
+    fn with(nodes: u32, n: u8, durability: Durability, options: Options) -> Self {
         let ids: Vec<u32> = (1..=nodes).collect();
         let hosts: BTreeMap<u32, Host> =
-            ids.iter().map(|&id| (id, Host::boot(id, SimDisk::default(), 1, planted))).collect();
+            ids.iter().map(|&id| (id, Host::boot(id, SimDisk::default(), 1, &options))).collect();
         let slots = n.max(3);
         let mut table =
             Table { n: slots, next_node: NodeId(nodes + 1), ..table(1, settled(&ids[..slots.into()])) };
@@ -103,7 +114,7 @@ impl Cluster {
         let mut cluster = Self {
             hosts,
             table,
-            planted,
+            options,
             now_ms: 1000,
             links,
             in_flight,
@@ -112,6 +123,8 @@ impl Cluster {
             has_arrived,
             calls,
             results,
+            stepped: BTreeMap::new(),
+            loses: |_| false,
         };
         ids.iter().for_each(|&id| cluster.join(id));
         cluster.publish(&ids);
@@ -147,7 +160,7 @@ impl Cluster {
         let links = self.links.clone();
         self.set_links(links.iter().copied().filter(|&(from, to)| from != id && to != id).collect());
         let old = &self.hosts[&id];
-        self.hosts.insert(id, Host::boot(id, old.disk.synced_alone(), old.boot_id + 1, self.planted));
+        self.hosts.insert(id, Host::boot(id, old.disk.synced_alone(), old.boot_id + 1, &self.options));
         self.join(id);
         self.set_links(links);
     }
@@ -258,11 +271,18 @@ impl Cluster {
         }
     }
 
-    fn carry_out(&mut self, id: u32, output: Output) {
+    fn carry_out(&mut self, id: u32, mut output: Output) {
+        if let Output::Peer { message: PeerRequest::Steps(steps), .. } = &mut output {
+            steps.retain(|request| !(self.loses)(&request.step));
+        }
         let (from, own) = (NodeId(id), (Kind::Other, id, id));
         match output {
-            Output::PeerReply { conn: CALLER, request, message: PeerReply::Forwarded(reply) } => {
+            Output::PeerReply { conn: CALLER, request, message: PeerReply::Forwarded(reply) }
+            | Output::Reply { request, message: ClientReply::Data(reply), .. } => {
                 self.results.insert(request, reply.result);
+            }
+            Output::PeerReply { conn: CALLER, message: PeerReply::Stepped(replies), .. } => {
+                self.stepped.extend(replies.into_iter().map(|(id, reply)| (id.row, reply)));
             }
             Output::PeerReply { conn, request, message } => {
                 let kind = if matches!(message, PeerReply::Voted(_)) { Kind::Vote } else { Kind::Other };

@@ -7,8 +7,11 @@ mod disks;
 mod lifetimes;
 mod losses;
 mod moves;
+mod prepared;
 mod retries;
+mod steps;
 mod terms;
+mod transactions;
 
 use crate::mutant::{Mutant, Planted};
 use crate::ring::Durability;

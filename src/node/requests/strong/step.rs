@@ -1,0 +1,150 @@
+//! The steps of transactions at the leader of their register, and the wait for a lock.
+//!
+//! Calls and steps that meet a lock stay in their queue. Usually the holder unlocks within a round trip or two.
+//! Otherwise the queue makes an [`Inquiry`] at the holder's record, which `transaction` carries out:
+//!
+//! | the record says | then |
+//! |---|---|
+//! | committed or aborted | the key is unlocked accordingly |
+//! | prepared | reads get the old value, and writes are refused |
+//! | nothing | reads get the old value. Writes wait, and abort the run once it is old or its node is gone |
+
+use super::call::check_room;
+use crate::limits::{INQUIRY_AGAIN_MS, LOCK_ASK_MS, LOCK_BREAK_MS, STEP_MS};
+use crate::mutant::Mutant;
+use crate::node::env::Env;
+use crate::register::{Holder, Lock, Register, Rules};
+use crate::types::{ConnId, Instant, Shard, Stamp};
+use crate::wire::client::Reason;
+use crate::wire::peer::{Address, Run, Step, StepId, StepReply, StepRequest};
+
+/// Who awaits the reply to a step: a peer on this connection, or else this node.
+pub(in crate::node::requests) type StepAsker = (Option<ConnId>, StepId);
+
+/// A step in a queue.
+#[derive(Debug)]
+pub(super) struct StepCall {
+    pub(super) to: StepAsker,
+    pub(super) step: Step,
+    /// Its place among all arrivals at this node.
+    pub(super) arrival: u64,
+    pub(super) deadline: Instant,
+    pub(super) bytes: usize,
+    /// Its reply if the proposal in flight is carried.
+    pub(super) reply: Option<StepReply>,
+    has_waited: bool,
+    was_proposed: bool,
+}
+
+/// A question to the record of the run that holds a key.
+#[derive(Clone, Debug)]
+pub(in crate::node::requests) struct Inquiry {
+    pub(in crate::node::requests) key: Address,
+    pub(in crate::node::requests) run: Run,
+    pub(in crate::node::requests) aborts: bool,
+    /// The lock's stamp.
+    stamp: Stamp,
+    /// The answer holds for the arrivals up to this one. The run may have committed before a later one was sent.
+    arrivals: u64,
+}
+
+/// A queue's wait for one lock.
+#[derive(Debug)]
+pub(super) struct Watch {
+    lock: (u64, Stamp),
+    since: Instant,
+    pub(super) ask_at: Instant,
+    /// What the last inquiry found, and up to which arrival that holds.
+    found: (Holder, u64),
+}
+
+impl StepCall {
+    pub(super) fn new(
+        from: Option<ConnId>,
+        request: &StepRequest,
+        shard: Shard,
+        arrival: u64,
+        env: &Env,
+    ) -> Result<Self, Reason> {
+        let adds_bytes = matches!(&request.step, Step::Lock { part, .. }
+            if part.then.iter().chain(&part.otherwise).any(|op| op.action.as_ref().is_some_and(|it| it.adds_value())));
+        if adds_bytes {
+            env.replica.check_space(false, env.base.view.durability(shard.0))?;
+            check_room(shard, env)?;
+        }
+        Ok(Self {
+            to: (from, request.id),
+            step: request.step.clone(),
+            arrival,
+            deadline: env.now().after_ms(STEP_MS),
+            bytes: request.bytes(),
+            reply: None,
+            has_waited: false,
+            was_proposed: false,
+        })
+    }
+
+    /// Runs the step on the register that is about to be proposed. Returns whether that has changed.
+    pub(super) fn run(&mut self, register: &mut Register, holder: Holder, rules: &Rules) -> bool {
+        let ran = register.step(&self.step, holder, rules);
+        self.has_waited = ran.is_none();
+        let Some((reply, is_changed)) = ran else { return false };
+        // The coordinator takes a wrong clock to mean that its verdict was never stored.
+        let is_unsure = self.was_proposed && matches!(reply, StepReply::WrongClock(_));
+        self.reply = Some(if is_unsure { StepReply::Refused(Reason::Unconfirmed) } else { reply });
+        self.was_proposed |= is_changed;
+        is_changed
+    }
+
+    /// The reply at its deadline.
+    pub(super) fn overdue(&self) -> StepReply {
+        if self.has_waited { StepReply::Waited } else { StepReply::Refused(Reason::NoQuorum) }
+    }
+
+    /// Whether it waits for a lock on behalf of this run.
+    pub(super) fn waits_for(&self, number: u64) -> bool {
+        self.reply.is_none() && matches!(self.step, Step::Lock { run, .. } if run.number == number)
+    }
+}
+
+impl Watch {
+    pub(super) fn new(lock: &Lock, env: &Env) -> Self {
+        let is_brief = !lock.run.prepares && env.reaches(lock.run.node);
+        let (since, found) = (env.now(), (Holder::Unknown, 0));
+        let ask_at = since.after_ms(if is_brief { LOCK_ASK_MS } else { 0 });
+        Self { lock: (lock.run.number, lock.stamp), since, ask_at, found }
+    }
+
+    pub(super) fn is_of(&self, lock: &Lock) -> bool {
+        self.lock == (lock.run.number, lock.stamp)
+    }
+
+    /// What a call with this arrival knows of a register's lock.
+    pub(super) fn holder(&self, register: &Register, arrival: u64, rules: &Rules) -> Holder {
+        let is_same =
+            register.lock().is_some_and(|lock| self.is_of(lock)) || rules.planted.is(Mutant::AbsentIsOld);
+        let is_covered = arrival <= self.found.1 || rules.planted.is(Mutant::TrustEarlierInquiry);
+        if is_same && is_covered { self.found.0 } else { Holder::Unknown }
+    }
+
+    /// The next inquiry, if it is time for one. Clocks only decide when to abort, which is safe at any time.
+    pub(super) fn inquire(&mut self, key: Address, lock: &Lock, arrivals: u64, env: &Env) -> Option<Inquiry> {
+        let now = env.now();
+        if now < self.ask_at {
+            return None;
+        }
+        self.ask_at = now.after_ms(INQUIRY_AGAIN_MS);
+        let is_old = now >= self.since.after_ms(LOCK_BREAK_MS)
+            || env.cluster_time().is_some_and(|time| time.earliest.0 > lock.stamp.wall().0 + LOCK_BREAK_MS);
+        let aborts = is_old || !env.reaches(lock.run.node);
+        Some(Inquiry { key, run: lock.run, aborts, stamp: lock.stamp, arrivals })
+    }
+
+    /// Takes the answer to an inquiry.
+    pub(super) fn on(&mut self, inquiry: &Inquiry, holder: Holder, now: Instant) {
+        if self.lock == (inquiry.run.number, inquiry.stamp) {
+            self.found = (holder, inquiry.arrivals);
+            self.ask_at = now.after_ms(if holder == Holder::Prepared { 0 } else { LOCK_ASK_MS });
+        }
+    }
+}

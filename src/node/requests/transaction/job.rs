@@ -1,0 +1,114 @@
+//! What all jobs of transactions have in common. A job names the steps of its next phase, and is given their replies.
+//! It knows nothing of leaders, messages or repeats.
+
+use crate::limits::FINISH_MS;
+use crate::node::env::Env;
+use crate::node::requests::request::ReplyTo;
+use crate::node::requests::strong::Inquiry;
+use crate::register::Holder;
+use crate::types::{Instant, Stamp};
+use crate::wire::client::{
+    DataReply, DataResult, Provenance, Reason, TransactionCall, TransactionReply, WriteRef,
+};
+use crate::wire::peer::{Address, Step, StepReply};
+use bytes::Bytes;
+
+/// The replies of a phase in the order of its steps, or why one has none. Any of the steps may have been applied.
+pub(super) type Replies = Result<Vec<StepReply>, Reason>;
+
+/// See the module.
+pub(super) trait Job: std::fmt::Debug {
+    fn start(&mut self, env: &mut Env) -> Next;
+
+    fn on(&mut self, replies: Replies, env: &mut Env) -> Next;
+
+    /// While a client waits for it: the bytes of the request.
+    fn owed_bytes(&self) -> Option<usize> {
+        None
+    }
+}
+
+/// How a job goes on.
+#[derive(Debug)]
+pub(super) enum Next {
+    Steps(Steps),
+    /// Another job takes its place.
+    Job(Box<dyn Job>),
+    /// It is done, and a queue awaits what it has found.
+    Inquired(Inquiry, Holder),
+    Done,
+}
+
+/// The steps of one phase, which are all sent at once.
+#[derive(Debug)]
+pub(super) struct Steps {
+    pub(super) steps: Vec<(Address, Step)>,
+    pub(super) deadline: Instant,
+    /// Refused steps are repeated until the deadline. Otherwise the phase fails after a few refusals.
+    pub(super) insists: bool,
+}
+
+/// The client of a job.
+#[derive(Debug)]
+pub(super) struct Client {
+    to: ReplyTo,
+    pub(super) deadline: Instant,
+    /// The request may have changed something, in this attempt or in another.
+    pub(super) may_be_applied: bool,
+    pub(super) bytes: usize,
+}
+
+impl Next {
+    /// Steps that no client waits for.
+    pub(super) fn behind(steps: Vec<(Address, Step)>, env: &Env) -> Self {
+        Self::Steps(Steps { steps, deadline: env.now().after_ms(FINISH_MS), insists: true })
+    }
+}
+
+impl Client {
+    pub(super) fn new(
+        to: ReplyTo,
+        write: &WriteRef<'_>,
+        deadline: Instant,
+        call: &TransactionCall,
+        bytes: usize,
+    ) -> Self {
+        Self { to, deadline, may_be_applied: write.attempt > 0 && !call.is_read(), bytes }
+    }
+
+    /// Steps that it waits for. They fail early if a register is out of reach, so that no other key stays locked.
+    pub(super) fn awaits(&self, steps: Vec<(Address, Step)>) -> Next {
+        Next::Steps(Steps { steps, deadline: self.deadline, insists: false })
+    }
+
+    /// The step that decides its request. It is repeated until the deadline, because only its reply can tell.
+    pub(super) fn awaits_decision(&mut self, address: Address, step: Step) -> Next {
+        self.may_be_applied = true;
+        Next::Steps(Steps { steps: vec![(address, step)], deadline: self.deadline, insists: true })
+    }
+
+    /// Sends an encoded [`TransactionReply`].
+    pub(super) fn answer(&self, reply: Bytes, env: &mut Env) {
+        self.to.send(DataReply { by: by(env), result: TransactionReply::carrier(reply) }, env);
+    }
+
+    /// Answers "not applied" for this reason, or "unknown" if it may have been.
+    pub(super) fn refuse(&self, reason: Reason, env: &mut Env) {
+        let reason = if self.may_be_applied { Reason::Unconfirmed } else { reason };
+        self.to.send(DataReply { by: by(env), result: DataResult::Refused(reason) }, env);
+    }
+
+    /// Tells it that nothing was applied, and to ask again with this stamp.
+    pub(super) fn correct_clock(&self, time: Stamp, env: &mut Env) {
+        self.to.send(DataReply::wrong_clock(by(env), time), env);
+    }
+}
+
+/// The reply of a phase of one step.
+pub(super) fn only(replies: Replies) -> Result<StepReply, Reason> {
+    replies?.pop().ok_or(Reason::NoQuorum)
+}
+
+fn by(env: &Env) -> Provenance {
+    Provenance { coordinator: env.me(), ..Provenance::default() }
+}

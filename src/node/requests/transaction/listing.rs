@@ -1,0 +1,140 @@
+//! The job that lists prepared transactions: it reads directories, and then asks the record of each run in them.
+//!
+//! A run enters its directory before it is prepared, and leaves after its decision. So the directory has them all, and
+//! the records say which still wait. For the sweep the job also removes the runs that dead coordinators have left, and
+//! counts the others for the metrics.
+
+use super::job::{Client, Job, Next, Replies};
+use crate::limits::{STUCK_MS, VALUE_BYTES_MAX};
+use crate::node::env::Env;
+use crate::types::KeyspaceId;
+use crate::wire::client::{InDoubt, TransactionReply};
+use crate::wire::peer::{Address, Run, Step, StepReply, Verdict};
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Listing {
+    asker: Asker,
+    stage: Stage,
+}
+
+#[derive(Debug)]
+enum Asker {
+    Client(Client),
+    Sweep(KeyspaceId),
+}
+
+#[derive(Debug)]
+enum Stage {
+    Reading,
+    Asking(Vec<Run>),
+    Delisting,
+}
+
+impl Listing {
+    pub(super) fn for_client(client: Client) -> Self {
+        Self { asker: Asker::Client(client), stage: Stage::Reading }
+    }
+
+    pub(super) fn for_sweep(keyspace: KeyspaceId) -> Self {
+        Self { asker: Asker::Sweep(keyspace), stage: Stage::Reading }
+    }
+
+    fn send(&self, steps: Vec<(Address, Step)>, env: &Env) -> Next {
+        match &self.asker {
+            Asker::Client(client) => client.awaits(steps),
+            Asker::Sweep(_) => Next::behind(steps, env),
+        }
+    }
+
+    fn on_read(&mut self, replies: Vec<StepReply>, env: &Env) -> Next {
+        let listed = replies
+            .into_iter()
+            .flat_map(|reply| if let StepReply::Listed(runs) = reply { runs } else { Vec::new() });
+        let mut runs: Vec<_> = listed.collect();
+        runs.sort_by_key(|&(_, at)| at);
+        runs.truncate(InDoubt::LISTED_MAX);
+        let (now, is_sweep) = (env.cluster_now(), matches!(self.asker, Asker::Sweep(_)));
+        let steps = runs.iter().map(|&(run, at)| {
+            (
+                Address::record(run.transaction),
+                Step::Ask { run, aborts: is_sweep && now.0.abs_diff(at.0) > STUCK_MS },
+            )
+        });
+        let next = self.send(steps.collect(), env);
+        self.stage = Stage::Asking(runs.into_iter().map(|(run, _)| run).collect());
+        next
+    }
+
+    fn on_asked(&self, runs: &[Run], replies: &[StepReply], env: &mut Env) -> Next {
+        let (mut waiting, mut ended, mut room) = (Vec::new(), Vec::new(), VALUE_BYTES_MAX / 2);
+        for (run, reply) in runs.iter().zip(replies) {
+            match reply {
+                StepReply::Decided(verdict) if verdict.end_of(run.number).is_none() => {
+                    waiting.extend(in_doubt(verdict, &mut room, env));
+                }
+                StepReply::Decided(_) | StepReply::Undecided { is_aborted: true } => ended.push(run.number),
+                _ => {}
+            }
+        }
+        match self.asker {
+            Asker::Client(ref client) => {
+                client.answer(TransactionReply::Listed(waiting).encoded(), env);
+                Next::Done
+            }
+            Asker::Sweep(keyspace) => {
+                let oldest_ms = waiting.iter().map(|it| it.age_ms).max().unwrap_or(0);
+                env.traffic.prepared.insert(keyspace, (waiting.len() as u64, oldest_ms));
+                self.send(
+                    ended.into_iter().map(|run| (Address::directory(keyspace), Step::Delist(run))).collect(),
+                    env,
+                )
+            }
+        }
+    }
+}
+
+impl Job for Listing {
+    fn start(&mut self, env: &mut Env) -> Next {
+        let all = env.table().into_iter().flat_map(|table| table.keyspaces.keys().copied());
+        let meant = all.filter(|&id| match self.asker {
+            Asker::Client(_) => id.is_strong(),
+            Asker::Sweep(keyspace) => id == keyspace,
+        });
+        self.send(meant.map(|id| (Address::directory(id), Step::List)).collect(), env)
+    }
+
+    fn on(&mut self, replies: Replies, env: &mut Env) -> Next {
+        match (std::mem::replace(&mut self.stage, Stage::Delisting), replies, &self.asker) {
+            (Stage::Reading, Ok(replies), _) => self.on_read(replies, env),
+            (Stage::Asking(runs), Ok(replies), _) => self.on_asked(&runs, &replies, env),
+            (_, Err(reason), Asker::Client(client)) => {
+                client.refuse(reason, env);
+                Next::Done
+            }
+            (Stage::Delisting, Ok(_), _) | (_, Err(_), Asker::Sweep(_)) => Next::Done,
+        }
+    }
+
+    fn owed_bytes(&self) -> Option<usize> {
+        matches!(self.asker, Asker::Client(_)).then_some(0)
+    }
+}
+
+/// Describes a prepared transaction, with as many keys as fit in `room` bytes.
+fn in_doubt(verdict: &Verdict, room: &mut usize, env: &Env) -> Option<InDoubt> {
+    let (prepared, table) = (verdict.prepared.as_ref()?, env.table()?);
+    let keys = verdict.keys.iter().map_while(|Address { keyspace, key }| {
+        let name = &table.keyspaces.get(keyspace)?.name;
+        *room = room.checked_sub(name.len() + key.len() + 8)?;
+        Some((name.clone(), key.clone()))
+    });
+    Some(InDoubt {
+        id: verdict.run.transaction,
+        age_ms: env.cluster_now().0.saturating_sub(prepared.at.0),
+        node: verdict.run.node,
+        voters: prepared.voters.clone(),
+        key_count: verdict.keys.len() as u16,
+        keys: keys.collect(),
+    })
+}

@@ -1,0 +1,219 @@
+//! Transactions at their coordinator, which is the node that the client asked (`docs/transaction-protocol.md`).
+//!
+//! ```text
+//! request --> job --a phase of steps--> the leaders of their registers (strong) --all replies--> job --> ...
+//! ```
+//! | file | owns |
+//! |---|---|
+//! | [`job`] | what the jobs have in common |
+//! | [`plan`] | splitting a transaction by key, and joining the results |
+//! | [`run`] | the job that locks and decides |
+//! | [`finish`] | the jobs that unlock: after a verdict, for a waiting queue, or by hand |
+//! | [`listing`] | the job that lists prepared transactions |
+//! | [`phase`] | getting each step of a phase answered |
+//!
+//! This file keeps the jobs, and carries steps and replies between them and [`Strong`], here or on other nodes. The
+//! coordinator stores nothing of its own: any node can finish what it leaves.
+
+mod finish;
+mod job;
+mod listing;
+mod phase;
+mod plan;
+mod run;
+
+use super::request::ReplyTo;
+use super::strong::Strong;
+use crate::limits::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX};
+use crate::node::base::{Asker, NO_ROW};
+use crate::node::env::Env;
+use crate::node::io::Lane;
+use crate::node::pending::{Event, Owner, RowId, Wait};
+use crate::types::{Instant, NodeId};
+use crate::wire::client::{Reason, TransactionCall, WriteRef};
+use crate::wire::peer::{PeerReply, PeerRequest, StepId, StepReply, StepRequest};
+use bytes::Bytes;
+use finish::{Inquire, Recover, Resolve};
+use job::{Client, Job, Next};
+use listing::Listing;
+use phase::Phase;
+use run::Runner;
+use std::collections::BTreeMap;
+use twox_hash::XxHash3_64;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Transactions {
+    /// By [`RowId::index`]. Each phase has a row of its own, so that late replies find nothing.
+    rows: Vec<Option<(Box<dyn Job>, Phase)>>,
+    /// The steps of this turn, by the node that gets them.
+    outbox: Outbox,
+    begun: u64,
+}
+
+type Outbox = BTreeMap<NodeId, Vec<StepRequest>>;
+
+impl Transactions {
+    /// Begins a client's request. `value` is an encoded [`TransactionCall`].
+    pub(super) fn begin(
+        &mut self,
+        to: ReplyTo,
+        (write, value): (&WriteRef<'_>, &[u8]),
+        deadline: Instant,
+        strong: &mut Strong,
+        env: &mut Env,
+    ) -> Result<(), Reason> {
+        env.serving_table()?;
+        let call = TransactionCall::decode(Bytes::copy_from_slice(value)).map_err(|_| Reason::BAD_COMMAND)?;
+        let client = Client::new(to, write, deadline, &call, value.len());
+        let job: Box<dyn Job> = match call {
+            TransactionCall::Commit(id) => Box::new(Resolve { client, id, commits: true }),
+            TransactionCall::Abort(id) => Box::new(Resolve { client, id, commits: false }),
+            TransactionCall::List => Box::new(Listing::for_client(client)),
+            TransactionCall::Run(_) | TransactionCall::Prepare(_) | TransactionCall::Vote(_) => {
+                Box::new(Runner::new(client, call, (write, value), self.run_number(env), env)?)
+            }
+        };
+        self.start(job, strong, env);
+        Ok(())
+    }
+
+    /// Handles an event of a job's row.
+    pub(super) fn on(&mut self, row: RowId, event: &Event, strong: &mut Strong, env: &mut Env) {
+        let Some((_, phase)) = Self::slot(&mut self.rows, row, env).and_then(Option::as_mut) else { return };
+        match *event {
+            Event::Due => phase.on_due(&mut self.outbox, env),
+            Event::Lost(peer, Lane::Foreground) => phase.on_lost(peer, &mut self.outbox, env),
+            Event::Reply(..) | Event::Lost(..) | Event::Loaded(_) | Event::Durable | Event::TableChanged => {
+                return;
+            }
+        }
+        self.go_on(row, strong, env);
+    }
+
+    /// Takes a leader's reply to a step.
+    pub(super) fn on_reply(
+        &mut self,
+        from: NodeId,
+        id: StepId,
+        reply: StepReply,
+        strong: &mut Strong,
+        env: &mut Env,
+    ) {
+        let row = RowId::from(id.row);
+        if let Some((_, phase)) = Self::slot(&mut self.rows, row, env).and_then(Option::as_mut)
+            && phase.on_reply(from, usize::from(id.at), reply, &mut self.outbox, env)
+        {
+            self.go_on(row, strong, env);
+        }
+    }
+
+    /// Takes up what the leaders of this node have left for transactions, and hands them this node's steps. Returns
+    /// whether there was anything, in which case they must be sealed again.
+    pub(super) fn exchange(&mut self, strong: &mut Strong, env: &mut Env) -> bool {
+        if strong.stepped.is_empty()
+            && strong.inquiries.is_empty()
+            && strong.stuck.is_empty()
+            && self.outbox.is_empty()
+        {
+            return false;
+        }
+        for inquiry in std::mem::take(&mut strong.inquiries) {
+            self.start(Box::new(Inquire::for_queue(inquiry)), strong, env);
+        }
+        for address in std::mem::take(&mut strong.stuck) {
+            self.start(Recover::job(address), strong, env);
+        }
+        let mut replies: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for ((conn, id), reply) in std::mem::take(&mut strong.stepped) {
+            match conn {
+                Some(conn) => replies.entry(conn).or_default().push((id, reply)),
+                None => self.on_reply(env.me(), id, reply, strong, env),
+            }
+        }
+        for (conn, replies) in replies {
+            let asker = Asker { conn, request: NO_ROW };
+            in_batches(
+                replies,
+                |reply| reply.1.bytes(),
+                |batch| env.base.reply(asker, PeerReply::Stepped(batch)),
+            );
+        }
+        for (node, steps) in std::mem::take(&mut self.outbox) {
+            if node == env.me() {
+                steps.iter().for_each(|step| strong.begin_step(None, step, env));
+            } else {
+                let send = |batch| env.base.notify(node, Lane::Foreground, PeerRequest::Steps(batch));
+                in_batches(steps, StepRequest::bytes, send);
+            }
+        }
+        true
+    }
+
+    /// The number of clients' requests in flight.
+    pub(super) fn in_flight(&self) -> usize {
+        self.rows.iter().flatten().filter(|(job, _)| job.owed_bytes().is_some()).count()
+    }
+
+    fn start(&mut self, mut job: Box<dyn Job>, strong: &mut Strong, env: &mut Env) {
+        let next = job.start(env);
+        self.follow(job, next, strong, env);
+    }
+
+    /// Passes a phase's outcome to its job, or waits further.
+    fn go_on(&mut self, row: RowId, strong: &mut Strong, env: &mut Env) {
+        let Some((mut job, mut phase)) = self.rows[row.index()].take() else { return };
+        let Some(outcome) = phase.take_outcome() else {
+            env.base.pending.wait(row, Wait { owed_bytes: job.owed_bytes(), ..Wait::until(phase.wake()) });
+            self.rows[row.index()] = Some((job, phase));
+            return;
+        };
+        env.base.pending.end(row);
+        let next = job.on(outcome, env);
+        self.follow(job, next, strong, env);
+    }
+
+    fn follow(&mut self, job: Box<dyn Job>, next: Next, strong: &mut Strong, env: &mut Env) {
+        match next {
+            Next::Steps(steps) => {
+                let row = env.base.pending.begin(Owner::Transactions);
+                if self.rows.len() <= row.index() {
+                    self.rows.resize_with(row.index() + 1, || None);
+                }
+                self.rows[row.index()] = Some((job, Phase::start(row, steps, &mut self.outbox, env)));
+                self.go_on(row, strong, env);
+            }
+            Next::Job(other) => self.start(other, strong, env),
+            Next::Inquired(inquiry, holder) => strong.on_inquired(&inquiry, holder, env),
+            Next::Done => {}
+        }
+    }
+
+    /// A number for a run that no other has, on any node. Further runs of its job count up from there.
+    fn run_number(&mut self, env: &Env) -> u64 {
+        self.begun += 1;
+        let parts = [env.base.options.chance, u128::from(self.begun) << 64 | u128::from(env.now().0)];
+        XxHash3_64::oneshot_with_seed(env.me().0.into(), parts.map(u128::to_le_bytes).as_flattened())
+    }
+
+    /// Where a job is kept; none once its row has ended.
+    fn slot<'a, T>(rows: &'a mut [T], row: RowId, env: &Env) -> Option<&'a mut T> {
+        rows.get_mut(row.index()).filter(|_| env.base.pending.owner(row) == Some(Owner::Transactions))
+    }
+}
+
+/// Passes items on in lists that each fit a message.
+fn in_batches<T>(items: Vec<T>, bytes_of: impl Fn(&T) -> usize, mut send: impl FnMut(Vec<T>)) {
+    let mut items = items.into_iter();
+    while items.len() > 0 {
+        let (mut batch, mut bytes) = (Vec::with_capacity(items.len().min(BATCH_REQUESTS_MAX)), 0);
+        while batch.len() < BATCH_REQUESTS_MAX
+            && bytes < BATCH_BYTES_MAX
+            && let Some(item) = items.next()
+        {
+            bytes += bytes_of(&item);
+            batch.push(item);
+        }
+        send(batch);
+    }
+}

@@ -1,0 +1,103 @@
+//! Splits a transaction into one part for each key, and joins the trials of those parts into its results. No messages.
+
+use crate::limits::{TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
+use crate::node::requests::check::check_key;
+use crate::register::is_reserved;
+use crate::ring::{Durability, Table};
+use crate::types::{Key, KeyspaceId, Stamp};
+use crate::wire::client::{Op, Reason, Results, Transaction, TransactionId, TransactionReply};
+use crate::wire::peer::{Address, Branch, Commit, Part, PartOp, Trial};
+use bytes::Bytes;
+use std::sync::Arc;
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Plan {
+    /// In the order in which locks are waited for.
+    pub(super) keys: Vec<Address>,
+    pub(super) parts: Vec<Arc<Part>>,
+    /// The position of the key of each operation of the two branches.
+    then: Vec<u8>,
+    otherwise: Vec<u8>,
+}
+
+impl Plan {
+    pub(super) fn new(transaction: Transaction, table: &Table) -> Result<Self, Reason> {
+        let used = transaction.keys().map(|(keyspace, key)| address(keyspace, key, table));
+        let used = used.collect::<Result<Vec<Address>, Reason>>()?;
+        let mut keys = used.clone();
+        keys.sort_unstable();
+        keys.dedup();
+        if keys.len() > TRANSACTION_KEYS_MAX {
+            return Err(Reason::TRANSACTION_TOO_LARGE);
+        }
+        let mut positions = used.iter().map(|address| keys.partition_point(|other| other < address));
+        let mut parts = vec![Part::default(); keys.len()];
+        for (comparison, at) in transaction.compare.into_iter().zip(&mut positions) {
+            parts[at].tests.push(comparison.test);
+        }
+        let mut split = |ops: Vec<Op>, branch: fn(&mut Part) -> &mut Vec<PartOp>| {
+            let place = |(Op { action, ttl_ms, .. }, at): (Op, usize)| {
+                branch(&mut parts[at]).push(PartOp { action, ttl_ms });
+                at as u8
+            };
+            ops.into_iter().zip(&mut positions).map(place).collect()
+        };
+        let then = split(transaction.then, |part| &mut part.then);
+        let otherwise = split(transaction.otherwise, |part| &mut part.otherwise);
+        Ok(Self { keys, parts: parts.into_iter().map(Arc::new).collect(), then, otherwise })
+    }
+
+    /// The keyspace for the record: the safest of those that the transaction uses. All nodes choose the same.
+    pub(super) fn home(&self, table: &Table) -> Option<KeyspaceId> {
+        let safety = |id: &KeyspaceId| {
+            table.keyspaces.get(id).map(|it| (it.settings.durability == Durability::Sync, it.settings.n))
+        };
+        self.keys.iter().map(|address| address.keyspace).max_by_key(safety)
+    }
+
+    /// The results of the branch that the trials choose, with its commit; or the reply that rejects the transaction.
+    pub(super) fn results(
+        &self,
+        id: TransactionId,
+        trials: &[&Trial],
+    ) -> Result<(Results, Commit), TransactionReply> {
+        let succeeded = trials.iter().all(|trial| trial.holds);
+        let version = trials.iter().map(|trial| trial.stamp).fold(Stamp(0), Stamp::max).next();
+        let positions = if succeeded { &self.then } else { &self.otherwise };
+        let (mut taken, mut ops, mut read_bytes) =
+            ([0_u16; TRANSACTION_KEYS_MAX], Vec::with_capacity(positions.len()), 0);
+        for (op, at) in (0..).zip(positions.iter().copied().map(usize::from)) {
+            let branch = if succeeded { &trials[at].then } else { &trials[at].otherwise };
+            let mut result = match (branch.results.get(usize::from(taken[at])), branch.failure) {
+                (Some(result), _) => result.clone(),
+                (None, Some(status)) => return Err(TransactionReply::Rejected { succeeded, op, status }),
+                (None, None) => return Err(TransactionReply::ResultsTooLarge),
+            };
+            taken[at] += 1;
+            read_bytes += result.value.as_ref().map_or(0, Bytes::len);
+            if result.version == Branch::NEW_VERSION.0 {
+                result.version = version.0;
+            }
+            ops.push(result);
+        }
+        if read_bytes > VALUE_BYTES_MAX {
+            return Err(TransactionReply::ResultsTooLarge);
+        }
+        let writes = self.parts.iter().any(|part| part.branch(succeeded).iter().any(PartOp::writes));
+        Ok((
+            Results { id, succeeded, version: if writes { version.0 } else { 0 }, ops },
+            Commit { version, succeeded },
+        ))
+    }
+}
+
+fn address(keyspace: &str, key: &Key, table: &Table) -> Result<Address, Reason> {
+    check_key(key, table.profile)?;
+    let (keyspace, _) = table.keyspace(keyspace).ok_or(Reason::UnknownKeyspace)?;
+    match (keyspace.is_strong(), is_reserved(key)) {
+        (false, _) => Err(Reason::NOT_STRONG),
+        (true, true) => Err(Reason::RESERVED_KEY),
+        (true, false) => Ok(Address { keyspace, key: key.clone() }),
+    }
+}

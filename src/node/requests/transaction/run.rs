@@ -1,0 +1,353 @@
+//! The job that runs a client's transaction up to its verdict.
+//!
+//! ```text
+//! it only reads: Peeking --> Checking --nothing has changed--> answer
+//!                               '--something has--v
+//! a retry: Recalling --no verdict--> Enlisting, if it prepares --> Locking --> Deciding --> answer --> finish
+//!                                        ^----- Restarting <--aborted by another node--'
+//! ```
+//! All keys are locked at once. If one is busy, the run yields the higher ones and waits for it. So a run waits only
+//! while it holds lower keys, and runs cannot deadlock.
+
+use super::finish::{Finish, Inquire, unlocks};
+use super::job::{Client, Job, Next, Replies, only};
+use super::plan::Plan;
+use crate::mutant::Mutant;
+use crate::node::env::Env;
+use crate::types::{KeyspaceId, OpId, Stamp};
+use crate::wire::client::{Reason, TransactionCall, TransactionId, TransactionReply, WriteRef};
+use crate::wire::peer::{Address, End, Prepared, Run, Step, StepReply, Trial, Verdict};
+use bytes::Bytes;
+use std::sync::Arc;
+use twox_hash::XxHash3_64;
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Runner {
+    client: Client,
+    kind: Kind,
+    plan: Plan,
+    run: Run,
+    /// For each key, its trial if the run holds its lock or has peeked at it.
+    trials: Vec<Option<Trial>>,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Kind {
+    Reads,
+    Writes,
+    Prepares,
+    /// It prepares as a voter, and the request has this digest.
+    Votes(u64),
+}
+
+#[derive(Debug)]
+enum Stage {
+    Peeking,
+    Checking,
+    Recalling,
+    Enlisting,
+    /// The first steps lock the lowest keys without a trial, this many.
+    Locking(usize),
+    Joining(TransactionId),
+    Deciding {
+        verdict: Arc<Verdict>,
+        reply: Bytes,
+        /// Another attempt or run may have stored a verdict.
+        is_repeat: bool,
+    },
+    Restarting,
+}
+
+impl Job for Runner {
+    fn start(&mut self, _: &mut Env) -> Next {
+        if !self.client.may_be_applied {
+            return self.begin_run();
+        }
+        self.enter(Stage::Recalling, vec![(self.record(), Step::Recall)])
+    }
+
+    fn on(&mut self, replies: Replies, env: &mut Env) -> Next {
+        let next = match std::mem::replace(&mut self.stage, Stage::Restarting) {
+            Stage::Deciding { verdict, reply, is_repeat } => {
+                return self.on_decided(only(replies), verdict, reply, is_repeat, env);
+            }
+            Stage::Peeking => replies.and_then(trials).map(|trials| self.on_peeked(trials, env)),
+            Stage::Checking => replies.and_then(trials).map(|trials| self.on_checked(&trials, env)),
+            Stage::Recalling => only(replies).map(|reply| match reply {
+                StepReply::Decided(verdict) => {
+                    self.client.answer(verdict.reply.clone(), env);
+                    Finish::after(&verdict)
+                }
+                _ => self.begin_run(),
+            }),
+            Stage::Enlisting => only(replies).map(|reply| match reply {
+                StepReply::Done => self.lock_all(),
+                _ => self.reject(&TransactionReply::TooManyPrepared, env),
+            }),
+            Stage::Locking(asked) => replies.map(|replies| self.on_locked(replies, asked, env)),
+            Stage::Joining(holder) => only(replies).map(|reply| match reply {
+                StepReply::Decided(verdict) => self.answer_and_release(verdict.reply.clone(), env),
+                _ => self.reject(&TransactionReply::Blocked(holder), env),
+            }),
+            Stage::Restarting => replies.map(|_| {
+                self.run.number = self.run.number.wrapping_add(1);
+                self.begin_run()
+            }),
+        };
+        next.unwrap_or_else(|reason| {
+            self.client.refuse(reason, env);
+            // No verdict of this run was sent, so it can never commit.
+            if self.kind == Kind::Reads && self.run.stamp == Stamp(0) { Next::Done } else { self.release() }
+        })
+    }
+
+    fn owed_bytes(&self) -> Option<usize> {
+        Some(self.client.bytes)
+    }
+}
+
+impl Runner {
+    /// `value` is the encoding of `call`, and `number` that of the first run.
+    pub(super) fn new(
+        client: Client,
+        call: TransactionCall,
+        (write, value): (&WriteRef<'_>, &[u8]),
+        number: u64,
+        env: &Env,
+    ) -> Result<Self, Reason> {
+        let is_read = call.is_read();
+        let (kind, transaction) = match call {
+            TransactionCall::Run(transaction) => {
+                (if is_read { Kind::Reads } else { Kind::Writes }, transaction)
+            }
+            TransactionCall::Prepare(transaction) => (Kind::Prepares, transaction),
+            TransactionCall::Vote(transaction) => (Kind::Votes(XxHash3_64::oneshot(value)), transaction),
+            TransactionCall::Commit(_) | TransactionCall::Abort(_) | TransactionCall::List => {
+                return Err(Reason::BAD_COMMAND);
+            }
+        };
+        let table = env.serving_table()?;
+        let plan = Plan::new(transaction, table)?;
+        let home = plan.home(table).or(is_read.then_some(KeyspaceId(0))).ok_or(Reason::EmptyKey)?;
+        let prepares = matches!(kind, Kind::Prepares | Kind::Votes(_));
+        // A read needs no protection from retries. It has a record of its own, and gets a stamp if it has to lock.
+        let (seed, stamp) = if is_read { (number, Stamp(0)) } else { (0, write.stamp) };
+        let run = Run { number, transaction: id_of(write.op, seed, home), stamp, node: env.me(), prepares };
+        Ok(Self { client, kind, plan, run, trials: Vec::new(), stage: Stage::Restarting })
+    }
+
+    fn begin_run(&mut self) -> Next {
+        self.trials = vec![None; self.plan.keys.len()];
+        match self.kind {
+            Kind::Reads => {
+                let peeks = self.plan.parts.iter().cloned().map(Step::Peek);
+                self.enter(Stage::Peeking, self.plan.keys.iter().cloned().zip(peeks).collect())
+            }
+            Kind::Writes => self.lock_all(),
+            Kind::Prepares | Kind::Votes(_) => {
+                let directory = Address::directory(self.run.transaction.keyspace());
+                self.enter(Stage::Enlisting, vec![(directory, Step::Enlist(self.run))])
+            }
+        }
+    }
+
+    fn on_peeked(&mut self, trials: Vec<Trial>, env: &mut Env) -> Next {
+        self.trials = trials.into_iter().map(Some).collect();
+        if self.trials.len() <= 1 || env.is_planted(Mutant::MultiReadOnce) {
+            return self.answer_read(env);
+        }
+        let look = Step::Peek(Arc::default());
+        self.enter(Stage::Checking, self.plan.keys.iter().map(|key| (key.clone(), look.clone())).collect())
+    }
+
+    /// Keys that have not changed between two reads had their values together, after the first and before the second.
+    fn on_checked(&mut self, second: &[Trial], env: &mut Env) -> Next {
+        let state = |trial: &Trial| (trial.stamp, trial.version);
+        if self.trials.iter().flatten().map(state).eq(second.iter().map(state)) {
+            return self.answer_read(env);
+        }
+        self.run.stamp = self.run.stamp.max(Stamp::at(env.cluster_now()));
+        self.trials.fill(None);
+        self.lock_all()
+    }
+
+    fn answer_read(&self, env: &mut Env) -> Next {
+        let results =
+            self.plan.results(self.run.transaction, &self.trials.iter().flatten().collect::<Vec<_>>());
+        let reply =
+            results.map_or_else(|rejection| rejection, |(results, _)| TransactionReply::Applied(results));
+        self.client.answer(reply.encoded(), env);
+        Next::Done
+    }
+
+    /// Tries for all keys that the run does not hold, which are the highest. The last one may be waited for.
+    fn lock_all(&mut self) -> Next {
+        let open = self.trials.iter().take_while(|trial| trial.is_some()).count()..self.trials.len();
+        let steps = open.clone().map(|at| self.lock(at, open.len() == 1)).collect();
+        self.enter(Stage::Locking(open.len()), steps)
+    }
+
+    fn lock(&self, at: usize, waits: bool) -> (Address, Step) {
+        (
+            self.plan.keys[at].clone(),
+            Step::Lock { run: self.run, part: Arc::clone(&self.plan.parts[at]), waits },
+        )
+    }
+
+    fn on_locked(&mut self, replies: Vec<StepReply>, asked: usize, env: &mut Env) -> Next {
+        let (mut is_busy, open) = (false, self.trials.iter_mut().filter(|trial| trial.is_none()));
+        for (slot, reply) in open.zip(replies).take(asked) {
+            match reply {
+                StepReply::Tried(trial) => *slot = Some(trial),
+                StepReply::Blocked(holder) => return self.on_blocked(holder, env),
+                _ => is_busy = true,
+            }
+        }
+        let Some(lowest) = self.trials.iter().position(Option::is_none) else { return self.decide(env) };
+        if !is_busy {
+            return self.lock_all();
+        }
+        let mut steps = vec![self.lock(lowest, true)];
+        for (key, trial) in self.plan.keys.iter().zip(&mut self.trials).skip(lowest) {
+            let end = trial.take().map(|trial| End::Yield(trial.stamp));
+            steps.extend(end.map(|end| (key.clone(), Step::Unlock { run: self.run.number, end })));
+        }
+        self.enter(Stage::Locking(1), steps)
+    }
+
+    fn on_blocked(&mut self, holder: TransactionId, env: &mut Env) -> Next {
+        match self.kind {
+            // Without a lock it can read past a prepared transaction.
+            Kind::Reads => self.restart(),
+            Kind::Votes(digest) => self.enter(
+                Stage::Joining(holder),
+                vec![(Address::record(holder), Step::Join { digest, node: env.me() })],
+            ),
+            Kind::Writes | Kind::Prepares => self.reject(&TransactionReply::Blocked(holder), env),
+        }
+    }
+
+    fn decide(&mut self, env: &mut Env) -> Next {
+        let trials: Vec<&Trial> = self.trials.iter().flatten().collect();
+        let (results, commit) = match self.plan.results(self.run.transaction, &trials) {
+            Ok(chosen) => chosen,
+            Err(rejection) => return self.reject(&rejection, env),
+        };
+        let waiting =
+            |digest, voters| Some(Prepared { is_committed: None, at: env.cluster_now(), digest, voters });
+        let prepared = match self.kind {
+            Kind::Prepares => waiting(0, Vec::new()),
+            Kind::Votes(digest) if results.succeeded => waiting(digest, vec![env.me()]),
+            Kind::Votes(_) | Kind::Writes | Kind::Reads => None,
+        };
+        let commit = (prepared.is_some() || results.version != 0).then_some(commit);
+        let keys = if commit.is_some() { self.plan.keys.clone() } else { Vec::new() };
+        let reply = if prepared.is_some() {
+            TransactionReply::Prepared(results)
+        } else {
+            TransactionReply::Applied(results)
+        };
+        self.propose(Verdict { run: self.run, commit, keys, reply: reply.encoded(), prepared })
+    }
+
+    /// A rejection is a verdict, too: a delayed attempt must not commit after the client was told "no".
+    fn reject(&mut self, reply: &TransactionReply, env: &mut Env) -> Next {
+        if env.is_planted(Mutant::RejectWithoutVerdict) {
+            return self.answer_and_release(reply.encoded(), env);
+        }
+        self.propose(Verdict {
+            run: self.run,
+            commit: None,
+            keys: Vec::new(),
+            reply: reply.encoded(),
+            prepared: None,
+        })
+    }
+
+    /// A read needs its verdict only to learn that it has kept all its locks.
+    fn propose(&mut self, mut verdict: Verdict) -> Next {
+        let reply =
+            if self.kind == Kind::Reads { std::mem::take(&mut verdict.reply) } else { verdict.reply.clone() };
+        let (verdict, is_repeat) = (Arc::new(verdict), self.client.may_be_applied);
+        let next = self.client.awaits_decision(self.record(), Step::Decide(Arc::clone(&verdict)));
+        self.client.may_be_applied &= self.kind != Kind::Reads;
+        self.stage = Stage::Deciding { verdict, reply, is_repeat };
+        next
+    }
+
+    fn on_decided(
+        &mut self,
+        outcome: Result<StepReply, Reason>,
+        verdict: Arc<Verdict>,
+        reply: Bytes,
+        is_repeat: bool,
+        env: &mut Env,
+    ) -> Next {
+        match outcome {
+            Ok(StepReply::Done) if verdict.commit.is_some() => {
+                env.traffic.strong.transactions += 1;
+                self.client.answer(reply, env);
+                Finish::after(&verdict)
+            }
+            Ok(StepReply::Done) => self.answer_and_release(reply, env),
+            Ok(StepReply::Decided(first)) if self.kind != Kind::Reads => {
+                self.answer_and_release(first.reply.clone(), env)
+            }
+            Ok(StepReply::Undecided { .. }) => {
+                env.traffic.strong.runs_aborted += 1;
+                self.client.may_be_applied = is_repeat;
+                self.restart()
+            }
+            Ok(StepReply::WrongClock(time)) if self.kind == Kind::Reads => {
+                self.run.stamp = time;
+                self.restart()
+            }
+            Ok(StepReply::WrongClock(time)) if !is_repeat => {
+                self.client.correct_clock(time, env);
+                self.release()
+            }
+            Ok(_) | Err(_) => {
+                self.client.refuse(outcome.err().unwrap_or(Reason::NoQuorum), env);
+                Next::Job(Box::new(Inquire::to_end(self.run, std::mem::take(&mut self.plan.keys))))
+            }
+        }
+    }
+
+    /// Gives up a run that can never commit, to begin another.
+    fn restart(&mut self) -> Next {
+        self.enter(Stage::Restarting, unlocks(self.run, &self.plan.keys, End::Abort))
+    }
+
+    fn answer_and_release(&self, reply: Bytes, env: &mut Env) -> Next {
+        self.client.answer(reply, env);
+        self.release()
+    }
+
+    /// Gives up a run that can never commit.
+    fn release(&self) -> Next {
+        Finish::unlocking(self.run, &self.plan.keys, End::Abort)
+    }
+
+    fn enter(&mut self, stage: Stage, steps: Vec<(Address, Step)>) -> Next {
+        self.stage = stage;
+        self.client.awaits(steps)
+    }
+
+    fn record(&self) -> Address {
+        Address::record(self.run.transaction)
+    }
+}
+
+fn trials(replies: Vec<StepReply>) -> Result<Vec<Trial>, Reason> {
+    let trial = |reply| if let StepReply::Tried(trial) = reply { Ok(trial) } else { Err(Reason::NoQuorum) };
+    replies.into_iter().map(trial).collect()
+}
+
+/// All attempts of a request get the same id, and so the same record.
+fn id_of(op: OpId, seed: u64, home: KeyspaceId) -> TransactionId {
+    let name = [op.client.0, u128::from(op.seq) << 64 | u128::from(seed)].map(u128::to_le_bytes);
+    let [high, low] = [1, 2].map(|half| XxHash3_64::oneshot_with_seed(half, name.as_flattened()));
+    TransactionId(u128::from(high) << 64 | u128::from(low << 16 | u64::from(home.0)))
+}

@@ -1,0 +1,123 @@
+//! Transactions in a scenario: a client's, and runs that the test coordinates itself, one step at a time.
+
+use super::cluster::{CALLER, Cluster, KEYSPACE};
+use crate::node::io::Input;
+use crate::node::tests::terms;
+use crate::types::{KeyspaceId, NodeId, RequestId, Stamp};
+use crate::version::Content;
+use crate::wire::client::{
+    Action, ClientRequest, Command, Condition, DataRequest, DataResult, Op, Terms, Transaction,
+    TransactionCall, TransactionId, TransactionReply, Write,
+};
+use crate::wire::peer::{
+    Address, Commit, End, Part, PartOp, PeerRequest, Run, Step, StepId, StepReply, StepRequest, TimeLeft,
+    Verdict,
+};
+use bytes::Bytes;
+use std::sync::Arc;
+
+/// The key of `calls`.
+pub(super) fn key() -> Bytes {
+    terms().key
+}
+
+/// A transaction of these operations.
+pub(super) fn of(ops: impl IntoIterator<Item = Op>) -> Transaction {
+    ops.into_iter().map(|op| op.in_keyspace(KEYSPACE)).fold(Transaction::new(), Transaction::then)
+}
+
+fn address(key: &[u8]) -> Address {
+    Address { keyspace: KeyspaceId::FIRST_STRONG, key: Bytes::copy_from_slice(key) }
+}
+
+impl Cluster {
+    /// The request of a new client.
+    pub(super) fn call(&mut self, call: &TransactionCall) -> Write {
+        Write { content: Content::Value(call.encoded()), ..self.command(Condition::Always, Action::Delete) }
+    }
+
+    /// Sends a client's request, and does not wait for its reply.
+    pub(super) fn submit(&mut self, at: u32, write: &Write) -> RequestId {
+        self.calls += 1;
+        let terms = Terms { keyspace: KEYSPACE.to_owned(), quorum: Command::QUORUM, ..terms() };
+        let (request, time_left) =
+            (RequestId(self.calls), TimeLeft { ttl_ms: 2000, sent_us: self.now().mono.0 });
+        let message =
+            ClientRequest::Data { time_left, request: DataRequest::Put { terms, write: write.clone() } };
+        self.tell(at, Input::Client { conn: CALLER, request, message });
+        request
+    }
+
+    /// The reply to a request; none if it was refused.
+    pub(super) fn reply(&mut self, id: RequestId) -> Option<TransactionReply> {
+        self.until(|cluster| cluster.results.contains_key(&id));
+        let DataResult::Found { values, .. } = &self.results[&id] else { return None };
+        TransactionReply::among(values)
+    }
+
+    pub(super) fn ask(&mut self, at: u32, call: &TransactionCall) -> TransactionReply {
+        let write = self.call(call);
+        let id = self.submit(at, &write);
+        self.reply(id).unwrap()
+    }
+
+    pub(super) fn prepare(&mut self, at: u32, op: Op) -> TransactionId {
+        self.ask(at, &TransactionCall::Prepare(of([op]))).results().unwrap().id
+    }
+
+    /// A new transaction's run, which seems to come from node 3.
+    pub(super) fn run(&mut self) -> Run {
+        self.calls += 1;
+        let transaction =
+            TransactionId(u128::from(self.calls) << 16 | u128::from(KeyspaceId::FIRST_STRONG.0));
+        Run {
+            number: self.calls,
+            transaction,
+            stamp: Stamp::at(self.now().wall),
+            node: NodeId(3),
+            prepares: false,
+        }
+    }
+
+    /// Locks a key for one action. Returns the lock's stamp.
+    pub(super) fn lock(&mut self, at: u32, run: Run, key: &[u8], action: Action) -> Stamp {
+        let part =
+            Arc::new(Part { then: vec![PartOp { action: Some(action), ttl_ms: None }], ..Part::default() });
+        match self.step(at, address(key), Step::Lock { run, part, waits: false }) {
+            StepReply::Tried(trial) => trial.stamp,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// Tries to commit a run whose highest lock has this stamp. Returns whether it is committed.
+    pub(super) fn decide(&mut self, at: u32, run: Run, locked: Stamp) -> bool {
+        let verdict = Verdict {
+            run,
+            commit: Some(commit(locked)),
+            keys: vec![address(&key())],
+            reply: Bytes::new(),
+            prepared: None,
+        };
+        self.step(at, Address::record(run.transaction), Step::Decide(Arc::new(verdict))) == StepReply::Done
+    }
+
+    pub(super) fn apply(&mut self, at: u32, run: Run, key: &[u8], locked: Stamp) {
+        self.unlock(at, run, key, End::Commit(commit(locked)));
+    }
+
+    pub(super) fn unlock(&mut self, at: u32, run: Run, key: &[u8], end: End) {
+        assert_eq!(self.step(at, address(key), Step::Unlock { run: run.number, end }), StepReply::Done);
+    }
+
+    pub(super) fn step(&mut self, at: u32, address: Address, step: Step) -> StepReply {
+        self.calls += 1;
+        let id = StepId { row: RequestId(self.calls), at: 0 };
+        self.request(at, PeerRequest::Steps(vec![StepRequest { id, address, step }]));
+        self.until(|cluster| cluster.stepped.contains_key(&id.row));
+        self.stepped[&id.row].clone()
+    }
+}
+
+fn commit(locked: Stamp) -> Commit {
+    Commit { version: locked.next(), succeeded: true }
+}

@@ -1,0 +1,233 @@
+//! A transaction is applied as a whole and once, whoever finishes it and however late its steps arrive.
+
+use super::steps::{key, of};
+use super::*;
+use crate::limits::{LOCK_ASK_MS, LOCK_BREAK_MS, RECEIPT_MS, STUCK_MS};
+use crate::types::{Stamp, WallMs};
+use crate::wire::client::{Op, TransactionCall};
+use crate::wire::peer::{Address, End, Step};
+
+/// Long enough for a record to be reaped.
+const REAPED_MS: u64 = RECEIPT_MS + 5000;
+
+fn put(value: &'static str) -> Action {
+    Action::Put(value.into())
+}
+
+fn word(is_committed: bool) -> String {
+    if is_committed { "committed" } else { "refused" }.to_owned()
+}
+
+#[test]
+fn a_read_sees_a_commit_whose_key_is_still_locked() {
+    shows(Mutant::IgnoreLocks, ["b"], ["a"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        cluster.put(1, "a");
+        let run = cluster.run();
+        let locked = cluster.lock(1, run, &key(), put("b"));
+        assert!(cluster.decide(1, run, locked));
+        [cluster.get(1)]
+    });
+}
+
+#[test]
+fn a_read_does_not_wait_for_a_decision() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    cluster.put(1, "a");
+    let (run, start) = (cluster.run(), cluster.now().mono);
+    let locked = cluster.lock(1, run, &key(), put("b"));
+    assert_eq!(cluster.get(1), "a");
+    assert!(cluster.now().mono <= start.after_ms(2 * LOCK_ASK_MS));
+    assert!(cluster.decide(1, run, locked));
+}
+
+#[test]
+fn a_read_does_not_rely_on_an_inquiry_from_before_it() {
+    shows(Mutant::TrustEarlierInquiry, ["bc"], ["a"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        cluster.put(1, "a");
+        let run = cluster.run();
+        let locked = cluster.lock(1, run, &key(), put("b"));
+        let waiting = cluster.command(Condition::Always, Action::Append("c".into()));
+        cluster.begin(1, &waiting);
+        cluster.pass(LOCK_ASK_MS + 10);
+        assert!(cluster.decide(1, run, locked));
+        [cluster.get(1)]
+    });
+}
+
+#[test]
+fn an_absent_record_says_nothing_of_the_next_lock() {
+    shows(Mutant::AbsentIsOld, ["c"], ["a"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        cluster.put(1, "a");
+        let (first, second) = (cluster.run(), cluster.run());
+        cluster.lock(1, first, &key(), put("b"));
+        cluster.hold(|message| message == (Proposal, 2, 1));
+        cluster.unlock(2, first, &key(), End::Abort);
+        let locked = cluster.lock(2, second, &key(), put("c"));
+        assert!(cluster.decide(2, second, locked));
+        [cluster.get(1)]
+    });
+}
+
+#[test]
+fn a_read_of_two_keys_sees_all_of_a_commit_or_nothing() {
+    shows(Mutant::MultiReadOnce, ["1", "1"], ["1", "0"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        cluster.ask(2, &TransactionCall::Run(of([Op::put("x", "0"), Op::put("y", "0")])));
+        let run = cluster.run();
+        let first = cluster.lock(1, run, b"x", put("1"));
+        let read = cluster.call(&TransactionCall::Run(of([Op::get("x"), Op::get("y")])));
+        let id = cluster.submit(1, &read);
+        assert_eq!(cluster.get(1), "missing", "meanwhile y is read, and x waits for its lock");
+        let locked = first.max(cluster.lock(1, run, b"y", put("1")));
+        assert!(cluster.decide(1, run, locked));
+        [b"y", b"x"].into_iter().for_each(|key| cluster.apply(1, run, key, locked));
+        let results = cluster.reply(id).unwrap().results().unwrap();
+        [0, 1].map(|at| String::from_utf8(results.ops[at].value.clone().unwrap().into()).unwrap())
+    });
+}
+
+#[test]
+fn a_run_whose_lock_was_broken_cannot_commit() {
+    for bug in [Mutant::UnlockBeforeAbort, Mutant::CommitOverAbort] {
+        shows(bug, ["applied", "refused"], ["applied", "committed"], |planted| {
+            let mut cluster = Cluster::of_three(planted);
+            let (run, start) = (cluster.run(), cluster.now().mono);
+            let locked = cluster.lock(1, run, &key(), put("a"));
+            let told = cluster.put(1, "b");
+            assert!(cluster.now().mono <= start.after_ms(LOCK_BREAK_MS + 2 * LOCK_ASK_MS));
+            [told, word(cluster.decide(1, run, locked))]
+        });
+    }
+}
+
+#[test]
+fn an_abort_outlasts_its_record() {
+    shows(Mutant::AbortUnstamped, ["refused"], ["committed"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        let mut run = cluster.run();
+        run.stamp = Stamp::at(WallMs(cluster.now().wall.0 + 1500));
+        cluster.step(1, Address::record(run.transaction), Step::Ask { run, aborts: true });
+        cluster.until(|cluster| !cluster.stores_key(1));
+        [word(cluster.decide(1, run, run.stamp))]
+    });
+}
+
+#[test]
+fn a_delayed_attempt_is_not_applied_again() {
+    for (bug, delay_ms) in [(Mutant::DecideTwice, 0), (Mutant::LateCommit, REAPED_MS)] {
+        shows(bug, ["1"], ["2"], |planted| {
+            let mut cluster = Cluster::of_three(planted);
+            let add = cluster.call(&TransactionCall::Run(of([Op::increment(key(), 1)])));
+            for at in [2, 3] {
+                let id = cluster.submit(at, &add);
+                cluster.reply(id);
+                cluster.pass(delay_ms);
+            }
+            [cluster.get(1)]
+        });
+    }
+}
+
+#[test]
+fn a_retry_gets_the_first_results() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    let mut add = cluster.call(&TransactionCall::Run(of([Op::increment(key(), 1), Op::get(key())])));
+    let id = cluster.submit(2, &add);
+    let first = cluster.reply(id).unwrap();
+    cluster.put(1, "7");
+    add.attempt += 1;
+    let id = cluster.submit(3, &add);
+    assert_eq!((cluster.reply(id), cluster.get(1)), (Some(first), "7".to_owned()));
+}
+
+#[test]
+fn a_rejected_transaction_stays_rejected_when_it_could_be_applied() {
+    shows(Mutant::RejectWithoutVerdict, ["1"], ["2"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        let add = cluster.call(&TransactionCall::Run(of([Op::increment(key(), 1)])));
+        for (at, value) in [(2, "text"), (3, "1")] {
+            cluster.put(1, value);
+            let id = cluster.submit(at, &add);
+            cluster.reply(id);
+        }
+        [cluster.get(1)]
+    });
+}
+
+#[test]
+fn a_lock_that_comes_again_after_the_commit_writes_nothing() {
+    shows(Mutant::LockAgain, ["1"], ["2"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        let run = cluster.run();
+        let locked = cluster.lock(1, run, &key(), Action::Add(1));
+        assert!(cluster.decide(1, run, locked));
+        cluster.apply(1, run, &key(), locked);
+        cluster.lock(1, run, &key(), Action::Add(1));
+        [cluster.get(1)]
+    });
+}
+
+#[test]
+fn a_late_yield_leaves_the_next_lock_alone() {
+    shows(Mutant::YieldAnyLock, ["a"], ["missing"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        let run = cluster.run();
+        let first = End::Yield(cluster.lock(1, run, &key(), put("a")));
+        cluster.unlock(1, run, &key(), first);
+        let locked = cluster.lock(1, run, &key(), put("a"));
+        cluster.unlock(1, run, &key(), first);
+        assert!(cluster.decide(1, run, locked));
+        [cluster.get(1)]
+    });
+}
+
+#[test]
+fn a_record_stays_until_its_keys_are_unlocked() {
+    shows(Mutant::CloseTooEarly, ["a"], ["missing"], |planted| {
+        let mut cluster = Cluster::reaping_at_once(planted);
+        cluster.loses = |step| matches!(step, Step::Unlock { .. });
+        cluster.ask(4, &TransactionCall::Run(of([Op::put(key(), "a")])));
+        cluster.pass(STUCK_MS - 1000);
+        [cluster.get(1)]
+    });
+}
+
+#[test]
+fn what_dead_coordinators_leave_goes_without_any_request() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    let (committed, undecided, mut enlisted) = (cluster.run(), cluster.run(), cluster.run());
+    let locked = cluster.lock(1, committed, &key(), Action::Delete);
+    assert!(cluster.decide(1, committed, locked));
+    cluster.lock(1, undecided, b"other", put("a"));
+    enlisted.prepares = true;
+    cluster.step(1, Address::directory(enlisted.transaction.keyspace()), Step::Enlist(enlisted));
+    cluster.until(|cluster| (1..=3).all(|at| !cluster.stores_key(at)));
+}
+
+#[test]
+fn the_lock_of_an_unreachable_coordinator_is_broken_at_once() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    let (run, start) = (cluster.run(), cluster.now().mono);
+    cluster.lock(1, run, &key(), put("a"));
+    cluster.connect(&[1, 2]);
+    assert_eq!((cluster.put(1, "b"), cluster.now().mono), ("applied".to_owned(), start));
+}
+
+#[test]
+fn transactions_that_meet_wait_for_each_other() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    let start = cluster.now().mono;
+    let ids = [(1, ["x", "y", "z"]), (2, ["z", "y", "x"]), (3, ["y", "z", "x"])].map(|(at, keys)| {
+        let add = cluster.call(&TransactionCall::Run(of(keys.map(|key| Op::increment(key, 1)))));
+        cluster.submit(at, &add)
+    });
+    let mut sums = ids.map(|id| {
+        let results = cluster.reply(id).unwrap().results().unwrap();
+        [0, 1, 2].map(|at| results.ops[at].number)
+    });
+    sums.sort_unstable();
+    assert_eq!((sums, cluster.now().mono), ([[1; 3], [2; 3], [3; 3]], start));
+}

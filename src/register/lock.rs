@@ -1,0 +1,134 @@
+//! The steps of a transaction on one of its keys: try its part, lock, and unlock with or without its writes.
+
+use super::action::integer;
+use super::hold::{Hold, Holder, Lock};
+use super::{Register, Rules};
+use crate::limits::VALUE_BYTES_MAX;
+use crate::mutant::Mutant;
+use crate::types::Stamp;
+use crate::wire::client::{Action, OpResult, Status, Test};
+use crate::wire::peer::{Branch, End, Part, PartOp, Run, StepReply, Trial};
+use bytes::Bytes;
+
+impl Register {
+    /// Whether its value is known to be the current one.
+    #[must_use]
+    pub fn is_readable(&self, holder: Holder, rules: &Rules) -> bool {
+        self.lock().is_none() || holder != Holder::Unknown || rules.planted.is(Mutant::IgnoreLocks)
+    }
+
+    /// Whether it has a lifetime, or gets one when its lock is committed.
+    #[must_use]
+    pub fn needs_time(&self) -> bool {
+        let sets_lifetime = |op: &PartOp| op.ttl_ms.is_some() || matches!(op.action, Some(Action::Expire(_)));
+        self.expiry.is_some()
+            || self
+                .lock()
+                .is_some_and(|lock| lock.writes.then.iter().chain(&lock.writes.otherwise).any(sets_lifetime))
+    }
+
+    pub(super) fn peek(&self, part: &Part, holder: Holder, rules: &Rules) -> Option<StepReply> {
+        self.is_readable(holder, rules).then(|| self.try_part(part, self.changed, rules))
+    }
+
+    pub(super) fn take_lock(
+        &mut self,
+        run: Run,
+        part: &Part,
+        waits: bool,
+        holder: Holder,
+        rules: &Rules,
+    ) -> Option<StepReply> {
+        let stamp = match self.lock() {
+            Some(lock) if lock.run.number == run.number => lock.stamp,
+            Some(lock) if holder == Holder::Prepared => {
+                return Some(StepReply::Blocked(lock.run.transaction));
+            }
+            Some(_) => return (!waits).then_some(StepReply::Busy),
+            None => {
+                let only_writes = |ops: &[PartOp]| ops.iter().filter(|op| op.writes()).cloned().collect();
+                let (then, otherwise) = (only_writes(&part.then), only_writes(&part.otherwise));
+                let (stamp, writes) =
+                    (self.next_stamp(Stamp(0), rules), Part { tests: Vec::new(), then, otherwise });
+                self.set_hold(Some(Hold::Lock(Lock { run, stamp, writes })), Stamp(0), rules);
+                stamp
+            }
+        };
+        Some(self.try_part(part, stamp, rules))
+    }
+
+    pub(super) fn unlock(&mut self, run: u64, end: End, rules: &Rules) -> StepReply {
+        let is_meant = |hold: &mut Box<Hold>| match (&**hold, end) {
+            (Hold::Lock(lock), End::Yield(stamp)) if !rules.planted.is(Mutant::YieldAnyLock) => {
+                (lock.run.number, lock.stamp) == (run, stamp)
+            }
+            (Hold::Lock(lock), _) => lock.run.number == run,
+            (Hold::Aborted(_) | Hold::Decided(_) | Hold::Directory(_), _) => false,
+        };
+        let Some(Hold::Lock(lock)) = self.hold.take_if(is_meant).map(|hold| *hold) else {
+            return StepReply::Done;
+        };
+        let mut floor = Stamp(0);
+        // A lock above the commit's version was set by a late message, after the writes had been applied.
+        if let End::Commit(commit) = end
+            && (lock.stamp < commit.version || rules.planted.is(Mutant::LockAgain))
+        {
+            self.run_ops(lock.writes.branch(commit.succeeded), commit.version, rules);
+            floor = commit.version;
+        }
+        self.set_hold(None, floor, rules);
+        StepReply::Done
+    }
+
+    fn try_part(&self, part: &Part, stamp: Stamp, rules: &Rules) -> StepReply {
+        let branch = |ops: &[PartOp]| {
+            let (value, expiry, version) = (self.value.clone(), self.expiry, self.version);
+            Register { value, expiry, version, ..Register::default() }.run_ops(
+                ops,
+                Branch::NEW_VERSION,
+                rules,
+            )
+        };
+        StepReply::Tried(Trial {
+            stamp,
+            version: self.version,
+            holds: part.tests.iter().all(|test| self.passes(test)),
+            then: branch(&part.then),
+            otherwise: branch(&part.otherwise),
+        })
+    }
+
+    fn passes(&self, test: &Test) -> bool {
+        match *test {
+            Test::Exists(exists) => self.value.is_some() == exists,
+            Test::Version { relation, version } => relation.holds(Some(self.version.cmp(&version))),
+            Test::Value { relation, ref value } => {
+                relation.holds(self.value.as_ref().map(|held| held.cmp(value)))
+            }
+            Test::Number { relation, number } => {
+                relation.holds(self.value.as_deref().map_or(Some(0), integer).map(|held| held.cmp(&number)))
+            }
+        }
+    }
+
+    /// Applies operations until one fails. No failure depends on the time, so a commit does what its trial did.
+    fn run_ops(&mut self, ops: &[PartOp], version: Stamp, rules: &Rules) -> Branch {
+        let (mut results, mut read_bytes) = (Vec::with_capacity(ops.len()), 0);
+        for op in ops {
+            let existed = self.value.is_some();
+            let (number, value) =
+                match op.action.as_ref().map(|action| self.act(action, op.ttl_ms, version, rules)) {
+                    None => (0, self.value.clone()),
+                    Some(Ok(number)) => (number, None),
+                    Some(Err(Status::Missing)) => (0, None),
+                    Some(Err(status)) => return Branch { results, failure: Some(status) },
+                };
+            read_bytes += value.as_ref().map_or(0, Bytes::len);
+            if read_bytes > VALUE_BYTES_MAX {
+                break;
+            }
+            results.push(OpResult { existed, version: self.version, number, value });
+        }
+        Branch { results, failure: None }
+    }
+}

@@ -1,0 +1,375 @@
+//! The steps of a transaction: what its coordinator asks of the leader of one register, and the replies
+//! (`docs/transaction-protocol.md`). Every step may be repeated, and may arrive late.
+
+use crate::limits::{
+    CARRIED_BYTES_MAX, KEY_BYTES_MAX, PREPARED_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX,
+};
+use crate::types::{Key, KeyspaceId, NodeId, RequestId, Stamp, WallMs};
+use crate::wire::client::{Action, InDoubt, OpResult, Reason, Status, Test, TransactionId};
+use crate::wire::codec::{DecodeError, Reader, Writer};
+use crate::wire::field::{Field, List, Max, NoneIsZero};
+use crate::wire::layout::{enums, structs};
+use bytes::Bytes;
+use std::sync::Arc;
+
+/// A register.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Address {
+    /// Its strong keyspace.
+    pub keyspace: KeyspaceId,
+    /// Its key.
+    pub key: Key,
+}
+
+/// Matches a reply to its step.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct StepId {
+    /// The sender's row.
+    pub row: RequestId,
+    /// The step's position among those of the row.
+    pub at: u16,
+}
+
+/// A step on its way to a leader.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StepRequest {
+    /// For the reply.
+    pub id: StepId,
+    /// The register.
+    pub address: Address,
+    /// What is asked.
+    pub step: Step,
+}
+
+/// One coordinator's try at a transaction. Locks belong to a run, and at most one run of a transaction commits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Run {
+    /// Random.
+    pub number: u64,
+    /// The transaction, which names its record.
+    pub transaction: TransactionId,
+    /// The client's stamp, equal in all runs.
+    pub stamp: Stamp,
+    /// The coordinator.
+    pub node: NodeId,
+    /// It is to be decided by hand.
+    pub prepares: bool,
+}
+
+/// What a transaction does with one of its keys.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Part {
+    /// Its comparisons.
+    pub tests: Vec<Test>,
+    /// Its operations if the transaction succeeds.
+    pub then: Vec<PartOp>,
+    /// Those if it does not.
+    pub otherwise: Vec<PartOp>,
+}
+
+/// An operation of a [`Part`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PartOp {
+    /// `None` for a get.
+    pub action: Option<Action>,
+    /// The lifetime of a value that it creates.
+    pub ttl_ms: Option<u64>,
+}
+
+/// What is asked of a register.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Step {
+    /// Of a key: try a part that only reads, without a lock.
+    Peek(Arc<Part>),
+    /// Of a key: lock it, keep the part's writes, and try the part.
+    Lock {
+        /// The holder.
+        run: Run,
+        /// What it does with the key.
+        part: Arc<Part>,
+        /// Wait for another run's lock, instead of replying [`StepReply::Busy`].
+        waits: bool,
+    },
+    /// Of a key: remove this run's lock.
+    Unlock {
+        /// The run's number.
+        run: u64,
+        /// Why.
+        end: End,
+    },
+    /// Of a key: which run holds it?
+    Inspect,
+    /// Of a record: store this verdict, unless there is one or its run is aborted.
+    Decide(Arc<Verdict>),
+    /// Of a record: what has become of this run?
+    Ask {
+        /// The run.
+        run: Run,
+        /// Abort it unless the transaction is decided.
+        aborts: bool,
+    },
+    /// Of a record: its verdict with the client's reply, if it has one.
+    Recall,
+    /// Of a record: commit the prepared transaction, or abort it.
+    Resolve {
+        /// Which of the two.
+        commits: bool,
+    },
+    /// Of a record: add a voter to the prepared transaction, if that has this digest.
+    Join {
+        /// Of the voter's request.
+        digest: u64,
+        /// The voter.
+        node: NodeId,
+    },
+    /// Of a record: all keys are unlocked, so it may be reaped.
+    Close,
+    /// Of a directory: add a run that is about to be prepared.
+    Enlist(Run),
+    /// Of a directory: remove the run with this number.
+    Delist(u64),
+    /// Of a directory: its runs.
+    List,
+}
+
+/// Why a lock is removed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum End {
+    /// Its run will never commit.
+    Abort,
+    /// Its run waits for a lower key, and will lock this one again. Only the lock with this stamp is meant.
+    Yield(Stamp),
+    /// Its run has committed.
+    Commit(Commit),
+}
+
+/// What each key must know of a commit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Commit {
+    /// The version of the new values. It is above the stamps of all locks that the run held.
+    pub version: Stamp,
+    /// Which branch applies.
+    pub succeeded: bool,
+}
+
+/// The decision on a transaction, as its record keeps it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Verdict {
+    /// The run that decided.
+    pub run: Run,
+    /// `None` if nothing is written.
+    pub commit: Option<Commit>,
+    /// The keys that may still need the verdict.
+    pub keys: Vec<Address>,
+    /// The encoded reply to the client, for its retries.
+    pub reply: Bytes,
+    /// If the transaction was prepared.
+    pub prepared: Option<Prepared>,
+}
+
+/// The state of a prepared transaction.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Prepared {
+    /// Whether it was committed; `None` while it waits.
+    pub is_committed: Option<bool>,
+    /// When it was prepared, in the cluster's time.
+    pub at: WallMs,
+    /// Of the request, by which another voter's is recognised.
+    pub digest: u64,
+    /// The nodes that have voted for it.
+    pub voters: Vec<NodeId>,
+}
+
+/// The reply to a [`Step`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum StepReply {
+    /// Nothing is left to do.
+    Done,
+    /// The part was tried.
+    Tried(Trial),
+    /// Another run holds the key, the directory is full, or the record is not the one to join.
+    Busy,
+    /// This prepared transaction holds the key.
+    Blocked(TransactionId),
+    /// This run holds the key.
+    Holder(Run),
+    /// The record has no verdict.
+    Undecided {
+        /// The run that was named can never commit.
+        is_aborted: bool,
+    },
+    /// The record's verdict.
+    Decided(Arc<Verdict>),
+    /// The record may have been reaped, or the stamp is in the future. This one would do.
+    WrongClock(Stamp),
+    /// The runs of a directory, each with the time at which it was added.
+    Listed(Vec<(Run, WallMs)>),
+    /// It has waited for a lock until its deadline. Ask the same node again.
+    Waited,
+    /// This node cannot serve it now. It may have been applied.
+    Refused(Reason),
+}
+
+/// What a [`Part`] would do to its key.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Trial {
+    /// The stamp of the lock or, without one, of the register's last change.
+    pub stamp: Stamp,
+    /// The key's version.
+    pub version: u64,
+    /// Whether the part's comparisons hold.
+    pub holds: bool,
+    /// The results of [`Part::then`].
+    pub then: Branch,
+    /// Those of [`Part::otherwise`].
+    pub otherwise: Branch,
+}
+
+/// The results of operations on one key, up to the first that fails.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Branch {
+    /// A new value has the version [`Branch::NEW_VERSION`].
+    pub results: Vec<OpResult>,
+    /// Why the next operation fails. Results that end early without it have become too large.
+    pub failure: Option<Status>,
+}
+
+impl Branch {
+    /// Stands for the version of the commit, which is not known yet.
+    pub const NEW_VERSION: Stamp = Stamp(u64::MAX);
+}
+
+impl PartOp {
+    /// Whether it may change its key.
+    #[must_use]
+    pub fn writes(&self) -> bool {
+        !matches!(self.action, None | Some(Action::Ttl))
+    }
+}
+
+impl Part {
+    /// The operations of one branch.
+    #[must_use]
+    pub fn branch(&self, succeeded: bool) -> &[PartOp] {
+        if succeeded { &self.then } else { &self.otherwise }
+    }
+
+    /// About as many bytes as its encoding has.
+    fn bytes(&self) -> usize {
+        let compared =
+            self.tests.iter().map(|test| if let Test::Value { value, .. } = test { value.len() } else { 0 });
+        let written = self.then.iter().chain(&self.otherwise).map(|op| match &op.action {
+            Some(Action::Put(value) | Action::Append(value)) => value.len(),
+            Some(_) | None => 0,
+        });
+        compared.chain(written).map(|bytes| bytes + ITEM_BYTES).sum()
+    }
+}
+
+impl Verdict {
+    /// What the locks of a run must do; `None` while it is prepared and waits.
+    #[must_use]
+    pub fn end_of(&self, run: u64) -> Option<End> {
+        let commits =
+            run == self.run.number && self.prepared.as_ref().map_or(Some(true), |it| it.is_committed)?;
+        Some(self.commit.filter(|_| commits).map_or(End::Abort, End::Commit))
+    }
+
+    fn bytes(&self) -> usize {
+        self.reply.len() + self.keys.iter().map(|address| address.key.len() + ITEM_BYTES).sum::<usize>()
+    }
+}
+
+/// About what one item of a list takes without its key and value.
+const ITEM_BYTES: usize = 24;
+
+impl StepRequest {
+    /// About as many bytes as its encoding has.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let payload = match &self.step {
+            Step::Peek(part) | Step::Lock { part, .. } => part.bytes(),
+            Step::Decide(verdict) => verdict.bytes(),
+            _ => 0,
+        };
+        self.address.key.len() + payload
+    }
+}
+
+impl StepReply {
+    /// About as many bytes as its encoding has.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        match self {
+            StepReply::Tried(Trial { then, otherwise, .. }) => {
+                let results = then.results.iter().chain(&otherwise.results);
+                results.map(|result| result.value.as_ref().map_or(0, Bytes::len) + ITEM_BYTES).sum()
+            }
+            StepReply::Decided(verdict) => verdict.bytes(),
+            StepReply::Listed(runs) => runs.len() * 2 * ITEM_BYTES,
+            _ => 0,
+        }
+    }
+}
+
+/// The form of a directory's runs.
+pub(crate) type Runs = List<PREPARED_MAX>;
+type Ops = List<TRANSACTION_OPS_MAX>;
+
+structs! {
+    Address { keyspace, key: Max<KEY_BYTES_MAX> }
+    StepRequest { id, address, step }
+    Run { number, transaction, stamp, node, prepares }
+    Part { tests: Ops, then: Ops, otherwise: Ops }
+    PartOp { action, ttl_ms: NoneIsZero }
+    Commit { version, succeeded }
+    Verdict { run, commit, keys: List<TRANSACTION_KEYS_MAX>, reply: Max<CARRIED_BYTES_MAX>, prepared }
+    Prepared { is_committed, at, digest, voters: List<{ InDoubt::VOTERS_MAX }> }
+    Trial { stamp, version, holds, then, otherwise }
+    Branch { results: Ops, failure }
+}
+
+enums! {
+    Step, "step" {
+        0 => Peek(part),
+        1 => Lock { run, part, waits },
+        2 => Unlock { run, end },
+        3 => Inspect,
+        4 => Decide(verdict),
+        5 => Ask { run, aborts },
+        6 => Recall,
+        7 => Resolve { commits },
+        8 => Join { digest, node },
+        9 => Close,
+        10 => Enlist(run),
+        11 => Delist(run),
+        12 => List,
+    }
+    End, "end" { 0 => Abort, 1 => Yield(stamp), 2 => Commit(commit) }
+    StepReply, "step reply" {
+        0 => Done,
+        1 => Tried(trial),
+        2 => Busy,
+        3 => Blocked(holder),
+        4 => Holder(run),
+        5 => Undecided { is_aborted },
+        6 => Decided(verdict),
+        7 => WrongClock(stamp),
+        8 => Listed(runs: Runs),
+        9 => Waited,
+        10 => Refused(reason),
+    }
+}
+
+impl Field for StepId {
+    const BYTES_MIN: usize = 8 + 2;
+
+    fn write(&self, out: &mut Writer) {
+        out.u64(self.row.0);
+        out.u16(self.at);
+    }
+
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        Ok(Self { row: RequestId(reader.u64()?), at: reader.u16()? })
+    }
+}
