@@ -11,7 +11,7 @@
 //! still needs it, it is *pinned*. Its expiry is then only inside, where compaction does not act on it.
 //!
 //! ```text
-//! value    | version | last command | horizon | bytes of receipts u16 | receipt ... | expiry u64 | hold | the client's |
+//! value    | the same head | bytes of receipts u16 | receipt ... | expiry u64 | hold | the client's value |
 //! ```
 //! So log, index, cache, compaction, moves and anti-entropy need no second kind of entry, and the index alone shows
 //! a register's age, its value's length, and whether it is dead.

@@ -75,7 +75,7 @@ impl Phase {
             StepReply::Refused(_) | StepReply::Waited if !is_awaited => return false,
             StepReply::Refused(reason) => self.pause(at, reason, env),
             StepReply::Waited => self.send(at, outbox, env),
-            // It would be taken to mean that the verdict was never stored, which another copy of the step may have done.
+            // It would say that the verdict was never stored, but another copy of the step may have stored it.
             StepReply::WrongClock(_) if errand.sends > 1 => self.fail(Reason::Unconfirmed),
             reply => {
                 (errand.state, self.unanswered) = (State::Answered(reply), self.unanswered - 1);
@@ -106,7 +106,7 @@ impl Phase {
                 State::Paused => self.send(at, outbox, env),
                 State::Sent(node, sent) if node == env.me() || now < sent.after_ms(FORWARD_HOP_MS) => {}
                 State::Sent(node, _) => {
-                    // A leader that is heard from keeps the step. While that waits for a lock, only probes may be heard.
+                    // A leader that is heard from keeps the step. During a wait for a lock it may only answer probes.
                     let may_wait = matches!(errand.step, Step::Lock { waits: true, .. } | Step::Peek(_));
                     let is_silent = u64::from(env.silence_ms(node)) >= FORWARD_HOP_MS << u8::from(may_wait);
                     errand.failures = errand.failures.saturating_add(is_silent.into());
