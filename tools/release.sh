@@ -76,6 +76,7 @@ done
 for pipeline in 1 16; do
   train strong --fill --routing direct --pipeline "$pipeline" --duration 2
 done
+train strong --txn-keys 4 --ratio 0.2 --pipeline 4 --duration 2
 # Workload f writes with the context of a read.
 for keyspace in os siblings; do
   train "$keyspace" --fill --workload f --distribution uniform --pipeline 16 --duration 3

@@ -34,7 +34,7 @@ impl Cluster {
     /// # Errors
     /// The cluster cannot serve it, or not with the quorums asked for.
     pub fn keyspace(&self, settings: &Settings) -> Result<KeyspaceSettings, Failure> {
-        let Some((_, keyspace)) = self.table.keyspace(&settings.keyspace) else {
+        let Some((id, keyspace)) = self.table.keyspace(&settings.keyspace) else {
             return Err(Failure::Usage(format!(
                 "there is no keyspace '{}'; see `gtstore keyspace list`, or make it with `gtstore keyspace create`",
                 settings.keyspace
@@ -46,6 +46,10 @@ impl Cluster {
                 self.table.present().count(),
                 self.table.n
             )));
+        }
+        if settings.txn_keys.is_some() && !id.is_strong() {
+            let text = format!("--txn-keys needs a strong keyspace, and '{}' is eventual", keyspace.name);
+            return Err(Failure::Usage(text));
         }
         let n = keyspace.settings.n;
         if settings.r > n || settings.w > n {

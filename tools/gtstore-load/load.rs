@@ -156,7 +156,7 @@ struct InFlight {
     tried: Instant,
     /// Outstanding replies.
     awaited: u32,
-    /// Set when its write is first sent.
+    /// Set when its write is first sent. A transaction travels as a write, even if it only reads.
     write: Option<NamedWrite>,
     attempt: u8,
 }
@@ -213,7 +213,8 @@ impl Load {
                 settings.spread,
                 settings.keys,
                 settings.value_bytes,
-            ),
+            )
+            .in_transactions(settings.txn_keys),
             is_exhausted: false,
             data: Data::new(&settings.key_prefix, settings.value_bytes.1),
             messages: Messages::new(settings, &keyspace),

@@ -9,7 +9,8 @@ use crate::keys::Spread;
 use crate::workload::{Mix, OpKind, ycsb};
 use getopts::Matches;
 use gtstore::limits::{
-    CONNECTIONS_MAX, KEY_BYTES_MAX, REPLICAS_MAX, REQUEST_TTL_MS, REQUEST_TTL_MS_MAX, VALUE_BYTES_MAX,
+    CONNECTIONS_MAX, KEY_BYTES_MAX, REPLICAS_MAX, REQUEST_TTL_MS, REQUEST_TTL_MS_MAX, TRANSACTION_KEYS_MAX,
+    VALUE_BYTES_MAX,
 };
 use gtstore::shell::args::{addr_list, size, value};
 use gtstore::shell::random;
@@ -30,6 +31,8 @@ pub const WORKERS_MAX: usize = 1 << 20;
 const RATE_MAX: u64 = 1_000_000;
 /// Digits of the largest key number.
 const NUMBER_BYTES_MAX: usize = 20;
+/// An upper bound on the bytes of a transaction for each key, beyond its prefix, its keyspace's name and its value.
+const TRANSACTION_OP_BYTES_MAX: usize = 64;
 /// Number of rates in a `LOW-HIGH` sweep, including both ends.
 const SWEEP_STEPS: u64 = 10;
 /// Maximum rates in a sweep, since each needs its own histograms.
@@ -50,6 +53,8 @@ pub struct Settings {
     pub rates: Vec<u64>,
     /// The mix of operations.
     pub mix: Mix,
+    /// The keys of each get and put, if those are transactions.
+    pub txn_keys: Option<u32>,
     /// The key distribution.
     pub spread: Spread,
     /// Bytes of the smallest and of the largest value.
@@ -154,6 +159,7 @@ impl Settings {
             until: until(matches)?,
             rates: rates(matches)?,
             mix,
+            txn_keys: matches.opt_present("txn-keys").then(|| value(matches, "txn-keys", 0)).transpose()?,
             spread,
             value_bytes: value_bytes(matches)?,
             ttl_ms: matches.opt_present("ttl-ms").then(|| value(matches, "ttl-ms", 0)).transpose()?,
@@ -214,6 +220,21 @@ impl Settings {
         let prefix_max = KEY_BYTES_MAX - NUMBER_BYTES_MAX;
         if self.key_prefix.len() > prefix_max {
             return Err(format!("--key-prefix has at most {prefix_max} bytes"));
+        }
+        if let Some(keys) = self.txn_keys {
+            within("txn-keys", keys.into(), 1, self.keys.min(TRANSACTION_KEYS_MAX as u64))?;
+            if self.mix.iter().any(|part| !matches!(part.0, OpKind::Get | OpKind::Put)) {
+                return Err(
+                    "--txn-keys goes with gets and puts only: --ratio, or --workload a to c".to_owned()
+                );
+            }
+            let op_bytes =
+                TRANSACTION_OP_BYTES_MAX + self.key_prefix.len() + self.keyspace.len() + self.value_bytes.1;
+            if keys as usize * op_bytes > VALUE_BYTES_MAX {
+                return Err(format!(
+                    "a transaction has at most {VALUE_BYTES_MAX} bytes; lower --txn-keys or --value-bytes"
+                ));
+            }
         }
         Ok(self)
     }

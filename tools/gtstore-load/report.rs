@@ -60,7 +60,7 @@ pub fn head(settings: &Settings, cluster: &Cluster, keyspace: &KeyspaceSettings)
     let (low, high) = settings.value_bytes;
     format!(
         "{} nodes, keyspace {} ({}n {n}, r {}, w {}{}, {durability}); {} connections x {}, {}; \
-         {}, {}, {} keys ({}), values of {} bytes, seed {}",
+         {}, {}{}, {} keys ({}), values of {} bytes, seed {}",
         cluster.targets(settings.routing).len(),
         name_of(&settings.keyspace),
         if cluster.table.keyspace(&settings.keyspace).is_some_and(|(id, _)| id.is_strong()) {
@@ -79,6 +79,7 @@ pub fn head(settings: &Settings, cluster: &Cluster, keyspace: &KeyspaceSettings)
             Until::Elapsed(duration) => format!("{} s", duration.as_secs_f64()),
         },
         mix.join(", "),
+        settings.txn_keys.map(|keys| format!(", each a transaction of {keys} keys")).unwrap_or_default(),
         settings.keys,
         settings.spread.name(),
         if low == high { low.to_string() } else { format!("{low} to {high}") },

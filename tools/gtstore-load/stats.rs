@@ -38,7 +38,7 @@ pub enum Trouble {
     DiskFull,
     /// Too few copies are readable.
     Unreadable,
-    /// The key has the maximum number of siblings.
+    /// The key has the maximum number of siblings, or a prepared transaction holds it.
     Conflict,
     /// The request is invalid: it exceeds a limit, or has a bad quorum or keyspace.
     Rejected,

@@ -17,6 +17,7 @@
 
 use crate::keys::{Chance, Chooser, Spread};
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::vec;
 
 /// The most keys that a scan reads, as in YCSB; each scan has from 1 to this many.
@@ -29,10 +30,19 @@ pub struct Op {
     pub kind: OpKind,
     /// The key's number.
     pub key: u64,
-    /// Number of consecutive keys: 1, except for a scan.
+    /// Number of consecutive keys: 1, except for a scan or a transaction.
     pub keys: u32,
+    /// Whether its keys are read or written in one transaction.
+    pub is_transaction: bool,
     /// Size of the value, if one is written.
     pub value_bytes: usize,
+}
+
+impl Op {
+    /// The numbers of its keys.
+    pub fn numbers(&self) -> Range<u64> {
+        self.key..self.key + u64::from(self.keys)
+    }
 }
 
 /// A kind of operation.
@@ -108,6 +118,8 @@ pub struct Workload {
     work: Work,
     chance: Chance,
     mix: Mix,
+    /// The keys of each operation of the mix, if those are transactions.
+    txn_keys: Option<u32>,
     chooser: Chooser,
     /// Smallest and largest size of a value.
     value_bytes: (usize, usize),
@@ -126,12 +138,18 @@ impl Workload {
             work: Work::Mix,
             chance: Chance(seed),
             mix,
+            txn_keys: None,
             chooser: Chooser::new(spread, keys),
             value_bytes,
             keys,
             next_key: keys,
             ended: BTreeSet::new(),
         }
+    }
+
+    /// Makes the operations of the mix transactions of this many keys, which is at most the number of all keys.
+    pub fn in_transactions(self, txn_keys: Option<u32>) -> Self {
+        Self { txn_keys, ..self }
     }
 
     /// Switches to other work. The random sequence continues.
@@ -160,7 +178,9 @@ impl Workload {
         let (low, high) = self.value_bytes;
         let is_drawn = kind.writes() && low < high;
         let more = if is_drawn { self.chance.below((high - low + 1) as u64) } else { 0 };
-        Some(Op { kind, key, keys: keys as u32, value_bytes: low + more as usize })
+        let op = Op { kind, key, keys: keys as u32, is_transaction: false, value_bytes: low + more as usize };
+        let Some(keys) = self.txn_keys.filter(|_| matches!(self.work, Work::Mix)) else { return Some(op) };
+        Some(Op { key: key % (self.keys + 1 - u64::from(keys)), keys, is_transaction: true, ..op })
     }
 
     fn take_key(&mut self) -> u64 {
@@ -234,6 +254,17 @@ mod tests {
         assert_eq!(sizes, (10..=20).collect());
         let scans: BTreeSet<_> = ops.iter().filter(|op| op.kind == OpKind::Scan).map(|op| op.keys).collect();
         assert_eq!(scans, (1..=100).collect());
+    }
+
+    #[test]
+    fn transactions_use_all_keys_and_no_other_but_do_not_fill() {
+        let mut workload =
+            workload(1, vec![(OpKind::Put, 1.0)], Spread::Uniform, 10).in_transactions(Some(4));
+        let ops: Vec<_> = (0..100).map(|_| workload.next_op().unwrap()).collect();
+        assert!(ops.iter().all(|op| op.is_transaction && op.keys == 4));
+        assert_eq!(ops.iter().flat_map(Op::numbers).collect::<BTreeSet<_>>(), (0..10).collect());
+        workload.turn_to(Work::Fill);
+        assert!(workload.next_op().is_some_and(|op| !op.is_transaction && op.keys == 1));
     }
 
     #[test]

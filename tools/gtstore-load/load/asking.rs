@@ -148,7 +148,7 @@ impl Load {
         let ttl_ms = self.timeout_ms.saturating_sub(spent_ms).max(1);
         let time_left = TimeLeft { ttl_ms, sent_us: now.mono.0 };
         let is_write = match new.op.kind {
-            OpKind::Get | OpKind::Scan => false,
+            OpKind::Get | OpKind::Scan => new.op.is_transaction,
             OpKind::Put | OpKind::Insert => true,
             OpKind::Modify => row.seen.is_some(),
         };
@@ -165,7 +165,12 @@ impl Load {
             new.write = Some(NamedWrite { name, stamp, horizon: self.horizon });
         }
         let writing = new.write.map(|write| Writing {
-            value: self.data.value(&key, write.stamp.0, new.op.value_bytes),
+            value: if new.op.is_transaction {
+                self.messages.transaction(&mut self.data, new.op, write.stamp)
+            } else {
+                self.data.value(&key, write.stamp.0, new.op.value_bytes)
+            },
+            is_transaction: new.op.is_transaction,
             context: row.seen.clone(),
             op: (write.name, new.attempt),
             stamp: write.stamp,
@@ -175,13 +180,13 @@ impl Load {
             return false;
         }
         // The rest of a scan uses the same connection. The node forwards keys that it does not own.
-        for part in 1..new.op.keys {
+        let awaited = if new.op.is_transaction { 1 } else { new.op.keys };
+        for part in 1..awaited {
             let key = self.data.key(new.op.key + u64::from(part));
             let message = self.messages.fill(time_left, key, false, None);
             self.net.send(conn, request_id(row.generation, worker, part), message);
         }
-        row.in_flight =
-            Some(InFlight { conn: Some(conn), link, tried: now.mono, awaited: new.op.keys, ..new });
+        row.in_flight = Some(InFlight { conn: Some(conn), link, tried: now.mono, awaited, ..new });
         true
     }
 

@@ -4,12 +4,14 @@ use super::asking::parts_of;
 use super::{InFlight, Load};
 use crate::data::write_of;
 use crate::stats::{Done, Trouble};
-use crate::workload::OpKind;
+use crate::workload::{Op, OpKind};
 use gtstore::shell::net::NetEvent;
 use gtstore::types::{ConnId, Instant, Now, RequestId};
 use gtstore::version::Context;
 use gtstore::wire::Message;
-use gtstore::wire::client::{ClientReply, ClientRequest, DataReply, DataResult, Reason, Version};
+use gtstore::wire::client::{
+    ClientReply, ClientRequest, DataReply, DataResult, Reason, TransactionReply, Version,
+};
 use gtstore::wire::decode_table;
 use gtstore::wire::frame::Frame;
 
@@ -99,7 +101,10 @@ impl Load {
         let kind = request.op.kind;
         let key = request.op.key + part;
         match (request.write.is_some(), reply.result) {
-            (true, DataResult::Stored { .. }) => (Done::Right, None),
+            (true, DataResult::Found { values, .. }) if request.op.is_transaction => {
+                (self.judge_transaction(request.op, &values), None)
+            }
+            (true, DataResult::Stored { .. }) if !request.op.is_transaction => (Done::Right, None),
             (false, DataResult::Missing { context }) => (self.check(key, &[], Done::Missing), Some(context)),
             (false, DataResult::Found { values, context }) => {
                 let data = &mut self.data;
@@ -116,11 +121,30 @@ impl Load {
                 }
                 (Done::Failed(Trouble::of(kind, reason)), None)
             }
-            (false, DataResult::Stored { .. })
+            (_, DataResult::Stored { .. })
             | (true, DataResult::Found { .. } | DataResult::Missing { .. }) => {
                 (Done::Failed(Trouble::Wrong), None)
             }
         }
+    }
+
+    /// Classifies the reply to a transaction. A read counts as missing if one of its keys is.
+    fn judge_transaction(&mut self, op: Op, values: &[Version]) -> Done {
+        let results = match TransactionReply::among(values) {
+            Some(TransactionReply::Applied(results)) if results.ops.len() == op.keys as usize => results.ops,
+            Some(TransactionReply::Blocked(_)) => return Done::Failed(Trouble::Conflict),
+            Some(TransactionReply::ResultsTooLarge) => return Done::Failed(Trouble::Rejected),
+            Some(_) | None => return Done::Failed(Trouble::Wrong),
+        };
+        let mut done = Done::Right;
+        for (key, result) in op.numbers().zip(results).filter(|_| !op.kind.writes()) {
+            match result.value {
+                Some(value) if self.data.is_right(key, &value) => {}
+                Some(_) => return Done::Failed(Trouble::Wrong),
+                None => done = Done::Missing,
+            }
+        }
+        done
     }
 
     /// During verification, checks a successful read against the ledger.
@@ -150,9 +174,13 @@ impl Load {
         if request.op.kind == OpKind::Insert {
             self.workload.inserted(request.op.key);
         }
-        if let (Some(ledger), Some(write)) = (&mut self.ledger, request.write) {
+        if let (Some(ledger), Some(write)) = (&mut self.ledger, request.write)
+            && request.op.kind.writes()
+        {
             match done {
-                Done::Right | Done::Missing => ledger.stored(request.op.key, write.horizon),
+                Done::Right | Done::Missing => {
+                    request.op.numbers().for_each(|key| ledger.stored(key, write.horizon));
+                }
                 Done::Failed(_) => ledger.failed(write.stamp.0),
             }
         }

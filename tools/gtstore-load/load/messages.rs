@@ -1,11 +1,15 @@
-//! One reusable message of each kind, so that operations do not allocate.
+//! One reusable message of each kind, so that operations other than transactions do not allocate.
 
+use crate::data::Data;
 use crate::options::Settings;
+use crate::workload;
 use bytes::Bytes;
 use gtstore::ring::KeyspaceSettings;
 use gtstore::types::{OpId, Stamp};
 use gtstore::version::{Content, Context};
-use gtstore::wire::client::{ClientRequest, DataRequest, Terms, Write};
+use gtstore::wire::client::{
+    ClientRequest, Command, DataRequest, Op, Terms, Transaction, TransactionCall, Write,
+};
 use gtstore::wire::peer::TimeLeft;
 
 /// The messages.
@@ -13,6 +17,9 @@ use gtstore::wire::peer::TimeLeft;
 pub struct Messages {
     get: ClientRequest,
     put: ClientRequest,
+    transaction: ClientRequest,
+    keyspace: String,
+    ttl_ms: Option<u64>,
     /// R for normal reads and for verification reads.
     r: (u8, u8),
 }
@@ -22,6 +29,8 @@ pub struct Messages {
 pub struct Writing {
     /// The value.
     pub value: Bytes,
+    /// Whether the value is an encoded transaction.
+    pub is_transaction: bool,
     /// The context that it replaces.
     pub context: Option<Context>,
     /// Its operation id and attempt number.
@@ -52,6 +61,12 @@ impl Messages {
         let r = if settings.r == 0 { keyspace.r } else { settings.r };
         Self {
             get: data(DataRequest::Get { terms: terms(settings.r) }),
+            transaction: data(DataRequest::Put {
+                terms: terms(Command::QUORUM),
+                write: Write { ttl_ms: None, ..write.clone() },
+            }),
+            keyspace: settings.keyspace.clone(),
+            ttl_ms: settings.ttl_ms,
             put: data(DataRequest::Put { terms: terms(settings.w), write }),
             r: (settings.r, r.max((keyspace.n + 1).saturating_sub(w))),
         }
@@ -64,6 +79,22 @@ impl Messages {
         }
     }
 
+    /// The encoded transaction that reads the operation's keys, or writes them.
+    pub fn transaction(&self, data: &mut Data, op: workload::Op, stamp: Stamp) -> Bytes {
+        let ops = op.numbers().map(|number| {
+            let key = data.key(number);
+            if op.kind.writes() {
+                let mut put = Op::put(&key, data.value(&key, stamp.0, op.value_bytes));
+                put.ttl_ms = self.ttl_ms;
+                put
+            } else {
+                Op::get(key)
+            }
+        });
+        let ops = ops.map(|op| op.in_keyspace(&self.keyspace));
+        TransactionCall::Run(ops.fold(Transaction::new(), Transaction::then)).encoded()
+    }
+
     /// The message that reads a key, or writes it.
     pub fn fill(
         &mut self,
@@ -72,7 +103,11 @@ impl Messages {
         direct: bool,
         writing: Option<Writing>,
     ) -> &ClientRequest {
-        let message = if writing.is_some() { &mut self.put } else { &mut self.get };
+        let message = match &writing {
+            Some(Writing { is_transaction: true, .. }) => &mut self.transaction,
+            Some(_) => &mut self.put,
+            None => &mut self.get,
+        };
         if let ClientRequest::Data { time_left: old_worth, request } = message {
             *old_worth = time_left;
             let terms = request.terms_mut();

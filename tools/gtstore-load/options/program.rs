@@ -56,6 +56,12 @@ fn what_is_asked(options: &mut Options) {
              with numbers in a row, all at once",
             "LETTER",
         )
+        .optopt(
+            "",
+            "txn-keys",
+            "make each get and put a transaction of N keys with numbers in a row; needs a strong keyspace",
+            "N",
+        )
         .optopt("", "keys", "how many keys there are to choose from (100000)", "K")
         .optopt(
             "",

@@ -93,6 +93,7 @@ pub fn json(settings: &Settings, outcome: &Outcome) -> Value {
         "distribution": settings.spread.name(),
         "value_bytes": value_bytes,
         "ttl_ms": settings.ttl_ms,
+        "txn_keys": settings.txn_keys,
         "seed": settings.seed,
     });
     told.insert("is_cut".to_owned(), json!(outcome.is_cut));
