@@ -3,13 +3,12 @@
 //! `GTSTORE_EXACT_PERCENT=100 cargo test --release --test system exactly_once -- --nocapture` runs 80,000 appends and
 //! 100,000 increments in each test. The default is 1 % of that.
 
-use super::membership::{change, command, id_of, wait_rest, wait_state};
+use super::membership::{kill_and_replace, leave_for_new};
 use crate::common::cluster::Cluster;
 use crate::common::proxy::Proxy;
 use crate::common::{Stop, from_env, wait_until};
 use gtstore::client::{Action, Command, Condition, ErrorKind, Status, Store, StoreOptions};
-use gtstore::ring::{Change, Durability, MemberState};
-use gtstore::wire::client::ClusterCommand;
+use gtstore::ring::Durability;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -131,30 +130,10 @@ fn commands_are_applied_once_although_connections_are_cut() {
 
 #[test]
 fn commands_are_applied_once_while_each_node_is_killed_and_replaced() {
-    is_exact(|cluster, at| {
-        let dead = id_of(&cluster.nodes[at]);
-        cluster.nodes[at].kill();
-        cluster.add_node(&["--manual"]);
-        let by = id_of(&cluster.nodes[NODES + at]);
-        wait_state(cluster, by, MemberState::Waiting);
-        wait_until("the manager to miss the dead node", || {
-            command(cluster, ClusterCommand::Stage(Change::Replace { dead, by: Some(by) })).ok()
-        });
-        change(cluster, &[]);
-        wait_state(cluster, dead, MemberState::Removed);
-        wait_rest(cluster);
-    });
+    is_exact(kill_and_replace);
 }
 
 #[test]
 fn commands_are_applied_once_while_each_node_leaves_for_a_new_one() {
-    is_exact(|cluster, at| {
-        cluster.add_node(&[]);
-        wait_state(cluster, id_of(&cluster.nodes[NODES + at]), MemberState::Normal);
-        let old = id_of(&cluster.nodes[at]);
-        change(cluster, &[Change::Leave(old)]);
-        wait_state(cluster, old, MemberState::Left);
-        cluster.nodes[at].kill();
-        wait_rest(cluster);
-    });
+    is_exact(leave_for_new);
 }

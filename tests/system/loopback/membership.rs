@@ -66,6 +66,32 @@ pub(crate) fn wait_rest(cluster: &Cluster) {
     });
 }
 
+/// Kills a node, and has a new one take its place.
+pub(crate) fn kill_and_replace(cluster: &mut Cluster, at: usize) {
+    let dead = id_of(&cluster.nodes[at]);
+    cluster.nodes[at].kill();
+    cluster.add_node(&["--manual"]);
+    let by = id_of(cluster.nodes.last().unwrap());
+    wait_state(cluster, by, MemberState::Waiting);
+    wait_until("the manager to miss the dead node", || {
+        command(cluster, ClusterCommand::Stage(Change::Replace { dead, by: Some(by) })).ok()
+    });
+    change(cluster, &[]);
+    wait_state(cluster, dead, MemberState::Removed);
+    wait_rest(cluster);
+}
+
+/// Adds a node, and then has an old one leave.
+pub(crate) fn leave_for_new(cluster: &mut Cluster, at: usize) {
+    cluster.add_node(&[]);
+    wait_state(cluster, id_of(cluster.nodes.last().unwrap()), MemberState::Normal);
+    let old = id_of(&cluster.nodes[at]);
+    change(cluster, &[Change::Leave(old)]);
+    wait_state(cluster, old, MemberState::Left);
+    cluster.nodes[at].kill();
+    wait_rest(cluster);
+}
+
 /// Writes numbers that rise, key by key, and reads each before it is written again.
 struct Load {
     stop: Arc<AtomicBool>,

@@ -23,3 +23,4 @@ mod signals;
 mod spread;
 mod strong;
 mod traces;
+mod transactions;
