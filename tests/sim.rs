@@ -6,7 +6,7 @@
 use gtstore::mutant::{Mutant, Planted};
 use gtstore::sim::overload::overload;
 use gtstore::sim::scale::{ScaleSettings, measure};
-use gtstore::sim::{LeftOut, Report, Settings, StrongReport, run};
+use gtstore::sim::{LeftOut, Report, Settings, StrongReport, TransactionReport, run};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -63,17 +63,27 @@ const STRONG_REGRESSIONS: &[(u64, &str)] = &[
     (7575, "a restored node was a key's only owner by its restored table, and served it"),
 ];
 
-/// Whether runs have a strong keyspace: as their seeds draw it, all of them, or none.
-const DRAWN: Option<bool> = None;
-const STRONG: Option<bool> = Some(true);
-const EVENTUAL: Option<bool> = Some(false);
+/// Whether runs have a strong keyspace, and whether they have transactions. `None` leaves it to their seeds.
+type Kind = (Option<bool>, Option<bool>);
+const DRAWN: Kind = (None, None);
+const EVENTUAL: Kind = (Some(false), Some(false));
+const STRONG: Kind = (Some(true), Some(false));
+const TRANSACTIONS: Kind = (Some(true), Some(true));
 
-fn one(seed: u64, strong: Option<bool>, planted: Planted) -> Report {
-    run(Settings { seed, ops: OPS, strong, planted, left_out: LeftOut::default(), journal: false })
+fn one(seed: u64, (strong, transactions): Kind, planted: Planted) -> Report {
+    run(Settings {
+        seed,
+        ops: OPS,
+        strong,
+        transactions,
+        planted,
+        left_out: LeftOut::default(),
+        journal: false,
+    })
 }
 
 /// Runs seeds on all cores until one of them is broken; gives the broken one of the lowest seed.
-fn first_broken(seeds: impl Iterator<Item = u64>, strong: Option<bool>, planted: Planted) -> Option<Report> {
+fn first_broken(seeds: impl Iterator<Item = u64>, kind: Kind, planted: Planted) -> Option<Report> {
     let seeds: Vec<u64> = seeds.collect();
     let next = AtomicU64::new(0);
     let broken: Mutex<Vec<Report>> = Mutex::new(Vec::new());
@@ -83,7 +93,7 @@ fn first_broken(seeds: impl Iterator<Item = u64>, strong: Option<bool>, planted:
                 while broken.lock().unwrap().is_empty() {
                     let at = usize::try_from(next.fetch_add(1, Ordering::Relaxed)).unwrap();
                     let Some(&seed) = seeds.get(at) else { return };
-                    let report = one(seed, strong, planted);
+                    let report = one(seed, kind, planted);
                     if !report.broken.is_empty() {
                         broken.lock().unwrap().push(report);
                     }
@@ -101,7 +111,11 @@ fn insist(broken: Option<Report>) {
             report.seed,
             report.broken.join("\n  "),
             report.seed,
-            if report.strong.is_some() { "--strong" } else { "--eventual" },
+            match (&report.strong, &report.transactions) {
+                (None, _) => "--eventual",
+                (Some(_), None) => "--strong --no-transactions",
+                (Some(_), Some(_)) => "--transactions",
+            },
         );
     }
 }
@@ -119,8 +133,8 @@ fn seeds_that_once_failed_stay_mended() {
 
 #[test]
 fn the_same_seed_is_the_same_run() {
-    for (seed, strong) in [(1, EVENTUAL), (2, EVENTUAL), (3, STRONG), (4, STRONG)] {
-        let (first, second) = (one(seed, strong, Planted::NONE), one(seed, strong, Planted::NONE));
+    for (seed, kind) in [(1, EVENTUAL), (2, EVENTUAL), (3, STRONG), (4, STRONG), (5, TRANSACTIONS)] {
+        let (first, second) = (one(seed, kind, Planted::NONE), one(seed, kind, Planted::NONE));
         assert_eq!(first.trace_hash, second.trace_hash, "seed {seed}");
         assert_eq!(first.events, second.events, "seed {seed}");
     }
@@ -174,18 +188,29 @@ fn many_seeds_have_a_strong_keyspace_that_mostly_answers_and_is_seldom_excused()
     assert!(sum(|report| report.excused.len()) < sum(|report| report.keys) / 4, "{reports:?}");
 }
 
+#[test]
+fn transactions_mostly_answer_and_are_seldom_excused() {
+    let reports: Vec<TransactionReport> =
+        (0..12).filter_map(|seed| one(seed, TRANSACTIONS, Planted::NONE).transactions).collect();
+    let sum = |of: fn(&TransactionReport) -> usize| reports.iter().map(of).sum::<usize>();
+    assert!(sum(|report| report.outcomes.0) > sum(TransactionReport::calls) / 2, "{reports:?}");
+    assert!(sum(|report| report.committed) > sum(TransactionReport::calls) / 10, "{reports:?}");
+    assert!(sum(|report| report.prepared) > 0 && sum(|report| report.blocked) > 0, "{reports:?}");
+    assert!(sum(|report| report.excused.iter().len()) <= reports.len() / 4, "{reports:?}");
+}
+
 /// Searches all seeds, from the one that caught the bug last. Most changes leave that seed's run alone.
-fn caught(mutant: Mutant, strong: Option<bool>, last_seed: u64) {
-    let broken = first_broken((last_seed..MUTANT_SEEDS).chain(0..last_seed), strong, Planted::one(mutant));
+fn caught(mutant: Mutant, kind: Kind, last_seed: u64) {
+    let broken = first_broken((last_seed..MUTANT_SEEDS).chain(0..last_seed), kind, Planted::one(mutant));
     assert!(broken.is_some(), "{mutant:?} was planted and nothing noticed in {MUTANT_SEEDS} seeds");
 }
 
 /// One test for each planted bug. `gtstore-sim --mutants --seeds 0..2000` finds new seeds when these tests get slow.
 macro_rules! planted {
-    ($strong:ident; $($test:ident: $mutant:ident, $seed:literal;)*) => {$(
+    ($kind:ident; $($test:ident: $mutant:ident, $seed:literal;)*) => {$(
         #[test]
         fn $test() {
-            caught(Mutant::$mutant, $strong, $seed);
+            caught(Mutant::$mutant, $kind, $seed);
         }
     )*};
 }

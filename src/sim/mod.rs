@@ -20,6 +20,7 @@
 //! | `workload` | client calls and their history |
 //! | `checks` | consistency checks on a history, independent of the code under test |
 //! | `strong` | the clients of a strong keyspace, and the check that each key is linearizable |
+//! | `transactions` | the clients that run transactions, and the checks of their lists, bank and decisions |
 //! | `staleness` | how soon reads see a write, measured and computed |
 //! | `overload` | goodput under overload |
 //! | `scale` | traffic of large clusters, idle and during membership changes |
@@ -41,6 +42,7 @@ pub mod scale;
 pub mod staleness;
 mod strong;
 mod swarm;
+mod transactions;
 mod weather;
 mod workload;
 mod world;
@@ -50,4 +52,5 @@ pub use disk::{DiskCall, Replay, SimDisk};
 pub use rng::Rng;
 pub use run::{Report, Settings, Shape, run};
 pub use strong::{Excuse, StrongReport};
+pub use transactions::TransactionReport;
 pub use weather::{Fault, LeftOut};

@@ -6,6 +6,7 @@ mod evicting;
 mod leaving;
 mod rebuilds;
 mod strong;
+mod transactions;
 
 use super::boot::{open_manager, open_node};
 use super::checks::check;
@@ -15,6 +16,7 @@ use super::process::{ProcId, Running};
 use super::rng::Rng;
 use super::strong::{Strong, StrongReport};
 use super::swarm::{Mix, Space, Tuning, draw_spaces, draw_zones, thin_out};
+use super::transactions::{TransactionReport, Transactions};
 use super::weather::{Fault, LeftOut, Weather};
 use super::workload::{Driver, History, Told};
 use super::world::{MANAGER, Outside, World};
@@ -34,6 +36,8 @@ pub struct Settings {
     pub ops: usize,
     /// Whether the run has a strong keyspace; `None` leaves that to the seed.
     pub strong: Option<bool>,
+    /// Whether a run with a strong keyspace also has transactions; `None` leaves that to the seed.
+    pub transactions: Option<bool>,
     /// A planted bug.
     pub planted: Planted,
     /// Faults to draw but skip.
@@ -66,6 +70,8 @@ pub struct Report {
     pub shape: Shape,
     /// Its strong keyspace, if it had one.
     pub strong: Option<StrongReport>,
+    /// Its transactions, if it had any.
+    pub transactions: Option<TransactionReport>,
     /// Calls made in eventual keyspaces.
     pub ops: usize,
     /// Writes acknowledged, reads answered, writes of unknown outcome, calls that failed.
@@ -94,6 +100,8 @@ const FORM_US: u64 = 20_000_000;
 const HEAL_US: u64 = 60_000_000;
 /// Beside a strong keyspace, eventual ones get one in this many calls.
 const EVENTUAL_ONE_IN: usize = 4;
+/// Transactions add one call to this many.
+const TRANSACTIONS_ONE_IN: usize = 4;
 /// The time between the calls of a crowd. A run then lasts about as long as with a quarter of the clients.
 const CROWD_BEAT_US: u64 = 150_000;
 /// Number of recent calls whose copies are counted before each fault.
@@ -122,6 +130,7 @@ struct Run {
     drivers: Vec<Driver>,
     history: History,
     strong: Option<Strong>,
+    transactions: Option<Transactions>,
     broken: Vec<String>,
     quarantines: Quarantines,
     /// The eviction delay for managers started from now on.
@@ -180,6 +189,8 @@ impl Run {
             // Lifetimes are checked exactly only if the clocks agree.
             storm.clock_skew_ms *= rng.below(2);
         }
+        let transactions =
+            strong.as_ref().and_then(|_| Transactions::draw(settings.seed, settings.transactions, n));
         let fresh = Rng::new(rng.any());
         let fair = Climate { clock_skew_ms: storm.clock_skew_ms, ..Climate::FAIR };
         let mut world = World::new(rng.any(), fair);
@@ -197,6 +208,7 @@ impl Run {
             drivers: Vec::new(),
             history: History::default(),
             strong,
+            transactions,
             broken: Vec::new(),
             quarantines: Quarantines::new(),
             evict_after_ms: None,
@@ -227,6 +239,8 @@ impl Run {
             self.clocks.as_ref(),
         ));
         self.broken.extend(self.strong.iter_mut().flat_map(Strong::judge));
+        let lapse = self.strong.as_ref().and_then(Strong::first_lapse);
+        self.broken.extend(self.transactions.iter_mut().flat_map(|transactions| transactions.judge(lapse)));
         self.broken.append(&mut self.world.fatal);
         self.report()
     }
@@ -260,6 +274,7 @@ impl Run {
         self.until(FORM_US, "the cluster did not form", formed);
         self.make_keyspaces();
         self.form_strong(self.settings.ops - eventual);
+        self.form_transactions(self.settings.ops / TRANSACTIONS_ONE_IN);
     }
 
     fn eventual_one_in(&self) -> usize {
@@ -321,17 +336,18 @@ impl Run {
 
     fn weather(&mut self) {
         self.world.climate = self.storm;
-        let pause_us = self.weather.pause_us();
-        self.world.order(pause_us, Outside::Fault);
+        let pause_us = self.weather.schedule(&mut self.world);
         if self.clocks.is_some() {
             self.world.order(pause_us, Outside::Clocks);
         }
         let eventual = self.drivers.iter().map(|driver| driver.proc);
-        for proc in eventual.chain(self.strong.iter().flat_map(Strong::clients)) {
+        let strong = self.strong.iter().flat_map(Strong::clients);
+        for proc in eventual.chain(strong).chain(self.transactions.iter().flat_map(Transactions::clients)) {
             let pause_us = self.world.rng.below(50_000);
             self.world.order(pause_us, Outside::Client(proc));
         }
         while self.is_strong_busy()
+            || self.are_transactions_busy()
             || self.drivers.iter().any(|driver| driver.left > 0 || driver.current.is_some())
         {
             self.step(true);
@@ -386,6 +402,9 @@ impl Run {
         if let Some(strong) = &mut self.strong {
             strong.next_call(proc, &mut self.world);
         }
+        if let Some(transactions) = &mut self.transactions {
+            transactions.next_call(proc, &mut self.world);
+        }
         let (mix, keys, now_us) = (self.mix, self.shape.keys, self.world.now_us);
         let Some(driver) = self.drivers.iter_mut().find(|driver| driver.proc == proc) else { return };
         if driver.left > 0 && driver.current.is_none() {
@@ -402,6 +421,9 @@ impl Run {
         self.world.note(|| format!("{proc:?} is told {outcome:?}"));
         if let Some(strong) = &mut self.strong {
             strong.answered(proc, &outcome, &mut self.world);
+        }
+        if let Some(transactions) = &mut self.transactions {
+            transactions.answered(proc, &outcome, self.weather.due_us, &mut self.world);
         }
         let Some(driver) = self.drivers.iter_mut().find(|driver| driver.proc == proc) else { return };
         driver.answered(now_us, outcome, sent, &mut self.history);
@@ -462,6 +484,7 @@ impl Run {
             seed: self.settings.seed,
             shape: self.shape,
             strong: self.strong.map(|strong| strong.report),
+            transactions: self.transactions.map(|transactions| transactions.report),
             ops: self.history.ops.len(),
             outcomes: (
                 count(|told| matches!(told, Told::Stored(_))),

@@ -107,6 +107,8 @@ pub(super) struct Weather {
     pub(super) happened: BTreeMap<Fault, u64>,
     /// Injected faults in order, each with its index in the drawn sequence.
     pub(super) sequence: Vec<(u64, Fault)>,
+    /// When the next fault is due.
+    pub(super) due_us: u64,
     /// Faults drawn so far, whether or not they happened.
     drawn: u64,
     /// No absence begins before this time.
@@ -146,6 +148,7 @@ impl Weather {
             spares: Vec::new(),
             happened: BTreeMap::new(),
             sequence: Vec::new(),
+            due_us: 0,
             drawn: 0,
             absence_from_us: 0,
         }
@@ -156,9 +159,12 @@ impl Weather {
         self.kinds.push(fault);
     }
 
-    /// Time until the next fault.
-    pub(super) fn pause_us(&mut self) -> u64 {
-        self.rng.range(self.every_us.0, self.every_us.1)
+    /// Schedules the next fault, and returns the time until then.
+    pub(super) fn schedule(&mut self, world: &mut World) -> u64 {
+        let pause_us = self.rng.range(self.every_us.0, self.every_us.1);
+        self.due_us = world.now_us + pause_us;
+        world.order(pause_us, Outside::Fault);
+        pause_us
     }
 
     /// Injects one fault and schedules the next.
@@ -176,8 +182,7 @@ impl Weather {
                 self.sequence.push((place, fault));
             }
         }
-        let pause_us = self.pause_us();
-        world.order(pause_us, Outside::Fault);
+        self.schedule(world);
     }
 
     /// Cuts the power during a disk write.

@@ -10,13 +10,14 @@ mod shrink;
 mod staleness;
 mod strong;
 mod sweep;
+mod transactions;
 
 use getopts::{Matches, Options};
 #[cfg(feature = "planted-bugs")]
 use gtstore::mutant::Mutant;
 use gtstore::mutant::Planted;
 use gtstore::shell::args::{self, Program};
-use gtstore::sim::{LeftOut, Report, Settings, StrongReport, run};
+use gtstore::sim::{LeftOut, Report, Settings, StrongReport, TransactionReport, run};
 use signal_hook::consts::SIGPIPE;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -33,6 +34,8 @@ struct Asked {
     ops: usize,
     /// Whether every run has a strong keyspace, or none.
     strong: Option<bool>,
+    /// Whether every run with a strong keyspace has transactions, or none.
+    transactions: Option<bool>,
     planted: Planted,
     left_out: LeftOut,
     mutant: Option<String>,
@@ -53,6 +56,7 @@ impl Asked {
             seed,
             ops: self.ops,
             strong: self.strong,
+            transactions: self.transactions,
             planted: self.planted,
             left_out: self.left_out.clone(),
             journal,
@@ -99,6 +103,12 @@ fn program() -> Program {
     options.optopt("", "seeds", "sweep a range of seeds, the end left out", "A..B");
     options.optflag("", "strong", "give every run a strong keyspace (default: one seed in three)");
     options.optflag("", "eventual", "give no run a strong keyspace");
+    options.optflag(
+        "",
+        "transactions",
+        "give every run transactions (default: half of those with a strong keyspace)",
+    );
+    options.optflag("", "no-transactions", "give no run transactions");
     options.optflag("", "crash", "crash one storage engine, at every operation of its disk");
     options.optflag("", "staleness", "measure how soon reads see a write (default seeds 0..40)");
     options.optopt("", "scale", "what clusters of so many nodes cost, and changes of them", "NODES,...");
@@ -124,6 +134,10 @@ fn program() -> Program {
             (
                 "gtstore-sim --strong --seeds 0..300",
                 "each run with a strong keyspace, checked for linearizability",
+            ),
+            (
+                "gtstore-sim --transactions --seeds 0..300",
+                "each run with transactions, checked for serializability",
             ),
             ("gtstore-sim --crash --seeds 0..60", "about 100,000 crashes of one engine"),
             ("gtstore-sim --mutants --seeds 0..2000", "how soon each planted bug is caught"),
@@ -162,8 +176,16 @@ fn asked(matches: &Matches) -> Result<Asked, String> {
         (true, true) => return Err("give --strong or --eventual, not both".to_owned()),
         (strong, eventual) => (strong || eventual).then_some(strong),
     };
+    let transactions = match (matches.opt_present("transactions"), matches.opt_present("no-transactions")) {
+        (true, true) => return Err("give --transactions or --no-transactions, not both".to_owned()),
+        (true, _) if strong == Some(false) => {
+            return Err("give --transactions or --eventual, not both".to_owned());
+        }
+        (with, without) => (with || without).then_some(with),
+    };
     Ok(Asked {
-        strong,
+        strong: strong.or(transactions.filter(|&with| with)),
+        transactions,
         seeds,
         ops: usize::try_from(some("ops", OPS as u64)?).map_err(|_| "too many --ops")?,
         planted: planted(matches.opt_str("mutant"))?,
@@ -202,15 +224,16 @@ fn planted(name: Option<String>) -> Result<Planted, String> {
 
 fn sweep(asked: &Asked) -> ExitCode {
     let (ops, events) = (AtomicU64::new(0), AtomicU64::new(0));
-    let strong = strong::Totals::default();
+    let (strong, transactions) = (strong::Totals::default(), transactions::Totals::default());
     let swept = over_seeds(asked, |seed| {
         let report =
             run(asked.settings(seed, asked.verbose && (asked.follow.is_some() || asked.log.is_some())));
         report.strong.iter().for_each(|report| strong.add(report));
-        ops.fetch_add(
-            (report.ops + report.strong.as_ref().map_or(0, StrongReport::calls)) as u64,
-            Ordering::Relaxed,
-        );
+        report.transactions.iter().for_each(|report| transactions.add(report));
+        let calls = report.ops
+            + report.strong.as_ref().map_or(0, StrongReport::calls)
+            + report.transactions.as_ref().map_or(0, TransactionReport::calls);
+        ops.fetch_add(calls as u64, Ordering::Relaxed);
         events.fetch_add(report.events, Ordering::Relaxed);
         if asked.verbose {
             journal::tell(asked, &report);
@@ -224,6 +247,7 @@ fn sweep(asked: &Asked) -> ExitCode {
         print_failure(report, asked, asked.shrinks && at == 0);
     }
     strong.print();
+    transactions.print();
     println!(
         "{} seeds, {failed} failed; {} calls, {} events in {:.1} s ({:.1} seeds a second on {} threads)",
         swept.done,
@@ -243,6 +267,7 @@ fn print_report(report: &Report) {
     println!("  {} keys reaped, {} contexts trimmed", report.reaped.0, report.reaped.1);
     println!("  {} calls: {stored} stored, {read} read, {unknown} unknown, {failed} failed", report.ops);
     report.strong.iter().for_each(strong::print_one);
+    report.transactions.iter().for_each(transactions::print_one);
     println!(
         "  {} events in {} virtual ms, trace {:016x}",
         report.events, report.virtual_ms, report.trace_hash
@@ -282,7 +307,14 @@ fn print_failure(report: Report, asked: &Asked, shrinks: bool) {
 /// The command line that replays a seed.
 fn replay(report: &Report, asked: &Asked, left_out: &LeftOut) -> String {
     let mutant = asked.mutant.as_ref().map_or(String::new(), |name| format!(" --mutant {name}"));
-    let kind = asked.strong.map_or("", |strong| if strong { " --strong" } else { " --eventual" });
+    let kind = match (asked.strong, asked.transactions) {
+        (_, Some(true)) => " --transactions",
+        (Some(false), _) => " --eventual",
+        (Some(true), Some(false)) => " --strong --no-transactions",
+        (Some(true), None) => " --strong",
+        (None, Some(false)) => " --no-transactions",
+        (None, None) => "",
+    };
     format!(
         "gtstore-sim --seed {} --ops {}{kind}{mutant}{}",
         report.seed,

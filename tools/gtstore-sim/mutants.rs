@@ -87,7 +87,8 @@ impl Hunt {
         match self {
             Hunt::Cluster | Hunt::Strong => {
                 let strong = asked.strong.or(Some(self == Hunt::Strong));
-                !run(Settings { strong, ..asked.settings(seed, false) }).broken.is_empty()
+                let transactions = asked.transactions.or(Some(false));
+                !run(Settings { strong, transactions, ..asked.settings(seed, false) }).broken.is_empty()
             }
             Hunt::Crashes => crash_sweep(engine(400)).broken.is_some(),
             Hunt::FlippedBits => flip_sweep(engine(60)).broken.is_some(),

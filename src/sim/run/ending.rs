@@ -121,6 +121,7 @@ impl Run {
         }
         self.drivers.push(driver);
         self.demand_strong();
+        self.demand_transactions();
     }
 
     fn demand_one(&mut self, driver: &mut Driver, space: usize, key: usize, until: u64) {
@@ -176,6 +177,7 @@ impl Run {
         // Both heal on their own.
         self.converge();
         self.converge_strong(true);
+        self.await_cleanup(true);
         self.compare_contents();
     }
 

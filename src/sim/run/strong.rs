@@ -2,22 +2,28 @@
 
 use super::{FORM_US, HEAL_US, Run};
 use crate::client::{Call, Target};
-use crate::ring::KeyspaceSettings;
+use crate::ring::{Durability, KeyspaceSettings};
+use crate::sim::process::ProcId;
 use crate::sim::strong::{Asked, KEYSPACE, Strong};
 use crate::wire::client::ClientRequest;
 
 /// The pause before a call is repeated, or the copies are looked at again.
-const AGAIN_US: u64 = 250_000;
+pub(super) const AGAIN_US: u64 = 250_000;
 
 impl Run {
     /// Creates the keyspace, and starts clients that will make `calls` in all.
     pub(super) fn form_strong(&mut self, calls: usize) {
         let Some(strong) = &mut self.strong else { return };
-        let settings = KeyspaceSettings::strong(strong.report.n, strong.report.durability);
+        let (n, durability) = (strong.report.n, strong.report.durability);
         let clients = strong.add_clients(calls, &mut self.world);
         clients.iter().for_each(|&proc| self.start(proc));
-        let request = ClientRequest::CreateKeyspace { name: KEYSPACE.to_owned(), settings };
-        let outcome = self.ask(clients[0], Call::Ask { to: Target::Manager, request }, FORM_US);
+        self.make_strong_keyspace(clients[0], KEYSPACE, n, durability);
+    }
+
+    pub(super) fn make_strong_keyspace(&mut self, client: ProcId, name: &str, n: u8, durability: Durability) {
+        let settings = KeyspaceSettings::strong(n, durability);
+        let request = ClientRequest::CreateKeyspace { name: name.to_owned(), settings };
+        let outcome = self.ask(client, Call::Ask { to: Target::Manager, request }, FORM_US);
         if !matches!(outcome, Some(Ok(_))) {
             self.broken.push(format!("the strong keyspace could not be made: {outcome:?}"));
         }

@@ -1,9 +1,9 @@
-//! Looks at the owners' copies of one strong key.
+//! Looks at the owners' copies of one strong key, or of a whole shard.
 
 use super::workload::{KEYSPACE, key_bytes};
 use crate::engine::Outline;
 use crate::node::Node;
-use crate::ring::{Slot, Table};
+use crate::ring::{Durability, Slot, Table};
 use crate::sim::world::World;
 use crate::types::{Key, NodeId, Shard};
 use std::collections::BTreeSet;
@@ -11,18 +11,26 @@ use std::collections::BTreeSet;
 pub(super) struct Copies<'a> {
     world: &'a World,
     table: &'a Table,
-    key: Key,
+    /// `None` for all keys of the shard.
+    key: Option<Key>,
     shard: Shard,
+    pub(super) durability: Durability,
     pub(super) slots: &'a [Slot],
 }
 
 impl<'a> Copies<'a> {
     pub(super) fn of(key: usize, table: &'a Table, world: &'a World) -> Self {
         let key = key_bytes(key);
-        let (id, n) =
-            table.keyspace(KEYSPACE).map(|(id, keyspace)| (id, keyspace.settings.n)).unwrap_or_default();
-        let sector = table.sector_of(&key);
-        Self { world, table, key, shard: (id, sector), slots: table.slots(sector, n) }
+        let shard = (table.keyspace(KEYSPACE).map(|(id, _)| id).unwrap_or_default(), table.sector_of(&key));
+        Self { key: Some(key), ..Self::of_shard(shard, table, world) }
+    }
+
+    /// A keyspace that the table does not have as a strong one has no slots.
+    pub(super) fn of_shard(shard: Shard, table: &'a Table, world: &'a World) -> Self {
+        let keyspace = table.keyspaces.get(&shard.0).filter(|_| shard.0.is_strong());
+        let (n, durability) =
+            keyspace.map_or((0, Durability::Sync), |it| (it.settings.n, it.settings.durability));
+        Self { world, table, key: None, shard, durability, slots: table.slots(shard.1, n) }
     }
 
     /// How many slots have one of these nodes.
@@ -37,15 +45,20 @@ impl<'a> Copies<'a> {
         self.slots.len() == 1 && own == Some(&[Slot::Settled(node)]) && own != Some(self.slots)
     }
 
-    /// Whether a node knows its copy to be lost; `None` if it is down.
-    pub(super) fn is_lost(&self, node: NodeId) -> Option<bool> {
+    /// Whether a node knows its copy to be lost; `None` if it is down. A shard is searched only if it `may_rot`.
+    pub(super) fn is_lost(&self, node: NodeId, may_rot: bool) -> Option<bool> {
         let is_damaged = |held: Outline| held.siblings().iter().any(|sibling| sibling.content.damaged);
-        Some(self.running(node)?.is_learner(self.shard) || self.held_by(node).is_some_and(is_damaged))
+        let running = self.running(node)?;
+        let has_damage = || match self.key {
+            Some(_) => self.held_by(node).is_some_and(is_damaged),
+            None => may_rot && running.engine().walk(self.shard, None).any(|(_, held)| is_damaged(held)),
+        };
+        Some(running.is_learner(self.shard) || has_damage())
     }
 
     /// Whether all owners vote, and hold the same.
     pub(super) fn are_equal(&self) -> bool {
-        self.owners().all(|node| self.is_lost(node) == Some(false))
+        self.owners().all(|node| self.is_lost(node, true) == Some(false))
             && self.ballots().windows(2).all(|pair| pair[0].1 == pair[1].1)
     }
 
@@ -60,7 +73,7 @@ impl<'a> Copies<'a> {
     }
 
     fn held_by(&self, node: NodeId) -> Option<Outline> {
-        self.running(node)?.engine().outline(self.shard, &self.key)
+        self.running(node)?.engine().outline(self.shard, self.key.as_ref()?)
     }
 
     /// The process at the node's address, and not a clone of it.

@@ -4,12 +4,14 @@
 //! that cannot know better. A key's only owner has no such peer, so a process that runs although its clone has taken
 //! over counts, too, and so does a former only owner whose table was restored with it. The lapse ends when all owners
 //! vote and hold the same.
+//!
+//! The records of transactions live in any shard, so for them it finds the first lapse of any key of any shard.
 
 use super::copies::Copies;
 use crate::ring::{Durability, Table};
 use crate::sim::process::ProcId;
 use crate::sim::world::{Harm, World};
-use crate::types::NodeId;
+use crate::types::{NodeId, SectorId, Shard};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Why the promise does not apply to a key.
@@ -36,13 +38,41 @@ struct Losses {
     lapses: Vec<Lapse>,
 }
 
+/// The watch over all strong shards.
+#[derive(Debug)]
+enum Shards {
+    Unwatched,
+    /// For each, the nodes whose copy is lost and not yet rebuilt.
+    Sound(BTreeMap<Shard, BTreeSet<NodeId>>),
+    /// One had a lapse from this time on.
+    Lapsed(u64, Excuse),
+}
+
+/// What has happened to nodes since the last look.
+#[derive(Default)]
+struct News {
+    /// They have lost all their copies.
+    hit: BTreeSet<NodeId>,
+    /// They have lost their unsynced writes.
+    powerless: BTreeSet<NodeId>,
+    /// They were restored, and a peer has accepted them.
+    unnoticed: BTreeSet<NodeId>,
+    /// They run although their clone has taken over.
+    doubled: BTreeSet<NodeId>,
+}
+
 #[derive(Debug)]
 pub(super) struct Lapses {
     keys: Vec<Losses>,
+    shards: Shards,
     /// The node that each process ran last.
     nodes: BTreeMap<ProcId, NodeId>,
     /// Nodes that a fault has harmed. No other node may claim a loss.
     harmed: BTreeSet<NodeId>,
+    /// Nodes that have ever lost unsynced writes. They count as harmed in `os` keyspaces.
+    powerless: BTreeSet<NodeId>,
+    /// Nodes on whose disk a bit has flipped.
+    rotten: BTreeSet<NodeId>,
     /// Restored nodes that no peer has told so.
     unaware: BTreeSet<NodeId>,
     /// For restored or cloned nodes: the process from whose directory the node goes on.
@@ -53,8 +83,11 @@ impl Lapses {
     pub(super) fn new(keys: usize) -> Self {
         Self {
             keys: vec![Losses::default(); keys],
+            shards: Shards::Unwatched,
             nodes: BTreeMap::new(),
             harmed: BTreeSet::new(),
+            powerless: BTreeSet::new(),
+            rotten: BTreeSet::new(),
             unaware: BTreeSet::new(),
             admitted: BTreeMap::new(),
         }
@@ -64,43 +97,26 @@ impl Lapses {
         &self.keys[key].lapses
     }
 
-    pub(super) fn watch(&mut self, world: &mut World, table: &Table, durability: Durability) {
-        self.nodes.extend(world.nodes().filter_map(|(proc, _)| Some((proc, world.node_id(proc)?))));
-        let (mut hit, mut unnoticed) = (BTreeSet::new(), BTreeSet::new());
-        for (proc, harm) in std::mem::take(&mut world.seen.harms) {
-            let Some(&node) = self.nodes.get(&proc) else { continue };
-            match harm {
-                Harm::Unsynced => durability == Durability::Os && hit.insert(node),
-                Harm::Dead => hit.insert(node),
-                Harm::Rot => self.harmed.insert(node),
-                Harm::Restored => {
-                    self.admitted.insert(node, proc);
-                    hit.insert(node) | self.unaware.insert(node)
-                }
-                Harm::Introduced { is_told: true } => self.unaware.remove(&node),
-                Harm::Introduced { is_told: false } => self.unaware.contains(&node) && unnoticed.insert(node),
-            };
+    pub(super) fn watch_all_shards(&mut self) {
+        self.shards = Shards::Sound(BTreeMap::new());
+    }
+
+    pub(super) fn first_of_any_shard(&self) -> Option<(u64, Excuse)> {
+        match self.shards {
+            Shards::Lapsed(from_us, why) => Some((from_us, why)),
+            Shards::Unwatched | Shards::Sound(_) => None,
         }
-        self.harmed.extend(&hit);
-        let running = world.nodes().filter_map(|(proc, _)| Some((proc, world.node_id(proc)?)));
-        let is_outdated =
-            |&(proc, node): &(ProcId, NodeId)| self.admitted.get(&node).is_some_and(|&other| other != proc);
-        let doubled: BTreeSet<NodeId> = running.filter(is_outdated).map(|(_, node)| node).collect();
-        for (key, losses) in self.keys.iter_mut().enumerate().filter(|_| !self.harmed.is_empty()) {
+    }
+
+    pub(super) fn watch(&mut self, world: &mut World, table: &Table) {
+        let news = self.take_news(world);
+        if self.harmed.is_empty() && self.powerless.is_empty() {
+            return;
+        }
+        let mut keys = std::mem::take(&mut self.keys);
+        for (key, losses) in keys.iter_mut().enumerate() {
             let copies = Copies::of(key, table, world);
-            let is_lost = |node: &NodeId| {
-                hit.contains(node) || copies.is_lost(*node).unwrap_or(losses.lost.contains(node))
-            };
-            losses.lost = self.harmed.iter().copied().filter(is_lost).collect();
-            let lost = copies.slots.iter().filter(|slot| losses.lost.contains(&slot.holder()));
-            let why = if 2 * lost.count() > copies.slots.len() {
-                Some(Excuse::MajorityLost)
-            } else {
-                let is_doubled = copies.slots.len() == 1 && copies.slots_of(&doubled) > 0;
-                let is_claimed = self.unaware.iter().any(|&node| copies.is_claimed_by(node));
-                (is_doubled || is_claimed || copies.slots_of(&unnoticed) > 0)
-                    .then_some(Excuse::RestoreUnnoticed)
-            };
+            let why = self.excuse(&copies, &news, &mut losses.lost);
             match (losses.lapses.last_mut().filter(|last| last.until_us == u64::MAX), why) {
                 (None, Some(why)) => {
                     losses.lapses.push(Lapse { from_us: world.now_us, until_us: u64::MAX, why });
@@ -109,5 +125,63 @@ impl Lapses {
                 (Some(_), _) | (None, None) => {}
             }
         }
+        self.keys = keys;
+        self.shards = match std::mem::replace(&mut self.shards, Shards::Unwatched) {
+            Shards::Sound(mut lost) => {
+                let sectors = |&id| (0..table.sectors.len() as u16).map(move |sector| (id, SectorId(sector)));
+                let mut shards = table.keyspaces.keys().filter(|id| id.is_strong()).flat_map(sectors);
+                let why = shards.find_map(|shard| {
+                    self.excuse(&Copies::of_shard(shard, table, world), &news, lost.entry(shard).or_default())
+                });
+                why.map_or(Shards::Sound(lost), |why| Shards::Lapsed(world.now_us, why))
+            }
+            other @ (Shards::Unwatched | Shards::Lapsed(..)) => other,
+        };
+    }
+
+    fn take_news(&mut self, world: &mut World) -> News {
+        self.nodes.extend(world.nodes().filter_map(|(proc, _)| Some((proc, world.node_id(proc)?))));
+        let mut news = News::default();
+        for (proc, harm) in std::mem::take(&mut world.seen.harms) {
+            let Some(&node) = self.nodes.get(&proc) else { continue };
+            match harm {
+                Harm::Unsynced => news.powerless.insert(node),
+                Harm::Dead => news.hit.insert(node),
+                Harm::Rot => self.harmed.insert(node) | self.rotten.insert(node),
+                Harm::Restored => {
+                    self.admitted.insert(node, proc);
+                    news.hit.insert(node) | self.unaware.insert(node)
+                }
+                Harm::Introduced { is_told: true } => self.unaware.remove(&node),
+                Harm::Introduced { is_told: false } => {
+                    self.unaware.contains(&node) && news.unnoticed.insert(node)
+                }
+            };
+        }
+        self.harmed.extend(&news.hit);
+        self.powerless.extend(&news.powerless);
+        let running = world.nodes().filter_map(|(proc, _)| Some((proc, world.node_id(proc)?)));
+        let is_outdated =
+            |&(proc, node): &(ProcId, NodeId)| self.admitted.get(&node).is_some_and(|&other| other != proc);
+        news.doubled = running.filter(is_outdated).map(|(_, node)| node).collect();
+        news
+    }
+
+    /// Updates which nodes have `lost` these copies, and returns why the promise does not apply to them now.
+    fn excuse(&self, copies: &Copies<'_>, news: &News, lost: &mut BTreeSet<NodeId>) -> Option<Excuse> {
+        let needs_power = copies.durability == Durability::Os;
+        let is_lost = |node: &NodeId| {
+            news.hit.contains(node)
+                || needs_power && news.powerless.contains(node)
+                || copies.is_lost(*node, self.rotten.contains(node)).unwrap_or(lost.contains(node))
+        };
+        let harmed = self.harmed.iter().chain(self.powerless.iter().filter(|_| needs_power));
+        *lost = harmed.copied().filter(is_lost).collect();
+        if 2 * copies.slots.iter().filter(|slot| lost.contains(&slot.holder())).count() > copies.slots.len() {
+            return Some(Excuse::MajorityLost);
+        }
+        let is_doubled = copies.slots.len() == 1 && copies.slots_of(&news.doubled) > 0;
+        let is_claimed = self.unaware.iter().any(|&node| copies.is_claimed_by(node));
+        (is_doubled || is_claimed || copies.slots_of(&news.unnoticed) > 0).then_some(Excuse::RestoreUnnoticed)
     }
 }

@@ -100,8 +100,7 @@ impl Strong {
         // A separate random stream, so that other seeds' runs are unchanged.
         let mut rng = Rng::new(seed.rotate_left(49));
         wanted.unwrap_or(rng.once_in(ONE_IN)).then_some(())?;
-        let n = if n > 2 && rng.once_in(6) { rng.range(2, u64::from(n) - 1) as u8 } else { n };
-        let durability = if rng.once_in(3) { Durability::Os } else { Durability::Sync };
+        let (n, durability) = draw_settings(&mut rng, n);
         let (clients, keys) = (one_of(&mut rng, &[3, 5, 8]), one_of(&mut rng, &[2, 5, 8, 12]));
         Some(Self {
             report: StrongReport { n, durability, clients, keys, outcomes: (0, 0, 0), excused: Vec::new() },
@@ -126,10 +125,8 @@ impl Strong {
             let proc = world.add(&format!("strong-client{at}"));
             self.clients.insert(proc, Client { left: calls / self.report.clients, current: None });
         }
-        for proc in self.clients.keys().chain([&MANAGER]) {
-            if self.rng.once_in(8) {
-                world.procs[proc.0].wall_skew_ms += one_of(&mut self.rng, &[-HOUR_MS, -8000, 900, HOUR_MS]);
-            }
+        for &proc in self.clients.keys().chain([&MANAGER]) {
+            skew_clock(&mut self.rng, proc, world);
         }
         self.clients().collect()
     }
@@ -182,8 +179,23 @@ impl Strong {
         let tables = world.nodes().filter_map(|(_, node)| node.table()).chain(&self.table);
         self.table = tables.max_by_key(|table| table.epoch).cloned();
         if let Some(table) = &self.table {
-            self.lapses.watch(world, table, self.report.durability);
+            self.lapses.watch(world, table);
         }
+    }
+
+    /// From now on, also looks for lapses in every shard of every strong keyspace.
+    pub(super) fn watch_all_shards(&mut self) {
+        self.lapses.watch_all_shards();
+    }
+
+    /// The start and the cause of the first lapse of any shard.
+    pub(super) fn first_lapse(&self) -> Option<(u64, Excuse)> {
+        self.lapses.first_of_any_shard()
+    }
+
+    /// Whether dead keys must be gone at the end of the run.
+    pub(super) fn must_reap(&self) -> bool {
+        !self.timeline.was_far_ahead()
     }
 
     /// The calls that must succeed on a key after healing: a read, a write, and for most keys their end.
@@ -205,7 +217,7 @@ impl Strong {
     /// What a healed cluster must still repair. After the last calls, that includes the keys that they ended.
     pub(super) fn flaws(&self, world: &World, after_last_calls: bool) -> Vec<String> {
         let Running::Manager(manager) = &world.procs[MANAGER.0].running else { return Vec::new() };
-        let must_reap = after_last_calls && !self.timeline.was_far_ahead();
+        let must_reap = after_last_calls && self.must_reap();
         let learners = world.nodes().filter(|(_, node)| node.strong_counts().learners > 0);
         let mut flaws: Vec<String> =
             learners.map(|(proc, _)| format!("node{} is still a learner", proc.0)).collect();
@@ -260,6 +272,19 @@ impl Strong {
             life: Life::Endless,
         };
         calls.chain(lapses.iter().map(as_op)).collect()
+    }
+}
+
+/// Draws the replicas and the durability of a strong keyspace in a cluster of `n` replicas.
+pub(super) fn draw_settings(rng: &mut Rng, n: u8) -> (u8, Durability) {
+    let n = if n > 2 && rng.once_in(6) { rng.range(2, u64::from(n) - 1) as u8 } else { n };
+    (n, if rng.once_in(3) { Durability::Os } else { Durability::Sync })
+}
+
+/// Sometimes sets a process's clock wrong.
+pub(super) fn skew_clock(rng: &mut Rng, proc: ProcId, world: &mut World) {
+    if rng.once_in(8) {
+        world.procs[proc.0].wall_skew_ms += one_of(rng, &[-HOUR_MS, -8000, 900, HOUR_MS]);
     }
 }
 

@@ -1,0 +1,90 @@
+//! What a run does for its transactions, if it has any: it opens the bank, and makes demands after healing.
+
+use super::strong::AGAIN_US;
+use super::{HEAL_US, Run};
+use crate::sim::transactions::{Asked, Decision, KEYSPACES, Mode, Told, Transactions, Work, leftover};
+
+impl Run {
+    /// Starts clients that will make `calls` in all, creates a second keyspace if they use one, and opens the bank.
+    pub(super) fn form_transactions(&mut self, calls: usize) {
+        let (Some(transactions), Some(strong)) = (&mut self.transactions, &mut self.strong) else { return };
+        strong.watch_all_shards();
+        let (clients, second) =
+            (transactions.add_clients(calls, &mut self.world), transactions.report.second);
+        clients.iter().for_each(|&proc| self.start(proc));
+        if let Some((n, durability)) = second {
+            self.make_strong_keyspace(clients[0], KEYSPACES[1], n, durability);
+        }
+        self.insist(&Asked::Work(Work::Open, Mode::Run));
+    }
+
+    /// The prepared transactions that are left are decided. Then every key must be read and written.
+    pub(super) fn demand_transactions(&mut self) {
+        let Some(Told::Listed(listed)) = self.insist(&Asked::List) else { return };
+        for (id, _) in listed {
+            let decision = self.transactions.as_mut().map_or(Decision::Abort, Transactions::decision);
+            self.insist(&Asked::Decide(id, decision));
+        }
+        // The calls below would break locks that the nodes must break by themselves.
+        self.await_cleanup(false);
+        for asked in self.transactions.iter().flat_map(Transactions::last_calls).collect::<Vec<_>>() {
+            if self.insist(&asked).is_none() {
+                return;
+            }
+        }
+        self.insist(&Asked::List);
+    }
+
+    /// Without any calls, no register may stay pinned. After the last calls, records must go too.
+    pub(super) fn await_cleanup(&mut self, after_last_calls: bool) {
+        let (Some(_), Some(strong)) = (&self.transactions, &self.strong) else { return };
+        let (must_reap, until) = (after_last_calls && strong.must_reap(), self.world.now_us + HEAL_US);
+        while let Some(table) = self.manager_table()
+            && let Some(text) = leftover(&self.world, table, must_reap)
+        {
+            if self.world.now_us > until {
+                return self.blame(text);
+            }
+            self.pass(AGAIN_US);
+        }
+    }
+
+    pub(super) fn are_transactions_busy(&self) -> bool {
+        self.transactions.as_ref().is_some_and(Transactions::is_busy)
+    }
+
+    /// Repeats a call in fair weather until it is answered. Not even a lapse excuses it if that never happens.
+    fn insist(&mut self, asked: &Asked) -> Option<Told> {
+        let until = self.world.now_us + HEAL_US;
+        while self.world.now_us < until {
+            match self.call_alone(asked.clone())? {
+                Told::Blocked(Some(id)) => {
+                    self.blame(format!("after healing, {asked:?} is blocked by {id}, which was not listed"));
+                    self.call_alone(Asked::Decide(id, Decision::Abort));
+                }
+                Told::Blocked(None) | Told::Rejected | Told::Failed | Told::Unknown => {}
+                told @ (Told::Ran { .. } | Told::Decided(_) | Told::Listed(_)) => return Some(told),
+            }
+            self.pass(AGAIN_US);
+        }
+        self.broken.push(format!("in fair weather, no answer to {asked:?}"));
+        None
+    }
+
+    /// Makes one call outside the workload, and waits for its outcome.
+    fn call_alone(&mut self, asked: Asked) -> Option<Told> {
+        let transactions = self.transactions.as_mut()?;
+        let proc = transactions.clients().last()?;
+        transactions.call(proc, asked, &mut self.world);
+        while self.transactions.as_ref()?.is_calling() {
+            self.step(false);
+        }
+        self.transactions.as_ref()?.last_told().cloned()
+    }
+
+    fn blame(&mut self, text: String) {
+        if let Some(transactions) = &mut self.transactions {
+            transactions.blame(self.world.now_us, text);
+        }
+    }
+}

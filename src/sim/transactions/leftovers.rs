@@ -1,0 +1,34 @@
+//! Looks through the owners' copies for what finished transactions must not leave behind.
+
+use super::calls::KEYSPACES;
+use crate::register::{is_pinned, is_reserved};
+use crate::ring::Table;
+use crate::sim::world::World;
+use crate::types::WallMs;
+
+/// One register that is still pinned or, with `must_reap`, one record or deleted key that is still stored.
+pub(in crate::sim) fn leftover(world: &World, table: &Table, must_reap: bool) -> Option<String> {
+    let keyspaces: Vec<_> = KEYSPACES.iter().filter_map(|name| table.keyspace(name)).collect();
+    for (proc, node) in world.nodes() {
+        for shard in node.engine().places(Default::default()) {
+            let Some((_, keyspace)) = keyspaces.iter().find(|keyspace| keyspace.0 == shard.0) else {
+                continue;
+            };
+            let mut owners = table.sector(shard.1).nodes(usize::from(keyspace.settings.n));
+            // A former owner's copy is never read.
+            if !owners.any(|owner| Some(owner) == world.node_id(proc)) {
+                continue;
+            }
+            for (key, outline) in node.engine().walk(shard, None) {
+                let Some(sibling) = outline.winner() else { continue };
+                let is_dead = is_reserved(&key) || sibling.expiry == Some(WallMs::DELETED);
+                if is_pinned(sibling.stamp) {
+                    return Some(format!("node{}: {key:?} of {shard:?} is still pinned", proc.0));
+                } else if must_reap && is_dead {
+                    return Some(format!("node{}: {key:?} of {shard:?} was not reaped", proc.0));
+                }
+            }
+        }
+    }
+    None
+}

@@ -1,0 +1,49 @@
+//! Prints what came of the transactions of a sweep.
+
+use gtstore::sim::{Excuse, TransactionReport};
+use std::sync::{Mutex, PoisonError};
+
+/// The reports of all runs that had transactions.
+#[derive(Default)]
+pub(crate) struct Totals(Mutex<Vec<TransactionReport>>);
+
+impl Totals {
+    pub(crate) fn add(&self, report: &TransactionReport) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(report.clone());
+    }
+
+    pub(crate) fn print(self) {
+        let reports = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let sum = |of: fn(&TransactionReport) -> usize| reports.iter().map(of).sum::<usize>();
+        let excused = |why| reports.iter().filter(|report| report.excused == Some(why)).count();
+        if reports.is_empty() {
+            return;
+        }
+        println!(
+            "seeds with transactions: {}; {} of their {} calls answered, {} transactions committed, {} prepared",
+            reports.len(),
+            sum(|report| report.outcomes.0),
+            sum(TransactionReport::calls),
+            sum(|report| report.committed),
+            sum(|report| report.prepared),
+        );
+        println!(
+            "{} of them had a lapse; excused from then on: {} for a lost majority, {} for an unnoticed restore",
+            sum(|report| usize::from(report.has_lapse)),
+            excused(Excuse::MajorityLost),
+            excused(Excuse::RestoreUnnoticed),
+        );
+    }
+}
+
+pub(crate) fn print_one(report: &TransactionReport) {
+    let TransactionReport { clients, keys: (lists, accounts), committed, prepared, blocked, .. } = report;
+    let (answered, unknown, failed) = report.outcomes;
+    let second = report.second.map(|(n, durability)| format!("; second keyspace: n {n}, {durability:?}"));
+    println!(
+        "  transactions: {clients} clients, {lists} lists, {accounts} accounts{}",
+        second.unwrap_or_default()
+    );
+    println!("  {} calls of theirs: {answered} answered, {unknown} unknown, {failed} failed", report.calls());
+    println!("  {committed} committed, {prepared} prepared, {blocked} blocked");
+}
