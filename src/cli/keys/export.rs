@@ -9,11 +9,12 @@ use crate::cli::options::FileFormat;
 use crate::cli::progress::Progress;
 use crate::client::{Error, Reason, Store};
 use crate::engine::tag_of;
+use crate::register::is_pinned;
 use crate::report::survey::{Page, Roster};
 use crate::ring::{KeyspaceSettings, Sector, Table};
 use crate::shell::blocking::{IN_FLIGHT, IN_FLIGHT_BYTES};
 use crate::text::quoted;
-use crate::types::{NodeId, SectorId};
+use crate::types::{Actor, Dot, NodeId, SectorId};
 use crate::wire::client::DumpEntry;
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
@@ -56,7 +57,12 @@ enum Listing {
 
 impl Listed {
     fn of(entry: DumpEntry) -> Self {
-        let lengths = entry.siblings.iter().filter_map(|sibling| sibling.2);
+        // A strong key that a transaction has locked may have a committed value that is still inside the lock.
+        let is_locked = |dot: Dot, stamp| dot.actor == Actor::default() && is_pinned(stamp);
+        let lengths = entry
+            .siblings
+            .iter()
+            .filter_map(|&(dot, stamp, bytes)| bytes.or(is_locked(dot, stamp).then_some(0)));
         let value_bytes = lengths.map(|bytes| bytes as usize).reduce(usize::saturating_add);
         Self { place: (entry.sector, tag_of(&entry.key), entry.key), value_bytes }
     }
@@ -329,7 +335,7 @@ mod tests {
     use super::*;
     use crate::client::ErrorKind;
     use crate::ring::Slot;
-    use crate::types::{ClusterId, Dot, Epoch, Stamp};
+    use crate::types::{ClusterId, Epoch, Stamp};
     use std::collections::BTreeMap;
 
     /// By node address: the positions of its keys, and whether each has a value.
@@ -373,6 +379,19 @@ mod tests {
         assert_eq!(keys.len(), wanted.len());
         assert_eq!(keys.into_iter().collect::<BTreeSet<_>>(), wanted);
         assert!(sources.iter().all(|source| matches!(source.listing, Listing::Whole)));
+    }
+
+    #[test]
+    fn a_locked_strong_key_is_read_although_it_is_listed_without_a_value() {
+        let pinned = (0..).map(Stamp).find(|&stamp| is_pinned(stamp)).unwrap();
+        let is_read = |node, stamp| {
+            let dot = Dot { actor: Actor { node: NodeId(node), ..Actor::default() }, seq: 1 };
+            let entry =
+                DumpEntry { sector: SectorId(0), key: "k".into(), siblings: vec![(dot, stamp, None)] };
+            Listed::of(entry).value_bytes.is_some()
+        };
+        assert!(is_read(0, pinned));
+        assert!(!is_read(0, Stamp::default()) && !is_read(1, pinned), "tombstones, strong and eventual");
     }
 
     #[test]
