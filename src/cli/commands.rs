@@ -6,6 +6,7 @@ mod cluster;
 mod keys;
 mod membership;
 mod strong;
+mod transactions;
 mod trying;
 
 pub(super) use membership::CLUSTER_HELP;
@@ -16,12 +17,13 @@ use super::exit::Failure;
 use super::options::Command;
 
 /// All commands, under the headings of `gtstore help`.
-pub(super) const COMMANDS: [(&str, &[Spec]); 6] = [
+pub(super) const COMMANDS: [(&str, &[Spec]); 7] = [
     ("Keys", keys::COMMANDS),
     (
         "Keys of strong keyspaces (also: put --if-absent, put --if-version, del --must-exist)",
         strong::COMMANDS,
     ),
+    ("Transactions, in strong keyspaces (also: mget --all)", transactions::COMMANDS),
     ("Cluster", cluster::COMMANDS),
     ("Growing, shrinking, replacing ('gtstore help cluster')", membership::COMMANDS),
     ("Trying out", trying::COMMANDS),
@@ -112,6 +114,13 @@ const fn letter(short: &'static str) -> Opt {
 /// Every command, in the order of the overview.
 pub(super) fn all() -> impl Iterator<Item = &'static Spec> {
     COMMANDS.into_iter().flat_map(|(_, specs)| specs)
+}
+
+/// Whether an option, typed with its dashes, is followed by its value.
+pub(super) fn is_followed_by_value(typed: &str) -> bool {
+    let (long, short) = (typed.strip_prefix("--"), typed.strip_prefix('-'));
+    let mut options = all().flat_map(|spec| spec.options).chain(&GLOBAL_OPTIONS);
+    options.any(|option| option.takes_value && (long == Some(option.long) || short == Some(option.short)))
 }
 
 /// The words that start a command, for completion.

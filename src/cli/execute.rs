@@ -4,6 +4,7 @@ use super::cluster::{dump, health, heat, hints, keyspace, membership, query, rep
 use super::exit::{CommandResult, Exit, Failure};
 use super::keys::{self, export, import, siblings, strong, trace};
 use super::options::{Command, Globals};
+use super::transaction::{self, prepared};
 use crate::client::{self, Action, Store};
 use std::io::Write;
 
@@ -28,6 +29,11 @@ pub(super) fn execute(
         Command::Get { key } => keys::get(store, globals, out, key),
         Command::Delete { key } => keys::delete(store, globals, out, key),
         Command::GetMany { keys } => keys::get_many(store, globals, out, keys),
+        Command::GetAll { keys } => transaction::get_all(store, globals, out, keys),
+        Command::PutAll { pairs } => transaction::put_all(store, globals, out, pairs),
+        Command::Transaction { source, prepares } => transaction::run(store, globals, out, source, *prepares),
+        Command::ListPrepared => prepared::list(store, globals, out),
+        Command::Decide { prefix, commits } => prepared::decide(store, globals, out, prefix, *commits),
         Command::ShortPut { key, value } => keys::short_put(store, globals, out, key, value),
         Command::ShortGet { key } => keys::short_get(store, globals, out, key),
         Command::Siblings { key } => siblings::siblings(store, globals, out, key),
@@ -57,7 +63,7 @@ pub(super) fn execute(
             let addrs = store.options().addrs.join(",");
             Err(Failure::new(Exit::Usage, format!("{text}\n  {program} health --watch -m {addrs}")))
         }
-        Command::Shell | Command::Dev(_) | Command::Lock(_) => {
+        Command::Shell(_) | Command::Dev(_) | Command::Lock(_) => {
             Err(Failure::usage("run this in another terminal, not inside the shell"))
         }
     }

@@ -10,10 +10,12 @@
 //! | `help` | `gtstore help` |
 //! | `execute` | dispatch of a `Command` |
 //! | `keys` | put, get, del, siblings, trace, import, export, and the commands of strong keyspaces |
+//! | `transaction` | mput, mget --all, txn and its syntax, tx |
 //! | `lock` | a program that runs under a lock |
 //! | `cluster` | status, health, repair, keyspaces, membership changes |
 //! | `dev` | a whole cluster on this machine |
-//! | `repl` | the interactive shell |
+//! | `repl`, `words` | the interactive shell, and how it splits a line |
+//! | `sharded` | the words of the sharded store, for that shell |
 //! | `ask` | requests about the cluster |
 //! | `output`, `progress`, `exit` | tables and JSON; progress bars; exit codes |
 
@@ -34,6 +36,9 @@ mod output;
 mod parse;
 mod progress;
 mod repl;
+mod sharded;
+mod transaction;
+mod words;
 
 use crate::client::{ErrorKind, Store};
 use crate::shell::args;
@@ -112,8 +117,8 @@ fn start(globals: &Globals, command: &Command, out: &mut dyn Write) -> CommandRe
     if let Command::Lock(locked) = command {
         return lock::hold(&mut store, locked);
     }
-    if *command == Command::Shell {
-        return repl::run(store, globals, out, None);
+    if let Command::Shell(vocabulary) = command {
+        return repl::run(store, globals, out, *vocabulary, None);
     }
     execute(&mut store, globals, out, command)?;
     Ok(store.close()?)

@@ -75,6 +75,26 @@ pub(crate) enum Command {
     GetMany {
         keys: Vec<String>,
     },
+    /// `mget --all`.
+    GetAll {
+        keys: Vec<String>,
+    },
+    /// `mput`.
+    PutAll {
+        pairs: Vec<(String, String)>,
+    },
+    /// `txn`.
+    Transaction {
+        source: Source,
+        prepares: bool,
+    },
+    /// `tx list`.
+    ListPrepared,
+    /// `tx commit`, or else `tx abort`, of the transaction whose id begins with `prefix`.
+    Decide {
+        prefix: String,
+        commits: bool,
+    },
     Siblings {
         key: String,
     },
@@ -125,8 +145,26 @@ pub(crate) enum Command {
     },
     KeyspaceCreate(NewKeyspace),
     KeyspaceList,
-    Shell,
+    Shell(Vocabulary),
     Dev(DevOptions),
+}
+
+/// Where the text of a transaction is.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Source {
+    /// On the command line.
+    Text(String),
+    /// In this file; `-` is standard input.
+    File(String),
+}
+
+/// The words that the interactive shell takes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Vocabulary {
+    /// The commands of `gtstore`.
+    Own,
+    /// Those of the sharded store.
+    Sharded,
 }
 
 /// How `resolve` replaces the versions.
@@ -191,6 +229,7 @@ pub(crate) struct DevOptions {
     /// Whether the OS chooses all ports.
     pub(crate) any_ports: bool,
     pub(crate) shell: bool,
+    pub(crate) vocabulary: Vocabulary,
 }
 
 impl Default for Globals {

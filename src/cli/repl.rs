@@ -2,9 +2,9 @@
 
 use super::execute::execute;
 use super::exit::{CommandResult, Exit, Failure, tell};
-use super::options::Globals;
+use super::options::{Command, Globals, Source, Vocabulary};
 use super::parse::{Parsed, parse};
-use super::{commands, help};
+use super::{commands, help, sharded, words};
 use crate::client::Store;
 use rustyline::completion::{Completer, Pair};
 use rustyline::error::ReadlineError;
@@ -39,26 +39,33 @@ pub(crate) trait LocalCluster {
 ///
 /// Ctrl-C discards the line being typed. On an empty line it leaves, as Ctrl-D does.
 pub(crate) fn run(
-    mut store: Store,
+    store: Store,
     globals: &Globals,
     out: &mut dyn Write,
+    vocabulary: Vocabulary,
     cluster: Option<&dyn LocalCluster>,
 ) -> CommandResult {
+    let (mut store, prompt) = match vocabulary {
+        Vocabulary::Own => (store, "gtstore> "),
+        Vocabulary::Sharded => (sharded::open(store)?, "sharded> "),
+    };
     let interactive = std::io::stdin().is_terminal();
     let mut editor: Editor<Words, DefaultHistory> = Editor::new().map_err(|error| broken(&error))?;
-    editor.set_helper(Some(Words::new(cluster.is_some())));
+    editor.set_helper(Some(Words::new(vocabulary, cluster.is_some())));
     let history = history_file().filter(|_| interactive);
     if let Some(path) = &history {
         // The file does not exist on the first run.
         let _ = editor.load_history(path);
     }
-    if interactive {
-        writeln!(out, "Type 'help' for commands, 'exit' to leave.")?;
+    match vocabulary {
+        Vocabulary::Own if interactive => writeln!(out, "Type 'help' for commands, 'exit' to leave.")?,
+        Vocabulary::Own => {}
+        Vocabulary::Sharded => writeln!(out, "{}", sharded::GREETING)?,
     }
     let (mut first_failure, mut asked) = (None, None);
     loop {
         out.flush()?;
-        let line = match editor.readline(if interactive { "gtstore> " } else { "" }) {
+        let line = match editor.readline(if interactive { prompt } else { "" }) {
             Ok(line) => line,
             Err(ReadlineError::Eof) => break,
             Err(ReadlineError::Interrupted) if editor.helper().is_some_and(|words| words.typing.get()) => {
@@ -74,7 +81,10 @@ pub(crate) fn run(
             Err(error) => return Err(broken(&error)),
         };
         let _ = editor.add_history_entry(line.as_str());
-        let next = run_line(&mut store, globals, out, cluster, &line);
+        let next = match vocabulary {
+            Vocabulary::Own => run_line(&mut store, globals, out, cluster, &line),
+            Vocabulary::Sharded => run_sharded_line(&mut store, globals, out, cluster, &line),
+        };
         if cluster.is_some_and(LocalCluster::is_stopping) {
             // Ctrl-C during the command has stopped the cluster, so the result does not matter.
             break;
@@ -117,22 +127,16 @@ fn run_line(
     cluster: Option<&dyn LocalCluster>,
     line: &str,
 ) -> Result<Next, Failure> {
-    let words = words(line).map_err(Failure::usage)?;
-    // Users often type the program's name out of habit.
-    let words = if words.first().is_some_and(|word| word == "gtstore") { &words[1..] } else { &words[..] };
-    match words.first().map(String::as_str) {
-        None => return Ok(Next::Read),
-        Some(word) if word.starts_with('#') => return Ok(Next::Read),
-        Some("exit" | "quit") => return leave(&words[1..]),
-        Some(_) => {}
+    let words = arguments(line).map_err(Failure::usage)?;
+    if let Some(next) = run_shell_word(out, cluster, &words) {
+        return next;
     }
-    if let Some(cluster) = cluster
-        && is_process_command(words)
-    {
-        cluster.run(words, out)?;
-        return Ok(Next::Read);
-    }
-    match parse(&in_full(words), globals)? {
+    match parse(&in_full(&words), globals)? {
+        // Standard input has the shell's own lines.
+        Parsed::Run(_, command) if is_txn_from_stdin(&command) => {
+            let text = "in the shell, 'txn' is followed by the transaction or a file";
+            return Err(Failure::usage_of("txn", text));
+        }
         Parsed::Run(own, command) if own.store == *store.options() => {
             execute(store, &own, out, &command)?;
         }
@@ -157,6 +161,39 @@ fn run_line(
         Parsed::Nothing => return Err(Failure::usage("options alone are no command")),
     }
     Ok(Next::Read)
+}
+
+fn is_txn_from_stdin(command: &Command) -> bool {
+    matches!(command, Command::Transaction { source: Source::File(path), .. } if path == "-")
+}
+
+fn run_sharded_line(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    cluster: Option<&dyn LocalCluster>,
+    line: &str,
+) -> Result<Next, Failure> {
+    // That prompt has no quotes: an apostrophe is part of a post.
+    let words: Vec<&str> = line.split_ascii_whitespace().collect();
+    let owned: Vec<String> = words.iter().map(|&word| word.to_owned()).collect();
+    run_shell_word(out, cluster, &owned)
+        .unwrap_or_else(|| sharded::run(store, globals, out, line, &words).map(|()| Next::Read))
+}
+
+/// Runs a line that means the same in every vocabulary: nothing, a comment, `exit`, or a command about processes.
+fn run_shell_word(
+    out: &mut dyn Write,
+    cluster: Option<&dyn LocalCluster>,
+    words: &[String],
+) -> Option<Result<Next, Failure>> {
+    match words.first().map(String::as_str) {
+        None => Some(Ok(Next::Read)),
+        Some(word) if word.starts_with('#') => Some(Ok(Next::Read)),
+        Some("exit" | "quit") => Some(leave(&words[1..])),
+        Some(_) if is_process_command(words) => Some(cluster?.run(words, out).map(|()| Next::Read)),
+        Some(_) => None,
+    }
 }
 
 /// Whether a line is one of [`PROCESS_COMMANDS`].
@@ -192,38 +229,38 @@ fn leave(args: &[String]) -> Result<Next, Failure> {
     }
 }
 
-/// Splits a line as sh does: blanks, single and double quotes, backslashes.
-pub(crate) fn words(line: &str) -> Result<Vec<String>, String> {
-    let mut words = Vec::new();
-    let mut word: Option<String> = None;
-    let mut letters = line.chars();
-    while let Some(letter) = letters.next() {
-        match letter {
-            ' ' | '\t' => words.extend(word.take()),
-            '\'' | '"' => {
-                let text = word.get_or_insert_default();
-                loop {
-                    match letters.next() {
-                        Some(end) if end == letter => break,
-                        Some('\\') if letter == '"' => match letters.next() {
-                            Some(escaped @ ('"' | '\\')) => text.push(escaped),
-                            Some(other) => text.extend(['\\', other]),
-                            None => return Err(format!("no closing {letter}")),
-                        },
-                        Some(other) => text.push(other),
-                        None => return Err(format!("no closing {letter}")),
-                    }
-                }
-            }
-            '\\' => {
-                let escaped = letters.next().ok_or("nothing after the last backslash")?;
-                word.get_or_insert_default().push(escaped);
-            }
-            other => word.get_or_insert_default().push(other),
+/// A line as the arguments of a command line.
+///
+/// A transaction after `txn` has its own quotes and negative numbers, so it becomes one argument, as it was typed.
+fn arguments(line: &str) -> Result<Vec<String>, String> {
+    let words = words::of_line(line)?;
+    // Users often type the program's name out of habit.
+    let words =
+        if words.first().is_some_and(|word| word.text == "gtstore") { &words[1..] } else { &words[..] };
+    let is_option = |typed: &str| {
+        typed.starts_with('-')
+            && typed.trim_start_matches('-').starts_with(|first: char| first.is_alphabetic())
+    };
+    let (mut options, mut free, mut rest) = (Vec::new(), Vec::new(), words.iter());
+    while let Some(word) = rest.next() {
+        if word.typed == "--" {
+            free.extend(&mut rest);
+        } else if is_option(word.typed) {
+            let value = commands::is_followed_by_value(word.typed).then(|| rest.next()).flatten();
+            options.extend([word].into_iter().chain(value).map(|word| word.text.clone()));
+        } else {
+            free.push(word);
         }
     }
-    words.extend(word);
-    Ok(words)
+    match free[..] {
+        [name, first, ref more @ ..]
+            if name.text == "txn" && (!more.is_empty() || first.typed.starts_with('{')) =>
+        {
+            let typed: Vec<&str> = free[1..].iter().map(|word| word.typed).collect();
+            Ok(["txn".to_owned(), typed.join(" ")].into_iter().chain(options).collect())
+        }
+        [..] => Ok(words.iter().map(|word| word.text.clone()).collect()),
+    }
 }
 
 fn broken(error: &ReadlineError) -> Failure {
@@ -244,6 +281,7 @@ fn trim_and_save(editor: &mut Editor<Words, DefaultHistory>, path: &std::path::P
 
 /// Completion of commands and of their second words.
 struct Words {
+    vocabulary: Vocabulary,
     firsts: Vec<&'static str>,
     /// Whether the line is non-empty. `rustyline` does not report that on Ctrl-C, but it calls the hinter on
     /// every edit.
@@ -251,24 +289,27 @@ struct Words {
 }
 
 impl Words {
-    fn new(with_dev: bool) -> Self {
-        let mut firsts: Vec<_> =
-            commands::first_words().into_iter().filter(|name| !matches!(*name, "shell" | "dev")).collect();
-        firsts.extend(SHORT);
+    fn new(vocabulary: Vocabulary, with_dev: bool) -> Self {
+        let mut firsts = match vocabulary {
+            Vocabulary::Own => [&commands::first_words(), SHORT].concat(),
+            Vocabulary::Sharded => sharded::WORDS.map(|(word, ..)| word).to_vec(),
+        };
+        firsts.retain(|name| !matches!(*name, "shell" | "dev"));
         firsts.extend(["help", "exit"]);
         if with_dev {
             firsts.extend(PROCESS_COMMANDS.iter().filter_map(|form| form.split(' ').next()));
         }
         firsts.sort_unstable();
-        Self { firsts, typing: Cell::new(false) }
+        Self { vocabulary, firsts, typing: Cell::new(false) }
     }
 
     /// The words that may follow `before`.
     fn candidates(&self, before: &[&str]) -> Vec<&'static str> {
         match before {
             [] => self.firsts.clone(),
-            ["help"] => commands::first_words(),
             ["kill" | "restart" | "pause" | "resume"] => vec!["manager"],
+            [..] if self.vocabulary == Vocabulary::Sharded => Vec::new(),
+            ["help"] => commands::first_words(),
             ["help", first] | [first] => commands::second_words(first),
             [..] => Vec::new(),
         }
@@ -305,17 +346,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_split_as_sh_does() {
-        let split = |line| words(line).unwrap();
-        assert_eq!(split("put k 'a b' \"c \\\" d\" e\\ f"), ["put", "k", "a b", "c \" d", "e f"]);
-        assert_eq!(split("put k ''"), ["put", "k", ""]);
-        assert_eq!(split("  "), Vec::<String>::new());
-        assert!(words("put 'k").is_err() && words("put k\\").is_err());
+    fn a_transaction_becomes_one_argument_wherever_the_options_stand() {
+        let split = |line| arguments(line).unwrap();
+        let text = "incr a -3; put b '-k; x'";
+        assert_eq!(split("txn incr a -3; put b '-k; x' -k 's'"), ["txn", text, "-k", "s"]);
+        assert_eq!(
+            split("gtstore -ks txn --prepare incr a -3; put b '-k; x'"),
+            ["txn", text, "-ks", "--prepare"]
+        );
+        assert_eq!(split("txn -- put a -k"), ["txn", "put a -k"]);
+        assert_eq!(split(r#"txn {"then":[]}"#), ["txn", r#"{"then":[]}"#]);
+        assert_eq!(split("txn 'put a 1' -o json"), ["txn", "put a 1", "-o", "json"]);
+        assert_eq!(split("put txn 'a b' -k s"), ["put", "txn", "a b", "-k", "s"]);
     }
 
     #[test]
     fn short_forms_of_changes_are_carried_out_at_once() {
-        let full = |line| in_full(&words(line).unwrap()).join(" ");
+        let full = |line| in_full(&arguments(line).unwrap()).join(" ");
         assert_eq!(full("leave 4 5"), "cluster leave --apply 4 5");
         assert_eq!(full("move n1:1 0 7"), "cluster move --apply n1:1 0 7");
         assert_eq!(full("put join 1"), "put join 1");
@@ -323,9 +370,9 @@ mod tests {
 
     #[test]
     fn commands_and_their_second_words_are_completed() {
-        let helper = Words::new(true);
+        let helper = Words::new(Vocabulary::Own, true);
         assert!(helper.candidates(&[]).contains(&"restart"));
-        assert!(!Words::new(false).candidates(&[]).contains(&"restart"));
+        assert!(!Words::new(Vocabulary::Own, false).candidates(&[]).contains(&"restart"));
         assert_eq!(helper.candidates(&["keyspace"]), ["create", "list"]);
         assert!(helper.candidates(&["cluster"]).contains(&"transfers"));
         assert!(helper.candidates(&["get", "k"]).is_empty());

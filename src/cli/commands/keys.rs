@@ -38,8 +38,8 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "mget",
         usage: "KEY...",
         summary: "read several keys at once",
-        options: &[KEYSPACE, STRICT, R],
-        parse: |given| Ok(Command::GetMany { keys: given.some()?.to_vec() }),
+        options: &[KEYSPACE, STRICT, R, flag("all")],
+        parse: mget,
         help: MGET_HELP,
     },
     Spec {
@@ -137,6 +137,12 @@ fn get(given: &Arguments<'_>) -> Result<Command, Failure> {
     let [key] = given.exactly()?;
     given.at_most_one(&["local", "r"])?;
     Ok(if given.has("local") { Command::GetLocal { key } } else { Command::Get { key } })
+}
+
+fn mget(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let keys = given.some()?.to_vec();
+    given.at_most_one(&["all", "r"])?;
+    Ok(if given.has("all") { Command::GetAll { keys } } else { Command::GetMany { keys } })
 }
 
 fn del(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -257,10 +263,14 @@ does not hold: exit code 6, and nothing is changed.
 ";
 
 const MGET_HELP: &str = "\
-gtstore mget KEY...
+gtstore mget KEY... [--all]
 
 Reads several keys at once: a line for each, in the order asked, keys and values escaped as get
 does on a terminal. Exit code 3 if any of them was not found.
+
+With --all, in a strong keyspace, the values of up to 128 keys are those of one instant. If any
+key is missing, no value is printed. -o json then has a line for each missing key; its fields
+are found, key, values[value] and version.
 ";
 
 const SIBLINGS_HELP: &str = "\

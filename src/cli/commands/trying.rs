@@ -3,7 +3,7 @@
 use super::{KEYSPACE, R, STRICT, Spec, W, flag, value};
 use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
-use crate::cli::options::{Command, DevOptions};
+use crate::cli::options::{Command, DevOptions, Vocabulary};
 use crate::limits::REPLICAS_MAX;
 use crate::shell::args;
 
@@ -24,6 +24,7 @@ pub(super) const COMMANDS: &[Spec] = &[
             value("cache-bytes"),
             flag("any-ports"),
             flag("no-shell"),
+            value("words"),
         ],
         parse: dev,
         help: DEV_HELP,
@@ -32,8 +33,8 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "shell",
         usage: "",
         summary: "type commands without 'gtstore' in front; history, completion",
-        options: &[KEYSPACE, STRICT, R, W],
-        parse: |given| given.none().map(|()| Command::Shell),
+        options: &[KEYSPACE, STRICT, R, W, value("words")],
+        parse: |given| given.none().and_then(|()| vocabulary(given)).map(Command::Shell),
         help: SHELL_HELP,
     },
 ];
@@ -69,7 +70,20 @@ fn dev(given: &Arguments<'_>) -> Result<Command, Failure> {
         any_ports: given.has("any-ports"),
         cache_bytes,
         shell: !given.has("no-shell"),
+        vocabulary: vocabulary(given)?,
     }))
+}
+
+fn vocabulary(given: &Arguments<'_>) -> Result<Vocabulary, Failure> {
+    // The sharded store's output is fixed, and its keys are strong.
+    for other in ["output", "r", "w", "no-shell"] {
+        given.at_most_one(&["words", other])?;
+    }
+    match given.text("words").as_deref() {
+        None => Ok(Vocabulary::Own),
+        Some("sharded") => Ok(Vocabulary::Sharded),
+        Some(other) => Err(Failure::usage_of("shell", &format!("--words takes sharded, not '{other}'"))),
+    }
 }
 
 /// Help for the extra commands of the `dev` shell. A macro, so that `concat!` can embed it.
@@ -91,18 +105,22 @@ N is a node's number, or 'manager'.
 pub(in crate::cli) const PROCESSES: &str = processes!();
 
 const SHELL_HELP: &str = "\
-gtstore shell
+gtstore shell [--words sharded]
 
 Commands without 'gtstore' in front. Quotes and backslashes work as in sh. Tab completes
 commands; history is kept in ~/.gtstore_history. Leave with exit [CODE], Ctrl-D, or Ctrl-C on
 an empty line; on any other line Ctrl-C takes back what was typed. A script (standard input
 is no terminal) ends with the exit code of its first failure, unless exit names one.
+
+With --words sharded it is the prompt of the sharded store of users and posts instead: get, put,
+append, delete, multiget, multiput, gdprdelete, query, join, leave and move. Its keys are in
+the strong keyspace that -k names, or else in 'sharded', which is made if it is missing.
 ";
 
 const DEV_HELP: &str = concat!(
     "\
 gtstore dev [--nodes 3] [--rep 3] [--profile NAME] [--data-dir DIR] [--any-ports]
-            [--cache-bytes SIZE] [--no-shell] [-o json]
+            [--cache-bytes SIZE] [--no-shell] [--words sharded] [-o json]
 
 Starts a manager and storage nodes on this machine, waits until they serve, and opens a shell
 in which, beside all other commands,
@@ -111,7 +129,7 @@ in which, beside all other commands,
     processes!(),
     "\
 Leaving the shell (see 'help shell') stops everything it started, and so does Ctrl-C while a
-command runs.
+command runs. For --words see 'help shell', too.
 
 Without --data-dir everything is temporary and deleted at the end. With one, data is kept
 there (manager/, node-1/, ...) beside the servers' logs (manager.log, node-1.log, ...); given

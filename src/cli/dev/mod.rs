@@ -98,7 +98,7 @@ fn start_and_serve(
     addrs.extend(lock(cluster).nodes.iter().filter(|node| node.id != 0).map(|node| node.addr.clone()));
     let mut own = globals.clone();
     own.store.addrs = addrs;
-    let result = repl::run(Store::open(own.store.clone())?, &own, out, Some(cluster));
+    let result = repl::run(Store::open(own.store.clone())?, &own, out, options.vocabulary, Some(cluster));
     if !cluster.is_stopping() {
         // After a signal, the signal thread has printed this.
         writeln!(out, "Stopping ...")?;

@@ -38,11 +38,15 @@ pub(crate) fn put(
     print_written(out, globals.format, "stored", key, &written)
 }
 
-/// Reads a value from a file, or from standard input for `-`. Reads at most one byte over the value limit, which
-/// is enough to have it rejected.
+/// Reads the value of `put --file`.
 pub(crate) fn read_value(path: &str) -> Result<Vec<u8>, Failure> {
+    read_input(path, VALUE_BYTES_MAX)
+}
+
+/// Reads a file, or standard input for `-`. Reads at most one byte over the limit, which is enough to have it rejected.
+pub(crate) fn read_input(path: &str, bytes_max: usize) -> Result<Vec<u8>, Failure> {
     let mut value = Vec::new();
-    let mut read = |file: &mut dyn Read| file.take(VALUE_BYTES_MAX as u64 + 1).read_to_end(&mut value);
+    let mut read = |file: &mut dyn Read| file.take(bytes_max as u64 + 1).read_to_end(&mut value);
     let done = if path == "-" {
         read(&mut io::stdin())
     } else {

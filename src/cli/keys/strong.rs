@@ -47,6 +47,13 @@ pub(crate) fn run(
 fn name(command: &Command) -> &'static str {
     match command.action {
         Action::Put(_) if matches!(command.condition, Condition::Value(_)) => "cas",
+        ref action => action_name(action),
+    }
+}
+
+/// The name of the command that takes an action.
+pub(crate) fn action_name(action: &Action) -> &'static str {
+    match action {
         Action::Put(_) => "put",
         Action::Delete => "del",
         Action::Add(_) => "incr",
@@ -89,7 +96,8 @@ fn print_applied(
     print_written(out, format, verb, key, written)
 }
 
-fn lifetime(left_ms: i64) -> String {
+/// The result of [`Action::Ttl`], for people.
+pub(crate) fn lifetime(left_ms: i64) -> String {
     match u64::try_from(left_ms) {
         Err(_) => "never expires".to_owned(),
         Ok(ms @ ..60_000) => format!("{}.{:03} s", ms / 1000, ms % 1000),

@@ -11,8 +11,10 @@ mod lock;
 mod membership;
 mod misuse;
 mod repair;
+mod sharded;
 mod siblings;
 mod strong;
+mod transactions;
 
 use crate::common::cluster::status_of;
 use crate::common::process::Port;

@@ -1,0 +1,175 @@
+//! The data rules of the sharded store, each applied in a transaction. Prints nothing; the prompt calls it.
+//!
+//! | key | value |
+//! |---|---|
+//! | `user_N`, `post_N` | a name, a text |
+//! | `all_users` | `user_13,user_14,` |
+//! | `user_N_posts` | `post_59,post_1,` |
+//! | `post_N_author` | `user_13`. Not in the original, which searched all lists for a deleted post |
+
+use crate::client::{Bytes, Draft, Error, Store};
+use crate::limits::TRANSACTION_KEYS_MAX;
+use std::ops::ControlFlow::{self, Break, Continue};
+
+const ALL_USERS: &str = "all_users";
+/// Posts that one transaction deletes. Each has two keys, and the user, its list and `all_users` are three more.
+const POSTS_AT_ONCE: usize = (TRANSACTION_KEYS_MAX - 3) / 2;
+
+/// Whether a key is `user_N`.
+pub(super) fn is_user(key: &str) -> bool {
+    is_numbered(key, "user_")
+}
+
+fn is_post(key: &str) -> bool {
+    is_numbered(key, "post_")
+}
+
+fn is_numbered(key: &str, prefix: &str) -> bool {
+    key.strip_prefix(prefix)
+        .is_some_and(|id| !id.is_empty() && id.bytes().all(|digit| digit.is_ascii_digit()))
+}
+
+fn posts_key(user: &str) -> String {
+    format!("{user}_posts")
+}
+
+fn author_key(post: &str) -> String {
+    format!("{post}_author")
+}
+
+/// Writes all pairs or none. Users are listed in `all_users`, and posts in the list of `author`.
+pub(super) fn put(store: &mut Store, pairs: &[[&str; 2]], author: Option<&str>) -> Result<(), Error> {
+    store.transact(|draft| {
+        for &[key, value] in pairs {
+            draft.put(key, value.to_owned());
+        }
+        for &[key, _] in pairs {
+            if is_user(key) {
+                enlist(draft, ALL_USERS, key)?;
+            } else if let Some(author) = author.filter(|_| is_post(key)) {
+                set_author(draft, key, Some(author))?;
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Appends to a value. For a missing key that is a put.
+pub(super) fn append(store: &mut Store, key: &str, text: &str) -> Result<(), Error> {
+    if !is_user(key) {
+        return store.append(key, text.to_owned()).map(drop);
+    }
+    store.transact(|draft| {
+        let name = draft.get(key)?.unwrap_or_default();
+        draft.put(key, [&name, text.as_bytes()].concat());
+        enlist(draft, ALL_USERS, key)
+    })
+}
+
+/// Deletes a key, and returns its value. A post leaves its author's list, and a user's data goes with the user.
+pub(super) fn delete(store: &mut Store, key: &str) -> Result<Option<Bytes>, Error> {
+    in_parts(store, |draft| {
+        let Some(value) = draft.get(key)? else { return Ok(Break(None)) };
+        if is_user(key) {
+            return Ok(erase_part(draft, key)?.map_break(|_| Some(value)));
+        }
+        if is_post(key) {
+            set_author(draft, key, None)?;
+        }
+        draft.delete(key);
+        Ok(Break(Some(value)))
+    })
+}
+
+/// Deletes all data of a user, even one who has posts and no name. Returns whether there was any.
+pub(super) fn erase(store: &mut Store, user: &str) -> Result<bool, Error> {
+    in_parts(store, |draft| erase_part(draft, user))
+}
+
+/// Runs a deletion, in one transaction after another until it has a result.
+fn in_parts<T>(
+    store: &mut Store,
+    mut part: impl FnMut(&mut Draft<'_>) -> Result<ControlFlow<T>, Error>,
+) -> Result<T, Error> {
+    let mut so_far = "";
+    loop {
+        let step = store.transact(&mut part).map_err(|error| Error { text: error.text + so_far, ..error })?;
+        if let Break(result) = step {
+            return Ok(result);
+        }
+        so_far =
+            "\nSome of the user's posts were deleted before that. Repeat the command to delete the rest.";
+    }
+}
+
+/// Deletes as many of a user's posts as fit in a transaction, and the user with the last of them. So the rules hold
+/// after each part, and a deletion that was interrupted can be repeated. Says at the end whether the user had any data.
+fn erase_part(draft: &mut Draft<'_>, user: &str) -> Result<ControlFlow<bool>, Error> {
+    let list_key = posts_key(user);
+    let list = draft.get(&list_key)?;
+    let posts = entries(list.as_deref());
+    let (now, later) = posts.split_at(posts.len().min(POSTS_AT_ONCE));
+    for post in now.iter().filter_map(|post| str::from_utf8(post).ok()).filter(|post| is_post(post)) {
+        // A list that was written directly can name a post of somebody else.
+        if draft.get(author_key(post))?.is_none_or(|author| author == user) {
+            draft.delete(post);
+            draft.delete(author_key(post));
+        }
+    }
+    if !later.is_empty() {
+        draft.put(list_key, joined(later));
+        return Ok(Continue(()));
+    }
+    let (had_name, was_listed) = (draft.get(user)?.is_some(), delist(draft, ALL_USERS, user)?);
+    draft.delete(user);
+    draft.delete(list_key);
+    Ok(Break(had_name || was_listed || list.is_some()))
+}
+
+/// Moves a post to the list of `author`, or to no list.
+fn set_author(draft: &mut Draft<'_>, post: &str, author: Option<&str>) -> Result<(), Error> {
+    let before = draft.get(author_key(post))?;
+    let before = before.as_deref().and_then(|user| str::from_utf8(user).ok()).filter(|user| is_user(user));
+    if let Some(before) = before.filter(|&before| Some(before) != author) {
+        delist(draft, &posts_key(before), post)?;
+    }
+    let Some(author) = author else {
+        draft.delete(author_key(post));
+        return Ok(());
+    };
+    draft.put(author_key(post), author.to_owned());
+    enlist(draft, &posts_key(author), post)
+}
+
+/// Adds an entry to the end of a list, unless it is there.
+fn enlist(draft: &mut Draft<'_>, list_key: &str, entry: &str) -> Result<(), Error> {
+    let list = draft.get(list_key)?;
+    let mut entries = entries(list.as_deref());
+    if !entries.contains(&entry.as_bytes()) {
+        entries.push(entry.as_bytes());
+        draft.put(list_key, joined(&entries));
+    }
+    Ok(())
+}
+
+/// Removes an entry from a list. Returns whether it was there.
+fn delist(draft: &mut Draft<'_>, list_key: &str, entry: &str) -> Result<bool, Error> {
+    let list = draft.get(list_key)?;
+    let mut entries = entries(list.as_deref());
+    let is_there = entries.contains(&entry.as_bytes());
+    if is_there {
+        entries.retain(|other| *other != entry.as_bytes());
+        draft.put(list_key, joined(&entries));
+    }
+    Ok(is_there)
+}
+
+/// The entries of a list. One that was written directly may lack the last comma.
+fn entries(list: Option<&[u8]>) -> Vec<&[u8]> {
+    let entries = list.unwrap_or_default().split(|&byte| byte == b',').map(<[u8]>::trim_ascii);
+    entries.filter(|entry| !entry.is_empty()).collect()
+}
+
+fn joined(entries: &[&[u8]]) -> Vec<u8> {
+    entries.iter().flat_map(|entry| entry.iter().chain(b",")).copied().collect()
+}

@@ -1,0 +1,65 @@
+//! `query`, `join`, `leave` and `move` of the sharded store, as the cluster's own commands.
+//! A shard is a range of sectors.
+
+use crate::cli::ask::{ask_table, ask_table_of};
+use crate::cli::cluster::membership;
+use crate::cli::exit::{CommandResult, Failure};
+use crate::cli::options::{ClusterAction, Globals, Named, Typed};
+use crate::client::{Store, Target};
+use crate::report::ranges::Owned;
+use crate::ring::{Member, MemberState, Table};
+use std::io::{self, Write};
+use std::time::{Duration, Instant};
+
+/// How long a change waits for its moves. A node that is down can hold them up for good.
+const MOVES_PATIENCE: Duration = Duration::from_secs(60);
+const MOVES_POLL: Duration = Duration::from_millis(100);
+
+/// Prints each range of sectors once for each node that has a copy of it.
+pub(super) fn query(store: &mut Store, out: &mut dyn Write) -> CommandResult {
+    let table = ask_table_of(store, Target::Manager).or_else(|_| ask_table(store))?;
+    let owned = Owned::of(&table);
+    let mut shards = Vec::new();
+    for (node, member) in table.present() {
+        shards.extend(owned.nodes.get(&node).into_iter().flatten().map(|range| (range, node, &member.addr)));
+    }
+    shards.sort_unstable();
+    for ((first, last), _, addr) in shards {
+        writeln!(out, "Shard {{{first}, {last}}} on server {addr}")?;
+    }
+    Ok(())
+}
+
+/// Applies changes silently. The original's took effect at once, so this waits until the sectors have moved.
+pub(super) fn change(store: &mut Store, globals: &Globals, changes: Vec<Typed>) -> CommandResult {
+    // The manager refuses a change while sectors move, as they do after a node was started.
+    let table = wait_settled(store)?;
+    if let [Typed::Join(Named::Addr(addr))] = &changes[..]
+        && table.present().any(|(_, member)| member.addr == *addr && member.state == MemberState::Normal)
+    {
+        // A node joins by itself unless it is started with `--manual`.
+        return Ok(());
+    }
+    membership::run(store, globals, &mut io::sink(), &ClusterAction::Stage { changes, applies: true })?;
+    if !is_settled(&wait_settled(store)?) {
+        eprintln!("The change is made, and shards are still moving: see 'gtstore cluster transfers'.");
+    }
+    Ok(())
+}
+
+/// The manager's table, once it is settled or [`MOVES_PATIENCE`] has passed.
+fn wait_settled(store: &mut Store) -> Result<Table, Failure> {
+    let start = Instant::now();
+    loop {
+        let table = ask_table_of(store, Target::Manager)?;
+        if is_settled(&table) || start.elapsed() > MOVES_PATIENCE {
+            return Ok(table);
+        }
+        std::thread::sleep(MOVES_POLL);
+    }
+}
+
+fn is_settled(table: &Table) -> bool {
+    let is_changing = |member: &Member| matches!(member.state, MemberState::Joining | MemberState::Leaving);
+    !table.is_moving() && !table.members.values().any(is_changing)
+}

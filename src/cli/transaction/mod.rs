@@ -1,0 +1,246 @@
+//! Commands about transactions. This file has `mput`, `mget --all` and `txn`.
+//!
+//! `syntax` reads the text of a transaction, and `prepared` has the `tx` commands.
+
+pub(super) mod prepared;
+pub(super) mod syntax;
+
+use super::exit::{CommandResult, Exit, Failure};
+use super::keys::read_input;
+use super::keys::strong::lifetime;
+use super::options::{Format, Globals, Source};
+use super::output::{object, plain, print_json, table};
+use crate::client::{Action, Op, OpResult, Results, Store, Transaction, TransactionCall, TransactionReply};
+use crate::limits::IMPORT_LINE_BYTES_MAX;
+use crate::report;
+use crate::text::{escaped, json_bytes, quoted};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::io::{self, IsTerminal, Write};
+
+/// `mput KEY VALUE...`.
+pub(super) fn put_all(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    pairs: &[(String, String)],
+) -> CommandResult {
+    let version = store.put_all(pairs.iter().cloned()).map_err(|error| Failure::of("mput", &error))?;
+    let keys = pairs.iter().map(|(key, _)| key).collect::<BTreeSet<_>>().len();
+    match globals.format {
+        Format::Table if keys == 1 => writeln!(out, "OK, stored 1 key, version {version}")?,
+        Format::Table => writeln!(out, "OK, stored {keys} keys, version {version}")?,
+        Format::Plain => writeln!(out, "OK\t{keys}\t{version}")?,
+        Format::Json => {
+            let version = version.to_string().into();
+            print_json(
+                out,
+                object([("result", "stored".into()), ("keys", keys.into()), ("version", version)]),
+            )?;
+        }
+    }
+    Ok(())
+}
+
+/// `mget --all KEY...`: the values of one instant, or none of them.
+pub(super) fn get_all(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    keys: &[String],
+) -> CommandResult {
+    let reads = keys.iter().map(Op::get).fold(Transaction::new(), Transaction::then);
+    let results = store.commit(reads).map_err(|error| Failure::of("mget --all", &error))?;
+    let (found, missing): (Vec<_>, Vec<_>) =
+        keys.iter().zip(&results.ops).partition(|(_, read)| read.existed);
+    for (key, read) in if missing.is_empty() { &found } else { &missing } {
+        match (globals.format, &read.value) {
+            (Format::Json, _) => print_json(out, json_read(key, read))?,
+            (Format::Table, Some(value)) => writeln!(out, "{}  {}", escaped(key.as_bytes()), escaped(value))?,
+            (Format::Plain, Some(value)) => writeln!(out, "{}\t{}", escaped(key.as_bytes()), escaped(value))?,
+            (Format::Table | Format::Plain, None) => {}
+        }
+    }
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let names: Vec<String> = missing.iter().map(|(key, _)| quoted(key.as_bytes())).collect();
+    let text = format!("{} of {} keys not found: {}", names.len(), keys.len(), names.join(", "));
+    Err(Failure::new(Exit::NotFound, text))
+}
+
+/// A line of `mget`, with the fields that a transaction knows.
+fn json_read(key: &str, read: &OpResult) -> Value {
+    let values = read.value.iter().map(|value| {
+        let mut version = object([]);
+        json_bytes(&mut version, "value", value);
+        version
+    });
+    let version = read.version.to_string().into();
+    object([
+        ("found", read.existed.into()),
+        ("key", key.into()),
+        ("values", values.collect()),
+        ("version", version),
+    ])
+    .into()
+}
+
+/// `txn`.
+pub(super) fn run(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    source: &Source,
+    prepares: bool,
+) -> CommandResult {
+    let transaction = read(source)?;
+    let call = if prepares { TransactionCall::Prepare } else { TransactionCall::Run };
+    let reply = store.transaction_call(call(transaction.clone()));
+    let is_prepared = matches!(reply, Ok(TransactionReply::Prepared(_)));
+    let what =
+        reply.as_ref().ok().and_then(|reply| rejected(&transaction, reply)).unwrap_or("txn".to_owned());
+    let results = reply.and_then(TransactionReply::results).map_err(|error| {
+        let mut failure = Failure::of(&what, &error);
+        if prepares && failure.exit == Exit::Unknown {
+            failure.text += "\nIt may be prepared, and hold its keys: see 'gtstore tx list'.";
+        }
+        failure
+    })?;
+    match globals.format {
+        Format::Table => print_text(out, &transaction, &results, is_prepared)?,
+        Format::Plain => out.write_all(plain(&plain_rows(&transaction, &results, is_prepared)).as_bytes())?,
+        Format::Json => {
+            let mut line = report::transaction::results(&transaction, &results);
+            if is_prepared {
+                line["id"] = results.id.to_string().into();
+            }
+            print_json(out, line)?;
+        }
+    }
+    if results.succeeded {
+        return Ok(());
+    }
+    out.flush()?;
+    let text = match (globals.format, is_prepared) {
+        (Format::Json, _) => "",
+        (_, true) => {
+            "txn: the comparisons do not hold, but the keys are held until it is committed or aborted"
+        }
+        (_, false) if results.version == 0 => "txn: the comparisons do not hold; nothing was changed",
+        (_, false) => "txn: the comparisons do not hold; the operations after 'else' were applied",
+    };
+    Err(Failure::new(Exit::Conflict, text))
+}
+
+fn read(source: &Source) -> Result<Transaction, Failure> {
+    let wrong = |why: &str| Failure::usage_of("txn", &format!("txn: {why}"));
+    let path = match source {
+        Source::Text(text) => return syntax::parse(text).map_err(|why| wrong(&why)),
+        Source::File(path) => path,
+    };
+    if path == "-" && io::stdin().is_terminal() {
+        eprintln!("Type the transaction, and end it with Ctrl-D.");
+    }
+    // As in a line of an import, escapes can make the text several times as long as its values.
+    let bytes = read_input(path, IMPORT_LINE_BYTES_MAX).map_err(|failure| {
+        if path.contains(char::is_whitespace) {
+            wrong(&format!(
+                "{failure}\nIf that is no file: a transaction begins with 'if' or with an operation."
+            ))
+        } else {
+            failure
+        }
+    })?;
+    if bytes.len() > IMPORT_LINE_BYTES_MAX {
+        return Err(wrong(&format!("the text is over the limit of {IMPORT_LINE_BYTES_MAX} bytes")));
+    }
+    let text = str::from_utf8(&bytes).map_err(|_| {
+        wrong("the text is not UTF-8; other bytes go in JSON, as key_base64 and value_base64")
+    })?;
+    syntax::parse(text).map_err(|why| wrong(&why))
+}
+
+/// Names the operation that a reply rejects, if any.
+fn rejected(transaction: &Transaction, reply: &TransactionReply) -> Option<String> {
+    let TransactionReply::Rejected { succeeded, op, .. } = *reply else { return None };
+    let op = branch(transaction, succeeded).get(usize::from(op))?;
+    Some(format!("txn: {} {}", name(op), quoted(&op.key)))
+}
+
+fn branch(transaction: &Transaction, succeeded: bool) -> &[Op] {
+    if succeeded { &transaction.then } else { &transaction.otherwise }
+}
+
+fn print_text(
+    out: &mut dyn Write,
+    transaction: &Transaction,
+    results: &Results,
+    is_prepared: bool,
+) -> io::Result<()> {
+    let row = |(op, result): (&Op, &OpResult)| {
+        let keyspace = if op.keyspace.is_empty() { String::new() } else { format!("@{} ", op.keyspace) };
+        vec![name(op).to_owned(), keyspace + &escaped(&op.key), outcome(op, result)]
+    };
+    let rows: Vec<_> = branch(transaction, results.succeeded).iter().zip(&results.ops).map(row).collect();
+    if !rows.is_empty() {
+        out.write_all(table(&["Operation", "Key", "Result"], &[], rows).as_bytes())?;
+    }
+    let ok = if results.succeeded { "OK, prepared" } else { "Prepared" };
+    match (is_prepared, results.succeeded, results.version) {
+        (true, ..) => {
+            writeln!(out, "{ok} {}; 'tx commit ID' or 'tx abort ID' releases its keys", results.id)
+        }
+        (false, true, 0) => writeln!(out, "OK, nothing was written"),
+        (false, true, version) => writeln!(out, "OK, committed, version {version}"),
+        (false, false, _) => Ok(()),
+    }
+}
+
+/// What an operation has found or done, for people.
+fn outcome(op: &Op, result: &OpResult) -> String {
+    match op.action {
+        Some(Action::Put(_)) => "stored".to_owned(),
+        Some(Action::Add(_)) => result.number.to_string(),
+        Some(Action::Append(_)) => format!("{} bytes", result.number),
+        _ if !result.existed => "(not found)".to_owned(),
+        None => escaped(result.value.as_deref().unwrap_or_default()),
+        Some(Action::Delete) => "deleted".to_owned(),
+        Some(Action::Expire(_)) => "lifetime set".to_owned(),
+        Some(Action::Persist) => "lifetime removed".to_owned(),
+        Some(Action::Ttl) => lifetime(result.number),
+    }
+}
+
+/// Plain output. The first field is the kind of row.
+fn plain_rows(transaction: &Transaction, results: &Results, is_prepared: bool) -> Vec<Vec<String>> {
+    let state = if is_prepared { "prepared" } else { "committed" };
+    let chosen = if results.succeeded { "then" } else { "else" };
+    let head = vec![state.to_owned(), results.id.to_string(), chosen.to_owned(), results.version.to_string()];
+    let row = |(op, result): (&Op, &OpResult)| {
+        let figure = match op.action {
+            None => escaped(result.value.as_deref().unwrap_or_default()),
+            Some(Action::Add(_) | Action::Append(_)) => result.number.to_string(),
+            Some(Action::Ttl) if result.existed => result.number.to_string(),
+            Some(Action::Put(_) | Action::Delete | Action::Expire(_) | Action::Persist | Action::Ttl) => {
+                String::new()
+            }
+        };
+        let found = if result.existed { "found" } else { "missing" };
+        let key = escaped(&op.key);
+        vec![
+            name(op).to_owned(),
+            op.keyspace.clone(),
+            key,
+            found.to_owned(),
+            result.version.to_string(),
+            figure,
+        ]
+    };
+    let rows = branch(transaction, results.succeeded).iter().zip(&results.ops).map(row);
+    std::iter::once(head).chain(rows).collect()
+}
+
+fn name(op: &Op) -> &'static str {
+    op.action.as_ref().map_or("get", super::keys::strong::action_name)
+}

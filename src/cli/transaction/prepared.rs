@@ -1,0 +1,112 @@
+//! `tx list`, `tx commit` and `tx abort`: prepared transactions, decided by hand.
+
+use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::options::{Format, Globals};
+use crate::cli::output::{object, plain, print_json, table};
+use crate::client::{InDoubt, Store, TransactionCall, TransactionId, TransactionReply};
+use crate::report::transaction::in_doubt;
+use crate::text::{escaped, human_span, quoted};
+use std::io::Write;
+
+/// Keys of one transaction in the table for people.
+const KEYS_SHOWN: usize = 4;
+
+/// `tx list`.
+pub(in crate::cli) fn list(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
+    let prepared = store.prepared().map_err(|error| Failure::of("tx list", &error))?;
+    match globals.format {
+        Format::Json => print_json(out, object([("transactions", prepared.iter().map(in_doubt).collect())]))?,
+        Format::Plain => {
+            out.write_all(plain(&prepared.iter().map(plain_row).collect::<Vec<_>>()).as_bytes())?;
+        }
+        Format::Table if prepared.is_empty() => writeln!(out, "No transaction is prepared.")?,
+        Format::Table => {
+            let rows = prepared.iter().map(text_row).collect();
+            out.write_all(table(&["Id", "Age", "Node", "Keys"], &[1, 2], rows).as_bytes())?;
+        }
+    }
+    Ok(())
+}
+
+fn text_row(prepared: &InDoubt) -> Vec<String> {
+    let shown = prepared.keys.iter().take(KEYS_SHOWN);
+    let mut keys: Vec<String> = shown.map(|(keyspace, key)| format!("@{keyspace} {}", quoted(key))).collect();
+    if usize::from(prepared.key_count) > keys.len() {
+        keys.push(format!("... ({} in all)", prepared.key_count));
+    }
+    vec![
+        prepared.id.to_string(),
+        human_span(prepared.age_ms / 1000),
+        prepared.node.to_string(),
+        keys.join(", "),
+    ]
+}
+
+fn plain_row(prepared: &InDoubt) -> Vec<String> {
+    let InDoubt { id, age_ms, node, key_count, keys, .. } = prepared;
+    let keys = keys.iter().flat_map(|(keyspace, key)| [keyspace.clone(), escaped(key)]);
+    [id.to_string(), age_ms.to_string(), node.to_string(), key_count.to_string()]
+        .into_iter()
+        .chain(keys)
+        .collect()
+}
+
+/// `tx commit ID`, or else `tx abort ID`.
+pub(in crate::cli) fn decide(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    prefix: &str,
+    commits: bool,
+) -> CommandResult {
+    let (verb, done) = if commits { ("commit", "committed") } else { ("abort", "aborted") };
+    let what = format!("tx {verb} {prefix}");
+    let failed = |error| Failure::of(&what, &error);
+    let id = match prefix.parse() {
+        Ok(id) => id,
+        Err(_) => only(store.prepared().map_err(failed)?.iter().map(|prepared| prepared.id), prefix)?,
+    };
+    let call = if commits { TransactionCall::Commit(id) } else { TransactionCall::Abort(id) };
+    let reply = store.transaction_call(call).map_err(failed)?;
+    if reply == TransactionReply::NotPrepared {
+        return Err(not_prepared(prefix));
+    }
+    reply.confirms(commits).map_err(failed)?;
+    match globals.format {
+        Format::Table => writeln!(out, "OK, {done} {id}")?,
+        Format::Plain => writeln!(out, "OK\t{id}")?,
+        Format::Json => print_json(out, object([("result", done.into()), ("id", id.to_string().into())]))?,
+    }
+    Ok(())
+}
+
+/// The one id that begins with `prefix`.
+fn only(ids: impl Iterator<Item = TransactionId>, prefix: &str) -> Result<TransactionId, Failure> {
+    match ids.filter(|id| id.to_string().starts_with(prefix)).collect::<Vec<_>>()[..] {
+        [id] => Ok(id),
+        [] => Err(not_prepared(prefix)),
+        ref several => {
+            let text = format!("the ids of {} prepared transactions begin with {prefix}", several.len());
+            Err(Failure::new(Exit::Usage, text + "; give more digits, from 'gtstore tx list'"))
+        }
+    }
+}
+
+fn not_prepared(prefix: &str) -> Failure {
+    let text =
+        format!("no transaction {prefix} is prepared; it may have been decided; see 'gtstore tx list'");
+    Failure::new(Exit::NotFound, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_prefix_must_fit_exactly_one_id() {
+        let ids = [0xabcd1 << 108, 0xabcd2 << 108].map(TransactionId);
+        let found = |prefix| only(ids.into_iter(), prefix).map_err(|failure| failure.exit);
+        assert_eq!(found("abcd2"), Ok(ids[1]));
+        assert_eq!((found("abcd"), found("bcd1")), (Err(Exit::Usage), Err(Exit::NotFound)));
+    }
+}
