@@ -90,4 +90,5 @@ pub mod wire;
 #[doc = include_str!("../docs/client.md")]
 #[doc = include_str!("../docs/keyspaces.md")]
 #[doc = include_str!("../docs/strong.md")]
+#[doc = include_str!("../docs/transactions.md")]
 struct Pages;
