@@ -544,6 +544,10 @@ pub const STEP_TRIES_MAX: u8 = 4;
 pub const FINISH_MS: u64 = 2000;
 /// Most aborted runs that a transaction's record lists. One more ends the transaction.
 pub const ABORTED_RUNS_MAX: usize = 128;
+/// Age at which `health` reports a prepared transaction as a problem. A working coordinator decides far sooner.
+pub const PREPARED_OVERDUE_MS: u64 = 60_000;
+/// First phases that an HTTP follower remembers: two entries each for more than a leader has in flight.
+pub const FOLLOWER_VOTES_MAX: usize = 256;
 /// Runs of a transaction's closure before it ends as a conflict.
 pub const CLOSURE_RUNS_MAX: u32 = 64;
 /// The longest pause before a closure is run again, in milliseconds: initial and maximum. It doubles.

@@ -48,7 +48,15 @@ fn ask_nodes(status: ClusterStatus, table: Option<Table>) -> Answered {
 fn ask_manager(nodes: Survey) -> Answered {
     let question = survey::status();
     Next::ask(question.call(Target::Manager), REPLY_TIMEOUT_MS, move |_, _, outcome| {
-        respond(Survey { manager: Some(question.read(outcome)), ..nodes })
+        ask_prepared(Survey { manager: Some(question.read(outcome)), ..nodes })
+    })
+}
+
+fn ask_prepared(mut survey: Survey) -> Answered {
+    let Some(call) = survey.call_for_prepared() else { return respond(survey) };
+    Next::ask(call, REPLY_TIMEOUT_MS, move |_, _, outcome| {
+        survey.read_prepared(outcome);
+        respond(survey)
     })
 }
 

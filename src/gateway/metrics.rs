@@ -205,6 +205,14 @@ impl Text {
         self.one("gtstore_strong_reaped_total", "counter", help, counts.reaped);
         let help = "Strong shards in which this node does not vote, because it may have lost data.";
         self.one("gtstore_strong_learners", "gauge", help, counts.learners);
+        let help = "Transactions that this node committed or prepared as their coordinator.";
+        self.one("gtstore_transactions_total", "counter", help, counts.transactions);
+        let help = "Runs of transactions that another node aborted because they held a key for too long.";
+        self.one("gtstore_transaction_runs_aborted_total", "counter", help, counts.runs_aborted);
+        let help = "Prepared transactions that wait for a decision. One node reports each.";
+        self.one("gtstore_transactions_prepared", "gauge", help, counts.prepared);
+        let (help, age) = ("Age of the oldest of them.", counts.prepared_age_ms as f64 / 1e3);
+        self.one("gtstore_transactions_prepared_age_seconds", "gauge", help, age);
     }
 
     fn hints(&mut self, hints: &[HintStatus]) {

@@ -1,11 +1,15 @@
 //! The result of a health check, for `gtstore health` and `/v1/cluster/health`.
 
 use super::diagnosis::{diagnose, repairs};
-use super::finding::{Finding, explain};
+use super::finding::{Finding, describe, explain};
 use super::json::json_checkup;
 use super::survey::Survey;
-use crate::wire::client::ClusterStatus;
+use super::transaction::in_doubt;
+use crate::wire::client::{ClusterStatus, InDoubt};
 use serde_json::{Map, Value};
+
+/// Most prepared transactions that the report describes.
+const PREPARED_SHOWN: usize = 10;
 
 /// The findings of a survey, and the background work in progress.
 pub(crate) struct Checkup {
@@ -13,25 +17,31 @@ pub(crate) struct Checkup {
     findings: Vec<Finding>,
     /// Sector copies that await comparison or repair.
     repairs: u64,
+    /// The prepared transactions, oldest first; `None` if they could not be listed.
+    prepared: Option<Vec<InDoubt>>,
 }
 
 impl Checkup {
     pub(crate) fn of(survey: Survey) -> Self {
-        Self { findings: diagnose(&survey), repairs: repairs(&survey), status: survey.status }
+        let (findings, repairs) = (diagnose(&survey), repairs(&survey));
+        Self { findings, repairs, prepared: survey.prepared.0, status: survey.status }
     }
 
     pub(crate) fn is_well(&self) -> bool {
         self.findings.is_empty()
     }
 
-    /// Clauses about moves and repairs in progress; empty if there are none.
+    /// Clauses about moves, repairs and transactions in progress; empty if there are none.
     fn going_on(&self) -> String {
         let are = |count: u64, one: &str, many: &str| {
             if count == 1 { one.to_owned() } else { format!("{count} {many}") }
         };
         let moving = are(self.status.moving.into(), "1 of them is moving", "of them are moving");
         let repairs = are(self.repairs, "1 copy is being repaired", "copies of sectors are being repaired");
-        let going_on = [(u64::from(self.status.moving), moving), (self.repairs, repairs)];
+        let prepared = self.prepared.as_ref().map_or(0, |prepared| prepared.len() as u64);
+        let waiting = are(prepared, "1 transaction is prepared", "transactions are prepared");
+        let going_on =
+            [(u64::from(self.status.moving), moving), (self.repairs, repairs), (prepared, waiting)];
         going_on.into_iter().filter(|(count, _)| *count > 0).map(|(_, text)| format!("; {text}")).collect()
     }
 
@@ -50,7 +60,23 @@ impl Checkup {
     }
 
     pub(crate) fn report(&self) -> String {
-        explain(&self.findings).unwrap_or_else(|| self.all_is_well()) + "\n"
+        explain(&self.findings).unwrap_or_else(|| self.all_is_well()) + "\n" + &self.prepared_report()
+    }
+
+    fn prepared_report(&self) -> String {
+        let prepared = match self.prepared.as_deref() {
+            None => {
+                return "\nPrepared transactions could not be listed; 'gtstore tx list' says why.\n"
+                    .to_owned();
+            }
+            Some([]) => return String::new(),
+            Some(prepared) => prepared,
+        };
+        let mut lines: Vec<String> = prepared.iter().take(PREPARED_SHOWN).map(describe).collect();
+        if prepared.len() > lines.len() {
+            lines.push(format!("and {} more: see 'gtstore tx list'", prepared.len() - lines.len()));
+        }
+        format!("\nWaiting for a decision:\n  {}\n", lines.join("\n  "))
     }
 
     pub(crate) fn one_line(&self) -> String {
@@ -72,6 +98,9 @@ impl Checkup {
     }
 
     pub(crate) fn json(&self) -> Map<String, Value> {
-        json_checkup(&self.status, &self.findings, self.repairs)
+        let mut json = json_checkup(&self.status, &self.findings, self.repairs);
+        let prepared = self.prepared.as_ref().map(|all| all.iter().map(in_doubt).collect::<Value>());
+        json.insert("prepared".to_owned(), prepared.into());
+        json
     }
 }

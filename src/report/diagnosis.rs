@@ -4,6 +4,7 @@ use super::finding::{Debt, Finding, MANAGER, Sight, WaitsFor};
 use super::quorum::{is_served, without_majority, without_quorum};
 use super::standing::joined;
 use super::survey::Survey;
+use crate::limits::PREPARED_OVERDUE_MS;
 use crate::ring::{MemberState, Sector, Slot, Table};
 use crate::types::{Health, NodeId, Room};
 use crate::wire::client::{ClusterStatus, NodeStatus};
@@ -37,7 +38,15 @@ pub(crate) fn diagnose(survey: &Survey) -> Vec<Finding> {
     findings.extend(self_reports(survey).filter_map(damaged));
     findings.extend(fresh_reports(survey).filter_map(forgetful));
     findings.extend(fresh_reports(survey).filter_map(overloaded));
+    findings.extend(in_doubt(survey));
     findings
+}
+
+fn in_doubt(survey: &Survey) -> Option<Finding> {
+    let prepared = survey.prepared.0.iter().flatten();
+    let overdue = prepared.filter(|prepared| prepared.age_ms > PREPARED_OVERDUE_MS);
+    let oldest = overdue.clone().max_by_key(|prepared| prepared.age_ms)?.clone();
+    Some(Finding::InDoubt { overdue: overdue.count(), oldest })
 }
 
 /// The problems that one server's status shows, without asking any other server.

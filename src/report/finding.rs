@@ -2,8 +2,9 @@
 //!
 //! This is the only copy of that advice: `health`, `status`, `ring`, `dev`, HTTP and the page all show it.
 
-use crate::text::human_bytes;
+use crate::text::{human_bytes, human_span, quoted};
 use crate::types::{Health, NodeId, Room};
+use crate::wire::client::InDoubt;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The manager's id as an observer.
@@ -43,6 +44,8 @@ pub(crate) enum Finding {
     Forgetful { node: NodeId, copies: u32 },
     /// A node is overloaded and recently refused `refused` requests.
     Overloaded { node: NodeId, refused: u32 },
+    /// Prepared transactions have waited too long for their decision.
+    InDoubt { overdue: usize, oldest: InDoubt },
 }
 
 /// The hints for one node, summed over all holders.
@@ -161,6 +164,7 @@ impl Finding {
             Finding::Damaged { .. } => "damaged",
             Finding::Forgetful { .. } => "refilling",
             Finding::Overloaded { .. } => "overloaded",
+            Finding::InDoubt { .. } => "in_doubt",
         }
     }
 
@@ -181,17 +185,19 @@ impl Finding {
             | Finding::NoManager { .. }
             | Finding::ManagerFull
             | Finding::Short { .. }
-            | Finding::Lost { .. } => None,
+            | Finding::Lost { .. }
+            | Finding::InDoubt { .. } => None,
         }
     }
 
-    /// The number of sectors, hints or requests affected, if the finding has one.
+    /// The number of sectors, hints, requests or transactions affected, if the finding has one.
     pub(crate) fn count(&self) -> Option<u64> {
         match self {
             Finding::NoQuorum { sectors, .. }
             | Finding::NoMajority { sectors }
             | Finding::Short { sectors, .. }
             | Finding::Lost { sectors, .. } => Some(*sectors as u64),
+            Finding::InDoubt { overdue, .. } => Some(*overdue as u64),
             Finding::Owed { debt, .. } => Some(debt.hints),
             Finding::Lacking { copies, .. } => Some(*copies),
             Finding::Overloaded { refused: count, .. } | Finding::Forgetful { copies: count, .. } => {
@@ -276,6 +282,12 @@ impl Finding {
                 let requests = if *refused == 1 { "request" } else { "requests" };
                 format!("node {node} cannot keep up: it has just refused {refused} {requests}")
             }
+            Finding::InDoubt { overdue: 1, oldest } => {
+                format!("a prepared transaction is in doubt: {}", describe(oldest))
+            }
+            Finding::InDoubt { overdue, oldest } => {
+                format!("{overdue} prepared transactions are in doubt; the oldest: {}", describe(oldest))
+            }
         }
     }
 
@@ -342,8 +354,25 @@ impl Finding {
                  the load, or add nodes. If only one node is overloaded, 'gtstore ring --heat' shows the busiest \
                  sectors."
             }
+            Finding::InDoubt { .. } => {
+                "A prepared transaction refuses writes to its keys until it is decided. Find out what the program \
+                 that prepared it has decided, and run 'gtstore tx commit ID' or 'gtstore tx abort ID'. 'gtstore tx \
+                 list' shows them all."
+            }
         }
     }
+}
+
+/// A prepared transaction's id, age and first keys.
+pub(super) fn describe(prepared: &InDoubt) -> String {
+    const KEYS_SHOWN: usize = 3;
+    let shown = prepared.keys.iter().take(KEYS_SHOWN);
+    let mut keys: Vec<String> =
+        shown.map(|(keyspace, key)| format!("{} in {keyspace}", quoted(key))).collect();
+    if usize::from(prepared.key_count) > keys.len() {
+        keys.push(format!("{} in all", prepared.key_count));
+    }
+    format!("{}, prepared {} ago, keys: {}", prepared.id, human_span(prepared.age_ms / 1000), keys.join(", "))
 }
 
 /// Lists the findings, then each piece of their advice once. `None` if there are no findings.

@@ -12,8 +12,8 @@ use crate::client::{Answer, Call, Outcome, Target};
 use crate::ring::Table;
 use crate::types::{Key, NodeId, SectorId, WallMs};
 use crate::wire::client::{
-    ClientReply, ClientRequest, ClusterStatus, DumpEntry, Figures, HintStatus, NodeStatus, ProcessFigures,
-    RepairStatus, SectorLoad, TransferStatus,
+    ClientReply, ClientRequest, ClusterStatus, DumpEntry, Figures, HintStatus, InDoubt, NodeStatus,
+    ProcessFigures, RepairStatus, SectorLoad, TransactionCall, TransactionReply, TransferStatus,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -122,7 +122,11 @@ pub(crate) fn keys(keyspace: &str, prefix: &[u8], after: Option<(SectorId, Key)>
 pub(crate) fn partition(groups: &[BTreeSet<NodeId>], node: NodeId) -> Question<()> {
     let is_grouped = groups.iter().any(|group| group.contains(&node));
     let others = groups.iter().filter(|group| is_grouped && !group.contains(&node));
-    let drop_from = others.flatten().copied().collect();
+    drop_from(others.flatten().copied().collect())
+}
+
+/// Makes the node drop the messages of these peers, and of no others.
+pub(crate) fn drop_from(drop_from: Vec<NodeId>) -> Question<()> {
     question!(ClientRequest::Faults { drop_from }, ClientReply::FaultsSet => ())
 }
 
@@ -246,10 +250,22 @@ pub(crate) struct Survey {
     pub(crate) hints: BTreeMap<NodeId, Vec<HintStatus>>,
     /// The manager's view, or why it did not reply; `None` if there was no manager to ask.
     pub(crate) manager: Option<Result<ClusterStatus, String>>,
+    /// The prepared transactions, oldest first.
+    pub(crate) prepared: Prepared,
+}
+
+/// The prepared transactions; `None` if the cluster did not list them. By default there are none.
+#[derive(Debug)]
+pub(crate) struct Prepared(pub(crate) Option<Vec<InDoubt>>);
+
+impl Default for Prepared {
+    fn default() -> Self {
+        Self(Some(Vec::new()))
+    }
 }
 
 impl Survey {
-    /// Collects the replies of the nodes. The caller adds the manager's.
+    /// Collects the replies of the nodes. The caller adds the manager's, and the prepared transactions.
     pub(crate) fn new(
         status: ClusterStatus,
         table: Option<Table>,
@@ -257,7 +273,28 @@ impl Survey {
         hints: Replies<Vec<HintStatus>>,
     ) -> Self {
         let RollCall { statuses, replaced, .. } = roll_call;
-        Self { status, table, views: successes(statuses), replaced, hints: successes(hints), manager: None }
+        Self {
+            status,
+            table,
+            views: successes(statuses),
+            replaced,
+            hints: successes(hints),
+            ..Self::default()
+        }
+    }
+
+    /// The call that lists the prepared transactions, if the cluster can have any.
+    pub(crate) fn call_for_prepared(&self) -> Option<Call> {
+        let has_strong = self.table.as_ref()?.keyspaces.keys().any(|id| id.is_strong());
+        TransactionCall::List.call("").ok().filter(|_| has_strong && self.status.serving)
+    }
+
+    /// Reads the outcome of that call.
+    pub(crate) fn read_prepared(&mut self, outcome: Outcome) {
+        self.prepared = match outcome.and_then(|answer| answer.transaction()) {
+            Ok(TransactionReply::Listed(prepared)) => Prepared(Some(prepared)),
+            Ok(_) | Err(_) => Prepared(None),
+        };
     }
 }
 

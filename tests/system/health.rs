@@ -4,6 +4,7 @@
 use crate::common::cluster::{Cluster, status_of};
 use crate::common::process::Server;
 use crate::common::wait_until;
+use gtstore::client::{Op, Transaction, TransactionCall};
 use gtstore::ring::{Conflict, Durability};
 use serde_json::Value;
 use std::process::{Command, Output};
@@ -147,4 +148,20 @@ fn a_rolling_restart_that_waits_for_health_keeps_what_is_in_memory_alone() {
     let read = cluster.store_in("cache", 1).get_many(keys());
     let lost = read.into_iter().filter(|entry| entry.as_ref().is_ok_and(|entry| entry.value().is_none()));
     assert_eq!(lost.count(), 0);
+}
+
+#[test]
+fn a_transaction_that_was_just_prepared_is_told_and_all_is_well() {
+    let cluster = Cluster::new(3, 3);
+    cluster.create_strong("accounts", Durability::Sync);
+    let prepare = TransactionCall::Prepare(Transaction::new().then(Op::put("ann", "1")));
+    let answer = cluster.store().call(prepare.call("accounts").unwrap()).unwrap();
+    let id = answer.transaction().unwrap().results().unwrap().id;
+    let report = wait_until("a well cluster", || {
+        let output = gtstore(&cluster, &["health"]);
+        Some(text(&output.stdout)).filter(|report| output.status.success() && report.contains("Waiting"))
+    });
+    for part in ["; 1 transaction is prepared.", &format!("{id}, prepared "), "keys: \"ann\" in accounts"] {
+        assert!(report.contains(part), "{report}");
+    }
 }

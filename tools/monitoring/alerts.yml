@@ -78,3 +78,9 @@ groups:
         annotations:
           summary: "Processes work from tables of different epochs"
           description: "One of them hears neither the manager nor the others."
+      - alert: GTStoreTransactionInDoubt
+        expr: max(gtstore_transactions_prepared_age_seconds) > 60
+        labels: {severity: warning}
+        annotations:
+          summary: "A prepared transaction has waited {{ $value | humanizeDuration }} for its decision"
+          description: "Writes to its keys are refused. See 'gtstore tx list', then 'gtstore tx commit ID' or 'abort ID'."

@@ -64,7 +64,11 @@ fn ask(store: &mut Store) -> Result<Survey, Failure> {
     let hints = ask_each(store, &roll_call.present, |_| survey::hints());
     let named = if has_manager(store, &status) { ask_named_manager(store) } else { None };
     let manager = named.or_else(|| ask_manager_of_node(store));
-    Ok(Survey { manager, ..Survey::new(status, table, roll_call, hints) })
+    let mut survey = Survey { manager, ..Survey::new(status, table, roll_call, hints) };
+    if let Some(call) = survey.call_for_prepared() {
+        survey.read_prepared(store.within_ms(REPLY_TIMEOUT_MS, |store| store.call(call)));
+    }
+    Ok(survey)
 }
 
 /// Whether a seed address belongs to no node, and is therefore presumed to be a manager's.
