@@ -9,7 +9,7 @@
 
 use gtstore::client::Store;
 use gtstore::gateway::http::{Decoder, Part};
-use gtstore::gateway::{Gateway, Hosts, Input, Options, Output};
+use gtstore::gateway::{Compat, Gateway, Hosts, Input, Options, Output};
 use gtstore::machine::Machine;
 use gtstore::types::{ClientId, ConnId, Instant, Now, WallMs};
 use gtstore::wire::client::ClientReply;
@@ -70,7 +70,14 @@ impl Random {
 fn gateway() -> Gateway {
     let hosts = Hosts::new(["a".to_owned()]);
     let (program, id) = ("gtstore-storage", ClientId(1));
-    Gateway::new(Options { program, holds_keys: true, seeds: Vec::new(), hosts, id })
+    Gateway::new(Options {
+        program,
+        holds_keys: true,
+        seeds: Vec::new(),
+        hosts,
+        compat: Compat::default(),
+        id,
+    })
 }
 
 fn input(random: &mut Random) -> Vec<u8> {

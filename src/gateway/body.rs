@@ -1,4 +1,4 @@
-//! Parses JSON request bodies: an object that holds one list.
+//! Parses JSON request bodies.
 //!
 //! Two bytes of input such as `0,` become a [`Value`] of about a hundred, so values are counted before parsing.
 
@@ -7,13 +7,17 @@ use super::problem::wrong;
 use crate::limits::HTTP_JSON_VALUES_MAX;
 use serde_json::Value;
 
-/// Extracts the list `name`, which must be the only field.
-pub(super) fn list(body: &[u8], name: &str) -> Result<Vec<Value>, Response> {
+/// Parses a body.
+pub(super) fn json(body: &[u8]) -> Result<Value, Response> {
     if values_at_most(body) > HTTP_JSON_VALUES_MAX {
         return Err(wrong(&format!("the body has more than {HTTP_JSON_VALUES_MAX} values")));
     }
-    let body: Value = serde_json::from_slice(body).map_err(|error| wrong(&format!("not JSON: {error}")))?;
-    if let Value::Object(mut fields) = body
+    serde_json::from_slice(body).map_err(|error| wrong(&format!("not JSON: {error}")))
+}
+
+/// Extracts the list `name`, which must be the only field.
+pub(super) fn list(body: &[u8], name: &str) -> Result<Vec<Value>, Response> {
+    if let Value::Object(mut fields) = json(body)?
         && let Some(Value::Array(list)) = fields.remove(name)
         && fields.is_empty()
     {

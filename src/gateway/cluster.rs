@@ -1,6 +1,7 @@
 //! `/v1/cluster/...`, `/v1/keyspaces`, `/v1/about`: reports about the cluster, and fault injection.
 
 use super::ask::{ask_each, ask_members, ask_status, ask_table};
+use super::compat::dynamo::KILLED;
 use super::http::{Header, Method, Request, Response};
 use super::keys::{json, names};
 use super::params::Params;
@@ -19,7 +20,7 @@ use std::collections::BTreeSet;
 /// `GET /v1/about`.
 pub(super) fn about(gateway: &Gateway, params: Params) -> Answered {
     params.finish()?;
-    let program = gateway.options.program;
+    let (program, role) = (gateway.options.program, gateway.options.compat.role);
     ask_status(move |_, _, status| {
         Ok(Next::Respond(json(
             200,
@@ -28,6 +29,7 @@ pub(super) fn about(gateway: &Gateway, params: Params) -> Answered {
                 ("version", env!("CARGO_PKG_VERSION").into()),
                 ("node", status.observer.0.into()),
                 ("cluster", status.cluster_id.to_string().into()),
+                ("role", role.name().into()),
             ]),
         )))
     })
@@ -124,7 +126,8 @@ fn faults_in_force() -> Answered {
     ask_status(|_, _, status| {
         ask_members(&status, survey::dropped, |_, _, replies| {
             let row = |(node, peers): (NodeId, &Vec<NodeId>)| {
-                object([("id", node.0.into()), ("drops", peers.iter().map(|peer| peer.0).collect())])
+                let drops = peers.iter().filter(|&&peer| peer != KILLED).map(|peer| peer.0).collect();
+                object([("id", node.0.into()), ("drops", drops)])
             };
             let nodes: Vec<_> = answered(&replies).map(row).collect();
             Ok(Next::Respond(json(200, object([("nodes", nodes.into())]))))

@@ -2,7 +2,7 @@
 //!
 //! - *Host.* A site can point its own name here (DNS rebinding) and so share our origin. Its requests still carry
 //!   that name in `Host`, so only known names are accepted. IP addresses are safe, since no name was resolved. So
-//!   is a missing `Host`, as in HTTP/1.0 health checks of load balancers: browsers always send it.
+//!   is a missing `Host`, as from load balancers and the two-phase-commit store: browsers always send it.
 //! - *Origin.* Cross-site requests are refused, except for following a link to our page.
 //! - *Changes* from a browser need a header that forms and links cannot set. A cross-site script could set it
 //!   only after a CORS preflight, which is never granted.
@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn a_request_that_names_no_site_is_not_from_a_browser() {
-        for request in ["GET /readyz HTTP/1.0", "PUT /v1/kv/k HTTP/1.0"] {
+        for request in ["GET /readyz HTTP/1.0", "PUT /v1/kv/k HTTP/1.0", "PUT /?key=k&val=v HTTP/1.1"] {
             assert_eq!(status(request, false), 200, "{request}");
             for from in ["Origin: http://evil.example", "Sec-Fetch-Site: cross-site"] {
                 assert_eq!(status(&format!("{request}\n{from}"), false), 403, "{request} {from}");

@@ -21,6 +21,7 @@
 //! | `room` | the memory cap on responses |
 //! | `kv`, `keys`, `listing`, `batch` | reading and writing keys |
 //! | `strong` | conditions and commands in strong keyspaces |
+//! | `transactions` | running, listing and deciding transactions |
 //! | `compat` | the routes of two earlier systems |
 //! | `ask` | requests about the cluster |
 //! | `cluster`, `moves`, `pace`, `checkup` | reports about the cluster |
@@ -51,9 +52,11 @@ mod routes;
 mod strong;
 #[cfg(test)]
 mod tests;
+mod transactions;
 mod ui;
 mod upload;
 
+pub use compat::{Compat, Role};
 pub use guard::Hosts;
 pub use io::{Input, Output};
 
@@ -65,6 +68,7 @@ use crate::report::tally::Tally;
 use crate::types::{ClientId, ConnId, Instant, Now, RequestId};
 use crate::wire::client::ClientReply;
 use bytes::Bytes;
+use compat::follower::Follower;
 use events::Events;
 use http::{Fault, Method, Request, Response};
 use own::Own;
@@ -85,6 +89,8 @@ pub struct Options {
     pub seeds: Vec<String>,
     /// The names accepted in `Host`.
     pub hosts: Hosts,
+    /// How to answer the clients of earlier stores.
+    pub compat: Compat,
     /// 128 random bits.
     pub id: ClientId,
 }
@@ -103,6 +109,7 @@ pub struct Gateway {
     /// A Unix second and its cached `Date` header.
     date: (u64, String),
     events: Events,
+    follower: Follower,
     /// Progress of moving sectors, kept while clients poll for it.
     moves: Tally,
     /// Responses sent, by status.
@@ -221,6 +228,7 @@ impl Gateway {
             last_call: 0,
             date: (u64::MAX, String::new()),
             events: Events::default(),
+            follower: Follower::default(),
             moves: Tally::default(),
             responses: BTreeMap::new(),
             strong_counts: None,
@@ -250,7 +258,7 @@ impl Gateway {
         out: &mut Vec<Output>,
     ) {
         let (head_only, closes, only_reads, next) = match &request {
-            // A batch's results must always be sent, so it starts only if there is memory for them.
+            // The results of a batch or a transaction must be sent, so it starts only if there is memory for them.
             Ok(request)
                 if request.method == Method::Post
                     && !request.target().starts_with(b"/v1/kv/")

@@ -5,7 +5,9 @@ use crate::clock::HybridClock;
 use crate::limits::{REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
 use crate::types::{ClientId, Now, OpId, Stamp};
 use crate::version::{Content, Context};
-use crate::wire::client::{ClientReply, ClientRequest, DataReply, DataRequest, DataResult, Terms, Write};
+use crate::wire::client::{
+    ClientReply, ClientRequest, Command, DataReply, DataRequest, DataResult, Terms, Write,
+};
 use crate::wire::peer::TimeLeft;
 use slab::Slab;
 
@@ -42,12 +44,12 @@ impl Own {
     }
 
     /// Gives a write a client id that no other write in flight has, because a strong key remembers only the latest
-    /// write of each client. The default keyspace is never strong, so its writes need no slot.
+    /// write of each client. The default keyspace is never strong, so its plain writes need no slot.
     pub(super) fn hold(&mut self, request: &mut ClientRequest) -> Option<usize> {
         let ClientRequest::Data { request: DataRequest::Put { terms, write }, .. } = request else {
             return None;
         };
-        if terms.keyspace.is_empty() {
+        if terms.keyspace.is_empty() && terms.quorum != Command::QUORUM {
             return None;
         }
         write.op.client = ClientId(self.id.0.wrapping_add(self.slots.vacant_key() as u128));

@@ -103,8 +103,13 @@ impl Params {
                 Some(b"strict") => true,
                 Some(_) => return Err(wrong("quorum is strict or sloppy")),
             },
-            timeout_ms: self.number("timeout_ms", 1, crate::limits::REQUEST_TTL_MS_MAX)?.unwrap_or(0),
+            timeout_ms: self.timeout_ms()?,
         })
+    }
+
+    /// Takes `timeout_ms`; 0 for the default.
+    pub(super) fn timeout_ms(&mut self) -> Result<u32, Response> {
+        Ok(self.number("timeout_ms", 1, crate::limits::REQUEST_TTL_MS_MAX)?.unwrap_or(0))
     }
 
     /// Rejects any parameter that was not taken.
@@ -118,6 +123,11 @@ impl Params {
 }
 
 impl Terms {
+    /// The defaults of a keyspace.
+    pub(super) fn of(keyspace: &str) -> Self {
+        Self { keyspace: keyspace.to_owned(), ..Self::default() }
+    }
+
     /// A key to read.
     pub(super) fn to_read(&self, key: Key) -> Item {
         self.item(key, self.r)

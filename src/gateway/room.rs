@@ -1,7 +1,7 @@
 //! Caps the memory of responses. Values are admitted only while they fit, so every started request can be answered.
 //!
 //! A read that does not fit gets 429. A write's result is small and is always sent, however much other clients
-//! leave unread.
+//! leave unread. So are the results of a transaction, which starts only while there is memory.
 
 use super::http::Response;
 use super::problem::{NO_ROOM, no_room};
@@ -10,7 +10,7 @@ use crate::client::{Answer, Error, ErrorKind, Outcome, Reason};
 use crate::limits::{HTTP_HEAD_BYTES_MAX, HTTP_VALUE_BYTES_MAX};
 use crate::text::json_bytes_len_max;
 use crate::types::Now;
-use crate::wire::client::Effect;
+use crate::wire::client::{Effect, TransactionReply};
 use bytes::Bytes;
 
 impl Gateway {
@@ -43,8 +43,8 @@ impl Gateway {
     /// Admits a read's values if they fit both the cap per response and the shared cap.
     pub(super) fn weigh(&mut self, asker: &mut Asker, outcome: Outcome) -> Outcome {
         let Ok(Answer::Found { values, context, .. }) = &outcome else { return outcome };
-        // The result of a command looks like a value, but reports a write.
-        if Effect::among(values).is_some() {
+        // The result of a command or a transaction looks like a value, but reports a write.
+        if Effect::among(values).is_some() || TransactionReply::among(values).is_some() {
             return outcome;
         }
         if asker.value_bytes > HTTP_VALUE_BYTES_MAX {

@@ -1,12 +1,12 @@
 //! Dispatches a request by path and method.
 
+use super::compat::{dynamo, follower, two_phase};
 use super::http::{Method, Request, Response, decoded};
-
 use super::params::Params;
 use super::problem::{problem, wrong};
 use super::{
-    Answered, Gateway, Next, batch, checkup, cluster, compat, guard, keys, kv, listing, metrics, moves, pace,
-    ui, upload,
+    Answered, Gateway, Next, batch, checkup, cluster, guard, keys, kv, listing, metrics, moves, pace,
+    transactions, ui, upload,
 };
 use crate::types::{Key, Now};
 use bytes::Bytes;
@@ -30,17 +30,22 @@ pub(super) fn begin(gateway: &mut Gateway, now: Now, request: &Request) -> Answe
     }
     let params = Params::of(&query);
     match &path[..] {
-        b"/" => return compat::root(request, params),
-        b"/register" => return compat::register(request, params),
-        b"/commit" | b"/abort" => return compat::transactions(request),
+        b"/" => return two_phase::root(gateway, request, params),
+        b"/register" => return two_phase::register(gateway, request, params),
+        b"/commit" | b"/abort" => return follower::decide(gateway, request, params, path == "/commit"),
         _ => {}
     }
     let mut params = params?;
     if let Some(key) = key_in(&path, b"/v1/kv/", &mut params)? {
         return kv::kv(request, key, params);
     }
+    if let Some(rest) = path.strip_prefix(b"/v1/transactions/") {
+        return transactions::decide(request, rest, params);
+    }
     match &path[..] {
-        b"/put" => compat::put(request, params),
+        b"/put" => dynamo::put(request, params),
+        b"/kill" | b"/revive" => dynamo::kill_or_revive(request, params, path == "/kill"),
+        b"/v1/txn" => transactions::run(request, params),
         b"/v1/cluster/faults" => cluster::faults(request, params),
         b"/v1/batch" if request.method == Method::Post => batch::batch(upload::body(request)?, params),
         b"/v1/batch" => Err(problem(405, "method_not_allowed", "a batch is posted").with("Allow", "POST")),
@@ -69,6 +74,7 @@ fn read(gateway: &Gateway, now: Now, request: &Request, path: &Bytes, mut params
     let answer: fn(&Gateway, &Request, Params) -> Answered = match &path[..] {
         b"/v1/about" => |gateway, _, params| cluster::about(gateway, params),
         b"/v1/keyspaces" => |_, _, params| cluster::keyspaces(params),
+        b"/v1/transactions" => |_, _, params| transactions::list(params),
         b"/v1/events" => |gateway, request, params| {
             // A stream or a list.
             gateway.events.answer(request, params)
@@ -87,8 +93,9 @@ fn read(gateway: &Gateway, now: Now, request: &Request, path: &Bytes, mut params
         b"/healthz" => |_, _, params| checkup::alive(params),
         b"/readyz" => |_, _, params| checkup::ready(params),
         b"/metrics" => |_, _, params| metrics::metrics(params),
-        b"/get" => |_, _, params| compat::get(params),
-        b"/health" => |_, _, params| compat::health(params),
+        b"/get" => |_, _, params| dynamo::get(params),
+        b"/health" => |_, _, params| dynamo::health(params),
+        b"/addNode" => |gateway, _, params| dynamo::add_node(gateway, params),
         _ => return Err(problem(404, "no_route", "there is nothing at this path; see /v1/openapi.json")),
     };
     reads(request)?;

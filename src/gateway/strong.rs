@@ -92,7 +92,7 @@ pub(super) fn execute(command: Command, item: Item, terms: &Terms) -> Answered {
     let call = call(&command, item).map_err(|error| failed(&error))?;
     Next::ask(call, terms.timeout_ms, move |_, _, outcome| {
         let done = outcome.and_then(Executed::of).map_err(|error| failed(&error))?;
-        let response = match done.refusal() {
+        let response = match refusal(done.effect.status) {
             None => json(200, done.applied(&key, &command.action)),
             Some((status, code, detail)) => json_problem(status, code, detail, vec![done.version()]),
         };
@@ -119,7 +119,7 @@ impl Executed {
 
     /// The result as a row of a batch.
     pub(super) fn row(&self, key: &Key, action: &Action) -> Map<String, Value> {
-        let Some((status, code, detail)) = self.refusal() else {
+        let Some((status, code, detail)) = refusal(self.effect.status) else {
             return object([("status", 200.into())]).into_iter().chain(self.applied(key, action)).collect();
         };
         let mut row = object([
@@ -132,22 +132,6 @@ impl Executed {
         row
     }
 
-    /// The status, code and message, if the command was not applied.
-    fn refusal(&self) -> Option<(u16, &'static str, &'static str)> {
-        Some(match self.effect.status {
-            Status::Applied => return None,
-            Status::Unmet => (412, UNMET, "the condition does not hold; nothing was changed"),
-            Status::Missing => (404, "not_found", "there is no such key"),
-            Status::NotANumber => {
-                (409, "not_a_number", "the value is not a decimal 64-bit integer; nothing was changed")
-            }
-            Status::Overflow => (409, "overflow", "the sum does not fit in 64 bits; nothing was changed"),
-            Status::TooLarge => {
-                (413, "value_too_large", "the value would be over the limit; nothing was changed")
-            }
-        })
-    }
-
     fn version(&self) -> (&'static str, Value) {
         ("version", self.effect.version.to_string().into())
     }
@@ -155,4 +139,20 @@ impl Executed {
     fn applied(&self, key: &Key, action: &Action) -> Map<String, Value> {
         json_effect(key, action, self.effect, &self.by, &self.context)
     }
+}
+
+/// The status, code and message, if a command was not applied.
+pub(super) fn refusal(status: Status) -> Option<(u16, &'static str, &'static str)> {
+    Some(match status {
+        Status::Applied => return None,
+        Status::Unmet => (412, UNMET, "the condition does not hold; nothing was changed"),
+        Status::Missing => (404, "not_found", "there is no such key"),
+        Status::NotANumber => {
+            (409, "not_a_number", "the value is not a decimal 64-bit integer; nothing was changed")
+        }
+        Status::Overflow => (409, "overflow", "the sum does not fit in 64 bits; nothing was changed"),
+        Status::TooLarge => {
+            (413, "value_too_large", "the value would be over the limit; nothing was changed")
+        }
+    })
 }

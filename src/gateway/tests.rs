@@ -1,11 +1,14 @@
 //! The gateway with a mock node and no sockets.
 
+mod transactions;
+
 use super::http::{Decoder, Part, Response};
 use super::*;
 use crate::limits::{FIGURE_STEP_MS, HTTP_VALUE_BYTES_MAX};
-use crate::ring::{Member, MemberState, Sector, Slot, Table};
+use crate::ring::{Keyspace, KeyspaceSettings, Member, MemberState, Sector, Slot, Table};
 use crate::types::{
-    Actor, ClusterId, DiskUuid, Dot, Epoch, Health, Incarnation, Key, NodeId, SectorId, Stamp, WallMs,
+    Actor, ClusterId, DiskUuid, Dot, Epoch, Health, Incarnation, Key, KeyspaceId, NodeId, SectorId, Stamp,
+    WallMs,
 };
 use crate::version::Context;
 use crate::wire::client::{
@@ -35,6 +38,8 @@ enum Node {
     IsBesideSilence,
     /// The only matching key comes after many others.
     HoldsOneBehindMany,
+    /// It is a follower with a strong keyspace; see [`transactions::reply`].
+    Follows,
 }
 
 fn dot(seq: u64) -> Dot {
@@ -55,6 +60,10 @@ impl Node {
         if self != Node::Waits {
             let slots = vec![Slot::Settled(NodeId(1))];
             table.sectors = vec![Sector { conf_epoch: Epoch(1), slots }; 4];
+        }
+        if self == Node::Follows {
+            let settings = KeyspaceSettings::majority(1);
+            table.keyspaces.insert(KeyspaceId::FIRST_STRONG, Keyspace { name: "s".to_owned(), settings });
         }
         table.epoch = Epoch(3);
         table
@@ -85,6 +94,7 @@ impl Node {
             | Node::IsLarge
             | Node::Refuses(_)
             | Node::Waits
+            | Node::Follows
             | Node::HoldsOneBehindMany => {
                 vec![row]
             }
@@ -112,6 +122,7 @@ impl Node {
         let result = match (self, request) {
             (Node::Refuses(reason), _) => DataResult::Refused(reason),
             (Node::Waits, _) => DataResult::Refused(Reason::NotServing { members: 1, needed: 3 }),
+            (Node::Follows, DataRequest::Put { write, .. }) => transactions::reply(write),
             (Node::IsLarge | Node::Executes(_), DataRequest::Get { .. }) => {
                 let value = Bytes::from(vec![b'v'; 1 << 20]);
                 DataResult::Found { values: vec![Version { value, ..version(1) }], context }
@@ -124,7 +135,11 @@ impl Node {
             }
             (_, DataRequest::Put { .. }) => DataResult::Stored { context },
             (
-                Node::Holds(0) | Node::IsAnew | Node::IsBesideSilence | Node::HoldsOneBehindMany,
+                Node::Holds(0)
+                | Node::IsAnew
+                | Node::IsBesideSilence
+                | Node::HoldsOneBehindMany
+                | Node::Follows,
                 DataRequest::Get { .. },
             ) => DataResult::Missing { context },
             (Node::Holds(count), DataRequest::Get { .. }) => {
@@ -196,6 +211,10 @@ impl Bench {
             holds_keys: true,
             seeds: vec!["m:1".to_owned()],
             hosts: Hosts::default(),
+            compat: Compat {
+                role: if node == Node::Follows { Role::Follower } else { Role::Leader },
+                ..Compat::default()
+            },
             id: ClientId(1),
         });
         let now = Now { mono: Instant(1_000_000), wall: WallMs(1_700_000_000_000) };
@@ -423,6 +442,14 @@ const CASES: &[Case] = &[
     ("put", "/put", "/put?key=k&value=v", "", ONE, 200),
     ("put", "/put", "/put?key=k", "", ONE, 400),
     ("put", "/put", concat!("/put?key=k&value=v", " HTTP/1.1\r\nOrigin: null\r\nX-Rest:"), "", ONE, 403),
+    ("get", "/addNode", "/addNode?address=n2:1", "", ONE, 200),
+    ("get", "/addNode", "/addNode", "", ONE, 400),
+    ("post", "/kill", "/kill", r#"{"Address":"n1:1"}"#, ONE, 200),
+    ("post", "/kill", "/kill", "{", ONE, 400),
+    ("post", "/kill", "/kill", r#"{"Address":"n1:1"}"#, Node::Waits, 500),
+    ("post", "/revive", "/revive", r#"{"address":"n1:1"}"#, ONE, 200),
+    ("post", "/revive", "/revive", "{}", ONE, 400),
+    ("post", "/revive", "/revive", r#"{"Address":"n9:1"}"#, ONE, 500),
     ("get", "/health", "/health", "", ONE, 200),
     ("get", "/health", "/health?x", "", ONE, 400),
     ("get", "/health", "/health", "", Node::Waits, 503),
@@ -438,7 +465,7 @@ fn head(method: &str, target: &str) -> String {
 #[test]
 fn the_api_is_what_its_file_says() {
     let mut done = BTreeSet::new();
-    for &(method, path, target, body, node, status) in CASES {
+    for &(method, path, target, body, node, status) in CASES.iter().chain(transactions::CASES) {
         let response = Bench::new(node).ask(&head(method, target), body);
         let text = String::from_utf8_lossy(&response.body);
         assert_eq!(response.status, status, "{method} {target} of {node:?}: {text}");

@@ -192,6 +192,7 @@ impl Process {
             holds_keys: false,
             seeds: vec![addr.to_string()],
             hosts,
+            compat: settings.http.compat.clone(),
             id,
         })?;
         let server = Server::start(net, files)?;

@@ -124,6 +124,7 @@ impl Process {
             holds_keys: true,
             seeds: settings.managers.clone(),
             hosts: hosts.and(&addr),
+            compat: settings.http.compat.clone(),
             id,
         })?;
         let dir = settings.data_dir(bound);

@@ -8,9 +8,10 @@ use super::client_conns::ClientConns;
 use super::net::{Net, NetEvent};
 use super::random;
 use super::server::announce;
-use crate::gateway::{Gateway, Hosts, Input, Options, Output};
+use crate::gateway::{Compat, Gateway, Hosts, Input, Options, Output, Role};
 use crate::machine::Machine;
 use crate::node::StrongCounts;
+use crate::ring::{Keyspace, KeyspaceSettings};
 use crate::types::{ClientId, Instant, Now, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest};
 use getopts::Matches;
@@ -27,6 +28,7 @@ const SYSTEM_PORTS: u16 = 32_768;
 pub(super) struct Settings {
     at: At,
     hosts: Vec<String>,
+    pub(super) compat: Compat,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,7 +54,24 @@ pub(super) fn add_options(options: &mut getopts::Options) {
             "http-host",
             "names under which browsers may ask for it, beside localhost and addresses",
             "NAME[,...]",
+        )
+        .optopt(
+            "",
+            "http-keyspace",
+            "the keyspace of earlier stores' clients, at /?key=, /get and /put (default)",
+            "NAME",
         );
+}
+
+/// Adds the option that only a storage node has.
+pub(super) fn add_role_option(options: &mut getopts::Options) {
+    options.optopt(
+        "",
+        "http-role",
+        "how to answer the two-phase-commit store's clients (leader); a follower votes on writes, in the oldest \
+         strong keyspace unless --http-keyspace names another",
+        "leader|follower",
+    );
 }
 
 impl Settings {
@@ -68,7 +87,25 @@ impl Settings {
         if hosts.iter().any(|name| name.contains(':') || check_addr(&format!("{name}:1")).is_err()) {
             return Err("--http-host takes names without ports, as in n1.example,n2.example".to_owned());
         }
-        Ok(Self { at, hosts })
+        let role = matches.opt_defined("http-role").then(|| matches.opt_str("http-role")).flatten();
+        let role = match role.as_deref() {
+            None | Some("leader") => Role::Leader,
+            Some("follower") if at == At::Off => {
+                return Err("a follower needs HTTP; remove --http off".to_owned());
+            }
+            Some("follower") => Role::Follower,
+            Some(other) => return Err(format!("--http-role is leader or follower, not {other:?}")),
+        };
+        let keyspace = matches.opt_str("http-keyspace");
+        if keyspace
+            .as_ref()
+            .is_some_and(|name| Keyspace::check(name, &KeyspaceSettings::majority(1), 1).is_err())
+        {
+            return Err(
+                "--http-keyspace takes the name of a keyspace; see `gtstore keyspace list`".to_owned()
+            );
+        }
+        Ok(Self { at, hosts, compat: Compat { role, keyspace: keyspace.unwrap_or_default() } })
     }
 
     /// Pins the bound address, so that an in-process restart reuses it.
@@ -224,6 +261,16 @@ mod tests {
         assert_eq!(hosts("n1.example, n2"), Ok(vec!["n1.example".to_owned(), "n2".to_owned()]));
         for wrong in ["n1:1", "n1.example,n2:8401", "n 1"] {
             assert!(hosts(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_role_or_keyspace_that_cannot_work_is_refused_at_the_start() {
+        let mut options = getopts::Options::new();
+        add_options(&mut options);
+        add_role_option(&mut options);
+        for wrong in ["--http-role voter", "--http-role follower --http off", "--http-keyspace a/b"] {
+            assert!(Settings::from_matches(&options.parse(wrong.split(' ')).unwrap()).is_err(), "{wrong}");
         }
     }
 }

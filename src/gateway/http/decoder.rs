@@ -160,9 +160,6 @@ fn read_head(head: &[u8]) -> Result<(Request, Framing, bool), Fault> {
     if !target.starts_with('/') {
         return Err(Fault::bad("only paths can be asked for: this is no proxy"));
     }
-    if !is_old && !found.places.get(Header::Host as usize).is_some_and(|place| place.is_some()) {
-        return Err(Fault::bad("the Host header is missing"));
-    }
     let request = Request {
         method: method(parsed.method.unwrap_or_default()),
         body: bytes::Bytes::new(),

@@ -51,6 +51,7 @@ impl Response {
         if !self.content_type.is_empty() {
             let _ = write!(head, "Content-Type: {}\r\n", self.content_type);
         }
+        // A 204 has a length too: the two-phase-commit store's leader reads one from every response.
         if !self.streams && status != 304 {
             let _ = write!(head, "Content-Length: {}\r\n", self.body.len());
         }
@@ -71,6 +72,8 @@ fn reason(status: u16) -> &'static str {
     match status {
         200 => "OK",
         201 => "Created",
+        202 => "Accepted",
+        204 => "No Content",
         300 => "Multiple Choices",
         304 => "Not Modified",
         400 => "Bad Request",

@@ -239,6 +239,7 @@ fn program() -> Program {
             "NAME",
         );
     web::add_options(&mut options);
+    web::add_role_option(&mut options);
     Program {
         name: NAME,
         summary: "stores keys as one node of a GTStore cluster.",

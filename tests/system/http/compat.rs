@@ -1,4 +1,4 @@
-//! The routes of the earlier systems, with their very texts.
+//! The routes of the earlier systems, as an ordinary HTTP client sees them.
 
 use super::http;
 use crate::common::cluster::Cluster;

@@ -33,7 +33,7 @@ fn what_makes_no_sense_is_answered_once_and_the_connection_ends() {
         ("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\nContent-Length: 6", &bad),
         ("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\nTransfer-Encoding: chunked", &bad),
         ("POST / HTTP/1.1\r\nHost: localhost\r\nX: 1\r\n Transfer-Encoding: chunked", &bad),
-        ("GET / HTTP/1.1", &bad),
+        ("GET / HTTP/1.1\r\nHost: localhost\r\nHost: localhost", &bad),
         (
             "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999999",
             &(413, "body_too_large".to_owned()),

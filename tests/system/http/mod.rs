@@ -3,9 +3,12 @@
 
 mod client;
 mod compat;
+mod dynamo;
 mod mean;
 mod monitoring;
 mod strong;
+mod transactions;
+mod two_phase;
 
 use crate::common::cluster::Cluster;
 use crate::common::process::Server;
