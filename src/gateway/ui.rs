@@ -42,6 +42,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ("view-nodes.js", SCRIPT, include_bytes!("ui/view-nodes.js")),
     ("view-overview.js", SCRIPT, include_bytes!("ui/view-overview.js")),
     ("view-ring.js", SCRIPT, include_bytes!("ui/view-ring.js")),
+    ("view-transactions.js", SCRIPT, include_bytes!("ui/view-transactions.js")),
     ("view-transfers.js", SCRIPT, include_bytes!("ui/view-transfers.js")),
     ("uPlot.iife.min.js", SCRIPT, include_bytes!("ui/uPlot.iife.min.js")),
     ("uPlot.min.css", CSS, include_bytes!("ui/uPlot.min.css")),

@@ -43,8 +43,9 @@ export async function ask(method, path, options) {
 
 export const get = (path) => ask("GET", path);
 
-/** The raw status and body of any response, for the console. */
+/** The raw status, body and reason of any response, for the console. */
 export async function raw(method, path) {
   const { response, text } = await request(method, path);
-  return { status: response.status, ok: response.ok, text };
+  const reason = response.headers.get("X-GTStore-Reason");
+  return { status: response.status, ok: response.ok, text, reason };
 }

@@ -12,6 +12,7 @@ import { keys } from "./view-keys.js";
 import { nodes as nodesView } from "./view-nodes.js";
 import { overview } from "./view-overview.js";
 import { ring } from "./view-ring.js";
+import { transactions } from "./view-transactions.js";
 import { transfers } from "./view-transfers.js";
 
 /** The views, by the first URL segment after `#/`. */
@@ -22,6 +23,7 @@ const VIEWS = {
   charts: { title: "Charts", open: charts },
   transfers: { title: "Transfers and hints", open: transfers },
   keys: { title: "Keys", open: keys },
+  transactions: { title: "Transactions", open: transactions },
   events: { title: "Events", open: events },
   console: { title: "Console", open: console_ },
   faults: { title: "Faults", open: faults },
@@ -164,6 +166,8 @@ async function introduce() {
     return;
   }
   if (about && (about.cluster !== answer.cluster || about.version !== answer.version)) location.reload();
+  // A follower's page is its console.
+  if (!about && answer.role === "follower" && !location.hash) location.replace("#/console");
   about = answer;
   const by = about.node ? nodes([about.node]) : "the manager";
   setText(document.getElementById("served"), `Served by ${by}, version ${about.version}`);

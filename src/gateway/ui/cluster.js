@@ -19,6 +19,8 @@ const SUBJECTS = {
   load: { path: "/v1/cluster/load", every: 5000, merge: everyStep },
   events: { path: "/v1/events", every: 2000, merge: newestFirst },
   faults: { path: "/v1/cluster/faults", every: 3000 },
+  transactions: { path: "/v1/transactions", every: 2000 },
+  about: { path: "/v1/about", every: 30000 },
   keyspaces: { path: "/v1/keyspaces", every: 30000 },
 };
 

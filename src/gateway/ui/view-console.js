@@ -1,10 +1,18 @@
-// Console: the plain requests of the first web front end of this family, and its message log.
+// Console: the page of the two-phase-commit store's leader or follower, with its message log.
 
 import { raw } from "./api.js";
 import { el, sign } from "./dom.js";
 import { clock } from "./format.js";
 
 const LINES_MAX = 200;
+const NOTES = {
+  leader:
+    "PUT and DELETE take effect at once. REGISTER takes a host as the key and a port as the value, and asks " +
+    "the storage node there to join.",
+  follower:
+    "PUT and DELETE only vote, and hold the key. COMMIT or ABORT decides the vote on that key, or the only " +
+    "open vote if the key is empty.",
+};
 
 export function console_(page) {
   const key = el("input", { name: "key", autocomplete: "off", autocapitalize: "off", spellcheck: "false" });
@@ -28,12 +36,12 @@ export function console_(page) {
   }
 
   async function send(name, method, path) {
-    const asked = [name, key.value, name === "GET" || name === "DELETE" ? "" : value.value]
+    const asked = [name, key.value, name === "PUT" || name === "REGISTER" ? value.value : ""]
       .filter(Boolean)
       .join(" ");
     try {
-      const { ok, status, text } = await raw(method, path);
-      say(ok, `${asked}: ${text || (ok ? "done" : "no reason given")} (${status})`);
+      const { ok, status, text, reason } = await raw(method, path);
+      say(ok, `${asked}: ${text || (ok ? "done" : "no reason given")} (${status}${reason ? `; ${reason}` : ""})`);
     } catch (refusal) {
       say(false, `${asked}: ${refusal.message}`);
     }
@@ -43,26 +51,37 @@ export function console_(page) {
   const one = () => new URLSearchParams({ key: key.value });
   const button = (name, act) =>
     el("button", { type: name === "GET" ? "submit" : "button", click: act }, name);
+  const buttons = el(
+    "div.buttons",
+    null,
+    button("GET", () => send("GET", "GET", `/?${one()}`)),
+    button("PUT", () => send("PUT", "PUT", `/?${pair()}`)),
+    button("DELETE", () => send("DELETE", "DELETE", `/?${one()}`)),
+  );
+  const ofRole = {
+    leader: [button("REGISTER", () => send("REGISTER", "POST", `/register?${pair()}`))],
+    follower: [
+      button("COMMIT", () => send("COMMIT", "POST", `/commit?${one()}`)),
+      button("ABORT", () => send("ABORT", "POST", `/abort?${one()}`)),
+    ],
+  };
+  let shownRole = null;
+  const head = el("section");
+  page.follow("about", ({ role }) => {
+    if (shownRole === role) return;
+    shownRole = role;
+    head.replaceChildren(el("h2", null, `${location.host} is a ${role}`), el("p.note", null, NOTES[role]));
+    for (const other of Object.values(ofRole).flat()) other.remove();
+    buttons.append(...ofRole[role]);
+  });
   page.root.append(
-    el(
-      "p.note",
-      null,
-      "The plain requests: a key, a value, and what to do with them. REGISTER takes a host as the key " +
-        "and a port as the value, and asks the storage node there to join.",
-    ),
+    head,
     el(
       "form.console",
       { submit: (event) => event.preventDefault() },
       el("label", null, "Key ", key),
       el("label", null, "Value ", value),
-      el(
-        "div.buttons",
-        null,
-        button("GET", () => send("GET", "GET", `/?${one()}`)),
-        button("PUT", () => send("PUT", "PUT", `/?${pair()}`)),
-        button("DELETE", () => send("DELETE", "DELETE", `/?${one()}`)),
-        button("REGISTER", () => send("REGISTER", "POST", `/register?${pair()}`)),
-      ),
+      buttons,
     ),
     log,
   );

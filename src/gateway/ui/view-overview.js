@@ -88,8 +88,8 @@ export function overview(page) {
   });
 }
 
-function drawVerdict(box, { well, findings, nodes, moving, repairs }) {
-  const key = JSON.stringify([well, findings, nodes, moving, repairs]);
+function drawVerdict(box, { well, findings, nodes, moving, repairs, prepared }) {
+  const key = JSON.stringify([well, findings, nodes, moving, repairs, prepared?.length]);
   if (box.shown === key) return;
   box.shown = key;
   box.className = `verdict ${well ? "good" : "bad"}`;
@@ -97,6 +97,7 @@ function drawVerdict(box, { well, findings, nodes, moving, repairs }) {
     const going = [
       moving && `${counted(moving, "sector")} moving`,
       repairs && `${counted(repairs, "copy", "copies")} being repaired`,
+      prepared?.length && `${counted(prepared.length, "transaction")} prepared`,
     ];
     const words = [
       `${counted(nodes, "node")} up, every sector has all its copies`,

@@ -4,6 +4,7 @@
 //! left in `target/tmp/page/`, to be looked at.
 
 mod driver;
+mod transactions;
 
 use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Server};
@@ -14,13 +15,14 @@ use std::fs;
 use std::path::Path;
 
 /// Address, and what is there as soon as the tab shows what it is for.
-const TABS: [(&str, &str, &str); 9] = [
+const TABS: [(&str, &str, &str); 10] = [
     ("", ".tiles", "Keys"),
     ("ring", ".middle", "64 sectors"),
     ("nodes", "tbody tr", "up"),
     ("charts", ".panel", "Operations per second"),
     ("transfers", ".view", "Nothing is moving"),
     ("keys/greeting", "table", "coordinates"),
+    ("transactions", ".held", "in accounts"),
     ("events", ".log", "joined"),
     ("console", ".log", "Answers appear here"),
     ("faults", "tbody tr", "Node 1"),
@@ -74,6 +76,8 @@ fn every_tab_fits_every_screen() {
     let port = Port::any();
     let (cluster, page) = open_cluster(&browser, &port);
     cluster.store().put("greeting", "<b>hello</b>").unwrap();
+    cluster.create_strong("accounts", Durability::Sync);
+    transactions::prepare(&cluster, &["ann", "a-key-that-is-much-longer-than-a-small-phone-is-wide"]);
     leaves_pictures_of_every_tab(&browser, &page);
     assert_eq!(browser.errors(), [""; 0]);
 }
