@@ -524,8 +524,9 @@ pub const TRANSACTION_KEYS_MAX: usize = 128;
 pub const TRANSACTION_OPS_MAX: usize = 4 * TRANSACTION_KEYS_MAX;
 /// Most prepared transactions of a keyspace. One register lists them, and is written for each.
 pub const PREPARED_MAX: usize = 1024;
-/// How long a request waits for a lock before its holder's record is asked, in milliseconds: a few syncs.
-pub const LOCK_ASK_MS: u64 = 20;
+/// How long a read, and a write, waits for a lock before its holder's record is asked, in milliseconds. The answer
+/// lets a read go on, but a write only if the holder has died.
+pub const LOCK_ASK_MS: (u64, u64) = (20, 250);
 /// How long a record may take to answer before it is asked again, in milliseconds.
 pub const INQUIRY_AGAIN_MS: u64 = 500;
 /// Age of a lock at which a request that waits for it aborts its run, in milliseconds. Half the default deadline.
@@ -534,7 +535,8 @@ pub const LOCK_BREAK_MS: u64 = 1000;
 pub const STUCK_MS: u64 = 5000;
 /// Most of those that one walk through a shard takes up.
 pub const STUCK_AT_ONCE: usize = 1024;
-/// How long a leader keeps a step of a transaction, in milliseconds. Its coordinator has repeated it by then.
+/// How long a leader keeps a step of a transaction, in milliseconds. One that waits for a lock stays while its
+/// coordinator repeats it.
 pub const STEP_MS: u64 = 1000;
 /// The pause before a refused step is sent to the next owner, in milliseconds. It doubles, up to four times.
 pub const STEP_PAUSE_MS: u64 = 10;

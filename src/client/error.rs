@@ -96,7 +96,7 @@ impl Error {
             (Intent::Read, Reason::NoQuorum) => {
                 "too few owners of the key could be reached; see `gtstore health`".to_owned()
             }
-            (Intent::Read, Reason::Unreadable { copies }) => format!(
+            (Intent::Read, Reason::Unreadable { copies: copies @ 1.. }) => format!(
                 "{copies} of the copies cannot be read where they are, and the others are too few; \
                  ask for fewer with -r, and see `gtstore health`"
             ),

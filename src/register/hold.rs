@@ -95,7 +95,7 @@ impl Register {
             Step::Inspect => self.lock().map_or(StepReply::Done, |lock| StepReply::Holder(lock.run)),
             Step::Decide(ref verdict) => self.decide(verdict, rules),
             Step::Ask { run, aborts } => self.ask(run, aborts, rules),
-            Step::Recall => self.recall(),
+            Step::Recall(stamp) => self.recall(stamp, rules),
             Step::Resolve { commits } => self.resolve(commits, rules),
             Step::Join { digest, node } => self.join(digest, node, rules),
             Step::Close => self.close(rules),

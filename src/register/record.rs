@@ -22,13 +22,13 @@ impl Register {
         let (run, planted) = (verdict.run, rules.planted);
         match self.verdict() {
             Some(first) if first.run == run => return StepReply::Done,
-            Some(_) if !planted.is(Mutant::DecideTwice) => return self.recall(),
+            Some(_) if !planted.is(Mutant::DecideTwice) => return self.state(),
             Some(_) | None => {}
         }
         if self.aborted().contains(&run.number) && !planted.is(Mutant::CommitOverAbort) {
             return StepReply::Undecided { is_aborted: true };
         }
-        if !self.takes(run.stamp, rules) && !planted.is(Mutant::LateCommit) {
+        if !self.takes_verdict(run.stamp, rules) {
             return StepReply::WrongClock(self.acceptable_stamp(rules));
         }
         self.set_hold(Some(Hold::Decided(Arc::clone(verdict))), run.stamp, rules);
@@ -53,7 +53,14 @@ impl Register {
         StepReply::Undecided { is_aborted: aborts || was_aborted }
     }
 
-    pub(super) fn recall(&self) -> StepReply {
+    pub(super) fn recall(&self, stamp: Stamp, rules: &Rules) -> StepReply {
+        match self.verdict().is_some() || self.takes_verdict(stamp, rules) {
+            true => self.state(),
+            false => StepReply::WrongClock(self.acceptable_stamp(rules)),
+        }
+    }
+
+    fn state(&self) -> StepReply {
         self.verdict().cloned().map_or(StepReply::Undecided { is_aborted: false }, StepReply::Decided)
     }
 
@@ -65,7 +72,7 @@ impl Register {
                 prepared.is_committed = Some(commits);
             }
         });
-        self.recall()
+        self.state()
     }
 
     pub(super) fn join(&mut self, digest: u64, node: NodeId, rules: &Rules) -> StepReply {
@@ -78,7 +85,7 @@ impl Register {
             }
             has_joined = prepared.voters.contains(&node);
         });
-        if has_joined { self.recall() } else { StepReply::Busy }
+        if has_joined { self.state() } else { StepReply::Busy }
     }
 
     pub(super) fn close(&mut self, rules: &Rules) -> StepReply {
@@ -107,6 +114,10 @@ impl Register {
             self.set_hold((!others.is_empty()).then_some(Hold::Directory(others)), Stamp(0), rules);
         }
         StepReply::Done
+    }
+
+    fn takes_verdict(&self, stamp: Stamp, rules: &Rules) -> bool {
+        self.takes(stamp, rules) || rules.planted.is(Mutant::LateCommit)
     }
 
     fn verdict(&self) -> Option<&Arc<Verdict>> {

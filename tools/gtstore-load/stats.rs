@@ -86,6 +86,7 @@ impl Trouble {
             (Reason::Stopping, _) => Trouble::Stopping,
             (Reason::HintsFull, _) => Trouble::HintsFull,
             (Reason::DiskFull { .. }, _) => Trouble::DiskFull,
+            (Reason::CONTENDED, _) => Trouble::Overloaded,
             (Reason::Unreadable { .. }, _) => Trouble::Unreadable,
             (Reason::TooManySiblings { .. }, _) => Trouble::Conflict,
             (

@@ -121,6 +121,8 @@ impl Reason {
     pub const BAD_COMMAND: Self = Self::BadQuorum { n: u8::MAX };
     /// In a strong keyspace: a prepared transaction holds the key.
     pub const HELD: Self = Self::TooManySiblings { max: u16::MAX };
+    /// The transaction was still waiting for its keys at its deadline.
+    pub const CONTENDED: Self = Self::Unreadable { copies: 0 };
     /// The transaction has too many keys, operations or bytes.
     pub const TRANSACTION_TOO_LARGE: Self = Self::ValueTooLarge { max: 0 };
     /// In a strong keyspace: the key has the prefix of transactions' records.
@@ -197,6 +199,10 @@ impl fmt::Display for Reason {
                 f,
                 "a transaction has at most {TRANSACTION_KEYS_MAX} keys, {TRANSACTION_OPS_MAX} comparisons, as many \
                  operations in each branch, and {VALUE_BYTES_MAX} bytes in all"
+            ),
+            Reason::CONTENDED => f.write_str(
+                "the transaction did not get its keys in time: others hold them, or their owners are slow; nothing \
+                 was changed; try again, or allow more time",
             ),
             Reason::RESERVED_KEY => {
                 f.write_str("keys that begin with the bytes ff fe 00 74 78 are reserved in strong keyspaces")

@@ -108,8 +108,8 @@ pub enum Step {
         /// Abort it unless the transaction is decided.
         aborts: bool,
     },
-    /// Of a record: its verdict with the client's reply, if it has one.
-    Recall,
+    /// Of a record: its verdict with the client's reply, or else whether it would take one with this stamp.
+    Recall(Stamp),
     /// Of a record: commit the prepared transaction, or abort it.
     Resolve {
         /// Which of the two.
@@ -204,8 +204,6 @@ pub enum StepReply {
     WrongClock(Stamp),
     /// The runs of a directory, each with the time at which it was added.
     Listed(Vec<(Run, WallMs)>),
-    /// It has waited for a lock until its deadline. Ask the same node again.
-    Waited,
     /// This node cannot serve it now. It may have been applied.
     Refused(Reason),
 }
@@ -337,7 +335,7 @@ enums! {
         3 => Inspect,
         4 => Decide(verdict),
         5 => Ask { run, aborts },
-        6 => Recall,
+        6 => Recall(stamp),
         7 => Resolve { commits },
         8 => Join { digest, node },
         9 => Close,
@@ -356,8 +354,7 @@ enums! {
         6 => Decided(verdict),
         7 => WrongClock(stamp),
         8 => Listed(runs: Runs),
-        9 => Waited,
-        10 => Refused(reason),
+        9 => Refused(reason),
     }
 }
 

@@ -51,7 +51,7 @@ pub(super) fn requests() -> Vec<StepRequest> {
         Step::Inspect,
         Step::Decide(verdict()),
         Step::Ask { run: run(), aborts: true },
-        Step::Recall,
+        Step::Recall(Stamp(122)),
         Step::Resolve { commits: true },
         Step::Join { digest: 115, node: NodeId(116) },
         Step::Close,
@@ -80,7 +80,6 @@ pub(super) fn replies() -> Vec<(StepId, StepReply)> {
         StepReply::Decided(verdict()),
         StepReply::WrongClock(Stamp(120)),
         StepReply::Listed(vec![(run(), WallMs(121))]),
-        StepReply::Waited,
         StepReply::Refused(Reason::NoQuorum),
     ];
     (0..).map(id).zip(replies).collect()

@@ -104,6 +104,10 @@ impl Call {
         Ok(call)
     }
 
+    pub(super) fn is_read(&self) -> bool {
+        self.operation.as_ref().is_none_or(|operation| operation.command.is_read())
+    }
+
     /// Runs the call on the register that is about to be proposed. Returns its outcome and whether the register has
     /// changed, or nothing if it must wait for a lock.
     pub(super) fn run(
@@ -112,11 +116,9 @@ impl Call {
         holder: Holder,
         rules: &Rules,
     ) -> Option<(Outcome, bool)> {
-        let may_run = match &self.operation {
-            Some(operation) if !operation.command.is_read() => {
-                register.lock().is_none() || holder == Holder::Prepared
-            }
-            Some(_) | None => register.is_readable(holder, rules),
+        let may_run = match self.is_read() {
+            true => register.is_readable(holder, rules),
+            false => register.lock().is_none() || holder == Holder::Prepared,
         };
         if !may_run {
             self.is_delayed = true;

@@ -39,7 +39,7 @@ use crate::node::pending::{Event, Owner, RowId, Wait};
 use crate::register::{Holder, Lock};
 use crate::types::{ConnId, Instant, Key, NodeId, Shard};
 use crate::wire::client::{Reason, RequestRef};
-use crate::wire::peer::{Address, End, Motion, PeerRequest, Step, StepReply, StepRequest};
+use crate::wire::peer::{Address, Motion, PeerRequest, Step, StepReply, StepRequest};
 use call::{Call, Copies};
 use fetch::{Fetch, Progress};
 use lead::{Leads, Standing};
@@ -115,13 +115,17 @@ impl Strong {
             Err(reason) => return self.stepped.push(((from, request.id), StepReply::Refused(reason))),
         };
         env.traffic.heat.count(env.now(), shard.1);
-        (self.calls, self.bytes) = (self.calls + 1, self.bytes + call.bytes);
         self.look_by(call.deadline);
-        let steps = &mut self.queue_of(HashedKey::new(shard, &request.address.key)).steps;
+        let id = self.queue_id(HashedKey::new(shard, &request.address.key));
+        let steps = &mut self.queues[id].steps;
+        if let Some(first) = steps.iter_mut().find(|step| step.to == call.to) {
+            return first.repeat(call.deadline);
+        }
+        (self.calls, self.bytes) = (self.calls + 1, self.bytes + call.bytes);
         steps.push(call);
-        // A run that gives up must not get the lock for which it still waits.
-        if let Step::Unlock { run, end: End::Abort } = request.step {
-            let dropped = steps.extract_if(.., |step| step.waits_for(run));
+        // The run must not get the key again from an earlier step. Nobody would unlock it.
+        if let Step::Unlock { run, .. } = request.step {
+            let dropped = steps.extract_if(.., |step| step.locks_for(run));
             let (count, bytes) = dropped.fold((0, 0), |(count, bytes), step| (count + 1, bytes + step.bytes));
             (self.calls, self.bytes) = (self.calls - count, self.bytes - bytes);
         }
@@ -236,8 +240,13 @@ impl Strong {
         ids.find(|&id| self.queues[id].shard == key.shard && self.queues[id].key == key.bytes)
     }
 
-    /// The queue of a key, which will be advanced.
     fn queue_of(&mut self, key: HashedKey<'_>) -> &mut Queue {
+        let id = self.queue_id(key);
+        &mut self.queues[id]
+    }
+
+    /// Finds or makes the queue of a key, which will be advanced.
+    fn queue_id(&mut self, key: HashedKey<'_>) -> usize {
         let id = self.find(key).unwrap_or_else(|| {
             let id = self.queues.insert(Queue::new(key, &mut self.copies));
             self.by_hash.or_default(key.hash).push(id);
@@ -245,16 +254,17 @@ impl Strong {
             id
         });
         self.unblock(id);
-        &mut self.queues[id]
+        id
     }
 
     /// Leaves a queue until something arrives for it, or it is time to ask about its lock.
     fn block(&mut self, id: usize, lock: &Lock, env: &Env) {
         let queue = &mut self.queues[id];
+        let has_reads = queue.has_reads();
         queue.watch.take_if(|watch| !watch.is_of(lock));
         let watch = queue.watch.get_or_insert_with(|| Box::new(Watch::new(lock, env)));
         let key = Address { keyspace: queue.shard.0, key: queue.key.clone() };
-        self.inquiries.extend(watch.inquire(key, lock, self.arrivals, env));
+        self.inquiries.extend(watch.inquire(key, lock, (self.arrivals, has_reads), env));
         let ask_at = watch.ask_at;
         queue.is_blocked = true;
         self.look_by(ask_at);
@@ -383,9 +393,9 @@ impl Strong {
             });
             for step in queue.steps.extract_if(.., |step| step.deadline <= now) {
                 (self.calls, self.bytes) = (self.calls - 1, self.bytes - step.bytes);
-                self.stepped.push((step.to, step.overdue()));
+                self.stepped.push((step.to, StepReply::Refused(Reason::NoQuorum)));
             }
-            next = queue.steps.first().map_or(next, |step| step.deadline.min(next));
+            next = queue.steps.iter().map(|step| step.deadline).fold(next, Instant::min);
             match queue.watch.as_ref().filter(|_| queue.is_blocked).map(|watch| watch.ask_at) {
                 Some(ask_at) if now < ask_at && !queue.is_done() => next = next.min(ask_at),
                 Some(_) => {

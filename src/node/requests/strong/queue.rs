@@ -160,12 +160,17 @@ impl Queue {
         HashedKey { shard: self.shard, bytes: &self.key, hash: self.hash }
     }
 
+    pub(super) fn has_reads(&self) -> bool {
+        self.calls.iter().any(|(call, _)| call.is_read())
+            || self.steps.iter().any(|step| matches!(step.step, Step::Peek(_)))
+    }
+
     pub(super) fn is_done(&self) -> bool {
         self.calls.is_empty() && self.steps.is_empty() && !self.must_rewrite
     }
 
     /// Runs what waits, and returns whether the register has changed. Unlocking comes first, so that one proposal
-    /// ends a lock and serves those that have waited for it. Calls come before the next lock, so that none starves.
+    /// ends a lock and serves those that have waited for it. The next lock comes last, so that nothing starves.
     fn run(&mut self, register: &mut Register, rules: &Rules) -> bool {
         let holder = |register: &Register, arrival| {
             self.watch.as_ref().map_or(Holder::Unknown, |watch| watch.holder(register, arrival, rules))
@@ -180,8 +185,12 @@ impl Queue {
             is_changed |= ran.as_ref().is_some_and(|&(_, has_changed)| has_changed);
             *outcome = ran.map(|(outcome, _)| outcome);
         }
-        for step in self.steps.iter_mut().filter(|step| !unlocks(step)) {
-            is_changed |= step.run(register, holder(register, step.arrival), rules);
+        for locks in [false, true] {
+            let is_next =
+                |step: &&mut StepCall| !unlocks(step) && matches!(step.step, Step::Lock { .. }) == locks;
+            for step in self.steps.iter_mut().filter(is_next) {
+                is_changed |= step.run(register, holder(register, step.arrival), rules);
+            }
         }
         is_changed
     }

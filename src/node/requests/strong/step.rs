@@ -53,6 +53,9 @@ pub(in crate::node::requests) struct Inquiry {
 pub(super) struct Watch {
     lock: (u64, Stamp),
     since: Instant,
+    /// When the last inquiry was made or answered, and whether it is still open.
+    asked: (Instant, bool),
+    /// When the next one is due, as of the last look.
     pub(super) ask_at: Instant,
     /// What the last inquiry found, and up to which arrival that holds.
     found: (Holder, u64),
@@ -96,23 +99,23 @@ impl StepCall {
         is_changed
     }
 
-    /// The reply at its deadline.
-    pub(super) fn overdue(&self) -> StepReply {
-        if self.has_waited { StepReply::Waited } else { StepReply::Refused(Reason::NoQuorum) }
+    /// Its coordinator has sent it again. If it waits for a lock, it may go on waiting, and keeps its place.
+    pub(super) fn repeat(&mut self, deadline: Instant) {
+        if self.has_waited {
+            self.deadline = deadline;
+        }
     }
 
-    /// Whether it waits for a lock on behalf of this run.
-    pub(super) fn waits_for(&self, number: u64) -> bool {
+    /// Whether it is yet to lock for this run.
+    pub(super) fn locks_for(&self, number: u64) -> bool {
         self.reply.is_none() && matches!(self.step, Step::Lock { run, .. } if run.number == number)
     }
 }
 
 impl Watch {
     pub(super) fn new(lock: &Lock, env: &Env) -> Self {
-        let is_brief = !lock.run.prepares && env.reaches(lock.run.node);
         let (since, found) = (env.now(), (Holder::Unknown, 0));
-        let ask_at = since.after_ms(if is_brief { LOCK_ASK_MS } else { 0 });
-        Self { lock: (lock.run.number, lock.stamp), since, ask_at, found }
+        Self { lock: (lock.run.number, lock.stamp), since, asked: (since, false), ask_at: since, found }
     }
 
     pub(super) fn is_of(&self, lock: &Lock) -> bool {
@@ -128,12 +131,26 @@ impl Watch {
     }
 
     /// The next inquiry, if it is time for one. Clocks only decide when to abort, which is safe at any time.
-    pub(super) fn inquire(&mut self, key: Address, lock: &Lock, arrivals: u64, env: &Env) -> Option<Inquiry> {
-        let now = env.now();
+    pub(super) fn inquire(
+        &mut self,
+        key: Address,
+        lock: &Lock,
+        (arrivals, has_reads): (u64, bool),
+        env: &Env,
+    ) -> Option<Inquiry> {
+        let (now, (asked_at, is_open)) = (env.now(), self.asked);
+        let is_news_likely = lock.run.prepares || !env.reaches(lock.run.node);
+        self.ask_at = asked_at.after_ms(match self.found.0 {
+            _ if is_open => INQUIRY_AGAIN_MS,
+            Holder::Prepared => 0,
+            Holder::Unknown if is_news_likely && self.found.1 == 0 => 0,
+            Holder::Unknown | Holder::Running if has_reads || is_news_likely => LOCK_ASK_MS.0,
+            Holder::Unknown | Holder::Running => LOCK_ASK_MS.1,
+        });
         if now < self.ask_at {
             return None;
         }
-        self.ask_at = now.after_ms(INQUIRY_AGAIN_MS);
+        (self.asked, self.ask_at) = ((now, true), now.after_ms(INQUIRY_AGAIN_MS));
         let is_old = now >= self.since.after_ms(LOCK_BREAK_MS)
             || env.cluster_time().is_some_and(|time| time.earliest.0 > lock.stamp.wall().0 + LOCK_BREAK_MS);
         let aborts = is_old || !env.reaches(lock.run.node);
@@ -144,7 +161,7 @@ impl Watch {
     pub(super) fn on(&mut self, inquiry: &Inquiry, holder: Holder, now: Instant) {
         if self.lock == (inquiry.run.number, inquiry.stamp) {
             self.found = (holder, inquiry.arrivals);
-            self.ask_at = now.after_ms(if holder == Holder::Prepared { 0 } else { LOCK_ASK_MS });
+            self.asked = (now, false);
         }
     }
 }

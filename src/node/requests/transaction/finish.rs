@@ -7,6 +7,7 @@ use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::requests::strong::Inquiry;
 use crate::register::{Holder, is_reserved};
+use crate::types::Stamp;
 use crate::wire::client::{TransactionId, TransactionReply};
 use crate::wire::peer::{Address, End, Run, Step, StepReply, Verdict};
 
@@ -131,7 +132,7 @@ impl Recover {
 
 impl Job for Recover {
     fn start(&mut self, env: &mut Env) -> Next {
-        let step = if is_reserved(&self.0.key) { Step::Recall } else { Step::Inspect };
+        let step = if is_reserved(&self.0.key) { Step::Recall(Stamp(0)) } else { Step::Inspect };
         Next::behind(vec![(self.0.clone(), step)], env)
     }
 

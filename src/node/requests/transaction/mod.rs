@@ -102,7 +102,7 @@ impl Transactions {
     ) {
         let row = RowId::from(id.row);
         if let Some((_, phase)) = Self::slot(&mut self.rows, row, env).and_then(Option::as_mut)
-            && phase.on_reply(from, usize::from(id.at), reply, &mut self.outbox, env)
+            && phase.on_reply(from, usize::from(id.at), reply, env)
         {
             self.go_on(row, strong, env);
         }

@@ -60,23 +60,17 @@ impl Phase {
     }
 
     /// Returns whether the outcome or the timer may have changed.
-    pub(super) fn on_reply(
-        &mut self,
-        from: NodeId,
-        at: usize,
-        reply: StepReply,
-        outbox: &mut Outbox,
-        env: &Env,
-    ) -> bool {
+    pub(super) fn on_reply(&mut self, from: NodeId, at: usize, reply: StepReply, env: &Env) -> bool {
         let Some(errand) = self.errands.get_mut(at) else { return false };
         let is_awaited = matches!(errand.state, State::Sent(node, _) if node == from);
         match reply {
             _ if matches!(errand.state, State::Answered(_)) => return false,
-            StepReply::Refused(_) | StepReply::Waited if !is_awaited => return false,
+            StepReply::Refused(_) if !is_awaited => return false,
             StepReply::Refused(reason) => self.pause(at, reason, env),
-            StepReply::Waited => self.send(at, outbox, env),
             // It would say that the verdict was never stored, but another copy of the step may have stored it.
-            StepReply::WrongClock(_) if errand.sends > 1 => self.fail(Reason::Unconfirmed),
+            StepReply::WrongClock(_) if errand.sends > 1 && matches!(errand.step, Step::Decide(_)) => {
+                self.fail(Reason::Unconfirmed)
+            }
             reply => {
                 (errand.state, self.unanswered) = (State::Answered(reply), self.unanswered - 1);
                 return self.unanswered == 0;
@@ -96,7 +90,7 @@ impl Phase {
     pub(super) fn on_due(&mut self, outbox: &mut Outbox, env: &Env) {
         let now = env.now();
         if now >= self.deadline {
-            return self.fail(self.refusal.unwrap_or(Reason::Expired));
+            return self.fail(self.refusal.unwrap_or(Reason::CONTENDED));
         }
         self.again_at = now.after_ms(FORWARD_HOP_MS);
         for at in 0..self.errands.len() {
@@ -104,7 +98,9 @@ impl Phase {
             match errand.state {
                 State::Answered(_) => {}
                 State::Paused => self.send(at, outbox, env),
-                State::Sent(node, sent) if node == env.me() || now < sent.after_ms(FORWARD_HOP_MS) => {}
+                State::Sent(_, sent) if now < sent.after_ms(FORWARD_HOP_MS) => {
+                    self.again_at = self.again_at.min(sent.after_ms(FORWARD_HOP_MS))
+                }
                 State::Sent(node, _) => {
                     // A leader that is heard from keeps the step. During a wait for a lock it may only answer probes.
                     let may_wait = matches!(errand.step, Step::Lock { waits: true, .. } | Step::Peek(_));

@@ -12,8 +12,10 @@
 use super::finish::{Finish, Inquire, unlocks};
 use super::job::{Client, Job, Next, Replies, only};
 use super::plan::Plan;
+use crate::limits::STRONG_STAMP_AHEAD_MS;
 use crate::mutant::Mutant;
 use crate::node::env::Env;
+use crate::register::ClusterTime;
 use crate::types::{KeyspaceId, OpId, Stamp};
 use crate::wire::client::{Reason, TransactionCall, TransactionId, TransactionReply, WriteRef};
 use crate::wire::peer::{Address, End, Prepared, Run, Step, StepReply, Trial, Verdict};
@@ -61,11 +63,17 @@ enum Stage {
 }
 
 impl Job for Runner {
-    fn start(&mut self, _: &mut Env) -> Next {
-        if !self.client.may_be_applied {
+    fn start(&mut self, env: &mut Env) -> Next {
+        // A doubtful stamp is tried first. An abort would keep a record until a stamp in the future has come.
+        let usual = |time: ClusterTime| {
+            time.receipts_end() <= self.run.stamp
+                && self.run.stamp.wall().0 <= time.earliest.0 + STRONG_STAMP_AHEAD_MS
+        };
+        if self.kind == Kind::Reads || (!self.client.may_be_applied && env.cluster_time().is_some_and(usual))
+        {
             return self.begin_run();
         }
-        self.enter(Stage::Recalling, vec![(self.record(), Step::Recall)])
+        self.enter(Stage::Recalling, vec![(self.record(), Step::Recall(self.run.stamp))])
     }
 
     fn on(&mut self, replies: Replies, env: &mut Env) -> Next {
@@ -75,13 +83,7 @@ impl Job for Runner {
             }
             Stage::Peeking => replies.and_then(trials).map(|trials| self.on_peeked(trials, env)),
             Stage::Checking => replies.and_then(trials).map(|trials| self.on_checked(&trials, env)),
-            Stage::Recalling => only(replies).map(|reply| match reply {
-                StepReply::Decided(verdict) => {
-                    self.client.answer(verdict.reply.clone(), env);
-                    Finish::after(&verdict)
-                }
-                _ => self.begin_run(),
-            }),
+            Stage::Recalling => return self.on_recalled(only(replies), env),
             Stage::Enlisting => only(replies).map(|reply| match reply {
                 StepReply::Done => self.lock_all(),
                 _ => self.reject(&TransactionReply::TooManyPrepared, env),
@@ -136,6 +138,21 @@ impl Runner {
         let (seed, stamp) = if is_read { (number, Stamp(0)) } else { (0, write.stamp) };
         let run = Run { number, transaction: id_of(write.op, seed, home), stamp, node: env.me(), prepares };
         Ok(Self { client, kind, plan, run, trials: Vec::new(), stage: Stage::Restarting })
+    }
+
+    fn on_recalled(&mut self, outcome: Result<StepReply, Reason>, env: &mut Env) -> Next {
+        match outcome {
+            Ok(StepReply::Undecided { .. }) => return self.begin_run(),
+            Ok(StepReply::Decided(verdict)) => {
+                self.client.answer(verdict.reply.clone(), env);
+                return Finish::after(&verdict);
+            }
+            Ok(StepReply::WrongClock(time)) if !self.client.may_be_applied => {
+                self.client.correct_clock(time, env)
+            }
+            Ok(_) | Err(_) => self.client.refuse(outcome.err().unwrap_or(Reason::NoQuorum), env),
+        }
+        Next::Done
     }
 
     fn begin_run(&mut self) -> Next {

@@ -37,7 +37,7 @@ fn a_read_does_not_wait_for_a_decision() {
     let (run, start) = (cluster.run(), cluster.now().mono);
     let locked = cluster.lock(1, run, &key(), put("b"));
     assert_eq!(cluster.get(1), "a");
-    assert!(cluster.now().mono <= start.after_ms(2 * LOCK_ASK_MS));
+    assert!(cluster.now().mono <= start.after_ms(2 * LOCK_ASK_MS.0));
     assert!(cluster.decide(1, run, locked));
 }
 
@@ -50,7 +50,7 @@ fn a_read_does_not_rely_on_an_inquiry_from_before_it() {
         let locked = cluster.lock(1, run, &key(), put("b"));
         let waiting = cluster.command(Condition::Always, Action::Append("c".into()));
         cluster.begin(1, &waiting);
-        cluster.pass(LOCK_ASK_MS + 10);
+        cluster.pass(LOCK_ASK_MS.1 + 10);
         assert!(cluster.decide(1, run, locked));
         [cluster.get(1)]
     });
@@ -97,7 +97,7 @@ fn a_run_whose_lock_was_broken_cannot_commit() {
             let (run, start) = (cluster.run(), cluster.now().mono);
             let locked = cluster.lock(1, run, &key(), put("a"));
             let told = cluster.put(1, "b");
-            assert!(cluster.now().mono <= start.after_ms(LOCK_BREAK_MS + 2 * LOCK_ASK_MS));
+            assert!(cluster.now().mono <= start.after_ms(LOCK_BREAK_MS + LOCK_ASK_MS.1));
             [told, word(cluster.decide(1, run, locked))]
         });
     }
@@ -230,4 +230,29 @@ fn transactions_that_meet_wait_for_each_other() {
     });
     sums.sort_unstable();
     assert_eq!((sums, cluster.now().mono), ([[1; 3], [2; 3], [3; 3]], start));
+}
+
+#[test]
+fn a_transaction_that_waits_long_keeps_its_place_and_the_leader() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    let (run, elections) =
+        (cluster.run(), |cluster: &Cluster| [1, 2, 3].map(|at| cluster.node(at).strong_counts().elections));
+    let before = elections(&cluster);
+    cluster.lock(1, run, &key(), put("a"));
+    for (at, text) in [(2, "b"), (3, "c"), (1, "d")] {
+        let append = cluster.call(&TransactionCall::Run(of([Op::append(key(), text)])));
+        cluster.submit(at, &append);
+        cluster.pass(150);
+    }
+    cluster.pass(LOCK_BREAK_MS);
+    assert_eq!((cluster.get(1), elections(&cluster)), ("bcd".to_owned(), before));
+}
+
+#[test]
+fn a_stamp_in_the_future_leaves_nothing_behind() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    let mut add = cluster.call(&TransactionCall::Run(of([Op::increment(key(), 1)])));
+    add.stamp = Stamp::at(WallMs(cluster.now().wall.0 + 3_600_000));
+    let id = cluster.submit(2, &add);
+    assert_eq!((cluster.reply(id), cluster.stores_key(1)), (None, false));
 }
