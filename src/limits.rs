@@ -538,6 +538,8 @@ pub const STUCK_AT_ONCE: usize = 1024;
 /// How long a leader keeps a step of a transaction, in milliseconds. One that waits for a lock stays while its
 /// coordinator repeats it.
 pub const STEP_MS: u64 = 1000;
+/// Bytes of replies to steps that a leader sends at once. Further steps that read values are refused as overload.
+pub const STEP_REPLY_BYTES_MAX: usize = LINK_BYTES_MAX / 2;
 /// The pause before a refused step is sent to the next owner, in milliseconds. It doubles, up to four times.
 pub const STEP_PAUSE_MS: u64 = 10;
 /// Failures of a step at which an undecided transaction gives up and unlocks: one for each of three owners, and one.

@@ -217,6 +217,8 @@ pub enum Mutant {
     LateCommit,
     /// An abort leaves the record's stamp below the transaction's.
     AbortUnstamped,
+    /// A run is told that it was aborted, although its verdict may have been stored and reaped.
+    AbortWhenOver,
     /// A lock that a late message has set after the commit applies its writes again.
     LockAgain,
     /// A late yield removes the lock that its run has set since.
@@ -341,6 +343,7 @@ impl Mutant {
         ("decide-twice", Mutant::DecideTwice),
         ("late-commit", Mutant::LateCommit),
         ("abort-unstamped", Mutant::AbortUnstamped),
+        ("abort-when-over", Mutant::AbortWhenOver),
         ("lock-again", Mutant::LockAgain),
         ("yield-any-lock", Mutant::YieldAnyLock),
         ("close-too-early", Mutant::CloseTooEarly),

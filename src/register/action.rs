@@ -3,7 +3,7 @@
 use super::{Operation, Register, Rules};
 use crate::types::{Stamp, WallMs};
 use crate::wire::client::{Action, Condition, Effect, Status};
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 impl Operation {
     /// Whether it stores a value regardless of the present one.
@@ -68,9 +68,14 @@ impl Register {
                 return self.store(sum.to_string().into(), kept, stamp, rules).map(|()| sum);
             }
             Action::Append(ref suffix) => {
-                let value = [self.value.as_deref().unwrap_or_default(), suffix].concat();
-                let length = value.len() as i64;
-                return self.store(value.into(), kept, stamp, rules).map(|()| length);
+                let length = self.value.as_ref().map_or(0, Bytes::len) + suffix.len();
+                if length > rules.value_bytes_max {
+                    return Err(Status::TooLarge);
+                }
+                // Only the first of many appends copies the value.
+                let mut value = self.value.take().map(BytesMut::from).unwrap_or_default();
+                value.extend_from_slice(suffix);
+                return self.store(value.freeze(), kept, stamp, rules).map(|()| length as i64);
             }
             Action::Expire(_) | Action::Persist | Action::Ttl if self.value.is_none() => {
                 return Err(Status::Missing);

@@ -62,7 +62,10 @@ impl Address {
     /// The register in which a transaction is decided.
     #[must_use]
     pub fn record(id: TransactionId) -> Self {
-        Self { keyspace: id.keyspace(), key: [PREFIX, &id.0.to_le_bytes()].concat().into() }
+        Self {
+            keyspace: id.keyspace(),
+            key: [PREFIX, b"{", &id.tag(), b"}", &id.0.to_le_bytes()].concat().into(),
+        }
     }
 
     /// The register that lists the prepared transactions whose records are in a keyspace.

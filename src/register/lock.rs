@@ -28,7 +28,9 @@ impl Register {
     }
 
     pub(super) fn peek(&self, part: &Part, holder: Holder, rules: &Rules) -> Option<StepReply> {
-        self.is_readable(holder, rules).then(|| self.try_part(part, self.changed, rules))
+        // Refused writes change a locked register, and must not fail a reader's check.
+        let stamp = self.lock().map_or(self.changed, |lock| lock.stamp);
+        self.is_readable(holder, rules).then(|| self.try_part(part, stamp, rules))
     }
 
     pub(super) fn take_lock(

@@ -25,11 +25,13 @@ impl Register {
             Some(_) if !planted.is(Mutant::DecideTwice) => return self.state(),
             Some(_) | None => {}
         }
-        if self.aborted().contains(&run.number) && !planted.is(Mutant::CommitOverAbort) {
-            return StepReply::Undecided { is_aborted: true };
-        }
-        if !self.takes_verdict(run.stamp, rules) {
+        let is_aborted = self.aborted().contains(&run.number) && !planted.is(Mutant::CommitOverAbort);
+        // The horizon comes first. An abort below it may have followed this very verdict, after that was reaped.
+        if !(self.takes_verdict(run.stamp, rules) || is_aborted && planted.is(Mutant::AbortWhenOver)) {
             return StepReply::WrongClock(self.acceptable_stamp(rules));
+        }
+        if is_aborted {
+            return StepReply::Undecided { is_aborted };
         }
         self.set_hold(Some(Hold::Decided(Arc::clone(verdict))), run.stamp, rules);
         StepReply::Done

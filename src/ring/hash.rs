@@ -34,6 +34,16 @@ pub fn hash_slot(key: &[u8]) -> u16 {
     CRC16.checksum(tag(key)) % HASH_SLOTS
 }
 
+/// Two bytes that, as a tag, put another key in this key's hash slot.
+#[must_use]
+pub fn tag_beside(key: &[u8]) -> [u8; 2] {
+    // Runs the CRC backwards over two bytes. Four checksums fall into each slot.
+    let undo = |crc: u16, _| if crc & 1 == 1 { (crc ^ CRC_16_XMODEM.poly) >> 1 | 0x8000 } else { crc >> 1 };
+    let slot = hash_slot(key);
+    let mut tags = (0..4).map(|high| (0..16).fold(slot + high * HASH_SLOTS, undo).to_be_bytes());
+    tags.find(|tag| !tag.contains(&b'}')).unwrap_or_default()
+}
+
 /// The key's sector of `sectors` (a power of two up to 16384): its hash slot's top bits, so that
 /// a sector is a run of neighbouring hash slots.
 #[must_use]
@@ -59,6 +69,16 @@ mod tests {
         assert_eq!(tag(b"foo{{bar}}zap"), b"{bar");
         assert_eq!(tag(b"foo{bar}{zap}"), b"bar");
         assert_eq!(tag(b"foo{bar"), b"foo{bar");
+    }
+
+    #[test]
+    fn every_slot_has_a_tag() {
+        let mut slots = std::collections::BTreeSet::new();
+        for key in (0..=u16::MAX).map(u16::to_be_bytes) {
+            assert_eq!(hash_slot(&[b"x{", &tag_beside(&key)[..], b"}y"].concat()), hash_slot(&key));
+            slots.insert(hash_slot(&key));
+        }
+        assert_eq!(slots.len(), usize::from(HASH_SLOTS));
     }
 
     #[test]

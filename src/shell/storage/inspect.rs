@@ -205,13 +205,15 @@ fn print_values(mut files: Files, name: &str) -> Result<bool, String> {
     let mut out = BufWriter::new(io::stdout().lock());
     let mut written = Ok(());
     let found = values(&mut files, (id, keyspace.settings.conflict), &mut |key, sibling| {
-        let value = match &sibling.content {
-            _ if id.is_strong() => Register::open(sibling).ok().and_then(|register| register.value),
-            Content::Value(value) => Some(value.clone()),
-            Content::Tombstone => None,
+        let (value, expiry) = match &sibling.content {
+            _ if id.is_strong() => {
+                Register::open(sibling).map(|it| (it.value, it.expiry)).unwrap_or_default()
+            }
+            Content::Value(value) => (Some(value.clone()), sibling.expiry),
+            Content::Tombstone => (None, None),
         };
         if let (Ok(()), Some(value)) = (&written, value) {
-            written = write_json_line(&mut out, key, &value, sibling.expiry);
+            written = write_json_line(&mut out, key, &value, expiry);
         }
     })
     .map_err(|error| error.to_string())?;

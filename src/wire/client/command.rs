@@ -20,6 +20,7 @@ use crate::version::Context;
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::{Field, Max};
 use crate::wire::layout::{enums, structs};
+use byteorder::{BigEndian, ByteOrder};
 use bytes::Bytes;
 use std::fmt;
 
@@ -200,9 +201,10 @@ impl DataReply {
     /// Refuses a write because a prepared transaction holds its key, or held it at the first attempt.
     pub(crate) fn held(by: Provenance, holder: Option<TransactionId>) -> Self {
         let dot = holder.map(|TransactionId(id)| {
-            let actor =
-                Actor { node: NodeId((id >> 96) as u32), incarnation: Incarnation((id >> 64) as u32) };
-            Dot { actor, seq: id as u64 }
+            let bytes = id.to_be_bytes();
+            let (node, incarnation) = (BigEndian::read_u32(&bytes), BigEndian::read_u32(&bytes[4..]));
+            let actor = Actor { node: NodeId(node), incarnation: Incarnation(incarnation) };
+            Dot { actor, seq: BigEndian::read_u64(&bytes[8..]) }
         });
         Self::refused_with(Reason::HELD, by, dot.into_iter().collect())
     }

@@ -281,9 +281,19 @@ impl Field for TransactionId {
 }
 
 impl TransactionId {
-    /// The keyspace of the transaction's record, which is in the low bits.
+    /// An id of 96 bits of `hash`, and of where its record is: in this keyspace, and in the sector of this hash tag.
+    pub(crate) fn new(hash: u128, keyspace: KeyspaceId, tag: [u8; 2]) -> Self {
+        Self(hash << 32 | u128::from(u16::from_le_bytes(tag)) << 16 | u128::from(keyspace.0))
+    }
+
     pub(crate) fn keyspace(self) -> KeyspaceId {
-        KeyspaceId(self.0 as u16)
+        let [low, high, ..] = self.0.to_le_bytes();
+        KeyspaceId(u16::from_le_bytes([low, high]))
+    }
+
+    pub(crate) fn tag(self) -> [u8; 2] {
+        let [_, _, low, high, ..] = self.0.to_le_bytes();
+        [low, high]
     }
 }
 

@@ -209,7 +209,7 @@ pub enum StepReply {
 }
 
 /// What a [`Part`] would do to its key.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Trial {
     /// The stamp of the lock or, without one, of the register's last change.
     pub stamp: Stamp,
@@ -235,6 +235,15 @@ pub struct Branch {
 impl Branch {
     /// Stands for the version of the commit, which is not known yet.
     pub const NEW_VERSION: Stamp = Stamp(u64::MAX);
+
+    /// Drops the results if their values do not fit in `room` bytes, and takes their size off it otherwise.
+    pub fn keep_within(&mut self, room: &mut usize) {
+        let bytes = self.results.iter().filter_map(|result| result.value.as_ref()).map(Bytes::len).sum();
+        match room.checked_sub(bytes) {
+            Some(left) => *room = left,
+            None => *self = Self::default(),
+        }
+    }
 }
 
 impl PartOp {

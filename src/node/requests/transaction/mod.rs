@@ -24,7 +24,7 @@ mod run;
 
 use super::request::ReplyTo;
 use super::strong::Strong;
-use crate::limits::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX};
+use crate::limits::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, STEP_REPLY_BYTES_MAX};
 use crate::node::base::{Asker, NO_ROW};
 use crate::node::env::Env;
 use crate::node::io::Lane;
@@ -124,10 +124,18 @@ impl Transactions {
         for address in std::mem::take(&mut strong.stuck) {
             self.start(Recover::job(address), strong, env);
         }
-        let mut replies: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let (mut replies, mut reply_bytes) = (BTreeMap::<_, Vec<_>>::new(), 0);
         for ((conn, id), reply) in std::mem::take(&mut strong.stepped) {
             match conn {
-                Some(conn) => replies.entry(conn).or_default().push((id, reply)),
+                Some(conn) => {
+                    // Small steps can ask for large values, and replies are copied.
+                    let bytes = reply.bytes();
+                    reply_bytes += bytes;
+                    let fits =
+                        reply_bytes <= STEP_REPLY_BYTES_MAX || bytes <= BATCH_BYTES_MAX / BATCH_REQUESTS_MAX;
+                    let reply = if fits { reply } else { StepReply::Refused(Reason::Overloaded) };
+                    replies.entry(conn).or_default().push((id, reply));
+                }
                 None => self.on_reply(env.me(), id, reply, strong, env),
             }
         }

@@ -3,7 +3,7 @@
 
 use super::Outbox;
 use super::job::{Replies, Steps};
-use crate::limits::{FORWARD_HOP_MS, STEP_PAUSE_MS, STEP_TRIES_MAX};
+use crate::limits::{FORWARD_HOP_MS, STEP_PAUSE_MS, STEP_TRIES_MAX, VALUE_BYTES_MAX};
 use crate::node::env::Env;
 use crate::node::pending::RowId;
 use crate::ring::Slot;
@@ -24,6 +24,8 @@ pub(super) struct Phase {
     again_at: Instant,
     refusal: Option<Reason>,
     has_failed: bool,
+    /// The bytes of values that the replies may still bring for each branch. More would be of no use.
+    room: (usize, usize),
 }
 
 #[derive(Debug)]
@@ -53,8 +55,17 @@ impl Phase {
         let errand = |(address, step)| Errand { address, step, state: State::Paused, failures: 0, sends: 0 };
         let errands: Vec<Errand> = steps.into_iter().map(errand).collect();
         let (unanswered, again_at) = (errands.len(), env.now().after_ms(FORWARD_HOP_MS));
-        let mut phase =
-            Self { row, errands, unanswered, deadline, insists, again_at, refusal: None, has_failed: false };
+        let mut phase = Self {
+            row,
+            errands,
+            unanswered,
+            deadline,
+            insists,
+            again_at,
+            refusal: None,
+            has_failed: false,
+            room: (VALUE_BYTES_MAX, VALUE_BYTES_MAX),
+        };
         (0..unanswered).for_each(|at| phase.send(at, outbox, env));
         phase
     }
@@ -71,7 +82,11 @@ impl Phase {
             StepReply::WrongClock(_) if errand.sends > 1 && matches!(errand.step, Step::Decide(_)) => {
                 self.fail(Reason::Unconfirmed)
             }
-            reply => {
+            mut reply => {
+                if let StepReply::Tried(trial) = &mut reply {
+                    trial.then.keep_within(&mut self.room.0);
+                    trial.otherwise.keep_within(&mut self.room.1);
+                }
                 (errand.state, self.unanswered) = (State::Answered(reply), self.unanswered - 1);
                 return self.unanswered == 0;
             }

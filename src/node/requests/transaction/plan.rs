@@ -4,7 +4,7 @@ use crate::limits::{TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
 use crate::node::requests::check::check_key;
 use crate::register::is_reserved;
 use crate::ring::{Durability, Table};
-use crate::types::{Key, KeyspaceId, Stamp};
+use crate::types::{Key, Stamp};
 use crate::wire::client::{Op, Reason, Results, Transaction, TransactionId, TransactionReply};
 use crate::wire::peer::{Address, Branch, Commit, Part, PartOp, Trial};
 use bytes::Bytes;
@@ -16,6 +16,8 @@ pub(super) struct Plan {
     /// In the order in which locks are waited for.
     pub(super) keys: Vec<Address>,
     pub(super) parts: Vec<Arc<Part>>,
+    /// The record lives in this key's shard, so that it needs no other owners: the first key of the safest keyspace.
+    pub(super) home: Option<Address>,
     /// The position of the key of each operation of the two branches.
     then: Vec<u8>,
     otherwise: Vec<u8>,
@@ -31,6 +33,11 @@ impl Plan {
         if keys.len() > TRANSACTION_KEYS_MAX {
             return Err(Reason::TRANSACTION_TOO_LARGE);
         }
+        let safety = |address: &&Address| {
+            let settings = table.keyspaces.get(&address.keyspace).map(|keyspace| keyspace.settings);
+            settings.map(|settings| (settings.durability == Durability::Sync, settings.n))
+        };
+        let home = used.iter().rev().max_by_key(safety).cloned();
         let mut positions = used.iter().map(|address| keys.partition_point(|other| other < address));
         let mut parts = vec![Part::default(); keys.len()];
         for (comparison, at) in transaction.compare.into_iter().zip(&mut positions) {
@@ -45,15 +52,7 @@ impl Plan {
         };
         let then = split(transaction.then, |part| &mut part.then);
         let otherwise = split(transaction.otherwise, |part| &mut part.otherwise);
-        Ok(Self { keys, parts: parts.into_iter().map(Arc::new).collect(), then, otherwise })
-    }
-
-    /// The keyspace for the record: the safest of those that the transaction uses. All nodes choose the same.
-    pub(super) fn home(&self, table: &Table) -> Option<KeyspaceId> {
-        let safety = |id: &KeyspaceId| {
-            table.keyspaces.get(id).map(|it| (it.settings.durability == Durability::Sync, it.settings.n))
-        };
-        self.keys.iter().map(|address| address.keyspace).max_by_key(safety)
+        Ok(Self { keys, parts: parts.into_iter().map(Arc::new).collect(), home, then, otherwise })
     }
 
     /// The results of the branch that the trials choose, with its commit; or the reply that rejects the transaction.

@@ -16,7 +16,8 @@ use crate::limits::STRONG_STAMP_AHEAD_MS;
 use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::register::ClusterTime;
-use crate::types::{KeyspaceId, OpId, Stamp};
+use crate::ring::tag_beside;
+use crate::types::{OpId, Stamp};
 use crate::wire::client::{Reason, TransactionCall, TransactionId, TransactionReply, WriteRef};
 use crate::wire::peer::{Address, End, Prepared, Run, Step, StepReply, Trial, Verdict};
 use bytes::Bytes;
@@ -32,6 +33,8 @@ pub(super) struct Runner {
     run: Run,
     /// For each key, its trial if the run holds its lock or has peeked at it.
     trials: Vec<Option<Trial>>,
+    /// The keys that a read has not locked: at first all, and later those that prepared transactions hold.
+    peeked: Vec<usize>,
     stage: Stage,
 }
 
@@ -132,12 +135,15 @@ impl Runner {
         };
         let table = env.serving_table()?;
         let plan = Plan::new(transaction, table)?;
-        let home = plan.home(table).or(is_read.then_some(KeyspaceId(0))).ok_or(Reason::EmptyKey)?;
+        if plan.home.is_none() && !is_read {
+            return Err(Reason::EmptyKey);
+        }
         let prepares = matches!(kind, Kind::Prepares | Kind::Votes(_));
         // A read needs no protection from retries. It has a record of its own, and gets a stamp if it has to lock.
         let (seed, stamp) = if is_read { (number, Stamp(0)) } else { (0, write.stamp) };
-        let run = Run { number, transaction: id_of(write.op, seed, home), stamp, node: env.me(), prepares };
-        Ok(Self { client, kind, plan, run, trials: Vec::new(), stage: Stage::Restarting })
+        let transaction = plan.home.as_ref().map(|home| id_of(write.op, seed, home)).unwrap_or_default();
+        let run = Run { number, transaction, stamp, node: env.me(), prepares };
+        Ok(Self { client, kind, plan, run, trials: Vec::new(), peeked: Vec::new(), stage: Stage::Restarting })
     }
 
     fn on_recalled(&mut self, outcome: Result<StepReply, Reason>, env: &mut Env) -> Next {
@@ -159,8 +165,8 @@ impl Runner {
         self.trials = vec![None; self.plan.keys.len()];
         match self.kind {
             Kind::Reads => {
-                let peeks = self.plan.parts.iter().cloned().map(Step::Peek);
-                self.enter(Stage::Peeking, self.plan.keys.iter().cloned().zip(peeks).collect())
+                self.peeked = (0..self.trials.len()).collect();
+                self.peek()
             }
             Kind::Writes => self.lock_all(),
             Kind::Prepares | Kind::Votes(_) => {
@@ -170,33 +176,58 @@ impl Runner {
         }
     }
 
+    fn peek(&mut self) -> Next {
+        let peek = |&at: &usize| (self.plan.keys[at].clone(), Step::Peek(Arc::clone(&self.plan.parts[at])));
+        self.enter(Stage::Peeking, self.peeked.iter().map(peek).collect())
+    }
+
     fn on_peeked(&mut self, trials: Vec<Trial>, env: &mut Env) -> Next {
-        self.trials = trials.into_iter().map(Some).collect();
-        if self.trials.len() <= 1 || env.is_planted(Mutant::MultiReadOnce) {
-            return self.answer_read(env);
+        self.peeked.iter().zip(trials).for_each(|(&at, trial)| self.trials[at] = Some(trial));
+        if self.peeked.len() <= 1 || env.is_planted(Mutant::MultiReadOnce) {
+            return self.end_read(env);
         }
         let look = Step::Peek(Arc::default());
-        self.enter(Stage::Checking, self.plan.keys.iter().map(|key| (key.clone(), look.clone())).collect())
+        self.enter(
+            Stage::Checking,
+            self.peeked.iter().map(|&at| (self.plan.keys[at].clone(), look.clone())).collect(),
+        )
     }
 
     /// Keys that have not changed between two reads had their values together, after the first and before the second.
     fn on_checked(&mut self, second: &[Trial], env: &mut Env) -> Next {
         let state = |trial: &Trial| (trial.stamp, trial.version);
-        if self.trials.iter().flatten().map(state).eq(second.iter().map(state)) {
-            return self.answer_read(env);
+        if self
+            .peeked
+            .iter()
+            .filter_map(|&at| self.trials[at].as_ref())
+            .map(state)
+            .eq(second.iter().map(state))
+        {
+            return self.end_read(env);
+        }
+        if self.holds_locks() {
+            return self.restart();
         }
         self.run.stamp = self.run.stamp.max(Stamp::at(env.cluster_now()));
         self.trials.fill(None);
+        self.peeked.clear();
         self.lock_all()
     }
 
-    fn answer_read(&self, env: &mut Env) -> Next {
+    fn end_read(&mut self, env: &mut Env) -> Next {
+        if self.holds_locks() {
+            return self.decide(env);
+        }
         let results =
             self.plan.results(self.run.transaction, &self.trials.iter().flatten().collect::<Vec<_>>());
         let reply =
             results.map_or_else(|rejection| rejection, |(results, _)| TransactionReply::Applied(results));
         self.client.answer(reply.encoded(), env);
         Next::Done
+    }
+
+    fn holds_locks(&self) -> bool {
+        self.peeked.len() < self.trials.len()
     }
 
     /// Tries for all keys that the run does not hold, which are the highest. The last one may be waited for.
@@ -214,19 +245,27 @@ impl Runner {
     }
 
     fn on_locked(&mut self, replies: Vec<StepReply>, asked: usize, env: &mut Env) -> Next {
-        let (mut is_busy, open) = (false, self.trials.iter_mut().filter(|trial| trial.is_none()));
-        for (slot, reply) in open.zip(replies).take(asked) {
+        let (mut is_busy, first) = (false, self.trials.iter().take_while(|trial| trial.is_some()).count());
+        for (at, reply) in (first..first + asked).zip(replies) {
             match reply {
-                StepReply::Tried(trial) => *slot = Some(trial),
+                StepReply::Tried(trial) => self.trials[at] = Some(trial),
+                // A read peeks at that key once it has the others.
+                StepReply::Blocked(_) if self.kind == Kind::Reads => {
+                    self.trials[at] = Some(Trial::default());
+                    self.peeked.push(at);
+                }
                 StepReply::Blocked(holder) => return self.on_blocked(holder, env),
                 _ => is_busy = true,
             }
         }
-        let Some(lowest) = self.trials.iter().position(Option::is_none) else { return self.decide(env) };
+        let Some(lowest) = self.trials.iter().position(Option::is_none) else {
+            return if self.peeked.is_empty() { self.decide(env) } else { self.peek() };
+        };
         if !is_busy {
             return self.lock_all();
         }
         let mut steps = vec![self.lock(lowest, true)];
+        self.peeked.retain(|&at| at < lowest);
         for (key, trial) in self.plan.keys.iter().zip(&mut self.trials).skip(lowest) {
             let end = trial.take().map(|trial| End::Yield(trial.stamp));
             steps.extend(end.map(|end| (key.clone(), Step::Unlock { run: self.run.number, end })));
@@ -235,15 +274,13 @@ impl Runner {
     }
 
     fn on_blocked(&mut self, holder: TransactionId, env: &mut Env) -> Next {
-        match self.kind {
-            // Without a lock it can read past a prepared transaction.
-            Kind::Reads => self.restart(),
-            Kind::Votes(digest) => self.enter(
-                Stage::Joining(holder),
-                vec![(Address::record(holder), Step::Join { digest, node: env.me() })],
-            ),
-            Kind::Writes | Kind::Prepares => self.reject(&TransactionReply::Blocked(holder), env),
-        }
+        let Kind::Votes(digest) = self.kind else {
+            return self.reject(&TransactionReply::Blocked(holder), env);
+        };
+        self.enter(
+            Stage::Joining(holder),
+            vec![(Address::record(holder), Step::Join { digest, node: env.me() })],
+        )
     }
 
     fn decide(&mut self, env: &mut Env) -> Next {
@@ -363,8 +400,8 @@ fn trials(replies: Vec<StepReply>) -> Result<Vec<Trial>, Reason> {
 }
 
 /// All attempts of a request get the same id, and so the same record.
-fn id_of(op: OpId, seed: u64, home: KeyspaceId) -> TransactionId {
+fn id_of(op: OpId, seed: u64, home: &Address) -> TransactionId {
     let name = [op.client.0, u128::from(op.seq) << 64 | u128::from(seed)].map(u128::to_le_bytes);
     let [high, low] = [1, 2].map(|half| XxHash3_64::oneshot_with_seed(half, name.as_flattened()));
-    TransactionId(u128::from(high) << 64 | u128::from(low << 16 | u64::from(home.0)))
+    TransactionId::new(u128::from(high) << 64 | u128::from(low), home.keyspace, tag_beside(&home.key))
 }

@@ -27,6 +27,7 @@ const STEP_MS: u64 = 10;
 pub(super) enum Kind {
     Proposal,
     Vote,
+    Stepped,
     Other,
 }
 
@@ -146,6 +147,12 @@ impl Cluster {
     /// Holds the messages that the rule names, and delivers those that an earlier rule has held.
     pub(super) fn hold(&mut self, rule: fn(Label) -> bool) {
         self.is_held = rule;
+        self.settle();
+    }
+
+    /// Delivers the messages that are held now. Later ones are held again.
+    pub(super) fn deliver_held_once(&mut self) {
+        std::mem::take(&mut self.in_flight).into_iter().for_each(|((_, _, to), input)| self.tell(to, input));
         self.settle();
     }
 
@@ -285,7 +292,11 @@ impl Cluster {
                 self.stepped.extend(replies.into_iter().map(|(id, reply)| (id.row, reply)));
             }
             Output::PeerReply { conn, request, message } => {
-                let kind = if matches!(message, PeerReply::Voted(_)) { Kind::Vote } else { Kind::Other };
+                let kind = match message {
+                    PeerReply::Voted(_) => Kind::Vote,
+                    PeerReply::Stepped(_) => Kind::Stepped,
+                    _ => Kind::Other,
+                };
                 self.send((kind, id, conn.0 as u32), Input::PeerReply { from, request, message });
             }
             Output::Peer { to, request, message, .. } if self.carries(&message) => {

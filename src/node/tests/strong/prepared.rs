@@ -1,11 +1,12 @@
 //! A prepared transaction holds its keys until it is decided by hand, and is decided once.
 
+use super::cluster::Kind;
 use super::steps::{key, of};
 use super::*;
 use crate::limits::RECEIPT_MS;
 use crate::types::NodeId;
 use crate::wire::client::TransactionCall::{Abort, Commit, List, Run, Vote};
-use crate::wire::client::{Op, TransactionReply};
+use crate::wire::client::{Op, TransactionCall, TransactionReply};
 use std::time::Duration;
 
 fn word(reply: &TransactionReply) -> String {
@@ -80,4 +81,24 @@ fn voters_for_the_same_write_share_a_transaction_which_is_listed_and_counted() {
     cluster.ask(1, &Commit(id));
     assert_eq!(cluster.ask(1, &List), TransactionReply::Listed(Vec::new()));
     cluster.until(|cluster| cluster.node(1).strong_counts().prepared == 0);
+}
+
+#[test]
+fn a_read_of_a_held_key_and_a_busy_one_is_answered() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    cluster.ask(2, &Run(of([Op::put("held", "a"), Op::put("kept", "b")])));
+    cluster.ask(2, &TransactionCall::Prepare(of([Op::delete("held"), Op::delete("kept")])));
+    let read = cluster.call(&Run(of([Op::get("held"), Op::get("kept"), Op::get(key())])));
+    cluster.hold(|message| matches!(message, (Kind::Stepped, 1, 3)));
+    let id = cluster.submit(3, &read);
+    // The key changes between any two rounds of the read.
+    for _ in 0..30 {
+        let add = cluster.command(Condition::Always, Action::Add(1));
+        cluster.begin(1, &add);
+        cluster.pass(10);
+        cluster.deliver_held_once();
+    }
+    assert!(cluster.results.contains_key(&id), "the read has starved");
+    let read = cluster.reply(id).unwrap().results().unwrap();
+    assert_eq!([&read.ops[0].value, &read.ops[1].value], [&Some("a".into()), &Some("b".into())]);
 }

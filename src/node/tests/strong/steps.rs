@@ -91,6 +91,10 @@ impl Cluster {
 
     /// Tries to commit a run whose highest lock has this stamp. Returns whether it is committed.
     pub(super) fn decide(&mut self, at: u32, run: Run, locked: Stamp) -> bool {
+        self.send_verdict(at, run, locked) == StepReply::Done
+    }
+
+    pub(super) fn send_verdict(&mut self, at: u32, run: Run, locked: Stamp) -> StepReply {
         let verdict = Verdict {
             run,
             commit: Some(commit(locked)),
@@ -98,7 +102,7 @@ impl Cluster {
             reply: Bytes::new(),
             prepared: None,
         };
-        self.step(at, Address::record(run.transaction), Step::Decide(Arc::new(verdict))) == StepReply::Done
+        self.step(at, Address::record(run.transaction), Step::Decide(Arc::new(verdict)))
     }
 
     pub(super) fn apply(&mut self, at: u32, run: Run, key: &[u8], locked: Stamp) {

@@ -5,7 +5,7 @@ use super::*;
 use crate::limits::{LOCK_ASK_MS, LOCK_BREAK_MS, RECEIPT_MS, STUCK_MS};
 use crate::types::{Stamp, WallMs};
 use crate::wire::client::{Op, TransactionCall};
-use crate::wire::peer::{Address, End, Step};
+use crate::wire::peer::{Address, End, Step, StepReply};
 
 /// Long enough for a record to be reaped.
 const REAPED_MS: u64 = RECEIPT_MS + 5000;
@@ -255,4 +255,23 @@ fn a_stamp_in_the_future_leaves_nothing_behind() {
     add.stamp = Stamp::at(WallMs(cluster.now().wall.0 + 3_600_000));
     let id = cluster.submit(2, &add);
     assert_eq!((cluster.reply(id), cluster.stores_key(1)), (None, false));
+}
+
+#[test]
+fn a_committed_run_is_never_told_that_it_was_aborted() {
+    shows(Mutant::AbortWhenOver, ["unknown"], ["aborted"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        let run = cluster.run();
+        let locked = cluster.lock(1, run, &key(), Action::Add(1));
+        assert!(cluster.decide(1, run, locked));
+        cluster.pass(STUCK_MS + REAPED_MS);
+        // A late lock, which the next write breaks. The verdict is then repeated, because its reply was lost.
+        cluster.lock(1, run, &key(), Action::Add(1));
+        assert_eq!(cluster.act(1, Action::Add(10)), "applied");
+        [match cluster.send_verdict(1, run, locked) {
+            StepReply::WrongClock(_) => "unknown".to_owned(),
+            StepReply::Undecided { is_aborted: true } => "aborted".to_owned(),
+            other => panic!("{other:?}"),
+        }]
+    });
 }

@@ -49,7 +49,9 @@ impl Transaction {
         }
         self.keys().try_for_each(|(keyspace, key)| match () {
             () if keyspace.len() > KEYSPACE_NAME_BYTES_MAX => Err(Reason::UnknownKeyspace),
-            () if key.len() > KEY_BYTES_MAX => Err(Reason::KeyTooLong { max: KEY_BYTES_MAX as u32 }),
+            () if key.len() > KEY_BYTES_MAX => {
+                Err(Reason::KeyTooLong { max: u32::try_from(KEY_BYTES_MAX).unwrap_or(u32::MAX) })
+            }
             () if key.is_empty() => Err(Reason::EmptyKey),
             () => Ok(()),
         })
