@@ -529,8 +529,9 @@ pub const PREPARED_MAX: usize = 1024;
 pub const LOCK_ASK_MS: (u64, u64) = (20, 250);
 /// How long a record may take to answer before it is asked again, in milliseconds.
 pub const INQUIRY_AGAIN_MS: u64 = 500;
-/// Age of a lock at which a request that waits for it aborts its run, in milliseconds. Half the default deadline.
-pub const LOCK_BREAK_MS: u64 = 1000;
+/// Bounds on the age of a lock at which a request that waits for it aborts its run, in milliseconds. Between them it is
+/// half the transaction's timeout: under load, runs that abort each other early would never finish.
+pub const LOCK_BREAK_MS: (u32, u32) = (1000, 5000);
 /// Age at which the sweep looks after a lock or an unfinished record that nobody waits for, in milliseconds.
 pub const STUCK_MS: u64 = 5000;
 /// Most of those that one walk through a shard takes up.

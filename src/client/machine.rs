@@ -368,6 +368,12 @@ impl Client {
                         self.park(id, row);
                         self.hang_up(now, server, "no answer in time", out);
                     }
+                    // It may wait for other transactions. A repeat would only join the same queues.
+                    Patience::Probed if row.is_transaction() => {
+                        row.phase = Phase::Sent { server, request, at: now.mono, patience: Patience::Fresh };
+                        row.wake = now.mono.after_ms(CLIENT_HOP_MS / 2).min(row.deadline);
+                        self.park(id, row);
+                    }
                     Patience::Probed => self.doubt(now, id, row, out),
                     Patience::ToTheEnd => self.park(id, row),
                 }

@@ -182,6 +182,12 @@ impl Row {
         }
     }
 
+    /// Whether it carries a [`TransactionCall`].
+    pub(crate) fn is_transaction(&self) -> bool {
+        matches!(&self.job, Job::Write { terms, write, .. }
+            if terms.quorum == Command::QUORUM && write.content.value().is_some_and(TransactionCall::is_in))
+    }
+
     /// Whether it was sent to, or waits for, this server.
     pub(crate) fn is_at(&self, id: ServerId) -> bool {
         match self.phase {

@@ -54,6 +54,8 @@ pub struct Run {
     pub node: NodeId,
     /// It is to be decided by hand.
     pub prepares: bool,
+    /// The age of its locks at which others may abort it, in milliseconds.
+    pub patience_ms: u32,
 }
 
 /// What a transaction does with one of its keys.
@@ -326,7 +328,7 @@ type Ops = List<TRANSACTION_OPS_MAX>;
 structs! {
     Address { keyspace, key: Max<KEY_BYTES_MAX> }
     StepRequest { id, address, step }
-    Run { number, transaction, stamp, node, prepares }
+    Run { number, transaction, stamp, node, prepares, patience_ms }
     Part { tests: Ops, then: Ops, otherwise: Ops }
     PartOp { action, ttl_ms: NoneIsZero }
     Commit { version, succeeded }

@@ -15,7 +15,14 @@ fn transaction() -> TransactionId {
 }
 
 fn run() -> Run {
-    Run { number: 102, transaction: transaction(), stamp: Stamp(103), node: NodeId(104), prepares: true }
+    Run {
+        number: 102,
+        transaction: transaction(),
+        stamp: Stamp(103),
+        node: NodeId(104),
+        prepares: true,
+        patience_ms: 123,
+    }
 }
 
 fn address() -> Address {

@@ -1,7 +1,10 @@
 //! Writes to strong keyspaces: their ids, stamps and repeats.
 
 use super::*;
-use crate::client::{Action, Command, Condition, Effect, KeyspaceId, KeyspaceSettings, Status};
+use crate::client::{
+    Action, Command, Condition, Effect, KeyspaceId, KeyspaceSettings, Op, Status, Transaction,
+    TransactionCall,
+};
 use crate::ring::Keyspace;
 
 const SUM: Effect = Effect { status: Status::Applied, version: 5, number: 1 };
@@ -157,4 +160,18 @@ fn a_first_put_that_is_unconfirmed_is_repeated_only_if_the_table_shows_a_strong_
             assert_eq!(world.outcome().unwrap_err().kind, ErrorKind::Unknown);
         }
     }
+}
+
+#[test]
+fn a_transaction_stays_with_a_live_server_and_leaves_a_silent_one() {
+    let mut world = World::new(Routing::Forwarder);
+    let call = TransactionCall::Run(Transaction::new().then(Op::delete("k"))).call("").unwrap();
+    world.tell(Input::Call { call: CallId(0), request: call, ttl_ms: 10_000 });
+    let (addr, ..) = world.sent();
+    world.pass_ms(4000);
+    assert!(world.sends.is_empty() && world.hung_up.is_empty());
+    world.mute.push(addr.clone());
+    world.pass_until_sent_or_done();
+    let (other, _, repeat) = world.sent();
+    assert!(other != addr && write_of(&repeat).attempt == 1);
 }

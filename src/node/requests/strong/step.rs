@@ -10,7 +10,7 @@
 //! | nothing | reads get the old value. Writes wait, and abort the run once it is old or its node is gone |
 
 use super::call::check_room;
-use crate::limits::{INQUIRY_AGAIN_MS, LOCK_ASK_MS, LOCK_BREAK_MS, STEP_MS};
+use crate::limits::{INQUIRY_AGAIN_MS, LOCK_ASK_MS, STEP_MS};
 use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::register::{Holder, Lock, Register, Rules};
@@ -151,8 +151,9 @@ impl Watch {
             return None;
         }
         (self.asked, self.ask_at) = ((now, true), now.after_ms(INQUIRY_AGAIN_MS));
-        let is_old = now >= self.since.after_ms(LOCK_BREAK_MS)
-            || env.cluster_time().is_some_and(|time| time.earliest.0 > lock.stamp.wall().0 + LOCK_BREAK_MS);
+        let patience_ms = u64::from(lock.run.patience_ms);
+        let is_old = now >= self.since.after_ms(patience_ms)
+            || env.cluster_time().is_some_and(|time| time.earliest.0 > lock.stamp.wall().0 + patience_ms);
         let aborts = is_old || !env.reaches(lock.run.node);
         Some(Inquiry { key, run: lock.run, aborts, stamp: lock.stamp, arrivals })
     }

@@ -12,7 +12,7 @@
 use super::finish::{Finish, Inquire, unlocks};
 use super::job::{Client, Job, Next, Replies, only};
 use super::plan::Plan;
-use crate::limits::STRONG_STAMP_AHEAD_MS;
+use crate::limits::{LOCK_BREAK_MS, STRONG_STAMP_AHEAD_MS};
 use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::register::ClusterTime;
@@ -142,7 +142,8 @@ impl Runner {
         // A read needs no protection from retries. It has a record of its own, and gets a stamp if it has to lock.
         let (seed, stamp) = if is_read { (number, Stamp(0)) } else { (0, write.stamp) };
         let transaction = plan.home.as_ref().map(|home| id_of(write.op, seed, home)).unwrap_or_default();
-        let run = Run { number, transaction, stamp, node: env.me(), prepares };
+        let patience_ms = (client.deadline.ms_left(env.now()) / 2).clamp(LOCK_BREAK_MS.0, LOCK_BREAK_MS.1);
+        let run = Run { number, transaction, stamp, node: env.me(), prepares, patience_ms };
         Ok(Self { client, kind, plan, run, trials: Vec::new(), peeked: Vec::new(), stage: Stage::Restarting })
     }
 
@@ -195,14 +196,17 @@ impl Runner {
 
     /// Keys that have not changed between two reads had their values together, after the first and before the second.
     fn on_checked(&mut self, second: &[Trial], env: &mut Env) -> Next {
-        let state = |trial: &Trial| (trial.stamp, trial.version);
-        if self
-            .peeked
-            .iter()
-            .filter_map(|&at| self.trials[at].as_ref())
-            .map(state)
-            .eq(second.iter().map(state))
-        {
+        let is_unchanged = |(&at, second): (&usize, &Trial)| {
+            // Other readers' locks change the stamp, too. It matters only where the version cannot tell.
+            let part = &self.plan.parts[at];
+            let needs_stamp =
+                second.version == 0 || part.then.iter().chain(&part.otherwise).any(|op| op.action.is_some());
+            let first = self.trials[at].as_ref();
+            first.is_some_and(|first| {
+                first.version == second.version && (!needs_stamp || first.stamp == second.stamp)
+            })
+        };
+        if self.peeked.iter().zip(second).all(is_unchanged) {
             return self.end_read(env);
         }
         if self.holds_locks() {

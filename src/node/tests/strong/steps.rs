@@ -1,6 +1,7 @@
 //! Transactions in a scenario: a client's, and runs that the test coordinates itself, one step at a time.
 
 use super::cluster::{CALLER, Cluster, KEYSPACE};
+use crate::limits::LOCK_BREAK_MS;
 use crate::node::io::Input;
 use crate::node::tests::terms;
 use crate::types::{KeyspaceId, NodeId, RequestId, Stamp};
@@ -76,6 +77,7 @@ impl Cluster {
             stamp: Stamp::at(self.now().wall),
             node: NodeId(3),
             prepares: false,
+            patience_ms: LOCK_BREAK_MS.0,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::steps::{key, of};
 use super::*;
-use crate::limits::{LOCK_ASK_MS, LOCK_BREAK_MS, RECEIPT_MS, STUCK_MS};
+use crate::limits::{LOCK_ASK_MS, RECEIPT_MS, STUCK_MS};
 use crate::types::{Stamp, WallMs};
 use crate::wire::client::{Op, TransactionCall};
 use crate::wire::peer::{Address, End, Step, StepReply};
@@ -97,7 +97,7 @@ fn a_run_whose_lock_was_broken_cannot_commit() {
             let (run, start) = (cluster.run(), cluster.now().mono);
             let locked = cluster.lock(1, run, &key(), put("a"));
             let told = cluster.put(1, "b");
-            assert!(cluster.now().mono <= start.after_ms(LOCK_BREAK_MS + LOCK_ASK_MS.1));
+            assert!(cluster.now().mono <= start.after_ms(u64::from(run.patience_ms) + LOCK_ASK_MS.1));
             [told, word(cluster.decide(1, run, locked))]
         });
     }
@@ -244,7 +244,7 @@ fn a_transaction_that_waits_long_keeps_its_place_and_the_leader() {
         cluster.submit(at, &append);
         cluster.pass(150);
     }
-    cluster.pass(LOCK_BREAK_MS);
+    cluster.pass(run.patience_ms.into());
     assert_eq!((cluster.get(1), elections(&cluster)), ("bcd".to_owned(), before));
 }
 
