@@ -159,6 +159,20 @@ fn parallel_prompts_lose_no_append_and_no_entry_of_a_list() {
 }
 
 #[test]
+fn a_multiget_never_sees_a_part_of_a_multiput() {
+    let keys: Vec<String> = (0..32).map(|at| format!("key{at}")).collect();
+    let said = Dev::start(3, 3, None).sharded_at_once(|id| {
+        let pairs: String = keys.iter().map(|key| format!(" {key} {id}")).collect();
+        format!("multiput{pairs}\nmultiget {}\n", keys.join(" "))
+    });
+    assert_eq!(said.lines().count(), PROMPTS * ROUNDS);
+    for line in said.lines() {
+        let values: BTreeSet<&str> = line.strip_prefix("Got values: ").unwrap().split_whitespace().collect();
+        assert_eq!(values.len(), 1, "{line}");
+    }
+}
+
+#[test]
 fn shards_have_moved_when_the_next_line_is_read() {
     let dev = Dev::start(3, 1, None);
     let [first, second, third] = [0, 1, 2].map(|at| dev.node_addr(at));
