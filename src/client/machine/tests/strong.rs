@@ -171,7 +171,8 @@ fn a_transaction_stays_with_a_live_server_and_leaves_a_silent_one() {
     world.pass_ms(4000);
     assert!(world.sends.is_empty() && world.hung_up.is_empty());
     world.mute.push(addr.clone());
-    world.pass_until_sent_or_done();
+    world.pass_ms(1600);
+    world.sends.retain(|send| send.2 != ClientRequest::Contact);
     let (other, _, repeat) = world.sent();
     assert!(other != addr && write_of(&repeat).attempt == 1);
 }

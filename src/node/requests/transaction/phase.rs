@@ -80,7 +80,7 @@ impl Phase {
             StepReply::Refused(reason) => self.pause(at, reason, env),
             // It would say that the verdict was never stored, but another copy of the step may have stored it.
             StepReply::WrongClock(_) if errand.sends > 1 && matches!(errand.step, Step::Decide(_)) => {
-                self.fail(Reason::Unconfirmed)
+                self.fail(Reason::Unconfirmed);
             }
             mut reply => {
                 if let StepReply::Tried(trial) = &mut reply {
@@ -114,7 +114,7 @@ impl Phase {
                 State::Answered(_) => {}
                 State::Paused => self.send(at, outbox, env),
                 State::Sent(_, sent) if now < sent.after_ms(FORWARD_HOP_MS) => {
-                    self.again_at = self.again_at.min(sent.after_ms(FORWARD_HOP_MS))
+                    self.again_at = self.again_at.min(sent.after_ms(FORWARD_HOP_MS));
                 }
                 State::Sent(node, _) => {
                     // A leader that is heard from keeps the step. During a wait for a lock it may only answer probes.

@@ -155,7 +155,7 @@ impl Runner {
                 return Finish::after(&verdict);
             }
             Ok(StepReply::WrongClock(time)) if !self.client.may_be_applied => {
-                self.client.correct_clock(time, env)
+                self.client.correct_clock(time, env);
             }
             Ok(_) | Err(_) => self.client.refuse(outcome.err().unwrap_or(Reason::NoQuorum), env),
         }
