@@ -210,7 +210,10 @@ fn conserves_money(nodes: usize, harm: impl FnOnce(&mut Cluster, &Bank) -> Strin
         let _harming = bank.stop.guard();
         for client in 0..TELLERS + AUDITORS {
             let routing = if client % 3 == 0 { Routing::Forwarder } else { Routing::Direct };
-            let mut store = Store::open(StoreOptions { routing, ..store.options().clone() }).unwrap();
+            // A read of all keys may wait for each in turn, and a repeat would lose its place.
+            let timeout_ms = if client < TELLERS { store.options().timeout_ms } else { BLOCKED_MS_MAX };
+            let mut store =
+                Store::open(StoreOptions { routing, timeout_ms, ..store.options().clone() }).unwrap();
             scope.spawn(move || {
                 let _working = bank.stop.guard();
                 if client < TELLERS {
