@@ -109,6 +109,7 @@ pub(super) fn status_of(error: &Error) -> (u16, &'static str) {
 fn status_of_reason(reason: Reason) -> (u16, &'static str) {
     match reason {
         Reason::CHANGED => (412, UNMET),
+        Reason::CONTENDED => (503, "contended"),
         Reason::HELD => (409, "held"),
         Reason::TRANSACTION_TOO_LARGE => (413, "transaction_too_large"),
         Reason::RESERVED_KEY => (400, "reserved_key"),

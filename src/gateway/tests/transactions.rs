@@ -110,6 +110,7 @@ fn a_transaction_is_refused_if_any_part_of_it_would_be_ignored() {
 fn reasons_that_share_a_variant_have_their_own_codes() {
     for (reason, status, code) in [
         (Reason::HELD, 409, "held"),
+        (Reason::CONTENDED, 503, "contended"),
         (Reason::TRANSACTION_TOO_LARGE, 413, "transaction_too_large"),
         (Reason::RESERVED_KEY, 400, "reserved_key"),
     ] {
