@@ -63,6 +63,12 @@ const STRONG_REGRESSIONS: &[(u64, &str)] = &[
     (7575, "a restored node was a key's only owner by its restored table, and served it"),
 ];
 
+/// The same for runs with transactions.
+const TRANSACTION_REGRESSIONS: &[(u64, &str)] = &[
+    (77, "an abort gave a record the stamp of a client whose clock was an hour ahead, so it was not reaped"),
+    (85, "as 77"),
+];
+
 /// Whether runs have a strong keyspace, and whether they have transactions. `None` leaves it to their seeds.
 type Kind = (Option<bool>, Option<bool>);
 const DRAWN: Kind = (None, None);
@@ -129,6 +135,7 @@ fn every_seed_keeps_every_promise() {
 fn seeds_that_once_failed_stay_mended() {
     insist(first_broken(REGRESSIONS.iter().map(|entry| entry.0), EVENTUAL, Planted::NONE));
     insist(first_broken(STRONG_REGRESSIONS.iter().map(|entry| entry.0), STRONG, Planted::NONE));
+    insist(first_broken(TRANSACTION_REGRESSIONS.iter().map(|entry| entry.0), TRANSACTIONS, Planted::NONE));
 }
 
 #[test]
@@ -196,7 +203,7 @@ fn transactions_mostly_answer_and_are_seldom_excused() {
     assert!(sum(|report| report.outcomes.0) > sum(TransactionReport::calls) / 2, "{reports:?}");
     assert!(sum(|report| report.committed) > sum(TransactionReport::calls) / 10, "{reports:?}");
     assert!(sum(|report| report.prepared) > 0 && sum(|report| report.blocked) > 0, "{reports:?}");
-    assert!(sum(|report| report.excused.iter().len()) <= reports.len() / 4, "{reports:?}");
+    assert!(sum(|report| usize::from(!report.excused.is_empty())) <= reports.len() / 4, "{reports:?}");
 }
 
 /// Searches all seeds, from the one that caught the bug last. Most changes leave that seed's run alone.
@@ -283,4 +290,22 @@ planted! {
     fail_after_proposal_is_caught: FailAfterProposal, 1;
     expire_by_own_clock_is_caught: ExpireByOwnClock, 0;
     missing_before_accepted_is_caught: MissingBeforeAccepted, 0;
+}
+
+// These and the rarer bugs of transactions also have scenarios.
+planted! {
+    TRANSACTIONS;
+    ignore_locks_is_caught: IgnoreLocks, 22;
+    trust_earlier_inquiry_is_caught: TrustEarlierInquiry, 103;
+    multi_read_once_is_caught: MultiReadOnce, 0;
+    unlock_before_abort_is_caught: UnlockBeforeAbort, 7;
+    commit_over_abort_is_caught: CommitOverAbort, 7;
+    decide_twice_is_caught: DecideTwice, 4;
+    late_commit_is_caught: LateCommit, 2;
+    lock_again_is_caught: LockAgain, 66;
+    close_too_early_is_caught: CloseTooEarly, 16;
+    reject_without_verdict_is_caught: RejectWithoutVerdict, 4;
+    reap_pinned_is_caught: ReapPinned, 0;
+    break_prepared_is_caught: BreakPrepared, 0;
+    resolve_twice_is_caught: ResolveTwice, 0;
 }

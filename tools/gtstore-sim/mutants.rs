@@ -14,6 +14,8 @@ enum Hunt {
     Cluster,
     /// Such a cluster with a strong keyspace.
     Strong,
+    /// Such a cluster with transactions too.
+    Transactions,
     /// A scenario in `src/node/tests/strong`, which `cargo test` runs. Seeds seldom meet the bug.
     Scenario,
     /// One engine, crashed at every operation of its disk.
@@ -52,6 +54,19 @@ impl Hunt {
             | Mutant::FailAfterProposal
             | Mutant::ExpireByOwnClock
             | Mutant::MissingBeforeAccepted => Hunt::Strong,
+            Mutant::IgnoreLocks
+            | Mutant::MultiReadOnce
+            | Mutant::UnlockBeforeAbort
+            | Mutant::CommitOverAbort
+            | Mutant::DecideTwice
+            | Mutant::LockAgain
+            | Mutant::RejectWithoutVerdict
+            | Mutant::ReapPinned
+            | Mutant::TrustEarlierInquiry
+            | Mutant::LateCommit
+            | Mutant::CloseTooEarly
+            | Mutant::BreakPrepared
+            | Mutant::ResolveTwice => Hunt::Transactions,
             Mutant::VoteBeforeDurable
             | Mutant::KeepTermInDoubt
             | Mutant::KeepTermOverEpochs
@@ -62,7 +77,11 @@ impl Hunt {
             | Mutant::ReceiptBelowStamp
             | Mutant::LearnerVotes
             | Mutant::AdmitByMajority
-            | Mutant::MoveWithoutCheckpoint => Hunt::Scenario,
+            | Mutant::MoveWithoutCheckpoint
+            | Mutant::AbsentIsOld
+            | Mutant::AbortUnstamped
+            | Mutant::AbortWhenOver
+            | Mutant::YieldAnyLock => Hunt::Scenario,
             Mutant::AdmitAll => Hunt::Overload,
             Mutant::KeepLeftovers => Hunt::None,
             _ => Hunt::Cluster,
@@ -73,6 +92,7 @@ impl Hunt {
         match self {
             Hunt::Cluster => "cluster",
             Hunt::Strong => "strong keys",
+            Hunt::Transactions => "transactions",
             Hunt::Scenario => "scenario",
             Hunt::Crashes => "crashes",
             Hunt::FlippedBits => "flipped bits",
@@ -85,9 +105,9 @@ impl Hunt {
     fn catches(self, asked: &Asked, seed: u64) -> bool {
         let engine = |turns| CrashSettings { seed, turns, points_max: 400, planted: asked.planted };
         match self {
-            Hunt::Cluster | Hunt::Strong => {
-                let strong = asked.strong.or(Some(self == Hunt::Strong));
-                let transactions = asked.transactions.or(Some(false));
+            Hunt::Cluster | Hunt::Strong | Hunt::Transactions => {
+                let strong = asked.strong.or(Some(self != Hunt::Cluster));
+                let transactions = asked.transactions.or(Some(self == Hunt::Transactions));
                 !run(Settings { strong, transactions, ..asked.settings(seed, false) }).broken.is_empty()
             }
             Hunt::Crashes => crash_sweep(engine(400)).broken.is_some(),

@@ -15,7 +15,9 @@ impl Totals {
     pub(crate) fn print(self) {
         let reports = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
         let sum = |of: fn(&TransactionReport) -> usize| reports.iter().map(of).sum::<usize>();
-        let excused = |why| reports.iter().filter(|report| report.excused == Some(why)).count();
+        let causes =
+            reports.iter().filter(|report| !report.excused.is_empty()).filter_map(|report| report.lapse);
+        let excused = |why| causes.clone().filter(|lapse| lapse.1 == why).count();
         if reports.is_empty() {
             return;
         }
@@ -29,7 +31,7 @@ impl Totals {
         );
         println!(
             "{} of them had a lapse; excused from then on: {} for a lost majority, {} for an unnoticed restore",
-            sum(|report| usize::from(report.has_lapse)),
+            sum(|report| usize::from(report.lapse.is_some())),
             excused(Excuse::MajorityLost),
             excused(Excuse::RestoreUnnoticed),
         );
@@ -46,4 +48,8 @@ pub(crate) fn print_one(report: &TransactionReport) {
     );
     println!("  {} calls of theirs: {answered} answered, {unknown} unknown, {failed} failed", report.calls());
     println!("  {committed} committed, {prepared} prepared, {blocked} blocked");
+    if let Some((from_us, why)) = report.lapse {
+        println!("  first lapse at {from_us} us: {why:?}");
+    }
+    report.excused.iter().for_each(|text| println!("  excused: {text}"));
 }

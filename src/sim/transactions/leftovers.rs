@@ -25,7 +25,12 @@ pub(in crate::sim) fn leftover(world: &World, table: &Table, must_reap: bool) ->
                 if is_pinned(sibling.stamp) {
                     return Some(format!("node{}: {key:?} of {shard:?} is still pinned", proc.0));
                 } else if must_reap && is_dead {
-                    return Some(format!("node{}: {key:?} of {shard:?} was not reaped", proc.0));
+                    let age_ms =
+                        world.procs[proc.0].now(world.now_us).wall.0 as i64 - sibling.stamp.wall().0 as i64;
+                    return Some(format!(
+                        "node{}: {key:?} of {shard:?} is {age_ms} ms old, and was not reaped",
+                        proc.0
+                    ));
                 }
             }
         }

@@ -61,10 +61,10 @@ pub struct TransactionReport {
     pub prepared: usize,
     /// Calls that a prepared transaction blocked.
     pub blocked: usize,
-    /// Whether any shard of their keyspaces had a lapse.
-    pub has_lapse: bool,
-    /// Set if the checks pass only up to the first lapse.
-    pub excused: Option<Excuse>,
+    /// The first lapse of any shard of their keyspaces: its start in microseconds, and its cause.
+    pub lapse: Option<(u64, Excuse)>,
+    /// The violations that appear only after it.
+    pub excused: Vec<String>,
 }
 
 impl TransactionReport {
@@ -219,11 +219,13 @@ impl Transactions {
     /// was one, only what clients were told before it must be right.
     pub(super) fn judge(&mut self, lapse: Option<(u64, Excuse)>) -> Vec<String> {
         self.count();
-        self.report.has_lapse = lapse.is_some();
+        self.report.lapse = lapse;
         let broken = self.violations(u64::MAX);
-        let Some((from_us, why)) = lapse.filter(|_| !broken.is_empty()) else { return broken };
+        let Some((from_us, _)) = lapse.filter(|_| !broken.is_empty()) else { return broken };
         let still = self.violations(from_us);
-        self.report.excused = still.is_empty().then_some(why);
+        if still.is_empty() {
+            self.report.excused = broken;
+        }
         still.into_iter().map(|text| format!("{text}, before the lapse at {from_us} us")).collect()
     }
 
