@@ -52,6 +52,8 @@ pub struct Run {
     pub stamp: Stamp,
     /// The coordinator.
     pub node: NodeId,
+    /// Its number of incarnations so far, by which others notice a restart.
+    pub starts: u32,
     /// It is to be decided by hand.
     pub prepares: bool,
     /// The age of its locks at which others may abort it, in milliseconds.
@@ -328,7 +330,7 @@ type Ops = List<TRANSACTION_OPS_MAX>;
 structs! {
     Address { keyspace, key: Max<KEY_BYTES_MAX> }
     StepRequest { id, address, step }
-    Run { number, transaction, stamp, node, prepares, patience_ms }
+    Run { number, transaction, stamp, node, starts, prepares, patience_ms }
     Part { tests: Ops, then: Ops, otherwise: Ops }
     PartOp { action, ttl_ms: NoneIsZero }
     Commit { version, succeeded }

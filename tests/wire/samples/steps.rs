@@ -20,6 +20,7 @@ fn run() -> Run {
         transaction: transaction(),
         stamp: Stamp(103),
         node: NodeId(104),
+        starts: 124,
         prepares: true,
         patience_ms: 123,
     }

@@ -40,6 +40,8 @@ pub(super) struct Lead {
     pub(super) parked: Vec<usize>,
     /// No key of the shard can be removed before this time.
     pub(super) due: WallMs,
+    /// The cluster's time at the sweep's last visit.
+    pub(super) visited: WallMs,
     /// Keys for the next checkpoint to remove.
     pub(super) dead: Vec<Key>,
     /// Owners that have asked for a checkpoint.
@@ -98,7 +100,7 @@ impl Leads {
 
 impl Lead {
     fn new(place: Place) -> Self {
-        let (ballot, rival, failures, parked, due, dead, askers, repair_by) = Default::default();
+        let (ballot, rival, failures, parked, due, visited, dead, askers, repair_by) = Default::default();
         Self {
             place,
             ballot,
@@ -107,6 +109,7 @@ impl Lead {
             failures,
             parked,
             due,
+            visited,
             dead,
             askers,
             repair_by,

@@ -139,7 +139,7 @@ impl Watch {
         env: &Env,
     ) -> Option<Inquiry> {
         let (now, (asked_at, is_open)) = (env.now(), self.asked);
-        let is_news_likely = lock.run.prepares || !env.reaches(lock.run.node);
+        let is_news_likely = lock.run.prepares || is_orphan(lock.run, env);
         self.ask_at = asked_at.after_ms(match self.found.0 {
             _ if is_open => INQUIRY_AGAIN_MS,
             Holder::Prepared => 0,
@@ -154,7 +154,7 @@ impl Watch {
         let patience_ms = u64::from(lock.run.patience_ms);
         let is_old = now >= self.since.after_ms(patience_ms)
             || env.cluster_time().is_some_and(|time| time.earliest.0 > lock.stamp.wall().0 + patience_ms);
-        let aborts = is_old || !env.reaches(lock.run.node);
+        let aborts = is_old || is_orphan(lock.run, env);
         Some(Inquiry { key, run: lock.run, aborts, stamp: lock.stamp, arrivals })
     }
 
@@ -165,4 +165,11 @@ impl Watch {
             self.asked = (now, false);
         }
     }
+}
+
+/// Whether a run's coordinator cannot be reached, or has started again.
+fn is_orphan(run: Run, env: &Env) -> bool {
+    let starts =
+        if run.node == env.me() { env.replica.identity.starts } else { env.peers.heartbeat(run.node).starts };
+    starts > run.starts || !env.reaches(run.node)
 }

@@ -86,7 +86,14 @@ impl Sweep {
             return true;
         }
         let lead = leads.of(shard, env);
-        let is_due = env.cluster_time().is_some_and(|time| lead.due <= time.earliest);
+        let time = env.cluster_time();
+        if let Some(time) = time
+            && time.latest < std::mem::replace(&mut lead.visited, time.earliest)
+        {
+            // The clocks were ahead, and so may `due` be.
+            lead.due = WallMs(0);
+        }
+        let is_due = time.is_some_and(|time| lead.due <= time.earliest);
         if self.walk.is_none() && is_due && lead.has_checkpoint(env) && !env.base.view.is_moving(shard.1) {
             (self.walk, lead.due) = (Some(Walk::default()), WallMs(u64::MAX));
         }

@@ -97,7 +97,8 @@ impl Job for Runner {
                 _ => self.reject(&TransactionReply::Blocked(holder), env),
             }),
             Stage::Restarting => replies.map(|_| {
-                self.run.number = self.run.number.wrapping_add(1);
+                (self.run.number, self.run.starts) =
+                    (self.run.number.wrapping_add(1), env.replica.identity.starts);
                 self.begin_run()
             }),
         };
@@ -143,7 +144,8 @@ impl Runner {
         let (seed, stamp) = if is_read { (number, Stamp(0)) } else { (0, write.stamp) };
         let transaction = plan.home.as_ref().map(|home| id_of(write.op, seed, home)).unwrap_or_default();
         let patience_ms = (client.deadline.ms_left(env.now()) / 2).clamp(LOCK_BREAK_MS.0, LOCK_BREAK_MS.1);
-        let run = Run { number, transaction, stamp, node: env.me(), prepares, patience_ms };
+        let (node, starts) = (env.me(), env.replica.identity.starts);
+        let run = Run { number, transaction, stamp, node, starts, prepares, patience_ms };
         Ok(Self { client, kind, plan, run, trials: Vec::new(), peeked: Vec::new(), stage: Stage::Restarting })
     }
 

@@ -76,6 +76,7 @@ impl Cluster {
             transaction,
             stamp: Stamp::at(self.now().wall),
             node: NodeId(3),
+            starts: self.node(3).env.replica.identity.starts,
             prepares: false,
             patience_ms: LOCK_BREAK_MS.0,
         }

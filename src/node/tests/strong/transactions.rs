@@ -275,3 +275,12 @@ fn a_committed_run_is_never_told_that_it_was_aborted() {
         }]
     });
 }
+
+#[test]
+fn a_restarted_coordinator_is_not_waited_for() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    let run = crate::wire::peer::Run { patience_ms: 5000, ..cluster.run() };
+    cluster.lock(1, run, &key(), put("a"));
+    cluster.cut_power(3);
+    assert_eq!(cluster.put(1, "b"), "applied");
+}
