@@ -295,16 +295,15 @@ planted! {
 // These and the rarer bugs of transactions also have scenarios.
 planted! {
     TRANSACTIONS;
-    ignore_locks_is_caught: IgnoreLocks, 22;
-    trust_earlier_inquiry_is_caught: TrustEarlierInquiry, 103;
+    ignore_locks_is_caught: IgnoreLocks, 1;
     multi_read_once_is_caught: MultiReadOnce, 0;
-    unlock_before_abort_is_caught: UnlockBeforeAbort, 7;
-    commit_over_abort_is_caught: CommitOverAbort, 7;
-    decide_twice_is_caught: DecideTwice, 4;
+    unlock_before_abort_is_caught: UnlockBeforeAbort, 2;
+    commit_over_abort_is_caught: CommitOverAbort, 2;
+    decide_twice_is_caught: DecideTwice, 25;
     late_commit_is_caught: LateCommit, 2;
     lock_again_is_caught: LockAgain, 66;
-    close_too_early_is_caught: CloseTooEarly, 16;
-    reject_without_verdict_is_caught: RejectWithoutVerdict, 4;
+    close_too_early_is_caught: CloseTooEarly, 22;
+    reject_without_verdict_is_caught: RejectWithoutVerdict, 70;
     reap_pinned_is_caught: ReapPinned, 0;
     break_prepared_is_caught: BreakPrepared, 0;
     resolve_twice_is_caught: ResolveTwice, 0;

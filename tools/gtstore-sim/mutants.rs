@@ -62,7 +62,6 @@ impl Hunt {
             | Mutant::LockAgain
             | Mutant::RejectWithoutVerdict
             | Mutant::ReapPinned
-            | Mutant::TrustEarlierInquiry
             | Mutant::LateCommit
             | Mutant::CloseTooEarly
             | Mutant::BreakPrepared
@@ -79,6 +78,7 @@ impl Hunt {
             | Mutant::AdmitByMajority
             | Mutant::MoveWithoutCheckpoint
             | Mutant::AbsentIsOld
+            | Mutant::TrustEarlierInquiry
             | Mutant::AbortUnstamped
             | Mutant::AbortWhenOver
             | Mutant::YieldAnyLock => Hunt::Scenario,
