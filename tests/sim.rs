@@ -67,6 +67,7 @@ const STRONG_REGRESSIONS: &[(u64, &str)] = &[
 const TRANSACTION_REGRESSIONS: &[(u64, &str)] = &[
     (77, "an abort gave a record the stamp of a client whose clock was an hour ahead, so it was not reaped"),
     (85, "as 77"),
+    (366, "a walk that was planned while all clocks were ahead never came, so a record stayed pinned"),
 ];
 
 /// Whether runs have a strong keyspace, and whether they have transactions. `None` leaves it to their seeds.

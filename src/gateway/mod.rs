@@ -68,7 +68,7 @@ use crate::report::tally::Tally;
 use crate::types::{ClientId, ConnId, Instant, Now, RequestId};
 use crate::wire::client::ClientReply;
 use bytes::Bytes;
-use compat::follower::Follower;
+use compat::two_phase::follower::Follower;
 use events::Events;
 use http::{Fault, Method, Request, Response};
 use own::Own;

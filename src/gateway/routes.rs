@@ -1,6 +1,6 @@
 //! Dispatches a request by path and method.
 
-use super::compat::{dynamo, follower, two_phase};
+use super::compat::{dynamo, two_phase, two_phase::follower};
 use super::http::{Method, Request, Response, decoded};
 use super::params::Params;
 use super::problem::{problem, wrong};

@@ -3,13 +3,12 @@
 //! | file | owns |
 //! |---|---|
 //! | `two_phase` | the two-phase-commit store's requests and texts, and its leader |
-//! | `follower` | that store's follower, which votes and takes `/commit` and `/abort` |
+//! | `two_phase::follower` | that store's follower, which votes and takes `/commit` and `/abort` |
 //! | `dynamo` | the Dynamo clone's JSON routes |
 //!
 //! The usual browser rules apply: GET never changes anything.
 
 pub(super) mod dynamo;
-pub(super) mod follower;
 pub(super) mod two_phase;
 
 use crate::report::survey::presence;

@@ -9,18 +9,16 @@
 //! | its [`Effect`] | "found", with one value without a dot: the encoded effect |
 //! | a key's version | the stamp of a context whose only actor is node 0 |
 //! | the cluster's time, for a client with a wrong clock | a dot in the trace of the refusal |
-//! | the prepared transaction that holds a key | likewise |
 //!
 //! So a command is routed, forwarded and retried like any write.
 
-use super::{DataReply, DataResult, Provenance, Reason, TraceRole, TraceStep, TransactionId, Version};
+use super::{DataReply, DataResult, Provenance, Reason, TraceRole, TraceStep, Version};
 use crate::limits::VALUE_BYTES_MAX;
-use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp};
+use crate::types::{Actor, Dot, Stamp};
 use crate::version::Context;
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::{Field, Max};
 use crate::wire::layout::{enums, structs};
-use byteorder::{BigEndian, ByteOrder};
 use bytes::Bytes;
 use std::fmt;
 
@@ -198,18 +196,8 @@ impl DataReply {
         Self::refused_with(Reason::WRONG_CLOCK, by, vec![Dot { actor: Actor::default(), seq: time.0 }])
     }
 
-    /// Refuses a write because a prepared transaction holds its key, or held it at the first attempt.
-    pub(crate) fn held(by: Provenance, holder: Option<TransactionId>) -> Self {
-        let dot = holder.map(|TransactionId(id)| {
-            let bytes = id.to_be_bytes();
-            let (node, incarnation) = (BigEndian::read_u32(&bytes), BigEndian::read_u32(&bytes[4..]));
-            let actor = Actor { node: NodeId(node), incarnation: Incarnation(incarnation) };
-            Dot { actor, seq: BigEndian::read_u64(&bytes[8..]) }
-        });
-        Self::refused_with(Reason::HELD, by, dot.into_iter().collect())
-    }
-
-    fn refused_with(reason: Reason, mut by: Provenance, dots: Vec<Dot>) -> Self {
+    /// A refusal that says more in the dots of its trace.
+    pub(super) fn refused_with(reason: Reason, mut by: Provenance, dots: Vec<Dot>) -> Self {
         let (node, role) = (by.coordinator, TraceRole::Coordinator);
         by.trace = vec![TraceStep { node, role, asked_us: 0, answered_us: None, dots }];
         Self { by, result: DataResult::Refused(reason) }
@@ -220,14 +208,6 @@ impl DataReply {
         let step =
             self.by.trace.last().filter(|_| self.result == DataResult::Refused(Reason::WRONG_CLOCK))?;
         Some(Stamp(step.dots.first()?.seq))
-    }
-}
-
-impl TransactionId {
-    /// The transaction that the trace of a [`DataReply::held`] names.
-    pub(crate) fn in_trace(trace: &[TraceStep]) -> Option<Self> {
-        let Dot { actor, seq } = *trace.last()?.dots.first()?;
-        Some(Self(u128::from(actor.node.0) << 96 | u128::from(actor.incarnation.0) << 64 | u128::from(seq)))
     }
 }
 

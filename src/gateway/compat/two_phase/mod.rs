@@ -3,7 +3,9 @@
 //! Its programs send `key` and `val` with every request, empty if unused. They know the statuses 200, 201, 202, 204 and
 //! 500, and keep 40 bytes for an error's text, so details go into a header. Methods it never had get status 405.
 
-use super::{Role, follower, member_at};
+pub(in crate::gateway) mod follower;
+
+use super::{Role, member_at};
 use crate::client::{Answer, Call, Error, Reason, Target};
 use crate::gateway::ask::ask_status;
 use crate::gateway::http::{Method, Request, Response};
@@ -16,24 +18,24 @@ use crate::types::{Key, NodeId};
 use crate::wire::client::{ClientReply, ClientRequest, ClusterCommand};
 use bytes::Bytes;
 
-pub(super) const TEXT: &str = "text/plain; charset=utf-8";
+const TEXT: &str = "text/plain; charset=utf-8";
 
-pub(super) const NO_KEY: &str = "error: no key";
-pub(super) const INVALID: &str = "error: invalid request";
-pub(super) const UNABLE: &str = "error: unable to process request";
-pub(super) const NOT_IMPLEMENTED: &str = "error: not implemented";
+const NO_KEY: &str = "error: no key";
+const INVALID: &str = "error: invalid request";
+const UNABLE: &str = "error: unable to process request";
+const NOT_IMPLEMENTED: &str = "error: not implemented";
 const KEY_LENGTH: &str = "error: improper key length";
 const VALUE_LENGTH: &str = "error: value too long";
 const NOT_FULL: &str = "error: follower_capacity not yet full";
 
 /// The parameters of a request. They are copied, because they outlive the receive buffer.
-pub(super) struct Pair {
-    pub(super) key: Option<Key>,
-    pub(super) val: Option<Bytes>,
+struct Pair {
+    key: Option<Key>,
+    val: Option<Bytes>,
 }
 
 impl Pair {
-    pub(super) fn of(params: Result<Params, Response>) -> Result<Self, Response> {
+    fn of(params: Result<Params, Response>) -> Result<Self, Response> {
         let mut params = params.map_err(|_| error(INVALID))?;
         let mut take = |name| params.take(name).map(|bytes| Bytes::copy_from_slice(&bytes));
         let pair = Self { key: take("key"), val: take("val") };
@@ -42,25 +44,25 @@ impl Pair {
     }
 }
 
-pub(super) fn error(text: &'static str) -> Response {
+fn error(text: &'static str) -> Response {
     Response::new(500, TEXT, text)
 }
 
 /// An error with a reason for people.
-pub(super) fn explained(text: &'static str, why: &str) -> Response {
+fn explained(text: &'static str, why: &str) -> Response {
     error(text).with("X-GTStore-Reason", &escaped(why.as_bytes()))
 }
 
-pub(super) fn empty(status: u16) -> Response {
+fn empty(status: u16) -> Response {
     Response { status, ..Response::default() }
 }
 
 /// The route has no such method.
-pub(super) fn other_method(allowed: &str) -> Response {
+fn other_method(allowed: &str) -> Response {
     Response { status: 405, ..error(INVALID) }.with("Allow", allowed)
 }
 
-pub(super) fn failure(why: &Error) -> Response {
+fn failure(why: &Error) -> Response {
     let text = match why.reason {
         Some(Reason::RESERVED_KEY) => INVALID,
         Some(Reason::EmptyKey | Reason::KeyTooLong { .. }) => KEY_LENGTH,

@@ -4,11 +4,11 @@
 //! knows no ids. It repeats the first phase's `key` and `val` in the second, and repeats that until it gets 204.
 //! [`Follower`] remembers the latest first phases only to tell such requests apart: the cluster holds all decisions.
 
-use super::Role;
-use super::two_phase::{
+use super::{
     INVALID, NO_KEY, NOT_IMPLEMENTED, Pair, TEXT, UNABLE, empty, error, explained, failure, other_method,
 };
 use crate::gateway::ask::{ask_status, ask_table};
+use crate::gateway::compat::Role;
 use crate::gateway::http::{Method, Request, Response};
 use crate::gateway::keys::other_answer;
 use crate::gateway::params::Params;
