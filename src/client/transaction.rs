@@ -33,6 +33,17 @@ impl TransactionCall {
     }
 }
 
+impl Error {
+    /// Rewords the unknown outcome of a commit or abort by id, which a read of the keys would not settle.
+    pub(crate) fn of_decision(mut self) -> Self {
+        if self.kind == ErrorKind::Unknown {
+            let text = "the decision was not confirmed in time, and may or may not be stored; it is safe to repeat it";
+            text.clone_into(&mut self.text);
+        }
+        self
+    }
+}
+
 impl Answer {
     /// The reply to a [`TransactionCall`].
     ///

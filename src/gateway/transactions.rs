@@ -105,7 +105,7 @@ pub(super) fn decide(request: &Request, path: &[u8], mut params: Params) -> Answ
     let (commit, timeout_ms) = (word == "commit", params.timeout_ms()?);
     params.finish()?;
     ask(decision(id, commit), "", timeout_ms, move |_, reply| {
-        let reply = reply.map_err(|error| failed(&error))?;
+        let reply = reply.map_err(|error| failed(&error.of_decision()))?;
         reply.confirms(commit).map_err(|error| match reply {
             TransactionReply::NotPrepared => problem(404, "not_prepared", &error.text),
             TransactionReply::Committed => problem(409, "committed", &error.text),

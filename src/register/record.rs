@@ -18,6 +18,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 impl Register {
+    /// The commit point of a transaction, once a majority has accepted the change.
     pub(super) fn decide(&mut self, verdict: &Arc<Verdict>, rules: &Rules) -> StepReply {
         let (run, planted) = (verdict.run, rules.planted);
         match self.verdict() {

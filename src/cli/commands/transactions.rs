@@ -130,7 +130,8 @@ because an operation cannot be applied or a prepared transaction holds a key.
 5: all of it may have been applied, or nothing.
 
 -o plain: a row of committed or prepared, id, then or else, version; and for each operation a
-row of name, keyspace, key, found or missing before it, version, and its value or number.
+row of name, keyspace (empty for that of -k), key, found or missing before it, version,
+and its value or number.
 -o json: succeeded and results, as POST /v1/txn answers, and with --prepare the id.
 
   gtstore -k accounts txn 'if ann >= 30 then incr ann -30; incr bob 30 else get ann'

@@ -67,7 +67,7 @@ pub(in crate::cli) fn decide(
         Err(_) => only(store.prepared().map_err(failed)?.iter().map(|prepared| prepared.id), prefix)?,
     };
     let call = if commits { TransactionCall::Commit(id) } else { TransactionCall::Abort(id) };
-    let reply = store.transaction_call(call).map_err(failed)?;
+    let reply = store.transaction_call(call).map_err(|error| failed(error.of_decision()))?;
     if reply == TransactionReply::NotPrepared {
         return Err(not_prepared(prefix));
     }

@@ -106,7 +106,7 @@ impl Store {
     /// [`ErrorKind::Conflict`] if it was aborted. [`ErrorKind::Refused`] if there is no such transaction, or it was
     /// decided over ten seconds ago.
     pub fn commit_prepared(&mut self, id: TransactionId) -> Result<(), Error> {
-        self.transaction_call(TransactionCall::Commit(id))?.confirms(true)
+        self.transaction_call(TransactionCall::Commit(id)).map_err(Error::of_decision)?.confirms(true)
     }
 
     /// Aborts a prepared transaction. It may be repeated.
@@ -114,7 +114,7 @@ impl Store {
     /// # Errors
     /// As for [`commit_prepared`](Self::commit_prepared), with a conflict if it was committed.
     pub fn abort_prepared(&mut self, id: TransactionId) -> Result<(), Error> {
-        self.transaction_call(TransactionCall::Abort(id))?.confirms(false)
+        self.transaction_call(TransactionCall::Abort(id)).map_err(Error::of_decision)?.confirms(false)
     }
 
     /// The prepared transactions of all keyspaces, oldest first.

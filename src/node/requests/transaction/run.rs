@@ -222,7 +222,7 @@ impl Runner {
 
     fn end_read(&mut self, env: &mut Env) -> Next {
         if self.holds_locks() {
-            return self.decide(env);
+            return self.make_verdict(env);
         }
         let results =
             self.plan.results(self.run.transaction, &self.trials.iter().flatten().collect::<Vec<_>>());
@@ -265,7 +265,7 @@ impl Runner {
             }
         }
         let Some(lowest) = self.trials.iter().position(Option::is_none) else {
-            return if self.peeked.is_empty() { self.decide(env) } else { self.peek() };
+            return if self.peeked.is_empty() { self.make_verdict(env) } else { self.peek() };
         };
         if !is_busy {
             return self.lock_all();
@@ -289,7 +289,7 @@ impl Runner {
         )
     }
 
-    fn decide(&mut self, env: &mut Env) -> Next {
+    fn make_verdict(&mut self, env: &mut Env) -> Next {
         let trials: Vec<&Trial> = self.trials.iter().flatten().collect();
         let (results, commit) = match self.plan.results(self.run.transaction, &trials) {
             Ok(chosen) => chosen,
