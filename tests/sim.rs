@@ -67,6 +67,8 @@ const STRONG_REGRESSIONS: &[(u64, &str)] = &[
 const TRANSACTION_REGRESSIONS: &[(u64, &str)] = &[
     (77, "an abort gave a record the stamp of a client whose clock was an hour ahead, so it was not reaped"),
     (85, "as 77"),
+    (5602, "a restored node never caught up, because it refused registers from a peer with an older fence"),
+    (9594, "a restored node answered a read from its old copy and a fallback"),
     (366, "a walk that was planned while all clocks were ahead never came, so a record stayed pinned"),
 ];
 

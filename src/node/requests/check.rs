@@ -60,7 +60,11 @@ impl Checked {
         let route = env.base.view.route(sector, settings.n);
         let place = Place { keyspace, sector, conf_epoch: route.conf_epoch };
         let key_hash = HashedKey::new(place.shard(), request.key).hash;
-        Ok(Self { place, settings, quorum, strict: request.strict, deadline, key_hash, route })
+        // A restored copy may hold keys that were reaped since, and a fallback could not contradict it.
+        let trust = &env.replica.trust;
+        let strict = request.strict
+            || (trust.is_restored() && request.write.is_none() && trust.is_in_doubt(place.shard()));
+        Ok(Self { place, settings, quorum, strict, deadline, key_hash, route })
     }
 
     /// The request's key with its shard and hash.

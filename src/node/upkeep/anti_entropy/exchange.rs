@@ -304,7 +304,9 @@ impl Exchange {
     /// Merges fetched objects. Returns whether all of them were allowed and had room.
     fn merge(&mut self, place: Place, fence: Fence, entries: &[(Key, Object)], env: &mut Env) -> bool {
         let (shard, durability) = (place.shard(), env.base.view.durability(place.keyspace));
-        let is_allowed = env.base.view.is_current(place) && env.replica.check_fence(fence).is_ok();
+        // Registers have their floor instead of a fence. A peer that holds only those may never learn the latest one.
+        let is_fenced = !place.keyspace.is_strong() && env.replica.check_fence(fence).is_err();
+        let is_allowed = env.base.view.is_current(place) && !is_fenced;
         if !is_allowed || env.replica.engine.is_disk_behind(durability) {
             return false;
         }
