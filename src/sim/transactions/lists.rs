@@ -140,7 +140,7 @@ impl List {
         let longest = self.longest();
         let is_unread = |call: &usize| is_applied(*call) && !longest.contains(call);
         let unread: Vec<usize> = self.appends.keys().copied().filter(is_unread).collect();
-        // The calls that may have appended next behind so many elements.
+        // The calls that may have appended the next element, given the length of the list before it.
         let behind = |length: usize| longest.get(length..=length).unwrap_or(&unread);
         for (length, &call) in (1..).zip(longest) {
             behind(length).iter().for_each(|&next| order.add(call, next, Edge::WriteWrite(at)));

@@ -1,4 +1,4 @@
-//! A transaction is applied as a whole and once, whoever finishes it and however late its steps arrive.
+//! A transaction is applied as a whole and once, also if another node finishes it or its steps arrive late.
 
 use super::steps::{key, of};
 use super::*;
