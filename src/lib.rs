@@ -32,6 +32,10 @@
 //! | siblings | concurrent values of one key |
 //! | context | the versions of a key that a client has seen; a write with a context replaces those versions |
 //!
+//! # Features
+//! By default the crate also holds the servers, the simulator and the command line. For the library alone, use
+//! `default-features = false, features = ["client"]`.
+//!
 //! # Stability
 //! Use only paths under [`client`], which re-exports every type that its signatures need. The other modules are
 //! public only for the project's own programs, tests and benchmarks. They are hidden from this documentation and
@@ -41,42 +45,68 @@
 //! cargo doc --lib --no-deps --features internal-docs --document-private-items --open
 //! ```
 
+#![cfg_attr(
+    not(feature = "programs"),
+    allow(
+        dead_code,
+        unused_imports,
+        reason = "the client uses a part of the modules that it shares with servers"
+    )
+)]
+
 pub mod client;
 
+#[cfg(feature = "programs")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod cli;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod clock;
+#[cfg(feature = "programs")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod engine;
+#[cfg(feature = "programs")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod gateway;
+/// The HTTP codec alone, because `shell::net` serves both protocols.
+#[cfg(not(feature = "programs"))]
+mod gateway {
+    pub mod http;
+}
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod histogram;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod limits;
+#[cfg(feature = "programs")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod lookup;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod machine;
+#[cfg(feature = "programs")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod manager;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod mutant;
+#[cfg(feature = "programs")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod node;
+#[cfg(feature = "programs")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod quorum;
+#[cfg(feature = "programs")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod register;
+#[cfg(feature = "programs")]
 pub(crate) mod report;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod ring;
+#[cfg(feature = "programs")]
 pub(crate) mod shard_map;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod shell;
+#[cfg(feature = "programs")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod sim;
+#[cfg(feature = "programs")]
 pub(crate) mod text;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod types;

@@ -24,6 +24,8 @@ step "format"
 cargo fmt --all -- --check
 step "lints"
 cargo clippy --locked -- -D warnings
+step "lints, of the client library alone"
+cargo clippy --locked --lib --no-default-features --features client -- -D warnings
 step "lints, with tests, benches and planted bugs"
 cargo clippy --all-targets --locked -- -D warnings
 step "documentation"

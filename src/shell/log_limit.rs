@@ -1,6 +1,6 @@
 //! Keeps a flood of bad input from filling the disk with log lines.
 
-use crate::lookup::Lookup;
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -15,11 +15,11 @@ const REPEATS_MAX: usize = 256;
 
 /// Rate-limits warnings about bad input: identical ones about a host once a minute, and at most [`LINES_MAX`] a second
 /// in total. Suppressed warnings are counted.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct LogLimit {
     window: Option<Instant>,
     lines: u32,
-    repeats: Lookup<(IpAddr, String), Repeat>,
+    repeats: BTreeMap<(IpAddr, String), Repeat>,
 }
 
 /// A warning that was shown.
@@ -28,12 +28,6 @@ struct Repeat {
     shown: Instant,
     /// Repeats suppressed since then.
     hidden: u32,
-}
-
-impl Default for LogLimit {
-    fn default() -> Self {
-        Self { window: None, lines: 0, repeats: Lookup::new(REPEATS_MAX) }
-    }
 }
 
 impl LogLimit {
@@ -54,6 +48,10 @@ impl LogLimit {
     fn count_repeat(&mut self, from: IpAddr, text: &str, now: Instant) -> Option<u32> {
         let key = (from, text.to_owned());
         let Some(repeat) = self.repeats.get_mut(&key) else {
+            if self.repeats.len() >= REPEATS_MAX {
+                let oldest = self.repeats.values().map(|repeat| repeat.shown).min();
+                self.repeats.retain(|_, repeat| Some(repeat.shown) != oldest);
+            }
             self.repeats.insert(key, Repeat { shown: now, hidden: 0 });
             return Some(0);
         };

@@ -16,22 +16,35 @@
 //! | [`blocking`] | the client with real sockets: [`Store`](blocking::Store) |
 //! | [`args`], [`clock`], [`random`] | command lines; time; chance |
 
+#[cfg(feature = "programs")]
 pub mod args;
 pub mod blocking;
 mod client_conns;
 pub mod clock;
+#[cfg(feature = "programs")]
 mod dialer;
+#[cfg(feature = "programs")]
 pub mod files;
 mod log_limit;
+#[cfg(feature = "programs")]
 mod log_thread;
+#[cfg(feature = "programs")]
 pub mod manager;
+#[cfg(feature = "programs")]
 mod memory;
 pub mod net;
+#[cfg(feature = "programs")]
 pub(crate) mod process;
 pub mod random;
+#[cfg(feature = "programs")]
 mod read_thread;
+#[cfg(feature = "programs")]
 mod server;
+#[cfg(feature = "programs")]
 mod signals;
+#[cfg(feature = "programs")]
 pub mod storage;
+#[cfg(feature = "programs")]
 mod trash;
+#[cfg(feature = "programs")]
 mod web;

@@ -30,6 +30,9 @@ use crate::version::{Object, VersionVector};
 use bytes::Bytes;
 use std::sync::Arc;
 
+/// Leaves of a shard's hash tree, which two owners compare.
+pub const LEAVES: usize = 256;
+
 /// The shard of a data message, and the configuration under which it was sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Place {

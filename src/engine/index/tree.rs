@@ -11,8 +11,7 @@
 use super::outline::{Outline, Stored};
 use crate::version::{Digest, Parts};
 
-/// Leaves of a tree.
-pub const LEAVES: usize = 256;
+pub use crate::wire::peer::LEAVES;
 
 /// A root and its leaves. The leaves are allocated with the first key.
 #[derive(Debug, Default)]

@@ -2,11 +2,10 @@
 //! Gaps in the numbers are kinds of earlier protocol versions.
 
 use super::{
-    ClusterReply, CompareReply, Exception, FenceRequest, FenceStep, Heartbeat, Introduction, Listed,
+    ClusterReply, CompareReply, Exception, FenceRequest, FenceStep, Heartbeat, Introduction, LEAVES, Listed,
     PeerReply, PeerRequest, Place, Questions, ReadReply, ReapCandidate, ReapReply, Records, Refusal, RoundId,
     TransferRole,
 };
-use crate::engine::LEAVES;
 use crate::limits::{
     BATCH_REQUESTS_MAX, COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX, KEY_BYTES_MAX,
     KEYSPACES_MAX, LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX, REAPED_AT_ONCE,
