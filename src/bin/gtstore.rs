@@ -1,7 +1,6 @@
 //! The `gtstore` command line. See `gtstore --help`.
 
-#![allow(clippy::print_stderr, reason = "a command line speaks to its user")]
-
+use gtstore::shell::console::say;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -11,10 +10,10 @@ fn main() -> ExitCode {
         Ok(args) => gtstore::cli::main(&args),
         // Lossy conversion could map two different keys to one.
         Err(arg) => {
-            eprintln!(
+            say(format_args!(
                 "gtstore: the argument {arg:?} is not UTF-8 text; \
                  keys and values of any bytes go through `gtstore import`"
-            );
+            ));
             ExitCode::from(2)
         }
     }

@@ -3,18 +3,53 @@
 use super::cluster::{dump, health, heat, hints, keyspace, membership, query, repair, ring, status};
 use super::exit::{CommandResult, Exit, Failure};
 use super::keys::{self, export, import, siblings, strong, trace};
-use super::options::{Command, Globals};
+use super::options::{ClusterAction, Command, Globals};
+use super::stdout::Messages;
 use super::transaction::{self, prepared};
 use crate::client::{self, Action, Store};
 use std::io::Write;
 
-/// Runs one command against a store.
+/// Runs one command against a store, and flushes its output.
 pub(super) fn execute(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
     command: &Command,
 ) -> CommandResult {
+    let out: &mut dyn Write = if prints_messages(command) { &mut Messages(out) } else { out };
+    let done = dispatch(store, globals, out, command);
+    let flushed = out.flush();
+    done.and_then(|()| Ok(flushed?))
+}
+
+/// Whether the exit code is the command's result, and its output only tells of it.
+fn prints_messages(command: &Command) -> bool {
+    if let Command::Cluster(action) = command {
+        return !matches!(
+            action,
+            ClusterAction::Plan { balance: None, .. } | ClusterAction::Transfers { watches: false }
+        );
+    }
+    matches!(
+        command,
+        Command::Put { .. }
+            | Command::PutFile { .. }
+            | Command::ShortPut { .. }
+            | Command::TracePut { .. }
+            | Command::PutAll { .. }
+            | Command::Delete { .. }
+            | Command::Strong { .. }
+            | Command::Resolve { .. }
+            | Command::Transaction { .. }
+            | Command::Decide { .. }
+            | Command::Import { .. }
+            | Command::KeyspaceCreate(_)
+            | Command::Repair(_)
+            | Command::Health
+    )
+}
+
+fn dispatch(store: &mut Store, globals: &Globals, out: &mut dyn Write, command: &Command) -> CommandResult {
     match command {
         Command::Put { key, value } => keys::put(store, globals, out, key, value.as_bytes().to_vec()),
         Command::PutFile { key, path, condition: None } => {

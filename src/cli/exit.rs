@@ -1,6 +1,7 @@
 //! Exit codes, and the failures that map to them.
 
 use crate::client::{Error, ErrorKind, Reason};
+use crate::shell::console::say;
 use std::fmt;
 use std::io;
 use std::process::ExitCode;
@@ -131,7 +132,7 @@ impl fmt::Display for Failure {
 /// Prints a failure on standard error.
 pub(crate) fn tell(failure: &Failure) {
     if !failure.text.is_empty() {
-        eprintln!("gtstore: {failure}");
+        say(format_args!("gtstore: {failure}"));
     }
 }
 

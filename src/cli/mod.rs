@@ -16,10 +16,9 @@
 //! | `dev` | a whole cluster on this machine |
 //! | `repl`, `words` | the interactive shell, and how it splits a line |
 //! | `sharded` | the words of the sharded store, for that shell |
+//! | `stdout` | standard output, and what follows when it cannot be written |
 //! | `ask` | requests about the cluster |
 //! | `output`, `progress`, `exit` | tables and JSON; progress bars; exit codes |
-
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "answering the user is the job here")]
 
 mod arguments;
 mod ask;
@@ -37,19 +36,21 @@ mod parse;
 mod progress;
 mod repl;
 mod sharded;
+mod stdout;
 mod transaction;
 mod words;
 
 use crate::client::{ErrorKind, Store};
-use crate::shell::args;
+use crate::shell::{args, console};
 use cluster::health;
 use execute::execute;
 use exit::{CommandResult, Exit, Failure, exit_of, tell};
 use options::{Command, Globals, MANAGER_VARIABLE};
 use parse::{Parsed, parse};
-use std::io::{BufWriter, Write};
+use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
+use stdout::{Messages, Stdout};
 
 /// The program's entry point. Invoked as `gtstore-manager` or `gtstore-storage` it runs that server, so `gtstore
 /// dev` needs no other executable.
@@ -65,12 +66,13 @@ pub fn main(args: &[String]) -> ExitCode {
     }
     // Logging is off by default: socket warnings are meant for servers, and commands report their own failures.
     env_logger::Builder::from_env(env_logger::Env::default().default_filter_or("off")).init();
-    let mut out = BufWriter::new(std::io::stdout().lock());
+    let mut out = Stdout::default();
     let result = inherited().and_then(|globals| run(rest, &globals, &mut out));
     let result = result.and_then(|()| Ok(out.flush()?));
     match result {
         Ok(()) => Exit::Ok.into(),
         Err(failure) => {
+            let _ = Messages(&mut out).flush();
             tell(&failure);
             failure.exit.into()
         }
@@ -94,7 +96,7 @@ fn run(args: &[String], inherited: &Globals, out: &mut dyn Write) -> CommandResu
         Parsed::Help(about) => Ok(out.write_all(help::text(about.as_deref())?.as_bytes())?),
         Parsed::Version => Ok(writeln!(out, "gtstore {}", env!("CARGO_PKG_VERSION"))?),
         Parsed::Nothing => {
-            eprint!("{}", help::text(None)?);
+            console::show(help::text(None)?);
             Err(Failure::new(Exit::Usage, ""))
         }
         Parsed::Run(globals, command) => start(&globals, &command, out),

@@ -1,6 +1,7 @@
 //! Progress of a long command: a bar on a terminal, otherwise a periodic line.
 
-use std::io::{IsTerminal, Write};
+use crate::shell::console;
+use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 const BAR_CELLS: usize = 30;
@@ -37,14 +38,13 @@ impl Progress {
         let text =
             line(self.verb, (done, self.unit), self.total.map(|total| (at, total)), self.started.elapsed());
         let (before, after) = if self.is_terminal { ("\r\x1b[K", "") } else { ("", "\n") };
-        // A failure to show progress does not stop the command.
-        let _ = write!(std::io::stderr(), "{before}{text}{after}");
+        console::show(format_args!("{before}{text}{after}"));
     }
 
     /// Erases the bar. The caller prints the final count.
     pub(crate) fn clear(&self) {
         if self.is_terminal {
-            let _ = write!(std::io::stderr(), "\r\x1b[K");
+            console::show("\r\x1b[K");
         }
     }
 

@@ -1,8 +1,7 @@
 //! What the binaries' command lines have in common: `--help`, `--version`, usage errors, and
 //! values such as addresses and sizes.
 
-#![allow(clippy::print_stdout, clippy::print_stderr)] // Prints help and usage errors.
-
+use super::console::say;
 use getopts::{Matches, Options};
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -65,7 +64,7 @@ impl Program {
 
     /// Prints a usage error and returns its exit code.
     pub fn usage_error(&self, what: &dyn Display) -> ExitCode {
-        eprintln!("{name}: {what}\nTry '{name} --help'.", name = self.name);
+        say(format_args!("{name}: {what}\nTry '{name} --help'.", name = self.name));
         ExitCode::from(EXIT_USAGE)
     }
 

@@ -11,7 +11,8 @@
 //! | `server` | the base of both event loops: poll, disk, clock, signals |
 //! | `dialer`, `client_conns` | a persistent outgoing connection; a client's connections |
 //! | `web` | the HTTP port, and its link to the [gateway](crate::gateway) |
-//! | `process` | process metrics and limits |
+//! | [`console`] | messages on standard error, which never fail |
+//! | [`process`] | process metrics and limits |
 //! | [`storage`], [`manager`] | the two processes: command line, loop |
 //! | [`blocking`] | the client with real sockets: [`Store`](blocking::Store) |
 //! | [`args`], [`clock`], [`random`] | command lines; time; chance |
@@ -21,6 +22,8 @@ pub mod args;
 pub mod blocking;
 mod client_conns;
 pub mod clock;
+#[cfg(feature = "programs")]
+pub mod console;
 #[cfg(feature = "programs")]
 mod dialer;
 #[cfg(feature = "programs")]
@@ -34,7 +37,7 @@ pub mod manager;
 mod memory;
 pub mod net;
 #[cfg(feature = "programs")]
-pub(crate) mod process;
+pub mod process;
 pub mod random;
 #[cfg(feature = "programs")]
 mod read_thread;

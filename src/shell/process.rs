@@ -22,6 +22,13 @@ pub(super) fn resident_bytes() -> u64 {
     kib.unwrap_or(0) * 1024
 }
 
+/// Those of `signals` that were not inherited as ignored. A shell ignores SIGINT for a command behind `&`, so that
+/// Ctrl-C ends only the program in front. Call this before installing a handler.
+#[must_use]
+pub fn heeded(signals: &[i32]) -> Vec<i32> {
+    signals.iter().copied().filter(|&signal| !ignores(signal)).collect()
+}
+
 /// Whether the process inherited `signal` as ignored, like SIGHUP under `nohup`. Call this before installing a handler.
 pub(crate) fn ignores(signal: i32) -> bool {
     let ignored = status("SigIgn:").and_then(|text| u64::from_str_radix(&text, 16).ok());

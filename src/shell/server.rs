@@ -10,9 +10,8 @@
 //! The log thread's events wake the poll, so acknowledgements leave with the turn in which
 //! their sync was reported.
 
-#![allow(clippy::print_stdout, clippy::print_stderr)] // Prints ready lines and fatal errors.
-
 use super::clock::Clock;
+use super::console::say;
 use super::files::Files;
 use super::log_thread::LogThread;
 use super::net::{Net, NetEvent};
@@ -317,7 +316,7 @@ pub(super) fn exit(name: &str, outcome: Result<(), String>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(text) => {
-            eprintln!("{name}: {text}");
+            say(format_args!("{name}: {text}"));
             ExitCode::FAILURE
         }
     }

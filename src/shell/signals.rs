@@ -1,6 +1,7 @@
 //! Stop signals: SIGTERM, SIGINT and SIGHUP.
 //!
-//! SIGHUP means that the terminal has closed. A server started with `nohup` ignores it.
+//! SIGHUP means that the terminal has closed. A signal that was ignored at the start stays ignored: SIGHUP under
+//! `nohup`, SIGINT behind `&` in a script.
 
 use super::net::Net;
 use super::process;
@@ -30,8 +31,7 @@ pub(crate) struct StopSignals {
 impl StopSignals {
     /// Installs handlers that wake `net`'s poll. Wakes it immediately if a signal has already arrived.
     pub(crate) fn install(net: &mut Net) -> io::Result<Self> {
-        let is_meant = |signal: &i32| *signal != SIGHUP || !process::ignores(SIGHUP);
-        let stop_signals: Vec<i32> = STOP_SIGNALS.into_iter().filter(is_meant).collect();
+        let stop_signals = process::heeded(&STOP_SIGNALS);
         let has_come = match HAS_COME.get() {
             Some(flag) => flag,
             None => {

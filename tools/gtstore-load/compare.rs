@@ -31,7 +31,7 @@ pub fn run(files: &[String]) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(text) => {
-            crate::say(&format_args!("{NAME}: {text}"));
+            crate::say(format_args!("{NAME}: {text}"));
             ExitCode::FAILURE
         }
     }

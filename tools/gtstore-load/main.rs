@@ -18,14 +18,14 @@ mod report;
 mod stats;
 mod workload;
 
-use gtstore::shell::args;
+use gtstore::shell::console::say;
 use gtstore::shell::net::Net;
+use gtstore::shell::{args, process};
 use load::{Ending, Load, Stretch};
 use options::{Output, Settings, Until};
 use report::Outcome;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
-use std::fmt::Display;
 use std::io::{self, ErrorKind, Write};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ fn main() -> ExitCode {
         Ok(false) => ExitCode::FAILURE,
         Err(Failure::Usage(text)) => options::usage_error(&text),
         Err(Failure::Other(text)) => {
-            say(&format_args!("{}: {text}", options::NAME));
+            say(format_args!("{}: {text}", options::NAME));
             ExitCode::FAILURE
         }
     }
@@ -105,16 +105,11 @@ fn run(settings: &Settings) -> Result<bool, Failure> {
     }
 }
 
-/// Prints progress on stderr, ignoring a closed pipe.
-fn say(line: &dyn Display) {
-    let _ = writeln!(io::stderr(), "{line}");
-}
-
 /// Runs the requested stages: fill, a load at each rate, and verification. An interrupted load is still verified.
 fn stretches(settings: &Settings, load: &mut Load, outcome: &mut Outcome) -> Result<Ending, String> {
     let mut ending = Ending::Complete;
     if settings.fill {
-        say(&format_args!("filling {} keys", settings.keys));
+        say(format_args!("filling {} keys", settings.keys));
         let fill = Stretch { work: Work::Fill, until: Until::Ops(u64::MAX), rate: None };
         outcome.fill = Some(load.run(fill, &mut ending)?);
     }
@@ -125,7 +120,7 @@ fn stretches(settings: &Settings, load: &mut Load, outcome: &mut Outcome) -> Res
             break;
         }
         if let Some(rate) = rate {
-            say(&format_args!("{rate} operations a second"));
+            say(format_args!("{rate} operations a second"));
         }
         let run = Stretch { work: Work::Mix, until: settings.until, rate };
         outcome.runs.push(load.run(run, &mut ending)?);
@@ -133,7 +128,7 @@ fn stretches(settings: &Settings, load: &mut Load, outcome: &mut Outcome) -> Res
     if settings.verify && !matches!(ending, Ending::GaveUp(_)) {
         let keys = load.written();
         outcome.written = keys.len() as u64;
-        say(&format_args!("reading {} keys back", keys.len()));
+        say(format_args!("reading {} keys back", keys.len()));
         let read =
             Stretch { work: Work::ReadBack(keys.into_iter()), until: Until::Ops(u64::MAX), rate: None };
         outcome.read_back = Some(load.run(read, &mut ending)?);
@@ -144,7 +139,7 @@ fn stretches(settings: &Settings, load: &mut Load, outcome: &mut Outcome) -> Res
 /// A flag set by the first SIGINT or SIGTERM; a second one ends the process at once.
 fn stop_flag() -> io::Result<Arc<AtomicBool>> {
     let stop = Arc::new(AtomicBool::new(false));
-    for signal in [SIGINT, SIGTERM] {
+    for signal in process::heeded(&[SIGINT, SIGTERM]) {
         // Order matters: the first signal must test the flag before setting it.
         flag::register_conditional_shutdown(signal, ENDED_AT_ONCE, Arc::clone(&stop))?;
         flag::register(signal, Arc::clone(&stop))?;

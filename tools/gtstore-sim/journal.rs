@@ -1,6 +1,7 @@
 //! Writes a run's event log to a file, or prints its matching lines.
 
 use crate::Asked;
+use gtstore::shell::console::say;
 use gtstore::sim::Report;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -34,7 +35,7 @@ pub(crate) fn write(asked: &Asked, report: &Report) {
     let path: PathBuf = asked.log.clone().unwrap_or_else(usual);
     match write_to(&path, &report.journal) {
         Ok(()) => println!("event log: {}", path.display()),
-        Err(error) => eprintln!("gtstore-sim: cannot write {}: {error}", path.display()),
+        Err(error) => say(format_args!("gtstore-sim: cannot write {}: {error}", path.display())),
     }
 }
 

@@ -1,6 +1,6 @@
 //! `gtstore-sim`: runs and replays simulated clusters by seed.
 
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line speaks to its user")]
+#![allow(clippy::print_stdout, reason = "a command line speaks to its user")]
 
 mod crash;
 mod journal;
@@ -17,6 +17,7 @@ use getopts::{Matches, Options};
 use gtstore::mutant::Mutant;
 use gtstore::mutant::Planted;
 use gtstore::shell::args::{self, Program};
+use gtstore::shell::console::say;
 use gtstore::sim::{LeftOut, Report, Settings, StrongReport, TransactionReport, run};
 use signal_hook::consts::SIGPIPE;
 use std::ops::Range;
@@ -71,7 +72,7 @@ fn main() -> ExitCode {
     // Exit silently instead of panicking when a reader such as `head` closes the pipe.
     let always = Arc::new(AtomicBool::new(true));
     if let Err(error) = signal_hook::flag::register_conditional_shutdown(SIGPIPE, NO_READER, always) {
-        eprintln!("gtstore-sim: signals cannot be handled: {error}");
+        say(format_args!("gtstore-sim: signals cannot be handled: {error}"));
         return ExitCode::FAILURE;
     }
     env_logger::Builder::from_env(env_logger::Env::default().default_filter_or("off")).init();

@@ -1,6 +1,7 @@
 //! Runs seeds in parallel, with a line of progress each second, until one of them fails.
 
 use super::Asked;
+use gtstore::shell::console::say;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -37,7 +38,7 @@ pub(crate) fn over_seeds<F: Send>(asked: &Asked, one: impl Fn(u64) -> Option<F> 
             if let Some(failure) = failure {
                 if asked.keep_going {
                     // The full report comes at the end, which may be hours away.
-                    eprintln!("seed {seed} failed");
+                    say(format_args!("seed {seed} failed"));
                 }
                 failed.lock().unwrap_or_else(PoisonError::into_inner).push(failure);
                 stop.fetch_or(!asked.keep_going, Ordering::Relaxed);
@@ -55,7 +56,10 @@ pub(crate) fn over_seeds<F: Send>(asked: &Asked, one: impl Fn(u64) -> Option<F> 
             if told.elapsed() >= Duration::from_secs(1) {
                 told = Instant::now();
                 let failed = failed.lock().map_or(0, |failed| failed.len());
-                eprintln!("{done}/{total} seeds, {failed} failed, {:.0} s", began.elapsed().as_secs_f64());
+                say(format_args!(
+                    "{done}/{total} seeds, {failed} failed, {:.0} s",
+                    began.elapsed().as_secs_f64()
+                ));
             }
             std::thread::sleep(Duration::from_millis(20));
         }

@@ -7,10 +7,11 @@ use crate::cli::output::{print_json, print_rows};
 use crate::client::Store;
 use crate::report::json::json_hints;
 use crate::report::survey::{self, all_silent};
+use crate::shell::console::say;
 use crate::text::human_bytes;
 use crate::types::NodeId;
 use crate::wire::client::HintStatus;
-use std::io::{self, Write};
+use std::io::Write;
 
 /// `hints`.
 pub(crate) fn hints(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
@@ -40,7 +41,7 @@ pub(crate) fn hints(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
     out.flush()?;
     for (node, answer) in &answers {
         if let Err(why) = answer {
-            writeln!(io::stderr(), "gtstore: node {node} does not say what it keeps: {why}")?;
+            say(format_args!("gtstore: node {node} does not say what it keeps: {why}"));
         }
     }
     if all_silent(&answers) {

@@ -8,11 +8,12 @@ use crate::cli::progress::Progress;
 use crate::client::Store;
 use crate::report::json::json_silent;
 use crate::report::survey::{self, Replies, Roster, all_silent};
+use crate::shell::console::say;
 use crate::types::{NodeId, SectorId};
 use crate::wire::client::RepairStatus;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
-use std::io::{self, Write};
+use std::io::Write;
 use std::time::{Duration, Instant};
 
 /// Interval between progress requests.
@@ -101,13 +102,12 @@ fn wait(store: &mut Store, nodes: &Roster, rows: &mut Rows) {
 fn conclude(rows: &Rows, asked: Repair) -> CommandResult {
     for (node, said) in rows {
         match said {
-            Err(why) => writeln!(io::stderr(), "gtstore: node {node} does not say how far it is: {why}")?,
-            Ok(row) if row.missed > 0 => writeln!(
-                io::stderr(),
+            Err(why) => say(format_args!("gtstore: node {node} does not say how far it is: {why}")),
+            Ok(row) if row.missed > 0 => say(format_args!(
                 "gtstore: node {node} could not compare {} of its shards: their other owners are away, or \
                  cannot do it now; see 'gtstore health'",
                 row.missed
-            )?,
+            )),
             Ok(_) => {}
         }
     }

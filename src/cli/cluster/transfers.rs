@@ -11,6 +11,7 @@ use crate::client::Store;
 use crate::report::survey::{self, answered};
 use crate::report::tally::{Sums, Tally};
 use crate::ring::MemberState;
+use crate::shell::console::say;
 use crate::text::{human_bytes, human_span};
 use crate::types::{self, Health, NodeId};
 use crate::wire::client::{ClusterStatus, NodeStatus};
@@ -45,7 +46,7 @@ pub(crate) fn transfers(store: &mut Store, globals: &Globals, out: &mut dyn Writ
     // Flush, so that the result precedes any message on standard error.
     out.flush()?;
     for (node, why) in &seen.silent {
-        writeln!(io::stderr(), "gtstore: node {node} does not say how far it is: {why}")?;
+        say(format_args!("gtstore: node {node} does not say how far it is: {why}"));
     }
     Ok(())
 }

@@ -3,11 +3,11 @@
 //! They go to standard error, since standard output lists the running processes. Called once the cluster is ready.
 
 use super::found::Former;
-use crate::cli::exit::{CommandResult, Failure};
+use crate::cli::exit::Failure;
 use crate::report::diagnosis::diagnose_damage;
 use crate::report::finding::explain;
+use crate::shell::console::say;
 use crate::wire::client::{ClusterStatus, NodeStatus};
-use std::io::Write;
 
 /// Members that are not up.
 pub(super) fn members(status: &ClusterStatus) -> impl Iterator<Item = &NodeStatus> {
@@ -15,18 +15,16 @@ pub(super) fn members(status: &ClusterStatus) -> impl Iterator<Item = &NodeStatu
 }
 
 /// Reports skipped directories, failed starts, missing members and damaged logs.
-pub(super) fn tell(failed: &[(String, Failure)], former: &[Former], status: &ClusterStatus) -> CommandResult {
-    let mut err = std::io::stderr().lock();
+pub(super) fn tell(failed: &[(String, Failure)], former: &[Former], status: &ClusterStatus) {
     if !former.is_empty() {
-        writeln!(err, "gtstore: {}\n", left_out(former))?;
+        say(format_args!("gtstore: {}\n", left_out(former)));
     }
     for (name, failure) in failed {
-        writeln!(err, "gtstore: {name} was not started, the others were: {failure}\n")?;
+        say(format_args!("gtstore: {name} was not started, the others were: {failure}\n"));
     }
     for text in lost(status, failed.is_empty()).into_iter().chain(explain(&diagnose_damage(status))) {
-        writeln!(err, "gtstore: {text}\n")?;
+        say(format_args!("gtstore: {text}\n"));
     }
-    Ok(())
 }
 
 /// Names the directories of former members.

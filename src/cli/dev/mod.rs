@@ -86,7 +86,7 @@ fn start_and_serve(
     out.flush()?;
     {
         let cluster = lock(cluster);
-        missing::tell(&cluster.failed, &cluster.former, &status)?;
+        missing::tell(&cluster.failed, &cluster.former, &status);
     }
     if !options.shell {
         loop {

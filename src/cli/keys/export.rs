@@ -13,6 +13,7 @@ use crate::register::is_pinned;
 use crate::report::survey::{Page, Roster};
 use crate::ring::{KeyspaceSettings, Sector, Table};
 use crate::shell::blocking::{IN_FLIGHT, IN_FLIGHT_BYTES};
+use crate::shell::console::say;
 use crate::text::quoted;
 use crate::types::{Actor, Dot, NodeId, SectorId};
 use crate::wire::client::DumpEntry;
@@ -86,7 +87,7 @@ impl Source {
                     self.listing = next.map_or(Listing::Whole, |next| Listing::After(Some(next)));
                 }
                 Err(failure) => {
-                    let _ = writeln!(io::stderr(), "gtstore: keys of node {}: {failure}", self.node);
+                    say(format_args!("gtstore: keys of node {}: {failure}", self.node));
                     self.listing = Listing::Broken;
                 }
             }
@@ -227,12 +228,11 @@ pub(crate) fn export(
         Err(error) => return Err(target.discard(error)),
     };
     if format == FileFormat::Tabs && tally.expiring > 0 {
-        writeln!(
-            io::stderr(),
+        say(format_args!(
             "gtstore: {} values have a time to live, which tab-separated lines cannot carry: imported from this \
              file they never expire; --format jsonl carries it",
             tally.expiring
-        )?;
+        ));
     }
     let lack = match ask_table(store) {
         Ok(latest) => lack((&table, &latest), settings, &sources),
@@ -247,9 +247,10 @@ pub(crate) fn export(
     if is_whole {
         target.finish()?;
         // On standard output the summary would be mistaken for a key.
-        return Ok(writeln!(io::stderr(), "{count}")?);
+        say(count);
+        return Ok(());
     }
-    writeln!(io::stderr(), "{count}")?;
+    say(count);
     let kept = target.keep_partial()?;
     Err(match (stopped.or(lack), tally.exit) {
         (Some(lack), _) => Failure::new(Exit::Unavailable, format!("{lack}{kept}; see `gtstore health`")),
@@ -290,7 +291,7 @@ fn copy(
                 Err(error) => {
                     tally.note_failure(&error);
                     if tally.failed as usize <= FAILURES_TOLD {
-                        let _ = writeln!(io::stderr(), "gtstore: {} not exported: {error}", quoted(key));
+                        say(format_args!("gtstore: {} not exported: {error}", quoted(key)));
                     }
                 }
             }

@@ -13,6 +13,7 @@ use crate::limits::IMPORT_LINE_BYTES_MAX;
 use crate::ring::Conflict;
 use crate::shell::blocking::{IN_FLIGHT, IN_FLIGHT_BYTES, entry, written};
 use crate::shell::clock::Clock;
+use crate::shell::console::say;
 use crate::text::quoted;
 use crate::types::WallMs;
 use std::collections::BTreeMap;
@@ -106,7 +107,7 @@ pub(crate) fn import(
     // Flush, so that the result precedes any message on standard error.
     out.flush()?;
     if import.failed as usize > FAILURES_TOLD {
-        writeln!(io::stderr(), "gtstore: {} more failed", import.failed as usize - FAILURES_TOLD)?;
+        say(format_args!("gtstore: {} more failed", import.failed as usize - FAILURES_TOLD));
     }
     match (import.exit, ended) {
         (Exit::Ok, ended) => ended,
@@ -330,8 +331,7 @@ impl Import {
             self.exit = exit;
         }
         if self.failed as usize <= FAILURES_TOLD {
-            // A closed standard error does not stop the import.
-            let _ = writeln!(io::stderr(), "gtstore: {what} not imported: {why}");
+            say(format_args!("gtstore: {what} not imported: {why}"));
         }
     }
 }

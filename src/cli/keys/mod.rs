@@ -18,6 +18,7 @@ use crate::cli::output::{bare, json_provenance, json_version, object, print_json
 use crate::client::{Call, Context, Entry, Provenance, Store, Written};
 use crate::limits::VALUE_BYTES_MAX;
 use crate::shell::blocking;
+use crate::shell::console::say;
 use crate::text::{context_hex, escaped, json_bytes, quoted};
 use serde_json::{Map, Value};
 use std::fs::File;
@@ -164,17 +165,17 @@ fn print_read(out: &mut dyn Write, globals: &Globals, key: &str, entry: &Entry) 
                 writeln!(out)?;
             }
             if entry.values.len() > 1 {
-                say_concurrent(entry)?;
+                say_concurrent(entry);
             }
             if entry.by.fallbacks > 0 {
                 // On standard error, since the value may be redirected to a file.
-                writeln!(io::stderr(), "({})", stood_behind(&entry.by))?;
+                say(format_args!("({})", stood_behind(&entry.by)));
             }
             let version =
                 entry.version().filter(|_| globals.format == Format::Table && io::stdout().is_terminal());
             if let Some(note) = local_note(entry).or(version.map(|version| format!("version {version}"))) {
                 out.flush()?;
-                writeln!(io::stderr(), "({note})")?;
+                say(format_args!("({note})"));
             }
         }
         Format::Json => print_json(out, json_entry(key, entry))?,
@@ -186,13 +187,12 @@ fn do_get(store: &mut Store, key: &str) -> Result<Entry, Failure> {
     store.get(key).map_err(|error| Failure::of(&format!("get {}", quoted(key.as_bytes())), &error))
 }
 
-fn say_concurrent(entry: &Entry) -> io::Result<()> {
-    writeln!(
-        io::stderr(),
+fn say_concurrent(entry: &Entry) {
+    say(format_args!(
         "{} concurrent values. To settle them, write one with the context:\n  --context {}",
         entry.values.len(),
         context_hex(&entry.context)
-    )
+    ));
 }
 
 fn json_entry(key: &str, entry: &Entry) -> Map<String, Value> {
@@ -247,14 +247,14 @@ pub(crate) fn get_many(
             }
             Err(error) => {
                 let failure = Failure::of(&format!("get {}", quoted(key.as_bytes())), &error);
-                writeln!(io::stderr(), "gtstore: {failure}")?;
+                say(format_args!("gtstore: {failure}"));
                 worst.get_or_insert(Failure::new(failure.exit, ""));
             }
         }
     }
     if sloppy > 0 && globals.format != Format::Json {
         let of = keys.len();
-        writeln!(io::stderr(), "(for {sloppy} of {of} keys fallbacks answered, for owners that are away)")?;
+        say(format_args!("(for {sloppy} of {of} keys fallbacks answered, for owners that are away)"));
     }
     match worst {
         Some(failure) => Err(failure),

@@ -11,9 +11,10 @@ use crate::client::{Call, Context, Entry, Error, Store, Version, Written};
 use crate::report::json::json_siblings;
 use crate::shell::blocking;
 use crate::shell::clock::Clock;
+use crate::shell::console::say;
 use crate::text::{context_hex, escaped, json_bytes, quoted, utc};
 use crate::types::WallMs;
-use std::io::{self, Write};
+use std::io::Write;
 
 /// Characters of a value shown in table output.
 const SHOWN_LETTERS: usize = 40;
@@ -157,10 +158,12 @@ pub(crate) fn resolve(
                 ),
             )),
         },
-        Err(failure) => Ok(writeln!(
-            io::stderr(),
-            "gtstore: settled, but whether anything came in between cannot be read: {failure}"
-        )?),
+        Err(failure) => {
+            say(format_args!(
+                "gtstore: settled, but whether anything came in between cannot be read: {failure}"
+            ));
+            Ok(())
+        }
     }
 }
 

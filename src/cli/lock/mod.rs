@@ -12,7 +12,8 @@ mod tree;
 use super::exit::{CommandResult, Exit, Failure};
 use super::options::Locked;
 use crate::client::{Lock, Store};
-use crate::shell::process::ignores;
+use crate::shell::console::say;
+use crate::shell::process::heeded;
 use crate::text::{escaped, quoted};
 use rustix::process::{Pid, Signal, getpgrp, kill_process, setpgid};
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
@@ -99,7 +100,7 @@ pub(super) fn hold(store: &mut Store, locked: &Locked) -> CommandResult {
         return Err(Failure::new(Exit::Unknown, text));
     };
     if let Err(error) = lock.release() {
-        eprintln!("gtstore: {what} may stay taken until its lease ends: {error}");
+        say(format_args!("gtstore: {what} may stay taken until its lease ends: {error}"));
     }
     ended_as(status)
 }
@@ -113,7 +114,7 @@ fn acquire(store: &mut Store, locked: &Locked, what: &str) -> Result<Lock, Failu
         && io::stderr().is_terminal()
         && let Some(owner) = owner()
     {
-        eprintln!("gtstore: waiting for {what}, which is held by {owner}");
+        say(format_args!("gtstore: waiting for {what}, which is held by {owner}"));
     }
     let lock =
         store.try_lock(&locked.name, locked.lease, locked.wait).map_err(|error| Failure::of(what, &error))?;
@@ -151,7 +152,7 @@ pub(super) fn become_command(args: &[String]) -> ExitCode {
         Ok(()) => io::Error::other("the lock's holder has died"),
         Err(error) => error,
     };
-    eprintln!("gtstore: cannot run '{program}': {error}");
+    say(format_args!("gtstore: cannot run '{program}': {error}"));
     ExitCode::from(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 })
 }
 
@@ -185,7 +186,7 @@ fn watch(
 
 /// A signal that is ignored, as under `nohup`, stays so for the command.
 fn catch_signals() -> io::Result<Signals> {
-    Signals::new(PASSED_ON.into_iter().filter(|&signal| !ignores(signal)))
+    Signals::new(heeded(&PASSED_ON))
 }
 
 fn pass_on(signal: i32, child: Pid) {

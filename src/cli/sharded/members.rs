@@ -8,6 +8,7 @@ use crate::cli::options::{ClusterAction, Globals, Named, Typed};
 use crate::client::{Store, Target};
 use crate::report::ranges::Owned;
 use crate::ring::{Member, MemberState, Table};
+use crate::shell::console::say;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
@@ -42,7 +43,7 @@ pub(super) fn change(store: &mut Store, globals: &Globals, changes: Vec<Typed>) 
     }
     membership::run(store, globals, &mut io::sink(), &ClusterAction::Stage { changes, applies: true })?;
     if !is_settled(&wait_settled(store)?) {
-        eprintln!("The change is made, and shards are still moving: see 'gtstore cluster transfers'.");
+        say("The change is made, and shards are still moving: see 'gtstore cluster transfers'.");
     }
     Ok(())
 }

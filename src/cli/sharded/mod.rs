@@ -10,7 +10,9 @@ use super::ask::{ask_table, ask_table_of};
 use super::exit::{CommandResult, Exit, Failure};
 use super::options::{Globals, Named, Typed};
 use super::output::bare;
+use super::stdout::Messages;
 use crate::client::{Bytes, Durability, Store, StoreOptions, Target};
+use crate::shell::console::say;
 use crate::types::SectorId;
 use std::io::Write;
 
@@ -153,7 +155,7 @@ fn print_values(out: &mut dyn Write, globals: &Globals, values: Vec<Option<Bytes
 
 /// Prints one of the original's errors, on standard error as it did.
 fn complain(out: &mut dyn Write, text: &str) -> CommandResult {
-    out.flush()?;
-    eprintln!("{text}");
+    Messages(out).flush()?;
+    say(text);
     Ok(())
 }

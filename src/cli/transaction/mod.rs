@@ -13,6 +13,7 @@ use super::output::{object, plain, print_json, table};
 use crate::client::{Action, Op, OpResult, Results, Store, Transaction, TransactionCall, TransactionReply};
 use crate::limits::IMPORT_LINE_BYTES_MAX;
 use crate::report;
+use crate::shell::console::say;
 use crate::text::{escaped, json_bytes, quoted};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -140,7 +141,7 @@ fn read(source: &Source) -> Result<Transaction, Failure> {
         Source::File(path) => path,
     };
     if path == "-" && io::stdin().is_terminal() {
-        eprintln!("Type the transaction, and end it with Ctrl-D.");
+        say("Type the transaction, and end it with Ctrl-D.");
     }
     // As in a line of an import, escapes can make the text several times as long as its values.
     let bytes = read_input(path, IMPORT_LINE_BYTES_MAX).map_err(|failure| {

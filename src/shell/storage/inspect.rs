@@ -1,7 +1,5 @@
 //! `--check` and `--dump`: offline inspection of a data directory.
 
-#![allow(clippy::print_stdout, clippy::print_stderr)] // Prints the inspection report.
-
 use super::NAME;
 use crate::engine::inspect::{Report, check, dump, values};
 use crate::engine::{FileName, Location, MergeRecord, Record, Recovered, Storage};
@@ -9,6 +7,7 @@ use crate::node::fence_fault;
 use crate::node::identity::Identity;
 use crate::node::lives_fault;
 use crate::register::Register;
+use crate::shell::console::say;
 use crate::shell::files::Files;
 use crate::text::write_json_line;
 use crate::text::{human_bytes, json_bytes};
@@ -46,7 +45,7 @@ impl Inspection {
             Ok(true) => ExitCode::SUCCESS,
             Ok(false) => ExitCode::from(EXIT_DAMAGED),
             Err(text) => {
-                eprintln!("{NAME}: {text}");
+                say(format_args!("{NAME}: {text}"));
                 ExitCode::from(EXIT_DAMAGED)
             }
         }
@@ -223,7 +222,7 @@ fn print_values(mut files: Files, name: &str) -> Result<bool, String> {
 
 /// Prints any damage. Returns true if there is none.
 fn is_whole(found: &Recovered) -> bool {
-    found.damage.iter().for_each(|damage| eprintln!("{NAME}: lost: {damage}"));
+    found.damage.iter().for_each(|damage| say(format_args!("{NAME}: lost: {damage}")));
     found.damage.is_empty()
 }
 

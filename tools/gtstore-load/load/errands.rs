@@ -60,7 +60,7 @@ impl Load {
         let is_begun = !matches!(self.phase, Phase::Opening { .. });
         if is_begun && now >= self.line_at {
             let second = self.stats.end_second(now);
-            crate::say(&report::line(&second, (up, self.fleet.up().1)));
+            crate::say(report::line(&second, (up, self.fleet.up().1)));
             // Stay on whole seconds, unless the process stalled past the next one.
             self.line_at = self.line_at.after_ms(LINE_MS).max(now);
         }

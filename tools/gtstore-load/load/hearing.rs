@@ -167,7 +167,7 @@ impl Load {
             self.lost_keys += 1;
             if self.lost_keys <= NAMED_MAX {
                 let key = self.data.key(request.op.key);
-                crate::say(&format_args!("{} does not hold what was written", key.escape_ascii()));
+                crate::say(format_args!("{} does not hold what was written", key.escape_ascii()));
             }
         }
         self.stats.record(now, request.op.kind, (request.due, request.sent), done);
