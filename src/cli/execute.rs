@@ -2,7 +2,8 @@
 
 use super::cluster::{dump, health, heat, hints, keyspace, membership, query, repair, ring, status};
 use super::exit::{CommandResult, Exit, Failure};
-use super::keys::{self, export, import, siblings, strong, trace};
+use super::files::{export, import};
+use super::keys::{self, siblings, strong, trace};
 use super::options::{ClusterAction, Command, Globals};
 use super::stdout::Messages;
 use super::transaction::{self, prepared};

@@ -9,7 +9,8 @@
 //! | `parse`, `arguments`, `options` | turning a command line into a `Command` |
 //! | `help` | `gtstore help` |
 //! | `execute` | dispatch of a `Command` |
-//! | `keys` | put, get, del, siblings, trace, import, export, and the commands of strong keyspaces |
+//! | `keys` | put, get, del, siblings, trace, and the commands of strong keyspaces |
+//! | `files` | import, export, and their formats |
 //! | `transaction` | mput, mget --all, txn and its syntax, tx |
 //! | `lock` | a program that runs under a lock |
 //! | `cluster` | status, health, repair, keyspaces, membership changes |
@@ -27,6 +28,7 @@ mod commands;
 mod dev;
 mod execute;
 mod exit;
+mod files;
 mod help;
 mod keys;
 mod lock;

@@ -1,15 +1,9 @@
 //! Commands about keys. This file has `put`, `get`, `del`, `mget` and the short forms.
 //!
-//! `siblings`, `trace`, `import` and `export` are named after their commands. `feed` (input), `lines` (formats)
-//! and `target` (output) serve the last two. `strong` has the commands of strong keyspaces.
+//! `siblings` and `trace` are named after their commands. `strong` has the commands of strong keyspaces.
 
-pub(super) mod export;
-mod feed;
-pub(super) mod import;
-mod lines;
 pub(super) mod siblings;
 pub(super) mod strong;
-mod target;
 pub(super) mod trace;
 
 use crate::cli::exit::{CommandResult, Exit, Failure};
@@ -23,9 +17,6 @@ use crate::text::{context_hex, escaped, json_bytes, quoted};
 use serde_json::{Map, Value};
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
-
-/// How many failures an import or export prints individually; the rest are only counted.
-const FAILURES_TOLD: usize = 20;
 
 /// `put KEY VALUE`.
 pub(crate) fn put(
