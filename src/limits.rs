@@ -442,6 +442,8 @@ pub const REPORT_STALE_MS: u64 = 2000;
 
 /// Most calls in flight at a client. Equal to a node's limit, since more would only queue there.
 pub const CLIENT_CALLS_MAX: usize = PENDING_ROWS_MAX;
+/// Most unused stores that a `SharedStore` keeps. Each holds connections, which a burst of threads must give back.
+pub const IDLE_STORES_MAX: usize = 64;
 /// Bytes of keys and values that a client's calls may hold at once.
 pub const CLIENT_BYTES_MAX: usize = 64 << 20;
 /// How long a client waits for a reply or a welcome before it suspects the server, in milliseconds. More than

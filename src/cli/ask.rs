@@ -7,9 +7,8 @@ use crate::client::{CallId, Error, ErrorKind, Store, Target};
 use crate::report::survey::{self, Page, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
 use crate::ring::{Keyspace, KeyspaceSettings, Table};
 use crate::shell::blocking::unexpected;
-use crate::types::{Epoch, NodeId, SectorId};
+use crate::types::{NodeId, SectorId};
 use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus};
-use crate::wire::decode_table;
 use std::collections::BTreeMap;
 
 /// Asks for the cluster's status.
@@ -26,14 +25,7 @@ pub(crate) fn ask_table(store: &mut Store) -> Result<Table, Failure> {
 
 /// Asks a specific server for its table.
 pub(crate) fn ask_table_of(store: &mut Store, whom: Target) -> Result<Table, Failure> {
-    let reply = store.ask(whom, ClientRequest::Table { known: Epoch(0) })?;
-    if let ClientReply::TableIsCurrent(_) = reply {
-        let text = "the server has no table yet: it has not joined a cluster; try again in a moment";
-        return Err(Failure::new(Exit::Unavailable, text));
-    }
-    let ClientReply::Table(bytes) = reply else { return Err(unexpected(&reply).into()) };
-    decode_table(bytes)
-        .map_err(|error| Failure::new(Exit::Error, format!("the server's table cannot be read: {error}")))
+    Ok(store.table(whom)?)
 }
 
 /// One page of what the node at an address holds in the store's keyspace.

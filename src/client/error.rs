@@ -114,6 +114,12 @@ impl Error {
         Self { kind, reason: Some(reason), answered, fallbacks, needed, slots, trace, text }
     }
 
+    /// The error for a name that the table lacks.
+    pub(crate) fn no_keyspace(name: &str) -> Self {
+        let text = format!("there is no keyspace {name:?}; see `gtstore keyspace list`");
+        Self { reason: Some(Reason::UnknownKeyspace), ..Self::new(ErrorKind::Usage, text) }
+    }
+
     /// Whether the same call may succeed a little later.
     pub(crate) fn may_pass(&self) -> bool {
         match self.kind {

@@ -148,6 +148,16 @@ impl Client {
         self.insists = insists;
     }
 
+    /// The highest stamp that the client has given a write, or has seen.
+    pub(crate) fn latest_stamp(&self) -> Stamp {
+        self.clock.latest()
+    }
+
+    /// Stamps further writes above this one.
+    pub(crate) fn observe_stamp(&mut self, stamp: Stamp, now: Now) {
+        self.clock.observe(stamp, now.wall);
+    }
+
     /// Whether the server at this address has accepted our connection but sent no Welcome.
     pub(crate) fn hangs(&self, addr: &str) -> bool {
         self.servers.at(addr).is_some_and(Peer::hangs)

@@ -3,6 +3,8 @@
 //! | to | use |
 //! |---|---|
 //! | connect, get, put and delete | [`Store`], [`StoreOptions`] |
+//! | do that from several threads | [`SharedStore`] |
+//! | list keys, or let a value expire | [`Store::keys`], [`Store::with_ttl`] |
 //! | inspect results | [`Entry`], [`Written`], [`Error`] |
 //! | compare and swap, count, or lock, in a strong keyspace | [`Store::execute`], [`Command`], [`Store::lock`] |
 //! | change several keys at once | [`Store::commit`], [`Transaction`], [`Store::transact`] |
@@ -27,15 +29,17 @@
 mod entry;
 mod error;
 mod io;
+pub(crate) mod listing;
 mod machine;
 mod transaction;
 
 #[doc(inline)]
-pub use crate::shell::blocking::{Draft, Lock, Store, StoreOptions};
+pub use crate::shell::blocking::{Draft, Keys, Listing, Lock, SharedStore, Store, StoreOptions, WithTtl};
 pub use entry::{Entry, Lifetime, Written};
 pub(crate) use error::Intent;
 pub use error::{Error, ErrorKind};
 pub use io::{Answer, Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, Target};
+pub use listing::ListedKey;
 pub use machine::{Client, Options};
 pub(crate) use transaction::mismatch;
 
@@ -58,7 +62,7 @@ pub use crate::{
         SectorLoad, Status, Terms, TraceRole, TraceStep, TransferStatus, Version, Work, Write,
     },
     wire::client::{
-        Comparison, InDoubt, Op, OpResult, Relation, Results, Test, Transaction, TransactionCall,
+        Comparison, InDoubt, IntoValue, Op, OpResult, Relation, Results, Test, Transaction, TransactionCall,
         TransactionId, TransactionReply,
     },
     wire::hello::Server,

@@ -44,7 +44,6 @@ mod write;
 pub use index::HashedKey;
 pub use index::outline::{CacheSlot, Kind, Location, Outline, Stored};
 pub use index::prefetch::Prefetch;
-pub use index::shelf::tag_of;
 pub use index::tree::LEAVES;
 pub use io::{DiskEvent, DiskRequest, ReadDone, ReadId, ReadRequest, Stretch, Ticket, read_stretch};
 pub use log::index_file;

@@ -46,6 +46,11 @@ fn dot(seq: u64) -> Dot {
     Dot { actor: Actor { node: NodeId(1), incarnation: Incarnation(1) }, seq }
 }
 
+/// The end of a page of keys that has scanned one sector.
+fn cursor_behind(after: &Option<(SectorId, Key)>) -> (SectorId, Key) {
+    (SectorId(after.as_ref().map_or(1, |(sector, _)| sector.0 + 1)), Key::from_static(b"k"))
+}
+
 impl Node {
     fn table(self) -> Table {
         let mut table = Table::new(ClusterId(7), 1, 4);
@@ -162,18 +167,16 @@ impl Node {
             ClientRequest::Heat => ClientReply::Heat { over_ms: 1000, sectors: Vec::new() },
             ClientRequest::Figures { .. } => ClientReply::Figures(Box::<Figures>::default()),
             ClientRequest::Dump { after, .. } if self == Node::HoldsOneBehindMany => {
-                let page = after.as_ref().map_or(0, |(_, key)| key.len());
-                if page < 50 {
-                    let next = Some((SectorId(0), Key::from(vec![b'k'; page + 1])));
-                    return ClientReply::Dump { entries: Vec::new(), next };
+                if after.as_ref().is_none_or(|(sector, _)| sector.0 < 50) {
+                    return ClientReply::Dump { entries: Vec::new(), next: Some(cursor_behind(after)) };
                 }
                 let siblings = vec![(dot(1), Stamp(1), Some(1))];
-                let entry = DumpEntry { sector: SectorId(1), key: Key::from_static(b"late"), siblings };
+                let entry = DumpEntry { sector: SectorId(51), key: Key::from_static(b"late"), siblings };
                 ClientReply::Dump { entries: vec![entry], next: None }
             }
-            ClientRequest::Dump { .. } => {
+            ClientRequest::Dump { after, .. } => {
                 // Every page has a successor and no matching key.
-                let next = (self == Node::IsBesideSilence).then(|| (SectorId(0), Key::from_static(b"k")));
+                let next = (self == Node::IsBesideSilence).then(|| cursor_behind(after));
                 ClientReply::Dump { entries: Vec::new(), next }
             }
             ClientRequest::Faults { .. } if self != Node::Waits => ClientReply::FaultsSet,

@@ -23,7 +23,7 @@ use crate::version::{Content, Object, Sibling};
 use crate::wire::client::{Command, Effect, Status};
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::{Field, NoneIsZero};
-use crate::wire::peer::Envelope;
+use crate::wire::peer::{Envelope, is_pinned};
 
 const HEAD_BYTES: usize = 24;
 const RECEIPT_BYTES_MIN: usize = 25;
@@ -33,7 +33,7 @@ const HOLD_BYTES_USUAL: usize = 256;
 /// The bits of a sibling's stamp that count the bytes of the receipts.
 const COUNT: u64 = 0xffff;
 /// The marks in those bits: the register has a hold, which does or does not pin it.
-const PINNED: u64 = COUNT;
+const PINNED: u64 = Envelope::PINNED;
 const UNPINNED: u64 = COUNT - 1;
 
 const _: () = assert!(RECEIPTS_MAX * RECEIPT_BYTES_MAX < UNPINNED as usize);
@@ -134,12 +134,6 @@ impl Register {
         let value = (!is_deleted).then(|| bytes.slice(bytes.len() - reader.left()..));
         Ok(Self { value, expiry, version, changed, horizon, receipts, hold })
     }
-}
-
-/// Whether a transaction still needs the register whose sibling has this stamp.
-#[must_use]
-pub fn is_pinned(stamp: Stamp) -> bool {
-    stamp.0 & COUNT == PINNED
 }
 
 /// An upper bound on the version and the receipts of a register whose sibling has this stamp.

@@ -19,7 +19,8 @@ mod record;
 #[cfg(test)]
 mod tests;
 
-pub use envelope::{is_pinned, last_change, value_bytes};
+pub use crate::wire::peer::is_pinned;
+pub use envelope::{last_change, value_bytes};
 pub use hold::{Holder, Lock, is_reserved};
 pub use majority::{Majority, Owners};
 

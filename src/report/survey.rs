@@ -8,12 +8,13 @@
 //! Only a status reply names its sender. A [`RollCall`] uses that to find out which member is really there;
 //! [`Roster::presumed`] guesses instead, and saves a round trip.
 
+pub(crate) use crate::client::listing::Page;
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::ring::Table;
 use crate::types::{Key, NodeId, SectorId, WallMs};
 use crate::wire::client::{
-    ClientReply, ClientRequest, ClusterStatus, DumpEntry, Figures, HintStatus, InDoubt, NodeStatus,
-    ProcessFigures, RepairStatus, SectorLoad, TransactionCall, TransactionReply, TransferStatus,
+    ClientReply, ClientRequest, ClusterStatus, Figures, HintStatus, InDoubt, NodeStatus, ProcessFigures,
+    RepairStatus, SectorLoad, TransactionCall, TransactionReply, TransferStatus,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,9 +23,6 @@ pub(crate) const REPLY_TIMEOUT_MS: u32 = 1000;
 
 /// Each node's reply, or the reason why there is none.
 pub(crate) type Replies<T> = BTreeMap<NodeId, Result<T, String>>;
-
-/// One page of a node's keys, and the cursor of the next page.
-pub(crate) type Page = (Vec<DumpEntry>, Option<(SectorId, Key)>);
 
 /// The nodes that replied, with their replies.
 pub(crate) fn answered<T>(replies: &Replies<T>) -> impl Iterator<Item = (NodeId, &T)> {

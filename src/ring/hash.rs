@@ -4,12 +4,19 @@
 
 use crate::types::SectorId;
 use crc::{CRC_16_XMODEM, Crc, Table};
+use twox_hash::XxHash3_64;
 
 /// Redis Cluster's hash slots: 14 bits.
 pub const HASH_SLOTS: u16 = 16384;
 
 /// Processes sixteen bytes per step, because every request hashes its key.
 static CRC16: Crc<u16, Table<16>> = Crc::<u16, Table<16>>::new(&CRC_16_XMODEM);
+
+/// The high half of a key's XXH3-64, which orders the keys of a shard in the index and in listings.
+#[must_use]
+pub fn tag_of(key: &[u8]) -> u32 {
+    (XxHash3_64::oneshot(key) >> 32) as u32
+}
 
 /// The part of a key that is hashed: what stands between the first `{` and the next `}`, if that
 /// is not empty; else the whole key. Lets users keep keys together.

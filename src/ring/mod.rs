@@ -9,7 +9,7 @@ mod validate;
 
 pub use change::ChangeError;
 pub use changes::{Ages, Changes};
-pub use hash::{HASH_SLOTS, hash_slot, sector_of, tag_beside};
+pub use hash::{HASH_SLOTS, hash_slot, sector_of, tag_beside, tag_of};
 pub use plan::{MoveError, Plan, move_sectors, plan, plan_around, plan_by_load};
 pub use table::{
     Change, Conflict, Durability, Keyspace, KeyspaceSettings, Member, MemberState, NameError, Profile,

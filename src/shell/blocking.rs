@@ -3,11 +3,17 @@
 //! [`Store`] drives the [`Client`] state machine with real sockets on the caller's thread. All decisions about
 //! routing and retries are the state machine's.
 
+mod keys;
+mod lifetime;
 mod lock;
+mod shared;
 mod strong;
 mod transaction;
 
+pub use keys::{Keys, Listing};
+pub use lifetime::WithTtl;
 pub use lock::Lock;
+pub use shared::SharedStore;
 pub(crate) use strong::{applied, executed};
 pub use transaction::Draft;
 
@@ -16,13 +22,15 @@ use super::clock::Clock;
 use super::net::{Net, NetEvent};
 use super::random;
 use crate::client::{
-    Answer, Call, CallId, Client, Command, Context, Entry, Error, ErrorKind, Input, Item, Options, Outcome,
-    Output, Routing, Target, Written,
+    Answer, Call, CallId, Client, Command, Context, Entry, Error, ErrorKind, Input, IntoValue, Item, Options,
+    Outcome, Output, Routing, Target, Written,
 };
 use crate::limits::REQUEST_TTL_MS;
 use crate::machine::Machine;
-use crate::types::{ClientId, Key};
+use crate::ring::Table;
+use crate::types::{ClientId, Epoch, Key};
 use crate::wire::client::{ClientReply, ClientRequest, ContactInfo};
+use crate::wire::decode_table;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -59,8 +67,10 @@ pub struct StoreOptions {
 
 /// A blocking client of one cluster. It works on the caller's thread and does nothing between calls.
 ///
-/// A key is any `AsRef<[u8]>`, such as `&str` or `&[u8]`, and is copied. A value is any `Into<Bytes>`: a
-/// `Vec<u8>`, `String` or `Bytes` is moved without a copy.
+/// A key is any `AsRef<[u8]>`, such as `&str` or `&[u8]`, and is copied. A value is any [`IntoValue`]: a
+/// reference is copied, and a `Vec<u8>`, `String` or `Bytes` is moved.
+///
+/// A store serves one thread at a time. [`SharedStore`] is for several.
 #[derive(Debug)]
 pub struct Store {
     options: StoreOptions,
@@ -150,8 +160,9 @@ impl Store {
     ///
     /// # Errors
     /// [`ErrorKind::Unknown`] means that the write may have been applied. With any other kind it was not.
-    pub fn put(&mut self, key: impl AsRef<[u8]>, value: impl Into<Bytes>) -> Result<Written, Error> {
-        let request = Call::Put { item: self.item(key, self.options.w), value: value.into(), context: None };
+    pub fn put(&mut self, key: impl AsRef<[u8]>, value: impl IntoValue) -> Result<Written, Error> {
+        let request =
+            Call::Put { item: self.item(key, self.options.w), value: value.into_value(), context: None };
         self.call(request).and_then(written)
     }
 
@@ -164,11 +175,11 @@ impl Store {
     pub fn put_with(
         &mut self,
         key: impl AsRef<[u8]>,
-        value: impl Into<Bytes>,
+        value: impl IntoValue,
         context: &Context,
     ) -> Result<Written, Error> {
         let context = Some(context.clone());
-        let request = Call::Put { item: self.item(key, self.options.w), value: value.into(), context };
+        let request = Call::Put { item: self.item(key, self.options.w), value: value.into_value(), context };
         self.call(request).and_then(written)
     }
 
@@ -204,14 +215,14 @@ impl Store {
 
     /// Writes many key-value pairs, pipelined. The results are in the order of the pairs. Two writes of the
     /// same key in one batch may be applied in either order.
-    pub fn put_many<K: AsRef<[u8]>, V: Into<Bytes>>(
+    pub fn put_many<K: AsRef<[u8]>, V: IntoValue>(
         &mut self,
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Vec<Result<Written, Error>> {
         let w = self.options.w;
         let call = |store: &Self, (key, value): (K, V)| Call::Put {
             item: store.item(key, w),
-            value: value.into(),
+            value: value.into_value(),
             context: None,
         };
         self.many(pairs, call, written)
@@ -249,12 +260,20 @@ impl Store {
     /// # Errors
     /// The server does not reply, or rejects the request.
     pub fn ask(&mut self, to: Target, request: ClientRequest) -> Result<ClientReply, Error> {
-        match self.call(Call::Ask { to, request })? {
-            Answer::Told(reply) => Ok(reply),
-            Answer::Stored { .. } | Answer::Found { .. } | Answer::Missing { .. } => {
-                Err(Error::new(ErrorKind::Refused, "the server's reply does not match the request"))
-            }
+        self.call(Call::Ask { to, request }).and_then(told)
+    }
+
+    /// Asks a server for its table.
+    pub(crate) fn table(&mut self, of: Target) -> Result<Table, Error> {
+        let reply = self.ask(of, ClientRequest::Table { known: Epoch(0) })?;
+        if let ClientReply::TableIsCurrent(_) = reply {
+            let text = "the server has no table yet: it has not joined a cluster; try again in a moment";
+            return Err(Error::new(ErrorKind::Failed, text));
         }
+        let ClientReply::Table(bytes) = reply else { return Err(unexpected(&reply)) };
+        decode_table(bytes).map_err(|error| {
+            Error::new(ErrorKind::Refused, format!("the server's table cannot be read: {error}"))
+        })
     }
 
     /// Builds an [`Item`] from the store's options, to adjust and pass to [`call`](Self::call). `quorum` is R
@@ -483,6 +502,16 @@ pub(crate) fn written(answer: Answer) -> Result<Written, Error> {
         Answer::Missing { context, by } => Ok(Written { written: false, context, by }),
         Answer::Found { .. } | Answer::Told(_) => {
             Err(Error::new(ErrorKind::Unknown, "the server's reply does not match a write"))
+        }
+    }
+}
+
+/// Converts the answer to a [`Call::Ask`].
+fn told(answer: Answer) -> Result<ClientReply, Error> {
+    match answer {
+        Answer::Told(reply) => Ok(reply),
+        Answer::Stored { .. } | Answer::Found { .. } | Answer::Missing { .. } => {
+            Err(Error::new(ErrorKind::Refused, "the server's reply does not match the request"))
         }
     }
 }

@@ -11,6 +11,7 @@ mod membership;
 mod process;
 mod reason;
 mod transaction;
+mod value;
 
 pub(crate) use borrowed::{RequestRef, WriteRef, write_found, write_stored, write_value};
 pub use command::{Action, Command, Condition, Effect, Status};
@@ -24,6 +25,7 @@ pub use transaction::{
     Comparison, InDoubt, Op, OpResult, Relation, Results, Test, Transaction, TransactionCall, TransactionId,
     TransactionReply,
 };
+pub use value::IntoValue;
 
 use super::Vitals;
 use super::codec::Writer;

@@ -12,7 +12,7 @@ pub(crate) use encoding::{
 };
 
 pub use super::time_left::TimeLeft;
-pub use proposal::{Accepted, Envelope, Motion, Proposal, Report, Vote};
+pub use proposal::{Accepted, Envelope, Motion, Proposal, Report, Vote, is_pinned};
 pub use records::{Body, Question, Questions, Record, Records};
 pub(crate) use step::Runs;
 pub use step::{

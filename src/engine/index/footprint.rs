@@ -3,8 +3,9 @@
 use super::arena::{Arena, Handle};
 use super::cache::Cache;
 use super::entry::{Actors, Entry, encode, set_slot};
-use super::shelf::{Shelf, tag_of};
+use super::shelf::Shelf;
 use crate::engine::{Kind, Location, Outline, Stored};
+use crate::ring::tag_of;
 use crate::types::{Actor, Dot, Incarnation, NodeId, Stamp};
 use crate::version::{Sibling, VersionVector};
 use bytes::Bytes;

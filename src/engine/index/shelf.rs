@@ -10,7 +10,6 @@
 use super::arena::Handle;
 use super::tree::Tree;
 use std::cmp::Ordering;
-use twox_hash::XxHash3_64;
 
 /// An empty slot. No handle is `u32::MAX`, so no used slot has this value.
 const EMPTY: u64 = u64::MAX;
@@ -26,12 +25,6 @@ pub struct Shelf {
     len: usize,
     /// The shard's hash tree. The caller updates it along with the keys.
     pub(crate) tree: Tree,
-}
-
-/// The high half of a key's XXH3-64, which orders the keys of a shard.
-#[must_use]
-pub fn tag_of(key: &[u8]) -> u32 {
-    tag_in(XxHash3_64::oneshot(key))
 }
 
 impl Shelf {
@@ -227,8 +220,10 @@ fn handle_of(slot: u64) -> Handle {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ring::tag_of;
     use proptest::prelude::*;
     use std::collections::BTreeMap;
+    use twox_hash::XxHash3_64;
 
     #[derive(Clone, Debug)]
     enum Step {

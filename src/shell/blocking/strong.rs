@@ -2,8 +2,8 @@
 
 use super::{Store, entry, unexpected};
 use crate::client::{
-    Action, Answer, Bytes, Call, ClientReply, ClientRequest, Command, Condition, Durability, Effect, Entry,
-    Error, ErrorKind, KeyspaceSettings, Lifetime, Status, Target, Written,
+    Action, Answer, Call, ClientReply, ClientRequest, Command, Condition, Durability, Effect, Entry, Error,
+    ErrorKind, IntoValue, KeyspaceSettings, Lifetime, Status, Target, Written,
 };
 use std::time::Duration;
 
@@ -48,9 +48,9 @@ impl Store {
     pub fn put_if_absent(
         &mut self,
         key: impl AsRef<[u8]>,
-        value: impl Into<Bytes>,
+        value: impl IntoValue,
     ) -> Result<Option<u64>, Error> {
-        self.change(key, Condition::Absent, Action::Put(value.into()))
+        self.change(key, Condition::Absent, Action::Put(value.into_value()))
     }
 
     /// Writes a value if the key has this [version](Entry::version). Returns the new one, or `None` if it has another.
@@ -60,10 +60,10 @@ impl Store {
     pub fn put_if_version(
         &mut self,
         key: impl AsRef<[u8]>,
-        value: impl Into<Bytes>,
+        value: impl IntoValue,
         version: u64,
     ) -> Result<Option<u64>, Error> {
-        self.change(key, Condition::Version(version), Action::Put(value.into()))
+        self.change(key, Condition::Version(version), Action::Put(value.into_value()))
     }
 
     /// Writes `new` if the key's value is `old`. Returns the new version, or `None` if the value differs or is missing.
@@ -73,10 +73,10 @@ impl Store {
     pub fn compare_and_swap(
         &mut self,
         key: impl AsRef<[u8]>,
-        old: impl Into<Bytes>,
-        new: impl Into<Bytes>,
+        old: impl IntoValue,
+        new: impl IntoValue,
     ) -> Result<Option<u64>, Error> {
-        self.change(key, Condition::Value(old.into()), Action::Put(new.into()))
+        self.change(key, Condition::Value(old.into_value()), Action::Put(new.into_value()))
     }
 
     /// Deletes a key if the condition holds. Returns whether it held.
@@ -100,8 +100,9 @@ impl Store {
     ///
     /// # Errors
     /// As for [`execute`](Self::execute), and [`ErrorKind::Conflict`] if the value would be over the limit.
-    pub fn append(&mut self, key: impl AsRef<[u8]>, suffix: impl Into<Bytes>) -> Result<u64, Error> {
-        let effect = self.execute(key, &Command::new(Condition::Always, Action::Append(suffix.into())))?;
+    pub fn append(&mut self, key: impl AsRef<[u8]>, suffix: impl IntoValue) -> Result<u64, Error> {
+        let effect =
+            self.execute(key, &Command::new(Condition::Always, Action::Append(suffix.into_value())))?;
         Ok(applied(effect)?.number.unsigned_abs())
     }
 

@@ -2,8 +2,8 @@
 
 use super::Store;
 use crate::client::{
-    Bytes, Comparison, Error, ErrorKind, InDoubt, Key, Op, Relation, Results, Transaction, TransactionCall,
-    TransactionId, TransactionReply, mismatch,
+    Bytes, Comparison, Error, ErrorKind, InDoubt, IntoValue, Key, Op, Relation, Results, Transaction,
+    TransactionCall, TransactionId, TransactionReply, mismatch,
 };
 use crate::limits::{CLOSURE_PAUSE_MS, CLOSURE_RUNS_MAX};
 use crate::shell::random;
@@ -27,7 +27,7 @@ impl Store {
     ///
     /// # Errors
     /// As for [`commit`](Self::commit).
-    pub fn put_all<K: AsRef<[u8]>, V: Into<Bytes>>(
+    pub fn put_all<K: AsRef<[u8]>, V: IntoValue>(
         &mut self,
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<u64, Error> {
@@ -170,8 +170,8 @@ impl Draft<'_> {
     }
 
     /// Writes a value at the commit.
-    pub fn put(&mut self, key: impl AsRef<[u8]>, value: impl Into<Bytes>) {
-        self.write(key, Some(value.into()));
+    pub fn put(&mut self, key: impl AsRef<[u8]>, value: impl IntoValue) {
+        self.write(key, Some(value.into_value()));
     }
 
     /// Deletes a key at the commit.

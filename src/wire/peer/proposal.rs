@@ -60,6 +60,17 @@ pub struct Envelope {
     pub bytes: Bytes,
 }
 
+impl Envelope {
+    /// The low 16 bits of the stamp while a transaction needs the register.
+    pub(crate) const PINNED: u64 = 0xffff;
+}
+
+/// Whether a transaction still needs the register whose sibling has this stamp.
+#[must_use]
+pub fn is_pinned(stamp: Stamp) -> bool {
+    stamp.0 & Envelope::PINNED == Envelope::PINNED
+}
+
 /// An owner's reply to a [`Proposal`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Vote {

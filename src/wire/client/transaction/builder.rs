@@ -3,8 +3,7 @@
 use super::{Comparison, Op, Relation, Test, Transaction};
 use crate::limits::{KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, TRANSACTION_OPS_MAX};
 use crate::types::Key;
-use crate::wire::client::{Action, Reason};
-use bytes::Bytes;
+use crate::wire::client::{Action, IntoValue, Reason};
 use std::cmp::Ordering;
 use std::time::Duration;
 
@@ -80,8 +79,8 @@ impl Comparison {
     }
 
     /// See [`Test::Value`].
-    pub fn value(key: impl AsRef<[u8]>, relation: Relation, value: impl Into<Bytes>) -> Self {
-        Self::new(key, Test::Value { relation, value: value.into() })
+    pub fn value(key: impl AsRef<[u8]>, relation: Relation, value: impl IntoValue) -> Self {
+        Self::new(key, Test::Value { relation, value: value.into_value() })
     }
 
     /// See [`Test::Number`].
@@ -108,8 +107,8 @@ impl Op {
     }
 
     /// See [`Action::Put`].
-    pub fn put(key: impl AsRef<[u8]>, value: impl Into<Bytes>) -> Self {
-        Self::new(key, Action::Put(value.into()))
+    pub fn put(key: impl AsRef<[u8]>, value: impl IntoValue) -> Self {
+        Self::new(key, Action::Put(value.into_value()))
     }
 
     /// See [`Action::Delete`].
@@ -123,8 +122,8 @@ impl Op {
     }
 
     /// See [`Action::Append`].
-    pub fn append(key: impl AsRef<[u8]>, suffix: impl Into<Bytes>) -> Self {
-        Self::new(key, Action::Append(suffix.into()))
+    pub fn append(key: impl AsRef<[u8]>, suffix: impl IntoValue) -> Self {
+        Self::new(key, Action::Append(suffix.into_value()))
     }
 
     /// Takes the key from another strong keyspace than the call's.

@@ -1,0 +1,212 @@
+//! Merges the nodes' lists of keys into one, for [`Store::keys`](super::Store::keys) and `GET /v1/keys`.
+//!
+//! Every node lists its keys page by page, ordered by sector, hash and key. A key leaves the merge once every node has
+//! been listed up to its position, so it comes once, with all its copies. The callers fetch the pages.
+
+#[cfg(test)]
+mod tests;
+
+use crate::limits::DUMP_ENTRIES_MAX;
+use crate::ring::{KeyspaceSettings, Sector, Table, tag_of};
+use crate::types::{Actor, Key, NodeId, SectorId};
+use crate::wire::client::DumpEntry;
+use crate::wire::peer::is_pinned;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The sector and the key after which a listing continues; `None` at its start.
+pub(crate) type Cursor = Option<(SectorId, Key)>;
+
+/// One page of a node's keys, and the cursor of the next page if there is one.
+pub(crate) type Page = (Vec<DumpEntry>, Cursor);
+
+/// The sort key of all listings: sector, key hash, key.
+type Position = (SectorId, u32, Key);
+
+/// A key that has a value.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct ListedKey {
+    /// The key.
+    pub key: Key,
+    /// The number of its values: more than one only after concurrent writes.
+    pub values: usize,
+    /// Their total length in bytes.
+    pub value_bytes: usize,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Merge {
+    is_strong: bool,
+    sources: BTreeMap<NodeId, Source>,
+}
+
+/// One node's keys.
+#[derive(Debug)]
+struct Source {
+    keys: VecDeque<(Position, DumpEntry)>,
+    progress: Progress,
+}
+
+#[derive(Debug)]
+enum Progress {
+    /// More keys may follow this position; `None` before the first page.
+    After(Option<Position>),
+    Complete,
+    /// The node failed for this reason. The keys listed so far are used.
+    Failed(String),
+}
+
+/// What the nodes hold of one key.
+#[derive(Debug)]
+pub(crate) struct Copies {
+    /// The copy with the latest write.
+    pub(crate) newest: DumpEntry,
+    /// Some copy has a value, or a transaction's lock, which may contain a committed one.
+    pub(crate) may_exist: bool,
+}
+
+impl Merge {
+    pub(crate) fn new(nodes: impl IntoIterator<Item = NodeId>, after: Cursor, is_strong: bool) -> Self {
+        let start = after.map(position);
+        let source =
+            |node| (node, Source { keys: VecDeque::new(), progress: Progress::After(start.clone()) });
+        Self { is_strong, sources: nodes.into_iter().map(source).collect() }
+    }
+
+    /// The pages to fetch next. Once [`pop`](Self::pop) has nothing, there are none only at the end of the listing.
+    pub(crate) fn wanted(&self) -> BTreeMap<NodeId, Cursor> {
+        let low = self.sources.iter().filter(|(_, source)| source.keys.len() < DUMP_ENTRIES_MAX / 2);
+        low.filter_map(|(&node, source)| Some((node, source.scanned()?.clone().map(cursor)))).collect()
+    }
+
+    /// Takes a node's next page. A node that fails is not asked again.
+    pub(crate) fn add(&mut self, node: NodeId, page: Result<Page, String>) {
+        if let Some(source) = self.sources.get_mut(&node) {
+            source.progress = page.and_then(|page| source.append(page)).unwrap_or_else(Progress::Failed);
+        }
+    }
+
+    /// The next key of the merged listings, unless a page must be fetched first or there is none.
+    pub(crate) fn pop(&mut self) -> Option<Copies> {
+        let fronts = self.sources.values().filter_map(|source| source.keys.front());
+        let least = fronts.map(|front| &front.0).min()?.clone();
+        if self.scanned().is_some_and(|scanned| scanned.as_ref() < Some(&least)) {
+            return None;
+        }
+        let (is_strong, mut may_exist) = (self.is_strong, false);
+        let fronts =
+            self.sources.values_mut().filter_map(|source| source.keys.pop_front_if(|it| it.0 == least));
+        let copies = fronts.map(|front| front.1).inspect(|copy| may_exist |= may_have_value(copy));
+        // The copies of a strong key are ordered by their ballots, which are their dots.
+        let newest = copies.max_by_key(|copy| {
+            copy.siblings.iter().map(|&(dot, stamp, _)| ((!is_strong).then_some(stamp), dot)).max()
+        })?;
+        Some(Copies { newest, may_exist })
+    }
+
+    /// Where a later listing must continue, once [`pop`](Self::pop) has nothing; `None` if this one has ended.
+    pub(crate) fn rest(&self) -> Cursor {
+        self.scanned()?.clone().map(cursor)
+    }
+
+    /// The nodes that failed, and why.
+    pub(crate) fn failures(&self) -> impl Iterator<Item = (NodeId, &str)> {
+        self.sources.iter().filter_map(|(&node, source)| match &source.progress {
+            Progress::Failed(why) => Some((node, why.as_str())),
+            Progress::After(_) | Progress::Complete => None,
+        })
+    }
+
+    /// Whether there are nodes, and all of them have failed.
+    pub(crate) fn have_all_failed(&self) -> bool {
+        !self.sources.is_empty() && self.failures().count() == self.sources.len()
+    }
+
+    /// Why a finished listing may lack keys, if it may. `tables` are from before and after it.
+    pub(crate) fn gap(&self, tables: (&Table, &Table), settings: KeyspaceSettings) -> Option<String> {
+        let complete =
+            self.sources.iter().filter(|(_, source)| matches!(source.progress, Progress::Complete));
+        let listed: BTreeSet<NodeId> = complete.map(|(&node, _)| node).collect();
+        let uncertain = uncertain_sectors(tables, settings, &listed);
+        let silent = tables.0.present().map(|(node, _)| node).filter(|node| !listed.contains(node));
+        let silent: Vec<String> = silent.map(|node| node.to_string()).collect();
+        let mut why = match silent.as_slice() {
+            [] => {
+                "they have moved meanwhile: try again when 'gtstore cluster transfers' shows none".to_owned()
+            }
+            silent => {
+                format!("too few owners could be asked for their keys (not node {})", silent.join(", "))
+            }
+        };
+        why.extend(self.failures().next().map(|(node, failure)| format!("; node {node}: {failure}")));
+        let sectors = tables.0.sectors.len();
+        (uncertain > 0).then(|| format!("keys may be missing: in {uncertain} of {sectors} sectors {why}"))
+    }
+
+    /// How far all nodes have been listed; `None` if none has more pages.
+    fn scanned(&self) -> Option<&Option<Position>> {
+        self.sources.values().filter_map(Source::scanned).min()
+    }
+}
+
+impl Source {
+    /// Queues a page's keys. In any other order they would leave the merge once for each node, or for ever.
+    fn append(&mut self, (entries, next): Page) -> Result<Progress, String> {
+        let keys = entries.into_iter().map(|entry| (position((entry.sector, entry.key.clone())), entry));
+        let (keys, next): (Vec<_>, _) = (keys.collect(), next.map(position));
+        let before = self.scanned().and_then(Option::as_ref);
+        let ascends = before.into_iter().chain(keys.iter().map(|key| &key.0)).is_sorted_by(|a, b| a < b);
+        if !ascends || next.as_ref().is_some_and(|next| Some(next) <= before) {
+            return Err("its keys are not in the order of this version of gtstore".to_owned());
+        }
+        self.keys.extend(keys);
+        Ok(if next.is_some() { Progress::After(next) } else { Progress::Complete })
+    }
+
+    fn scanned(&self) -> Option<&Option<Position>> {
+        match &self.progress {
+            Progress::After(position) => Some(position),
+            Progress::Complete | Progress::Failed(_) => None,
+        }
+    }
+}
+
+impl ListedKey {
+    /// A key with values of these lengths; `None` if it has none.
+    pub(crate) fn new(key: &[u8], lengths: impl Iterator<Item = usize>) -> Option<Self> {
+        let (values, value_bytes) = lengths.fold((0, 0), |(count, sum), bytes| (count + 1, sum + bytes));
+        // The key must not keep the receive buffer alive.
+        (values > 0).then(|| Self { key: Key::copy_from_slice(key), values, value_bytes })
+    }
+}
+
+fn position((sector, key): (SectorId, Key)) -> Position {
+    (sector, tag_of(&key), key)
+}
+
+fn cursor((sector, _, key): Position) -> (SectorId, Key) {
+    (sector, key)
+}
+
+fn may_have_value(copy: &DumpEntry) -> bool {
+    let is_locked = |actor, stamp| actor == Actor::default() && is_pinned(stamp);
+    copy.siblings.iter().any(|&(dot, stamp, bytes)| bytes.is_some() || is_locked(dot.actor, stamp))
+}
+
+/// Counts the sectors that fewer than N - W + 1 owners listed, where an acknowledged write may have been missed.
+/// An owner counts only if it holds the sector in both tables: otherwise it may have been listed before it
+/// received the sector or after it gave it away.
+fn uncertain_sectors(
+    (first, last): (&Table, &Table),
+    settings: KeyspaceSettings,
+    listed: &BTreeSet<NodeId>,
+) -> usize {
+    let needed = usize::from(settings.n.saturating_sub(settings.w)) + 1;
+    let is_certain = |(before, after): &(&Sector, &Sector)| {
+        let n = settings.n.into();
+        let has_kept = |node: &NodeId| after.holders(n).any(|holder| holder == *node);
+        before.holders(n).filter(|node| listed.contains(node) && has_kept(node)).count() >= needed
+    };
+    first.sectors.len() - first.sectors.iter().zip(&last.sectors).filter(is_certain).count()
+}

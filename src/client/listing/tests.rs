@@ -1,0 +1,97 @@
+//! The merge yields each key once, and knows when keys may be missing.
+
+use super::*;
+use crate::ring::Slot;
+use crate::types::{ClusterId, Dot, Epoch, Stamp};
+
+fn entry((position, has_value): (&Position, &bool)) -> DumpEntry {
+    let sibling = (Dot::default(), Stamp::default(), has_value.then_some(1));
+    DumpEntry { sector: position.0, key: position.2.clone(), siblings: vec![sibling] }
+}
+
+/// A page of three from the positions of a node's keys, each with whether it has a value.
+fn page(keys: &BTreeMap<Position, bool>, after: Cursor) -> Page {
+    let after = after.map(position);
+    let entries: Vec<_> = keys.iter().filter(|key| Some(key.0) > after.as_ref()).take(3).map(entry).collect();
+    let next = entries.last().map(|entry| (entry.sector, entry.key.clone()));
+    (entries, next)
+}
+
+#[test]
+fn each_key_comes_once_however_copies_differ_and_wherever_the_listing_is_resumed() {
+    let (mut nodes, mut wanted) = (BTreeMap::<NodeId, BTreeMap<_, _>>::new(), Vec::new());
+    for number in 0..400_u16 {
+        let key = Key::from(format!("key{number}"));
+        // All combinations of holders, and tombstones among values.
+        for node in (0..3).filter(|node| (number / 5) >> node & 1 == 1) {
+            let has_value = (number + node) % 4 != 0;
+            let at = position((SectorId(number % 5), key.clone()));
+            wanted.extend(has_value.then(|| at.clone()));
+            nodes.entry(NodeId(node.into())).or_default().insert(at, has_value);
+        }
+    }
+    wanted.sort();
+    wanted.dedup();
+    for resumes in [false, true] {
+        let (mut merge, mut keys) = (Merge::new(nodes.keys().copied(), None, false), Vec::new());
+        while !merge.wanted().is_empty() {
+            merge
+                .wanted()
+                .into_iter()
+                .for_each(|(node, after)| merge.add(node, Ok(page(&nodes[&node], after))));
+            keys.extend(std::iter::from_fn(|| merge.pop()).filter(|it| it.may_exist).map(|it| it.newest.key));
+            if resumes && merge.rest().is_some() {
+                merge = Merge::new(nodes.keys().copied(), merge.rest(), false);
+            }
+        }
+        assert!(keys.iter().eq(wanted.iter().map(|position| &position.2)));
+        assert_eq!((merge.rest(), merge.failures().count()), (None, 0));
+    }
+}
+
+#[test]
+fn a_locked_strong_key_may_exist_although_it_is_listed_without_a_value() {
+    let pinned = (0..).map(Stamp).find(|&stamp| is_pinned(stamp)).unwrap();
+    let may_exist = |node, stamp| {
+        let dot = Dot { actor: Actor { node: NodeId(node), ..Actor::default() }, seq: 1 };
+        may_have_value(&DumpEntry {
+            sector: SectorId(0),
+            key: "k".into(),
+            siblings: vec![(dot, stamp, None)],
+        })
+    };
+    assert!(may_exist(0, pinned));
+    assert!(!may_exist(0, Stamp::default()) && !may_exist(1, pinned), "tombstones, strong and eventual");
+}
+
+#[test]
+fn a_page_in_another_order_or_without_progress_is_not_merged() {
+    let mut keys = ["a", "b", "c"].map(|key| position((SectorId(1), Key::from(key))));
+    keys.sort();
+    let is_merged = |order: &[usize], next: Cursor| {
+        let mut merge = Merge::new([NodeId(1)], Some(cursor(keys[0].clone())), false);
+        merge.add(NodeId(1), Ok((order.iter().map(|&at| entry((&keys[at], &true))).collect(), next)));
+        merge.failures().count() == 0
+    };
+    assert!(is_merged(&[1, 2], None) && !is_merged(&[2, 1], None) && !is_merged(&[0, 1], None));
+    assert!(!is_merged(&[], Some(cursor(keys[0].clone()))));
+}
+
+#[test]
+fn only_owners_that_keep_their_copies_meanwhile_answer_for_a_sector() {
+    let settings = KeyspaceSettings::majority(3);
+    let listed: BTreeSet<NodeId> = (1..=6).map(NodeId).collect();
+    let table = |slots: [Slot; 3]| {
+        let sector = Sector { conf_epoch: Epoch(1), slots: slots.to_vec() };
+        Table { sectors: vec![sector], ..Table::new(ClusterId(1), 3, 1) }
+    };
+    let settled = |nodes: [u32; 3]| table(nodes.map(|node| Slot::Settled(NodeId(node))));
+    let first = settled([1, 2, 3]);
+    let uncertain = |last: &Table| uncertain_sectors((&first, last), settings, &listed);
+    assert_eq!(uncertain(&first), 0);
+    assert_eq!(uncertain(&settled([1, 4, 3])), 0);
+    assert_eq!(uncertain(&settled([1, 4, 5])), 1);
+    let moving = |old, new| Slot::Moving { old: NodeId(old), new: NodeId(new), since: Epoch(1) };
+    assert_eq!(uncertain(&table([moving(1, 4), moving(2, 5), moving(3, 6)])), 0, "all have it yet");
+    assert_eq!(uncertain_sectors((&first, &first), settings, &BTreeSet::from([NodeId(1)])), 1);
+}

@@ -1,0 +1,171 @@
+//! The methods of [`Store`] that list keys. They fetch the nodes' pages, which `client::listing` merges.
+
+use super::{Store, told, unexpected};
+use crate::client::listing::{Merge, Page};
+use crate::client::{
+    Call, ClientReply, ClientRequest, Error, ErrorKind, Intent, Key, KeyspaceId, KeyspaceSettings, ListedKey,
+    NodeId, Provenance, Reason, Target,
+};
+use crate::limits::KEY_BYTES_MAX;
+use crate::ring::Table;
+use std::collections::BTreeMap;
+
+/// The iterator of [`Store::keys`]. It ends after an error.
+#[derive(Debug)]
+#[must_use = "keys are fetched only as it is iterated"]
+pub struct Keys<'a> {
+    store: &'a mut Store,
+    listing: Listing,
+    page: std::vec::IntoIter<ListedKey>,
+}
+
+/// A listing in progress, from [`Store::listing`].
+#[derive(Debug)]
+#[must_use = "keys are fetched only by `next_page`"]
+pub struct Listing {
+    keyspace: (KeyspaceId, KeyspaceSettings),
+    prefix: Key,
+    /// The table at the start. Every write acknowledged before is on the owners that it names.
+    table: Table,
+    addrs: BTreeMap<NodeId, String>,
+    /// `None` once the listing has ended.
+    merge: Option<Merge>,
+}
+
+/// # Listing keys
+/// Keys are spread by their hash, so they come in no useful order, and a prefix does not shorten the scan.
+impl Store {
+    /// The keys of this store's keyspace that begin with `prefix`, each once. Memory use does not grow with their number.
+    ///
+    /// A key that exists during the whole listing is among them; one that is written or deleted meanwhile may be. If
+    /// too few owners could be asked to be sure of that, the last item is an error.
+    ///
+    /// ```no_run
+    /// # fn main() -> Result<(), gtstore::client::Error> {
+    /// # let mut store = gtstore::client::Store::connect("127.0.0.1:7400")?;
+    /// for listed in store.keys("cart:")? {
+    ///     println!("{:?}", listed?.key);
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// No server replies, the keyspace does not exist, or the prefix is longer than a key can be.
+    pub fn keys(&mut self, prefix: impl AsRef<[u8]>) -> Result<Keys<'_>, Error> {
+        Ok(Keys { listing: self.listing(prefix)?, store: self, page: Vec::new().into_iter() })
+    }
+
+    /// Like [`keys`](Self::keys), page by page. The store is free for other calls between the pages.
+    ///
+    /// # Errors
+    /// As for [`keys`](Self::keys).
+    pub fn listing(&mut self, prefix: impl AsRef<[u8]>) -> Result<Listing, Error> {
+        let refused = |reason| Error::refused(Intent::Read, reason, &Provenance::default());
+        if prefix.as_ref().len() > KEY_BYTES_MAX {
+            return Err(refused(Reason::KeyTooLong { max: KEY_BYTES_MAX as u32 }));
+        }
+        let table = self.table(Target::Any)?;
+        let (id, keyspace) = table
+            .keyspace(&self.options.keyspace)
+            .ok_or_else(|| Error::no_keyspace(&self.options.keyspace))?;
+        let (keyspace, addrs) = ((id, keyspace.settings), self.nodes_present()?);
+        let merge = Some(Merge::new(addrs.keys().copied(), None, id.is_strong()));
+        Ok(Listing { keyspace, prefix: Key::copy_from_slice(prefix.as_ref()), table, addrs, merge })
+    }
+
+    /// The members that reply at their addresses. Another node at a member's address does not count for it.
+    fn nodes_present(&mut self) -> Result<BTreeMap<NodeId, String>, Error> {
+        let reply = self.ask(Target::Any, ClientRequest::Status)?;
+        let ClientReply::Status(status) = reply else { return Err(unexpected(&reply)) };
+        let up: Vec<_> = status.nodes.into_iter().filter(|node| node.health.is_up()).collect();
+        let calls = up
+            .iter()
+            .map(|node| Call::Ask { to: Target::Addr(node.addr.clone()), request: ClientRequest::Status });
+        let replies = self.many(calls, |_, call| call, told);
+        let present = up.into_iter().zip(replies).filter(
+            |(node, reply)| matches!(reply, Ok(ClientReply::Status(own)) if own.observer == node.node),
+        );
+        Ok(present.map(|(node, _)| (node.node, node.addr)).collect())
+    }
+}
+
+impl Listing {
+    /// The next keys, or `None` at the end. A page may be empty if the prefix is rare. `store` is the one that began
+    /// the listing.
+    ///
+    /// # Errors
+    /// In place of the end, if keys may have been missed. The listing has then ended.
+    pub fn next_page(&mut self, store: &mut Store) -> Result<Option<Vec<ListedKey>>, Error> {
+        let Some(mut merge) = self.merge.take() else { return Ok(None) };
+        let wanted = merge.wanted();
+        if wanted.is_empty() {
+            return self.check_complete(&merge, store).map(|()| None);
+        }
+        let dump = |store: &Store, (node, after): (&NodeId, &_)| {
+            let (keyspace, prefix) = (store.options.keyspace.clone(), self.prefix.clone());
+            let request = ClientRequest::Dump { keyspace, prefix, after: Option::clone(after) };
+            Call::Ask { to: Target::Addr(self.addrs[node].clone()), request }
+        };
+        let pages = store.many(&wanted, dump, |answer| page(told(answer)?));
+        for (node, page) in wanted.into_keys().zip(pages) {
+            merge.add(node, page.map_err(|error| error.text));
+        }
+        let keys = existing(&mut merge, store);
+        self.merge = Some(merge);
+        Ok(Some(keys))
+    }
+
+    fn check_complete(&self, merge: &Merge, store: &mut Store) -> Result<(), Error> {
+        let latest = store.table(Target::Any).map_err(|error| Error {
+            text: format!("keys may be missing, if sectors have moved meanwhile: {}", error.text),
+            ..error
+        })?;
+        let (id, settings) = self.keyspace;
+        let gap = match latest.keyspace(&store.options.keyspace) {
+            Some((same, _)) if same == id => merge.gap((&self.table, &latest), settings),
+            Some(_) | None => {
+                Some("keys may be missing: the keyspace was deleted or renamed meanwhile".to_owned())
+            }
+        };
+        gap.map_or(Ok(()), |text| Err(Error::new(ErrorKind::Failed, text)))
+    }
+}
+
+impl Iterator for Keys<'_> {
+    type Item = Result<ListedKey, Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        while self.page.len() == 0 {
+            match self.listing.next_page(self.store).transpose()? {
+                Ok(page) => self.page = page.into_iter(),
+                Err(error) => return Some(Err(error)),
+            }
+        }
+        self.page.next().map(Ok)
+    }
+}
+
+fn page(reply: ClientReply) -> Result<Page, Error> {
+    let ClientReply::Dump { entries, next } = reply else { return Err(unexpected(&reply)) };
+    Ok((entries, next))
+}
+
+/// The merged keys that have a value. Where the copies leave that open, a read by quorum decides.
+fn existing(merge: &mut Merge, store: &mut Store) -> Vec<ListedKey> {
+    let (mut keys, mut doubtful) = (Vec::new(), Vec::new());
+    while let Some(copies) = merge.pop() {
+        let lengths = copies.newest.siblings.iter().filter_map(|sibling| Some(sibling.2? as usize));
+        match ListedKey::new(&copies.newest.key, lengths) {
+            Some(listed) => keys.push(listed),
+            None => doubtful.extend(copies.may_exist.then_some(copies.newest.key)),
+        }
+    }
+    for (key, read) in doubtful.iter().zip(store.get_many(&doubtful)) {
+        keys.extend(match read {
+            Ok(entry) => ListedKey::new(key, entry.values.iter().map(|version| version.value.len())),
+            // A caller that reads the key meets the error. It would not notice a key that is left out.
+            Err(_) => ListedKey::new(key, std::iter::once(0)),
+        });
+    }
+    keys
+}
