@@ -1,5 +1,5 @@
-//! Splits typed text into words as sh does: blanks, single and double quotes, backslashes. Used by the interactive
-//! shell and by the syntax of transactions.
+//! Splits typed text into words as sh does: blanks, single and double quotes, backslashes (POSIX, XCU 2.2). Nothing
+//! is expanded. Used by the interactive shell and by the syntax of transactions.
 
 use std::iter::Peekable;
 use std::str::CharIndices;
@@ -31,7 +31,10 @@ fn split(all: &str, is_script: bool) -> Result<Vec<Word<'_>>, String> {
     let (mut words, mut letters) = (Vec::new(), all.char_indices().peekable());
     while let Some(&(start, first)) = letters.peek() {
         let mut text = String::new();
-        if is_blank(first) {
+        if all[start..].starts_with("\\\n") {
+            letters.nth(1);
+            continue;
+        } else if is_blank(first) {
             letters.next();
             continue;
         } else if is_script && first == '#' {
@@ -44,7 +47,10 @@ fn split(all: &str, is_script: bool) -> Result<Vec<Word<'_>>, String> {
             {
                 match letter {
                     '\'' | '"' => read_quoted(&mut letters, letter, &mut text)?,
-                    '\\' => text.push(letters.next().ok_or("nothing after the last backslash")?.1),
+                    '\\' => match letters.next().ok_or("nothing after the last backslash")?.1 {
+                        '\n' => {}
+                        escaped => text.push(escaped),
+                    },
                     other => text.push(other),
                 }
             }
@@ -66,7 +72,8 @@ fn read_quoted(
         match next()? {
             end if end == quote => return Ok(()),
             '\\' if quote == '"' => match next()? {
-                escaped @ ('"' | '\\') => text.push(escaped),
+                escaped @ ('"' | '\\' | '$' | '`') => text.push(escaped),
+                '\n' => {}
                 other => text.extend(['\\', other]),
             },
             other => text.push(other),
@@ -86,6 +93,8 @@ mod tests {
     fn lines_are_split_as_sh_does() {
         let split = |line| texts(of_line(line));
         assert_eq!(split("put k 'a b' \"c \\\" d\" e\\ f"), ["put", "k", "a b", "c \" d", "e f"]);
+        assert_eq!(split(r#""\$5 \` \n" '\$' \$"#), ["$5 ` \\n", "\\$", "$"]);
+        assert_eq!(split("a\\\nb \\\n \"c\\\nd\""), ["ab", "cd"]);
         assert_eq!(split("put k ''"), ["put", "k", ""]);
         assert_eq!(split("put k;1 #é"), ["put", "k;1", "#é"]);
         assert_eq!(split("  "), Vec::<String>::new());
