@@ -5,7 +5,7 @@
 //! | `user_N`, `post_N` | a name, a text |
 //! | `all_users` | `user_13,user_14,` |
 //! | `user_N_posts` | `post_59,post_1,` |
-//! | `post_N_author` | `user_13`. Not in the original, which searched all lists for a deleted post |
+//! | `post_N_author` | `user_13`. It spares searching all lists for a deleted post |
 
 use crate::client::{Bytes, Draft, Error, Store};
 use crate::limits::TRANSACTION_KEYS_MAX;

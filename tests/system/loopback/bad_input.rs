@@ -209,7 +209,7 @@ fn keys_and_values_over_the_limit_are_refused_by_name_and_those_at_it_are_stored
 }
 
 #[test]
-fn the_assignments_profile_has_its_own_limits() {
+fn the_gtstore_profile_has_its_own_limits() {
     let mut cluster = Cluster::of(1, 1, 64, &["--profile", "gtstore"]);
     check_limits(&cluster, 20, 1000);
     // They are the cluster's, not a process's: a node that joins later, and all that start again.

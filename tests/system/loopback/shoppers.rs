@@ -1,4 +1,4 @@
-//! The original assignment's client driver: shoppers who read a cart, add an item, and store it
+//! Shoppers who read a cart, add an item, and store it
 //! back, all at once and while a node dies.
 
 use crate::common::cluster::Cluster;

@@ -1,4 +1,4 @@
-//! The original assignment's traces: put, get and overwrite a few keys, through different nodes.
+//! Short sessions: put, get and overwrite a few keys, through different nodes.
 
 use crate::common::cluster::Cluster;
 use gtstore::client::Store;
