@@ -473,6 +473,14 @@ pub const LOCK_POLL_MS: (u64, u64) = (5, 100);
 /// With `fastest` routing, one in this many requests goes to a random owner.
 pub const CLIENT_EXPLORE_ONE_IN: u64 = 32;
 
+/// Longest wait between two looks for Ctrl-C. The signal usually ends a wait itself, but may come just before it.
+pub const INTERRUPT_POLL: Duration = Duration::from_millis(100);
+/// Longest line read from a terminal without a line editor, in bytes. Linux itself cuts lines at 4096.
+pub const TYPED_LINE_BYTES_MAX: usize = 64 << 10;
+/// Keys that `gtstore keys` sorts in memory: at most 100 MiB. More are printed in the order in which they come.
+pub const KEYS_SORTED_MAX: usize = 100_000;
+/// Timeout of a request that only improves a hint, such as the keyspaces for Tab, in milliseconds. The user waits.
+pub const HINT_TIMEOUT_MS: u32 = 500;
 /// Longest line of an imported file, in bytes: the largest key and value, with every byte escaped to six in JSON,
 /// and some slack. A longer line means the wrong kind of file, and may never end.
 pub const IMPORT_LINE_BYTES_MAX: usize = 8 << 20;

@@ -12,7 +12,7 @@ fn main() -> ExitCode {
         Err(arg) => {
             say(format_args!(
                 "gtstore: the argument {arg:?} is not UTF-8 text; \
-                 keys and values of any bytes go through `gtstore import`"
+                 name such a key as in --escaped 'a\\xff', and give such a value with --file"
             ));
             ExitCode::from(2)
         }

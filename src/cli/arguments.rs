@@ -1,7 +1,9 @@
 //! Reads a command's positional arguments and option values, with a usage error for each way they can be wrong.
 
 use super::exit::Failure;
+use crate::client::Key;
 use crate::shell::args;
+use crate::text::unescaped;
 use getopts::Matches;
 use std::fmt::Display;
 use std::str::FromStr;
@@ -20,7 +22,7 @@ pub(super) struct Arguments<'a> {
 impl Arguments<'_> {
     /// The usage error that shows the command's synopsis.
     pub(super) fn wrong(&self) -> Failure {
-        Failure::usage_of(self.name, &format!("usage: gtstore {} {}", self.name, self.usage))
+        Failure::usage_of(self.name, format!("usage: gtstore {} {}", self.name, self.usage).trim_end())
     }
 
     /// Requires that there are no positional arguments.
@@ -37,6 +39,31 @@ impl Arguments<'_> {
     /// Requires at least one positional argument.
     pub(super) fn some(&self) -> Result<&[String], Failure> {
         if self.words.is_empty() { Err(self.wrong()) } else { Ok(self.words) }
+    }
+
+    /// A word as a key. With `--escaped` it is read as `keys` prints it, so that any bytes can be named.
+    pub(super) fn key(&self, word: &str) -> Key {
+        if self.has("escaped") {
+            unescaped(word.as_bytes()).into()
+        } else {
+            Key::copy_from_slice(word.as_bytes())
+        }
+    }
+
+    /// Requires a key and exactly `N` more positional arguments.
+    pub(super) fn key_and<const N: usize>(&self) -> Result<(Key, [String; N]), Failure> {
+        let (key, words) = self.words.split_first().ok_or_else(|| self.wrong())?;
+        Ok((self.key(key), Arguments { words, ..*self }.exactly()?))
+    }
+
+    /// Requires a key as the only positional argument.
+    pub(super) fn only_key(&self) -> Result<Key, Failure> {
+        self.key_and().map(|(key, [])| key)
+    }
+
+    /// Requires one or more keys.
+    pub(super) fn keys(&self) -> Result<Vec<Key>, Failure> {
+        Ok(self.some()?.iter().map(|word| self.key(word)).collect())
     }
 
     /// Whether the option was given.

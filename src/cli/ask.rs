@@ -2,8 +2,9 @@
 //!
 //! This module only sends and waits. [`survey`] decides whom to ask and reads the replies.
 
-use super::exit::{Exit, Failure};
-use crate::client::{CallId, Error, ErrorKind, Store, Target};
+use super::exit::Failure;
+use super::suggest;
+use crate::client::{CallId, Error, ErrorKind, Reason, Store, Target};
 use crate::report::survey::{self, Page, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
 use crate::ring::{Keyspace, KeyspaceSettings, Table};
 use crate::shell::blocking::unexpected;
@@ -46,15 +47,24 @@ pub(crate) fn dump_page(
 pub(crate) fn settings_in(table: &Table, store: &Store) -> Result<KeyspaceSettings, Failure> {
     let options = store.options();
     let name = &options.keyspace;
-    let Some((_, Keyspace { settings, .. })) = table.keyspace(name) else {
-        let text = format!("there is no keyspace {name:?}; see `gtstore keyspace list`");
-        return Err(Failure::new(Exit::Usage, text));
-    };
+    let (_, Keyspace { settings, .. }) =
+        table.keyspace(name).ok_or_else(|| suggest::keyspace(table, name))?;
     if options.r > settings.n || options.w > settings.n {
         let text = format!("-r and -w are at most {}, the copies that the keyspace has of a key", settings.n);
         return Err(Failure::usage(text));
     }
     Ok(*settings)
+}
+
+/// Makes a refusal about a keyspace name it, which a node's reply cannot. `names` are those that the command used.
+pub(crate) fn name_keyspace(store: &mut Store, names: &[&str], failure: Failure) -> Failure {
+    let must_be_strong = match failure.cause.as_ref().and_then(|cause| cause.reason) {
+        Some(Reason::UnknownKeyspace) => false,
+        Some(Reason::NOT_STRONG) => true,
+        Some(_) | None => return failure,
+    };
+    let table = ask_table(store).ok();
+    table.and_then(|table| suggest::wrong_keyspace(&table, names, must_be_strong)).unwrap_or(failure)
 }
 
 /// Asks one server.

@@ -1,4 +1,4 @@
-//! The table of commands. Parsing, the check for misplaced options, help and completion all read it.
+//! The table of commands. Parsing, the check for misplaced options, help, man pages and completion read it.
 //!
 //! A new command needs a [`Spec`] in one of the sections, a variant of [`Command`], and an arm in `execute`.
 
@@ -6,27 +6,26 @@ mod cluster;
 mod keys;
 mod membership;
 mod strong;
+mod tools;
 mod transactions;
 mod trying;
 
 pub(super) use membership::CLUSTER_HELP;
-pub(super) use trying::PROCESSES;
+pub(super) use trying::{PROCESS_COMMANDS, PROCESSES};
 
 use super::arguments::Arguments;
 use super::exit::Failure;
 use super::options::Command;
 
 /// All commands, under the headings of `gtstore help`.
-pub(super) const COMMANDS: [(&str, &[Spec]); 7] = [
+pub(super) const COMMANDS: [(&str, &[Spec]); 8] = [
     ("Keys", keys::COMMANDS),
-    (
-        "Keys of strong keyspaces (also: put --if-absent, put --if-version, del --must-exist)",
-        strong::COMMANDS,
-    ),
+    ("In strong keyspaces (also: put --if-absent, --if-version, del --must-exist)", strong::COMMANDS),
     ("Transactions, in strong keyspaces (also: mget --all)", transactions::COMMANDS),
     ("Cluster", cluster::COMMANDS),
     ("Growing, shrinking, replacing ('gtstore help cluster')", membership::COMMANDS),
     ("Trying out", trying::COMMANDS),
+    ("Completion and manual", tools::COMMANDS),
     ("Short forms", keys::SHORT_FORMS),
 ];
 
@@ -40,7 +39,9 @@ pub(super) const GLOBAL_OPTIONS: [Opt; 6] = [
     flag("version").or("V"),
 ];
 
-const KEYSPACE: Opt = value("keyspace").or("k");
+pub(super) const KEYSPACE: Opt = value("keyspace").or("k");
+const ESCAPED: Opt = flag("escaped");
+const YES: Opt = flag("yes").or("y");
 const STRICT: Opt = flag("strict");
 const TTL: Opt = value("ttl");
 const IF_VERSION: Opt = value("if-version");
@@ -116,11 +117,25 @@ pub(super) fn all() -> impl Iterator<Item = &'static Spec> {
     COMMANDS.into_iter().flat_map(|(_, specs)| specs)
 }
 
-/// Whether an option, typed with its dashes, is followed by its value.
-pub(super) fn is_followed_by_value(typed: &str) -> bool {
-    let (long, short) = (typed.strip_prefix("--"), typed.strip_prefix('-'));
-    let mut options = all().flat_map(|spec| spec.options).chain(&GLOBAL_OPTIONS);
-    options.any(|option| option.takes_value && (long == Some(option.long) || short == Some(option.short)))
+/// Every option, some of them several times.
+pub(super) fn options() -> impl Iterator<Item = &'static Opt> {
+    all().flat_map(|spec| spec.options).chain(&GLOBAL_OPTIONS)
+}
+
+/// The option that was typed, with its dashes, if the next word is its value.
+pub(super) fn option_before_value(typed: &str) -> Option<&'static Opt> {
+    let name = typed.strip_prefix("--").or(typed.strip_prefix('-')).filter(|name| !name.is_empty())?;
+    let is_it = |option: &Opt| option.short == name || option.long == name && typed.starts_with("--");
+    options().find(|option| option.takes_value && is_it(option))
+}
+
+/// The first words of [`PROCESS_COMMANDS`].
+pub(super) fn process_words() -> impl Iterator<Item = &'static str> {
+    PROCESS_COMMANDS.iter().filter_map(|form| form.split(' ').next())
+}
+
+pub(super) fn is_process_command(word: &str) -> bool {
+    process_words().any(|known| known == word)
 }
 
 /// The words that start a command, for completion.
@@ -143,7 +158,7 @@ mod tests {
     #[test]
     fn commands_that_share_an_option_declare_it_alike() {
         let mut seen = BTreeMap::new();
-        for option in all().flat_map(|spec| spec.options).chain(&GLOBAL_OPTIONS) {
+        for option in options() {
             assert_eq!(*seen.entry(option.name()).or_insert(option), option);
         }
     }

@@ -1,10 +1,13 @@
 //! Dispatches a parsed command to its implementation, for the command line and the interactive shell alike.
 
+use super::ask::name_keyspace;
 use super::cluster::{dump, health, heat, hints, keyspace, membership, query, repair, ring, status};
 use super::exit::{CommandResult, Exit, Failure};
 use super::files::{export, import};
-use super::keys::{self, siblings, strong, trace};
-use super::options::{ClusterAction, Command, Globals};
+use super::interrupt::{self, Muted};
+use super::keys::{self, delete, list, print_conflict, siblings, strong, trace};
+use super::options::{ClusterAction, Command, Format, Globals};
+use super::screen::Wrapped;
 use super::stdout::Messages;
 use super::transaction::{self, prepared};
 use crate::client::{self, Action, Store};
@@ -17,10 +20,39 @@ pub(super) fn execute(
     out: &mut dyn Write,
     command: &Command,
 ) -> CommandResult {
+    let out = &mut Muted(out);
     let out: &mut dyn Write = if prints_messages(command) { &mut Messages(out) } else { out };
-    let done = dispatch(store, globals, out, command);
+    let wraps = globals.format == Format::Table && prints_prose(command);
+    let out: &mut dyn Write = if wraps { &mut Wrapped::new(out) } else { out };
+    let done = dispatch(store, globals, out, command).or_else(|failure| {
+        if globals.format == Format::Json {
+            print_conflict(out, command.key(), &failure)?;
+        }
+        let keyspace = store.options().keyspace.clone();
+        Err(name_keyspace(store, &[&keyspace], failure))
+    });
     let flushed = out.flush();
+    if interrupt::is_raised() && !done.as_ref().is_err_and(|failure| failure.exit == Exit::Interrupted) {
+        let writes = prints_messages(command) && *command != Command::Health;
+        let text =
+            if writes { "interrupted; what was already sent may have been applied" } else { "interrupted" };
+        return Err(Failure::new(Exit::Interrupted, text));
+    }
     done.and_then(|()| Ok(flushed?))
+}
+
+/// Whether the output is sentences and tables, which are wrapped for a terminal. Keys and values never are.
+fn prints_prose(command: &Command) -> bool {
+    !matches!(
+        command,
+        Command::Get { .. }
+            | Command::ShortGet { .. }
+            | Command::GetMany { .. }
+            | Command::GetAll { .. }
+            | Command::Keys { .. }
+            | Command::Dump { node: Some(_) }
+            | Command::Export { .. }
+    )
 }
 
 /// Whether the exit code is the command's result, and its output only tells of it.
@@ -39,6 +71,8 @@ fn prints_messages(command: &Command) -> bool {
             | Command::TracePut { .. }
             | Command::PutAll { .. }
             | Command::Delete { .. }
+            | Command::DeleteMany { .. }
+            | Command::DeletePrefix { .. }
             | Command::Strong { .. }
             | Command::Resolve { .. }
             | Command::Transaction { .. }
@@ -61,9 +95,13 @@ fn dispatch(store: &mut Store, globals: &Globals, out: &mut dyn Write, command: 
             strong::run(store, globals, out, key, &client::Command::new(condition.clone(), put))
         }
         Command::Strong { key, command } => strong::run(store, globals, out, key, command),
-        Command::GetLocal { key } => keys::get_local(store, globals, out, key),
-        Command::Get { key } => keys::get(store, globals, out, key),
-        Command::Delete { key } => keys::delete(store, globals, out, key),
+        Command::Get { key, is_local, file } => {
+            keys::get(store, globals, out, key, *is_local, file.as_deref())
+        }
+        Command::Keys { prefix } => list::keys(store, globals, out, prefix),
+        Command::Delete { key } => delete::one(store, globals, out, key),
+        Command::DeleteMany { keys } => delete::many(store, globals, out, keys),
+        Command::DeletePrefix { prefix, yes } => delete::by_prefix(store, globals, out, prefix, *yes),
         Command::GetMany { keys } => keys::get_many(store, globals, out, keys),
         Command::GetAll { keys } => transaction::get_all(store, globals, out, keys),
         Command::PutAll { pairs } => transaction::put_all(store, globals, out, pairs),
@@ -91,16 +129,11 @@ fn dispatch(store: &mut Store, globals: &Globals, out: &mut dyn Write, command: 
         Command::TracePut { key, value } => trace::put(store, globals, out, key, value),
         Command::KeyspaceCreate(new) => keyspace::create(store, globals, out, new),
         Command::KeyspaceList => keyspace::list(store, globals, out),
-        // Leaving the shell of a dev cluster would end that cluster.
-        Command::HealthWatch => {
-            let text = "it watches until Ctrl-C, which has another meaning in the shell: look once with 'health', or \
-                        type this in another terminal:";
-            let program = std::env::args().next().unwrap_or_else(|| "gtstore".to_owned());
-            let addrs = store.options().addrs.join(",");
-            Err(Failure::new(Exit::Usage, format!("{text}\n  {program} health --watch -m {addrs}")))
-        }
-        Command::Shell(_) | Command::Dev(_) | Command::Lock(_) => {
-            Err(Failure::usage("run this in another terminal, not inside the shell"))
-        }
+        Command::HealthWatch => health::watch(store, globals, out),
+        Command::Shell(_)
+        | Command::Dev(_)
+        | Command::Lock(_)
+        | Command::Completions(_)
+        | Command::Manual(_) => Err(Failure::usage("run this in another terminal, not inside the shell")),
     }
 }

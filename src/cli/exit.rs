@@ -1,6 +1,7 @@
 //! Exit codes, and the failures that map to them.
 
-use crate::client::{Error, ErrorKind, Reason};
+use super::screen::{Screen, Style};
+use crate::client::{Error, ErrorKind};
 use crate::shell::console::say;
 use std::fmt;
 use std::io;
@@ -25,6 +26,8 @@ pub(crate) enum Exit {
     Conflict,
     /// 7: `health` found a problem.
     NotWell,
+    /// 130: Ctrl-C ended it.
+    Interrupted,
     /// 141: the reader closed our output. Shells report this code for programs that die of SIGPIPE.
     NoReader,
     /// The code given to `exit CODE` in the shell, or that of the command under `lock`.
@@ -42,6 +45,7 @@ impl Exit {
             Exit::Unknown => 5,
             Exit::Conflict => 6,
             Exit::NotWell => 7,
+            Exit::Interrupted => 130,
             Exit::NoReader => 141,
             Exit::Asked(code) => code,
         }
@@ -55,6 +59,8 @@ pub(crate) struct Failure {
     pub(crate) exit: Exit,
     /// The message for standard error; empty if the failure has been reported already.
     pub(crate) text: String,
+    /// The error of the call that failed, if it was one.
+    pub(crate) cause: Option<Box<Error>>,
 }
 
 /// The result of a command.
@@ -63,7 +69,7 @@ pub(crate) type CommandResult = Result<(), Failure>;
 impl Failure {
     /// A failure with this exit code and message.
     pub(crate) fn new(exit: Exit, text: impl Into<String>) -> Self {
-        Self { exit, text: text.into() }
+        Self { exit, text: text.into(), cause: None }
     }
 
     /// A command line that cannot be understood.
@@ -78,9 +84,7 @@ impl Failure {
 
     /// A failed call, prefixed with the operation.
     pub(crate) fn of(what: &str, error: &Error) -> Self {
-        let advice =
-            if error.reason == Some(Reason::NOT_STRONG) { ", and choose it with -k NAME" } else { "" };
-        Self::new(exit_of(error), format!("{what}: {error}{advice}"))
+        Self { text: format!("{what}: {error}"), ..error.clone().into() }
     }
 }
 
@@ -109,7 +113,7 @@ impl From<Exit> for ExitCode {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        Self::new(exit_of(&error), error.to_string())
+        Self { exit: exit_of(&error), text: error.to_string(), cause: Some(Box::new(error)) }
     }
 }
 
@@ -132,13 +136,15 @@ impl fmt::Display for Failure {
 /// Prints a failure on standard error.
 pub(crate) fn tell(failure: &Failure) {
     if !failure.text.is_empty() {
-        say(format_args!("gtstore: {failure}"));
+        let screen = Screen::stderr();
+        say(screen.wrap(&format!("{} {failure}", screen.paint(Style::Bad, "gtstore:"))));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::Reason;
     use crate::types::NodeId;
 
     #[test]

@@ -7,9 +7,9 @@
 //! |---|---|
 //! | `commands` | the table of commands: names, options, argument parsers, help texts |
 //! | `parse`, `arguments`, `options` | turning a command line into a `Command` |
-//! | `help` | `gtstore help` |
+//! | `help`, `complete`, `suggest` | help and man pages; Tab; "did you mean" |
 //! | `execute` | dispatch of a `Command` |
-//! | `keys` | put, get, del, siblings, trace, and the commands of strong keyspaces |
+//! | `keys` | put, get, keys, del, siblings, trace, and the commands of strong keyspaces |
 //! | `files` | import, export, and their formats |
 //! | `transaction` | mput, mget --all, txn and its syntax, tx |
 //! | `lock` | a program that runs under a lock |
@@ -18,6 +18,7 @@
 //! | `repl`, `words` | the interactive shell, and how it splits a line |
 //! | `sharded` | the words of the sharded store, for that shell |
 //! | `stdout` | standard output, and what follows when it cannot be written |
+//! | `screen`, `terminal`, `interrupt` | widths and colours; questions; Ctrl-C |
 //! | `ask` | requests about the cluster |
 //! | `output`, `progress`, `exit` | tables and JSON; progress bars; exit codes |
 
@@ -25,11 +26,13 @@ mod arguments;
 mod ask;
 mod cluster;
 mod commands;
+mod complete;
 mod dev;
 mod execute;
 mod exit;
 mod files;
 mod help;
+mod interrupt;
 mod keys;
 mod lock;
 mod options;
@@ -37,18 +40,21 @@ mod output;
 mod parse;
 mod progress;
 mod repl;
+mod screen;
 mod sharded;
 mod stdout;
+mod suggest;
+mod terminal;
 mod transaction;
 mod words;
 
 use crate::client::{ErrorKind, Store};
 use crate::shell::{args, console};
-use cluster::health;
 use execute::execute;
 use exit::{CommandResult, Exit, Failure, exit_of, tell};
 use options::{Command, Globals, MANAGER_VARIABLE};
 use parse::{Parsed, parse};
+use screen::Screen;
 use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
@@ -76,6 +82,9 @@ pub fn main(args: &[String]) -> ExitCode {
         Err(failure) => {
             let _ = Messages(&mut out).flush();
             tell(&failure);
+            if failure.exit == Exit::Interrupted {
+                interrupt::end_process();
+            }
             failure.exit.into()
         }
     }
@@ -94,11 +103,16 @@ fn inherited() -> Result<Globals, Failure> {
 }
 
 fn run(args: &[String], inherited: &Globals, out: &mut dyn Write) -> CommandResult {
+    if let [word, line] = args
+        && word == complete::REQUEST
+    {
+        return complete::print(out, inherited, line);
+    }
     match parse(args, inherited)? {
-        Parsed::Help(about) => Ok(out.write_all(help::text(about.as_deref())?.as_bytes())?),
-        Parsed::Version => Ok(writeln!(out, "gtstore {}", env!("CARGO_PKG_VERSION"))?),
+        Parsed::Help(about) => Ok(out.write_all(help::text(Screen::stdout(), about.as_deref())?.as_bytes())?),
+        Parsed::Version(format) => help::version(out, format),
         Parsed::Nothing => {
-            console::show(help::text(None)?);
+            console::show(help::text(Screen::stderr(), None)?);
             Err(Failure::new(Exit::Usage, ""))
         }
         Parsed::Run(globals, command) => start(&globals, &command, out),
@@ -107,19 +121,21 @@ fn run(args: &[String], inherited: &Globals, out: &mut dyn Write) -> CommandResu
 
 /// Runs a command outside the interactive shell, where it may take over the terminal.
 fn start(globals: &Globals, command: &Command, out: &mut dyn Write) -> CommandResult {
-    if let Command::Dev(options) = command {
-        return dev::run(globals, options, out);
+    match command {
+        Command::Dev(options) => return dev::run(globals, options, out),
+        Command::Completions(script) => return Ok(out.write_all(script.as_bytes())?),
+        Command::Manual(dir) => return help::man::run(out, dir.as_deref()),
+        Command::Lock(_) if !lock::is_holder() => return lock::supervise(),
+        _ => {}
     }
-    if matches!(command, Command::Lock(_)) && !lock::is_holder() {
-        return lock::supervise();
+    let mut store = interrupt::open_store(globals.store.clone())?;
+    // A watch outlasts a cluster that does not answer.
+    if *command != Command::HealthWatch {
+        meet(&mut store)?;
     }
-    let mut store = Store::open(globals.store.clone())?;
-    if *command == Command::HealthWatch {
-        return health::watch(&mut store, globals, out);
-    }
-    meet(&mut store)?;
     if let Command::Lock(locked) = command {
-        return lock::hold(&mut store, locked);
+        let held = lock::hold(&mut store, locked);
+        return held.map_err(|failure| ask::name_keyspace(&mut store, &[&globals.store.keyspace], failure));
     }
     if let Command::Shell(vocabulary) = command {
         return repl::run(store, globals, out, *vocabulary, None);

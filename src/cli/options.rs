@@ -4,7 +4,7 @@ mod cluster;
 
 pub(crate) use cluster::{Balance, ClusterAction, Named, Typed};
 
-use crate::client::{self, Condition, Context, StoreOptions};
+use crate::client::{self, Condition, Context, Key, StoreOptions};
 use crate::ring::{Conflict, Durability, Profile};
 use std::str::FromStr;
 use std::time::Duration;
@@ -47,41 +47,53 @@ pub(crate) struct Globals {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Command {
     Put {
-        key: String,
+        key: Key,
         value: String,
     },
     /// `put KEY --file PATH`.
     PutFile {
-        key: String,
+        key: Key,
         path: String,
         condition: Option<Condition>,
     },
     /// An atomic operation on a key of a strong keyspace.
     Strong {
-        key: String,
+        key: Key,
         command: client::Command,
     },
     Lock(Locked),
-    /// `get KEY --local`.
-    GetLocal {
-        key: String,
-    },
     Get {
-        key: String,
+        key: Key,
+        /// Whether one owner's copy is enough.
+        is_local: bool,
+        /// Where the value is written instead of being printed.
+        file: Option<String>,
     },
     Delete {
-        key: String,
+        key: Key,
+    },
+    DeleteMany {
+        keys: Vec<Key>,
+    },
+    /// `del --prefix`, or `del --all` with an empty one.
+    DeletePrefix {
+        prefix: Key,
+        /// Whether the question is answered already.
+        yes: bool,
+    },
+    Keys {
+        prefix: Key,
     },
     GetMany {
-        keys: Vec<String>,
+        keys: Vec<Key>,
     },
     /// `mget --all`.
     GetAll {
-        keys: Vec<String>,
+        keys: Vec<Key>,
     },
     /// `mput`.
     PutAll {
-        pairs: Vec<(String, String)>,
+        pairs: Vec<(Key, String)>,
     },
     /// `txn`.
     Transaction {
@@ -96,20 +108,20 @@ pub(crate) enum Command {
         commits: bool,
     },
     Siblings {
-        key: String,
+        key: Key,
     },
     Resolve {
-        key: String,
+        key: Key,
         choice: Choice,
     },
     /// The short form `--put K --val V`.
     ShortPut {
-        key: String,
+        key: Key,
         value: String,
     },
     /// The short form `--get K`.
     ShortGet {
-        key: String,
+        key: Key,
     },
     Import {
         file: String,
@@ -120,7 +132,7 @@ pub(crate) enum Command {
         format: Option<FileFormat>,
     },
     Owners {
-        key: String,
+        key: Key,
     },
     Dump {
         node: Option<u32>,
@@ -137,16 +149,20 @@ pub(crate) enum Command {
     Cluster(ClusterAction),
     Query,
     TraceGet {
-        key: String,
+        key: Key,
     },
     TracePut {
-        key: String,
+        key: Key,
         value: String,
     },
     KeyspaceCreate(NewKeyspace),
     KeyspaceList,
     Shell(Vocabulary),
     Dev(DevOptions),
+    /// `completions SHELL`, with that shell's script.
+    Completions(&'static str),
+    /// `man [DIR]`.
+    Manual(Option<String>),
 }
 
 /// Where the text of a transaction is.
@@ -226,10 +242,34 @@ pub(crate) struct DevOptions {
     pub(crate) data_dir: Option<String>,
     /// Passed to each node as typed.
     pub(crate) cache_bytes: Option<String>,
+    /// Options about HTTP, passed to every server as typed.
+    pub(crate) http_args: Vec<String>,
     /// Whether the OS chooses all ports.
     pub(crate) any_ports: bool,
     pub(crate) shell: bool,
     pub(crate) vocabulary: Vocabulary,
+}
+
+impl Command {
+    /// The key that the command writes, if it is just one.
+    pub(crate) fn key(&self) -> Option<&Key> {
+        let (Command::Put { key, .. }
+        | Command::PutFile { key, .. }
+        | Command::ShortPut { key, .. }
+        | Command::TracePut { key, .. }
+        | Command::Delete { key }
+        | Command::Strong { key, .. }
+        | Command::Resolve { key, .. }) = self
+        else {
+            return None;
+        };
+        Some(key)
+    }
+
+    /// Whether the command takes its data from standard input.
+    pub(crate) fn reads_stdin(&self) -> bool {
+        matches!(self, Command::PutFile { path: file, .. } | Command::Import { file, .. } if file == "-")
+    }
 }
 
 impl Default for Globals {

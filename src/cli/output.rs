@@ -1,6 +1,7 @@
 //! Output formats: tables, tab-separated rows and JSON.
 
 use super::options::Format;
+use super::screen::{Screen, Style, width, wrap};
 pub(crate) use crate::report::json::{json_provenance, json_version, object};
 use crate::text::escaped;
 use comfy_table::{CellAlignment, Table};
@@ -8,21 +9,92 @@ use serde_json::Value;
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
 
-/// A borderless table with two spaces between columns. `right` lists the right-aligned columns.
+/// Blanks between two columns.
+const GAP: usize = 2;
+/// The narrowest column into which text is wrapped.
+const WRAPPED_MIN: usize = 16;
+
+/// A borderless table for standard output. `right` lists the right-aligned columns.
 pub(crate) fn table(headings: &[&str], right: &[usize], rows: Vec<Vec<String>>) -> String {
-    let mut table = Table::new();
-    table.load_style(comfy_table::presets::NOTHING);
-    table.set_header(headings.to_vec());
-    for row in rows {
-        table.add_row(row);
-    }
-    for (at, column) in table.column_iter_mut().enumerate() {
-        column.set_padding((0, 2));
-        if right.contains(&at) {
-            column.set_cell_alignment(CellAlignment::Right);
+    table_sparing(headings, right, rows, &[])
+}
+
+/// A [`table`] whose `spare` columns may be left out, in this order, where the terminal is too narrow.
+pub(crate) fn table_sparing(
+    headings: &[&str],
+    right: &[usize],
+    rows: Vec<Vec<String>>,
+    spare: &[&str],
+) -> String {
+    let column = |(at, &heading)| {
+        let cells = rows.iter().map(|row| row.get(at).cloned().unwrap_or_default()).collect();
+        Column { heading, is_right: right.contains(&at), cells }
+    };
+    fit(Screen::stdout(), headings.iter().enumerate().map(column).collect(), spare)
+}
+
+#[derive(Clone)]
+struct Column<'a> {
+    heading: &'a str,
+    is_right: bool,
+    cells: Vec<String>,
+}
+
+/// Fits a table to the screen without cutting a cell: leaves out spare columns, then wraps the text of the last one, or
+/// else continues in a second table below.
+fn fit(screen: Screen, mut columns: Vec<Column<'_>>, spare: &[&str]) -> String {
+    let room = screen.columns.unwrap_or(usize::MAX);
+    for &heading in spare {
+        if total_width(&columns) > room {
+            columns.retain(|column| column.heading != heading);
         }
     }
-    table.lines().map(|line| format!("{}\n", line.trim_end())).collect()
+    if total_width(&columns) > room
+        && let Some((last, others)) = columns.split_last_mut()
+        && let left @ WRAPPED_MIN.. = room.saturating_sub(total_width(others) + GAP)
+    {
+        last.cells.iter_mut().for_each(|cell| *cell = wrap(cell, 0, left));
+    }
+    // The first columns say what a row is about, so each part repeats them.
+    let repeated = columns.iter().take(3).position(|column| column.heading == "Node").unwrap_or(0) + 1;
+    let mut parts = Vec::new();
+    loop {
+        let fitting = (repeated + 1..=columns.len()).rfind(|&count| total_width(&columns[..count]) <= room);
+        let count = fitting.unwrap_or(columns.len());
+        parts.push(draw(screen, &columns[..count]));
+        if count == columns.len() {
+            return parts.join("\n");
+        }
+        columns.drain(repeated..count);
+    }
+}
+
+fn total_width(columns: &[Column<'_>]) -> usize {
+    let widest = |column: &Column<'_>| {
+        let lines = column.cells.iter().flat_map(|cell| cell.lines());
+        lines.map(width).fold(width(column.heading), usize::max)
+    };
+    columns.iter().map(|column| widest(column) + GAP).sum::<usize>().saturating_sub(GAP)
+}
+
+fn draw(screen: Screen, columns: &[Column<'_>]) -> String {
+    let mut table = Table::new();
+    table.load_style(comfy_table::presets::NOTHING);
+    table.set_header(columns.iter().map(|column| column.heading));
+    for at in 0..columns.first().map_or(0, |column| column.cells.len()) {
+        table.add_row(columns.iter().map(|column| &column.cells[at]));
+    }
+    for (drawn, column) in table.column_iter_mut().zip(columns) {
+        drawn.set_padding((0, GAP as u16));
+        if column.is_right {
+            drawn.set_cell_alignment(CellAlignment::Right);
+        }
+    }
+    let finish = |(at, line): (usize, String)| match at {
+        0 => screen.paint(Style::Heading, line.trim_end()) + "\n",
+        _ => line.trim_end().to_owned() + "\n",
+    };
+    table.lines().enumerate().map(finish).collect()
 }
 
 /// Tab-separated fields, one row to a line.
@@ -71,5 +143,25 @@ mod tests {
     fn tables_line_up_and_have_no_trailing_blanks() {
         let rows = vec![vec!["a".to_owned(), "1".to_owned()], vec!["bbb".to_owned(), "22".to_owned()]];
         assert_eq!(table(&["Name", "N"], &[1], rows), "Name   N\na      1\nbbb   22\n");
+    }
+
+    #[test]
+    fn a_narrow_terminal_loses_only_spare_columns() {
+        let fitted = |cells: &[(&str, &str)], spare| {
+            let columns = cells.iter().map(|&(heading, cell)| Column {
+                heading,
+                is_right: false,
+                cells: vec![cell.into()],
+            });
+            fit(Screen::terminal(30, |_| None), columns.collect(), spare)
+        };
+        let wide = [("Node", "1"), ("Address", "n1.example.com:7401"), ("Keys", "1000000")];
+        assert_eq!(fitted(&wide, &["Address", "Keys"]), "Node  Keys\n1     1000000\n");
+        assert_eq!(
+            fitted(&wide, &[]),
+            "Node  Address\n1     n1.example.com:7401\n\nNode  Keys\n1     1000000\n"
+        );
+        let wordy = [("Node", "1"), ("Note", "it is down, and has been for long")];
+        assert_eq!(fitted(&wordy, &[]), "Node  Note\n1     it is down, and has been\n      for long\n");
     }
 }

@@ -3,7 +3,8 @@
 use super::arguments::{Arguments, dashes};
 use super::commands::{self, Opt, Spec};
 use super::exit::Failure;
-use super::options::{Command, Globals};
+use super::options::{Command, Format, Globals};
+use super::suggest::{self, clause, closest};
 use crate::client::Routing;
 use crate::limits::{KEYSPACE_NAME_BYTES_MAX, REPLICAS_MAX, REQUEST_TTL_MS_MAX};
 use crate::shell::args;
@@ -19,7 +20,7 @@ pub(crate) enum Parsed {
     /// Print the help of this command, or of all.
     Help(Option<String>),
     /// Print the version.
-    Version,
+    Version(Format),
     /// No command was given.
     Nothing,
 }
@@ -33,8 +34,8 @@ pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Fail
     let (options, args) = (getopts(&specific), lengthened(args));
     let matches = options
         .parse(&args)
-        .or_else(|fail| decrement(&options, args).ok_or(fail))
-        .map_err(|fail| not_understood(&fail))?;
+        .or_else(|fail| decrement(&options, args.clone()).ok_or(fail))
+        .map_err(|fail| not_understood(&fail, &args))?;
     let mut words = matches.free.iter().cloned();
     let name = words.next();
     if matches.opt_present("help") || name.as_deref() == Some("help") {
@@ -44,18 +45,21 @@ pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Fail
         return Ok(Parsed::Help((!about.is_empty()).then(|| about.join(" "))));
     }
     if matches.opt_present("version") {
-        return Ok(Parsed::Version);
+        let given = Arguments { name: "", usage: "", words: &[], matches: &matches };
+        return Ok(Parsed::Version(globals(&given, inherited)?.format));
     }
     let words = command_words(&matches)?;
     let Some((first, rest)) = words.split_first() else { return Ok(Parsed::Nothing) };
     let (spec, words) = find(first, rest)?;
     let given = Arguments { name: spec.name, usage: spec.usage, words, matches: &matches };
-    let command = (spec.parse)(&given)?;
     let mut foreign = specific.iter().filter(|option| !spec.options.contains(option)).map(Opt::name);
     if let Some(option) = foreign.find(|option| given.has(option)) {
         let dashes = dashes(option);
-        return Err(Failure::usage(format!("{dashes}{option} is not an option of '{}'", spec.name)));
+        let meant = clause(closest_option(option, spec.options).as_deref());
+        let text = format!("{dashes}{option} is not an option of '{}'{meant}", spec.name);
+        return Err(Failure::usage_of(spec.name, &text));
     }
+    let command = (spec.parse)(&given)?;
     let mut globals = globals(&given, inherited)?;
     if !matches!(command, Command::KeyspaceCreate(_)) {
         // For `keyspace create`, -r and -w are the keyspace's settings rather than this request's quorums.
@@ -111,28 +115,50 @@ fn find<'a>(first: &str, rest: &'a [String]) -> Result<(&'static Spec, &'a [Stri
         }
     }
     if forms.is_empty() {
-        return Err(Failure::usage(format!("there is no command '{first}'")));
+        return Err(suggest::command(first, &[]));
     }
-    let unknown =
-        rest.first().map(|word| format!("there is no command '{first} {word}'\n")).unwrap_or_default();
-    Err(Failure::usage_of(first, &format!("{unknown}usage: {}", forms.join("\n  or: "))))
+    let unknown = rest.first().map(|word| {
+        let meant = closest(word, commands::second_words(first)).map(|second| format!("{first} {second}"));
+        format!("there is no command '{first} {word}'{}\n", clause(meant.as_deref()))
+    });
+    Err(Failure::usage_of(
+        first,
+        &format!("{}usage: {}", unknown.unwrap_or_default(), forms.join("\n   or: ")),
+    ))
 }
 
 /// Turns a `getopts` error into a usage error.
-fn not_understood(fail: &Fail) -> Failure {
-    match fail {
+fn not_understood(fail: &Fail, args: &[String]) -> Failure {
+    let command = args.iter().find(|arg| commands::first_words().contains(&arg.as_str()));
+    let typed = |name: &str| format!("{}{name}", dashes(name));
+    let text = match fail {
         Fail::UnrecognizedOption(name) => {
-            let dashes = dashes(name);
-            Failure::usage(format!(
-                "there is no option '{dashes}{name}'; a key or value that begins with '-' goes after '--', \
-                 as in: put -- KEY {dashes}{name}"
-            ))
+            // `getopts` reports the first unknown letter of `-file`.
+            let is_it =
+                |word: &&str| name.len() == 1 && !word.starts_with('-') && word.starts_with(name.as_str());
+            let word = args.iter().filter_map(|arg| arg.strip_prefix('-')).find(is_it);
+            let typed = word.map_or_else(|| typed(name), |word| format!("-{word}"));
+            let specs = commands::all().filter(|spec| command.is_none_or(|first| spec.first_word() == first));
+            match closest_option(word.unwrap_or(name), specs.flat_map(|spec| spec.options)) {
+                Some(meant) => format!("there is no option '{typed}'{}", clause(Some(&meant))),
+                None => format!(
+                    "there is no option '{typed}'; a key or value that begins with '-' goes after '--', \
+                     as in: put -- KEY {typed}"
+                ),
+            }
         }
-        Fail::ArgumentMissing(_)
-        | Fail::OptionMissing(_)
-        | Fail::OptionDuplicated(_)
-        | Fail::UnexpectedArgument(_) => Failure::usage(fail.to_string()),
-    }
+        Fail::ArgumentMissing(name) => format!("{} needs a value", typed(name)),
+        Fail::OptionMissing(name) => format!("{} is needed", typed(name)),
+        Fail::OptionDuplicated(name) => format!("{} is given twice", typed(name)),
+        Fail::UnexpectedArgument(name) => format!("{} takes no value", typed(name)),
+    };
+    command.map_or_else(|| Failure::usage(&text), |command| Failure::usage_of(command, &text))
+}
+
+/// The long option that is closest to `name`, among `own` and the global ones.
+fn closest_option(name: &str, own: impl IntoIterator<Item = &'static Opt>) -> Option<String> {
+    let longs = own.into_iter().chain(&commands::GLOBAL_OPTIONS).map(|option| option.long);
+    closest(name, longs.filter(|long| !long.is_empty())).map(|long| format!("--{long}"))
 }
 
 /// Rewrites `--n`, `--r` and `--w` with a single dash, which `getopts` requires of one-letter names. Arguments

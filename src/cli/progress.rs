@@ -1,7 +1,7 @@
-//! Progress of a long command: a bar on a terminal, otherwise a periodic line.
+//! Progress of a long command: a bar on a terminal that can redraw it, otherwise a periodic line.
 
+use super::screen::{Screen, width};
 use crate::shell::console;
-use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 const BAR_CELLS: usize = 30;
@@ -16,7 +16,7 @@ pub(crate) struct Progress {
     unit: &'static str,
     /// The final value of `at`, if known.
     total: Option<u64>,
-    is_terminal: bool,
+    screen: Screen,
     started: Instant,
     drawn: Instant,
 }
@@ -24,26 +24,26 @@ pub(crate) struct Progress {
 impl Progress {
     pub(crate) fn new(verb: &'static str, unit: &'static str, total: Option<u64>) -> Self {
         let now = Instant::now();
-        let is_terminal = std::io::stderr().is_terminal();
-        Self { verb, unit, total: total.filter(|&total| total > 0), is_terminal, started: now, drawn: now }
+        let screen = Screen::stderr();
+        Self { verb, unit, total: total.filter(|&total| total > 0), screen, started: now, drawn: now }
     }
 
     /// Redraws if due. `done` is the count to print and `at` the position within `total`.
     pub(crate) fn show(&mut self, done: u64, at: u64) {
-        let every = if self.is_terminal { REDRAW } else { LINE };
+        let every = if self.screen.redraws { REDRAW } else { LINE };
         if self.drawn.elapsed() < every {
             return;
         }
         self.drawn = Instant::now();
-        let text =
-            line(self.verb, (done, self.unit), self.total.map(|total| (at, total)), self.started.elapsed());
-        let (before, after) = if self.is_terminal { ("\r\x1b[K", "") } else { ("", "\n") };
+        let share = self.total.map(|total| (at.min(total), total));
+        let text = line(self.screen, self.verb, (done, self.unit), share, self.started.elapsed());
+        let (before, after) = if self.screen.redraws { ("\r\x1b[K", "") } else { ("", "\n") };
         console::show(format_args!("{before}{text}{after}"));
     }
 
     /// Erases the bar. The caller prints the final count.
     pub(crate) fn clear(&self) {
-        if self.is_terminal {
+        if self.screen.redraws {
             console::show("\r\x1b[K");
         }
     }
@@ -60,25 +60,33 @@ impl Progress {
     }
 }
 
-fn line(verb: &str, (done, unit): (u64, &str), share: Option<(u64, u64)>, elapsed: Duration) -> String {
-    let rate = done as f64 / elapsed.as_secs_f64().max(0.001);
-    match share {
-        Some((at, total)) => {
-            let percent = at.min(total) * 100 / total;
-            format!(
-                "{verb} [{}] {percent:>3} %  {done} {unit}  {rate:.0}/s",
-                bar(at.min(total), total, BAR_CELLS)
-            )
-        }
-        None => format!("{verb} {done} {unit}  {rate:.0}/s"),
+fn line(
+    screen: Screen,
+    verb: &str,
+    (done, unit): (u64, &str),
+    share: Option<(u64, u64)>,
+    elapsed: Duration,
+) -> String {
+    let counts = format!("{done} {unit}  {:.0}/s", done as f64 / elapsed.as_secs_f64().max(0.001));
+    let counts =
+        share.map(|(at, total)| format!("{:>3} %  ", at * 100 / total)).unwrap_or_default() + &counts;
+    let bare = format!("{verb} {counts}");
+    // A line that reaches the last column wraps, and could not be drawn over.
+    let Some(room) = screen.columns.filter(|_| screen.redraws).map(|columns| columns - 1) else {
+        return bare;
+    };
+    match (share, room.saturating_sub(width(&bare) + "[] ".len()).min(BAR_CELLS)) {
+        (Some((at, total)), cells @ 5..) => format!("{verb} [{}] {counts}", bar(screen, at, total, cells)),
+        (Some(_) | None, _) => bare.chars().take(room).collect(),
     }
 }
 
 /// A bar of `cells` characters, filled in the ratio of `at` to `total`.
-pub(crate) fn bar(at: u64, total: u64, cells: usize) -> String {
+pub(crate) fn bar(screen: Screen, at: u64, total: u64, cells: usize) -> String {
     let full = at.saturating_mul(cells as u64).checked_div(total).unwrap_or(0);
     let full = usize::try_from(full).unwrap_or(cells).min(cells);
-    "█".repeat(full) + &"·".repeat(cells - full)
+    let (filled, empty) = if screen.is_ascii { ("#", ".") } else { ("█", "·") };
+    filled.repeat(full) + &empty.repeat(cells - full)
 }
 
 #[cfg(test)]
@@ -87,10 +95,19 @@ mod tests {
 
     #[test]
     fn a_bar_is_as_full_as_its_share() {
-        assert_eq!(bar(1, 2, 4), "██··");
-        assert_eq!(bar(0, 0, 2), "··");
-        assert_eq!(bar(9, 3, 2), "██");
-        let text = line("importing", (50, "keys"), Some((1, 2)), Duration::from_secs(1));
-        assert!(text.contains(" 50 %  50 keys  50/s"), "{text}");
+        assert_eq!(bar(Screen::default(), 1, 2, 4), "██··");
+        assert_eq!(bar(Screen::default(), 0, 0, 2), "··");
+        assert_eq!(bar(Screen::default(), 9, 3, 2), "██");
+    }
+
+    #[test]
+    fn a_line_of_progress_fits_its_terminal() {
+        let shown = |columns, term: &str| {
+            let screen = Screen::terminal(columns, |name| (name == "TERM").then(|| term.to_owned()));
+            line(screen, "importing", (50, "keys"), Some((1, 2)), Duration::from_secs(1))
+        };
+        assert_eq!(shown(44, "xterm"), "importing [#####.....]  50 %  50 keys  50/s");
+        assert_eq!(shown(30, "xterm"), "importing  50 %  50 keys  50/");
+        assert_eq!(shown(80, "dumb"), "importing  50 %  50 keys  50/s");
     }
 }

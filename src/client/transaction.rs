@@ -1,9 +1,11 @@
 //! Turns requests about transactions into calls, and their replies into results or errors.
 
-use super::error::{Error, ErrorKind, Intent, held_by};
+use super::error::{Error, ErrorKind, Intent};
 use super::io::{Answer, Call, Item};
 use crate::limits::{PREPARED_MAX, VALUE_BYTES_MAX};
-use crate::wire::client::{Command, Provenance, Reason, Results, TransactionCall, TransactionReply};
+use crate::wire::client::{
+    Command, DataReply, Provenance, Reason, Results, TransactionCall, TransactionReply,
+};
 
 impl TransactionCall {
     /// The call that makes this request. Keys without a keyspace are in `keyspace`, which is empty for `default`.
@@ -71,10 +73,8 @@ impl TransactionReply {
                 format!("the values that it reads are over the limit of {VALUE_BYTES_MAX} bytes together")
             }
             Self::Blocked(id) => {
-                return Err(Error {
-                    reason: Some(Reason::HELD),
-                    ..Error::new(ErrorKind::Conflict, held_by(id))
-                });
+                let by = DataReply::held(Provenance::default(), Some(id)).by;
+                return Err(Error::refused(Intent::WriteUnapplied, Reason::HELD, &by));
             }
             Self::TooManyPrepared => {
                 format!(

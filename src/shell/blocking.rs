@@ -25,7 +25,7 @@ use crate::client::{
     Answer, Call, CallId, Client, Command, Context, Entry, Error, ErrorKind, Input, IntoValue, Item, Options,
     Outcome, Output, Routing, Target, Written,
 };
-use crate::limits::REQUEST_TTL_MS;
+use crate::limits::{INTERRUPT_POLL, REQUEST_TTL_MS};
 use crate::machine::Machine;
 use crate::ring::Table;
 use crate::types::{ClientId, Epoch, Key};
@@ -34,6 +34,7 @@ use crate::wire::decode_table;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// How many calls [`Store::get_many`] and [`Store::put_many`] keep in flight: enough to fill one turn of a
@@ -88,6 +89,8 @@ pub struct Store {
     done: VecDeque<(CallId, Outcome)>,
     events: Vec<NetEvent>,
     outputs: Vec<Output>,
+    /// While this flag is set, every wait fails.
+    interrupt: Option<Arc<AtomicBool>>,
 }
 
 impl StoreOptions {
@@ -143,6 +146,7 @@ impl Store {
             done: VecDeque::new(),
             events: Vec::new(),
             outputs: Vec::new(),
+            interrupt: None,
         })
     }
 
@@ -375,8 +379,13 @@ impl Store {
         self.net.waker()
     }
 
+    /// Makes every wait fail while `flag` is set, as a signal handler does it. Calls in flight are not taken back.
+    pub(crate) fn interrupt_on(&mut self, flag: Arc<AtomicBool>) {
+        self.interrupt = Some(flag);
+    }
+
     /// Makes many calls, with a bounded number in flight.
-    fn many<T, R>(
+    pub(crate) fn many<T, R>(
         &mut self,
         things: impl IntoIterator<Item = T>,
         call_of: impl Fn(&Self, T) -> Call,
@@ -424,12 +433,16 @@ impl Store {
 
     /// One turn of the event loop: start calls, send, wait, receive, and tick if the deadline has passed.
     fn turn(&mut self) -> Result<(), Error> {
+        if self.interrupt.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
+            return Err(Error::new(ErrorKind::Unknown, "interrupted"));
+        }
         for (call, request, ttl_ms) in std::mem::take(&mut self.submitted) {
             self.tell(Input::Call { call, request, ttl_ms });
         }
         self.net.flush();
         let now = self.clock.now().mono;
         let due = self.client.deadline().map(|at| Duration::from_micros(at.micros_since(now)));
+        let due = due.into_iter().chain(self.interrupt.as_ref().map(|_| INTERRUPT_POLL)).min();
         // Do not block if a call has already finished without being sent.
         self.hear(if self.done.is_empty() { due } else { Some(Duration::ZERO) })?;
         // After a pause, deadlines have passed while replies wait in the sockets. Read the replies first.

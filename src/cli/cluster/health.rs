@@ -4,19 +4,19 @@
 
 use crate::cli::ask::{ask_each, ask_one, ask_status, ask_table, roll_call};
 use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::interrupt;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{object, plain, print_json};
+use crate::cli::screen::{CLEAR, Screen, Style};
 use crate::client::{Store, Target};
 use crate::report::checkup::Checkup;
 use crate::report::survey::{self, REPLY_TIMEOUT_MS, Roster, Survey};
 use crate::wire::client::{ClusterStatus, ProcessFigures};
 use serde_json::Value;
-use std::io::{self, IsTerminal, Write};
+use std::io::Write;
 use std::time::{Duration, Instant};
 
 const REFRESH: Duration = Duration::from_secs(1);
-/// Moves the cursor home and clears the screen.
-const CLEAR: &str = "\x1b[H\x1b[2J";
 
 /// `health`.
 pub(crate) fn health(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
@@ -24,21 +24,21 @@ pub(crate) fn health(store: &mut Store, globals: &Globals, out: &mut dyn Write) 
     match globals.format {
         Format::Json => print_json(out, found.json())?,
         Format::Plain => out.write_all(plain(&found.rows()).as_bytes())?,
-        Format::Table => write!(out, "{}", found.report())?,
+        Format::Table => write!(out, "{}", report(&found))?,
     }
     if found.is_well() { Ok(()) } else { Err(Failure::new(Exit::NotWell, "")) }
 }
 
 /// `health --watch`: runs until it is interrupted or its output is closed.
 pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
-    let redraws = globals.format == Format::Table && io::stdout().is_terminal();
+    let redraws = globals.format == Format::Table && Screen::stdout().redraws;
     loop {
         let began = Instant::now();
         // Contact first, which identifies our cluster: a manager without nodes would report on its own empty one.
         let seen = store.contact().map_err(Failure::from).and_then(|_| ask(store)).map(Checkup::of);
         match (&seen, globals.format) {
             (Ok(found), Format::Json) => print_json(out, found.json())?,
-            (Ok(found), Format::Table) if redraws => write!(out, "{CLEAR}{}", found.report())?,
+            (Ok(found), Format::Table) if redraws => write!(out, "{CLEAR}{}", report(&found))?,
             (Ok(found), Format::Table | Format::Plain) => writeln!(out, "{}", found.one_line())?,
             (Err(failure), Format::Json) => {
                 print_json(out, object([("well", Value::Null), ("error", failure.text.clone().into())]))?;
@@ -48,8 +48,15 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
             }
         }
         out.flush()?;
-        std::thread::sleep(REFRESH.saturating_sub(began.elapsed()));
+        interrupt::sleep(REFRESH.saturating_sub(began.elapsed()))?;
     }
+}
+
+/// The report, with its verdict in colour.
+fn report(found: &Checkup) -> String {
+    let (text, style) = (found.report(), if found.is_well() { Style::Good } else { Style::Bad });
+    let (verdict, rest) = text.split_at(text.find([':', '\n']).unwrap_or(0));
+    Screen::stdout().paint(style, verdict) + rest
 }
 
 /// Surveys all nodes and the manager.

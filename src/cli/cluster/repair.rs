@@ -2,6 +2,7 @@
 
 use crate::cli::ask::{ask_each, ask_status, roll_call};
 use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::interrupt;
 use crate::cli::options::{Format, Globals, Repair};
 use crate::cli::output::{object, print_json, print_rows};
 use crate::cli::progress::Progress;
@@ -40,7 +41,7 @@ pub(crate) fn repair(
     let present = roll_call(store, Roster::all(&status)).present;
     let mut rows = ask_each(store, &present, |_| survey::repair(true, asked.sector.map(SectorId)));
     if asked.waits {
-        wait(store, &present, &mut rows);
+        wait(store, &present, &mut rows)?;
     }
     match globals.format {
         Format::Json => print_json(out, json(&rows))?,
@@ -56,7 +57,7 @@ pub(crate) fn repair(
 }
 
 /// Polls until all nodes are done or `--timeout-ms`, if given, has passed.
-fn wait(store: &mut Store, nodes: &Roster, rows: &mut Rows) {
+fn wait(store: &mut Store, nodes: &Roster, rows: &mut Rows) -> CommandResult {
     let limit_ms = store.options().timeout_ms;
     let began = Instant::now();
     let sum = |rows: &Rows, count: fn(&RepairStatus) -> u64| rows.values().flatten().map(count).sum::<u64>();
@@ -70,7 +71,7 @@ fn wait(store: &mut Store, nodes: &Roster, rows: &mut Rows) {
         if !rows.keys().copied().any(is_busy) || is_late {
             break;
         }
-        std::thread::sleep(POLL);
+        interrupt::sleep(POLL)?;
         for (node, answer) in ask_each(store, &nodes.only(is_busy), |_| survey::repair(false, None)) {
             let before = rows.get(&node).and_then(|row| row.as_ref().ok()).copied().unwrap_or_default();
             let answer = match answer {
@@ -96,6 +97,7 @@ fn wait(store: &mut Store, nodes: &Roster, rows: &mut Rows) {
         progress.show(at, at);
     }
     progress.clear();
+    interrupt::check()
 }
 
 /// Reports incomplete repairs on standard error and chooses the exit code.

@@ -6,6 +6,8 @@ use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{cell, object, print_json, print_rows};
 use crate::cli::progress::bar;
+use crate::cli::screen::Screen;
+use crate::cli::suggest;
 use crate::client::Store;
 use crate::report::diagnosis::diagnose_damage;
 use crate::report::finding::explain;
@@ -39,7 +41,7 @@ pub(crate) fn ring(store: &mut Store, globals: &Globals, out: &mut dyn Write) ->
     let row = |node: &NodeStatus| {
         let mut row = vec![node.node.to_string(), state_letters(node)];
         if globals.format == Format::Table {
-            row.push(bar(node.sectors.0.into(), sectors, 40));
+            row.push(bar(Screen::stdout(), node.sectors.0.into(), sectors, 30));
         }
         row.push(node.sectors.0.to_string());
         row.push(format!("{:.1}", share(node.sectors.0.into(), sectors)));
@@ -72,14 +74,11 @@ pub(crate) fn ring(store: &mut Store, globals: &Globals, out: &mut dyn Write) ->
 }
 
 /// `owners KEY`.
-pub(crate) fn owners(store: &mut Store, globals: &Globals, out: &mut dyn Write, key: &str) -> CommandResult {
+pub(crate) fn owners(store: &mut Store, globals: &Globals, out: &mut dyn Write, key: &[u8]) -> CommandResult {
     let table = ask_table(store)?;
     let name = &store.options().keyspace;
-    let Some((_, keyspace)) = table.keyspace(name) else {
-        let text = format!("there is no keyspace {name:?}; see `gtstore keyspace list`");
-        return Err(Failure::new(Exit::Usage, text));
-    };
-    let sector = table.sector_of(key.as_bytes());
+    let (_, keyspace) = table.keyspace(name).ok_or_else(|| suggest::keyspace(&table, name))?;
+    let sector = table.sector_of(key);
     let slots = table.slots(sector, keyspace.settings.n);
     if slots.is_empty() {
         let text = "sectors have no owners yet: too few nodes have joined; see `gtstore status`";
@@ -92,16 +91,16 @@ pub(crate) fn owners(store: &mut Store, globals: &Globals, out: &mut dyn Write, 
     };
     match globals.format {
         Format::Json => {
-            print_json(out, json_owners(&table, keyspace.settings.n, key.as_bytes()))?;
+            print_json(out, json_owners(&table, keyspace.settings.n, key))?;
         }
         Format::Table | Format::Plain => {
             if globals.format == Format::Table {
                 writeln!(
                     out,
                     "{} is in sector {sector} of {} (hash slot {}), table epoch {}\n",
-                    quoted(key.as_bytes()),
+                    quoted(key),
                     table.sectors.len(),
-                    hash_slot(key.as_bytes()),
+                    hash_slot(key),
                     table.epoch
                 )?;
             }

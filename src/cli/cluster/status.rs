@@ -3,7 +3,7 @@
 use crate::cli::ask::{ask_each, ask_one, ask_status, ask_table};
 use crate::cli::exit::CommandResult;
 use crate::cli::options::{Format, Globals};
-use crate::cli::output::{cell, print_json, print_rows, table};
+use crate::cli::output::{cell, print_json, print_rows, table_sparing};
 use crate::client::{Store, Target};
 use crate::report::diagnosis::diagnose_status;
 use crate::report::finding::explain;
@@ -18,7 +18,7 @@ use crate::wire::client::{ClusterStatus, NodeStatus};
 use serde_json::{Map, Value};
 use std::io::Write;
 
-/// The columns that are always shown.
+/// The usual columns.
 const HEADINGS: [&str; 12] = [
     "State",
     "Health",
@@ -33,6 +33,9 @@ const HEADINGS: [&str; 12] = [
     "Epoch",
     "Starts",
 ];
+
+/// The columns that a narrow terminal does without, the least needed first.
+const SPARE: [&str; 6] = ["Epoch", "Working on", "Starts", "First in", "Health", "Zone"];
 
 /// A column that is shown only if some node has something to report in it.
 struct Column {
@@ -143,7 +146,7 @@ fn status_table(status: &ClusterStatus) -> String {
         row.extend(optional.iter().map(|column| (column.cell)(&known)));
         row
     };
-    table(&headings, &[2, 5, 6, 7, 8, 9, 10, 11], status.nodes.iter().map(row).collect())
+    table_sparing(&headings, &[2, 5, 6, 7, 8, 9, 10, 11], status.nodes.iter().map(row).collect(), &SPARE)
 }
 
 fn status_row(node: &NodeStatus, known: &Known, bytes: String) -> Vec<String> {

@@ -4,9 +4,11 @@
 
 use crate::cli::ask::{ask_members, ask_status, ask_table};
 use crate::cli::exit::{CommandResult, Failure};
+use crate::cli::interrupt;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{plain, print_json, table};
 use crate::cli::progress::bar;
+use crate::cli::screen::{CLEAR, Screen};
 use crate::client::Store;
 use crate::report::survey::{self, answered};
 use crate::report::tally::{Sums, Tally};
@@ -17,13 +19,11 @@ use crate::types::{self, Health, NodeId};
 use crate::wire::client::{ClusterStatus, NodeStatus};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
-use std::io::{self, IsTerminal, Write};
+use std::io::Write;
 use std::time::{Duration, Instant};
 
 /// The polling interval; without `--watch` also the window for measuring rates.
 const POLL: Duration = Duration::from_millis(500);
-/// Moves the cursor home and clears the screen.
-const CLEAR: &str = "\x1b[H\x1b[2J";
 const BAR_CELLS: usize = 20;
 /// Consecutive failed polls that `--watch` tolerates.
 const FAILURES_MAX: u8 = 6;
@@ -35,7 +35,7 @@ pub(crate) fn transfers(store: &mut Store, globals: &Globals, out: &mut dyn Writ
     let (mut tally, start) = (Tally::default(), Instant::now());
     let mut seen = look(store, &mut tally, start)?;
     if tally.is_moving() {
-        std::thread::sleep(POLL);
+        interrupt::sleep(POLL)?;
         seen = look(store, &mut tally, start)?;
     }
     match globals.format {
@@ -53,7 +53,7 @@ pub(crate) fn transfers(store: &mut Store, globals: &Globals, out: &mut dyn Writ
 
 /// `cluster transfers --watch`: until nothing moves any more.
 pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
-    let redraws = globals.format == Format::Table && io::stdout().is_terminal();
+    let redraws = globals.format == Format::Table && Screen::stdout().redraws;
     let (mut tally, mut said) = (Tally::default(), String::new());
     let (mut failures, mut quiet, start) = (0, 0, Instant::now());
     loop {
@@ -63,7 +63,7 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
             Err(failure) if failures >= FAILURES_MAX => return Err(failure),
             Err(_) => {
                 failures += 1;
-                std::thread::sleep(POLL);
+                interrupt::sleep(POLL)?;
                 continue;
             }
         };
@@ -84,7 +84,7 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
         if (quiet >= 2 && seen.unsettled.is_empty()) || quiet >= QUIET_LOOKS_MAX {
             break;
         }
-        std::thread::sleep(POLL.saturating_sub(began.elapsed()));
+        interrupt::sleep(POLL.saturating_sub(began.elapsed()))?;
     }
     Ok(())
 }
@@ -178,7 +178,7 @@ fn rows(tally: &Tally, format: Format) -> Vec<Vec<String>> {
         let (rate, left) = (sums.bytes_per_second, sums.seconds_left);
         let dash = || "-".to_owned();
         if format == Format::Table {
-            let share = bar(sums.progress_percent(), 100, BAR_CELLS);
+            let share = bar(Screen::stdout(), sums.progress_percent(), 100, BAR_CELLS);
             row.extend([format!("{}/{}", sums.done, sums.copies), share]);
             row.extend([format!("{}/{}", sums.keys, sums.keys_total), human_bytes(sums.bytes)]);
             row.extend([rate.map_or_else(dash, human_bytes), left.map_or_else(dash, human_span)]);

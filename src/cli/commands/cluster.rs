@@ -1,6 +1,6 @@
 //! Commands that inspect the cluster: table entries, argument parsers and help texts.
 
-use super::{KEYSPACE, R, Spec, W, flag, letter, value};
+use super::{ESCAPED, KEYSPACE, R, Spec, W, flag, letter, value};
 use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
 use crate::cli::options::{Command, NewKeyspace, Repair};
@@ -54,7 +54,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "owners",
         usage: "KEY",
         summary: "a key's sector and its owners in order",
-        options: &[KEYSPACE],
+        options: &[KEYSPACE, ESCAPED],
         parse: owners,
         help: OWNERS_HELP,
     },
@@ -91,7 +91,7 @@ fn repair(given: &Arguments<'_>) -> Result<Command, Failure> {
 }
 
 fn owners(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let [key] = given.exactly()?;
+    let key = given.only_key()?;
     if key.is_empty() || key.len() > KEY_BYTES_MAX {
         let text = format!("a key has 1 to {KEY_BYTES_MAX} bytes, not {}", key.len());
         return Err(Failure::usage_of("owners", &text));
@@ -155,6 +155,7 @@ These columns are there only when a node has something to say in them:
   Refused     requests that it could not keep up with in the last five to ten seconds, and
               refused with nothing done
 
+A narrow terminal gets fewer columns; -o plain and -o json always have all.
 This is one server's view: name a node with --manager to see the cluster from there.
 Values that this server does not know are shown as '-' (null in json): a node that is down
 works on nothing, and one that the manager has not heard of since its own start has no keys.
@@ -192,8 +193,7 @@ without room, whose nodes refuse puts; writes that are owed to nodes which misse
 sectors; nodes that were restarted, and have yet to take from others what they had in memory
 alone; nodes that refuse requests because they cannot keep up; and what can be done about it.
 When nobody answers at all: 4. --watch looks again each second until Ctrl-C, in place on a
-terminal, else a line each time; how it ends says nothing of the cluster. It is not for use
-inside the shell, where Ctrl-C has another meaning.
+terminal, else a line each time; how it ends says nothing of the cluster.
 
 -o json: well, nodes, moving, repairs, findings[kind, node, count, text, advice]; kind is node,
 given_up, manager, manager_disk, no_quorum, no_majority, short, lost, disk, hints,
@@ -254,9 +254,11 @@ first. Keys with the same {tag} are in the same sector.
 ";
 
 const DUMP_HELP: &str = "\
-gtstore dump             the table: who owns which sectors ('2>4': moving from node 2 to 4)
-gtstore dump --node N    what node N itself holds of the keyspace: sector, key, versions
-                         (deleted keys included, until they can be forgotten)
+gtstore dump [--node N]
+
+The table: who owns which sectors ('2>4': moving from node 2 to 4). With --node, what that node
+itself holds of the keyspace: sector, key and versions, also of deleted keys that are not yet
+forgotten.
 
 In a strong keyspace it shows 0.0:BALLOT, which orders the copies of a key and is not the
 version that --if-version takes.

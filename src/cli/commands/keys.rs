@@ -1,11 +1,11 @@
 //! Commands about keys: table entries, argument parsers and help texts.
 
 use super::strong::{condition, when};
-use super::{IF_VERSION, KEYSPACE, Opt, R, STRICT, Spec, TTL, W, flag, value};
+use super::{ESCAPED, IF_VERSION, KEYSPACE, Opt, R, STRICT, Spec, TTL, W, YES, flag, value};
 use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
 use crate::cli::options::{Choice, Command};
-use crate::client::Action;
+use crate::client::{Action, Key};
 
 const CONTEXT: Opt = value("context");
 
@@ -14,23 +14,42 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "put",
         usage: "KEY VALUE",
         summary: "write a value",
-        options: &[KEYSPACE, STRICT, W, TTL, CONTEXT, value("file"), flag("if-absent"), IF_VERSION],
+        options: &[KEYSPACE, ESCAPED, STRICT, W, TTL, CONTEXT, value("file"), flag("if-absent"), IF_VERSION],
         parse: put,
         help: PUT_HELP,
     },
     Spec {
         name: "get",
         usage: "KEY",
-        summary: "read it",
-        options: &[KEYSPACE, STRICT, R, flag("local")],
+        summary: "read a value",
+        options: &[KEYSPACE, ESCAPED, STRICT, R, flag("local"), value("file")],
         parse: get,
         help: GET_HELP,
     },
     Spec {
+        name: "keys",
+        usage: "[PREFIX]",
+        summary: "list the keys, or those that begin with PREFIX",
+        options: &[KEYSPACE, ESCAPED],
+        parse: keys,
+        help: KEYS_HELP,
+    },
+    Spec {
         name: "del",
-        usage: "KEY",
-        summary: "delete it; a missing key is reported as not found",
-        options: &[KEYSPACE, STRICT, W, CONTEXT, flag("must-exist"), IF_VERSION],
+        usage: "KEY... | --prefix PREFIX",
+        summary: "delete keys",
+        options: &[
+            KEYSPACE,
+            ESCAPED,
+            STRICT,
+            W,
+            CONTEXT,
+            flag("must-exist"),
+            IF_VERSION,
+            value("prefix"),
+            flag("all"),
+            YES,
+        ],
         parse: del,
         help: DEL_HELP,
     },
@@ -38,7 +57,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "mget",
         usage: "KEY...",
         summary: "read several keys at once",
-        options: &[KEYSPACE, STRICT, R, flag("all")],
+        options: &[KEYSPACE, ESCAPED, STRICT, R, flag("all")],
         parse: mget,
         help: MGET_HELP,
     },
@@ -46,8 +65,8 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "siblings",
         usage: "KEY",
         summary: "the concurrent versions of a key, and their context",
-        options: &[KEYSPACE, STRICT, R],
-        parse: |given| given.exactly().map(|[key]| Command::Siblings { key }),
+        options: &[KEYSPACE, ESCAPED, STRICT, R],
+        parse: |given| given.only_key().map(|key| Command::Siblings { key }),
         help: SIBLINGS_HELP,
     },
     Spec {
@@ -56,6 +75,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         summary: "replace the concurrent versions with one",
         options: &[
             KEYSPACE,
+            ESCAPED,
             STRICT,
             R,
             W,
@@ -88,16 +108,16 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "trace get",
         usage: "KEY",
         summary: "read a key and show what each node did",
-        options: &[KEYSPACE, STRICT, R],
-        parse: |given| given.exactly().map(|[key]| Command::TraceGet { key }),
+        options: &[KEYSPACE, ESCAPED, STRICT, R],
+        parse: |given| given.only_key().map(|key| Command::TraceGet { key }),
         help: TRACE_HELP,
     },
     Spec {
         name: "trace put",
         usage: "KEY VALUE",
         summary: "write a key and show what each node did",
-        options: &[KEYSPACE, STRICT, W, TTL, CONTEXT],
-        parse: |given| given.exactly().map(|[key, value]| Command::TracePut { key, value }),
+        options: &[KEYSPACE, ESCAPED, STRICT, W, TTL, CONTEXT],
+        parse: |given| given.key_and().map(|(key, [value])| Command::TracePut { key, value }),
         help: TRACE_HELP,
     },
 ];
@@ -106,17 +126,17 @@ pub(super) const SHORT_FORMS: &[Spec] = &[
     Spec {
         name: "--put",
         usage: "KEY --val VALUE",
-        summary: "prints: OK, server3",
-        options: &[KEYSPACE, STRICT, W, TTL, CONTEXT, value("put"), value("val")],
+        summary: "put, printing: OK, server3",
+        options: &[KEYSPACE, ESCAPED, STRICT, W, TTL, CONTEXT, value("put"), value("val")],
         parse: short_put,
         help: PUT_HELP,
     },
     Spec {
         name: "--get",
         usage: "KEY",
-        summary: "prints: KEY, VALUE, server3",
-        options: &[KEYSPACE, STRICT, R, value("get")],
-        parse: |given| given.exactly().map(|[key]| Command::ShortGet { key }),
+        summary: "get, printing: KEY, VALUE, server3",
+        options: &[KEYSPACE, ESCAPED, STRICT, R, value("get")],
+        parse: |given| given.only_key().map(|key| Command::ShortGet { key }),
         help: GET_HELP,
     },
 ];
@@ -124,38 +144,60 @@ pub(super) const SHORT_FORMS: &[Spec] = &[
 fn put(given: &Arguments<'_>) -> Result<Command, Failure> {
     let condition = condition(given)?;
     let Some(path) = given.text("file") else {
-        return given.exactly().map(|[key, value]| match condition {
+        if given.words.len() > 2 {
+            let text = "'put' takes one key and one value: put quotes around text with blanks";
+            return Err(Failure::usage_of("put", text));
+        }
+        return given.key_and().map(|(key, [value])| match condition {
             Some(condition) => when(key, condition, Action::Put(value.into())),
             None => Command::Put { key, value },
         });
     };
-    let [key] = Arguments { usage: "KEY --file PATH", ..*given }.exactly()?;
+    let key = Arguments { usage: "KEY --file PATH", ..*given }.only_key()?;
     Ok(Command::PutFile { key, path, condition })
 }
 
 fn get(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let [key] = given.exactly()?;
+    if given.words.len() > 1 {
+        return Err(Failure::usage_of("get", "'get' takes one key; 'mget' takes several"));
+    }
     given.at_most_one(&["local", "r"])?;
-    Ok(if given.has("local") { Command::GetLocal { key } } else { Command::Get { key } })
+    Ok(Command::Get { key: given.only_key()?, is_local: given.has("local"), file: given.text("file") })
 }
 
 fn mget(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let keys = given.some()?.to_vec();
+    let keys = given.keys()?;
     given.at_most_one(&["all", "r"])?;
     Ok(if given.has("all") { Command::GetAll { keys } } else { Command::GetMany { keys } })
 }
 
+fn keys(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let prefix = if given.words.is_empty() { Key::new() } else { given.only_key()? };
+    Ok(Command::Keys { prefix })
+}
+
 fn del(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let [key] = given.exactly()?;
-    Ok(match condition(given)? {
-        Some(condition) => when(key, condition, Action::Delete),
-        None => Command::Delete { key },
-    })
+    given.at_most_one(&["prefix", "all", "must-exist", "if-version", "context"])?;
+    let wrong = |text| Err(Failure::usage_of("del", text));
+    let yes = given.has("yes");
+    match (given.words, given.text("prefix").as_deref(), given.has("all"), condition(given)?) {
+        // An empty prefix is more likely an unset variable than meant.
+        ([], Some(""), ..) => wrong("--prefix is empty; to delete every key of the keyspace, use --all"),
+        ([], Some(prefix), ..) => Ok(Command::DeletePrefix { prefix: given.key(prefix), yes }),
+        ([], None, true, _) => Ok(Command::DeletePrefix { prefix: Key::new(), yes }),
+        (_, Some(_), ..) | (_, _, true, _) => wrong("name keys, or use --prefix or --all, but not both"),
+        ([key], _, _, Some(condition)) => Ok(when(given.key(key), condition, Action::Delete)),
+        ([key], _, _, None) => Ok(Command::Delete { key: given.key(key) }),
+        ([_, _, ..], _, _, condition) if condition.is_some() || given.has("context") => {
+            wrong("--context, --must-exist and --if-version are about one key")
+        }
+        ([..], ..) => Ok(Command::DeleteMany { keys: given.keys()? }),
+    }
 }
 
 fn short_put(given: &Arguments<'_>) -> Result<Command, Failure> {
     let value = given.text("val").ok_or_else(|| Failure::usage("--put KEY goes with --val VALUE"))?;
-    given.exactly().map(|[key]| Command::ShortPut { key, value })
+    given.only_key().map(|key| Command::ShortPut { key, value })
 }
 
 fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -169,7 +211,7 @@ fn export(given: &Arguments<'_>) -> Result<Command, Failure> {
 }
 
 fn resolve(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let [key] = given.exactly()?;
+    let key = given.only_key()?;
     Ok(Command::Resolve { key, choice: choice(given)? })
 }
 
@@ -224,16 +266,17 @@ the write can have a condition. If that does not hold: exit code 6, and nothing 
   gtstore put greeting hello
   gtstore put session:7 open --ttl 30m
   gtstore put photo:7 --file 7.jpg
+  date | gtstore put started --file -
   gtstore put greeting hello --strict    (W owners must have it; no fallback counts)
   gtstore -k names put ann user:7 --if-absent
   gtstore -k carts put ann 'apples, pears' --context 00f0...   (from get -o json)
 ";
 
 const GET_HELP: &str = "\
-gtstore get KEY [--local]
+gtstore get KEY [--file PATH] [--local]
 
 Prints the value and a newline. Into a pipe or file, and with -o plain, the value is its bytes
-as they are ('| head -c -1' takes the newline off again). On a terminal it is one line, in which
+as they are. On a terminal it is one line, in which
 backslash, tab, newline, carriage return, other control characters and bytes that are not UTF-8
 stand as \\\\ \\t \\n \\r \\xNN, as everywhere. Several concurrent values (in a 'siblings' keyspace)
 are printed one after the other, with a note and the context on standard error; that is exit
@@ -241,25 +284,62 @@ code 0. No such key: 3.
 'Not found' is reported only when enough owners lack the key that no acknowledged write can
 have been missed; else the answer is an error.
 
+  --file PATH   write exactly the value's bytes to a file, or with - to standard output. The file
+                is replaced whole, and left as it is if there is no such key. Several concurrent
+                values: exit code 6
+
 In a strong keyspace it sees every write that was acknowledged before. The key's version is
 shown on a terminal, and is in -o json. --local reads one owner's copy and says so on standard
 error. That needs no majority, but the copy may be old, or hold a write that is later lost.
 
   gtstore get greeting
   gtstore get greeting -o json
+  gtstore get photo:7 --file 7.jpg
   gtstore get greeting -r 1        (one replica is enough: fast, perhaps old)
 ";
 
+const KEYS_HELP: &str = "\
+gtstore keys [PREFIX]
+
+Prints the keys of the keyspace, one to a line: all of them, or those that begin with PREFIX.
+That is plain text, not a pattern. Up to 100,000 keys are sorted by their bytes; more are printed
+in no useful order. The nodes look at every key of the keyspace, also with a prefix. Keys that
+are written or deleted meanwhile may be in the list or not. If keys may be missing because their
+owners are down, it says so and the exit code is 4. No keys: exit code 0.
+
+Backslash, control characters and bytes that are not UTF-8 are printed as \\\\ \\t \\n \\r \\xNN. With
+--escaped, other commands take keys in that form.
+-o json: a line for each key, with key or key_base64.
+
+  gtstore keys
+  gtstore keys user: | wc -l
+  gtstore get --escaped 'photo\\xff'
+";
+
 const DEL_HELP: &str = "\
+gtstore del KEY...
+gtstore del --prefix PREFIX [--yes]
+gtstore del --all [--yes]
 gtstore del KEY [--must-exist | --if-version V]
 
-Reads the key, and deletes just what was read. A key that is not there: exit code 3, and
-nothing is written. With --context it deletes what was read with that context.
+Reads each key, and deletes just what was read. If a key is not there the exit code is 3, and the
+others are still deleted. With --context it deletes what was read of one key with that context.
+
+  --prefix PREFIX  delete the keys that begin with PREFIX. It counts them, shows some, and asks
+                   first. Keys that are written meanwhile may be deleted too
+  --all            the same for every key of the keyspace
+  -y, --yes        do not ask; needed where standard input is no terminal
+
+These two delete key by key: after Ctrl-C or a failure some are left, and the command can be
+repeated. No such keys: exit code 0. -o plain: OK, keys deleted. -o json: result, deleted.
 
 In a strong keyspace it deletes whatever value the key has, and can have a condition. If that
 does not hold: exit code 6, and nothing is changed.
   --must-exist     the key has a value: of several such deletes at once, only one succeeds
   --if-version V   the key has this version
+
+  gtstore del greeting fruit:1
+  gtstore del --prefix session:
 ";
 
 const MGET_HELP: &str = "\

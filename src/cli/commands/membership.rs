@@ -167,11 +167,16 @@ fn bytes_per_second(given: &Arguments<'_>) -> Result<Option<u64>, Failure> {
 
 /// The help for `cluster` as a whole.
 pub(in crate::cli) const CLUSTER_HELP: &str = "\
-gtstore cluster join NODE...      gtstore cluster plan
-gtstore cluster leave NODE...     gtstore cluster apply --epoch E
-gtstore cluster replace DEAD [NEW]    gtstore cluster revert
-gtstore cluster move NODE FIRST LAST  gtstore cluster cancel
-gtstore cluster weight NODE W     gtstore cluster transfers [--watch]
+gtstore cluster join NODE...
+gtstore cluster leave NODE...
+gtstore cluster replace DEAD [NEW]
+gtstore cluster move NODE FIRST LAST
+gtstore cluster weight NODE W
+gtstore cluster plan
+gtstore cluster apply --epoch E
+gtstore cluster revert
+gtstore cluster cancel
+gtstore cluster transfers [--watch]
 
 Membership and ownership are changed in three steps: changes are staged, looked at
 together, and carried out together, with the least data moved that brings it about. Reads and

@@ -1,10 +1,10 @@
 //! Commands of strong keyspaces: table entries, argument parsers and help texts.
 
-use super::{IF_VERSION, KEYSPACE, Spec, TTL, flag, value};
+use super::{ESCAPED, IF_VERSION, KEYSPACE, Spec, TTL, flag, value};
 use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
 use crate::cli::options::{Command, Locked};
-use crate::client::{self, Action, Condition};
+use crate::client::{self, Action, Condition, Key};
 use crate::shell::args::span_ms;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "cas",
         usage: "KEY OLD NEW",
         summary: "write NEW if the value is OLD",
-        options: &[KEYSPACE, TTL],
+        options: &[KEYSPACE, ESCAPED, TTL],
         parse: cas,
         help: CAS_HELP,
     },
@@ -23,7 +23,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "incr",
         usage: "KEY [BY]",
         summary: "add to a counter, and print the sum",
-        options: &[KEYSPACE, TTL],
+        options: &[KEYSPACE, ESCAPED, TTL],
         parse: incr,
         help: INCR_HELP,
     },
@@ -31,23 +31,23 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "append",
         usage: "KEY TEXT",
         summary: "add text to the end of a value",
-        options: &[KEYSPACE, TTL],
-        parse: |given| given.exactly().map(|[key, text]| always(key, Action::Append(text.into()))),
+        options: &[KEYSPACE, ESCAPED, TTL],
+        parse: |given| given.key_and().map(|(key, [text])| always(key, Action::Append(text.into()))),
         help: APPEND_HELP,
     },
     Spec {
         name: "ttl",
         usage: "KEY",
         summary: "the time until a value expires",
-        options: &[KEYSPACE],
-        parse: |given| given.exactly().map(|[key]| always(key, Action::Ttl)),
+        options: &[KEYSPACE, ESCAPED],
+        parse: |given| given.only_key().map(|key| always(key, Action::Ttl)),
         help: TTL_HELP,
     },
     Spec {
         name: "expire",
         usage: "KEY SPAN",
         summary: "give a value a new lifetime",
-        options: &[KEYSPACE, IF_VERSION],
+        options: &[KEYSPACE, ESCAPED, IF_VERSION],
         parse: expire,
         help: EXPIRE_HELP,
     },
@@ -55,7 +55,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "persist",
         usage: "KEY",
         summary: "remove its lifetime",
-        options: &[KEYSPACE, IF_VERSION],
+        options: &[KEYSPACE, ESCAPED, IF_VERSION],
         parse: persist,
         help: PERSIST_HELP,
     },
@@ -77,36 +77,36 @@ pub(super) fn condition(given: &Arguments<'_>) -> Result<Option<Condition>, Fail
     Ok(version.or(absent).or(given.has("must-exist").then_some(Condition::Exists)))
 }
 
-pub(super) fn when(key: String, condition: Condition, action: Action) -> Command {
+pub(super) fn when(key: Key, condition: Condition, action: Action) -> Command {
     Command::Strong { key, command: client::Command::new(condition, action) }
 }
 
-fn always(key: String, action: Action) -> Command {
+fn always(key: Key, action: Action) -> Command {
     when(key, Condition::Always, action)
 }
 
 fn cas(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let [key, old, new] = given.exactly()?;
+    let (key, [old, new]) = given.key_and()?;
     Ok(when(key, Condition::Value(old.into()), Action::Put(new.into())))
 }
 
 fn incr(given: &Arguments<'_>) -> Result<Command, Failure> {
     if let [key] = given.words {
-        return Ok(always(key.clone(), Action::Add(1)));
+        return Ok(always(given.key(key), Action::Add(1)));
     }
-    let [key, by] = given.exactly()?;
+    let (key, [by]) = given.key_and()?;
     let wrong = |_| Failure::usage_of("incr", &format!("BY is a signed 64-bit integer, not '{by}'"));
     Ok(always(key, Action::Add(by.parse().map_err(wrong)?)))
 }
 
 fn expire(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let [key, span] = given.exactly()?;
+    let (key, [span]) = given.key_and()?;
     let ttl_ms = span_ms(&span).map_err(|why| Failure::usage_of("expire", &why))?;
     Ok(when(key, condition(given)?.unwrap_or(Condition::Always), Action::Expire(ttl_ms)))
 }
 
 fn persist(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let [key] = given.exactly()?;
+    let key = given.only_key()?;
     Ok(when(key, condition(given)?.unwrap_or(Condition::Always), Action::Persist))
 }
 
@@ -185,7 +185,8 @@ stays. No such key: exit code 3. Not version V: 6.
 ";
 
 const LOCK_HELP: &str = "\
-gtstore lock NAME [--lease SPAN] [--wait SPAN | --no-wait] -- COMMAND [ARGUMENT...]
+gtstore lock NAME [--lease SPAN] [--wait SPAN | --no-wait]
+             -- COMMAND [ARGUMENT...]
 
 Waits for a lock, runs the command, and releases the lock. The lock is the key NAME in a strong
 keyspace, and 'get NAME' shows who holds it.

@@ -1,6 +1,6 @@
 //! Commands about transactions: table entries, argument parsers and help texts.
 
-use super::{KEYSPACE, Spec, TTL, flag};
+use super::{ESCAPED, KEYSPACE, Spec, TTL, flag};
 use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
 use crate::cli::options::{Command, Source};
@@ -14,7 +14,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "mput",
         usage: "KEY VALUE...",
         summary: "write all of these keys, or none",
-        options: &[KEYSPACE, TTL],
+        options: &[KEYSPACE, ESCAPED, TTL],
         parse: mput,
         help: MPUT_HELP,
     },
@@ -59,7 +59,7 @@ fn mput(given: &Arguments<'_>) -> Result<Command, Failure> {
             "the last key has no value: mput takes KEY VALUE KEY VALUE ...",
         ));
     };
-    Ok(Command::PutAll { pairs: pairs.iter().cloned().map(|[key, value]| (key, value)).collect() })
+    Ok(Command::PutAll { pairs: pairs.iter().map(|[key, value]| (given.key(key), value.clone())).collect() })
 }
 
 fn txn(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -134,8 +134,8 @@ row of name, keyspace (empty for that of -k), key, found or missing before it, v
 and its value or number.
 -o json: succeeded and results, as POST /v1/txn answers, and with --prepare the id.
 
-  gtstore -k accounts txn 'if ann >= 30 then incr ann -30; incr bob 30 else get ann'
-  gtstore txn 'if @stock apples > 0 then incr @stock apples -1; put @orders order:7 apples'
+  gtstore -k accounts txn 'if ann >= 30 then incr ann -30; incr bob 30'
+  gtstore txn 'if @stock tea > 0 then incr @stock tea -1; put @orders 7 tea'
   gtstore -k accounts txn --prepare transfer.txt
 ";
 

@@ -11,7 +11,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "dev",
         usage: "",
-        summary: "a whole cluster on this machine, and a shell in it",
+        summary: "a whole cluster on this machine, with a prompt",
         options: &[
             KEYSPACE,
             STRICT,
@@ -22,6 +22,7 @@ pub(super) const COMMANDS: &[Spec] = &[
             value("profile"),
             value("data-dir"),
             value("cache-bytes"),
+            value("http-host"),
             flag("any-ports"),
             flag("no-shell"),
             value("words"),
@@ -32,7 +33,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "shell",
         usage: "",
-        summary: "type commands without 'gtstore' in front; history, completion",
+        summary: "a prompt for commands, with history and Tab",
         options: &[KEYSPACE, STRICT, R, W, value("words")],
         parse: |given| given.none().and_then(|()| vocabulary(given)).map(Command::Shell),
         help: SHELL_HELP,
@@ -69,6 +70,11 @@ fn dev(given: &Arguments<'_>) -> Result<Command, Failure> {
         data_dir: given.text("data-dir"),
         any_ports: given.has("any-ports"),
         cache_bytes,
+        http_args: given
+            .text("http-host")
+            .into_iter()
+            .flat_map(|names| ["--http-host".to_owned(), names])
+            .collect(),
         shell: !given.has("no-shell"),
         vocabulary: vocabulary(given)?,
     }))
@@ -89,17 +95,30 @@ fn vocabulary(given: &Arguments<'_>) -> Result<Vocabulary, Failure> {
 /// Help for the extra commands of the `dev` shell. A macro, so that `concat!` can embed it.
 macro_rules! processes {
     () => {
-        "  kill N      ends node N at once, as kill -9 does       add        starts one more node
-  restart N   starts it (again) from its directory       pause N, resume N   SIGSTOP, SIGCONT
-  processes   lists them
-  partition 1,2|3,4,5   nodes of different groups do not hear each other, though all run and
-                        clients and the manager reach them; those in no group hear all
-  heal        ends that
-
-N is a node's number, or 'manager'.
+        "  kill N               end node N at once, as kill -9 does
+  kill manager         the same for the manager; so with restart, pause and resume
+  restart N            start it again from its directory
+  pause N, resume N    stop and continue its process (SIGSTOP, SIGCONT)
+  partition 1,2|3,4,5  nodes of different groups do not hear each other, though clients and the
+                       manager reach them all; nodes in no group hear all
+  heal                 end the partition
+  add                  start one more node
+  processes            list the servers, with their addresses
 "
     };
 }
+
+/// The forms of the commands that only the `dev` shell has.
+pub(in crate::cli) const PROCESS_COMMANDS: &[&str] = &[
+    "kill N|manager",
+    "restart N|manager",
+    "pause N|manager",
+    "resume N|manager",
+    "partition 1,2|3,4,5",
+    "heal",
+    "add",
+    "processes",
+];
 
 /// Shown in the `dev` shell for `help kill` and the like.
 pub(in crate::cli) const PROCESSES: &str = processes!();
@@ -107,51 +126,60 @@ pub(in crate::cli) const PROCESSES: &str = processes!();
 const SHELL_HELP: &str = "\
 gtstore shell [--words sharded]
 
-Commands without 'gtstore' in front. Quotes and backslashes work as in sh. Tab completes
-commands; history is kept in ~/.gtstore_history. Leave with exit [CODE], Ctrl-D, or Ctrl-C on
-an empty line; on any other line Ctrl-C takes back what was typed. A script (standard input
-is no terminal) ends with the exit code of its first failure, unless exit names one.
+A prompt for commands without 'gtstore' in front. Quotes and backslashes work as in sh; variables
+and patterns are not expanded. History is kept in ~/.gtstore_history.
 
-With --words sharded it is the prompt of the sharded store of users and posts instead: get, put,
+  Tab                   completes commands, options, keyspaces and files
+  Ctrl-C                ends the command under way, or takes back the line; it never leaves
+  exit [CODE], Ctrl-D   leaves
+
+A script (standard input is no terminal) ends with the exit code of its first failure, unless
+exit names one. Ctrl-C ends a script.
+
+With --words sharded it is a prompt for users and posts instead: get, put,
 append, delete, multiget, multiput, gdprdelete, query, join, leave and move. Its keys are in
 the strong keyspace that -k names, or else in 'sharded', which is made if it is missing.
 ";
 
 const DEV_HELP: &str = concat!(
     "\
-gtstore dev [--nodes 3] [--rep 3] [--profile NAME] [--data-dir DIR] [--any-ports]
-            [--cache-bytes SIZE] [--no-shell] [--words sharded] [-o json]
+gtstore dev [--nodes N] [--rep N] [--data-dir DIR] [--no-shell] [OPTIONS]
 
-Starts a manager and storage nodes on this machine, waits until they serve, and opens a shell
-in which, beside all other commands,
+Starts a manager and storage nodes on this machine, waits until they serve, and opens a prompt
+(see 'gtstore help shell'). Beside all other commands it has:
 
 ",
     processes!(),
-    "\
-Leaving the shell (see 'help shell') stops everything it started, and so does Ctrl-C while a
-command runs. For --words see 'help shell', too.
+    "
+Leaving the prompt stops the servers, and asks first if data would be lost. Ctrl-C only ends the
+command under way. Without a prompt, or with a script on standard input, Ctrl-C stops them.
 
-Without --data-dir everything is temporary and deleted at the end. With one, data is kept
-there (manager/, node-1/, ...) beside the servers' logs (manager.log, node-1.log, ...); given
-again, what is found there is started again. New nodes are added only if --nodes says more than
-the cluster has members, missing ones included; their numbers are above all there ever were.
---rep (copies of each key) and --profile (key and value limits: default, or gtstore with 20 and
-1000 bytes) are the cluster's for good: an old one must have been made with what is given.
---cache-bytes is the memory that each node keeps values in, as 64MiB; usually each takes up to a
-quarter of the machine's.
---no-shell runs until Ctrl-C or SIGTERM; with -o json it prints one line when ready:
-  {\"manager\":\"HOST:PORT\",\"page\":\"http://HOST:PORT/\",\"data_dir\":\"...\",
-   \"nodes\":[{\"id\":1,\"addr\":\"HOST:PORT\",\"pid\":123},...],
-   \"failed\":[directories of which no node started],\"missing\":[members that are not here],
-   \"former\":[directories of nodes that have left or were given up]}
-A node that does not start, or whose directory is gone, is told; the others are started and
-serve what has enough copies on them. 'restart node-N' tries again, by the directory's name.
-Directories of nodes that have left, or were given up, are named, and nothing is started there.
-Ports are 7400 for the manager and 7401 on for nodes; where one is taken, the system chooses.
-Each server's page and HTTP API are 1000 above its port, or on a free one.
-With --any-ports it chooses all of them: for clusters beside each other, and for tests, which
-then never meet a client of another cluster that was on the usual ports.
-The servers are the same programs as gtstore-manager and gtstore-storage: this executable,
-started under those names, is them.
+Options
+  --nodes N            storage nodes; 3 if not given. A cluster that exists gets new nodes only if
+                       N is more than its members, missing ones included
+  --rep N              copies of each key; 3 if not given, or as many as there are nodes
+  --data-dir DIR       keep data (manager/, node-1/, ...) and logs here, and start again what is
+                       found here. Without it everything is deleted at the end
+  --profile default|gtstore
+                       limits of keys and values: the usual ones, or 20 and 1000 bytes. Like --rep
+                       it cannot be changed once the cluster exists
+  --cache-bytes SIZE   the memory in which each node keeps values, as 64MiB; usually up to a quarter
+                       of the machine's
+  --http-host NAMES    host names that HTTP requests may carry beside localhost and addresses,
+                       separated by commas, as behind a proxy
+  --any-ports          let the system choose all ports: for several clusters, and for tests
+  --no-shell           no prompt: run until Ctrl-C or SIGTERM
+  --words sharded      another vocabulary for the prompt; see 'gtstore help shell'
+
+The manager listens on port 7400 and the nodes from 7401 on. Each server's page and HTTP API are
+1000 above its port. If a port is taken, it says by what, and the system chooses another.
+
+A node that does not start, or whose directory is gone, is reported; the others serve what has
+enough copies on them. 'restart node-N' tries again, by the directory's name. Nothing is started
+in the directories of nodes that have left or were given up.
+
+-o json prints one line when ready: manager, page, data_dir, nodes[id, addr, pid, http], failed
+(directories whose node did not start), missing (members that are not here), former (directories
+of nodes that have left or were given up).
 ",
 );

@@ -1,15 +1,16 @@
 //! Starts, restarts and stops the servers of a dev cluster.
 
 use super::found::{Former, Found};
+use super::ports::{self, ANY_PORT, Taken, preferred};
 use super::process::{Process, ask_to_stop, listening_addr, page_addr, page_url, ready_node};
 use super::watch::Watch;
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::interrupt;
 use crate::cli::options::DevOptions;
 use crate::engine::FileName;
 use crate::shell::files::check_directory;
 use crate::shell::random;
 use std::cell::RefCell;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +20,6 @@ const MANAGER: &str = "manager";
 const MANAGER_PORT: u16 = 7400;
 /// Time for a server's previous process to release its port and directory.
 const LET_GO: Duration = Duration::from_millis(500);
-const ANY_PORT: &str = "127.0.0.1:0";
 
 /// A server and where it can be reached.
 #[derive(Debug)]
@@ -98,18 +98,24 @@ impl DevCluster {
         if let Some(profile) = options.profile {
             args.extend(["--profile".to_owned(), profile.to_string()]);
         }
+        args.extend(options.http_args.iter().cloned());
         let executable =
             std::env::current_exe().map_err(|error| failed("cannot tell what program this is", error))?;
         let process = Process::new(&executable, &dir, MANAGER, "gtstore-manager", args);
         let manager = Server { process, id: 0, addr: String::new(), page: String::new() };
         let stopping = Arc::new(AtomicBool::new(false));
         let cache = options.cache_bytes.iter().flat_map(|size| ["--cache-bytes".to_owned(), size.clone()]);
-        let node_args = cache.chain(["--allow-fault-injection".to_owned()]).collect();
+        let node_args = cache
+            .chain(options.http_args.iter().cloned())
+            .chain(["--allow-fault-injection".to_owned()])
+            .collect();
+        let usual = [0].iter().chain(&numbers).map(|&number| MANAGER_PORT.saturating_add(number));
+        let any_ports = options.any_ports || ports::tell_taken(usual) == Taken::ByCluster;
         Ok(Self {
             executable,
             dir,
             temporary,
-            any_ports: options.any_ports,
+            any_ports,
             manager,
             node_args,
             numbers,
@@ -149,7 +155,7 @@ impl DevCluster {
             if server.process.pid().is_none() {
                 continue;
             }
-            match server.process.wait_for(ready_node, &self.stopping) {
+            match server.wait_joined(&self.stopping) {
                 Ok(id) => server.id = id,
                 Err(failure) => self.note_failed(at, failure)?,
             }
@@ -179,7 +185,7 @@ impl DevCluster {
         self.last_number = self.last_number.saturating_add(1);
         let at = self.add_server(self.last_number)?;
         let server = &mut self.nodes[at];
-        match server.process.wait_for(ready_node, &self.stopping) {
+        match server.wait_joined(&self.stopping) {
             Ok(id) => server.id = id,
             Err(failure) if server.process.pid().is_none() => return Err(failure),
             Err(failure) => {
@@ -245,7 +251,7 @@ impl DevCluster {
         let listen = if server.addr.is_empty() { ANY_PORT.to_owned() } else { server.addr.clone() };
         server.start(&listen, &mut self.watch, &self.stopping)?;
         if name != MANAGER {
-            server.id = server.process.wait_for(ready_node, &self.stopping)?;
+            server.id = server.wait_joined(&self.stopping)?;
         }
         Ok(server.id)
     }
@@ -273,6 +279,11 @@ impl DevCluster {
 }
 
 impl Server {
+    /// Waits until the node has joined, and returns its id. Ctrl-C ends the wait, and the node goes on trying.
+    fn wait_joined(&mut self, stopping: &AtomicBool) -> Result<u32, Failure> {
+        self.process.wait_for(ready_node, || stopping.load(Ordering::Relaxed) || interrupt::is_raised())
+    }
+
     /// Picks up the node's id if it joined late, for example because the manager was down.
     fn learn_id(&mut self) {
         if self.id == 0
@@ -291,12 +302,14 @@ impl Server {
             page_url(line).into_iter().for_each(|url| drop(page.replace(url)));
             listening_addr(line)
         };
+        // Ctrl-C at the prompt does not end this short wait, which learns the addresses.
+        let is_stopping = || stopping.load(Ordering::Relaxed);
         watch.began(self.process.start(listen, page_addr(&self.page))?);
-        self.addr = match self.process.wait_for(hear, stopping) {
-            Err(failure) if may_pass(&failure) && !stopping.load(Ordering::Relaxed) => {
+        self.addr = match self.process.wait_for(hear, is_stopping) {
+            Err(failure) if may_pass(&failure) && !is_stopping() => {
                 std::thread::sleep(LET_GO);
                 watch.began(self.process.start(ANY_PORT, None)?);
-                self.process.wait_for(hear, stopping)?
+                self.process.wait_for(hear, is_stopping)?
             }
             result => result?,
         };
@@ -322,27 +335,6 @@ fn find<'a>(manager: &'a mut Server, nodes: &'a mut [Server], name: &str) -> Res
         |server: &&mut Server| (wanted.is_some() && Some(server.id) == wanted) || server.process.name == name;
     let found = nodes.iter_mut().find(is_it);
     found.ok_or_else(|| {
-        Failure::usage(format!("'{name}' is neither a node here nor 'manager'; see 'processes'"))
+        Failure::new(Exit::Usage, format!("'{name}' is neither a node here nor 'manager'; see 'processes'"))
     })
-}
-
-fn is_free(addr: &str) -> bool {
-    TcpListener::bind(addr).is_ok()
-}
-
-/// This port if it is free, else one that the system chooses.
-fn preferred(port: u16) -> String {
-    let addr = format!("127.0.0.1:{port}");
-    if is_free(&addr) { addr } else { ANY_PORT.to_owned() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_port_that_is_taken_is_left_to_the_system() {
-        let taken = TcpListener::bind("127.0.0.1:0").unwrap();
-        assert_eq!(preferred(taken.local_addr().unwrap().port()), "127.0.0.1:0");
-    }
 }

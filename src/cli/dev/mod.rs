@@ -1,32 +1,40 @@
 //! `gtstore dev`: a whole cluster on this machine, and a shell in it.
 //!
 //! It starts the real servers, this executable under their names, and stops them again: when the
-//! shell is left, on SIGINT, SIGTERM and SIGHUP (a thread waits for these), and, through
+//! shell is left, on SIGTERM and SIGHUP (a thread waits for these), on SIGINT unless there is a prompt, and, through
 //! [`watch`](mod@watch), even when it is itself killed or ends by a panic.
 
 mod cluster;
 mod found;
+mod loss;
 mod missing;
 mod partition;
+mod ports;
 mod process;
 mod watch;
 
 pub(crate) use cluster::DevCluster;
 pub(crate) use watch::{WATCH_NAME, watch};
 
+use super::commands::PROCESS_COMMANDS;
 use super::exit::{CommandResult, Exit, Failure};
+use super::interrupt;
 use super::options::{DevOptions, Format, Globals};
-use super::output::{object, print_json, print_rows};
-use super::repl::{self, LocalCluster, PROCESS_COMMANDS};
+use super::output::{object, print_json, table_sparing};
+use super::repl::{self, LocalCluster};
+use super::screen::Wrapped;
+use super::stdout::Messages;
 use crate::cli::ask::{ask_one, ask_status};
 use crate::client::{Store, StoreOptions, Target};
 use crate::report::survey;
 use crate::ring::MemberState;
+use crate::shell::console::say;
+use crate::shell::process::heeded;
 use crate::types::NodeId;
 use crate::wire::client::{ClusterStatus, NodeStatus};
 use cluster::Server;
 use serde_json::Value;
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 use signal_hook::iterator::Signals;
 use std::io::{IsTerminal, Write};
 use std::process::{Command, Stdio};
@@ -64,8 +72,11 @@ fn start_and_serve(
     cluster: &SharedCluster,
 ) -> CommandResult {
     if globals.format != Format::Json {
-        writeln!(out, "Starting a manager and {} storage nodes ...", lock(cluster).numbers.len())?;
-        out.flush()?;
+        let nodes = match lock(cluster).numbers.len() {
+            1 => "1 storage node".to_owned(),
+            count => format!("{count} storage nodes"),
+        };
+        tell(out, &format!("Starting a manager and {nodes} ..."));
     }
     lock(cluster).start()?;
     let (manager, started) = {
@@ -75,15 +86,21 @@ fn start_and_serve(
     };
     let mut store = Store::open(StoreOptions { addrs: vec![manager.clone()], ..globals.store.clone() })?;
     let status = wait_ready(&mut store, cluster, &started)?;
+    if options.shell && std::io::stdin().is_terminal() {
+        // From here on there may be data, which no slip of a finger must delete.
+        interrupt::catch()?;
+        interrupt::catch_also(SIGQUIT)?;
+    }
+    let mut messages = Messages(out);
     match globals.format {
         Format::Json => {
-            print_json(out, json_ready(&mut lock(cluster), &status))?;
+            print_json(&mut messages, json_ready(&mut lock(cluster), &status))?;
             // On standard error, because standard output is a single line of JSON.
-            writeln!(std::io::stderr(), "export GTSTORE_MANAGER={manager}")?;
+            say(format_args!("export GTSTORE_MANAGER={manager}"));
         }
-        Format::Table | Format::Plain => print_ready(out, &mut lock(cluster))?,
+        Format::Table | Format::Plain => print_ready(&mut messages, &mut lock(cluster))?,
     }
-    out.flush()?;
+    messages.flush()?;
     {
         let cluster = lock(cluster);
         missing::tell(&cluster.failed, &cluster.former, &status);
@@ -98,14 +115,20 @@ fn start_and_serve(
     addrs.extend(lock(cluster).nodes.iter().filter(|node| node.id != 0).map(|node| node.addr.clone()));
     let mut own = globals.clone();
     own.store.addrs = addrs;
-    let result = repl::run(Store::open(own.store.clone())?, &own, out, options.vocabulary, Some(cluster));
+    let store = interrupt::open_store(own.store.clone())?;
+    let result = repl::run(store, &own, out, options.vocabulary, Some(cluster));
     if !cluster.is_stopping() {
         // After a signal, the signal thread has printed this.
-        writeln!(out, "Stopping ...")?;
-        out.flush()?;
+        tell(out, "Stopping ...");
         lock(cluster).stop();
     }
     result
+}
+
+/// Prints a line at once, or drops it.
+fn tell(out: &mut dyn Write, line: &str) {
+    let mut out = Messages(out);
+    let _ = writeln!(out, "{line}").and_then(|()| out.flush());
 }
 
 /// Stops the cluster on every way out of `run`.
@@ -124,14 +147,13 @@ fn lock(cluster: &SharedCluster) -> MutexGuard<'_, DevCluster> {
 
 fn stop_on_signals(cluster: &SharedCluster) -> CommandResult {
     // Under `nohup` SIGHUP stays ignored, so the cluster outlives its terminal.
-    let is_meant = |signal: &i32| *signal != SIGHUP || !crate::shell::process::ignores(SIGHUP);
-    let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP].iter().filter(|signal| is_meant(signal)))?;
+    let mut signals = Signals::new(heeded(&[SIGINT, SIGTERM, SIGHUP]))?;
     let cluster = Arc::clone(cluster);
     let stopping = Arc::clone(&lock(&cluster).stopping);
     std::thread::spawn(move || {
-        if signals.forever().next().is_some() {
-            // Standard output is locked, and a program may be parsing it.
-            let _ = writeln!(std::io::stderr(), "Stopping ...");
+        if signals.forever().any(|signal| signal != SIGINT || !interrupt::is_caught()) {
+            // A program may be parsing standard output.
+            say("Stopping ...");
             stopping.store(true, Ordering::Relaxed);
             lock(&cluster).stop();
             restore_terminal();
@@ -200,7 +222,7 @@ fn wait_ready(
 /// # Errors
 /// The restarted server has exited, or the manager does not hear it.
 fn wait_back(shared: &SharedCluster, name: &str) -> CommandResult {
-    let mut store = Store::open(StoreOptions::new(&lock(shared).manager.addr))?;
+    let mut store = interrupt::open_store(StoreOptions::new(&lock(shared).manager.addr))?;
     let deadline = Instant::now() + SEEN_PATIENCE;
     loop {
         let (wanted, running) = {
@@ -228,7 +250,7 @@ fn wait_back(shared: &SharedCluster, name: &str) -> CommandResult {
             let text = format!("{} runs, but the manager does not hear it yet; see 'health'", label(name));
             return Err(Failure::new(Exit::Error, text));
         }
-        std::thread::sleep(READY_POLL);
+        interrupt::sleep(READY_POLL)?;
     }
 }
 
@@ -272,7 +294,9 @@ fn all_say(
 fn json_ready(cluster: &mut DevCluster, status: &ClusterStatus) -> serde_json::Map<String, Value> {
     let node = |server: &mut Server| -> Value {
         let pid = server.process.pid().map_or(Value::Null, Into::into);
-        object([("id", server.id.into()), ("addr", server.addr.clone().into()), ("pid", pid)]).into()
+        let http = process::page_addr(&server.page).into();
+        object([("id", server.id.into()), ("addr", server.addr.clone().into()), ("pid", pid), ("http", http)])
+            .into()
     };
     let nodes: Vec<Value> = cluster.nodes.iter_mut().filter(|server| server.id != 0).map(node).collect();
     let failed: Vec<Value> = cluster.failed.iter().map(|(name, _)| name.clone().into()).collect();
@@ -298,7 +322,7 @@ fn print_ready(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResult {
     if cluster.temporary {
         writeln!(
             out,
-            "\nEverything is temporary: {dir}\nis deleted at the end. Use --data-dir DIR to keep it."
+            "\nData and logs are temporary, in {dir}\nThey are deleted at the end. Use --data-dir DIR to keep them."
         )?;
     } else {
         writeln!(out, "\nData and logs are kept in {dir}")?;
@@ -306,13 +330,7 @@ fn print_ready(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResult {
     let program = std::env::args().next().unwrap_or_else(|| "gtstore".to_owned());
     let manager = &cluster.manager.addr;
     writeln!(out, "\nFrom another terminal:\n\n    export GTSTORE_MANAGER={manager}")?;
-    for line in [
-        "put greeting hello",
-        "get greeting",
-        "trace put greeting 'hello again'",
-        "owners greeting",
-        "status",
-    ] {
+    for line in ["put greeting hello", "get greeting", "keys", "status"] {
         writeln!(out, "    {program} {line}")?;
     }
     Ok(writeln!(out)?)
@@ -331,12 +349,20 @@ fn print_processes(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResu
         let name = if server.id == 0 { server.process.name.clone() } else { format!("node {}", server.id) };
         rows.push(row(name, server));
     }
-    Ok(print_rows(out, Format::Table, &["Process", "Address", "PID", "Is", "Log", "HTTP"], &[2], rows)?)
+    let headings = ["Process", "Address", "PID", "Is", "Log", "HTTP"];
+    Ok(out.write_all(table_sparing(&headings, &[2], rows, &["Log"]).as_bytes())?)
 }
 
 impl LocalCluster for SharedCluster {
     fn run(&self, words: &[String], out: &mut dyn Write) -> CommandResult {
-        run_command(self, words, out)
+        let mut messages = Messages(out);
+        let mut out = Wrapped::new(&mut messages);
+        run_command(self, words, &mut out).and(out.flush().map_err(Failure::from))
+    }
+
+    fn loss(&self, store: &Store) -> Option<String> {
+        let is_temporary = lock(self).temporary;
+        loss::warning(store.options(), is_temporary)
     }
 
     fn is_stopping(&self) -> bool {

@@ -6,7 +6,8 @@
 use super::{SharedCluster, lock};
 use crate::cli::ask::ask_each;
 use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::client::{Store, StoreOptions};
+use crate::cli::interrupt;
+use crate::client::StoreOptions;
 use crate::report::survey::{self, Roster};
 use crate::types::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,7 +46,7 @@ fn running(shared: &SharedCluster) -> BTreeMap<NodeId, String> {
 /// Makes every node drop the messages of the other groups.
 fn tell(nodes: BTreeMap<NodeId, String>, groups: &[Group]) -> CommandResult {
     let addrs: Vec<String> = nodes.values().cloned().collect();
-    let mut store = Store::open(StoreOptions::new(&addrs.join(",")))?;
+    let mut store = interrupt::open_store(StoreOptions::new(&addrs.join(",")))?;
     let answers = ask_each(&mut store, &Roster::of(nodes), |node| survey::partition(groups, node));
     let failed = answers.into_iter().filter_map(|(node, answer)| Some((node, answer.err()?)));
     let failed: Vec<String> = failed.map(|(node, why)| format!("node {node} was not told: {why}")).collect();

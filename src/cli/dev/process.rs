@@ -1,12 +1,12 @@
 //! One server process of a dev cluster.
 
 use crate::cli::exit::{Exit, Failure};
+use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
@@ -86,12 +86,12 @@ impl Process {
     pub(super) fn wait_for<T>(
         &mut self,
         wanted: impl Fn(&str) -> Option<T>,
-        stopping: &AtomicBool,
+        is_interrupted: impl Fn() -> bool,
     ) -> Result<T, Failure> {
         let deadline = Instant::now() + START_PATIENCE;
         while Instant::now() < deadline {
-            if stopping.load(Ordering::Relaxed) {
-                return Err(Failure::new(Exit::Error, "interrupted"));
+            if is_interrupted() {
+                return Err(Failure::new(Exit::Interrupted, "interrupted"));
             }
             let State::Running { lines, .. } = &self.state else { break };
             match lines.recv_timeout(Duration::from_millis(50)) {
@@ -180,7 +180,7 @@ impl Process {
     /// Pauses the process with SIGSTOP, or resumes it with SIGCONT.
     pub(super) fn set_paused(&mut self, pause: bool) {
         if let State::Running { child, paused, .. } = &mut self.state {
-            signal(if pause { "STOP" } else { "CONT" }, &[child.id()]);
+            signal(if pause { Signal::STOP } else { Signal::CONT }, &[child.id()]);
             *paused = pause;
         }
     }
@@ -197,24 +197,19 @@ impl Process {
 
 /// Asks processes, paused ones included, to shut down gracefully.
 pub(super) fn ask_to_stop(pids: &[u32]) {
-    signal("TERM", pids);
-    signal("CONT", pids);
+    signal(Signal::TERM, pids);
+    signal(Signal::CONT, pids);
 }
 
-/// Sends a signal by way of `sh`, whose `kill` is built in: the standard library sends only
-/// SIGKILL, and the system call would be `unsafe`.
-pub(super) fn signal(name: &str, pids: &[u32]) -> bool {
-    let pids: Vec<String> = pids.iter().map(ToString::to_string).collect();
-    if pids.is_empty() {
-        return true;
+/// Sends a signal to processes, of which some may have ended.
+pub(super) fn signal(signal: Signal, pids: &[u32]) {
+    for pid in pids.iter().filter_map(|&pid| pid_of(pid)) {
+        let _ = kill_process(pid, signal);
     }
-    let status = Command::new("sh")
-        .args(["-c", &format!("kill -{name} {}", pids.join(" "))])
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .status();
-    status.is_ok_and(|status| status.success())
+}
+
+pub(super) fn pid_of(number: u32) -> Option<Pid> {
+    Pid::from_raw(number.try_into().ok()?)
 }
 
 fn copy_lines(from: impl std::io::Read, mut log: File, mut tell: impl FnMut(String)) {
@@ -280,7 +275,7 @@ mod tests {
             let _ = std::fs::remove_file(&program);
             std::os::unix::fs::symlink("/bin/sh", &program).unwrap();
             process.start("127.0.0.1:0", None).unwrap();
-            let said = process.wait_for(|line| Some(line.to_owned()), &AtomicBool::new(false));
+            let said = process.wait_for(|line| Some(line.to_owned()), || false);
             assert_eq!(said.unwrap(), "it runs");
             process.wait_stopped();
         }

@@ -4,7 +4,8 @@
 //! (`rmPATH`), and `done` after a clean shutdown. If the pipe closes before that, the watchdog stops the
 //! remaining servers and removes the directory.
 
-use super::process::{ask_to_stop, signal};
+use super::process::{ask_to_stop, pid_of, signal};
+use rustix::process::{Signal, test_kill_process};
 use std::collections::BTreeSet;
 use std::io::{BufRead, Write};
 use std::os::unix::process::CommandExt;
@@ -88,7 +89,7 @@ pub(crate) fn watch() -> ExitCode {
         std::thread::sleep(Duration::from_millis(50));
         left.retain(|pid| is_server(*pid));
     }
-    signal("KILL", &left);
+    signal(Signal::KILL, &left);
     if let Some(path) = temporary {
         let _ = std::fs::remove_dir_all(path);
     }
@@ -100,6 +101,8 @@ fn is_server(pid: u32) -> bool {
     match std::fs::read(format!("/proc/{pid}/cmdline")) {
         Ok(line) => line.starts_with(b"gtstore-"),
         // No such process, or no /proc to ask.
-        Err(_) => !Path::new("/proc/self").exists() && signal("0", &[pid]),
+        Err(_) => {
+            !Path::new("/proc/self").exists() && pid_of(pid).is_some_and(|pid| test_kill_process(pid).is_ok())
+        }
     }
 }

@@ -85,7 +85,7 @@ impl<'a> Target<'a> {
             Target::Beside { partial, path, .. } => {
                 // The write error matters more than a failure to clean up.
                 let _ = fs::remove_file(&partial);
-                let Failure { exit, text } = cannot_write(&partial, &error);
+                let Failure { exit, text, .. } = cannot_write(&partial, &error);
                 Failure::new(exit, format!("{text}; it was removed{}", old(&path)))
             }
         }

@@ -2,18 +2,23 @@
 //!
 //! `siblings` and `trace` are named after their commands. `strong` has the commands of strong keyspaces.
 
+pub(super) mod delete;
+pub(super) mod list;
 pub(super) mod siblings;
 pub(super) mod strong;
 pub(super) mod trace;
 
 use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::files::target::Target;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{bare, json_provenance, json_version, object, print_json};
-use crate::client::{Call, Context, Entry, Provenance, Store, Written};
+use crate::cli::stdout::Messages;
+use crate::cli::{interrupt, terminal};
+use crate::client::{Call, Context, Entry, Key, Provenance, Reason, Store, TransactionId, Written};
 use crate::limits::VALUE_BYTES_MAX;
 use crate::shell::blocking;
 use crate::shell::console::say;
-use crate::text::{context_hex, escaped, json_bytes, quoted};
+use crate::text::{context_hex, escaped, human_bytes, json_bytes, quoted};
 use serde_json::{Map, Value};
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
@@ -23,7 +28,7 @@ pub(crate) fn put(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    key: &str,
+    key: &[u8],
     value: Vec<u8>,
 ) -> CommandResult {
     let written = do_put(store, globals, key, value)?;
@@ -32,54 +37,48 @@ pub(crate) fn put(
 
 /// Reads the value of `put --file`.
 pub(crate) fn read_value(path: &str) -> Result<Vec<u8>, Failure> {
+    if path == "-" && io::stdin().is_terminal() {
+        say("Type the value, and end it with Ctrl-D.");
+    }
     read_input(path, VALUE_BYTES_MAX)
 }
 
 /// Reads a file, or standard input for `-`. Reads at most one byte over the limit, which is enough to have it rejected.
 pub(crate) fn read_input(path: &str, bytes_max: usize) -> Result<Vec<u8>, Failure> {
-    let mut value = Vec::new();
-    let mut read = |file: &mut dyn Read| file.take(bytes_max as u64 + 1).read_to_end(&mut value);
-    let done = if path == "-" {
-        read(&mut io::stdin())
-    } else {
-        File::open(path).and_then(|mut file| read(&mut file))
-    };
-    done.map_err(|error| Failure::new(Exit::Error, format!("cannot read {path}: {error}")))?;
-    Ok(value)
+    let is_stdin = path == "-";
+    if is_stdin {
+        terminal::check_stdin()?;
+    }
+    let owned = path.to_owned();
+    let read = interrupt::abandoning(move || {
+        let input: Box<dyn Read> =
+            if is_stdin { Box::new(io::stdin()) } else { Box::new(File::open(owned)?) };
+        let mut value = Vec::new();
+        input.take(bytes_max as u64 + 1).read_to_end(&mut value).map(|_| value)
+    })?;
+    let name = if is_stdin { "standard input" } else { path };
+    read.map_err(|error| Failure::new(Exit::Error, format!("cannot read {name}: {error}")))
 }
 
-fn do_put(store: &mut Store, globals: &Globals, key: &str, bytes: Vec<u8>) -> Result<Written, Failure> {
+fn do_put(store: &mut Store, globals: &Globals, key: &[u8], bytes: Vec<u8>) -> Result<Written, Failure> {
     let result = match &globals.context {
         Some(context) => store.put_with(key, bytes, context),
         None => store.put(key, bytes),
     };
-    result.map_err(|error| Failure::of(&format!("put {}", quoted(key.as_bytes())), &error))
-}
-
-/// `del KEY`.
-pub(crate) fn delete(store: &mut Store, globals: &Globals, out: &mut dyn Write, key: &str) -> CommandResult {
-    let result = match &globals.context {
-        Some(context) => store.delete_with(key, context),
-        None => store.delete(key),
-    };
-    let written = result.map_err(|error| Failure::of(&format!("del {}", quoted(key.as_bytes())), &error))?;
-    if written.written {
-        return print_written(out, globals.format, "deleted", key, &written);
-    }
-    Err(not_found(out, globals.format, key, &Entry { by: written.by, ..Entry::default() })?)
+    result.map_err(|error| Failure::of(&format!("put {}", quoted(key)), &error))
 }
 
 fn print_written(
     out: &mut dyn Write,
     format: Format,
     verb: &str,
-    key: &str,
+    key: &[u8],
     written: &Written,
 ) -> CommandResult {
     match format {
         Format::Table => {
             let version = version_clause(&written.context);
-            writeln!(out, "OK, {verb} {}{version} ({})", quoted(key.as_bytes()), stood_behind(&written.by))?;
+            writeln!(out, "OK, {verb} {}{version} ({})", quoted(key), stood_behind(&written.by))?;
         }
         Format::Plain => {
             let version = written.version().map(|version| format!("\t{version}")).unwrap_or_default();
@@ -87,12 +86,29 @@ fn print_written(
         }
         Format::Json => {
             let mut line = object([("result", verb.into())]);
-            json_bytes(&mut line, "key", key.as_bytes());
+            json_bytes(&mut line, "key", key);
             json_provenance(&mut line, &written.by, &written.context);
             print_json(out, line)?;
         }
     }
     Ok(())
+}
+
+/// Prints the line of `-o json` for a write that was refused as a conflict, and nothing for other failures.
+pub(crate) fn print_conflict(out: &mut dyn Write, key: Option<&Key>, failure: &Failure) -> io::Result<()> {
+    let Some(cause) = failure.cause.as_ref().filter(|_| failure.exit == Exit::Conflict) else {
+        return Ok(());
+    };
+    let is_held = cause.reason == Some(Reason::HELD);
+    let mut line = object([("result", if is_held { "held" } else { "conflict" }.into())]);
+    if let Some(key) = key {
+        json_bytes(&mut line, "key", key);
+    }
+    if is_held {
+        line.insert("id".to_owned(), TransactionId::in_trace(&cause.trace).map(|id| id.to_string()).into());
+    }
+    line.insert("error".to_owned(), cause.text.clone().into());
+    print_json(out, line)
 }
 
 /// `, version 7` for a strong key that has a value; otherwise empty.
@@ -124,28 +140,62 @@ pub(crate) fn stood_behind(by: &Provenance) -> String {
     )
 }
 
-/// `get KEY`.
-pub(crate) fn get(store: &mut Store, globals: &Globals, out: &mut dyn Write, key: &str) -> CommandResult {
-    print_read(out, globals, key, &do_get(store, key)?)
-}
-
-/// `get KEY --local`.
-pub(crate) fn get_local(
+/// `get KEY`, from one owner's copy if `is_local`, and into `file` if there is one.
+pub(crate) fn get(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    key: &str,
+    key: &[u8],
+    is_local: bool,
+    file: Option<&str>,
 ) -> CommandResult {
-    let what = format!("get {}", quoted(key.as_bytes()));
-    let entry = store.get_local(key).map_err(|error| Failure::of(&what, &error))?;
+    let entry = if is_local { do_get_local(store, key)? } else { do_get(store, key)? };
+    match (file, &entry.values[..]) {
+        (None, _) | (_, []) => print_read(out, globals, key, &entry),
+        (Some(path), [only]) => save(out, globals.format, key, &only.value, path),
+        (Some(_), several) => {
+            let (key, count) = (quoted(key), several.len());
+            let text =
+                format!("{key} has {count} concurrent values, and a file takes one; see 'gtstore siblings'");
+            Err(Failure::new(Exit::Conflict, text))
+        }
+    }
+}
+
+fn do_get_local(store: &mut Store, key: &[u8]) -> Result<Entry, Failure> {
+    let entry = store.get_local(key).map_err(|error| Failure::of(&format!("get {}", quoted(key)), &error))?;
     if entry.version().is_none() {
         let text = "--local needs a strong keyspace; in an eventual one, -r 1 reads a single copy";
         return Err(Failure::usage_of("get", text));
     }
-    print_read(out, globals, key, &entry)
+    Ok(entry)
 }
 
-fn print_read(out: &mut dyn Write, globals: &Globals, key: &str, entry: &Entry) -> CommandResult {
+/// Writes exactly a value's bytes to a file, or to `out` for `-`.
+fn save(out: &mut dyn Write, format: Format, key: &[u8], value: &[u8], path: &str) -> CommandResult {
+    if path == "-" {
+        return Ok(out.write_all(value)?);
+    }
+    let mut target = Target::open(out, path)?;
+    if let Err(error) = target.writer().write_all(value) {
+        return Err(target.discard(error));
+    }
+    target.finish()?;
+    let out = &mut Messages(out);
+    match format {
+        // On standard error, because the file may be `/dev/stdout`.
+        Format::Table => say(format_args!("OK, wrote {} to {path}", human_bytes(value.len() as u64))),
+        Format::Plain => {}
+        Format::Json => {
+            let mut line = object([("found", true.into()), ("bytes", value.len().into())]);
+            json_bytes(&mut line, "key", key);
+            print_json(out, line)?;
+        }
+    }
+    Ok(out.flush()?)
+}
+
+fn print_read(out: &mut dyn Write, globals: &Globals, key: &[u8], entry: &Entry) -> CommandResult {
     if entry.values.is_empty() {
         return Err(not_found(out, globals.format, key, entry)?);
     }
@@ -174,8 +224,8 @@ fn print_read(out: &mut dyn Write, globals: &Globals, key: &str, entry: &Entry) 
     Ok(())
 }
 
-fn do_get(store: &mut Store, key: &str) -> Result<Entry, Failure> {
-    store.get(key).map_err(|error| Failure::of(&format!("get {}", quoted(key.as_bytes())), &error))
+fn do_get(store: &mut Store, key: &[u8]) -> Result<Entry, Failure> {
+    store.get(key).map_err(|error| Failure::of(&format!("get {}", quoted(key)), &error))
 }
 
 fn say_concurrent(entry: &Entry) {
@@ -186,9 +236,9 @@ fn say_concurrent(entry: &Entry) {
     ));
 }
 
-fn json_entry(key: &str, entry: &Entry) -> Map<String, Value> {
+fn json_entry(key: &[u8], entry: &Entry) -> Map<String, Value> {
     let mut line = object([("found", (!entry.values.is_empty()).into())]);
-    json_bytes(&mut line, "key", key.as_bytes());
+    json_bytes(&mut line, "key", key);
     let values: Vec<Value> = entry.values.iter().map(json_version).collect();
     line.insert("values".to_owned(), values.into());
     json_provenance(&mut line, &entry.by, &entry.context);
@@ -199,7 +249,7 @@ fn json_entry(key: &str, entry: &Entry) -> Map<String, Value> {
 pub(crate) fn not_found(
     out: &mut dyn Write,
     format: Format,
-    key: &str,
+    key: &[u8],
     entry: &Entry,
 ) -> Result<Failure, Failure> {
     match format {
@@ -214,7 +264,9 @@ pub(crate) fn not_found(
             } else {
                 local_note(entry).map(|note| format!(" ({note})")).unwrap_or_default()
             };
-            Ok(Failure::new(Exit::NotFound, format!("{} not found{by}", quoted(key.as_bytes()))))
+            let is_escaped = key.windows(2).any(|pair| pair == b"\\x");
+            let advice = if is_escaped { "; for a key as 'keys' prints it, add --escaped" } else { "" };
+            Ok(Failure::new(Exit::NotFound, format!("{} not found{by}{advice}", quoted(key))))
         }
     }
 }
@@ -224,9 +276,10 @@ pub(crate) fn get_many(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    keys: &[String],
+    keys: &[Key],
 ) -> CommandResult {
     let results = store.get_many(keys);
+    interrupt::check()?;
     let mut worst: Option<Failure> = None;
     let (mut missing, mut sloppy) = (0, 0);
     for (key, result) in keys.iter().zip(results) {
@@ -236,8 +289,9 @@ pub(crate) fn get_many(
                 sloppy += usize::from(entry.by.fallbacks > 0);
                 print_entry(out, globals.format, key, &entry)?;
             }
+            Err(error) if error.reason == Some(Reason::UnknownKeyspace) => return Err(error.into()),
             Err(error) => {
-                let failure = Failure::of(&format!("get {}", quoted(key.as_bytes())), &error);
+                let failure = Failure::of(&format!("get {}", quoted(key)), &error);
                 say(format_args!("gtstore: {failure}"));
                 worst.get_or_insert(Failure::new(failure.exit, ""));
             }
@@ -256,19 +310,19 @@ pub(crate) fn get_many(
     }
 }
 
-fn print_entry(out: &mut dyn Write, format: Format, key: &str, entry: &Entry) -> io::Result<()> {
+fn print_entry(out: &mut dyn Write, format: Format, key: &[u8], entry: &Entry) -> io::Result<()> {
     match format {
         Format::Json => print_json(out, json_entry(key, entry)),
-        Format::Table if entry.values.is_empty() => writeln!(out, "{}  (not found)", escaped(key.as_bytes())),
+        Format::Table if entry.values.is_empty() => writeln!(out, "{}  (not found)", escaped(key)),
         Format::Table => {
             for version in &entry.values {
-                writeln!(out, "{}  {}", escaped(key.as_bytes()), escaped(&version.value))?;
+                writeln!(out, "{}  {}", escaped(key), escaped(&version.value))?;
             }
             Ok(())
         }
         Format::Plain => {
             for version in &entry.values {
-                writeln!(out, "{}\t{}", escaped(key.as_bytes()), escaped(&version.value))?;
+                writeln!(out, "{}\t{}", escaped(key), escaped(&version.value))?;
             }
             Ok(())
         }
@@ -280,10 +334,13 @@ pub(crate) fn short_put(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    key: &str,
+    key: &[u8],
     value: &str,
 ) -> CommandResult {
     let written = do_put(store, globals, key, value.as_bytes().to_vec())?;
+    if globals.format == Format::Json {
+        return print_written(out, Format::Json, "stored", key, &written);
+    }
     Ok(writeln!(out, "OK, server{}", written.by.coordinator)?)
 }
 
@@ -292,14 +349,14 @@ pub(crate) fn short_get(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    key: &str,
+    key: &[u8],
 ) -> CommandResult {
     let entry = do_get(store, key)?;
-    if entry.values.is_empty() {
-        return Err(not_found(out, globals.format, key, &entry)?);
+    if entry.values.is_empty() || globals.format == Format::Json {
+        return print_read(out, globals, key, &entry);
     }
     for version in &entry.values {
-        out.write_all(&bare(globals.format, key.as_bytes()))?;
+        out.write_all(&bare(globals.format, key))?;
         out.write_all(b", ")?;
         out.write_all(&bare(globals.format, &version.value))?;
         writeln!(out, ", server{}", entry.by.coordinator)?;
@@ -311,7 +368,7 @@ pub(crate) fn short_get(
 pub(crate) fn traced_put(
     store: &mut Store,
     globals: &Globals,
-    key: &str,
+    key: &[u8],
     value: &str,
 ) -> Result<Written, crate::client::Error> {
     let mut item = store.item(key, store.options().w);
@@ -321,7 +378,7 @@ pub(crate) fn traced_put(
 }
 
 /// A get with tracing enabled.
-pub(crate) fn traced_get(store: &mut Store, key: &str) -> Result<Entry, crate::client::Error> {
+pub(crate) fn traced_get(store: &mut Store, key: &[u8]) -> Result<Entry, crate::client::Error> {
     let mut item = store.item(key, store.options().r);
     item.trace = true;
     store.call(Call::Get { item }).and_then(blocking::entry)

@@ -24,7 +24,7 @@ pub(crate) fn siblings(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    key: &str,
+    key: &[u8],
 ) -> CommandResult {
     let entry = read(store, "siblings", key)?;
     if entry.values.is_empty() {
@@ -54,21 +54,21 @@ pub(crate) fn siblings(
             print_rows(out, Format::Plain, &[], &[], rows.collect())?;
         }
         Format::Json => {
-            print_json(out, json_siblings(key.as_bytes(), &entry))?;
+            print_json(out, json_siblings(key, &entry))?;
         }
     }
     Ok(())
 }
 
 /// Reads a key and sorts its versions by dot.
-fn read(store: &mut Store, command: &str, key: &str) -> Result<Entry, Failure> {
+fn read(store: &mut Store, command: &str, key: &[u8]) -> Result<Entry, Failure> {
     let mut entry = store.get(key).map_err(|error| failed(command, key, &error))?;
     entry.values.sort_by_key(|version| version.dot);
     Ok(entry)
 }
 
-fn failed(command: &str, key: &str, error: &Error) -> Failure {
-    Failure::of(&format!("{command} {}", quoted(key.as_bytes())), error)
+fn failed(command: &str, key: &[u8], error: &Error) -> Failure {
+    Failure::of(&format!("{command} {}", quoted(key)), error)
 }
 
 /// Number, dot, write time, expiry, length and value.
@@ -107,7 +107,7 @@ pub(crate) fn resolve(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    key: &str,
+    key: &[u8],
     choice: &Choice,
 ) -> CommandResult {
     let seen = read(store, "resolve", key)?;
@@ -118,11 +118,11 @@ pub(crate) fn resolve(
         let text = format!(
             "resolve {}: its versions are no longer those of that context; nothing was written; \
              look again with 'gtstore siblings'",
-            quoted(key.as_bytes())
+            quoted(key)
         );
         return Err(Failure::new(Exit::Conflict, text));
     }
-    let what = format!("resolve {}", quoted(key.as_bytes()));
+    let what = format!("resolve {}", quoted(key));
     let kept =
         chosen(&seen.values, choice).map_err(|why| Failure::new(Exit::Conflict, format!("{what}: {why}")))?;
     if seen.values.len() == 1 {
@@ -186,7 +186,7 @@ fn chosen<'a>(versions: &'a [Version], choice: &Choice) -> Result<Option<&'a Ver
 }
 
 /// Rewrites a version with its remaining time to live.
-fn keep(store: &mut Store, key: &str, version: &Version, context: &Context) -> Result<Written, Error> {
+fn keep(store: &mut Store, key: &[u8], version: &Version, context: &Context) -> Result<Written, Error> {
     let mut item = store.item(key, store.options().w);
     let now = Clock::start().now().wall;
     item.ttl_ms = version.expiry.map(|at| at.0.saturating_sub(now.0).max(1));
@@ -203,17 +203,17 @@ fn come_between(after: &[Version], seen: &Context, deleted: bool) -> usize {
 fn print_settled(
     out: &mut dyn Write,
     format: Format,
-    key: &str,
+    key: &[u8],
     versions: usize,
     said: &str,
     written: &Written,
 ) -> CommandResult {
     match format {
-        Format::Table if !written.written => writeln!(out, "{}: {said}", quoted(key.as_bytes()))?,
+        Format::Table if !written.written => writeln!(out, "{}: {said}", quoted(key))?,
         Format::Table => writeln!(
             out,
             "OK, settled {versions} versions of {}: {said} ({})",
-            quoted(key.as_bytes()),
+            quoted(key),
             stood_behind(&written.by)
         )?,
         Format::Plain => {
@@ -223,7 +223,7 @@ fn print_settled(
         Format::Json => {
             let result = if written.written { "settled" } else { "nothing_to_settle" };
             let mut line = object([("result", result.into()), ("versions", versions.into())]);
-            json_bytes(&mut line, "key", key.as_bytes());
+            json_bytes(&mut line, "key", key);
             json_provenance(&mut line, &written.by, &written.context);
             print_json(out, line)?;
         }

@@ -15,17 +15,16 @@ pub(crate) fn run(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    key: &str,
+    key: &[u8],
     command: &Command,
 ) -> CommandResult {
-    let what = format!("{} {}", name(command), quoted(key.as_bytes()));
+    let what = format!("{} {}", name(command), quoted(key));
     let outcome = store.call(command.call(store.item(key, 0))).and_then(executed);
     let (effect, written) = outcome.map_err(|error| Failure::of(&what, &error))?;
     match globals.format {
-        Format::Json => print_json(
-            out,
-            json_effect(key.as_bytes(), &command.action, effect, &written.by, &written.context),
-        )?,
+        Format::Json => {
+            print_json(out, json_effect(key, &command.action, effect, &written.by, &written.context))?
+        }
         format if written.written => {
             print_applied(out, format, key, &command.action, effect.number, &written)?;
         }
@@ -36,7 +35,7 @@ pub(crate) fn run(
         error.text = format!("{}; nothing was changed", unmet(&command.condition, effect.version));
     }
     let failure = if effect.status == Status::Missing {
-        Failure::new(Exit::NotFound, format!("{} not found", quoted(key.as_bytes())))
+        Failure::new(Exit::NotFound, format!("{} not found", quoted(key)))
     } else {
         Failure::of(&what, &error)
     };
@@ -79,7 +78,7 @@ fn unmet(condition: &Condition, version: u64) -> String {
 fn print_applied(
     out: &mut dyn Write,
     format: Format,
-    key: &str,
+    key: &[u8],
     action: &Action,
     number: i64,
     written: &Written,

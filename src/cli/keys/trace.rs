@@ -16,12 +16,12 @@ use std::time::{Duration, Instant};
 const MEET_SHARE: u32 = 4;
 
 /// `trace get KEY`.
-pub(crate) fn get(store: &mut Store, globals: &Globals, out: &mut dyn Write, key: &str) -> CommandResult {
+pub(crate) fn get(store: &mut Store, globals: &Globals, out: &mut dyn Write, key: &[u8]) -> CommandResult {
     let left_ms = meet(store);
     let started = Instant::now();
     let outcome = store.within_ms(left_ms, |store| traced_get(store, key));
     let took = started.elapsed();
-    let what = format!("get {}", quoted(key.as_bytes()));
+    let what = format!("get {}", quoted(key));
     let entry = match outcome {
         Ok(entry) => entry,
         Err(error) => return Err(failed(out, globals.format, &what, &error, took)?),
@@ -38,7 +38,7 @@ pub(crate) fn get(store: &mut Store, globals: &Globals, out: &mut dyn Write, key
     if entry.values.is_empty() {
         let text = match globals.format {
             Format::Json => String::new(),
-            Format::Table | Format::Plain => format!("{} not found", quoted(key.as_bytes())),
+            Format::Table | Format::Plain => format!("{} not found", quoted(key)),
         };
         return Err(Failure::new(Exit::NotFound, text));
     }
@@ -50,14 +50,14 @@ pub(crate) fn put(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    key: &str,
+    key: &[u8],
     value: &str,
 ) -> CommandResult {
     let left_ms = meet(store);
     let started = Instant::now();
     let outcome = store.within_ms(left_ms, |store| traced_put(store, globals, key, value));
     let took = started.elapsed();
-    let what = format!("put {}", quoted(key.as_bytes()));
+    let what = format!("put {}", quoted(key));
     let written = match outcome {
         Ok(written) => written,
         Err(error) => return Err(failed(out, globals.format, &what, &error, took)?),

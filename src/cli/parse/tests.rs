@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::cli::options::{Choice, ClusterAction, Named, Typed};
+use crate::client::Key;
 use crate::limits::KEY_BYTES_MAX;
 use crate::ring::{Conflict, Durability};
 use crate::types::{Epoch, NodeId, SectorId};
@@ -29,7 +30,7 @@ fn globals_may_stand_before_or_after_the_command() {
 
 #[test]
 fn the_short_forms_are_commands() {
-    let (key, value) = ("K".to_owned(), "V".to_owned());
+    let (key, value) = (Key::from("K"), "V".to_owned());
     assert_eq!(run("--put K --val V").1, Command::ShortPut { key: key.clone(), value });
     assert_eq!(run("--get K").1, Command::ShortGet { key });
     assert!(parsed("--put K").is_err());
@@ -48,7 +49,7 @@ fn a_keyspaces_quorums_are_its_own_with_one_dash_or_two() {
 
 #[test]
 fn after_two_dashes_everything_is_taken_literally() {
-    let (key, value) = ("--r=1".to_owned(), "-v".to_owned());
+    let (key, value) = (Key::from("--r=1"), "-v".to_owned());
     assert_eq!(run("put -- --r=1 -v").1, Command::Put { key, value });
 }
 
@@ -68,6 +69,15 @@ fn what_makes_no_sense_is_a_usage_error() {
         "lock job rm -- file",
         "lock job --wait 1s --no-wait -- true",
         "get",
+        "keys a b",
+        "del",
+        "del k --prefix p",
+        "del k --all",
+        "del --prefix=",
+        "del --prefix p --all",
+        "del --prefix p --must-exist",
+        "del a b --if-version 1",
+        "completions csh",
         "mget",
         "status now",
         "get k --node 1",
@@ -140,6 +150,30 @@ fn what_makes_no_sense_is_a_usage_error() {
         assert_eq!(failure.exit, super::super::exit::Exit::Usage, "{line}");
         assert!(!failure.text.is_empty(), "{line}");
     }
+}
+
+#[test]
+fn a_slip_in_an_option_or_a_second_word_is_recognised() {
+    for (line, said) in [
+        ("get k --keyspce c", "no option '--keyspce'; did you mean '--keyspace'?\nTry 'gtstore help get'"),
+        ("put k -file f", "no option '-file'; did you mean '--file'?"),
+        ("dev --node 3", "--node is not an option of 'dev'; did you mean '--nodes'?"),
+        ("keyspace craete c", "did you mean 'keyspace create'?"),
+        ("get k -k", "-k needs a value"),
+        ("put k two words", "put quotes around"),
+    ] {
+        let failure = parsed(line).unwrap_err();
+        assert!(failure.text.contains(said), "{line}: {failure}");
+    }
+}
+
+#[test]
+fn every_command_that_takes_a_key_takes_it_escaped() {
+    for spec in commands::all().filter(|spec| spec.usage.starts_with("KEY")) {
+        assert!(spec.options.iter().any(|option| option.long == "escaped"), "{}", spec.name);
+    }
+    assert_eq!(run(r"del --escaped a\xff\n").1, Command::Delete { key: Key::from(&b"a\xff\n"[..]) });
+    assert_eq!(run(r"del a\xff").1, Command::Delete { key: Key::from(r"a\xff") });
 }
 
 #[test]

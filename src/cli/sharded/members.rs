@@ -4,6 +4,7 @@
 use crate::cli::ask::{ask_table, ask_table_of};
 use crate::cli::cluster::membership;
 use crate::cli::exit::{CommandResult, Failure};
+use crate::cli::interrupt;
 use crate::cli::options::{ClusterAction, Globals, Named, Typed};
 use crate::client::{Store, Target};
 use crate::report::ranges::Owned;
@@ -31,7 +32,7 @@ pub(super) fn query(store: &mut Store, out: &mut dyn Write) -> CommandResult {
     Ok(())
 }
 
-/// Applies changes silently. The original's took effect at once, so this waits until the sectors have moved.
+/// Applies changes silently. Scripts expect them to take effect at once, so this waits until the sectors have moved.
 pub(super) fn change(store: &mut Store, globals: &Globals, changes: Vec<Typed>) -> CommandResult {
     // The manager refuses a change while sectors move, as they do after a node was started.
     let table = wait_settled(store)?;
@@ -56,7 +57,7 @@ fn wait_settled(store: &mut Store) -> Result<Table, Failure> {
         if is_settled(&table) || start.elapsed() > MOVES_PATIENCE {
             return Ok(table);
         }
-        std::thread::sleep(MOVES_POLL);
+        interrupt::sleep(MOVES_POLL)?;
     }
 }
 

@@ -1,4 +1,4 @@
-//! `shell --words sharded`: the prompt of the sharded store that this one replaces, with its words and its texts.
+//! `shell --words sharded`: a prompt for users and posts, with the words and texts of `docs/sharded-store.md`.
 //!
 //! Scripts read those texts, so they must not change. `data` has the rules about users and posts, and `members` the
 //! words about servers. The interactive shell calls this for each line.
@@ -8,6 +8,7 @@ mod members;
 
 use super::ask::{ask_table, ask_table_of};
 use super::exit::{CommandResult, Exit, Failure};
+use super::interrupt;
 use super::options::{Globals, Named, Typed};
 use super::output::bare;
 use super::stdout::Messages;
@@ -59,11 +60,11 @@ pub(super) fn open(mut store: Store) -> Result<Store, Failure> {
         );
         return Err(Failure::new(Exit::Usage, text));
     }
-    Ok(Store::open(StoreOptions { keyspace: name.to_owned(), ..options })?)
+    interrupt::open_store(StoreOptions { keyspace: name.to_owned(), ..options })
 }
 
-/// Runs one line, whose words are `words`. A missing key or a wrong line is an answer, not a failure: the original's
-/// exit code did not depend on them.
+/// Runs one line, whose words are `words`. A missing key or a wrong line is an answer, not a failure: scripts
+/// for this prompt expect exit code 0 then.
 pub(super) fn run(
     store: &mut Store,
     globals: &Globals,
@@ -153,7 +154,7 @@ fn print_values(out: &mut dyn Write, globals: &Globals, values: Vec<Option<Bytes
     Ok(writeln!(out)?)
 }
 
-/// Prints one of the original's errors, on standard error as it did.
+/// Prints one of the prompt's fixed errors.
 fn complain(out: &mut dyn Write, text: &str) -> CommandResult {
     Messages(out).flush()?;
     say(text);

@@ -5,12 +5,15 @@
 pub(super) mod prepared;
 pub(super) mod syntax;
 
+use super::ask::name_keyspace;
 use super::exit::{CommandResult, Exit, Failure};
 use super::keys::read_input;
 use super::keys::strong::lifetime;
 use super::options::{Format, Globals, Source};
 use super::output::{object, plain, print_json, table};
-use crate::client::{Action, Op, OpResult, Results, Store, Transaction, TransactionCall, TransactionReply};
+use crate::client::{
+    Action, Key, Op, OpResult, Results, Store, Transaction, TransactionCall, TransactionReply,
+};
 use crate::limits::IMPORT_LINE_BYTES_MAX;
 use crate::report;
 use crate::shell::console::say;
@@ -24,7 +27,7 @@ pub(super) fn put_all(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    pairs: &[(String, String)],
+    pairs: &[(Key, String)],
 ) -> CommandResult {
     let version = store.put_all(pairs.iter().cloned()).map_err(|error| Failure::of("mput", &error))?;
     let keys = pairs.iter().map(|(key, _)| key).collect::<BTreeSet<_>>().len();
@@ -48,7 +51,7 @@ pub(super) fn get_all(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    keys: &[String],
+    keys: &[Key],
 ) -> CommandResult {
     let reads = keys.iter().map(Op::get).fold(Transaction::new(), Transaction::then);
     let results = store.commit(reads).map_err(|error| Failure::of("mget --all", &error))?;
@@ -57,34 +60,31 @@ pub(super) fn get_all(
     for (key, read) in if missing.is_empty() { &found } else { &missing } {
         match (globals.format, &read.value) {
             (Format::Json, _) => print_json(out, json_read(key, read))?,
-            (Format::Table, Some(value)) => writeln!(out, "{}  {}", escaped(key.as_bytes()), escaped(value))?,
-            (Format::Plain, Some(value)) => writeln!(out, "{}\t{}", escaped(key.as_bytes()), escaped(value))?,
+            (Format::Table, Some(value)) => writeln!(out, "{}  {}", escaped(key), escaped(value))?,
+            (Format::Plain, Some(value)) => writeln!(out, "{}\t{}", escaped(key), escaped(value))?,
             (Format::Table | Format::Plain, None) => {}
         }
     }
     if missing.is_empty() {
         return Ok(());
     }
-    let names: Vec<String> = missing.iter().map(|(key, _)| quoted(key.as_bytes())).collect();
+    let names: Vec<String> = missing.iter().map(|(key, _)| quoted(key)).collect();
     let text = format!("{} of {} keys not found: {}", names.len(), keys.len(), names.join(", "));
     Err(Failure::new(Exit::NotFound, text))
 }
 
 /// A line of `mget`, with the fields that a transaction knows.
-fn json_read(key: &str, read: &OpResult) -> Value {
+fn json_read(key: &[u8], read: &OpResult) -> Value {
     let values = read.value.iter().map(|value| {
         let mut version = object([]);
         json_bytes(&mut version, "value", value);
         version
     });
     let version = read.version.to_string().into();
-    object([
-        ("found", read.existed.into()),
-        ("key", key.into()),
-        ("values", values.collect()),
-        ("version", version),
-    ])
-    .into()
+    let mut line = object([("found", read.existed.into())]);
+    json_bytes(&mut line, "key", key);
+    line.append(&mut object([("values", values.collect()), ("version", version)]));
+    line.into()
 }
 
 /// `txn`.
@@ -106,7 +106,9 @@ pub(super) fn run(
         if prepares && failure.exit == Exit::Unknown {
             failure.text += "\nIt may be prepared, and hold its keys: see 'gtstore tx list'.";
         }
-        failure
+        let usual = store.options().keyspace.clone();
+        let names = transaction.keys().map(|(name, _)| if name.is_empty() { usual.as_str() } else { name });
+        name_keyspace(store, &names.collect::<Vec<_>>(), failure)
     })?;
     match globals.format {
         Format::Table => print_text(out, &transaction, &results, is_prepared)?,

@@ -1,9 +1,10 @@
 //! `gtstore dev` whose nodes leave, are given up or lose their directories: what is said of them, and what
 //! is started the next time.
 
-use super::{GTSTORE, code, dev_script, run, text};
-use crate::common::wait_until;
-use std::io::{BufRead, BufReader, Lines, Write};
+use super::{Dev, GTSTORE, code, dev_script, run, text};
+use crate::common::{tell_left_out, wait_until};
+use std::io::{BufRead, BufReader, Lines, Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
 use tempfile::TempDir;
@@ -88,15 +89,10 @@ fn a_node_that_is_no_member_any_more_is_not_there_again_and_not_started_the_next
     assert!(line.contains("node 6 is there: the directory was empty"), "{line}");
     shell.run(&format!("cluster replace {emptied} --apply"));
     shell.run("cluster transfers --watch");
-    // Its place is another terminal, for to leave this shell is to end the cluster.
-    shell.types("health --watch");
     shell.run(&format!("cluster leave {leaving} --apply"));
     shell.run("cluster transfers --watch");
-    let manager = shell.manager.clone();
     let said = shell.end();
     assert!(said.contains("node-2 ended while starting") && said.contains("was given up as dead"), "{said}");
-
-    assert!(said.contains(&format!("gtstore health --watch -m {manager}")), "{said}");
 
     let output = dev_script(dir.path(), &[], "get a\nhealth\n");
     let said = text(&output.stderr);
@@ -108,4 +104,37 @@ fn a_node_that_is_no_member_any_more_is_not_there_again_and_not_started_the_next
     let former =
         format!("node-2 (node {dead} is given up as dead), node-4 (node {leaving} is gone for good)");
     assert!(said.contains(&former), "{said}");
+}
+
+#[test]
+fn a_second_dev_says_that_a_cluster_runs_on_its_ports_and_keeps_off_them() {
+    // The usual ports are used only in a network of its own.
+    let alone = |script: &str| {
+        let script = format!("ip link set lo up && {script}");
+        Command::new("unshare").args(["-rn", "sh", "-c", &script, GTSTORE]).output()
+    };
+    if !alone("true").is_ok_and(|output| output.status.success()) {
+        return tell_left_out("a network namespace cannot be made");
+    }
+    let script = r#"sh -c 'echo $$; exec "$0" dev --nodes 1 --no-shell -o json' "$0" |
+        { read -r pid; read -r ready; "$0" dev -o json </dev/null; kill $pid; }"#;
+    let output = alone(script).unwrap();
+    let (ready, said) = (text(&output.stdout), text(&output.stderr));
+    assert!(said.contains("A cluster already runs at 127.0.0.1:7400"), "{said}");
+    assert!(said.contains("gtstore shell -m 127.0.0.1:7400"), "{said}");
+    assert!(ready.contains("\"manager\"") && !ready.contains(":740"), "{ready}");
+}
+
+#[test]
+fn dev_tells_the_http_addresses_of_its_nodes_and_passes_host_names_on() {
+    let dev = Dev::start_with(&["--nodes", "1", "--http-host", "store.example"]);
+    let page = dev.ready["page"].as_str().unwrap().trim_start_matches("http://").trim_end_matches('/');
+    for addr in [page, dev.nodes()[0]["http"].as_str().unwrap()] {
+        for (host, status) in [("store.example", "HTTP/1.1 200"), ("other.example", "HTTP/1.1 421")] {
+            let (mut stream, mut answer) = (TcpStream::connect(addr).unwrap(), [0; 12]);
+            write!(stream, "GET /v1/cluster/nodes HTTP/1.1\r\nHost: {host}\r\n\r\n").unwrap();
+            stream.read_exact(&mut answer).unwrap();
+            assert_eq!(text(&answer), status, "{host} at {addr}");
+        }
+    }
 }

@@ -6,6 +6,7 @@
 
 mod dev;
 mod files;
+mod keys;
 mod library;
 mod lock;
 mod membership;
@@ -14,6 +15,8 @@ mod repair;
 mod sharded;
 mod siblings;
 mod strong;
+mod terminal;
+mod tools;
 mod transactions;
 
 use crate::common::cluster::status_of;
@@ -22,7 +25,6 @@ use crate::common::wait_until;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -45,12 +47,15 @@ impl Dev {
 
     /// One that may lack nodes.
     fn start_short(nodes: usize, rep: usize, data_dir: Option<&Path>) -> Self {
+        let (nodes, rep) = (nodes.to_string(), rep.to_string());
+        let mut args = vec!["--nodes", &nodes, "--rep", &rep];
+        args.extend(data_dir.into_iter().flat_map(|dir| ["--data-dir", dir.to_str().unwrap()]));
+        Self::start_with(&args)
+    }
+
+    fn start_with(args: &[&str]) -> Self {
         let mut command = Command::new(GTSTORE);
-        command.args(["dev", "--any-ports", "--no-shell", "-o", "json"]);
-        command.args(["--nodes", &nodes.to_string(), "--rep", &rep.to_string()]);
-        if let Some(dir) = data_dir {
-            command.arg("--data-dir").arg(dir);
-        }
+        command.args(["dev", "--any-ports", "--no-shell", "-o", "json"]).args(args);
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut stdout = BufReader::new(child.stdout.take().unwrap());
         let mut line = String::new();
@@ -102,6 +107,12 @@ impl Dev {
         String::from_utf8(output.stdout).unwrap()
     }
 
+    /// Runs a command with `-o json`, however it ends; its one line.
+    fn json(&self, args: &[&str]) -> serde_json::Value {
+        let output = self.run(&[args, &["-o", "json"]].concat());
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{args:?}: {output:?}"))
+    }
+
     fn signal(&self, name: &str) {
         kill(name, u64::from(self.child.id()));
     }
@@ -146,12 +157,15 @@ fn is_running(pid: u64) -> bool {
 }
 
 #[test]
-fn the_assignments_forms_print_what_it_says() {
+fn the_short_forms_print_their_fixed_lines_unless_json_is_asked_for() {
     let dev = Dev::start(1, 1, None);
     assert_eq!(dev.ok(&["--put", "key1", "--val", "value1"]), "OK, server1\n");
     assert_eq!(dev.ok(&["--get", "key1"]), "key1, value1, server1\n");
     assert_eq!(dev.ok(&["--put", "key1", "--val", "value2"]), "OK, server1\n");
     assert_eq!(dev.ok(&["--get", "key1"]), "key1, value2, server1\n");
+    assert_eq!(dev.json(&["--put", "key1", "--val", "value3"])["result"], "stored");
+    assert_eq!(dev.json(&["--get", "key1"])["values"][0]["value"], "value3");
+    assert_eq!(dev.json(&["-V"])["version"], env!("CARGO_PKG_VERSION"));
 }
 
 #[test]
@@ -364,7 +378,7 @@ fn the_shell_runs_a_script_and_commands_the_processes() {
     let why = text(&output.stderr);
     assert_eq!(why.matches("node 3 does not run; 'restart 3' starts it").count(), 2, "{why}");
     assert!(why.contains("node 2 runs already"), "{why}");
-    assert!(said.contains("ends node N at once") && !said.contains("--cache-bytes"), "{said}");
+    assert!(said.contains("end node N at once") && !said.contains("--cache-bytes"), "{said}");
 }
 
 /// What becomes of `gtstore dev` in this directory, with these lines typed into its shell.
@@ -427,102 +441,6 @@ fn the_shell_ends_with_the_code_that_exit_names() {
     assert_eq!(code(&output), 2);
     assert!(text(&output.stderr).contains("exit [CODE]"), "{}", text(&output.stderr));
     assert_eq!(dev.ok(&["get", "still-there"]), "1\n");
-}
-
-/// A `gtstore shell` on a terminal, by way of `script`.
-struct Terminal {
-    child: Child,
-    screen: Arc<Mutex<String>>,
-}
-
-impl Terminal {
-    fn shell(manager: &str, home: &Path) -> Self {
-        Self::of(&format!("{GTSTORE} shell -m {manager}"), home)
-    }
-
-    fn of(command: &str, home: &Path) -> Self {
-        let mut child = Command::new("script")
-            // `exec`, for a shell between the two would get the Ctrl-C as well, and die of it.
-            .args(["-qec", &format!("exec {command}"), "/dev/null"])
-            .env("SHELL", "/bin/sh")
-            .env("TERM", "xterm")
-            .env("HOME", home)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let screen = Arc::new(Mutex::new(String::new()));
-        let (shown, mut stdout) = (Arc::clone(&screen), child.stdout.take().unwrap());
-        std::thread::spawn(move || {
-            let mut bytes = [0; 1024];
-            while let Ok(count @ 1..) = stdout.read(&mut bytes) {
-                shown.lock().unwrap().push_str(&text(&bytes[..count]));
-            }
-        });
-        Self { child, screen }
-    }
-
-    fn types(&mut self, keys: &str) {
-        self.child.stdin.as_ref().unwrap().write_all(keys.as_bytes()).unwrap();
-    }
-
-    /// Waits until it shows `what` behind all that was waited for before.
-    fn shows(&mut self, what: &str) {
-        wait_until(what, || {
-            let mut screen = self.screen.lock().unwrap();
-            let end = screen.find(what)? + what.len();
-            screen.drain(..end);
-            Some(())
-        });
-    }
-}
-
-impl Drop for Terminal {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-#[test]
-fn a_terminal_is_shown_no_control_characters_and_its_ctrl_c_takes_a_line_back_first() {
-    let (dev, home) = (Dev::start(1, 1, None), TempDir::new().unwrap());
-    dev.ok(&["put", "bytes", "a\x1b\t\\b"]);
-    let mut terminal = Terminal::shell(dev.manager(), home.path());
-    terminal.shows("gtstore> ");
-    terminal.types("put a 1");
-    terminal.shows("put a 1");
-    terminal.types("\x03");
-    terminal.shows("gtstore> ");
-    terminal.types("get nothing\r");
-    terminal.shows("\"nothing\" not found");
-    terminal.shows("gtstore> ");
-    terminal.types("get bytes\r");
-    terminal.shows("a\\x1b\\t\\\\b");
-    terminal.shows("gtstore> ");
-    terminal.types("\x03");
-    terminal.shows("Leaving. The cluster goes on.");
-    assert!(terminal.child.wait().unwrap().success());
-    assert_eq!(code(&dev.run(&["get", "a"])), 3, "the line that was taken back was not run");
-}
-
-#[test]
-fn ctrl_c_while_a_command_runs_stops_a_dev_cluster_and_prompts_no_more() {
-    let home = TempDir::new().unwrap();
-    let mut terminal = Terminal::of(&format!("{GTSTORE} dev --any-ports --nodes 1"), home.path());
-    terminal.shows("gtstore> ");
-    terminal.types("pause manager\r");
-    terminal.shows("is paused");
-    terminal.shows("gtstore> ");
-    // The new node waits for the manager, and the command for the node.
-    terminal.types("add\r");
-    terminal.shows("Starting one more node");
-    terminal.types("\x03");
-    terminal.shows("Stopping ...");
-    assert!(terminal.child.wait().unwrap().success());
-    let rest = terminal.screen.lock().unwrap().clone();
-    let is_silent = ["gtstore>", "Stopping", "interrupted"].iter().all(|said| !rest.contains(said));
-    assert!(is_silent, "{rest}");
 }
 
 #[test]

@@ -1,0 +1,162 @@
+//! What Tab offers, at the prompt and in bash, zsh and fish. It all comes from the table of commands: the values of an
+//! option are those that the help shows behind it.
+
+use super::ask::ask_table;
+use super::commands::{self, GLOBAL_OPTIONS, KEYSPACE, Opt, Spec};
+use super::exit::CommandResult;
+use super::options::Globals;
+use super::{arguments, help, words};
+use crate::client::{Store, StoreOptions};
+use crate::limits::HINT_TIMEOUT_MS;
+use crate::shell::args;
+use std::io::Write;
+
+/// The argument with which a shell's script asks. It is followed by the line up to the cursor.
+pub(super) const REQUEST: &str = "__complete";
+
+/// What may stand at the cursor.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Offer {
+    /// Words, each with a description that may be empty.
+    Words(Vec<(String, String)>),
+    Files,
+}
+
+impl Offer {
+    pub(super) fn of<T: ToString>(words: impl IntoIterator<Item = T>) -> Self {
+        Self::Words(words.into_iter().map(|word| (word.to_string(), String::new())).collect())
+    }
+
+    fn nothing() -> Self {
+        Self::Words(Vec::new())
+    }
+}
+
+/// Answers a shell's script: a line for each word, with a tab before its description, or the line `:files`.
+pub(super) fn print(out: &mut dyn Write, globals: &Globals, line: &str) -> CommandResult {
+    let Some((before, word)) = split(line) else { return Ok(()) };
+    // The first word is the program.
+    match offer(&globals.store, before.get(1..).unwrap_or_default(), word) {
+        Offer::Files => writeln!(out, ":files")?,
+        Offer::Words(words) => {
+            for (offered, about) in words.iter().filter(|offered| offered.0.starts_with(word)) {
+                writeln!(out, "{}", format!("{offered}\t{about}").trim_end())?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The finished words of a line, and the one at its end as it was typed. `None` inside quotes.
+pub(super) fn split(line: &str) -> Option<(Vec<String>, &str)> {
+    let mut words = words::of_line(line).ok()?;
+    let last = words.pop_if(|word| word.start + word.typed.len() == line.len());
+    Some((words.into_iter().map(|word| word.text).collect(), last.map_or("", |word| word.typed)))
+}
+
+/// What may follow the words `before`. The caller keeps the words that begin with `word`.
+pub(super) fn offer(cluster: &StoreOptions, before: &[String], word: &str) -> Offer {
+    let (mut free, mut open, mut cluster) = (Vec::new(), None, cluster.clone());
+    for typed in before {
+        match open.take() {
+            Some(&Opt { long: "manager", .. }) => cluster.addrs = args::addr_list(typed).unwrap_or_default(),
+            Some(_) => {}
+            None if typed == "--" => return Offer::Files,
+            None if typed.starts_with('-') && typed != "-" => open = commands::option_before_value(typed),
+            None => free.push(typed.as_str()),
+        }
+    }
+    let is_named = |spec: &&Spec| free.starts_with(&spec.name.split(' ').collect::<Vec<_>>());
+    let spec = commands::all().find(is_named);
+    match (open, spec, &free[..]) {
+        (Some(option), ..) if *option == KEYSPACE => keyspaces(cluster),
+        (Some(option), ..) => of_placeholder(help::placeholder(spec, option).unwrap_or_default()),
+        (None, ..) if word.starts_with('-') => options(spec),
+        (None, None, []) => first_words([("help".to_owned(), "explain a command".to_owned())]),
+        (None, None, ["help"]) => first_words([]),
+        (None, None, [first] | ["help", first]) => {
+            let second = |spec: &Spec| Some((spec.second_word()?.to_owned(), spec.summary.to_owned()));
+            Offer::Words(
+                commands::all().filter(|spec| spec.first_word() == *first).filter_map(second).collect(),
+            )
+        }
+        (None, Some(_), ["keyspace", second]) if !["create", "list"].contains(second) => keyspaces(cluster),
+        (None, Some(spec), _) => of_placeholder(spec.usage),
+        (None, None, _) => Offer::nothing(),
+    }
+}
+
+fn first_words<const N: usize>(more: [(String, String); N]) -> Offer {
+    let described = |first: &str| (first.to_owned(), help::summary(first));
+    Offer::Words(commands::first_words().into_iter().map(described).chain(more).collect())
+}
+
+fn options(spec: Option<&Spec>) -> Offer {
+    let own = spec.map_or(&[KEYSPACE][..], |spec| spec.options);
+    let described = |option: &Opt| {
+        let typed = format!("{}{}", arguments::dashes(option.name()), option.name());
+        let about = help::about_option(spec, &typed).unwrap_or_default();
+        (typed, about)
+    };
+    Offer::Words(own.iter().chain(&GLOBAL_OPTIONS).map(described).collect())
+}
+
+/// What a help text means by `FILE` or `lww|siblings`.
+fn of_placeholder(placeholder: &str) -> Offer {
+    if ["FILE", "PATH", "DIR"].iter().any(|name| placeholder.contains(name)) {
+        return Offer::Files;
+    }
+    let is_literal = |choice: &&str| choice.starts_with(char::is_lowercase) && !choice.contains(' ');
+    Offer::of(placeholder.split('|').filter(is_literal))
+}
+
+/// The names of the keyspaces; none if the cluster does not answer at once.
+fn keyspaces(cluster: StoreOptions) -> Offer {
+    let store = Store::open(StoreOptions { timeout_ms: HINT_TIMEOUT_MS, ..cluster }).ok();
+    let table = store.and_then(|mut store| ask_table(&mut store).ok());
+    Offer::of(table.iter().flat_map(|table| table.keyspaces.values()).map(|keyspace| &keyspace.name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn printed(line: &str) -> String {
+        let mut out = Vec::new();
+        print(&mut out, &Globals { store: StoreOptions::default(), ..Globals::default() }, line).unwrap();
+        String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn each_place_of_a_line_has_its_words() {
+        for (line, offered) in [
+            ("gtstore sta", "status"),
+            ("gtstore -m n1:7400 -k get ke", "keys keyspace"),
+            ("gtstore help cluster re", "replace revert"),
+            ("gtstore put k --if", "--if-absent --if-version"),
+            ("gtstore status -o ", "table json plain"),
+            ("gtstore keyspace create c --conflict ", "lww siblings"),
+            ("gtstore completions ", "bash zsh fish"),
+            ("gtstore put k --file ", ":files"),
+            ("gtstore dev --data-dir d", ":files"),
+            ("gtstore import ", ":files"),
+            ("gtstore get ", ""),
+            ("gtstore put 'a --", ""),
+            ("gtstore get k -k ", ""),
+        ] {
+            let printed = printed(line);
+            let words: Vec<&str> = printed.lines().filter_map(|line| line.split('\t').next()).collect();
+            assert_eq!(words.join(" "), offered, "{line}");
+        }
+        assert_eq!(printed("gtstore put --if-a"), "--if-absent\tthe key has no value\n");
+    }
+
+    #[test]
+    fn every_command_and_option_is_offered() {
+        for spec in commands::all().filter(|spec| !spec.name.starts_with('-')) {
+            assert!(printed(&format!("gtstore {}", spec.name)).contains('\t'), "{}", spec.name);
+            let offered = printed(&format!("gtstore {} -", spec.name));
+            assert!(spec.options.iter().all(|option| offered.contains(option.name())), "{offered}");
+        }
+    }
+}

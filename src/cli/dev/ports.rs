@@ -1,0 +1,73 @@
+//! The ports of a dev cluster, and what is said when the usual ones are taken.
+
+use crate::cli::ask::ask_status;
+use crate::cli::screen::Screen;
+use crate::client::{Store, StoreOptions};
+use crate::limits::HINT_TIMEOUT_MS;
+use crate::shell::console::say;
+use std::net::TcpListener;
+
+pub(super) const ANY_PORT: &str = "127.0.0.1:0";
+
+/// What holds the usual ports.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Taken {
+    No,
+    ByCluster,
+    ByOthers,
+}
+
+/// Says on standard error what holds any of these ports.
+pub(super) fn tell_taken(ports: impl Iterator<Item = u16>) -> Taken {
+    let addrs: Vec<String> = ports.map(local).filter(|addr| !is_free(addr)).collect();
+    let (taken, text) = match addrs.iter().find(|addr| is_server(addr)) {
+        None if addrs.is_empty() => return Taken::No,
+        None => {
+            let text =
+                format!("Another program listens on {}. The system chooses instead.", addrs.join(", "));
+            (Taken::ByOthers, text)
+        }
+        Some(addr) => {
+            let text = format!(
+                "A cluster already runs at {addr}. For a prompt in that one, type:\n\n    gtstore shell -m {addr}\n\n\
+                 This starts a second cluster, with data and ports of its own. Commands from other terminals reach \
+                 it only with its GTSTORE_MANAGER, shown below."
+            );
+            (Taken::ByCluster, text)
+        }
+    };
+    say(Screen::stderr().wrap(&text) + "\n");
+    taken
+}
+
+/// This port if it is free, else one that the system chooses.
+pub(super) fn preferred(port: u16) -> String {
+    Some(local(port)).filter(|addr| is_free(addr)).unwrap_or_else(|| ANY_PORT.to_owned())
+}
+
+fn local(port: u16) -> String {
+    format!("127.0.0.1:{port}")
+}
+
+fn is_free(addr: &str) -> bool {
+    TcpListener::bind(addr).is_ok()
+}
+
+/// Whether a manager or storage node answers there.
+fn is_server(addr: &str) -> bool {
+    let store = Store::open(StoreOptions { timeout_ms: HINT_TIMEOUT_MS, ..StoreOptions::new(addr) });
+    store.is_ok_and(|mut store| ask_status(&mut store).is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_port_that_another_program_has_is_left_to_the_system() {
+        let taken = TcpListener::bind(ANY_PORT).unwrap();
+        let port = taken.local_addr().unwrap().port();
+        assert_eq!(preferred(port), ANY_PORT);
+        assert_eq!(tell_taken([port].into_iter()), Taken::ByOthers);
+    }
+}

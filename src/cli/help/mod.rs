@@ -1,0 +1,225 @@
+//! `gtstore help`, assembled from the table of commands. The formats and exit codes documented here are stable.
+//!
+//! `layout` fits a text to the terminal, and `man` makes a man page of it.
+
+mod layout;
+pub(super) mod man;
+
+use super::commands::{self, CLUSTER_HELP, COMMANDS, Opt, PROCESSES, Spec};
+use super::exit::{CommandResult, Failure};
+use super::options::Format;
+use super::output::{object, print_json};
+use super::screen::Screen;
+use super::suggest;
+use layout::{Block, blocks, render};
+use std::io::Write;
+
+/// Columns for a command's synopsis in the overview. A longer one gets a line of its own.
+const SYNOPSIS_COLUMNS: usize = 26;
+
+const ABOUT: &str = "a distributed, replicated key-value store";
+const USAGE: [&str; 2] = ["gtstore [OPTIONS] COMMAND [ARGUMENTS]", "gtstore help [COMMAND]"];
+
+const OPTIONS: &str = "\
+Options, before or after the command
+  -m, --manager HOST:PORT[,...]
+                       where the cluster is: managers or storage nodes. If not given, the
+                       environment's GTSTORE_MANAGER, or else 127.0.0.1:7400. A storage node answers
+                       everything but changes of keyspaces and 'cluster' (its 'transfers' apart)
+  -k, --keyspace NAME  the keyspace of the keys; 'default' if not given
+  -o, --output table|json|plain
+                       how results are printed: table is for people, the others are stable
+  -r R                 replicas that must answer a read, instead of the keyspace's R
+  -w W                 replicas that must acknowledge a write, instead of its W
+  --strict             count only owners toward R and W; usually a fallback counts in place of an
+                       unreachable owner
+  --ttl SPAN           the lifetime of the written value: 1500ms, 10s, 5m, 2h or 1d
+  --context HEX        replace what was read with this context; what came between is kept beside it.
+                       For put, del and trace put; for resolve, see there
+  --escaped            keys are typed as 'keys' prints them: \\xNN is any byte
+  --timeout-ms MS      the timeout of each request: 1 to 60000; 2000 if not given. Below about 10,
+                       requests can time out on a busy machine
+  --routing forwarder|direct|fastest
+                       which node is asked: one contact node that relays, an owner, or the owner
+                       that lately answered soonest
+  -h, --help           explain the command
+  -V, --version        print the version
+  --                   what follows is no option
+";
+
+const RESULTS: &str = "\
+Output that programs may rely on
+  -o json   one JSON value per line. Keys and values that are not UTF-8 stand as
+            \"key_base64\" and \"value_base64\". get: found, key, values[value, dot,
+            wall_ms, expires_ms], coordinator, answered, fallbacks, needed, replicas, context.
+            put, del: result, key, coordinator, answered, fallbacks, needed, replicas,
+            context. ('fallbacks' of those that answered stood in for owners.) In a strong
+            keyspace also version, as a string. A write that is refused as a conflict: result
+            (conflict, or held with the id of a prepared transaction), key, error.
+  -o plain  tab-separated, no headings. get: the value's bytes and a newline, each
+            value on its own line. mget: key, value (with \\\\ \\t \\n \\r \\xNN). put, del:
+            OK, coordinator, context. status: state, node, address, zone, sectors,
+            first in, keys, bytes, working on, epoch, starts, damaged sectors, health,
+            bytes of hints kept, disk (ok, low, full), copies to repair, requests refused.
+            In a strong keyspace a write adds the version.
+            Columns are only ever added at the end.
+
+Results go to standard output, everything else to standard error. Only a terminal gets colours and
+wrapped lines. NO_COLOR=1 turns colours off, and TERM=dumb all escape sequences.
+
+Exit codes
+  0    done
+  1    another error
+  2    wrong usage
+  3    no such key
+  4    too few nodes answered in time; nothing was applied
+  5    a write or change of unknown outcome: look before repeating it
+  6    a conflict or an unmet condition; not applied (but see 'help resolve')
+  7    'health' found a problem
+  130  ended by Ctrl-C
+  141  the reader closed the output, as with SIGPIPE
+";
+
+/// The commands under their headings.
+fn list() -> String {
+    let mut text = String::new();
+    for (heading, specs) in COMMANDS {
+        text += &format!("{heading}\n");
+        for spec in specs {
+            let mut synopsis = spec.synopsis();
+            if synopsis.len() > SYNOPSIS_COLUMNS {
+                text += &format!("  {synopsis}\n");
+                synopsis.clear();
+            }
+            text += &format!("  {synopsis:SYNOPSIS_COLUMNS$}  {}\n", spec.summary);
+        }
+        text += "\n";
+    }
+    text
+}
+
+fn overview() -> String {
+    format!("{}{OPTIONS}\n{RESULTS}", list())
+}
+
+/// The text about the command with this name or first word, before its layout.
+fn source(name: &str) -> Option<&'static str> {
+    let spec = commands::all().find(|spec| spec.name == name || spec.first_word() == name);
+    if name == "cluster" { Some(CLUSTER_HELP) } else { spec.map(|spec| spec.help) }
+}
+
+/// Help about one command, or about all.
+///
+/// # Errors
+/// There is no such command.
+pub(super) fn text(screen: Screen, about: Option<&str>) -> Result<String, Failure> {
+    // `help help` shows the overview.
+    let Some(about) = about.filter(|about| *about != "help") else {
+        let [usual, help] = USAGE;
+        return Ok(format!(
+            "gtstore - {ABOUT}\n\nUsage: {usual}\n       {help}\n\n{}",
+            render(screen, &overview())
+        ));
+    };
+    let first = about.split(' ').next().unwrap_or(about);
+    if commands::is_process_command(first) {
+        return Ok(render(screen, &processes()));
+    }
+    let first = if ["exit", "quit"].contains(&first) { "shell" } else { first };
+    let text = source(about).or_else(|| source(first)).or_else(|| source(&format!("cluster {first}")));
+    text.map(|text| render(screen, text)).ok_or_else(|| suggest::command(first, &[]))
+}
+
+/// What `help` alone prints at a prompt: the commands without the reference that follows them.
+pub(super) fn at_prompt(screen: Screen, has_processes: bool) -> String {
+    let processes = if has_processes { processes() + "\n" } else { String::new() };
+    let more = "'help COMMAND' explains one, and 'help help' adds options and exit codes.\n\
+                Tab completes, Ctrl-C ends a command, and 'exit' leaves.\n";
+    render(screen, &format!("{}{processes}{more}", list()))
+}
+
+fn processes() -> String {
+    format!("At the prompt of 'gtstore dev'\n{PROCESSES}")
+}
+
+/// `--version`.
+pub(super) fn version(out: &mut dyn Write, format: Format) -> CommandResult {
+    let version = env!("CARGO_PKG_VERSION");
+    match format {
+        Format::Json => {
+            print_json(out, object([("program", "gtstore".into()), ("version", version.into())]))?
+        }
+        Format::Table | Format::Plain => writeln!(out, "gtstore {version}")?,
+    }
+    Ok(())
+}
+
+/// One line about a command, or the list of its subcommands.
+pub(super) fn summary(first: &str) -> String {
+    let spec = commands::all().find(|spec| spec.name == first);
+    spec.map_or_else(|| commands::second_words(first).join(", "), |spec| spec.summary.to_owned())
+}
+
+/// What the help shows behind an option, as `PATH` or `lww|siblings`. A list of choices is preferred.
+pub(super) fn placeholder(spec: Option<&Spec>, option: &Opt) -> Option<&'static str> {
+    let (text, typed) = (spec.map_or("", |spec| spec.help), format!("--{} ", option.long));
+    let behind = |text: &'static str| text.split(typed.as_str()).skip(1);
+    let words =
+        behind(text).chain(behind(OPTIONS)).filter_map(|rest| rest.split([' ', ']', ')', '\n']).next());
+    let words: Vec<&str> = words.collect();
+    words.iter().find(|word| word.contains('|')).or(words.first()).copied()
+}
+
+/// The first clause of an option's description, if the help has an item for it.
+pub(super) fn about_option(spec: Option<&Spec>, typed: &str) -> Option<String> {
+    let mut blocks = blocks(spec.map_or("", |spec| spec.help)).into_iter().chain(blocks(OPTIONS));
+    blocks.find_map(|block| {
+        let Block::Item { term, text, .. } = block else { return None };
+        let is_its = term.trim_start().starts_with('-') && term.split([' ', ',']).any(|word| word == typed);
+        is_its.then(|| text.split([';', ':', '.']).next().unwrap_or_default().to_owned())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plain(about: &str) -> String {
+        text(Screen::default(), Some(about)).unwrap()
+    }
+
+    #[test]
+    fn every_command_has_help_and_is_in_the_overview() {
+        let subcommands = commands::all().map(|spec| spec.name).filter(|name| name.starts_with("cluster "));
+        for name in subcommands.chain(commands::first_words()) {
+            assert!(overview().contains(&format!("  {name} ")), "{name}");
+            assert!(plain(name).starts_with(&format!("gtstore {name}")), "{name}");
+        }
+        assert_eq!(plain("help"), text(Screen::default(), None).unwrap());
+        assert_eq!(plain("leave"), plain("cluster leave"), "as the shell has it");
+        assert_eq!(plain("get k"), plain("get"));
+        assert!(text(Screen::default(), Some("frobnicate")).is_err());
+    }
+
+    #[test]
+    fn every_option_and_every_command_of_dev_is_in_its_help() {
+        for spec in commands::all().filter(|spec| !spec.name.starts_with('-')) {
+            for option in spec.options {
+                let typed = format!("-{}", option.name());
+                assert!(spec.help.contains(&typed) || OPTIONS.contains(&typed), "{} {typed}", spec.name);
+            }
+        }
+        assert!(commands::process_words().chain(["kill manager"]).all(|word| plain("dev").contains(word)));
+    }
+
+    #[test]
+    fn help_fits_80_columns_and_loses_no_word() {
+        let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
+        for source in commands::all().map(|spec| spec.help).chain([CLUSTER_HELP, &overview()]) {
+            let text = render(Screen::default(), source);
+            let wide: Vec<&str> = text.lines().filter(|line| line.chars().count() > 80).collect();
+            assert!(wide.is_empty(), "synopses and examples are not wrapped, so shorten {wide:#?}");
+            assert_eq!(words(&text), words(source));
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Ctrl-C that ends a command instead of the process.
+//!
+//! After [`catch`], SIGINT only raises a flag. Every wait of a command looks at it: those of a store from
+//! [`open_store`], [`sleep`], and the reads in `terminal`. The prompt clears the flag before each command.
+
+use super::exit::{CommandResult, Exit, Failure};
+use crate::client::{Store, StoreOptions};
+use crate::limits::INTERRUPT_POLL;
+use crate::shell::process::heeded;
+use signal_hook::consts::SIGINT;
+use std::io::{self, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::sync::{Arc, LazyLock, OnceLock};
+use std::time::{Duration, Instant};
+
+static RAISED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
+/// Whether Ctrl-C is caught, once that is decided.
+static CAUGHT: OnceLock<bool> = OnceLock::new();
+
+/// From now on, Ctrl-C raises the flag, unless [`never_catch`] was called. Idempotent.
+pub(crate) fn catch() -> CommandResult {
+    if CAUGHT.set(true).is_ok() { catch_also(SIGINT) } else { Ok(()) }
+}
+
+/// Lets Ctrl-C end the process, whatever its commands ask for. A script must not go on with its next line.
+pub(crate) fn never_catch() {
+    let _ = CAUGHT.set(false);
+}
+
+/// Treats another signal as Ctrl-C, unless it was inherited as ignored.
+pub(crate) fn catch_also(signal: i32) -> CommandResult {
+    for signal in heeded(&[signal]) {
+        signal_hook::flag::register(signal, Arc::clone(&RAISED))?;
+    }
+    Ok(())
+}
+
+/// Whether Ctrl-C raises the flag.
+pub(crate) fn is_caught() -> bool {
+    CAUGHT.get() == Some(&true)
+}
+
+/// Whether Ctrl-C was pressed since the last [`clear`].
+pub(crate) fn is_raised() -> bool {
+    RAISED.load(Ordering::SeqCst)
+}
+
+/// Lowers the flag. Returns whether it was raised.
+pub(crate) fn clear() -> bool {
+    RAISED.swap(false, Ordering::SeqCst)
+}
+
+/// Fails if the flag is raised.
+pub(crate) fn check() -> CommandResult {
+    if is_raised() { Err(Failure::new(Exit::Interrupted, "interrupted")) } else { Ok(()) }
+}
+
+/// Ends the process by SIGINT. A calling shell then stops its loop, which it does not for exit code 130.
+pub(crate) fn end_process() {
+    let _ = signal_hook::low_level::emulate_default_handler(SIGINT);
+}
+
+/// Opens a store whose waits fail while the flag is raised. It must be dropped afterwards: it would send the calls of
+/// the interrupted command along with the next ones.
+pub(crate) fn open_store(options: StoreOptions) -> Result<Store, Failure> {
+    let mut store = Store::open(options)?;
+    store.interrupt_on(Arc::clone(&RAISED));
+    Ok(store)
+}
+
+/// Sleeps, unless Ctrl-C comes first.
+pub(crate) fn sleep(time: Duration) -> CommandResult {
+    let start = Instant::now();
+    loop {
+        check()?;
+        let Some(left) = time.checked_sub(start.elapsed()) else { return Ok(()) };
+        std::thread::sleep(left.min(INTERRUPT_POLL));
+    }
+}
+
+/// Runs work that may block for good, such as reading a named pipe. Ctrl-C abandons it on its thread.
+pub(crate) fn abandoning<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
+    let (sender, done) = channel();
+    std::thread::Builder::new().spawn(move || drop(sender.send(work())))?;
+    loop {
+        match done.recv_timeout(INTERRUPT_POLL) {
+            Ok(result) => return Ok(result),
+            Err(RecvTimeoutError::Timeout) => check()?,
+            Err(RecvTimeoutError::Disconnected) => {
+                return Err(Failure::new(Exit::Error, "a thread has failed"));
+            }
+        }
+    }
+}
+
+/// A writer that drops what is written while the flag is raised. A command that tolerates silent nodes would otherwise
+/// report its interrupted requests as their fault.
+pub(crate) struct Muted<'a>(pub(crate) &'a mut dyn Write);
+
+impl Write for Muted<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if is_raised() { Ok(bytes.len()) } else { self.0.write(bytes) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}

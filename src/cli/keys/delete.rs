@@ -1,0 +1,149 @@
+//! `del`: of one key, of several, and of all that begin with a prefix.
+
+use super::list::{in_keyspace, none_found, walk};
+use super::{not_found, print_conflict, print_written};
+use crate::cli::exit::{CommandResult, Exit, Failure, tell};
+use crate::cli::options::{Format, Globals};
+use crate::cli::output::{object, print_json};
+use crate::cli::progress::Progress;
+use crate::cli::{interrupt, terminal};
+use crate::client::{Call, Entry, Error, Key, Reason, Store, Written};
+use crate::shell::blocking;
+use crate::text::quoted;
+use std::collections::BTreeSet;
+use std::io::Write;
+
+/// Keys that the question shows.
+const KEYS_SHOWN: usize = 5;
+
+/// `del KEY`.
+pub(crate) fn one(store: &mut Store, globals: &Globals, out: &mut dyn Write, key: &[u8]) -> CommandResult {
+    let result = match &globals.context {
+        Some(context) => store.delete_with(key, context),
+        None => store.delete(key),
+    };
+    print(out, globals.format, key, result)
+}
+
+/// `del KEY KEY...`: a line for each key. The exit code is that of the first failure, or else 3 if a key was missing.
+pub(crate) fn many(store: &mut Store, globals: &Globals, out: &mut dyn Write, keys: &[Key]) -> CommandResult {
+    let mut seen = BTreeSet::new();
+    let keys: Vec<Key> = keys.iter().filter(|&key| seen.insert(key)).cloned().collect();
+    let results = delete_each(store, &keys);
+    if interrupt::is_raised() {
+        return Err(Failure::new(Exit::Interrupted, "interrupted; some of the keys may have been deleted"));
+    }
+    let mut exits = Vec::new();
+    for (key, result) in keys.iter().zip(results) {
+        let Err(failure) = print(out, globals.format, key, result) else { continue };
+        if failure.cause.as_ref().is_some_and(|cause| cause.reason == Some(Reason::UnknownKeyspace)) {
+            return Err(failure);
+        }
+        if globals.format == Format::Json {
+            print_conflict(out, Some(key), &failure)?;
+        }
+        out.flush()?;
+        tell(&failure);
+        exits.push(failure.exit);
+    }
+    let worst = exits.into_iter().min_by_key(|&exit| exit == Exit::NotFound);
+    worst.map_or(Ok(()), |exit| Err(Failure::new(exit, "")))
+}
+
+/// `del --prefix PREFIX`, and `del --all` with an empty one.
+pub(crate) fn by_prefix(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    prefix: &[u8],
+    yes: bool,
+) -> CommandResult {
+    interrupt::catch()?;
+    let deleted = if yes || ask(store, prefix)? { delete_all(store, prefix)? } else { 0 };
+    match globals.format {
+        Format::Table if deleted == 0 => writeln!(out, "Nothing to delete: {}", none_found(store, prefix))?,
+        Format::Table => writeln!(out, "OK, deleted {}", count_of(deleted))?,
+        Format::Plain => writeln!(out, "OK\t{deleted}")?,
+        Format::Json => print_json(out, object([("result", "deleted".into()), ("deleted", deleted.into())]))?,
+    }
+    Ok(())
+}
+
+/// Counts the keys and asks. Returns whether there are any.
+///
+/// # Errors
+/// They cannot be counted, or the answer is no.
+fn ask(store: &mut Store, prefix: &[u8]) -> Result<bool, Failure> {
+    let (mut count, mut first) = (0, BTreeSet::new());
+    let mut progress = Progress::new("counting", "keys", None);
+    let walked = walk(store, prefix, |_, keys| {
+        count += keys.len() as u64;
+        for key in keys {
+            first.insert(key);
+            if first.len() > KEYS_SHOWN {
+                first.pop_last();
+            }
+        }
+        progress.show(count, 0);
+        Ok(())
+    });
+    progress.clear();
+    walked.map_err(|failure| Failure { text: format!("{failure}\nNothing was deleted."), ..failure })?;
+    if count == 0 {
+        return Ok(false);
+    }
+    let mut lines: Vec<String> = first.iter().map(|key| format!("  {}", quoted(key))).collect();
+    if let more @ 1.. = count - first.len() as u64 {
+        lines.push(format!("  and {more} more"));
+    }
+    lines.push(format!("Delete {} {}?", count_of(count), in_keyspace(store)));
+    terminal::confirm(&lines.join("\n"), false).map(|()| true)
+}
+
+/// Deletes the keys page by page, and returns how many. It stops after a page with a failure.
+fn delete_all(store: &mut Store, prefix: &[u8]) -> Result<u64, Failure> {
+    let (mut deleted, mut has_begun) = (0, false);
+    let mut progress = Progress::new("deleting", "keys", None);
+    let walked = walk(store, prefix, |store, keys| {
+        has_begun |= !keys.is_empty();
+        let results = store.insisting(|store| delete_each(store, &keys));
+        deleted += results.iter().flatten().filter(|written| written.written).count() as u64;
+        progress.show(deleted, 0);
+        interrupt::check()?;
+        let failure = keys.iter().zip(results).find_map(|(key, result)| Some(failed(key, &result.err()?)));
+        failure.map_or(Ok(()), Err)
+    });
+    progress.clear();
+    walked.map(|()| deleted).map_err(|failure| {
+        if !has_begun {
+            return failure;
+        }
+        // Deletions that were in flight are not counted.
+        let text = format!(
+            "{failure}\nDeleted so far: at least {}. Repeat the command for the rest.",
+            count_of(deleted)
+        );
+        Failure { text, ..failure }
+    })
+}
+
+fn delete_each(store: &mut Store, keys: &[Key]) -> Vec<Result<Written, Error>> {
+    let call = |store: &Store, key| Call::Delete { item: store.item(key, store.options().w), context: None };
+    store.many(keys, call, blocking::written)
+}
+
+fn print(out: &mut dyn Write, format: Format, key: &[u8], result: Result<Written, Error>) -> CommandResult {
+    let written = result.map_err(|error| failed(key, &error))?;
+    if written.written {
+        return print_written(out, format, "deleted", key, &written);
+    }
+    Err(not_found(out, format, key, &Entry { by: written.by, ..Entry::default() })?)
+}
+
+fn failed(key: &[u8], error: &Error) -> Failure {
+    Failure::of(&format!("del {}", quoted(key)), error)
+}
+
+fn count_of(keys: u64) -> String {
+    if keys == 1 { "1 key".to_owned() } else { format!("{keys} keys") }
+}

@@ -1,0 +1,86 @@
+//! `keys [PREFIX]`.
+
+use crate::cli::ask::{ask_table, settings_in};
+use crate::cli::exit::{CommandResult, Failure};
+use crate::cli::interrupt;
+use crate::cli::options::{Format, Globals};
+use crate::cli::output::{object, print_json};
+use crate::cli::screen::Screen;
+use crate::client::{Key, Store};
+use crate::limits::KEYS_SORTED_MAX;
+use crate::ring::Keyspace;
+use crate::shell::console::say;
+use crate::text::{escaped, json_bytes, quoted};
+use std::io::{self, Write};
+
+/// Prints the keys that begin with `prefix`: sorted, unless they are too many to hold.
+pub(crate) fn keys(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    prefix: &[u8],
+) -> CommandResult {
+    let (mut held, mut is_sorted) = (Vec::new(), true);
+    let walked = walk(store, prefix, |_, keys| {
+        held.extend(keys);
+        is_sorted &= held.len() <= KEYS_SORTED_MAX;
+        if !is_sorted {
+            held.drain(..).try_for_each(|key| print(out, globals.format, &key))?;
+        }
+        Ok(())
+    });
+    held.sort_unstable();
+    held.iter().try_for_each(|key| print(out, globals.format, key))?;
+    if walked.is_ok() && is_sorted && held.is_empty() && Screen::stdout().columns.is_some() {
+        say(Screen::stderr().wrap(&format!("({})", none_found(store, prefix))));
+    }
+    walked
+}
+
+fn print(out: &mut dyn Write, format: Format, key: &[u8]) -> io::Result<()> {
+    match format {
+        Format::Table | Format::Plain => writeln!(out, "{}", escaped(key)),
+        Format::Json => {
+            let mut line = object([]);
+            json_bytes(&mut line, "key", key);
+            print_json(out, line)
+        }
+    }
+}
+
+/// Passes the keys that begin with `prefix` to `take`, some at a time.
+///
+/// # Errors
+/// That of `take`; or keys may be missing, which is told after all others were passed.
+pub(super) fn walk(
+    store: &mut Store,
+    prefix: &[u8],
+    mut take: impl FnMut(&mut Store, Vec<Key>) -> CommandResult,
+) -> CommandResult {
+    settings_in(&ask_table(store)?, store)?;
+    let failed = |error| interrupt::check().err().unwrap_or_else(|| Failure::from(error));
+    let mut listing = store.listing(prefix).map_err(failed)?;
+    while let Some(page) = listing.next_page(store).map_err(failed)? {
+        // A copy, so that a key that is held does not keep its whole reply alive.
+        take(store, page.iter().map(|listed| Key::copy_from_slice(&listed.key)).collect())?;
+    }
+    Ok(())
+}
+
+/// Names the store's keyspace, as `in keyspace "default"`.
+pub(super) fn in_keyspace(store: &Store) -> String {
+    let name = &store.options().keyspace;
+    format!("in keyspace {:?}", if name.is_empty() { Keyspace::DEFAULT } else { name })
+}
+
+/// Says that no key begins with `prefix`.
+pub(super) fn none_found(store: &Store, prefix: &[u8]) -> String {
+    let place = in_keyspace(store);
+    match prefix {
+        [] => format!("no keys {place}"),
+        [.., b'*'] => {
+            format!("no keys {place} begin with {}; it is no pattern: leave out the *", quoted(prefix))
+        }
+        [..] => format!("no keys {place} begin with {}", quoted(prefix)),
+    }
+}

@@ -1,0 +1,235 @@
+//! The interactive shell. Under `gtstore dev` it also controls the server processes.
+//!
+//! `input` reads a line, and `line` splits it. On a terminal only `exit` and Ctrl-D leave: Ctrl-C ends the command
+//! under way or takes back the line.
+
+mod input;
+mod line;
+
+use super::execute::execute;
+use super::exit::{CommandResult, Exit, Failure, tell};
+use super::interrupt::{self, Muted};
+use super::options::{Command, Globals, Source, Vocabulary};
+use super::parse::{Parsed, parse};
+use super::screen::Screen;
+use super::stdout::Messages;
+use super::{commands, help, sharded, suggest, terminal};
+use crate::client::Store;
+use crate::shell::console::{say, show};
+use input::{Input, Typed, Words};
+use std::io::{self, IsTerminal, Write};
+
+/// A cluster whose processes the shell controls. `gtstore dev` provides one.
+pub(crate) trait LocalCluster {
+    /// Runs one of [`commands::PROCESS_COMMANDS`].
+    fn run(&self, words: &[String], out: &mut dyn Write) -> CommandResult;
+
+    /// A warning about the data that would be lost if the shell were left now; `None` if there is none.
+    fn loss(&self, store: &Store) -> Option<String>;
+
+    /// Whether a termination signal has arrived. If so, all servers have stopped when this returns.
+    fn is_stopping(&self) -> bool;
+}
+
+struct Shell<'a> {
+    store: Store,
+    globals: &'a Globals,
+    out: &'a mut dyn Write,
+    vocabulary: Vocabulary,
+    cluster: Option<&'a dyn LocalCluster>,
+    is_interactive: bool,
+    /// The exit code of a script's first failure.
+    failed: Option<Exit>,
+}
+
+/// What the shell does after a line.
+enum Next {
+    Read,
+    /// With this exit code, if one was asked for.
+    Leave(Option<u8>),
+}
+
+/// Reads and runs lines until the user leaves.
+///
+/// On a terminal a failure is only printed; in a script the first failure becomes the exit code. `exit CODE`
+/// overrides both.
+pub(crate) fn run(
+    store: Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    vocabulary: Vocabulary,
+    cluster: Option<&dyn LocalCluster>,
+) -> CommandResult {
+    let is_interactive = io::stdin().is_terminal();
+    let (store, prompt, greeting) = match vocabulary {
+        Vocabulary::Own => {
+            (store, "gtstore> ", is_interactive.then_some("Type 'help' for commands, 'exit' to leave."))
+        }
+        Vocabulary::Sharded => (sharded::open(store)?, "sharded> ", Some(sharded::GREETING)),
+    };
+    if is_interactive {
+        interrupt::catch()?;
+    } else {
+        interrupt::never_catch();
+    }
+    if let Some(greeting) = greeting {
+        writeln!(Messages(out), "{greeting}")?;
+    }
+    let mut input = Input::open(Words::new(vocabulary, cluster.is_some(), store.options().clone()))?;
+    let mut shell = Shell { store, globals, out, vocabulary, cluster, is_interactive, failed: None };
+    let asked = loop {
+        Messages(shell.out).flush()?;
+        let typed = input.read(prompt)?;
+        interrupt::clear();
+        match shell.take(typed)? {
+            // A signal has stopped the cluster, so there is nothing to ask.
+            _ if cluster.is_some_and(LocalCluster::is_stopping) => break None,
+            Next::Leave(code) if shell.may_leave() => break code,
+            Next::Leave(_) | Next::Read => {}
+        }
+    };
+    match (asked, shell.failed) {
+        (Some(0), _) | (None, None) => Ok(()),
+        (Some(code), _) => Err(Failure::new(Exit::Asked(code), "")),
+        (None, Some(exit)) => Err(Failure::new(exit, "")),
+    }
+}
+
+impl Shell<'_> {
+    /// Acts on what was typed. Only a failure that ends the shell is returned.
+    fn take(&mut self, typed: Typed) -> Result<Next, Failure> {
+        match typed {
+            Typed::End => return Ok(Next::Leave(None)),
+            Typed::Cancelled { was_empty: true } => say("(To leave, type 'exit' or press Ctrl-D.)"),
+            Typed::Cancelled { was_empty: false } => {}
+            Typed::Garbled => {
+                let text = "the line is not UTF-8 text; name such a key as in --escaped 'a\\xff'";
+                self.fail(&Failure::new(Exit::Usage, text));
+            }
+            Typed::Line(text) => {
+                for line in line::commands_of(&text) {
+                    match self.run_line(line) {
+                        Ok(Next::Leave(code)) => return Ok(Next::Leave(code)),
+                        Err(failure) if failure.exit == Exit::NoReader => return Err(failure),
+                        result if interrupt::clear() => return self.recover(result.err()),
+                        Ok(Next::Read) => {}
+                        Err(failure) => self.fail(&failure),
+                    }
+                }
+            }
+        }
+        Ok(Next::Read)
+    }
+
+    fn fail(&mut self, failure: &Failure) {
+        let _ = Messages(self.out).flush();
+        // Requests fail while a signal stops the cluster.
+        if !self.cluster.is_some_and(LocalCluster::is_stopping) {
+            tell(failure);
+        }
+        self.failed = self.failed.or((!self.is_interactive).then_some(failure.exit));
+    }
+
+    /// Goes on after Ctrl-C, with a store that has forgotten the command's calls.
+    fn recover(&mut self, failure: Option<Failure>) -> Result<Next, Failure> {
+        self.store = interrupt::open_store(self.store.options().clone())?;
+        // The terminal has echoed ^C, perhaps behind a progress bar.
+        show(if Screen::stderr().redraws { "\r\x1b[K" } else { "\n" });
+        // Any other failure may only be a consequence of the interruption.
+        let own = failure.filter(|failure| failure.exit == Exit::Interrupted);
+        self.fail(&own.unwrap_or_else(|| Failure::new(Exit::Interrupted, "interrupted")));
+        Ok(Next::Read)
+    }
+
+    /// Asks first if data would be lost.
+    fn may_leave(&mut self) -> bool {
+        // Standard input is no terminal any more once that has closed.
+        let cluster = self.cluster.filter(|_| io::stdin().is_terminal());
+        let answer = match cluster.and_then(|cluster| cluster.loss(&self.store)) {
+            Some(warning) if !interrupt::is_raised() => terminal::agrees(&format!("{warning}\nLeave?")),
+            Some(_) | None => Ok(true),
+        };
+        if interrupt::clear() {
+            say("");
+            return false;
+        }
+        answer.unwrap_or(true)
+    }
+
+    fn run_line(&mut self, line: &str) -> Result<Next, Failure> {
+        let words = match self.vocabulary {
+            _ if line::is_comment(line) => Vec::new(),
+            Vocabulary::Own => line::arguments(line).map_err(|why| Failure::new(Exit::Usage, why))?,
+            // That prompt has no quotes: an apostrophe is part of a post.
+            Vocabulary::Sharded => line.split_ascii_whitespace().map(str::to_owned).collect(),
+        };
+        match (words.first().map(String::as_str), self.cluster, self.vocabulary) {
+            (None, ..) => {}
+            (Some("exit" | "quit"), ..) => return leave(&words[1..]),
+            (Some(first), Some(cluster), _) if commands::is_process_command(first) => {
+                cluster.run(&words, self.out)?
+            }
+            (Some(_), _, Vocabulary::Own) => self.run_command(&line::in_full(&words))?,
+            (Some(_), _, Vocabulary::Sharded) => {
+                let words: Vec<&str> = words.iter().map(String::as_str).collect();
+                sharded::run(
+                    &mut self.store,
+                    self.globals,
+                    &mut Messages(&mut Muted(self.out)),
+                    line,
+                    &words,
+                )?;
+            }
+        }
+        Ok(Next::Read)
+    }
+
+    fn run_command(&mut self, words: &[String]) -> CommandResult {
+        if let Some(first) = words.first().map(String::as_str)
+            && !(first.starts_with('-') || first == "help" || commands::first_words().contains(&first))
+        {
+            return Err(suggest::command(
+                first,
+                &input::first_words(self.vocabulary, self.cluster.is_some()),
+            ));
+        }
+        let text = match parse(words, self.globals)? {
+            Parsed::Run(own, command) => return self.execute(&own, &command),
+            Parsed::Version(format) => return help::version(self.out, format),
+            Parsed::Nothing => return Err(Failure::usage("options alone are no command")),
+            Parsed::Help(None) => help::at_prompt(Screen::stdout(), self.cluster.is_some()),
+            Parsed::Help(about) => help::text(Screen::stdout(), about.as_deref())?,
+        };
+        Ok(self.out.write_all(text.as_bytes())?)
+    }
+
+    fn execute(&mut self, own: &Globals, command: &Command) -> CommandResult {
+        // Standard input has the shell's own lines. A script may end with the data of one command.
+        match command {
+            Command::Transaction { source: Source::File(path), .. } if path == "-" => {
+                return Err(Failure::usage_of(
+                    "txn",
+                    "in the shell, 'txn' is followed by the transaction or a file",
+                ));
+            }
+            _ if self.is_interactive && command.reads_stdin() => {
+                return Err(Failure::new(Exit::Usage, "at the prompt, name a file instead of '-'"));
+            }
+            _ => {}
+        }
+        if own.store == *self.store.options() {
+            return execute(&mut self.store, own, self.out, command);
+        }
+        // A command with different options needs its own store.
+        execute(&mut interrupt::open_store(own.store.clone())?, own, self.out, command)
+    }
+}
+
+/// `exit [CODE]`.
+fn leave(args: &[String]) -> Result<Next, Failure> {
+    match args {
+        [] => Ok(Next::Leave(None)),
+        [code] if code.parse::<u8>().is_ok() => Ok(Next::Leave(code.parse().ok())),
+        [..] => Err(Failure::usage_of("shell", "usage: exit [CODE], with a code of 0 to 255")),
+    }
+}
