@@ -75,6 +75,7 @@ fn gateway() -> Gateway {
         holds_keys: true,
         seeds: Vec::new(),
         hosts,
+        origins: Default::default(),
         compat: Compat::default(),
         id,
     })

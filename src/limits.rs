@@ -167,10 +167,12 @@ pub const HTTP_BODY_BYTES_MAX: usize = 2 << 20;
 pub const HTTP_BYTES_MAX: usize = 128 << 20;
 /// How long an HTTP request may take to arrive as a whole, from its first byte on.
 pub const HTTP_REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long an HTTP connection may be idle. Also the time allowed to send a response, or each
-/// [`HTTP_LEAVING_BYTES_MIN`] of a longer one.
-pub const HTTP_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Bytes that a slow HTTP client must read per [`HTTP_IDLE_TIMEOUT`]: the largest value in a minute, or 17 kB/s.
+/// How long an HTTP connection may be idle. A request that meets our closing fails, so the other side must close
+/// first: proxies, load balancers and client pools keep idle connections for one to ten minutes.
+pub const HTTP_IDLE_TIMEOUT: Duration = Duration::from_secs(620);
+/// How long a client may take to read a response, or each [`HTTP_LEAVING_BYTES_MIN`] of a longer one.
+pub const HTTP_RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Bytes that a slow client must read per [`HTTP_RESPONSE_TIMEOUT`]: the largest value in a minute, or 17 kB/s.
 pub const HTTP_LEAVING_BYTES_MIN: usize = VALUE_BYTES_MAX;
 /// How long a closing connection is still read from, so that the client receives the final response.
 pub const HTTP_LINGER: Duration = Duration::from_secs(2);

@@ -114,7 +114,7 @@ pub(super) fn faults(request: &Request, params: Params) -> Answered {
     match request.method {
         Method::Get | Method::Head => faults_in_force(),
         Method::Put => set_faults(super::upload::body(request)?),
-        Method::Post | Method::Delete | Method::Other => {
+        Method::Post | Method::Delete | Method::Options | Method::Other => {
             let refused = problem(405, "method_not_allowed", "faults are read and put");
             Err(refused.with("Allow", "GET, HEAD, PUT"))
         }

@@ -18,10 +18,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Interval between status polls, in milliseconds.
 pub(super) const LOOK_MS: u64 = 1000;
-/// Polls between heartbeats to subscribers. The writes detect dead connections.
-const LOOKS_PER_BEAT: u32 = 15;
+/// Polls between heartbeats to subscribers. The writes detect dead connections, and keep proxies from closing a
+/// quiet stream: their read timeouts begin at about ten seconds.
+const LOOKS_PER_BEAT: u32 = 5;
 /// The heartbeat: a comment line, which clients ignore.
 const BEAT: &str = ": still here\n\n";
+/// The whole stream for a client over the cap. It comes with status 200, because after any other a browser's
+/// `EventSource` never reconnects.
+const COME_BACK: &str =
+    ": too many clients listen; reconnect later, or poll /v1/events?since=0\nretry: 5000\n\n";
+const STREAM: &str = "text/event-stream";
 
 /// Whether it is good news.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -75,16 +81,16 @@ impl Events {
     }
 
     /// The start of a new subscriber's stream: the events it has missed.
-    fn open(&self, request: &Request) -> Result<Response, Response> {
-        if self.listeners.len() >= HTTP_STREAMS_MAX {
-            return Err(super::problem::problem(503, "too_many_listeners", "too many listen already"));
-        }
+    fn open(&self, request: &Request) -> Response {
         let last = request.header(Header::LastEvent);
         let last = last.and_then(|text| std::str::from_utf8(&text).ok()?.parse::<u64>().ok());
         let missed = self.log.iter().filter(|entry| last.is_none_or(|last| entry.0 > last));
         let body = missed.fold("retry: 1000\n\n".to_owned(), |text, entry| text + &line(entry.0, &entry.1));
-        let response = Response::new(200, "text/event-stream", body);
-        Ok(Response { streams: true, ..response })
+        // Proxies must pass each event on at once: nginx buffers by default, and others do while they compress.
+        let response = Response::new(200, STREAM, body)
+            .with("X-Accel-Buffering", "no")
+            .with("Cache-Control", "no-transform");
+        Response { streams: true, ..response }
     }
 
     /// `GET /v1/events`: a stream or, with `?since=NUMBER`, a list.
@@ -93,7 +99,10 @@ impl Events {
         params.finish()?;
         Ok(match since {
             Some(since) => Next::Respond(self.list(since)),
-            None => Next::Listen(self.open(request)?),
+            None if self.listeners.len() >= HTTP_STREAMS_MAX => {
+                Next::Respond(Response { closes: true, ..Response::new(200, STREAM, COME_BACK) })
+            }
+            None => Next::Listen(self.open(request)),
         })
     }
 

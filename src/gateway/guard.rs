@@ -1,15 +1,18 @@
 //! Protects against other web sites: any page in a browser can reach a port on the browser's machine.
 //!
 //! - *Host.* A site can point its own name here (DNS rebinding) and so share our origin. Its requests still carry
-//!   that name in `Host`, so only known names are accepted. IP addresses are safe, since no name was resolved. So
-//!   is a missing `Host`, as from load balancers and the two-phase-commit store: browsers always send it.
-//! - *Origin.* Cross-site requests are refused, except for following a link to our page.
-//! - *Changes* from a browser need a header that forms and links cannot set. A cross-site script could set it
-//!   only after a CORS preflight, which is never granted.
+//!   that name in `Host`, so only known names are accepted. That holds for programs too, because such a page's GET
+//!   looks like theirs. IP addresses are safe, since no name was resolved. So is a missing `Host`, as from load
+//!   balancers and the two-phase-commit store: browsers always send it.
+//! - *Origin.* Cross-site requests are refused, except from the [allowed origins](super::cors), and for following a
+//!   link to our page.
+//! - *Changes* from a browser need a header that forms and links cannot set. A cross-site script can set it only
+//!   after a CORS preflight, which is granted only to the allowed origins.
 
-use super::http::Response;
-use super::http::{Header, Method, Request};
+use super::cors::Origins;
+use super::http::{Header, Method, Request, Response};
 use super::problem::problem;
+use crate::text::quoted;
 use core::net::IpAddr;
 
 /// The names accepted in `Host`, in addition to IP addresses.
@@ -41,7 +44,7 @@ impl Hosts {
 }
 
 /// `HOST[:PORT]` without its port.
-fn host_of(authority: &str) -> &str {
+pub(super) fn host_of(authority: &str) -> &str {
     match authority.rsplit_once(':') {
         Some((host, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => host,
         Some(_) | None => authority,
@@ -49,26 +52,40 @@ fn host_of(authority: &str) -> &str {
 }
 
 /// Checks that a request is allowed. `is_page` marks the page's static files, which hold no data.
-pub(super) fn check(request: &Request, hosts: &Hosts, is_page: bool) -> Result<(), Response> {
+pub(super) fn check(
+    request: &Request,
+    hosts: &Hosts,
+    origins: &Origins,
+    is_page: bool,
+) -> Result<(), Response> {
     let text = |header| request.header(header).map(|value| String::from_utf8_lossy(&value).into_owned());
     let host = text(Header::Host);
-    if host.as_ref().is_some_and(|host| !hosts.has(host)) {
-        let what = "this is not a name of this server; an address is, or say it with --http-host";
-        return Err(problem(421, "unknown_host", what));
+    if let Some(host) = host.as_ref().filter(|host| !hosts.has(host)) {
+        let what = format!(
+            "{} is not a name of this server: ask by IP address, or start the server with --http-host and that name",
+            quoted(host_of(host).as_bytes())
+        );
+        return Err(problem(421, "unknown_host", &what));
     }
-    let site = text(Header::FetchSite);
-    let origin = text(Header::Origin);
+    let (site, origin) = (text(Header::FetchSite), text(Header::Origin));
     let is_ours = |origin: &String| {
         let authority = origin.split_once("://").map(|(_, authority)| authority);
-        authority.zip(host.as_ref()).is_some_and(|(authority, host)| authority.eq_ignore_ascii_case(host))
+        authority.zip(host.as_ref()).is_some_and(|(authority, host)| {
+            // A proxy may drop the port from `Host`. Then the browser must vouch that the ports are equal.
+            let is_vouched = site.as_deref() == Some("same-origin");
+            authority.eq_ignore_ascii_case(host)
+                || (is_vouched && host_of(authority).eq_ignore_ascii_case(host))
+        })
     };
     let from_elsewhere = !matches!(site.as_deref(), None | Some("same-origin" | "none"))
         || origin.as_ref().is_some_and(|origin| !is_ours(origin));
     let reads = matches!(request.method, Method::Get | Method::Head);
-    if from_elsewhere && !(reads && is_page) {
-        return Err(problem(403, "other_site", "pages of other sites may not ask this server"));
+    if from_elsewhere && !(reads && is_page) && origins.grant(request).is_none() {
+        let what = "pages of other sites may not ask this server, unless --http-origin names their origin";
+        return Err(problem(403, "other_site", what));
     }
-    if !reads && (site.is_some() || origin.is_some()) && request.header(Header::Page).is_none() {
+    let changes = !reads && request.method != Method::Options;
+    if changes && (site.is_some() || origin.is_some()) && request.header(Header::Page).is_none() {
         let what = "a browser must send the header X-GTStore-Page with changes";
         return Err(problem(403, "header_missing", what));
     }
@@ -84,7 +101,8 @@ mod tests {
         let mut decoder = Decoder::default();
         decoder.extend(format!("{}\r\n\r\n", head.replace('\n', "\r\n")).as_bytes());
         let Ok(Some(Part::Request(request))) = decoder.next_part() else { panic!("no request: {head}") };
-        check(&request, &Hosts::new(["Node-1.example".to_owned()]).and("N1:7401"), is_page)
+        let hosts = Hosts::new(["Node-1.example".to_owned()]).and("N1:7401");
+        check(&request, &hosts, &Origins::parse("https://app.example").unwrap(), is_page)
             .map_or_else(|no| no.status, |()| 200)
     }
 
@@ -149,5 +167,38 @@ mod tests {
         assert_eq!(status(&format!("{put}\n{own}\nX-GTStore-Page: 1"), false), 200);
         let other = "Origin: http://evil.example\nX-GTStore-Page: 1";
         assert_eq!(status(&format!("{put}\n{other}"), false), 403);
+    }
+
+    #[test]
+    fn an_allowed_origin_is_exempt_from_the_origin_check_alone() {
+        let from = |origin: &str| format!("Origin: {origin}\nSec-Fetch-Site: cross-site");
+        let (app, get, put) = (from("https://app.example"), "GET /v1/kv/k HTTP/1.1", "PUT /v1/kv/k HTTP/1.1");
+        for (head, wanted) in [
+            (format!("{get}\nHost: localhost\n{app}"), 200),
+            (format!("{put}\nHost: localhost\n{app}\nX-GTStore-Page: 1"), 200),
+            (format!("{put}\nHost: localhost\n{app}"), 403),
+            (format!("{get}\nHost: app.example\n{app}"), 421),
+        ] {
+            assert_eq!(status(&head, false), wanted, "{head}");
+        }
+        for near in
+            ["http://app.example", "https://app.example:1", "https://app.example.evil.example", "null"]
+        {
+            assert_eq!(status(&format!("{get}\nHost: localhost\n{}", from(near)), false), 403, "{near}");
+        }
+    }
+
+    #[test]
+    fn a_port_that_a_proxy_dropped_from_the_host_needs_the_word_of_the_browser() {
+        let put = "PUT /v1/kv/k HTTP/1.1\nX-GTStore-Page: 1\n";
+        for (more, wanted) in [
+            ("Host: n1\nOrigin: https://n1:8443\nSec-Fetch-Site: same-origin", 200),
+            ("Host: n1\nOrigin: https://n1:8443\nSec-Fetch-Site: same-site", 403),
+            ("Host: n1\nOrigin: http://n1:8080", 403),
+            ("Host: n1:1\nOrigin: https://n1:8443\nSec-Fetch-Site: same-origin", 403),
+            ("Host: n1\nOrigin: https://evil.example:8443\nSec-Fetch-Site: same-origin", 403),
+        ] {
+            assert_eq!(status(&format!("{put}{more}"), false), wanted, "{more}");
+        }
     }
 }

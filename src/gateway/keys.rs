@@ -88,7 +88,7 @@ pub(super) fn not_deleted(error: Error) -> Error {
 
 pub(super) fn told_deleted(key: &Key, deleted: Deleted) -> Response {
     match deleted {
-        Deleted::Done(written) => told_written("deleted", key, &written),
+        Deleted::Done(written) => told_written("deleted", key, &written, None),
         Deleted::Missing(found) => missing(&found),
         Deleted::Failed(error) => failed(&error),
     }
@@ -170,10 +170,11 @@ pub(super) fn known_by(mut response: Response, by: &Provenance, context: &Contex
 }
 
 /// A write's result, in the JSON form of the command line.
-pub(super) fn told_written(verb: &str, key: &Key, written: &Written) -> Response {
+pub(super) fn told_written(verb: &str, key: &Key, written: &Written, warning: Option<&str>) -> Response {
     let mut line = object([("result", verb.into())]);
     json_bytes(&mut line, "key", key);
     json_provenance(&mut line, &written.by, &written.context);
+    line.extend(warning.map(|text| ("warning".to_owned(), text.into())));
     known_by(json(200, line), &written.by, &written.context)
 }
 

@@ -14,7 +14,7 @@ pub(super) fn kv(request: &Request, key: Key, mut params: Params) -> Answered {
     let terms = params.terms(match request.method {
         Method::Get | Method::Head => Use::Reads,
         Method::Put | Method::Post => Use::Writes,
-        Method::Delete | Method::Other => Use::Both,
+        Method::Delete | Method::Options | Method::Other => Use::Both,
     })?;
     match request.method {
         Method::Get | Method::Head => {
@@ -29,14 +29,15 @@ pub(super) fn kv(request: &Request, key: Key, mut params: Params) -> Answered {
         Method::Put => {
             let item = Item { ttl_ms: ttl_ms(&mut params)?, ..terms.to_write(key.clone()) };
             params.finish()?;
-            let value = upload::body(request)?.clone();
+            let (value, warning) = upload::value(request)?;
+            let value = value.clone();
             if let Some(condition) = strong::condition(request)? {
                 return strong::execute(Command::new(condition, Action::Put(value)), item, &terms);
             }
             let call = Call::Put { item, value, context: context(request)? };
             Next::ask(call, terms.timeout_ms, move |_, _, outcome| {
                 let written = outcome.and_then(written).map_err(|error| failed(&error))?;
-                Ok(Next::Respond(told_written("stored", &key, &written)))
+                Ok(Next::Respond(told_written("stored", &key, &written, warning)))
             })
         }
         Method::Delete => {
@@ -47,7 +48,7 @@ pub(super) fn kv(request: &Request, key: Key, mut params: Params) -> Answered {
             delete(key, terms, context(request)?, told_deleted)
         }
         Method::Post => strong::post(request, key, &terms, params),
-        Method::Other => {
+        Method::Options | Method::Other => {
             let refused = problem(405, "method_not_allowed", "a key is read, put, deleted, or posted an op");
             Err(refused.with("Allow", "GET, HEAD, PUT, DELETE, POST"))
         }

@@ -14,7 +14,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `http` | requests and responses as bytes |
-//! | `guard` | host and cross-site checks |
+//! | `guard`, `cors` | host and cross-site checks; the origins that may ask |
 //! | `routes`, `params` | paths, methods and query parameters |
 //! | `own`, `problem` | calls to the local machine; error responses |
 //! | `upload`, `body` | checks on request bodies; JSON bodies |
@@ -34,6 +34,7 @@ mod body;
 mod checkup;
 mod cluster;
 mod compat;
+mod cors;
 mod events;
 mod guard;
 pub mod http;
@@ -57,6 +58,7 @@ mod ui;
 mod upload;
 
 pub use compat::{Compat, Role};
+pub use cors::Origins;
 pub use guard::Hosts;
 pub use io::{Input, Output};
 
@@ -89,6 +91,8 @@ pub struct Options {
     pub seeds: Vec<String>,
     /// The names accepted in `Host`.
     pub hosts: Hosts,
+    /// The origins whose pages may ask.
+    pub origins: Origins,
     /// How to answer the clients of earlier stores.
     pub compat: Compat,
     /// 128 random bits.
@@ -130,6 +134,8 @@ struct Asker {
     conn: ConnId,
     head_only: bool,
     closes: bool,
+    /// Set if the request comes from a page of an allowed origin.
+    grant: Option<cors::Grant>,
     /// GET or HEAD: the request has no effect that must be reported.
     only_reads: bool,
     /// Upper bound, in microseconds, on how long the request waited to be read.
@@ -273,7 +279,8 @@ impl Gateway {
             }
             Err(fault) => (false, true, true, Err(problem::unreadable(fault))),
         };
-        let asker = Asker { conn, head_only, closes, only_reads, waited_us, value_bytes: 0 };
+        let grant = request.ok().and_then(|request| self.options.origins.grant(&request));
+        let asker = Asker { conn, head_only, closes, grant, only_reads, waited_us, value_bytes: 0 };
         self.go_on(now, Some(asker), next, out);
     }
 

@@ -13,6 +13,8 @@ pub(super) const NO_ROOM: &str =
 /// The code of a 412.
 pub(super) const UNMET: &str = "condition_failed";
 
+const UNKNOWN_KEYSPACE: &str = "unknown_keyspace";
+
 /// An error response. `code` is the machine-readable identifier.
 pub(super) fn problem(status: u16, code: &str, detail: &str) -> Response {
     json_problem(status, code, detail, Vec::new())
@@ -29,6 +31,10 @@ pub(super) fn json_problem(status: u16, code: &str, detail: &str, more: Vec<(&st
     ]);
     fields.extend(more.into_iter().map(|(name, value)| (name.to_owned(), value)));
     let response = Response::new(status, "application/problem+json", format!("{}\n", Value::from(fields)));
+    // For HEAD, which has no body, and for proxies' logs. A proxy's own 404 lacks it.
+    let mut response = response.with("X-GTStore-Code", code);
+    // It shares its status with a missing key. Clients show the reason phrase in their errors.
+    response.reason = (code == UNKNOWN_KEYSPACE).then_some("Unknown Keyspace");
     // These errors are transient.
     if matches!(status, 429 | 503) { response.with("Retry-After", "1") } else { response }
 }
@@ -130,7 +136,7 @@ fn status_of_reason(reason: Reason) -> (u16, &'static str) {
         Reason::EmptyKey => (400, "empty_key"),
         Reason::ForeignContext => (400, "foreign_context"),
         Reason::HistoryFull { .. } => (503, "history_full"),
-        Reason::UnknownKeyspace => (404, "unknown_keyspace"),
+        Reason::UnknownKeyspace => (404, UNKNOWN_KEYSPACE),
         Reason::BadQuorum { .. } => (400, "bad_quorum"),
     }
 }

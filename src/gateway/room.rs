@@ -26,7 +26,7 @@ impl Gateway {
         let has_room = asker.head_only || self.has_room(0, response.body.len());
         let response = if asker.only_reads && !has_room { no_room() } else { response };
         *self.responses.entry(response.status).or_default() += 1;
-        let mut response = response.with("Date", self.date(now));
+        let mut response = self.options.origins.share(asker.grant, response).with("Date", self.date(now));
         response.head_only |= asker.head_only;
         response.closes |= asker.closes;
         if !response.head_only {

@@ -23,13 +23,19 @@ pub(super) fn begin(gateway: &mut Gateway, now: Now, request: &Request) -> Answe
     };
     let is_read = matches!(request.method, Method::Get | Method::Head);
     let is_page = (path == "/" && query.is_empty() && is_read) || path.starts_with(b"/ui/");
-    guard::check(request, &gateway.options.hosts, is_page)?;
+    guard::check(request, &gateway.options.hosts, &gateway.options.origins, is_page)?;
+    if let Some(granted) = gateway.options.origins.preflight(request) {
+        return Ok(Next::Respond(granted));
+    }
     if is_page {
         reads(request)?;
         return ui::file(request, path.strip_prefix(b"/ui/").unwrap_or(b"index.html"));
     }
     let params = Params::of(&query);
     match &path[..] {
+        // HAProxy's health checks use OPTIONS unless told otherwise.
+        b"/" | b"/healthz" if request.method == Method::Options => return checkup::alive(params?),
+        b"/readyz" if request.method == Method::Options => return checkup::ready(params?),
         b"/" => return two_phase::root(gateway, request, params),
         b"/register" => return two_phase::register(gateway, request, params),
         b"/commit" | b"/abort" => return follower::decide(gateway, request, params, path == "/commit"),
@@ -120,7 +126,7 @@ fn key_in(path: &Bytes, prefix: &[u8], params: &mut Params) -> Result<Option<Key
 fn reads(request: &Request) -> Result<(), Response> {
     match request.method {
         Method::Get | Method::Head => Ok(()),
-        Method::Put | Method::Post | Method::Delete | Method::Other => {
+        Method::Put | Method::Post | Method::Delete | Method::Options | Method::Other => {
             Err(problem(405, "method_not_allowed", "this can only be read").with("Allow", "GET, HEAD"))
         }
     }

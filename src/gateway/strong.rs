@@ -78,6 +78,9 @@ pub(super) fn post(request: &Request, key: Key, terms: &Terms, mut params: Param
     if !has_value && !body.is_empty() {
         return Err(wrong("this op takes no body: its parameters belong in the query"));
     }
+    if has_value {
+        upload::require_length(request)?;
+    }
     let mut item = terms.to_write(key);
     if has_value || matches!(action, Action::Add(_)) {
         item.ttl_ms = ttl_ms(&mut params)?;

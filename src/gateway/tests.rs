@@ -1,5 +1,6 @@
 //! The gateway with a mock node and no sockets.
 
+mod clients;
 mod transactions;
 
 use super::http::{Decoder, Part, Response};
@@ -195,6 +196,9 @@ impl Node {
 /// The address of the node that never replies.
 const SILENT: &str = "n2:1";
 
+/// Stands for the body of a request that has no length.
+const NO_BODY: &str = "(no body)";
+
 /// A gateway beside one node, which is its whole cluster.
 struct Bench {
     gateway: Gateway,
@@ -214,6 +218,7 @@ impl Bench {
             holds_keys: true,
             seeds: vec!["m:1".to_owned()],
             hosts: Hosts::default(),
+            origins: Origins::default(),
             compat: Compat {
                 role: if node == Node::Follows { Role::Follower } else { Role::Leader },
                 ..Compat::default()
@@ -227,8 +232,9 @@ impl Bench {
     /// Sends a request, and carries out everything until it is answered.
     fn ask(&mut self, head: &str, body: &str) -> Response {
         let mut decoder = Decoder::default();
-        let length = body.len();
-        let text = format!("{head}\r\nHost: 127.0.0.1\r\nContent-Length: {length}\r\n\r\n{body}");
+        let length =
+            if body == NO_BODY { String::new() } else { format!("Content-Length: {}\r\n", body.len()) };
+        let text = format!("{head}\r\nHost: 127.0.0.1\r\n{length}\r\n{body}");
         decoder.extend(text.as_bytes());
         let request = match decoder.next_part() {
             Ok(Some(Part::Request(request))) => Ok(request),
@@ -325,6 +331,7 @@ const CASES: &[Case] = &[
     ("put", KV, concat!("/v1/kv/k", " HTTP/1.1\r\nOrigin: null\r\nX-Rest:"), "v", ONE, 403),
     ("put", KV, "/v1/kv/k?keyspace=x", "v", ELSEWHERE, 404),
     ("put", KV, "/v1/kv/k", "v", MANY, 409),
+    ("put", KV, "/v1/kv/k", NO_BODY, ONE, 411),
     ("put", KV, "/v1/kv/k", "v", LARGE, 413),
     ("put", KV, "/v1/kv/k", "v", FULL, 429),
     ("put", KV, "/v1/kv/k", "v", AWAY, 503),
@@ -648,22 +655,6 @@ fn an_eventual_keyspace_refuses_a_condition_and_names_the_way_out() {
             assert!(String::from_utf8_lossy(&response.body).contains("--strong"), "{response:?}");
         }
     }
-}
-
-#[test]
-fn a_body_that_is_a_part_or_wrapped_is_refused() {
-    for (header, status) in [
-        ("Content-Range: bytes 6-9/10", 400),
-        ("Content-Encoding: gzip", 200),
-        ("Content-Type: multipart/form-data; boundary=x", 415),
-        ("Content-Type: application/x-www-form-urlencoded", 200),
-    ] {
-        let response = Bench::new(ONE).ask(&format!("PUT /v1/kv/k HTTP/1.1\r\n{header}"), "6789");
-        assert_eq!(response.status, status, "{header}");
-    }
-    let batch =
-        Bench::new(ONE).ask("POST /v1/batch HTTP/1.1\r\nContent-Range: bytes 0-16/90", "{\"operations\":[]}");
-    assert_eq!(batch.status, 400);
 }
 
 #[test]

@@ -1,14 +1,60 @@
-//! Rejects partial and multipart request bodies.
+//! Refuses request bodies that are absent, partial, wrapped or encoded.
 //!
-//! Taken literally, such a body would replace a value with a fragment or with its envelope. `Content-Encoding` is
-//! accepted: the bytes are stored as sent.
+//! Taken literally, such a body would replace a value with nothing, with a fragment or with its envelope.
 
 use super::http::{Header, Request, Response};
 use super::problem::{problem, wrong};
 use bytes::Bytes;
 
-/// The body of a request, if it is whole and not wrapped.
+/// The encodings in which a `PUT` may send its value. A reader can undo each with common tools.
+const COMPRESSIONS: [&str; 6] = ["gzip", "x-gzip", "deflate", "br", "zstd", "compress"];
+
+/// The body of a request that the server interprets, such as JSON. It may be absent.
 pub(super) fn body(request: &Request) -> Result<&Bytes, Response> {
+    if encoding(request).is_some() {
+        return Err(encoded());
+    }
+    whole(request)
+}
+
+/// The value of a `PUT`, which is stored as sent, and a warning if it is compressed.
+pub(super) fn value(request: &Request) -> Result<(&Bytes, Option<&'static str>), Response> {
+    require_length(request)?;
+    let warning = match encoding(request) {
+        None => None,
+        Some(name) if COMPRESSIONS.iter().any(|known| name.eq_ignore_ascii_case(known.as_bytes())) => {
+            Some("the value is stored compressed, and reads return it without Content-Encoding")
+        }
+        Some(_) => return Err(encoded()),
+    };
+    Ok((whole(request)?, warning))
+}
+
+/// Refuses a request with neither a length nor chunks: its sender forgot the value, or its length.
+pub(super) fn require_length(request: &Request) -> Result<(), Response> {
+    if request.has_body {
+        return Ok(());
+    }
+    let what = "the request has no body and no Content-Length: send the value, as with curl --data-binary, or \
+                Content-Length: 0 for an empty one; nothing was done";
+    // A body may follow all the same, and must not be read as the next request.
+    Err(Response { closes: true, ..problem(411, "length_required", what) })
+}
+
+fn encoding(request: &Request) -> Option<Bytes> {
+    let name = request.header(Header::ContentEncoding)?;
+    // Some clients name their character set here, which changes no byte.
+    let is_plain = ["", "identity", "utf-8"].iter().any(|plain| name.eq_ignore_ascii_case(plain.as_bytes()));
+    (!is_plain).then_some(name)
+}
+
+fn encoded() -> Response {
+    let what = "the body is encoded (Content-Encoding), and the server decodes nothing: send it plain; nothing \
+                was done";
+    problem(415, "encoded_body", what).with("Accept-Encoding", "identity")
+}
+
+fn whole(request: &Request) -> Result<&Bytes, Response> {
     if request.header(Header::ContentRange).is_some() {
         // RFC 9110, section 14.5: a server without partial PUT must not treat a part as the whole.
         return Err(wrong("the body is only a part (Content-Range): send all of it; nothing was done"));

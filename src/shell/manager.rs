@@ -192,6 +192,7 @@ impl Process {
             holds_keys: false,
             seeds: vec![addr.to_string()],
             hosts,
+            origins: settings.http.origins.clone(),
             compat: settings.http.compat.clone(),
             id,
         })?;

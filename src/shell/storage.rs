@@ -124,6 +124,7 @@ impl Process {
             holds_keys: true,
             seeds: settings.managers.clone(),
             hosts: hosts.and(&addr),
+            origins: settings.http.origins.clone(),
             compat: settings.http.compat.clone(),
             id,
         })?;

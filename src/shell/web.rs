@@ -8,7 +8,7 @@ use super::client_conns::ClientConns;
 use super::net::{Net, NetEvent};
 use super::random;
 use super::server::announce;
-use crate::gateway::{Compat, Gateway, Hosts, Input, Options, Output, Role};
+use crate::gateway::{Compat, Gateway, Hosts, Input, Options, Origins, Output, Role};
 use crate::machine::Machine;
 use crate::node::StrongCounts;
 use crate::ring::{Keyspace, KeyspaceSettings};
@@ -28,6 +28,7 @@ const SYSTEM_PORTS: u16 = 32_768;
 pub(super) struct Settings {
     at: At,
     hosts: Vec<String>,
+    pub(super) origins: Origins,
     pub(super) compat: Compat,
 }
 
@@ -52,8 +53,14 @@ pub(super) fn add_options(options: &mut getopts::Options) {
         .optopt(
             "",
             "http-host",
-            "names under which browsers may ask for it, beside localhost and addresses",
+            "names that browsers, proxies and other clients may send as Host, beside localhost and addresses",
             "NAME[,...]",
+        )
+        .optopt(
+            "",
+            "http-origin",
+            "origins whose web pages may read and write, as http://localhost:3000 (none)",
+            "ORIGIN[,...]",
         )
         .optopt(
             "",
@@ -87,6 +94,9 @@ impl Settings {
         if hosts.iter().any(|name| name.contains(':') || check_addr(&format!("{name}:1")).is_err()) {
             return Err("--http-host takes names without ports, as in n1.example,n2.example".to_owned());
         }
+        let origins = Origins::parse(&matches.opt_str("http-origin").unwrap_or_default()).map_err(|item| {
+            format!("--http-origin takes origins without paths or wildcards, as in https://app.example, not {item:?}")
+        })?;
         let role = matches.opt_defined("http-role").then(|| matches.opt_str("http-role")).flatten();
         let role = match role.as_deref() {
             None | Some("leader") => Role::Leader,
@@ -105,7 +115,7 @@ impl Settings {
                 "--http-keyspace takes the name of a keyspace; see `gtstore keyspace list`".to_owned()
             );
         }
-        Ok(Self { at, hosts, compat: Compat { role, keyspace: keyspace.unwrap_or_default() } })
+        Ok(Self { at, hosts, origins, compat: Compat { role, keyspace: keyspace.unwrap_or_default() } })
     }
 
     /// Pins the bound address, so that an in-process restart reuses it.

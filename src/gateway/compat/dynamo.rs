@@ -9,7 +9,7 @@ use crate::gateway::http::{Method, Request, Response};
 use crate::gateway::keys::{entry, json, written};
 use crate::gateway::params::{Params, Terms};
 use crate::gateway::problem::{failed, problem, wrong};
-use crate::gateway::{Answered, Gateway, Next, body};
+use crate::gateway::{Answered, Gateway, Next, body, upload};
 use crate::report::json::object;
 use crate::report::quorum::is_served;
 use crate::report::survey::{self, REPLY_TIMEOUT_MS};
@@ -198,7 +198,7 @@ pub(in crate::gateway) fn add_node(gateway: &Gateway, mut params: Params) -> Ans
 pub(in crate::gateway) fn kill_or_revive(request: &Request, params: Params, kills: bool) -> Answered {
     only(request, Method::Post, "POST")?;
     params.finish().map_err(plain)?;
-    let body = body::json(&request.body).map_err(plain)?;
+    let body = upload::body(request).and_then(|text| body::json(text)).map_err(plain)?;
     // The clone's JSON decoder ignores the case of names.
     let field = body.as_object().into_iter().flatten().find(|field| field.0.eq_ignore_ascii_case("address"));
     let addr = field.and_then(|field| field.1.as_str()).map(str::to_owned);

@@ -163,7 +163,8 @@ fn read_head(head: &[u8]) -> Result<(Request, Framing, bool), Fault> {
     let request = Request {
         method: method(parsed.method.unwrap_or_default()),
         body: bytes::Bytes::new(),
-        keeps: !is_old && !found.closes,
+        has_body: found.length.is_some() || found.is_chunked,
+        keeps: !found.closes && (!is_old || found.keeps),
         head: bytes::Bytes::new(),
         target: Place::of(head, target.as_bytes()),
         headers: found.places,
@@ -187,6 +188,8 @@ struct Found {
     length: Option<usize>,
     is_chunked: bool,
     closes: bool,
+    /// `Connection: keep-alive`, which HTTP/1.0 needs.
+    keeps: bool,
     expects: bool,
 }
 
@@ -216,8 +219,10 @@ impl Found {
                 return Err(Fault::bad("there are two transfer encodings"));
             }
         } else if is("connection") {
-            let mut words = header.value.split(|&byte| byte == b',');
-            self.closes |= words.any(|word| word.trim_ascii().eq_ignore_ascii_case(b"close"));
+            for word in header.value.split(|&byte| byte == b',').map(<[u8]>::trim_ascii) {
+                self.closes |= word.eq_ignore_ascii_case(b"close");
+                self.keeps |= word.eq_ignore_ascii_case(b"keep-alive");
+            }
         } else if is("expect") {
             if !says(b"100-continue") {
                 return Err(Fault { status: 417, what: "the one expectation known is 100-continue" });
@@ -235,6 +240,7 @@ fn method(name: &str) -> Method {
         "PUT" => Method::Put,
         "POST" => Method::Post,
         "DELETE" => Method::Delete,
+        "OPTIONS" => Method::Options,
         _ => Method::Other,
     }
 }

@@ -16,6 +16,8 @@ pub enum Method {
     Post,
     /// Delete.
     Delete,
+    /// A browser's preflight, or a load balancer's health check.
+    Options,
     /// Any other method; no route accepts it.
     Other,
 }
@@ -43,11 +45,15 @@ pub enum Header {
     ContentRange,
     /// The body's media type.
     ContentType,
+    /// How the body is compressed or otherwise encoded.
+    ContentEncoding,
+    /// In a preflight, the method that a page of another origin wants to use.
+    PreflightMethod,
 }
 
 impl Header {
     /// Every variant.
-    pub const ALL: [Header; 10] = [
+    pub const ALL: [Header; 12] = [
         Header::Host,
         Header::Origin,
         Header::FetchSite,
@@ -58,6 +64,8 @@ impl Header {
         Header::LastEvent,
         Header::ContentRange,
         Header::ContentType,
+        Header::ContentEncoding,
+        Header::PreflightMethod,
     ];
 
     /// Its name, in lower case.
@@ -74,6 +82,8 @@ impl Header {
             Header::LastEvent => "last-event-id",
             Header::ContentRange => "content-range",
             Header::ContentType => "content-type",
+            Header::ContentEncoding => "content-encoding",
+            Header::PreflightMethod => "access-control-request-method",
         }
     }
 
@@ -116,6 +126,8 @@ pub struct Request {
     pub method: Method,
     /// Its body; empty if it has none.
     pub body: Bytes,
+    /// Whether it has a `Content-Length` or chunks. Without either, its body is absent rather than empty.
+    pub has_body: bool,
     /// Whether the connection stays open after the response.
     pub keeps: bool,
     pub(super) head: Bytes,

@@ -1,5 +1,6 @@
 //! A response and its encoding.
 
+use crate::limits::HTTP_IDLE_TIMEOUT;
 use crate::wire::codec::Writer;
 use bytes::Bytes;
 use std::fmt::Write as _;
@@ -14,6 +15,8 @@ const GUARDS: &str = "X-Content-Type-Options: nosniff\r\nCross-Origin-Resource-P
 pub struct Response {
     /// The status code.
     pub status: u16,
+    /// The reason phrase, if it is not the usual one of the status.
+    pub reason: Option<&'static str>,
     /// Its body's type; empty if there is no body.
     pub content_type: &'static str,
     /// Extra header lines, each ending in CRLF.
@@ -45,7 +48,7 @@ impl Response {
 
     /// Encodes the response into `out`. A large body is not copied.
     pub fn write(&self, out: &mut Writer) {
-        let (status, reason) = (self.status, reason(self.status));
+        let (status, reason) = (self.status, self.reason.unwrap_or_else(|| reason(self.status)));
         let mut head = String::with_capacity(256 + self.headers.len());
         let _ = write!(head, "HTTP/1.1 {status} {reason}\r\n{GUARDS}");
         if !self.content_type.is_empty() {
@@ -57,6 +60,10 @@ impl Response {
         }
         if self.closes || self.streams {
             head.push_str("Connection: close\r\n");
+        } else {
+            // HTTP/1.0 clients need the first line. Connection pools read the second, and close before we do.
+            let seconds = HTTP_IDLE_TIMEOUT.as_secs();
+            let _ = write!(head, "Connection: keep-alive\r\nKeep-Alive: timeout={seconds}\r\n");
         }
         head.push_str(&self.headers);
         head.push_str("\r\n");
@@ -82,6 +89,7 @@ fn reason(status: u16) -> &'static str {
         405 => "Method Not Allowed",
         408 => "Request Timeout",
         409 => "Conflict",
+        411 => "Length Required",
         412 => "Precondition Failed",
         413 => "Content Too Large",
         415 => "Unsupported Media Type",

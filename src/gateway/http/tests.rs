@@ -126,11 +126,13 @@ fn a_client_that_waits_for_a_word_gets_it_once() {
 }
 
 #[test]
-fn an_old_client_or_one_that_says_so_closes() {
+fn http_1_1_keeps_its_connection_unless_it_says_otherwise_and_http_1_0_closes() {
     for (head, keeps) in [
         ("GET / HTTP/1.1\r\nHost: a\r\n\r\n", true),
         ("GET / HTTP/1.1\r\nHost: a\r\nConnection: x, Close\r\n\r\n", false),
         ("GET / HTTP/1.0\r\nHost: a\r\n\r\n", false),
+        ("GET / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n", true),
+        ("GET / HTTP/1.0\r\nConnection: keep-alive, close\r\n\r\n", false),
     ] {
         assert_eq!(decode(&[head.as_bytes()]).unwrap()[0].keeps, keeps, "{head}");
     }

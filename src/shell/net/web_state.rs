@@ -1,7 +1,9 @@
 //! The state and deadlines of one HTTP connection. It does no I/O: `web` drives it, and has the state diagram.
 
 use crate::gateway::http::Decoder;
-use crate::limits::{HTTP_IDLE_TIMEOUT, HTTP_LEAVING_BYTES_MIN, HTTP_REQUEST_TIMEOUT, REPLY_BYTES_HIGH};
+use crate::limits::{
+    HTTP_IDLE_TIMEOUT, HTTP_LEAVING_BYTES_MIN, HTTP_REQUEST_TIMEOUT, HTTP_RESPONSE_TIMEOUT, REPLY_BYTES_HIGH,
+};
 use std::time::Instant;
 
 /// The HTTP state of a connection.
@@ -47,7 +49,7 @@ impl Web {
             state: State::Listens,
             asked_bytes: 0,
             held: 0,
-            due: Some(now + HTTP_REQUEST_TIMEOUT),
+            due: Some(now + HTTP_IDLE_TIMEOUT),
             idle_since: now,
             unread: None,
         }
@@ -72,7 +74,7 @@ impl Web {
             }
             Some(_) | None => {
                 let bytes = queued.min(HTTP_LEAVING_BYTES_MIN);
-                Some(Unread { bytes, due: now + HTTP_IDLE_TIMEOUT })
+                Some(Unread { bytes, due: now + HTTP_RESPONSE_TIMEOUT })
             }
         };
         if self.state == State::Listens && queued == 0 && (was_unread || self.due.is_none()) {
@@ -106,12 +108,22 @@ mod tests {
         for at in 1..60 {
             web.note_written(start + second * at, 0, queued + 200);
         }
-        assert_eq!(due(&web), Some(start + HTTP_IDLE_TIMEOUT));
+        assert_eq!(due(&web), Some(start + HTTP_RESPONSE_TIMEOUT));
         // Each minimum amount read restarts the timeout.
         web.note_written(start + second * 50, HTTP_LEAVING_BYTES_MIN, queued);
-        assert_eq!(due(&web), Some(start + second * 50 + HTTP_IDLE_TIMEOUT));
+        assert_eq!(due(&web), Some(start + second * 50 + HTTP_RESPONSE_TIMEOUT));
         web.note_written(start + second * 100, queued, 0);
         assert_eq!((due(&web), web.due), (None, Some(start + second * 100 + HTTP_IDLE_TIMEOUT)));
+    }
+
+    #[test]
+    fn an_idle_connection_outlives_those_of_load_balancers() {
+        let (start, longest_pool) = (Instant::now(), Duration::from_secs(600));
+        let mut web = Web::new();
+        assert!(web.due > Some(start + longest_pool), "opened ahead of its first request");
+        web.due = None;
+        web.note_written(start, 100, 0);
+        assert!(web.due > Some(start + longest_pool), "after a response");
     }
 
     #[test]

@@ -12,6 +12,7 @@ use crate::common::{tell_left_out, wait_until};
 use driver::Browser;
 use gtstore::ring::{Conflict, Durability};
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 
 /// Address, and what is there as soon as the tab shows what it is for.
@@ -80,6 +81,36 @@ fn every_tab_fits_every_screen() {
     transactions::prepare(&cluster, &["ann", "a-key-that-is-much-longer-than-a-small-phone-is-wide"]);
     leaves_pictures_of_every_tab(&browser, &page);
     assert_eq!(browser.errors(), [""; 0]);
+}
+
+#[test]
+fn a_page_of_another_origin_reads_and_writes_only_if_it_is_allowed() {
+    let Some(browser) = browser() else { return };
+    let (allowed, other) = (empty_site(), empty_site());
+    let mut cluster = Cluster::with_node_args(1, 1, &["--http-origin", &allowed]);
+    let url = format!("http://{}v1/kv/k", cluster.nodes[0].process().said.after("HTTP at http://"));
+    let script = "const [url, body] = arguments;\
+        return fetch(url, { method: 'PUT', body, headers: { 'X-GTStore-Page': '1' } }).then(() => fetch(url))\
+          .then(async (read) => `${await read.text()} ${read.headers.has('X-GTStore-Context')}`, () => 'refused')";
+    for (site, value, wanted) in [(&allowed, "ours", "ours true"), (&other, "theirs", "refused")] {
+        browser.open(site);
+        assert_eq!(browser.run(script, &[&url, value]), wanted);
+    }
+    assert_eq!(cluster.store().get("k").unwrap().value().unwrap(), "ours");
+}
+
+/// Serves an empty page on a port of its own, and returns its origin.
+fn empty_site() -> String {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let origin = format!("http://{}", listener.local_addr().unwrap());
+    let serve = |mut stream: std::net::TcpStream| {
+        BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
+        stream.write_all(b"HTTP/1.0 200 OK\r\nContent-Type: text/html\r\n\r\n<title>site</title>")
+    };
+    std::thread::spawn(move || {
+        listener.incoming().flatten().for_each(|stream| drop(std::thread::spawn(move || serve(stream))));
+    });
+    origin
 }
 
 #[test]

@@ -27,6 +27,24 @@ pub fn tell_left_out(why: &str) {
     let _ = writeln!(std::io::stderr(), "left out: {why}");
 }
 
+/// The path of another project's program. If it is not installed, says that the test is left out.
+pub fn installed(name: &str) -> Option<String> {
+    let path = std::env::var("PATH").unwrap_or_default();
+    let mut places = path.split(':').chain(["/usr/sbin"]).map(|folder| format!("{folder}/{name}"));
+    let found = places.find(|place| std::path::Path::new(place).is_file());
+    if found.is_none() {
+        tell_left_out(&format!("no {name} is installed"));
+    }
+    found
+}
+
+/// The first block of code in this language on a page of `docs/`.
+pub fn block_of(page: &str, language: &str) -> String {
+    let text = std::fs::read_to_string(format!("docs/{page}")).unwrap();
+    let (_, rest) = text.split_once(&format!("```{language}\n")).unwrap();
+    rest.split_once("```").unwrap().0.to_owned()
+}
+
 /// A number from the environment.
 pub fn from_env(name: &str) -> Option<u64> {
     Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} is a number")))

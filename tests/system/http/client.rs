@@ -99,6 +99,12 @@ impl Http {
         answer
     }
 
+    /// Reads lines until one contains this text.
+    pub fn line_with(&mut self, text: &str) {
+        let mut lines = std::iter::repeat_with(|| self.line()).take_while(|line| !line.is_empty());
+        assert!(lines.any(|line| line.contains(text)), "the connection ended before {text:?}");
+    }
+
     /// Whether the other side has closed; waits for it.
     pub fn is_closed(&mut self) -> bool {
         self.stream.read(&mut [0]).map_or(true, |count| count == 0)

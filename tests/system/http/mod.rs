@@ -6,6 +6,7 @@ mod compat;
 mod dynamo;
 mod mean;
 mod monitoring;
+mod proxies;
 mod strong;
 mod transactions;
 mod two_phase;

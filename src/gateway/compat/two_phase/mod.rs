@@ -80,7 +80,7 @@ pub(in crate::gateway) fn root(
     params: Result<Params, Response>,
 ) -> Answered {
     let method = request.method;
-    if matches!(method, Method::Post | Method::Other) {
+    if matches!(method, Method::Post | Method::Options | Method::Other) {
         return Err(other_method("GET, HEAD, PUT, DELETE"));
     }
     let Pair { key, val } = Pair::of(params)?;
