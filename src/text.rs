@@ -258,6 +258,14 @@ pub(crate) fn write_json_line(
     writeln!(out, "{}", Value::Object(object))
 }
 
+/// `HOST[:PORT]` without its port.
+pub(crate) fn host_of(authority: &str) -> &str {
+    match authority.rsplit_once(':') {
+        Some((host, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => host,
+        Some(_) | None => authority,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

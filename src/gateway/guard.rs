@@ -12,7 +12,7 @@
 use super::cors::Origins;
 use super::http::{Header, Method, Request, Response};
 use super::problem::problem;
-use crate::text::quoted;
+use crate::text::{host_of, quoted};
 use core::net::IpAddr;
 
 /// The names accepted in `Host`, in addition to IP addresses.
@@ -40,14 +40,6 @@ impl Hosts {
         let host = host_of(authority).to_ascii_lowercase();
         let ip = host.trim_start_matches('[').trim_end_matches(']');
         ip.parse::<IpAddr>().is_ok() || self.names.contains(&host)
-    }
-}
-
-/// `HOST[:PORT]` without its port.
-pub(super) fn host_of(authority: &str) -> &str {
-    match authority.rsplit_once(':') {
-        Some((host, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => host,
-        Some(_) | None => authority,
     }
 }
 

@@ -25,7 +25,8 @@
 //! | `compat` | the routes of two earlier systems |
 //! | `ask` | requests about the cluster |
 //! | `cluster`, `moves`, `pace`, `checkup` | reports about the cluster |
-//! | `events`, `metrics` | the event stream; Prometheus metrics |
+//! | `events` | the event stream |
+//! | `metrics`, `targets` | metrics for Prometheus, and the addresses that it scrapes |
 //! | `ui` | the page's files |
 
 mod ask;
@@ -51,6 +52,7 @@ mod problem;
 mod room;
 mod routes;
 mod strong;
+mod targets;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -114,6 +116,7 @@ pub struct Gateway {
     date: (u64, String),
     events: Events,
     follower: Follower,
+    http_addrs: targets::HttpAddrs,
     /// Progress of moving sectors, kept while clients poll for it.
     moves: Tally,
     /// Responses sent, by status.
@@ -235,6 +238,7 @@ impl Gateway {
             date: (u64::MAX, String::new()),
             events: Events::default(),
             follower: Follower::default(),
+            http_addrs: targets::HttpAddrs::default(),
             moves: Tally::default(),
             responses: BTreeMap::new(),
             strong_counts: None,

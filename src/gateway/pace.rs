@@ -3,6 +3,7 @@
 use super::ask::{ask_members, ask_status};
 use super::keys::json;
 use super::params::Params;
+use super::targets::ask_status_and_addrs;
 use super::{Answered, Next};
 use crate::limits::FIGURE_STEP_MS;
 use crate::report::json::{json_silent, json_status, object};
@@ -70,17 +71,17 @@ fn point(end: WallMs, work: &Work, nodes: Map<String, Value>) -> Value {
     .into()
 }
 
-/// `GET /v1/cluster/nodes`: the status rows, with each node's throughput and latency.
+/// `GET /v1/cluster/nodes`: the status rows, with each node's HTTP address, throughput and latency.
 pub(super) fn nodes(params: Params) -> Answered {
     params.finish()?;
-    ask_status(|_, now, status| {
+    ask_status_and_addrs(|_, now, status| {
         // The end of the last complete interval.
         let over = now.wall.0 / FIGURE_STEP_MS * FIGURE_STEP_MS;
         let since = WallMs(over.saturating_sub(FIGURE_STEP_MS));
         ask_members(
             &status.clone(),
             || survey::metrics(since),
-            move |_, _, replies| {
+            move |gateway, _, replies| {
                 let told: BTreeMap<NodeId, _> = answered(&replies).collect();
                 let own = told.get(&status.observer);
                 let heard: BTreeMap<NodeId, u32> =
@@ -99,6 +100,7 @@ pub(super) fn nodes(params: Params) -> Answered {
                     let is_there = told.contains_key(&node.node);
                     let a_second = is_there.then(|| all.count() as f64 * 1000.0 / FIGURE_STEP_MS as f64);
                     row.append(&mut object([
+                        ("http", gateway.http_addrs.of(node).into()),
                         ("answers", is_there.into()),
                         ("heard_ms_ago", heard.get(&node.node).copied().into()),
                         ("ops_per_second", a_second.into()),

@@ -6,7 +6,7 @@ use super::params::Params;
 use super::problem::{problem, wrong};
 use super::{
     Answered, Gateway, Next, batch, checkup, cluster, guard, keys, kv, listing, metrics, moves, pace,
-    transactions, ui, upload,
+    targets, transactions, ui, upload,
 };
 use crate::types::{Key, Now};
 use bytes::Bytes;
@@ -94,6 +94,7 @@ fn read(gateway: &Gateway, now: Now, request: &Request, path: &Bytes, mut params
         b"/v1/cluster/hints" => |_, _, params| cluster::hints(params),
         b"/v1/cluster/transfers" => |_, _, params| moves::transfers(params),
         b"/v1/cluster/nodes" => |_, _, params| pace::nodes(params),
+        b"/v1/cluster/targets" => targets::targets,
         b"/v1/cluster/load" => |_, _, params| pace::load(params),
         b"/v1/cluster/health" => |_, _, params| checkup::health(params),
         b"/healthz" => |_, _, params| checkup::alive(params),

@@ -107,6 +107,7 @@ impl Node {
         };
         ClusterStatus {
             observer: NodeId(if self == Node::IsAnew { 4 } else { 1 }),
+            cluster_id: ClusterId(7),
             epoch: Epoch(3),
             n: 1,
             sectors: 4,
@@ -400,6 +401,8 @@ const CASES: &[Case] = &[
     ("get", "/v1/cluster/ring", "/v1/cluster/ring?x", "", ONE, 400),
     ("get", "/v1/cluster/nodes", "/v1/cluster/nodes", "", ONE, 200),
     ("get", "/v1/cluster/nodes", "/v1/cluster/nodes?x", "", ONE, 400),
+    ("get", "/v1/cluster/targets", "/v1/cluster/targets", "", ONE, 200),
+    ("get", "/v1/cluster/targets", "/v1/cluster/targets?x", "", ONE, 400),
     ("get", "/v1/cluster/hints", "/v1/cluster/hints", "", ONE, 200),
     ("get", "/v1/cluster/hints", "/v1/cluster/hints?x", "", ONE, 400),
     ("get", "/v1/cluster/transfers", "/v1/cluster/transfers", "", ONE, 200),

@@ -11,11 +11,13 @@
 pub(crate) use crate::client::listing::Page;
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::ring::Table;
+use crate::text::host_of;
 use crate::types::{Key, NodeId, SectorId, WallMs};
 use crate::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, Figures, HintStatus, InDoubt, NodeStatus, ProcessFigures,
-    RepairStatus, SectorLoad, TransactionCall, TransactionReply, TransferStatus,
+    RepairStatus, SectorLoad, TransactionCall, TransactionReply, TransferStatus, http_addr,
 };
+use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Timeout for a reply from a node or the manager: ample for a healthy process, and a short wait for a hung one.
@@ -77,6 +79,16 @@ pub(crate) fn status() -> Question<ClusterStatus> {
 /// The server's process metrics.
 pub(crate) fn process() -> Question<Box<ProcessFigures>> {
     question!(ClientRequest::Process, ClientReply::Process(process) => process)
+}
+
+/// The address that the server's HTTP port is bound to; `None` if HTTP is off.
+pub(crate) fn http_addr() -> Question<Option<SocketAddr>> {
+    question!(http_addr::request(), ClientReply::Dump { entries, .. } => http_addr::read(&entries))
+}
+
+/// `HOST:PORT` of an HTTP port. One that is bound to all addresses is reached at the host of `via`, a `HOST[:PORT]`.
+pub(crate) fn http_at(bound: SocketAddr, via: &str) -> String {
+    if bound.ip().is_unspecified() { format!("{}:{}", host_of(via), bound.port()) } else { bound.to_string() }
 }
 
 /// The hints that the node holds for each other node.

@@ -16,7 +16,7 @@ use crate::ring::Profile;
 use crate::types::{ConnId, Now, RequestId};
 use crate::version::new_cluster_id;
 use crate::wire::Message;
-use crate::wire::client::{ClientReply, ClientRequest};
+use crate::wire::client::{ClientReply, ClientRequest, http_addr};
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Role};
 use crate::wire::manager::NodeToManager;
@@ -306,6 +306,12 @@ impl Process {
         if let Input::Client { conn, request, message: ClientRequest::Process } = input {
             let message = ClientReply::Process(Box::new(self.server.figures()));
             self.reply(now, conn, request, message);
+            return Ok(());
+        }
+        if let Input::Client { conn, request, message } = &input
+            && http_addr::is_request(message)
+        {
+            self.reply(now, *conn, *request, http_addr::reply(self.web.as_ref().map(Web::bound)));
             return Ok(());
         }
         let mut outputs = std::mem::take(&mut self.outputs);

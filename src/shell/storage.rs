@@ -21,7 +21,7 @@ use crate::node::Node;
 use crate::node::io::{Answers, Input, Output};
 use crate::types::{ConnId, Instant, NodeId, Now, RequestId};
 use crate::wire::Message;
-use crate::wire::client::{ClientReply, ClientRequest, DATA_REQUEST, ProcessFigures};
+use crate::wire::client::{ClientReply, ClientRequest, DATA_REQUEST, ProcessFigures, http_addr};
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Role};
@@ -283,6 +283,12 @@ impl Process {
             let figures = ProcessFigures { manager, manager_trouble, ..self.server.figures() };
             let message = ClientReply::Process(Box::new(figures));
             self.reply(now, conn, request, &message);
+            return Ok(());
+        }
+        if let Input::Client { conn, request, message } = &input
+            && http_addr::is_request(message)
+        {
+            self.reply(now, *conn, *request, &http_addr::reply(self.web.as_ref().map(Web::bound)));
             return Ok(());
         }
         let mut outputs = std::mem::take(&mut self.outputs);

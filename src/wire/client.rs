@@ -7,6 +7,7 @@ mod borrowed;
 mod command;
 mod encoding;
 mod figures;
+pub mod http_addr;
 mod membership;
 mod process;
 mod reason;

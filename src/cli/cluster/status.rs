@@ -96,17 +96,23 @@ pub(crate) fn status(store: &mut Store, globals: &Globals, out: &mut dyn Write) 
     Ok(())
 }
 
-/// The status as JSON, with the process metrics of the contacted server and of each node (null if it is silent).
+/// The status as JSON, with the process metrics of the contacted server, and those of each node with its HTTP address
+/// (null if it is silent).
 fn with_processes(store: &mut Store, status: &ClusterStatus) -> Map<String, Value> {
     let json = |process: Box<_>| Value::from(json_process(&process));
     let own = ask_one(store, Target::Any, &survey::process());
     let mut processes = ask_each(store, &Roster::all(status), |_| survey::process());
+    let mut answering = Roster::presumed(status);
+    answering.skip_silent(&processes);
+    let mut https = ask_each(store, &answering, |_| survey::http_addr());
     let mut line = json_status(status);
     line.insert("process".to_owned(), own.ok().map(json).into());
     let rows = line.get_mut("nodes").and_then(Value::as_array_mut);
     for (row, node) in rows.into_iter().flatten().zip(&status.nodes) {
         let process = processes.remove(&node.node).and_then(Result::ok);
+        let http = https.remove(&node.node).and_then(Result::ok).flatten();
         if let Some(row) = row.as_object_mut() {
+            row.insert("http".to_owned(), http.map(|bound| survey::http_at(bound, &node.addr)).into());
             row.insert("process".to_owned(), process.map(json).into());
         }
     }

@@ -1,8 +1,9 @@
 //! What is told to a monitoring system, and what `tools/monitoring/` makes of it.
 
-use super::http;
+use super::{addr_of, http};
 use crate::common::cluster::Cluster;
-use crate::common::tell_left_out;
+use crate::common::process::Server;
+use crate::common::{tell_left_out, wait_until};
 use std::collections::BTreeSet;
 use std::io::{ErrorKind, Write};
 use std::process::{Command, Stdio};
@@ -50,4 +51,42 @@ fn alerts_and_dashboard_speak_of_figures_that_there_are() {
         assert_eq!(asked.difference(&there).copied().collect::<BTreeSet<_>>(), none, "{path}");
     }
     check(&["check", "rules", ALERTS], "");
+}
+
+fn targets(server: &mut Server) -> BTreeSet<String> {
+    let groups = http(server).get("/v1/cluster/targets").json();
+    groups.as_array().unwrap().iter().map(|group| group["targets"][0].as_str().unwrap().to_owned()).collect()
+}
+
+#[test]
+fn every_process_lists_all_http_addresses_and_keeps_those_that_are_down() {
+    let mut cluster = Cluster::new(2, 1);
+    cluster.add_node(&["--http", "off"]);
+    let status = cluster.settle();
+    let Cluster { manager, nodes, .. } = &mut cluster;
+    let [first, second, _] = &mut nodes[..] else { unreachable!() };
+    let mut all = BTreeSet::from([addr_of(manager), addr_of(first), addr_of(second)]);
+    assert_eq!((targets(manager), targets(first)), (all.clone(), all.clone()));
+
+    let row = status.nodes.iter().position(|node| node.addr == second.addr()).unwrap();
+    let gtstore = Command::new(env!("CARGO_BIN_EXE_gtstore"))
+        .args(["status", "-o", "json", "-m", &manager.addr()])
+        .output();
+    let told: serde_json::Value = serde_json::from_slice(&gtstore.unwrap().stdout).unwrap();
+    for told in [told, http(first).get("/v1/cluster/nodes").json()] {
+        assert_eq!(told["nodes"][row]["http"], addr_of(second), "{told}");
+        assert!(told["nodes"][2]["http"].is_null(), "{told}");
+    }
+
+    second.kill();
+    manager.kill();
+    wait_until("a node that is down", || {
+        (http(first).get("/v1/cluster/status").json()["nodes"][row]["health"] == "down").then_some(())
+    });
+    assert_eq!(targets(first), all);
+
+    cluster.start_all();
+    all = BTreeSet::from([addr_of(&mut cluster.manager), addr_of(&mut cluster.nodes[0])]);
+    all.insert(addr_of(&mut cluster.nodes[1]));
+    wait_until("the new addresses", || (targets(&mut cluster.nodes[0]) == all).then_some(()));
 }
