@@ -11,31 +11,32 @@
 //! Clients, native or HTTP, bring new work; all other connections carry work in flight. So clients are read last and
 //! share one budget per turn. Excess requests wait in their sockets, where they cost nothing and their age can be
 //! measured. Between nodes they would delay work that is nearly done.
-//!
-//! A [`ConnId`] is a slab slot plus a serial number. A reused slot gets a new id, so a late event or send for the old
-//! connection finds nothing.
 
 mod conn;
+mod event;
 mod listener;
 mod names;
 mod opening;
 mod places;
+mod reading;
 mod room;
+mod slots;
 mod socket;
 #[cfg(test)]
 mod tests;
 mod web;
 mod web_state;
+mod writing;
+
+pub use event::{NetEvent, Traffic};
 
 use super::log_limit::LogLimit;
-use crate::gateway::http::{Fault, Request};
 use crate::limits::{CLIENT_REQUESTS_PER_TURN, HELLO_TIMEOUT, HTTP_CONNECTIONS_MAX, OPEN_FILES_RESERVE};
 use crate::types::{ConnId, RequestId};
 use crate::wire::Message;
 use crate::wire::codec::Writer;
-use crate::wire::frame::Frame;
-use crate::wire::hello::{Hello, Identity, Welcome};
-use conn::{Budget, Conn, Phase, Step};
+use crate::wire::hello::Identity;
+use conn::{Budget, Conn, Phase};
 use listener::{Listener, Speaks};
 use mio::event::Source;
 use mio::{Events, Interest, Poll, Token};
@@ -44,6 +45,7 @@ use opening::Nameless;
 use places::Places;
 use room::Room;
 use slab::Slab;
+use slots::{lookup, slot, token};
 use std::collections::VecDeque;
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
@@ -51,8 +53,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Low bits of a [`ConnId`] that hold the slot; the serial number has the others.
-const SLOT_BITS: u32 = 20;
 /// Size of the read buffer that all connections share.
 const SCRATCH_BYTES: usize = 64 << 10;
 /// Maximum readiness events per poll.
@@ -63,92 +63,6 @@ const WATCHED: Token = Token(usize::MAX - 1);
 /// Listener tokens count down from here.
 const FIRST_LISTENER: usize = usize::MAX - 2;
 const LISTENERS_MAX: usize = 16;
-
-const _: () = assert!(usize::BITS >= 64, "a mio token must hold a connection's 64-bit id");
-
-/// An event on the sockets.
-#[derive(Debug)]
-pub enum NetEvent {
-    /// An accepted connection has completed its handshake. Its requests follow.
-    Opened {
-        /// The connection.
-        conn: ConnId,
-        /// The peer's Hello.
-        hello: Hello,
-    },
-    /// A dial has connected, perhaps only into the peer's accept queue. The handshake is still to come.
-    Connected {
-        /// The connection.
-        conn: ConnId,
-    },
-    /// A dialed connection has completed its handshake. Requests may be sent.
-    Welcomed {
-        /// The connection.
-        conn: ConnId,
-        /// The peer's Welcome.
-        welcome: Welcome,
-    },
-    /// A complete frame arrived.
-    Frame {
-        /// The connection.
-        conn: ConnId,
-        /// The frame, checksums verified.
-        frame: Frame,
-    },
-    /// A complete or invalid HTTP request arrived. The connection is not read again until [`respond`](Net::respond) is
-    /// called.
-    Asked {
-        /// The connection.
-        conn: ConnId,
-        /// The request, or why it was rejected.
-        request: Result<Request, Fault>,
-    },
-    /// An opened or dialed connection has closed, or a dial has failed. This is its last event.
-    Closed {
-        /// The connection.
-        conn: ConnId,
-        /// The reason, for display.
-        why: String,
-    },
-    /// Another thread woke the loop, or a watched source is readable.
-    Woken,
-}
-
-impl NetEvent {
-    /// How many events it stands for in metrics.
-    pub(super) fn weight(&self) -> usize {
-        if let NetEvent::Frame { frame, .. } = self { frame.messages().len() } else { 1 }
-    }
-
-    /// The connection it is about, if any.
-    #[must_use]
-    pub fn conn(&self) -> Option<ConnId> {
-        match self {
-            NetEvent::Opened { conn, .. }
-            | NetEvent::Connected { conn }
-            | NetEvent::Welcomed { conn, .. }
-            | NetEvent::Frame { conn, .. }
-            | NetEvent::Asked { conn, .. }
-            | NetEvent::Closed { conn, .. } => Some(*conn),
-            NetEvent::Woken => None,
-        }
-    }
-}
-
-/// Socket metrics of a process.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Traffic {
-    /// Accepted connections of the native protocol.
-    pub native_connections: usize,
-    /// Connections that speak HTTP.
-    pub http_connections: usize,
-    /// Bytes read since the start.
-    pub received_bytes: u64,
-    /// Bytes written since the start.
-    pub sent_bytes: u64,
-    /// Bytes that wait to be written.
-    pub queued_bytes: usize,
-}
 
 /// All sockets of a process and the `mio` poll around them.
 #[derive(Debug)]
@@ -427,38 +341,6 @@ impl Net {
         self.expected = requests;
     }
 
-    /// Writes queued bytes, with one write per socket.
-    pub fn flush(&mut self) {
-        let mut dirty = std::mem::take(&mut self.dirty);
-        for conn in dirty.drain(..) {
-            if let Some(found) = lookup(&mut self.conns, conn) {
-                found.is_dirty = false;
-                self.write(conn);
-            }
-        }
-        dirty.append(&mut self.dirty);
-        self.dirty = dirty;
-        self.make_room();
-        for conn in std::mem::take(&mut self.closing) {
-            self.remove(conn);
-        }
-    }
-
-    /// Flushes only dialed connections, which carry requests, so that peers can work while this process writes to disk.
-    /// Replies travel on accepted connections and leave with [`flush`](Self::flush).
-    pub fn flush_questions(&mut self) {
-        let mut dirty = std::mem::take(&mut self.dirty);
-        dirty.retain(|&conn| {
-            let asks = |found: &&mut Conn| matches!(found.phase, Phase::Asking { .. });
-            let Some(found) = lookup(&mut self.conns, conn).filter(asks) else { return true };
-            found.is_dirty = false;
-            self.write(conn);
-            false
-        });
-        dirty.append(&mut self.dirty);
-        self.dirty = dirty;
-    }
-
     /// The longest the poll may block; `None` for no limit.
     fn due(&mut self) -> Option<Duration> {
         let is_wanted = self.expected > 0 && !self.clients.is_empty();
@@ -525,97 +407,6 @@ impl Net {
         }
     }
 
-    /// Reads clients round-robin until their shared budget is spent. The next turn resumes where this one stops.
-    fn hear_clients(&mut self, events: &mut Vec<NetEvent>) {
-        let mut budget = Budget::of_clients(self.expected);
-        for _ in 0..self.clients.len() {
-            if budget.is_spent() {
-                return;
-            }
-            let Some(conn) = self.clients.pop_front() else { return };
-            if self.must_drain(conn) {
-                continue;
-            }
-            let share = budget.share();
-            let mut left = share;
-            self.take_turn(conn, &mut left, events);
-            budget.spend(share, left);
-        }
-    }
-
-    /// Reads one connection until it is empty or its share of the turn is used up.
-    fn take_turn(&mut self, conn: ConnId, budget: &mut Budget, events: &mut Vec<NetEvent>) {
-        let bytes = budget.bytes;
-        self.read_on(conn, budget, events);
-        self.received_bytes += (bytes - budget.bytes) as u64;
-    }
-
-    fn read_on(&mut self, conn: ConnId, budget: &mut Budget, events: &mut Vec<NetEvent>) {
-        loop {
-            let Some(found) = lookup(&mut self.conns, conn) else { return };
-            found.is_ready = false;
-            if !found.may_read() {
-                return;
-            }
-            if let Phase::Web(_) = found.phase {
-                self.take_web_turn(conn, budget, events);
-                return self.weigh_web(conn);
-            }
-            match found.read(&mut self.scratch, budget) {
-                Step::Frame(frame) => match found.phase {
-                    Phase::Asking { .. } | Phase::Serving { .. } => {
-                        self.room.leave(found.arriving.take());
-                        events.push(NetEvent::Frame { conn, frame });
-                    }
-                    Phase::AwaitsHello | Phase::AwaitsWelcome { .. } => {
-                        self.take_opening(conn, frame, events);
-                    }
-                    Phase::Connecting { .. } | Phase::Held { .. } | Phase::Web(_) | Phase::Closing => return,
-                },
-                Step::Large if self.admit(conn) => {}
-                Step::Large | Step::Idle => return,
-                Step::Spent => return self.mark_ready(conn),
-                Step::Bad(error) => return self.reject_and_tell(conn, &error, events),
-                Step::Gone(why) => return self.lose(conn, why, events),
-            }
-        }
-    }
-
-    /// Writes one connection's queue. A failure is reported by the next poll.
-    fn write(&mut self, conn: ConnId) {
-        let Some(found) = lookup(&mut self.conns, conn) else { return };
-        if !found.may_write() {
-            return;
-        }
-        let could_read = found.may_read();
-        found.close_frame();
-        let queued = found.queued();
-        let outcome = found.write();
-        let written = queued - found.queued();
-        self.sent_bytes += written as u64;
-        let wants_writable = found.queued() > 0;
-        let changed = wants_writable != found.awaits_writable;
-        let outcome = outcome.and_then(|()| if changed { self.ask_writable(conn) } else { Ok(()) });
-        if let Err(error) = outcome {
-            let mut events = std::mem::take(&mut self.pending);
-            self.lose(conn, error.to_string(), &mut events);
-            self.pending = events;
-        } else if !could_read && self.find(conn).is_some_and(Conn::may_read) {
-            // Its replies have drained: resume with the requests in the socket or decoder.
-            self.mark_ready(conn);
-        }
-        self.weigh_unread(conn, written);
-        self.web_written(conn, written);
-    }
-
-    /// Asks the poll for writability just while something is left to write.
-    fn ask_writable(&mut self, conn: ConnId) -> io::Result<()> {
-        let Some(found) = lookup(&mut self.conns, conn) else { return Ok(()) };
-        found.awaits_writable = found.queued() > 0;
-        let interest = found.interest();
-        self.poll.registry().reregister(&mut found.socket, token(conn), interest)
-    }
-
     /// Removes a connection for a protocol violation, with a warning, and an event if the caller knows the connection.
     fn reject_and_tell(&mut self, conn: ConnId, why: &dyn Display, events: &mut Vec<NetEvent>) {
         self.warn_closed(conn, why);
@@ -630,127 +421,4 @@ impl Net {
             events.push(NetEvent::Closed { conn, why });
         }
     }
-
-    fn add(&mut self, conn: Conn) -> io::Result<ConnId> {
-        let id = self.reserve()?;
-        match self.install(id, conn) {
-            Ok(()) => Ok(id),
-            Err(error) => {
-                self.conns.remove(slot(id));
-                Err(error)
-            }
-        }
-    }
-
-    /// Reserves a slab slot for a connection.
-    fn reserve(&mut self) -> io::Result<ConnId> {
-        let slot = self.conns.vacant_key();
-        if slot >> SLOT_BITS != 0 {
-            return Err(io::Error::other("too many connections"));
-        }
-        let id = self.next_id(slot);
-        self.conns.insert((id, None));
-        Ok(id)
-    }
-
-    /// Puts a connection into its reserved slot.
-    fn install(&mut self, id: ConnId, mut conn: Conn) -> io::Result<()> {
-        socket::tune(&conn.socket, conn.is_dialed);
-        // A dialed socket becomes writable once connected.
-        conn.awaits_writable = conn.is_dialed;
-        let interest = conn.interest();
-        self.poll.registry().register(&mut conn.socket, token(id), interest)?;
-        if conn.is_opening() {
-            self.openings.push_back((Instant::now() + self.hello_timeout, id));
-        }
-        if let Some((_, place)) = self.conns.get_mut(slot(id)) {
-            *place = Some(conn);
-        }
-        Ok(())
-    }
-
-    fn remove(&mut self, conn: ConnId) -> Option<Conn> {
-        let _ = self.find(conn)?;
-        let mut gone = self.conns.try_remove(slot(conn))?.1?;
-        // Closing a socket deregisters it anyway, so failure is harmless.
-        if let Err(error) = self.poll.registry().deregister(&mut gone.socket) {
-            log::debug!("connection with {} could not be deregistered: {error}", gone.peer);
-        }
-        self.room.forget(&mut gone);
-        self.leave(gone.peer, &gone.phase);
-        match gone.phase {
-            Phase::Web(ref web) => {
-                self.webs -= 1;
-                self.web_bytes -= web.held;
-            }
-            Phase::Connecting { .. }
-            | Phase::AwaitsWelcome { .. }
-            | Phase::Asking { .. }
-            | Phase::AwaitsHello
-            | Phase::Held { .. }
-            | Phase::Serving { .. }
-            | Phase::Closing => self.places.accepted -= usize::from(!gone.is_dialed),
-        }
-        Some(gone)
-    }
-
-    /// Updates counts and address order for a connection that ends in `phase`.
-    fn leave(&mut self, peer: SocketAddr, phase: &Phase) {
-        match phase {
-            Phase::Serving { role } => self.places.leave(*role),
-            Phase::Connecting { .. } | Phase::AwaitsWelcome { .. } => self.names.note_silence(peer),
-            Phase::Asking { .. }
-            | Phase::AwaitsHello
-            | Phase::Held { .. }
-            | Phase::Web(_)
-            | Phase::Closing => {}
-        }
-    }
-
-    fn next_id(&mut self, slot: usize) -> ConnId {
-        self.serial += 1;
-        ConnId(self.serial << SLOT_BITS | slot as u64)
-    }
-
-    fn mark_ready(&mut self, conn: ConnId) {
-        if let Some(found) = lookup(&mut self.conns, conn)
-            && !std::mem::replace(&mut found.is_ready, true)
-        {
-            if found.is_client() { self.clients.push_back(conn) } else { self.ready.push(conn) }
-        }
-    }
-
-    fn mark_dirty(&mut self, conn: ConnId) {
-        if let Some(found) = lookup(&mut self.conns, conn)
-            && !std::mem::replace(&mut found.is_dirty, true)
-        {
-            self.dirty.push(conn);
-        }
-    }
-
-    fn is_opening(&self, conn: ConnId) -> bool {
-        let place = self.conns.get(slot(conn)).filter(|(id, _)| *id == conn);
-        place.is_some_and(|(_, found)| found.as_ref().is_none_or(Conn::is_opening))
-    }
-
-    fn find(&self, conn: ConnId) -> Option<&Conn> {
-        self.conns.get(slot(conn)).filter(|(id, _)| *id == conn)?.1.as_ref()
-    }
-
-    fn open_conns(&self) -> impl Iterator<Item = (ConnId, &Conn)> {
-        self.conns.iter().filter_map(|(_, (id, conn))| Some((*id, conn.as_ref()?)))
-    }
-}
-
-/// Looks up a connection. A stale id finds nothing, even if its slot was reused.
-fn lookup(conns: &mut Slab<(ConnId, Option<Conn>)>, conn: ConnId) -> Option<&mut Conn> {
-    conns.get_mut(slot(conn)).filter(|(id, _)| *id == conn)?.1.as_mut()
-}
-
-fn slot(conn: ConnId) -> usize {
-    (conn.0 & ((1 << SLOT_BITS) - 1)) as usize
-}
-
-fn token(conn: ConnId) -> Token {
-    Token(conn.0 as usize)
 }

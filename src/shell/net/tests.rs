@@ -1,14 +1,14 @@
 //! Real sockets on loopback. Ports come from the kernel; waits are for conditions.
 
 use super::*;
-use crate::gateway::http::Response;
+use crate::gateway::http::{Fault, Response};
 use crate::limits::{
     CONNECTIONS_MAX, HTTP_BYTES_MAX, NODE_CONNECTIONS_MAX, OPEN_SEGMENTS_MAX, REPLY_BYTES_HIGH,
 };
 use crate::types::{ClientId, ClusterId, Incarnation, NodeId};
 use crate::wire::codec::{DecodeError, Writer};
-use crate::wire::frame::{Decoder, write_frame};
-use crate::wire::hello::{Opening, RefusalCause, Refused, Role, Server};
+use crate::wire::frame::{Decoder, Frame, write_frame};
+use crate::wire::hello::{Hello, Opening, RefusalCause, Refused, Role, Server, Welcome};
 use bytes::Bytes;
 use std::io::{Read, Write};
 use std::net::TcpStream as Plain;

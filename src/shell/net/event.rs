@@ -1,0 +1,90 @@
+//! What [`Net`](super::Net) tells its caller: events, and metrics.
+
+use crate::gateway::http::{Fault, Request};
+use crate::types::ConnId;
+use crate::wire::frame::Frame;
+use crate::wire::hello::{Hello, Welcome};
+
+/// An event on the sockets.
+#[derive(Debug)]
+pub enum NetEvent {
+    /// An accepted connection has completed its handshake. Its requests follow.
+    Opened {
+        /// The connection.
+        conn: ConnId,
+        /// The peer's Hello.
+        hello: Hello,
+    },
+    /// A dial has connected, perhaps only into the peer's accept queue. The handshake is still to come.
+    Connected {
+        /// The connection.
+        conn: ConnId,
+    },
+    /// A dialed connection has completed its handshake. Requests may be sent.
+    Welcomed {
+        /// The connection.
+        conn: ConnId,
+        /// The peer's Welcome.
+        welcome: Welcome,
+    },
+    /// A complete frame arrived.
+    Frame {
+        /// The connection.
+        conn: ConnId,
+        /// The frame, checksums verified.
+        frame: Frame,
+    },
+    /// A complete or invalid HTTP request arrived. The connection is not read again until [`respond`](super::Net::respond) is
+    /// called.
+    Asked {
+        /// The connection.
+        conn: ConnId,
+        /// The request, or why it was rejected.
+        request: Result<Request, Fault>,
+    },
+    /// An opened or dialed connection has closed, or a dial has failed. This is its last event.
+    Closed {
+        /// The connection.
+        conn: ConnId,
+        /// The reason, for display.
+        why: String,
+    },
+    /// Another thread woke the loop, or a watched source is readable.
+    Woken,
+}
+
+impl NetEvent {
+    /// How many events it stands for in metrics.
+    pub(in crate::shell) fn weight(&self) -> usize {
+        if let NetEvent::Frame { frame, .. } = self { frame.messages().len() } else { 1 }
+    }
+
+    /// The connection it is about, if any.
+    #[must_use]
+    pub fn conn(&self) -> Option<ConnId> {
+        match self {
+            NetEvent::Opened { conn, .. }
+            | NetEvent::Connected { conn }
+            | NetEvent::Welcomed { conn, .. }
+            | NetEvent::Frame { conn, .. }
+            | NetEvent::Asked { conn, .. }
+            | NetEvent::Closed { conn, .. } => Some(*conn),
+            NetEvent::Woken => None,
+        }
+    }
+}
+
+/// Socket metrics of a process.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Traffic {
+    /// Accepted connections of the native protocol.
+    pub native_connections: usize,
+    /// Connections that speak HTTP.
+    pub http_connections: usize,
+    /// Bytes read since the start.
+    pub received_bytes: u64,
+    /// Bytes written since the start.
+    pub sent_bytes: u64,
+    /// Bytes that wait to be written.
+    pub queued_bytes: usize,
+}
