@@ -94,6 +94,14 @@ pub const REPLY_TABLE_MAX: usize = 1 << 18;
 pub const CONNECTIONS_MAX: usize = 4096;
 /// Connections reserved for other nodes, so that clients cannot make a node unreachable. Each peer uses two.
 pub const NODE_CONNECTIONS_MAX: usize = MEMBERS_MAX;
+/// Connections that may wait to be accepted on each port. After a restart all clients and nodes dial at once, and a
+/// connect that finds the queue full waits a second. Linux lowers this to `net.core.somaxconn`.
+pub const ACCEPT_QUEUE_MAX: i32 = 16_384;
+/// A client with more bytes of replies queued shares [`LARGE_WRITE_BYTES_PER_TURN`] with the others. It is above a
+/// turn's small replies to one client.
+pub const LARGE_WRITE_BYTES_MIN: usize = 64 << 10;
+/// Bytes of large replies written per turn: a millisecond or two of copying.
+pub const LARGE_WRITE_BYTES_PER_TURN: usize = 2 << 20;
 /// Bytes read from one socket before the next one gets its turn.
 pub const READ_BYTES_PER_TURN: usize = 256 << 10;
 /// Requests taken from one client per turn; the rest waits in its buffer.
@@ -129,10 +137,23 @@ pub const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before redialling after a failure, in milliseconds: initial and maximum. It doubles each time.
 pub const REDIAL_MS: (u64, u64) = (50, 1000);
 
+/// Least and most time after which a dial also tries the next address of a name, in milliseconds (RFC 8305, section 5).
+pub const NEXT_ADDRESS_MS: (u64, u64) = (10, 250);
 /// Most host names cached or being resolved: enough for all members.
 pub const NAMES_MAX: usize = 2 * MEMBERS_MAX;
 /// Most concurrent name lookups. Each takes a thread, for half a minute if no DNS server answers.
 pub const LOOKUPS_MAX: usize = 32;
+
+/// Most bytes of log lines that wait for standard error: some 8,000 lines. Further lines are dropped and counted.
+pub const LOG_QUEUE_BYTES_MAX: usize = 1 << 20;
+/// How long a server that exits waits for its last log lines to be read.
+pub const LOG_DRAIN_WITHIN: Duration = Duration::from_secs(1);
+/// Log lines of one kind that are shown before the rest is only counted: enough to see how a trouble began.
+pub const LOG_REPEATS_MAX: u32 = 10;
+/// Interval between the counts of a repeated log line.
+pub const LOG_REPEATS_WINDOW: Duration = Duration::from_secs(60);
+/// Most kinds of log lines that are told apart: a line about each link of a node in a cluster of a thousand.
+pub const LOG_KINDS_MAX: usize = 2048;
 
 /// File descriptors reserved for uses other than connections: open segments and files being written.
 pub const OPEN_FILES_RESERVE: u64 = OPEN_SEGMENTS_MAX as u64 + 128;

@@ -110,6 +110,8 @@ impl Text {
         self.by("gtstore_build_info", "gauge", "What runs here; always 1.", "program", [(build, 1)]);
         let help = "HTTP requests that were answered, by status.";
         self.by("gtstore_http_responses_total", "counter", help, "status", gateway.responses.iter());
+        let help = "Log lines that were lost, because standard error was not read or could not be written.";
+        self.one("gtstore_log_lines_dropped_total", "counter", help, gateway.log_lines_dropped);
     }
 
     fn process(&mut self, process: &ProcessFigures) {

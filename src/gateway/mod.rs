@@ -123,6 +123,8 @@ pub struct Gateway {
     responses: BTreeMap<u16, u64>,
     /// The local node's counts for `/metrics`; `None` at the manager.
     strong_counts: Option<StrongCounts>,
+    /// Log lines that the process has lost, for `/metrics`.
+    log_lines_dropped: u64,
     /// Whether a storage node has ever been seen.
     has_nodes: bool,
     /// Bytes that the connections may still buffer.
@@ -242,6 +244,7 @@ impl Gateway {
             moves: Tally::default(),
             responses: BTreeMap::new(),
             strong_counts: None,
+            log_lines_dropped: 0,
             has_nodes: options.holds_keys,
             free_bytes: HTTP_BYTES_MAX,
             value_bytes: 0,
@@ -252,6 +255,11 @@ impl Gateway {
     /// Sets the counts that `/metrics` reports. A node's shell calls this when it is asked for the process's figures.
     pub fn set_strong_counts(&mut self, counts: StrongCounts) {
         self.strong_counts = Some(counts);
+    }
+
+    /// Sets the number of lost log lines that `/metrics` reports.
+    pub fn set_log_lines_dropped(&mut self, lines: u64) {
+        self.log_lines_dropped = lines;
     }
 
     /// The id of the embedded client.

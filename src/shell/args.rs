@@ -2,10 +2,11 @@
 //! values such as addresses and sizes.
 
 use super::console::say;
+pub use super::net::check_addr;
 use getopts::{Matches, Options};
 use std::fmt::Display;
 use std::io::{self, Write};
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::process::ExitCode;
 use std::str::FromStr;
 
@@ -114,8 +115,13 @@ pub fn listen_addr(text: &str) -> Result<SocketAddr, String> {
         return Ok(addr);
     }
     check_addr(text)?;
-    let mut found = text.to_socket_addrs().map_err(|error| format!("cannot resolve '{text}': {error}"))?;
-    found.next().ok_or_else(|| format!("'{text}' has no address"))
+    let found = text.to_socket_addrs().map_err(|error| format!("cannot resolve '{text}': {error}"))?;
+    best_to_listen_on(found).ok_or_else(|| format!("'{text}' has no address"))
+}
+
+/// The first address of a name. But `localhost` may have `::1` first, and every default names 127.0.0.1.
+fn best_to_listen_on(found: impl Iterator<Item = SocketAddr>) -> Option<SocketAddr> {
+    found.min_by_key(|addr| addr.ip() != Ipv4Addr::LOCALHOST)
 }
 
 /// Splits `HOST:PORT[,HOST:PORT...]` and checks the syntax of each address. Nothing is resolved.
@@ -141,24 +147,6 @@ pub fn reachable_addr(text: &str) -> Result<String, String> {
         return Err(format!("'{text}' has port 0, at which nobody is reached: name the port listened on"));
     }
     Ok(addr)
-}
-
-/// Checks the syntax of `HOST:PORT` and returns it unchanged.
-///
-/// # Errors
-/// The address is malformed.
-pub fn check_addr(text: &str) -> Result<String, String> {
-    let (host, port) = text.rsplit_once(':').unwrap_or((text, ""));
-    let is_strange = |letter: char| letter.is_control() || letter.is_whitespace();
-    if host.is_empty()
-        || port.parse::<u16>().is_err()
-        || text.contains(is_strange)
-        || text.len() > crate::limits::ADDR_BYTES_MAX
-    {
-        let text = text.escape_debug();
-        return Err(format!("'{text}' is not HOST:PORT, as in 127.0.0.1:7400"));
-    }
-    Ok(text.to_owned())
 }
 
 /// A number of bytes: plain, or with `K`, `M` or `G` (also `KiB`, `MiB`, `GiB`) for powers of 1024.
@@ -231,6 +219,8 @@ mod tests {
         assert_eq!(reachable_addr("[::1]:7401").unwrap(), "[::1]:7401");
         assert_eq!(listen_addr("127.0.0.1:0").unwrap().port(), 0);
         assert!(listen_addr("127.0.0.1").is_err());
+        let localhost = ["[::1]:1", "127.0.0.1:1"].map(|addr| addr.parse::<SocketAddr>().unwrap());
+        assert_eq!(best_to_listen_on(localhost.into_iter()), Some(localhost[1]));
     }
 
     #[test]

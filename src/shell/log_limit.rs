@@ -1,24 +1,20 @@
-//! Keeps a flood of bad input from filling the disk with log lines.
+//! Logs a connection that was closed for bad input once, although its host dials again and again.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-/// Lines let through in each [`WINDOW`].
-const LINES_MAX: u32 = 20;
-const WINDOW: Duration = Duration::from_secs(1);
+/// The module that the warnings are about.
+const TARGET: &str = "gtstore::shell::net";
 /// Minimum interval between identical warnings about one host.
 const REPEAT: Duration = Duration::from_secs(60);
 /// Maximum number of warnings remembered for deduplication.
 const REPEATS_MAX: usize = 256;
 
-/// Rate-limits warnings about bad input: identical ones about a host once a minute, and at most [`LINES_MAX`] a second
-/// in total. Suppressed warnings are counted.
+/// Lets identical warnings about a host through once a minute, and counts the others.
 #[derive(Debug, Default)]
 pub(crate) struct LogLimit {
-    window: Option<Instant>,
-    lines: u32,
     repeats: BTreeMap<(IpAddr, String), Repeat>,
 }
 
@@ -37,10 +33,11 @@ impl LogLimit {
         let why = why.to_string();
         match self.count_repeat(peer.ip(), &why, Instant::now()) {
             None => {}
-            Some(0) => self.warn(&format_args!("connection with {peer} closed: {why}")),
-            Some(hidden) => self.warn(&format_args!(
+            Some(0) => log::warn!(target: TARGET, "connection with {peer} closed: {why}"),
+            Some(hidden) => log::warn!(
+                target: TARGET,
                 "connection with {peer} closed: {why} ({hidden} times more since it was last shown)"
-            )),
+            ),
         }
     }
 
@@ -62,25 +59,6 @@ impl LogLimit {
         repeat.shown = now;
         Some(std::mem::take(&mut repeat.hidden))
     }
-
-    /// Logs one warning, or counts it if there were too many just now.
-    pub(crate) fn warn(&mut self, text: &dyn Display) {
-        if self.admit(Instant::now()) {
-            log::warn!(target: "gtstore::shell::net", "{text}");
-        }
-    }
-
-    fn admit(&mut self, now: Instant) -> bool {
-        if self.window.is_none_or(|start| now.duration_since(start) >= WINDOW) {
-            if self.lines > LINES_MAX {
-                log::warn!(target: "gtstore::shell::net", "{} further warnings were not shown", self.lines - LINES_MAX);
-            }
-            self.window = Some(now);
-            self.lines = 0;
-        }
-        self.lines = self.lines.saturating_add(1);
-        self.lines <= LINES_MAX
-    }
 }
 
 #[cfg(test)]
@@ -99,14 +77,5 @@ mod tests {
         assert_eq!(at(1, 2, "of another cluster"), Some(0), "somebody else");
         assert_eq!(at(60, 1, "of another cluster"), Some(59));
         assert_eq!(at(61, 1, "of another cluster"), None);
-    }
-
-    #[test]
-    fn a_flood_of_warnings_is_cut_and_a_later_one_is_shown_again() {
-        let mut limit = LogLimit::default();
-        let start = Instant::now();
-        let shown = (0..10_000).filter(|_| limit.admit(start)).count();
-        assert_eq!(shown, 20);
-        assert!(limit.admit(start + WINDOW));
     }
 }

@@ -2,9 +2,10 @@
 
 use super::args::{Program, given, listen_addr};
 use super::files::Files;
+use super::logging::announce;
 use super::net::NetEvent;
 use super::random;
-use super::server::{Server, Turn, announce, exit, init_logging, listen};
+use super::server::{self, Server, Turn, listen};
 use super::web::{self, Web};
 use crate::gateway;
 use crate::limits::{REPLICAS_MAX, SECTORS_MAX};
@@ -38,8 +39,7 @@ pub fn main(args: &[String]) -> ExitCode {
         Ok(settings) => settings,
         Err(code) => return code,
     };
-    init_logging();
-    exit(NAME, Process::start(&settings).and_then(Process::run))
+    server::main(NAME, || Process::start(&settings).and_then(Process::run))
 }
 
 /// Lower bound on the eviction delay, which leaves a machine time to restart.

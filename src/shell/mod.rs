@@ -11,6 +11,7 @@
 //! | `server` | the base of both event loops: poll, disk, clock, signals |
 //! | `dialer`, `client_conns` | a persistent outgoing connection; a client's connections |
 //! | `web` | the HTTP port, and its link to the [gateway](crate::gateway) |
+//! | `logging` | a server's log and status lines, written by threads of their own |
 //! | [`console`] | messages on standard error, which never fail |
 //! | [`process`] | process metrics and limits |
 //! | [`storage`], [`manager`] | the two processes: command line, loop |
@@ -31,6 +32,8 @@ pub mod files;
 mod log_limit;
 #[cfg(feature = "programs")]
 mod log_thread;
+#[cfg(feature = "programs")]
+mod logging;
 #[cfg(feature = "programs")]
 pub mod manager;
 #[cfg(feature = "programs")]

@@ -12,7 +12,9 @@
 //! share one budget per turn. Excess requests wait in their sockets, where they cost nothing and their age can be
 //! measured. Between nodes they would delay work that is nearly done.
 
+mod address;
 mod conn;
+mod dialing;
 mod event;
 mod listener;
 mod names;
@@ -28,6 +30,7 @@ mod web;
 mod web_state;
 mod writing;
 
+pub use address::check_addr;
 pub use event::{NetEvent, Traffic};
 
 use super::log_limit::LogLimit;
@@ -37,11 +40,11 @@ use crate::wire::Message;
 use crate::wire::codec::Writer;
 use crate::wire::hello::Identity;
 use conn::{Budget, Conn, Phase};
+use dialing::Race;
 use listener::{Listener, Speaks};
 use mio::event::Source;
 use mio::{Events, Interest, Poll, Token};
 use names::Names;
-use opening::Nameless;
 use places::Places;
 use room::Room;
 use slab::Slab;
@@ -71,11 +74,11 @@ pub struct Net {
     mio_events: Events,
     waker: Arc<mio::Waker>,
     listeners: Vec<Listener>,
-    /// A slot with `None` is reserved for a dial that waits for name resolution.
+    /// A slot with `None` is reserved for the dial of a name.
     conns: Slab<(ConnId, Option<Conn>)>,
     names: Names,
-    /// Dials that wait for name resolution.
-    nameless: Vec<Nameless>,
+    /// Dials of names.
+    races: Vec<Race>,
     /// Connections ever opened: the generation in their ids.
     serial: u64,
     /// Limits and counts of accepted native connections.
@@ -99,6 +102,8 @@ pub struct Net {
     expected: usize,
     /// Connections that have something to write.
     dirty: Vec<ConnId>,
+    /// The last flush left large replies for the next one.
+    has_put_off_writes: bool,
     /// Connections that end with the next flush.
     closing: Vec<ConnId>,
     /// Handshake deadlines. All have the same timeout, so the earliest is first.
@@ -126,7 +131,7 @@ impl Net {
             listeners: Vec::new(),
             conns: Slab::new(),
             names,
-            nameless: Vec::new(),
+            races: Vec::new(),
             serial: 0,
             places: Places::new(),
             room: Room::new(),
@@ -141,6 +146,7 @@ impl Net {
             clients: VecDeque::new(),
             expected: CLIENT_REQUESTS_PER_TURN,
             dirty: Vec::new(),
+            has_put_off_writes: false,
             closing: Vec::new(),
             openings: VecDeque::new(),
             hello_timeout: HELLO_TIMEOUT,
@@ -242,7 +248,7 @@ impl Net {
     /// Closes a connection after one attempt to write its queue. Raises no event.
     pub fn close(&mut self, conn: ConnId) {
         self.pending.retain(|event| event.conn() != Some(conn));
-        let Some(found) = lookup(&mut self.conns, conn) else { return drop(self.give_up_name(conn)) };
+        let Some(found) = lookup(&mut self.conns, conn) else { return drop(self.cancel_race(conn)) };
         if !matches!(found.phase, Phase::Closing) {
             if !found.may_write() || matches!(found.phase, Phase::Web(_)) {
                 // Not connected, or HTTP: drop the queued bytes.
@@ -319,7 +325,6 @@ impl Net {
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => return Err(error),
         }
-        self.hear_names(events);
         self.accept_ready();
         self.readmit();
         let mut ready = std::mem::take(&mut self.ready);
@@ -330,6 +335,7 @@ impl Net {
         ready.append(&mut self.ready);
         self.ready = ready;
         self.hear_clients(events);
+        self.run_races(events);
         self.expire_openings(events);
         self.sweep_webs(events);
         self.sweep_arriving();
@@ -345,7 +351,7 @@ impl Net {
     fn due(&mut self) -> Option<Duration> {
         let is_wanted = self.expected > 0 && !self.clients.is_empty();
         let is_idle = self.ready.is_empty() && !is_wanted && self.pending.is_empty();
-        if !is_idle || self.room.may_go_on() {
+        if !is_idle || self.has_put_off_writes || self.room.may_go_on() {
             return Some(Duration::ZERO);
         }
         while self.openings.front().is_some_and(|(_, conn)| !self.is_opening(*conn)) {
@@ -356,6 +362,7 @@ impl Net {
         opening
             .into_iter()
             .chain(accept)
+            .chain(self.races.iter().filter_map(Race::due))
             .chain(self.web_due())
             .chain(self.room.due())
             .chain(self.room.unread_due())
@@ -398,8 +405,11 @@ impl Net {
 
     fn conn_ready(&mut self, conn: ConnId, readable: bool, writable: bool, events: &mut Vec<NetEvent>) {
         if writable {
-            let connecting = self.find(conn).is_some_and(|found| !found.may_write());
-            if connecting { self.finish_connect(conn, events) } else { self.write(conn) }
+            match self.find(conn) {
+                Some(found) if !found.may_write() => self.finish_connect(conn, events),
+                Some(found) if found.has_large_write() => self.mark_dirty(conn),
+                Some(_) | None => self.write(conn),
+            }
         }
         if readable && let Some(found) = lookup(&mut self.conns, conn) {
             found.readable = true;

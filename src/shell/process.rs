@@ -58,5 +58,10 @@ pub(super) fn allow_open_files() -> u64 {
     {
         log::debug!("the limit of open files stays as it is: {error}");
     }
-    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    // Grow the kernel's table of descriptors now. With threads each doubling blocks for tens of milliseconds, which a
+    // burst of connections would pay on the event loop.
+    let highest = i32::try_from(limit.min(OPEN_FILES_WANTED)).unwrap_or(1) - 1;
+    drop(rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), highest));
+    limit
 }

@@ -11,9 +11,9 @@
 //! their sync was reported.
 
 use super::clock::Clock;
-use super::console::say;
 use super::files::Files;
 use super::log_thread::LogThread;
+use super::logging;
 use super::net::{Net, NetEvent};
 use super::process;
 use super::signals::StopSignals;
@@ -21,8 +21,6 @@ use crate::engine::{DiskEvent, DiskRequest};
 use crate::histogram::Histogram;
 use crate::types::{Instant, Now, WallMs};
 use crate::wire::client::ProcessFigures;
-use std::fmt::Display;
-use std::io::Write;
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -31,7 +29,7 @@ use std::time::Duration;
 const STOP_WITHIN: Duration = Duration::from_secs(5);
 /// Time allowed at shutdown for sending the last replies.
 const DRAIN_WITHIN: Duration = Duration::from_millis(500);
-/// Interval between the loop's statistics lines, at debug level.
+/// Interval between the loop's statistics lines, at debug level, and between looks for repeated log lines.
 const METER_EVERY: Duration = Duration::from_secs(10);
 /// A turn longer than this counts as a stall.
 const STALL_US: u64 = 100_000;
@@ -248,6 +246,7 @@ impl Meter {
             self.stalled(now, took_us);
         }
         if now >= self.told.after(METER_EVERY) {
+            logging::sum_up_repeats();
             log::debug!(
                 "loop: {} turns, busy {} ms, slowest {} us, {} over 1 ms; {} stalls since the start",
                 self.turns,
@@ -283,6 +282,13 @@ impl Meter {
     }
 }
 
+/// Runs a server's process: `serve`, with logging around it. Returns the exit code.
+pub(super) fn main(name: &str, serve: impl FnOnce() -> Result<(), String>) -> ExitCode {
+    // This is quickest before the first thread starts.
+    process::allow_open_files();
+    logging::exit(name, logging::start().and_then(|()| serve()))
+}
+
 /// Creates a [`Net`] that listens on `addr`, and returns it with the bound address.
 pub(super) fn listen(addr: SocketAddr) -> Result<(Net, SocketAddr), String> {
     let mut net = Net::new().map_err(|error| format!("cannot poll sockets: {error}"))?;
@@ -293,33 +299,6 @@ pub(super) fn listen(addr: SocketAddr) -> Result<(Net, SocketAddr), String> {
         )
     })?;
     Ok((net, bound))
-}
-
-/// Logs go to stderr, from level info unless `RUST_LOG` says otherwise.
-pub(super) fn init_logging() {
-    let level = env_logger::Env::default().default_filter_or("info");
-    if env_logger::Builder::from_env(level).try_init().is_err() {
-        log::debug!("logging was set up already");
-    }
-}
-
-/// Prints a status line on stdout. A closed stdout is not fatal.
-pub(super) fn announce(line: &dyn Display) {
-    let mut out = std::io::stdout().lock();
-    if let Err(error) = writeln!(out, "{line}").and_then(|()| out.flush()) {
-        log::debug!("stdout is closed: {error}");
-    }
-}
-
-/// Prints the error, if any, and returns the exit code.
-pub(super) fn exit(name: &str, outcome: Result<(), String>) -> ExitCode {
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(text) => {
-            say(format_args!("{name}: {text}"));
-            ExitCode::FAILURE
-        }
-    }
 }
 
 #[cfg(test)]

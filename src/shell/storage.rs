@@ -10,9 +10,10 @@ mod links;
 mod settings;
 
 use super::files::Files;
+use super::logging::announce;
 use super::net::NetEvent;
 use super::read_thread::Readers;
-use super::server::{Server, Turn, announce, exit, init_logging, listen};
+use super::server::{self, Server, Turn, listen};
 use super::web::Web;
 use crate::engine::DiskRequest;
 use crate::gateway;
@@ -57,8 +58,7 @@ pub fn main(args: &[String]) -> ExitCode {
     if let Some(inspection) = &settings.inspection {
         return inspection.run();
     }
-    init_logging();
-    exit(NAME, run(settings))
+    server::main(NAME, || run(settings))
 }
 
 /// Runs until shutdown. If another process has this node's identity, restarts in-process at the same addresses.

@@ -5,9 +5,9 @@
 
 use super::args::{check_addr, listen_addr};
 use super::client_conns::ClientConns;
+use super::logging::{self, announce};
 use super::net::{Net, NetEvent};
 use super::random;
-use super::server::announce;
 use crate::gateway::{Compat, Gateway, Hosts, Input, Options, Origins, Output, Role};
 use crate::machine::Machine;
 use crate::node::StrongCounts;
@@ -217,6 +217,10 @@ impl Web {
 
     /// Drains the requests for the local node or manager, to be sent as [`OWN`](crate::gateway::OWN).
     pub(super) fn questions(&mut self) -> impl Iterator<Item = (RequestId, ClientRequest)> {
+        // `/metrics` begins with this request. The client protocol has no place for the count.
+        if self.questions.iter().any(|(_, request)| matches!(request, ClientRequest::Process)) {
+            self.gateway.set_log_lines_dropped(logging::dropped_lines());
+        }
         self.questions.drain(..)
     }
 

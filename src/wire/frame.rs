@@ -149,6 +149,12 @@ impl Decoder {
         self.buffer.len() + self.pack.left()
     }
 
+    /// Whether the bytes that are not yet part of a returned frame begin like this.
+    #[must_use]
+    pub fn begins_with(&self, bytes: &[u8]) -> bool {
+        self.buffer.starts_with(bytes)
+    }
+
     /// The body length of the partly received frame; 0 until its header is complete. Trust it only after
     /// [`next_frame`](Self::next_frame) has accepted that header.
     #[must_use]

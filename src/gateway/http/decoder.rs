@@ -105,7 +105,9 @@ impl Decoder {
             self.buffer.advance(2);
             self.searched = 0;
         }
-        if self.buffer.first().is_some_and(|byte| !byte.is_ascii_alphabetic() && *byte != b'\r') {
+        // A frame of our own protocol begins with its length, whose first byte may be a letter.
+        let is_frame = self.buffer.iter().take(4).any(|&byte| byte == 0);
+        if is_frame || self.buffer.first().is_some_and(|byte| !byte.is_ascii_alphabetic() && *byte != b'\r') {
             // Another protocol, such as TLS from an https link. Fail now, since the end of a head will never come.
             return Err(Fault::bad("this is no HTTP request"));
         }

@@ -11,8 +11,8 @@
 use super::web_state::Web;
 use crate::limits::{
     CLIENT_BODY_BYTES_MAX, CLIENT_BYTES_PER_TURN, FRAME_BYTES_FREE, HELLO_BODY_BYTES_MAX,
-    MANAGER_BODY_BYTES_MAX, MESSAGES_PER_LINK_PER_TURN, PEER_BODY_BYTES_MAX, READ_BYTES_PER_TURN,
-    REPLY_BODY_BYTES_MAX, REPLY_BYTES_HIGH, REQUESTS_PER_CONNECTION_PER_TURN,
+    LARGE_WRITE_BYTES_MIN, MANAGER_BODY_BYTES_MAX, MESSAGES_PER_LINK_PER_TURN, PEER_BODY_BYTES_MAX,
+    READ_BYTES_PER_TURN, REPLY_BODY_BYTES_MAX, REPLY_BYTES_HIGH, REQUESTS_PER_CONNECTION_PER_TURN,
 };
 use crate::types::RequestId;
 use crate::wire::Message;
@@ -79,8 +79,8 @@ pub(super) struct Arriving {
 /// The state of a connection.
 #[derive(Debug)]
 pub(super) enum Phase {
-    /// Dialed, not yet connected. If this address fails the next one is tried.
-    Connecting { hello: Hello, others: VecDeque<SocketAddr> },
+    /// Dialed, not yet connected.
+    Connecting { hello: Hello },
     /// Dialed: our Hello is out.
     AwaitsWelcome { hello: Hello },
     /// Dialed and welcomed.
@@ -350,6 +350,16 @@ impl Conn {
     /// Size in bytes of the partly received frame.
     pub(super) fn begun(&self) -> usize {
         self.decoder.begun()
+    }
+
+    /// Whether the received bytes that are no frame yet begin like this.
+    pub(super) fn begins_with(&self, bytes: &[u8]) -> bool {
+        self.decoder.begins_with(bytes)
+    }
+
+    /// Whether this is a client with so much to be sent that it must share the turn's budget for large writes.
+    pub(super) fn has_large_write(&self) -> bool {
+        self.queued() > LARGE_WRITE_BYTES_MIN && self.is_client()
     }
 
     /// Whether this is an accepted native connection past its handshake.

@@ -34,8 +34,8 @@ pub enum NetEvent {
         /// The frame, checksums verified.
         frame: Frame,
     },
-    /// A complete or invalid HTTP request arrived. The connection is not read again until [`respond`](super::Net::respond) is
-    /// called.
+    /// A complete or invalid HTTP request arrived. The connection is not read again until
+    /// [`respond`](super::Net::respond) is called.
     Asked {
         /// The connection.
         conn: ConnId,

@@ -2,13 +2,15 @@
 
 use super::Net;
 use super::conn::{Conn, Phase};
+use crate::limits::ACCEPT_QUEUE_MAX;
 use mio::net::{TcpListener, TcpStream};
+use socket2::{Domain, Socket, Type};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-/// Connections accepted from one listener per turn.
-const ACCEPTS_PER_TURN: usize = 256;
+/// Connections accepted from one listener per turn: about a millisecond of system calls.
+const ACCEPTS_PER_TURN: usize = 64;
 /// Pause after running out of descriptors or memory. The connection stays in the accept queue, so an immediate retry
 /// would spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -31,7 +33,13 @@ pub(super) enum Speaks {
 
 impl Listener {
     pub(super) fn bind(addr: SocketAddr, speaks: Speaks) -> io::Result<Self> {
-        Ok(Self { socket: TcpListener::bind(addr)?, speaks, accept_at: None })
+        // `mio` would listen with an accept queue of 128.
+        let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None)?;
+        socket.set_reuse_address(true)?;
+        socket.set_nonblocking(true)?;
+        socket.bind(&addr.into())?;
+        socket.listen(ACCEPT_QUEUE_MAX)?;
+        Ok(Self { socket: TcpListener::from_std(socket.into()), speaks, accept_at: None })
     }
 }
 
@@ -72,9 +80,9 @@ impl Net {
                 (Accepted::Lost, _) => {}
                 (Accepted::Nothing, _) => return None,
                 (Accepted::Failed(error), _) => {
-                    self.warnings.warn(&format_args!(
+                    log::warn!(
                         "cannot accept connections for now: {error} (raise the limit of open files, or close some)"
-                    ));
+                    );
                     return Some(now + ACCEPT_PAUSE);
                 }
             }

@@ -4,9 +4,9 @@
 //! lookup in flight per name. Meanwhile the cached address is dialed. So nothing blocks even if a node and DNS are both
 //! down.
 //!
-//! A name's first address may drop all packets. The dial then times out before trying the second, so the next dial
-//! starts with a different address.
+//! Addresses that did not answer are remembered, so that the next dial starts with another one.
 
+use super::check_addr;
 use super::socket::resolve;
 use crate::limits::{LOOKUPS_MAX, NAMES_MAX};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -55,9 +55,7 @@ impl Names {
 
     /// Returns the known addresses of `HOST:PORT`. After `None`, [`answer`](Self::answer) delivers them later.
     pub(super) fn look_up(&mut self, addr: &str) -> Result<Option<VecDeque<SocketAddr>>, String> {
-        if let Ok(numeric) = addr.parse() {
-            return Ok(Some(VecDeque::from([numeric])));
-        }
+        check_addr(addr)?;
         if !self.asked.contains(addr) {
             if self.asked.len() >= NAMES_MAX {
                 return Err(format!("{NAMES_MAX} names are being looked up already"));

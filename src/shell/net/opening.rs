@@ -1,78 +1,25 @@
-//! Connection setup: the dial, the Hello and Welcome handshake, and their timeout.
+//! Connection setup: the end of a connect, the Hello and Welcome handshake, and their timeout.
 
 use super::conn::{Conn, Phase, reply_cap};
-use super::{Net, NetEvent, lookup, slot, token};
+use super::{Net, NetEvent, lookup};
+use crate::gateway::http::Response;
 use crate::shell::clock;
 use crate::types::{ConnId, RequestId};
 use crate::wire::Message;
-use crate::wire::frame::Frame;
+use crate::wire::frame::{Frame, FrameError};
 use crate::wire::hello::{Hello, Identity, Opening, Refused, Welcome, clusters_meet};
-use mio::Interest;
 use mio::net::TcpStream;
-use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
 use std::time::Instant;
 
-/// A dial that waits for name resolution.
-#[derive(Debug)]
-pub(super) struct Nameless {
-    conn: ConnId,
-    addr: String,
-    hello: Hello,
-}
+/// The first four bytes of HTTP requests.
+const HTTP_METHODS: [&[u8]; 6] = [b"GET ", b"HEAD", b"PUT ", b"POST", b"DELE", b"OPTI"];
+const ANSWERS_IN_HTTP: &str =
+    "it answers in HTTP; GTStore's own protocol is at the port of --listen, by default 1000 lower";
+const SPEAKS_NO_HTTP: &str = "This port speaks GTStore's own protocol. \
+                              HTTP is at the server's --http address, by default 1000 ports higher.\n";
 
 impl Net {
-    /// Dials and says Hello. Failure comes as [`NetEvent::Closed`].
-    ///
-    /// Names are resolved off the event loop, and their addresses are tried in turn. If one does not respond, the next
-    /// dial starts with another.
-    pub fn dial(&mut self, addr: &str, hello: Hello) -> ConnId {
-        let begun = match self.names.look_up(addr) {
-            Ok(Some(addrs)) => dialed(addrs, hello)
-                .and_then(|conn| self.add(conn).map_err(|error| format!("cannot dial {addr}: {error}"))),
-            Ok(None) => {
-                self.reserve().map_err(|error| format!("cannot dial {addr}: {error}")).inspect(|&conn| {
-                    self.nameless.push(Nameless { conn, addr: addr.to_owned(), hello });
-                    self.openings.push_back((Instant::now() + self.hello_timeout, conn));
-                })
-            }
-            Err(why) => Err(why),
-        };
-        match begun {
-            Ok(conn) => conn,
-            Err(why) => {
-                // An id that no connection has ever had or will have.
-                let conn = self.next_id(self.conns.vacant_key());
-                self.pending.push(NetEvent::Closed { conn, why });
-                conn
-            }
-        }
-    }
-
-    /// Continues the dials whose names have been resolved.
-    pub(super) fn hear_names(&mut self, events: &mut Vec<NetEvent>) {
-        while let Some((addr, found)) = self.names.answer() {
-            let waited: Vec<_> = self.nameless.extract_if(.., |waiting| waiting.addr == addr).collect();
-            for Nameless { conn, hello, .. } in waited {
-                let begun = found.clone().and_then(|addrs| dialed(addrs, hello)).and_then(|dialed| {
-                    self.install(conn, dialed).map_err(|error| format!("cannot dial {addr}: {error}"))
-                });
-                if let Err(why) = begun {
-                    self.conns.remove(slot(conn));
-                    events.push(NetEvent::Closed { conn, why });
-                }
-            }
-        }
-    }
-
-    /// Cancels a dial that waits for name resolution, and returns the name.
-    pub(super) fn give_up_name(&mut self, conn: ConnId) -> Option<String> {
-        let at = self.nameless.iter().position(|waiting| waiting.conn == conn)?;
-        self.conns.remove(slot(conn));
-        Some(self.nameless.swap_remove(at).addr)
-    }
-
     /// Sets the identity sent in Welcomes. Incoming handshakes wait until the first call.
     pub fn set_identity(&mut self, identity: Identity) {
         self.identity = Some(identity);
@@ -128,6 +75,21 @@ impl Net {
         }
     }
 
+    /// Closes a connection that has sent no valid frame. If it speaks HTTP, the mix-up of the ports is explained.
+    pub(super) fn reject_bytes(&mut self, conn: ConnId, error: &FrameError, events: &mut Vec<NetEvent>) {
+        let Some(found) = lookup(&mut self.conns, conn) else { return };
+        let is_request = HTTP_METHODS.iter().any(|method| found.begins_with(method));
+        if matches!(found.phase, Phase::AwaitsWelcome { .. }) && found.begins_with(b"HTTP") {
+            self.lose(conn, ANSWERS_IN_HTTP.to_owned(), events);
+        } else if matches!(found.phase, Phase::AwaitsHello) && is_request {
+            let response = Response::new(400, "text/plain; charset=utf-8", SPEAKS_NO_HTTP);
+            Response { closes: true, ..response }.write(&mut found.writer);
+            self.reject(conn, &"an HTTP request came to the port of --listen, not to that of --http");
+        } else {
+            self.reject_and_tell(conn, error, events);
+        }
+    }
+
     fn answer_hello(&mut self, conn: ConnId, hello: Hello, request: RequestId, events: &mut Vec<NetEvent>) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         let Some(identity) = self.identity else {
@@ -175,7 +137,7 @@ impl Net {
     /// Checks the result of a connect after a readiness event, which may be spurious.
     pub(super) fn finish_connect(&mut self, conn: ConnId, events: &mut Vec<NetEvent>) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
-        let Phase::Connecting { hello, .. } = found.phase else { return };
+        let Phase::Connecting { hello } = found.phase else { return };
         match connect_outcome(&found.socket) {
             Ok(true) => {
                 let hello = Hello { sent_us: clock::mono().0, ..hello };
@@ -185,29 +147,10 @@ impl Net {
                 events.push(NetEvent::Connected { conn });
             }
             Ok(false) => {}
-            Err(error) => self.connect_next(conn, &error, events),
-        }
-    }
-
-    /// Goes on to the next address of the name that was dialed.
-    fn connect_next(&mut self, conn: ConnId, error: &io::Error, events: &mut Vec<NetEvent>) {
-        let Some(found) = lookup(&mut self.conns, conn) else { return };
-        let Phase::Connecting { others, .. } = &mut found.phase else { return };
-        let failed = format!("cannot connect to {}: {error}", found.peer);
-        let outcome = if others.is_empty() { Err(failed) } else { connect_first(others) };
-        let outcome = outcome.and_then(|(mut socket, peer)| {
-            super::socket::tune(&socket, true);
-            let interest = Interest::READABLE | Interest::WRITABLE;
-            // Replacing the old socket closes it, which deregisters it.
-            self.poll
-                .registry()
-                .register(&mut socket, token(conn), interest)
-                .map_err(|error| format!("cannot connect to {peer}: {error}"))?;
-            (found.socket, found.peer, found.is_ending) = (socket, peer, false);
-            Ok(())
-        });
-        if let Err(why) = outcome {
-            self.lose(conn, why, events);
+            Err(error) => {
+                let why = format!("cannot connect to {}: {error}", found.peer);
+                self.lose(conn, why, events);
+            }
         }
     }
 
@@ -222,9 +165,8 @@ impl Net {
                 continue;
             }
             let seconds = self.hello_timeout.as_secs_f32();
-            if let Some(addr) = self.give_up_name(conn) {
-                let why = format!("the address of {addr} was not found within {seconds} s");
-                events.push(NetEvent::Closed { conn, why });
+            if let Some(race) = self.cancel_race(conn) {
+                events.push(NetEvent::Closed { conn, why: race.timeout(seconds) });
             } else if self.find(conn).is_some_and(Conn::is_known) {
                 self.lose(conn, format!("no answer within {seconds} s"), events);
             } else {
@@ -232,24 +174,6 @@ impl Net {
             }
         }
     }
-}
-
-/// Creates a connection to the first address that does not fail immediately.
-fn dialed(mut others: VecDeque<SocketAddr>, hello: Hello) -> Result<Conn, String> {
-    let (socket, peer) = connect_first(&mut others)?;
-    Ok(Conn::new(socket, peer, Phase::Connecting { hello, others }))
-}
-
-/// Starts connecting to the first address that does not fail immediately.
-pub(super) fn connect_first(addrs: &mut VecDeque<SocketAddr>) -> Result<(TcpStream, SocketAddr), String> {
-    let mut failed = "no address is left to try".to_owned();
-    while let Some(peer) = addrs.pop_front() {
-        match TcpStream::connect(peer) {
-            Ok(socket) => return Ok((socket, peer)),
-            Err(error) => failed = format!("cannot connect to {peer}: {error}"),
-        }
-    }
-    Err(failed)
 }
 
 /// Whether a connect is complete; `Ok(false)` when it is still under way.

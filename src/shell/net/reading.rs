@@ -55,7 +55,7 @@ impl Net {
                 Step::Large if self.admit(conn) => {}
                 Step::Large | Step::Idle => return,
                 Step::Spent => return self.mark_ready(conn),
-                Step::Bad(error) => return self.reject_and_tell(conn, &error, events),
+                Step::Bad(error) => return self.reject_bytes(conn, &error, events),
                 Step::Gone(why) => return self.lose(conn, why, events),
             }
         }

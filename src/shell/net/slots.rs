@@ -41,8 +41,9 @@ impl Net {
     }
 
     /// Puts a connection into its reserved slot.
-    pub(super) fn install(&mut self, id: ConnId, mut conn: Conn) -> io::Result<()> {
-        socket::tune(&conn.socket, conn.is_dialed);
+    fn install(&mut self, id: ConnId, mut conn: Conn) -> io::Result<()> {
+        let dialer = if let Phase::Connecting { hello } = &conn.phase { Some(hello.role) } else { None };
+        socket::tune(&conn.socket, dialer);
         // A dialed socket becomes writable once connected.
         conn.awaits_writable = conn.is_dialed;
         let interest = conn.interest();

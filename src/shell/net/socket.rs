@@ -1,5 +1,6 @@
 //! Socket options and address resolution.
 
+use crate::wire::hello::Role;
 use mio::net::TcpStream;
 use socket2::{SockRef, TcpKeepalive};
 use std::collections::VecDeque;
@@ -7,7 +8,11 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 
-/// `TCP_USER_TIMEOUT` of dialed connections: how long request bytes may stay unacknowledged.
+/// `TCP_USER_TIMEOUT` of a node's links to its peers and the manager: how long sent bytes may stay unacknowledged. By
+/// then the peer counts as down. Only a new connection gets through a firewall that has forgotten the old one, and it
+/// does not wait out TCP's backoff either.
+const UNTAKEN_LINK_MAX: Duration = Duration::from_secs(3);
+/// `TCP_USER_TIMEOUT` of a client's connections. Longer, because a busy node leaves requests in their sockets.
 const UNTAKEN_QUESTION_MAX: Duration = Duration::from_secs(10);
 /// `TCP_USER_TIMEOUT` of accepted connections. It also runs while a live reader's window is full, so it exceeds the
 /// minute per MiB after which we close a slow reader ourselves.
@@ -18,8 +23,13 @@ const KEEPALIVE_AFTER: Duration = Duration::from_secs(10);
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(5);
 
 /// Sets `TCP_NODELAY` and the timeouts that detect a vanished peer. Failures are harmless and only logged.
-pub(super) fn tune(socket: &TcpStream, is_dialed: bool) {
-    let untaken_max = if is_dialed { UNTAKEN_QUESTION_MAX } else { UNTAKEN_ANSWER_MAX };
+/// `dialer` is our role if we have dialed.
+pub(super) fn tune(socket: &TcpStream, dialer: Option<Role>) {
+    let untaken_max = match dialer {
+        Some(Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_)) => UNTAKEN_LINK_MAX,
+        Some(Role::Client(_)) => UNTAKEN_QUESTION_MAX,
+        None => UNTAKEN_ANSWER_MAX,
+    };
     let socket = SockRef::from(socket);
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_AFTER).with_interval(KEEPALIVE_EVERY);
     let outcome = socket.set_tcp_nodelay(true).and_then(|()| socket.set_tcp_keepalive(&keepalive));

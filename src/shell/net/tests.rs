@@ -1,5 +1,8 @@
 //! Real sockets on loopback. Ports come from the kernel; waits are for conditions.
 
+mod crowds;
+mod names;
+
 use super::*;
 use crate::gateway::http::{Fault, Response};
 use crate::limits::{
@@ -12,7 +15,6 @@ use crate::wire::hello::{Hello, Opening, RefusalCause, Refused, Role, Server, We
 use bytes::Bytes;
 use std::io::{Read, Write};
 use std::net::TcpStream as Plain;
-use std::sync::{Mutex, OnceLock};
 
 const CLUSTER: ClusterId = ClusterId(7);
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -296,7 +298,7 @@ fn answers_to_our_own_requests_are_read_however_much_we_have_queued() {
 fn garbage_on_the_port_closes_that_connection_alone() {
     let (mut server, addr) = Side::listener();
     let mut socket = Plain::connect(addr).unwrap();
-    socket.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+    socket.write_all(b"SSH-2.0-OpenSSH_9.2p1 Debian\r\n").unwrap();
     assert!(read_to_end(&mut server, &mut socket).is_empty());
     assert_untouched(&server);
 }
@@ -371,7 +373,11 @@ fn who_speaks_another_protocol_is_let_go_at_its_first_words() {
     server.net.hello_timeout = PATIENCE * 10;
     let mut browser = Plain::connect(addr).unwrap();
     browser.write_all(b"GET / HTTP/1.0\r\n\r\n").unwrap();
-    assert!(read_to_end(&mut server, &mut browser).is_empty());
+    let answer = String::from_utf8(read_to_end(&mut server, &mut browser)).unwrap();
+    assert!(answer.starts_with("HTTP/1.1 400 ") && answer.contains("--http"), "{answer}");
+    let mut redis = Plain::connect(addr).unwrap();
+    redis.write_all(b"PING\r\n").unwrap();
+    assert!(read_to_end(&mut server, &mut redis).is_empty());
     assert_untouched(&server);
 }
 
@@ -506,107 +512,6 @@ fn what_was_queued_before_a_close_still_arrives() {
         client.frames().len() == 1 && client.closed().len() == 1
     });
     assert!(server.closed().is_empty());
-}
-
-#[test]
-fn a_dial_that_fails_is_told_once_and_another_address_of_the_name_is_tried() {
-    let mut client = Side::new();
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let refused = client.net.dial(&free.to_string(), client_hello());
-    let nonsense = client.net.dial("no port here", client_hello());
-    let forgotten = client.net.dial("nor here", client_hello());
-    client.net.close(forgotten);
-    let start = Instant::now();
-    while client.closed().len() < 2 {
-        assert!(start.elapsed() < PATIENCE);
-        client.turn();
-    }
-    let told: Vec<_> = client.closed().iter().map(|(conn, _)| *conn).collect();
-    assert!(told.contains(&refused) && told.contains(&nonsense) && told.len() == 2);
-
-    let (mut server, addr) = Side::listener();
-    let mut others = VecDeque::from([free, addr]);
-    let (socket, peer) = opening::connect_first(&mut others).unwrap();
-    let conn = Conn::new(socket, peer, Phase::Connecting { hello: client_hello(), others });
-    client.net.add(conn).unwrap();
-    until(&mut server, &mut client, "the second address answers", |_, client| client.opened().len() == 1);
-}
-
-#[test]
-fn a_name_that_nobody_answers_for_holds_up_nothing_and_is_dialed_where_it_was_last() {
-    /// Lookups hang while this is held.
-    static SILENCE: Mutex<()> = Mutex::new(());
-    static ADDR: OnceLock<SocketAddr> = OnceLock::new();
-    let (mut server, addr) = Side::listener();
-    ADDR.set(addr).unwrap();
-    let mut client = Side::new();
-    client.net.names.resolve = |name| {
-        let _answers = SILENCE.lock().unwrap();
-        assert_eq!(name, "n1:7401");
-        Ok(VecDeque::from([*ADDR.get().unwrap()]))
-    };
-
-    let silence = SILENCE.lock().unwrap();
-    let named = client.net.dial("n1:7401", client_hello());
-    let given_up = client.net.dial("n1:7401", client_hello());
-    let numeric = client.net.dial(&addr.to_string(), client_hello());
-    until(&mut server, &mut client, "the loop goes on", |_, client| client.opened() == [numeric]);
-    client.net.close(given_up);
-    drop(silence);
-    until(&mut server, &mut client, "the name is found", |_, client| client.opened() == [numeric, named]);
-
-    let _silence = SILENCE.lock().unwrap();
-    let again = client.net.dial("n1:7401", client_hello());
-    until(&mut server, &mut client, "it is dialed again", |_, client| client.opened().contains(&again));
-    assert!(client.closed().is_empty());
-}
-
-#[test]
-fn a_name_that_is_not_found_in_time_ends_the_dial() {
-    let mut client = Side::new();
-    client.net.hello_timeout = Duration::from_millis(50);
-    client.net.names.resolve = |_| {
-        std::thread::park();
-        Err(ErrorKind::NotFound.into())
-    };
-    let dialed = client.net.dial("n1:7401", client_hello());
-    let start = Instant::now();
-    while client.closed().is_empty() {
-        assert!(start.elapsed() < PATIENCE);
-        client.turn();
-    }
-    assert_eq!(client.closed()[0].0, dialed);
-    assert!(client.closed()[0].1.contains("n1:7401"));
-    assert!(client.net.conns.is_empty());
-}
-
-#[test]
-fn a_name_is_reached_at_its_last_address_although_the_others_say_nothing() {
-    static ADDRS: OnceLock<[SocketAddr; 3]> = OnceLock::new();
-    let (mut server, addr) = Side::listener();
-    // The accept queue holds one connection. Later dials get no response.
-    let full = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
-    full.bind(&"127.0.0.1:0".parse::<SocketAddr>().unwrap().into()).unwrap();
-    full.listen(0).unwrap();
-    let silent = full.local_addr().unwrap().as_socket().unwrap();
-    let _first = Plain::connect(silent).unwrap();
-    let mute = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    ADDRS.set([silent, mute.local_addr().unwrap(), addr]).unwrap();
-    let mut client = Side::new();
-    client.net.names.resolve = |_| Ok(VecDeque::from(*ADDRS.get().unwrap()));
-    // The first dial times out; the caller abandons the second.
-    client.net.hello_timeout = Duration::from_millis(100);
-    client.net.dial("n1:7401", client_hello());
-    until(&mut server, &mut client, "the first dial ends", |_, client| client.closed().len() == 1);
-    assert!(client.closed()[0].1.contains("no answer"), "{:?}", client.closed());
-    client.net.hello_timeout = PATIENCE;
-    let second = client.net.dial("n1:7401", client_hello());
-    until(&mut server, &mut client, "the second is connected", |_, client| {
-        client.seen.iter().any(|event| matches!(event, NetEvent::Connected { .. }))
-    });
-    client.net.close(second);
-    let third = client.net.dial("n1:7401", client_hello());
-    until(&mut server, &mut client, "the third is welcomed", |_, client| client.opened() == [third]);
 }
 
 #[test]

@@ -1,20 +1,32 @@
 //! Writes what is queued on connections.
+//!
+//! Copying a large value into a socket takes as long as hundreds of small requests. So clients with large replies share
+//! a budget per turn, in the order in which they began to wait. Small replies and links to peers never wait for them.
 
 use super::conn::{Conn, Phase};
 use super::{Net, lookup, token};
+use crate::limits::LARGE_WRITE_BYTES_PER_TURN;
 use crate::types::ConnId;
 use std::io;
 
 impl Net {
-    /// Writes queued bytes, with one write per socket.
+    /// Writes queued bytes, with one write per socket. Large replies beyond the budget wait for the next call.
     pub fn flush(&mut self) {
         let mut dirty = std::mem::take(&mut self.dirty);
-        for conn in dirty.drain(..) {
-            if let Some(found) = lookup(&mut self.conns, conn) {
-                found.is_dirty = false;
-                self.write(conn);
+        let mut large_bytes = 0;
+        dirty.retain(|&conn| {
+            let Some(found) = lookup(&mut self.conns, conn) else { return false };
+            let (is_large, sent_bytes) = (found.has_large_write(), self.sent_bytes);
+            if is_large && large_bytes >= LARGE_WRITE_BYTES_PER_TURN as u64 {
+                self.weigh_unread(conn, 0);
+                return true;
             }
-        }
+            found.is_dirty = false;
+            self.write(conn);
+            large_bytes += if is_large { self.sent_bytes - sent_bytes } else { 0 };
+            false
+        });
+        self.has_put_off_writes = !dirty.is_empty();
         dirty.append(&mut self.dirty);
         self.dirty = dirty;
         self.make_room();

@@ -5,20 +5,15 @@
 //! address.
 
 use crate::engine::FileName;
-use crate::limits::HELLO_BODY_BYTES_MAX;
 use crate::node::identity::Identity;
+use crate::shell::net::{Net, NetEvent};
 use crate::shell::random;
-use crate::types::{ClientId, ClusterId, Incarnation, RequestId};
-use crate::wire::Message;
-use crate::wire::codec::Writer;
+use crate::types::{ClientId, ClusterId, Incarnation};
 use crate::wire::decode_table;
-use crate::wire::frame::{Decoder, write_frame};
-use crate::wire::hello::{Hello, Opening, Role, Server, Welcome};
+use crate::wire::hello::{Hello, Role, Server, Welcome};
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Timeout for the probe's connect, and again for its handshake. TCP retransmits after a second, and one lost packet
 /// must not make the other process look dead.
@@ -84,23 +79,22 @@ fn in_use(dir: &Path, first: &str) -> String {
 
 /// Performs a handshake with `addr`. Returns `None` on failure or timeout.
 fn ask(addr: &str) -> Option<Welcome> {
-    let addr = addr.to_socket_addrs().ok()?.next()?;
-    let mut stream = TcpStream::connect_timeout(&addr, ANSWER_WITHIN).ok()?;
-    stream.set_read_timeout(Some(ANSWER_WITHIN)).ok()?;
-    let hello = Hello::new(Role::Client(ClientId(random::id().ok()?)), ClusterId(0), Incarnation(0));
-    let mut out = Writer::default();
-    write_frame(&mut out, RequestId(0), &Opening::Hello(hello));
-    stream.write_all(&out.into_bytes()).ok()?;
-    let mut decoder = Decoder::default();
-    let mut buffer = [0; 1024];
+    let (mut net, mut events) = (Net::new().ok()?, Vec::new());
+    net.dial(addr, Hello::new(Role::Client(ClientId(random::id().ok()?)), ClusterId(0), Incarnation(0)));
+    let mut until = Instant::now() + ANSWER_WITHIN;
     loop {
-        let count = stream.read(&mut buffer).ok().filter(|&count| count > 0)?;
-        decoder.extend(&buffer[..count]);
-        if let Some(frame) = decoder.next_frame(HELLO_BODY_BYTES_MAX).ok()? {
-            return match Opening::decode(frame.kind, frame.body).ok()? {
-                Opening::Welcome(welcome) => Some(welcome),
-                Opening::Hello(_) | Opening::Refused(_) => None,
-            };
+        net.poll(Some(until.checked_duration_since(Instant::now())?), &mut events).ok()?;
+        net.flush();
+        for event in events.drain(..) {
+            match event {
+                NetEvent::Connected { .. } => until = Instant::now() + ANSWER_WITHIN,
+                NetEvent::Welcomed { welcome, .. } => return Some(welcome),
+                NetEvent::Closed { .. } => return None,
+                NetEvent::Opened { .. }
+                | NetEvent::Frame { .. }
+                | NetEvent::Asked { .. }
+                | NetEvent::Woken => {}
+            }
         }
     }
 }

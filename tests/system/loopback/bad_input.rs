@@ -93,7 +93,7 @@ fn what_is_no_request_closes_its_connection_with_one_log_line_on_every_port() {
         for (dial, bytes, _) in &cases {
             is_closed_after(dial(server), bytes);
         }
-        is_closed_after(server.connect(), b"GET / HTTP/1.0\r\n\r\n");
+        is_closed_after(server.connect(), b"PING\r\n");
         assert_eq!(server.process().logged.with(" closed: ").len(), before);
         assert!(server.process().runs());
     }

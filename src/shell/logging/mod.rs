@@ -1,0 +1,143 @@
+//! What a server prints: its log on standard error, and its status lines on standard output.
+//!
+//! A write to a pipe or a terminal waits for its reader, and the event loop must not. So each stream has a bounded
+//! [`queue`] and a thread that writes it. Lines that repeat are thinned out first, by [`repeats`].
+
+mod queue;
+mod repeats;
+
+use super::console::say;
+use crate::limits::{LOG_DRAIN_WITHIN, LOG_QUEUE_BYTES_MAX};
+use env_logger::{Builder, Env, Target, WriteStyle};
+use log::{LevelFilter, Log, Metadata, Record};
+use queue::Queue;
+use repeats::{Repeats, Summary};
+use std::fmt::Display;
+use std::io::{self, IsTerminal};
+use std::process::ExitCode;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Instant;
+
+static LOGGER: OnceLock<Logger> = OnceLock::new();
+
+struct Logger {
+    /// Filters and formats records, and appends them to `stderr`.
+    formatter: env_logger::Logger,
+    repeats: Mutex<Repeats>,
+    stderr: Queue,
+    stdout: Queue,
+}
+
+/// Starts logging, from level info unless `RUST_LOG` says otherwise.
+pub(super) fn start() -> Result<(), String> {
+    let failed = |error| format!("cannot start the threads that print: {error}");
+    let stderr = Queue::start("stderr", io::stderr(), LOG_QUEUE_BYTES_MAX, tell_dropped).map_err(failed)?;
+    let stdout = Queue::start("stdout", io::stdout(), LOG_QUEUE_BYTES_MAX, |_| {}).map_err(failed)?;
+    let formatter = Builder::new()
+        .write_style(if has_colours() { WriteStyle::Always } else { WriteStyle::Never })
+        .parse_env(Env::default().default_filter_or("info"))
+        .target(Target::Pipe(Box::new(stderr.clone())))
+        .build();
+    let logger = LOGGER.get_or_init(|| Logger { formatter, repeats: Mutex::default(), stderr, stdout });
+    log::set_logger(logger).map_err(|error| format!("cannot start logging: {error}"))?;
+    log::set_max_level(logger.formatter.filter());
+    // A panic aborts the process, and the last lines may explain it.
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        logger.drain();
+        report(panic);
+    }));
+    Ok(())
+}
+
+/// Prints a status line on standard output.
+pub(super) fn announce(line: &dyn Display) {
+    if let Some(logger) = LOGGER.get() {
+        logger.stdout.push(format!("{line}\n").as_bytes());
+    }
+}
+
+/// Logs the counts of repeated lines that are due. The event loop calls this every few seconds.
+pub(super) fn sum_up_repeats() {
+    if let Some(logger) = LOGGER.get() {
+        let due = logger.repeats().take_due(Instant::now());
+        logger.sum_up(due);
+    }
+}
+
+/// Log lines that were lost since the start, because standard error took them too slowly or not at all.
+pub(super) fn dropped_lines() -> u64 {
+    LOGGER.get().map_or(0, |logger| logger.stderr.dropped())
+}
+
+/// Prints the error, if any, and what is still queued. Returns the exit code.
+pub(super) fn exit(name: &str, outcome: Result<(), String>) -> ExitCode {
+    let error = outcome.err().map(|text| format!("{name}: {text}"));
+    match LOGGER.get() {
+        Some(logger) => {
+            let rest = logger.repeats().take_all();
+            logger.sum_up(rest);
+            error.iter().for_each(|line| logger.stderr.push_last(format!("{line}\n").as_bytes()));
+            logger.drain();
+        }
+        None => error.iter().for_each(say),
+    }
+    if error.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+}
+
+fn tell_dropped(lines: u64) {
+    log::warn!("{lines} log lines were dropped: standard error was not read, or could not be written");
+}
+
+/// `env_logger` cannot see the terminal behind the queue.
+fn has_colours() -> bool {
+    let is_refused = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+    io::stderr().is_terminal() && !is_refused && std::env::var_os("TERM").is_some_and(|term| term != "dumb")
+}
+
+impl Logger {
+    fn repeats(&self) -> MutexGuard<'_, Repeats> {
+        self.repeats.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn sum_up(&self, summaries: Vec<Summary>) {
+        for Summary { level, target, text, count } in summaries {
+            self.formatter.log(
+                &Record::builder()
+                    .level(level)
+                    .target(&target)
+                    .args(format_args!("{text} (the last of {count} such lines that were not shown)"))
+                    .build(),
+            );
+        }
+    }
+
+    fn drain(&self) {
+        let until = Instant::now() + LOG_DRAIN_WITHIN;
+        self.stdout.wait_until_empty(until);
+        self.stderr.wait_until_empty(until);
+    }
+}
+
+impl Log for Logger {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        self.formatter.enabled(metadata)
+    }
+
+    fn log(&self, record: &Record<'_>) {
+        if !self.formatter.matches(record) {
+            return;
+        }
+        // A debug log shows everything.
+        if self.formatter.filter() >= LevelFilter::Debug || {
+            let text = record.args().to_string();
+            self.repeats().admit(Instant::now(), record.level(), record.target(), text)
+        } {
+            self.formatter.log(record);
+        }
+    }
+
+    fn flush(&self) {
+        self.drain();
+    }
+}
