@@ -118,6 +118,7 @@ fn table() -> Table {
 fn open(id: usize) -> (Node, (SimDisk, LogWriter)) {
     let options = Options {
         addr: format!("node{id}"),
+        client_addr: None,
         zone: String::new(),
         weight: 100,
         manual: false,

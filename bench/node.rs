@@ -184,6 +184,7 @@ impl Cluster {
     fn new() -> Self {
         let options = |id: usize| Options {
             addr: format!("node{id}"),
+            client_addr: None,
             zone: String::new(),
             weight: 100,
             manual: false,

@@ -472,6 +472,9 @@ pub const CLIENT_BYTES_MAX: usize = 64 << 20;
 /// How long a client waits for a reply or a welcome before it suspects the server, in milliseconds. More than
 /// twice [`FORWARD_HOP_MS`], so that a forwarder can try two coordinators.
 pub const CLIENT_HOP_MS: u64 = 1000;
+/// The longest round trip that is served, in milliseconds, between nodes and from a client to them. It leaves a
+/// quarter of [`FORWARD_HOP_MS`] for the work, and a client's connect and handshake within [`CLIENT_HOP_MS`].
+pub const ROUND_TRIP_MS_MAX: u64 = 300;
 /// How long a client waits for a welcome before it also dials another server, in milliseconds: two long-distance
 /// round trips without packet loss. A client waits a third of its call timeout if that is less.
 pub const CLIENT_HEDGE_MS: u64 = 300;

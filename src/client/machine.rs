@@ -25,7 +25,7 @@ mod strong;
 mod tests;
 mod time;
 
-use super::error::{Error, ErrorKind, Intent};
+use super::error::{CHECK_ADDRESS, Error, ErrorKind, Intent};
 use super::io::{Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, Target};
 use crate::clock::HybridClock;
 use crate::limits::{CLIENT_BYTES_MAX, CLIENT_CALLS_MAX, CLIENT_HOP_MS, REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
@@ -257,7 +257,13 @@ impl Client {
                 self.park(id, row);
                 continue;
             };
-            if matches!((&row.job, by), (Job::Ask { to: Target::Manager, .. }, Server::Node(_))) {
+            let is_wrong_kind = match by {
+                Server::Node(_) => matches!(row.job, Job::Ask { to: Target::Manager, .. }),
+                Server::Manager => {
+                    row.terms().is_some() && !direct && !self.route.contacts().contains(&server)
+                }
+            };
+            if is_wrong_kind {
                 row.phase = Phase::Placing;
                 self.place(now, id, row, out);
             } else {
@@ -272,11 +278,9 @@ impl Client {
         }
     }
 
-    fn connected(&mut self, server: ServerId) {
-        if let Some(Link::Dialing { connected, .. }) =
-            self.servers.peer_mut(server).map(|peer| &mut peer.link)
-        {
-            *connected = true;
+    fn connected(&mut self, now: Now, server: ServerId) {
+        if let Some(peer) = self.servers.peer_mut(server) {
+            peer.connected(now);
         }
     }
 
@@ -482,10 +486,21 @@ impl Client {
             self.names.free(write.op);
         }
         match row.owner {
-            Owner::Caller(call) => out.push(Output::Done { call, outcome }),
+            Owner::Caller(call) => {
+                out.push(Output::Done { call, outcome: outcome.map_err(|error| self.with_distance(error)) });
+            }
             Owner::Contacts => self.contacts_told(now, outcome, out),
             Owner::Table => self.table_told(now, outcome, out),
         }
+    }
+
+    /// Names the distance of a server as the likely cause, if no server has given one.
+    fn with_distance(&self, mut error: Error) -> Error {
+        let is_silence = matches!(error.kind, ErrorKind::Timeout | ErrorKind::Unknown | ErrorKind::Failed);
+        if let Some(distance) = self.servers.distance().filter(|_| is_silence && error.reason.is_none()) {
+            error.text = format!("{}; {distance}", error.text.trim_end_matches(CHECK_ADDRESS));
+        }
+        error
     }
 
     /// Forgets a row's requests, so that late replies to them are ignored.
@@ -530,7 +545,7 @@ impl Machine for Client {
                 self.welcomed(now, server, (by, cluster_id), out);
             }
             Input::Reply { server, request, message } => self.reply(now, server, request, message, out),
-            Input::Connected { server } => self.connected(server),
+            Input::Connected { server } => self.connected(now, server),
             Input::Closed { server, why } => self.closed(now, server, &why, out),
             Input::Tick => self.tick(now, out),
         }

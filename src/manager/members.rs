@@ -215,6 +215,11 @@ impl Manager {
                     if new {
                         self.plan_at = Some(now.mono.after_ms(PLAN_SETTLE_MS));
                     }
+                    match &join.client_addr {
+                        Some(addr) => next.client_addrs.insert(node, addr.clone()),
+                        None => next.client_addrs.remove(&node),
+                    };
+                    self.warn_of_shared_address(now.mono, next, node);
                     tell.extend(self.meet(now, conn, node, &join));
                     let cluster_id = next.cluster_id;
                     tell.push(Output::Node { conn, message: ManagerToNode::Joined { node, cluster_id } });
@@ -227,6 +232,21 @@ impl Manager {
             }
         }
         joined
+    }
+
+    /// Logs it if a node that joins advertises the address of one that is up.
+    fn warn_of_shared_address(&self, now: Instant, table: &Table, node: NodeId) {
+        let addrs = |id| {
+            table.members.get(&id).map(|member| &member.addr).into_iter().chain(table.client_addrs.get(&id))
+        };
+        for (other, _) in table.present().filter(|&(id, _)| id != node && self.members.is_up(id, now)) {
+            if let Some(addr) = addrs(node).find(|addr| addrs(other).any(|theirs| theirs == *addr)) {
+                log::warn!(
+                    "nodes {other} and {node} both advertise {addr}, where only one of them can be reached: give each \
+                     its own address with --advertise or --advertise-clients"
+                );
+            }
+        }
     }
 
     /// Registers a node's connection. If an earlier process with the same directory did not answer (see `rivals`),

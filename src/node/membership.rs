@@ -35,6 +35,7 @@ impl Node {
             incarnation: identity.incarnation,
             starts: identity.starts,
             addr: options.addr.clone(),
+            client_addr: options.client_addr.clone(),
             zone: options.zone.clone(),
             weight: options.weight,
             epoch: self.env.base.view.epoch(),

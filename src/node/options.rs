@@ -5,8 +5,10 @@ use crate::mutant::Planted;
 /// How a node is started.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Where peers and clients reach it, `HOST:PORT`.
+    /// Where peers reach it, `HOST:PORT`.
     pub addr: String,
+    /// Where clients reach it, if not at `addr`.
+    pub client_addr: Option<String>,
     /// Failure domain; empty if none was given.
     pub zone: String,
     /// Share of the data relative to other members; 100 by default.

@@ -211,6 +211,7 @@ pub(super) fn introduced() -> PeerReply {
 pub(super) fn options(addr: &str) -> Options {
     Options {
         addr: addr.to_owned(),
+        client_addr: None,
         zone: String::new(),
         weight: 100,
         manual: false,

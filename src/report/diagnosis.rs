@@ -23,6 +23,8 @@ pub(crate) fn diagnose(survey: &Survey) -> Vec<Finding> {
     if matches!(&survey.manager, Some(Ok(status)) if status.held_up) {
         findings.push(Finding::ManagerFull);
     }
+    // The manager sees all nodes up, since they dial it.
+    findings.extend(shared_addresses(survey.manager.iter().flatten().next().unwrap_or(&survey.status)));
     let sights: Vec<Sight> = survey.status.nodes.iter().map(|node| sight(survey, node.node)).collect();
     let up: BTreeSet<NodeId> = sights.iter().filter(|sight| sight.is_up()).map(|sight| sight.node).collect();
     let given_up: BTreeMap<NodeId, u16> = given_up(&survey.status).collect();
@@ -53,6 +55,7 @@ fn in_doubt(survey: &Survey) -> Option<Finding> {
 pub(crate) fn diagnose_status(status: &ClusterStatus, table: Option<&Table>) -> Vec<Finding> {
     let mut findings = Vec::from_iter(not_serving(status, table));
     findings.extend(no_majority(status, table));
+    findings.extend(shared_addresses(status));
     findings.extend(given_up(status).map(|(node, sectors)| Finding::GivenUp { node, sectors }));
     for row in &status.nodes {
         let (node, room) = (row.node, row.vitals.room);
@@ -94,6 +97,15 @@ fn no_quorum(status: &ClusterStatus, table: &Table) -> Option<Finding> {
 fn no_majority(status: &ClusterStatus, table: Option<&Table>) -> Option<Finding> {
     let sectors = without_majority(status, table?);
     (sectors > 0).then_some(Finding::NoMajority { sectors })
+}
+
+fn shared_addresses(status: &ClusterStatus) -> impl Iterator<Item = Finding> {
+    let mut by_addr: BTreeMap<&str, BTreeSet<NodeId>> = BTreeMap::new();
+    for row in status.nodes.iter().filter(|row| row.health.is_up()) {
+        by_addr.entry(&row.addr).or_default().insert(row.node);
+    }
+    let shared = by_addr.into_iter().filter(|(_, nodes)| nodes.len() > 1);
+    shared.map(|(addr, nodes)| Finding::SharedAddress { addr: addr.to_owned(), nodes })
 }
 
 fn sight(survey: &Survey, node: NodeId) -> Sight {

@@ -26,6 +26,8 @@ pub(crate) enum Finding {
     ManagerFull,
     /// At least one observer cannot reach a node.
     Node(Sight),
+    /// Nodes that are up advertise the same address.
+    SharedAddress { addr: String, nodes: BTreeSet<NodeId> },
     /// A node was evicted, and its copies of `sectors` sectors remain to be rebuilt.
     GivenUp { node: NodeId, sectors: u16 },
     /// Sectors with some copies, but not all, on nodes that are up.
@@ -155,6 +157,7 @@ impl Finding {
             Finding::NoManager { .. } => "manager",
             Finding::ManagerFull => "manager_disk",
             Finding::Node(_) => "node",
+            Finding::SharedAddress { .. } => "shared_address",
             Finding::GivenUp { .. } => "given_up",
             Finding::Short { .. } => "short",
             Finding::Lost { .. } => "lost",
@@ -184,6 +187,7 @@ impl Finding {
             | Finding::NoMajority { .. }
             | Finding::NoManager { .. }
             | Finding::ManagerFull
+            | Finding::SharedAddress { .. }
             | Finding::Short { .. }
             | Finding::Lost { .. }
             | Finding::InDoubt { .. } => None,
@@ -208,6 +212,7 @@ impl Finding {
             | Finding::NoManager { .. }
             | Finding::ManagerFull
             | Finding::Node(_)
+            | Finding::SharedAddress { .. }
             | Finding::NoRoom { .. } => None,
         }
     }
@@ -236,6 +241,12 @@ impl Finding {
             Finding::NoManager { why } => format!("the manager does not answer ({why})"),
             Finding::ManagerFull => "the manager can change nothing: its disk is full".to_owned(),
             Finding::Node(sight) => sight.text(),
+            Finding::SharedAddress { addr, nodes } => {
+                format!(
+                    "{} advertise the same address, {addr}: only one of them is reached there",
+                    names(nodes)
+                )
+            }
             Finding::GivenUp { node, sectors } => {
                 format!("node {node} is given up as dead: its copies of {sectors} sectors are being rebuilt")
             }
@@ -318,6 +329,10 @@ impl Finding {
                 "Free some space on the manager's disk: pending changes are then applied. Reads and writes go on."
             }
             Finding::Node(sight) => sight.advice(),
+            Finding::SharedAddress { .. } => {
+                "Nodes with the same address: restart each with one of its own that the other machines reach, with \
+                 --advertise (and --advertise-clients, if it is given)."
+            }
             Finding::GivenUp { .. } => {
                 "The copies of a node that was given up are rebuilt automatically: 'gtstore cluster transfers' shows \
                  the progress."

@@ -20,6 +20,8 @@ pub struct Changes {
     pub next_node: NodeId,
     /// New or changed members.
     pub members: Vec<(NodeId, Member)>,
+    /// The addresses for clients of those members that have one.
+    pub client_addrs: BTreeMap<NodeId, String>,
     /// New or changed keyspaces.
     pub keyspaces: Vec<(KeyspaceId, Keyspace)>,
     /// Sectors whose owners have changed.
@@ -35,6 +37,8 @@ impl Changes {
         let mut next = table.clone();
         (next.epoch, next.next_node) = (self.epoch, self.next_node);
         next.members.extend(self.members.iter().cloned());
+        next.client_addrs.retain(|id, _| self.members.iter().all(|(changed, _)| changed != id));
+        next.client_addrs.extend(self.client_addrs.clone());
         next.keyspaces.extend(self.keyspaces.iter().cloned());
         next.staged.clone_from(&self.staged);
         for (id, sector) in &self.sectors {
@@ -66,7 +70,8 @@ impl Ages {
     #[must_use]
     pub fn following(mut self, old: &Table, new: &Table) -> Self {
         for (&id, member) in &new.members {
-            if old.members.get(&id) != Some(member) {
+            if old.members.get(&id) != Some(member) || old.client_addrs.get(&id) != new.client_addrs.get(&id)
+            {
                 self.members.insert(id, new.epoch);
             }
         }
@@ -84,7 +89,9 @@ impl Ages {
         if since < self.from {
             return None;
         }
-        let newer = |entry: &(&NodeId, &Member)| self.members.get(entry.0).is_some_and(|&at| at > since);
+        let is_newer = |id: &NodeId| self.members.get(id).is_some_and(|&at| at > since);
+        let members = table.members.iter().filter(|entry| is_newer(entry.0));
+        let client_addrs = table.client_addrs.iter().filter(|entry| is_newer(entry.0));
         let added =
             |entry: &(&KeyspaceId, &Keyspace)| self.keyspaces.get(entry.0).is_some_and(|&at| at > since);
         let sectors = (0..=u16::MAX).map(SectorId).zip(&table.sectors);
@@ -94,7 +101,8 @@ impl Ages {
             epoch: table.epoch,
             sum,
             next_node: table.next_node,
-            members: table.members.iter().filter(newer).map(|(&id, member)| (id, member.clone())).collect(),
+            members: members.map(|(&id, member)| (id, member.clone())).collect(),
+            client_addrs: client_addrs.map(|(&id, addr)| (id, addr.clone())).collect(),
             keyspaces: table.keyspaces.iter().filter(added).map(|(&id, entry)| (id, entry.clone())).collect(),
             sectors: moved.map(|(id, sector)| (id, sector.clone())).collect(),
             staged: table.staged.clone(),

@@ -67,7 +67,7 @@ pub enum MemberState {
 /// A node, as the table knows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Member {
-    /// Where peers and clients reach it, `HOST:PORT`.
+    /// Where peers reach it, `HOST:PORT`; clients too, unless it is in [`Table::client_addrs`].
     pub addr: String,
     /// The one data directory that may carry this id.
     pub disk_uuid: DiskUuid,
@@ -173,6 +173,8 @@ pub struct Table {
     pub next_node: NodeId,
     /// Every node that ever was a member, by id.
     pub members: BTreeMap<NodeId, Member>,
+    /// Where clients reach the members that name an address for them (`--advertise-clients`).
+    pub client_addrs: BTreeMap<NodeId, String>,
     /// Keyspaces by id; 0 is `default`.
     pub keyspaces: BTreeMap<KeyspaceId, Keyspace>,
     /// Q sectors, Q a power of two.
@@ -324,6 +326,7 @@ impl Table {
             members_min: u16::from(n),
             next_node: NodeId(1),
             members: BTreeMap::new(),
+            client_addrs: BTreeMap::new(),
             keyspaces: BTreeMap::from([(KeyspaceId(0), default)]),
             sectors: vec![Sector::default(); count],
             staged: Vec::new(),

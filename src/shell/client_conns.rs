@@ -15,6 +15,8 @@ use std::collections::BTreeMap;
 #[derive(Debug)]
 pub(super) struct ClientConns {
     id: ClientId,
+    /// Further bits for the `capabilities` of each Hello.
+    pub(super) capabilities: u64,
     conns: BTreeMap<ServerId, ConnId>,
     servers: BTreeMap<ConnId, ServerId>,
 }
@@ -22,7 +24,7 @@ pub(super) struct ClientConns {
 impl ClientConns {
     /// Creates an empty map for the client `id`.
     pub(super) fn new(id: ClientId) -> Self {
-        Self { id, conns: BTreeMap::new(), servers: BTreeMap::new() }
+        Self { id, capabilities: 0, conns: BTreeMap::new(), servers: BTreeMap::new() }
     }
 
     /// Translates a network event into a client input. Returns `None` for other connections.
@@ -55,7 +57,8 @@ impl ClientConns {
         match output {
             Output::Dial { server, addr, cluster_id } => {
                 let hello = Hello::new(Role::Client(self.id), cluster_id, Incarnation(0));
-                let conn = net.dial(&addr, hello);
+                let conn =
+                    net.dial(&addr, Hello { capabilities: hello.capabilities | self.capabilities, ..hello });
                 self.conns.insert(server, conn);
                 self.servers.insert(conn, server);
             }

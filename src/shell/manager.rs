@@ -165,7 +165,10 @@ struct Process {
 /// The kind of peer on an accepted connection.
 #[derive(Clone, Copy)]
 enum Asker {
-    Client,
+    /// `is_inside`: the gateway of a server.
+    Client {
+        is_inside: bool,
+    },
     Node,
 }
 
@@ -273,7 +276,7 @@ impl Process {
 
     fn opened(&mut self, conn: ConnId, hello: Hello) -> Option<Input> {
         match hello.role {
-            Role::Client(_) => self.conns.insert(conn, Asker::Client),
+            Role::Client(_) => self.conns.insert(conn, Asker::Client { is_inside: hello.is_inside() }),
             Role::Member(_) => self.conns.insert(conn, Asker::Node),
             Role::Peer(_) | Role::PeerBulk(_) => {
                 self.server.net.reject(conn, &"the manager has no links");
@@ -286,11 +289,8 @@ impl Process {
     fn frame(&mut self, conn: ConnId, frame: Frame) -> Option<Input> {
         let request = frame.request;
         let input = match self.conns.get(&conn)? {
-            Asker::Client => ClientRequest::decode(frame.kind, frame.body).map(|message| Input::Client {
-                conn,
-                request,
-                message,
-            }),
+            Asker::Client { .. } => ClientRequest::decode(frame.kind, frame.body)
+                .map(|message| Input::Client { conn, request, message }),
             Asker::Node => {
                 NodeToManager::decode(frame.kind, frame.body).map(|message| Input::Node { conn, message })
             }
@@ -334,8 +334,12 @@ impl Process {
         let net = &mut self.server.net;
         match &mut self.web {
             Some(web) if conn == gateway::OWN => web.told(net, now, request, message),
-            // A closed connection is not an error.
-            Some(_) | None => drop(net.send(conn, request, &message)),
+            Some(_) | None => {
+                let is_inside = matches!(self.conns.get(&conn), Some(Asker::Client { is_inside: true }));
+                let outer = message.for_clients(self.manager.table()).filter(|_| !is_inside);
+                // A closed connection is not an error.
+                net.send(conn, request, &outer.unwrap_or(message));
+            }
         }
     }
 }

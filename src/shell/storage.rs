@@ -110,7 +110,10 @@ struct Process {
 /// The kind of peer on an accepted connection.
 #[derive(Clone, Copy)]
 enum Asker {
-    Client,
+    /// `is_inside`: the gateway of another server.
+    Client {
+        is_inside: bool,
+    },
     Peer(NodeId),
 }
 
@@ -123,8 +126,8 @@ impl Process {
             program: NAME,
             holds_keys: true,
             seeds: settings.managers.clone(),
-            hosts: hosts.and(&addr),
             origins: settings.http.origins.clone(),
+            hosts: hosts.and(&addr).and(&settings.advertised_to_clients(bound)),
             compat: settings.http.compat.clone(),
             id,
         })?;
@@ -234,7 +237,7 @@ impl Process {
     }
 
     fn is_client(&self, conn: ConnId) -> bool {
-        matches!(self.askers.get(&conn), Some(Asker::Client))
+        matches!(self.askers.get(&conn), Some(Asker::Client { .. }))
     }
 
     fn deadline(&self) -> Option<Instant> {
@@ -306,8 +309,13 @@ impl Process {
         let net = &mut self.server.net;
         match &mut self.web {
             Some(web) if conn == gateway::OWN => web.told(net, now, request, message.clone()),
-            // A closed connection is not an error.
-            Some(_) | None => drop(net.send(conn, request, message)),
+            Some(_) | None => {
+                let outer = self.node.table().and_then(|table| message.for_clients(table));
+                let outer = outer
+                    .filter(|_| !matches!(self.askers.get(&conn), Some(Asker::Client { is_inside: true })));
+                // A closed connection is not an error.
+                net.send(conn, request, outer.as_ref().unwrap_or(message));
+            }
         }
     }
 
@@ -422,7 +430,7 @@ impl Process {
         let asker = match hello.role {
             Role::Client(_) => {
                 self.server.net.keep_packs_of(conn, DATA_REQUEST);
-                Asker::Client
+                Asker::Client { is_inside: hello.is_inside() }
             }
             Role::Peer(node) | Role::PeerBulk(node) => Asker::Peer(node),
             Role::Member(_) => {
@@ -480,7 +488,7 @@ fn put_by(files: &mut Files, first: &str) -> Result<(), String> {
 fn question(conn: ConnId, asker: Asker, frame: Frame) -> Result<Input, DecodeError> {
     let request = frame.request;
     Ok(match asker {
-        Asker::Client => {
+        Asker::Client { .. } => {
             Input::Client { conn, request, message: ClientRequest::decode(frame.kind, frame.body)? }
         }
         Asker::Peer(from) => {

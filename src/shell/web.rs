@@ -14,6 +14,7 @@ use crate::node::StrongCounts;
 use crate::ring::{Keyspace, KeyspaceSettings};
 use crate::types::{ClientId, Instant, Now, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest};
+use crate::wire::hello;
 use getopts::Matches;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -166,7 +167,8 @@ impl Web {
         let options = about(Hosts::new(settings.hosts.iter().cloned()), id);
         announce(&format_args!("{}: HTTP at http://{bound}/", options.program));
         let gateway = Gateway::new(options);
-        let conns = ClientConns::new(gateway.client_id());
+        let mut conns = ClientConns::new(gateway.client_id());
+        conns.capabilities = hello::INSIDE;
         Ok(Some(Self {
             gateway,
             bound,

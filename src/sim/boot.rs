@@ -42,6 +42,7 @@ pub(super) fn open_node(
 ) -> Result<Running, String> {
     let options = node::Options {
         addr: process.name.clone(),
+        client_addr: None,
         zone: process.zone.clone(),
         weight: 100,
         manual: false,

@@ -2,7 +2,10 @@
 
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Field, List};
-use super::table::{FORMAT, decode_keyspace, decode_sector, encode_keyspace, encode_sector, encode_table};
+use super::table::{
+    FORMAT, decode_client_addrs, decode_keyspace, decode_sector, encode_client_addrs, encode_keyspace,
+    encode_sector, encode_table,
+};
 use crate::limits::{KEYSPACES_MAX, MEMBERS_MAX, REPLICAS_MAX, SECTORS_MAX, STAGED_MAX};
 use crate::ring::{Changes, Table};
 use crate::types::{Epoch, NodeId, SectorId};
@@ -26,7 +29,7 @@ pub fn table_sum(bytes: &Bytes) -> u32 {
 }
 
 impl Field for Changes {
-    const BYTES_MIN: usize = 2 * 8 + 6 * 4;
+    const BYTES_MIN: usize = 2 * 8 + 7 * 4;
 
     fn write(&self, out: &mut Writer) {
         out.u64(self.since.0);
@@ -34,6 +37,7 @@ impl Field for Changes {
         out.u32(self.sum);
         out.u32(self.next_node.0);
         Field::<List<MEMBERS_MAX>>::write(&self.members, out);
+        encode_client_addrs(&self.client_addrs, out);
         out.count(self.keyspaces.len());
         for (id, keyspace) in &self.keyspaces {
             encode_keyspace(*id, keyspace, out);
@@ -50,6 +54,7 @@ impl Field for Changes {
         let (since, epoch, sum) = (Epoch(reader.u64()?), Epoch(reader.u64()?), reader.u32()?);
         let next_node = NodeId(reader.u32()?);
         let members = Field::<List<MEMBERS_MAX>>::read(reader, "members")?;
+        let client_addrs = decode_client_addrs(reader)?;
         // The cluster's N is unknown here. Replica counts are checked against it when the resulting table is
         // decoded.
         let n = u8::try_from(REPLICAS_MAX).unwrap_or(u8::MAX);
@@ -59,6 +64,6 @@ impl Field for Changes {
         let sectors = (0..count).map(|_| Ok((SectorId(reader.u16()?), decode_sector(reader, n, FORMAT)?)));
         let sectors = sectors.collect::<Result<_, DecodeError>>()?;
         let staged = Field::<List<STAGED_MAX>>::read(reader, "staged changes")?;
-        Ok(Changes { since, epoch, sum, next_node, members, keyspaces, sectors, staged })
+        Ok(Changes { since, epoch, sum, next_node, members, client_addrs, keyspaces, sectors, staged })
     }
 }

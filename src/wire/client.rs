@@ -3,6 +3,7 @@
 //! Reads and writes have their own enum, [`DataRequest`], because a node may forward them to a coordinator.
 //! Every other request is answered by the server that receives it.
 
+mod addresses;
 mod borrowed;
 mod command;
 mod encoding;

@@ -22,6 +22,8 @@ pub const VERSIONS: (u16, u16) = (1, 1);
 const SERVER_VERSIONS: (u16, u16) = (5, 5);
 /// The bit of `capabilities` for reading [packs](super::pack).
 pub const PACKS: u64 = 1;
+/// The bit of `capabilities` by which a client inside a server asks for the addresses that nodes use among themselves.
+pub const INSIDE: u64 = 2;
 /// All capabilities of this build.
 const CAPABILITIES: u64 = PACKS;
 
@@ -143,6 +145,12 @@ impl Role {
 }
 
 impl Hello {
+    /// Whether the dialer is a client inside a server.
+    #[must_use]
+    pub fn is_inside(&self) -> bool {
+        self.capabilities & INSIDE != 0
+    }
+
     /// A Hello with this build's versions and capabilities.
     #[must_use]
     pub fn new(role: Role, cluster_id: ClusterId, incarnation: Incarnation) -> Self {

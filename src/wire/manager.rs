@@ -4,7 +4,7 @@
 //! table whenever it changes. Frames carry request id 0.
 
 use super::codec::{DecodeError, Reader, Writer};
-use super::field::{Clipped, Field, List, Shared};
+use super::field::{Clipped, Field, List, Optional, Shared};
 use super::layout::{messages, structs};
 use super::vitals::Vitals;
 use crate::limits::{
@@ -70,8 +70,10 @@ pub struct Join {
     pub incarnation: Incarnation,
     /// How often it has been started.
     pub starts: u32,
-    /// Where peers and clients reach it.
+    /// Where peers reach it.
     pub addr: String,
+    /// Where clients reach it, if not at `addr`.
+    pub client_addr: Option<String>,
     /// Its failure domain; empty if none is set.
     pub zone: String,
     /// Share of the data relative to other members.
@@ -156,7 +158,10 @@ messages! {
 }
 
 structs! {
-    Join { node, disk_uuid, incarnation, starts, addr: Address, zone: Zone, weight, epoch, manual }
+    Join {
+        node, disk_uuid, incarnation, starts, addr: Address, client_addr: Optional<Address>, zone: Zone, weight, epoch,
+        manual,
+    }
     Arrived { sector, to, since }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! It begins with a format number and ends with a CRC-32C of everything before, because a table with a
 //! corrupted owner id could otherwise look valid. Format 2 added the profile, format 3 the checksum, and format
-//! 4 the fields for operators' changes. Older formats are read with defaults; tables are always written in
-//! format 4.
+//! 4 the fields for operators' changes. Older formats are read with defaults. Format 5 adds the members' addresses for
+//! clients. Only a table that has some is written in it, and clients get it as format 4.
 //!
 //! Decoding checks every invariant that the rest of the code relies on: the sector count is a power of two, a
 //! sector has at most N slots, slots name known members, no node appears twice in a sector, and ids ascend, so
@@ -24,6 +24,8 @@ use crate::types::{ClusterId, Epoch, KeyspaceId, NodeId};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
+/// Ends with the addresses for clients.
+const FORMAT_5: u16 = 5;
 pub(super) const FORMAT: u16 = 4;
 /// Lacks the minimum member count, the epoch in which each move began, and the staged changes.
 const FORMAT_3: u16 = 3;
@@ -36,7 +38,7 @@ const FORMAT_1: u16 = 1;
 #[must_use]
 pub fn encode_table(table: &Table) -> Bytes {
     let mut out = Writer::default();
-    out.u16(FORMAT);
+    out.u16(if table.client_addrs.is_empty() { FORMAT } else { FORMAT_5 });
     out.u64(table.epoch.0);
     out.u128(table.cluster_id.0);
     out.u8(table.n);
@@ -60,6 +62,9 @@ pub fn encode_table(table: &Table) -> Bytes {
     for change in &table.staged {
         change.write(&mut out);
     }
+    if !table.client_addrs.is_empty() {
+        encode_client_addrs(&table.client_addrs, &mut out);
+    }
     let fields = out.into_bytes();
     let mut out = Writer::default();
     out.raw(&fields);
@@ -72,7 +77,8 @@ pub fn encode_table(table: &Table) -> Bytes {
 /// # Errors
 /// It is damaged, over a cap, of another format, or breaks an invariant.
 pub fn decode_table(bytes: Bytes) -> Result<Table, DecodeError> {
-    let format = Reader::new(bytes.clone()).u16()?;
+    let is_extended = has_client_addrs(&bytes);
+    let format = if is_extended { FORMAT } else { Reader::new(bytes.clone()).u16()? };
     let mut reader = match format {
         FORMAT | FORMAT_3 => Reader::new(checked(&bytes)?),
         FORMAT_2 | FORMAT_1 => Reader::new(bytes),
@@ -125,6 +131,10 @@ pub fn decode_table(bytes: Bytes) -> Result<Table, DecodeError> {
             staged.push(Change::read(&mut reader, "change")?);
         }
     }
+    let client_addrs = if is_extended { decode_client_addrs(&mut reader)? } else { BTreeMap::new() };
+    if is_extended == client_addrs.is_empty() || !client_addrs.keys().all(|id| members.contains_key(id)) {
+        return Err(DecodeError::Invalid("addresses for clients"));
+    }
     reader.finish()?;
     let holders = Default::default();
     Ok(Table {
@@ -135,11 +145,37 @@ pub fn decode_table(bytes: Bytes) -> Result<Table, DecodeError> {
         members_min,
         next_node,
         members,
+        client_addrs,
         keyspaces,
         sectors,
         staged,
         holders,
     })
+}
+
+/// Whether an encoded table has addresses for clients.
+pub(super) fn has_client_addrs(bytes: &Bytes) -> bool {
+    Reader::new(bytes.clone()).u16() == Ok(FORMAT_5)
+}
+
+pub(super) fn encode_client_addrs(addrs: &BTreeMap<NodeId, String>, out: &mut Writer) {
+    out.count(addrs.len());
+    for (id, addr) in addrs {
+        out.u32(id.0);
+        out.text(addr);
+    }
+}
+
+pub(super) fn decode_client_addrs(reader: &mut Reader) -> Result<BTreeMap<NodeId, String>, DecodeError> {
+    let mut addrs = BTreeMap::new();
+    for _ in 0..reader.count("addresses for clients", MEMBERS_MAX, 8)? {
+        let id = NodeId(reader.u32()?);
+        if addrs.last_key_value().is_some_and(|(&last, _)| id <= last) {
+            return Err(DecodeError::Invalid("address order"));
+        }
+        addrs.insert(id, reader.text("address", ADDR_BYTES_MAX)?);
+    }
+    Ok(addrs)
 }
 
 /// Verifies the trailing checksum and returns the bytes before it.

@@ -519,6 +519,7 @@ fn a_join_whose_zone_or_address_would_break_a_line_is_refused() {
             incarnation: Incarnation(1),
             starts: 1,
             addr: addr.to_owned(),
+            client_addr: None,
             zone: zone.to_owned(),
             weight: 100,
             epoch: Epoch(0),

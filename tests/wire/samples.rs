@@ -607,6 +607,7 @@ fn changes() -> Changes {
         sum: 70,
         next_node: table.next_node,
         members: vec![(NodeId(1), first)],
+        client_addrs: [(NodeId(1), "host:17401".to_owned())].into(),
         keyspaces: vec![(KeyspaceId(1), carts)],
         sectors: vec![(SectorId(0), table.sectors[0].clone())],
         staged: table.staged,

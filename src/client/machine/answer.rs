@@ -1,6 +1,7 @@
 //! Handles replies from servers: completes the waiting row, or retries it.
 
 use super::row::{Applied, Job, Phase, Row, RowId, Trouble};
+use super::servers::Link;
 use super::strong::settles_all_attempts;
 use super::{Client, write_job};
 use crate::client::error::{CHECK_ADDRESS, Error, ErrorKind};
@@ -13,6 +14,7 @@ use crate::wire::client::{
     Terms,
 };
 use crate::wire::decode_table;
+use crate::wire::hello::Server;
 
 impl Client {
     /// Handles a reply. A late reply, or the reply to a probe, has no row but still shows that the server is
@@ -264,7 +266,14 @@ impl Client {
     fn meet(&mut self, now: Now, info: &ContactInfo) {
         self.clock.observe(info.stamp, now.wall);
         self.number = info.client_number;
-        let contacts = info.nodes.iter().map(|(_, addr)| self.servers.id_of(addr)).collect();
+        for &seed in &self.seeds {
+            let Some(peer) = self.servers.peer_mut(seed).filter(|peer| peer.link == Link::Up) else {
+                continue;
+            };
+            let listed = info.nodes.iter().find(|(node, _)| peer.kind == Some(Server::Node(*node)));
+            peer.listed_as = listed.map(|(_, addr)| addr).filter(|&addr| *addr != peer.addr).cloned();
+        }
+        let contacts = info.nodes.iter().map(|(_, addr)| self.servers.way_to(addr)).collect();
         self.route.set_contacts(contacts);
         self.forget_unnamed();
     }

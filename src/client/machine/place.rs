@@ -22,7 +22,13 @@ impl Client {
         }
         let Some(terms) = row.terms() else { return self.place_ask(now, id, row, out) };
         let by_table = row.not_owner <= NOT_OWNER_MAX;
-        match self.route.pick(terms, row.avoid, by_table, &self.servers, &mut self.jitter, now) {
+        let pick = self.route.pick(terms, row.avoid, by_table, &self.servers, &mut self.jitter, now);
+        if !matches!(pick, Pick::Server { direct: true, .. } | Pick::AskTable)
+            && let Some(seed) = self.named_node(now, row.avoid)
+        {
+            return self.go(now, id, row, seed, false, out);
+        }
+        match pick {
             Pick::Server { server, direct } => self.go(now, id, row, server, direct, out),
             Pick::AskContacts { or_at } => self.wait_for_contacts(now, id, row, or_at, out),
             Pick::AskTable => {
@@ -31,6 +37,23 @@ impl Client {
                 self.ask_table(now, out);
             }
         }
+    }
+
+    /// A seed that may be a node, if the contacts cannot be reached. The cluster may list addresses that work only
+    /// inside its own network.
+    fn named_node(&self, now: Now, avoid: Option<ServerId>) -> Option<ServerId> {
+        let contacts = self.route.contacts();
+        if !self.servers.seem_unreachable(contacts, now) {
+            return None;
+        }
+        let may_serve = |peer: &Peer| peer.kind != Some(Server::Manager) && peer.dial == Dial::Well;
+        self.seeds.iter().copied().find(|&id| {
+            Some(id) != avoid
+                && !contacts.contains(&id)
+                && self.servers.peer(id).is_some_and(may_serve)
+                && self.servers.is_usable(id, now)
+                && !self.servers.is_slow(id, now)
+        })
     }
 
     /// Parks a row because no contact is known or all have just failed. If all refuse connections, they are
@@ -128,7 +151,7 @@ impl Client {
         let candidates: Vec<ServerId> = match to {
             Target::Any => self.seeds.iter().copied().chain(self.route.known()).collect(),
             Target::Manager => self.managers().collect(),
-            Target::Addr(addr) => vec![self.servers.id_of(addr)],
+            Target::Addr(addr) => vec![self.servers.way_to(addr)],
         };
         let untried = candidates.iter().copied().filter(|id| !tried.contains(id));
         // Servers that are slow or have just failed come last.

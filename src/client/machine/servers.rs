@@ -1,7 +1,7 @@
 //! The servers that a client knows, with the connection state, failures and latency of each.
 
 use crate::client::io::ServerId;
-use crate::limits::{CLIENT_HEDGE_MS, CLIENT_HOP_MS, PEER_SUSPECT_MS, REDIAL_MS};
+use crate::limits::{CLIENT_HEDGE_MS, CLIENT_HOP_MS, PEER_SUSPECT_MS, REDIAL_MS, ROUND_TRIP_MS_MAX};
 use crate::types::{ClusterId, Instant, Now};
 use crate::wire::hello::{Server, clusters_meet};
 use std::collections::BTreeMap;
@@ -46,6 +46,10 @@ pub(crate) struct Peer {
     pub(crate) kind: Option<Server>,
     /// The cluster in its last Welcome; 0 if it knew none.
     pub(crate) cluster_id: ClusterId,
+    /// The address that the cluster lists for the node on this connection, if that is another one.
+    pub(crate) listed_as: Option<String>,
+    /// How long its last connect took, in milliseconds: one round trip.
+    pub(crate) connect_ms: u64,
     /// When it last answered anything.
     pub(crate) heard: Instant,
     /// When it was last probed.
@@ -99,6 +103,8 @@ impl Servers {
             link: Link::Down,
             kind: None,
             cluster_id: ClusterId(0),
+            listed_as: None,
+            connect_ms: 0,
             heard: Instant(0),
             probed: Instant(0),
             why: String::new(),
@@ -111,6 +117,30 @@ impl Servers {
         self.peers.insert(id, peer);
         self.by_addr.insert(addr.to_owned(), id);
         id
+    }
+
+    /// The server by which a listed address is reached. An open connection to that node is preferred, because the
+    /// listed address may be unreachable from here, as behind a port mapping.
+    pub(crate) fn way_to(&mut self, addr: &str) -> ServerId {
+        let open = self.peers.iter().find(|(_, peer)| peer.listed_as.as_deref() == Some(addr));
+        open.map(|(&id, _)| id).unwrap_or_else(|| self.id_of(addr))
+    }
+
+    /// Whether none of these servers is connected, and one of them has failed or is slow to welcome us.
+    pub(crate) fn seem_unreachable(&self, ids: &[ServerId], now: Now) -> bool {
+        let has_failed = |&id: &ServerId| {
+            self.peer(id).is_some_and(|peer| peer.dial != Dial::Well) || self.is_slow(id, now)
+        };
+        ids.iter().all(|&id| self.peer(id).is_none_or(|peer| peer.link != Link::Up))
+            && ids.iter().any(has_failed)
+    }
+
+    /// A clause for error messages, if a server is farther away than can be served.
+    pub(crate) fn distance(&self) -> Option<String> {
+        let Peer { addr, connect_ms, .. } = self.peers.values().find(|peer| peer.is_far())?;
+        Some(format!(
+            "connecting to {addr} took {connect_ms} ms, and GTStore serves round trips of up to {ROUND_TRIP_MS_MAX} ms"
+        ))
     }
 
     /// The server at this address, if it is known.
@@ -192,6 +222,7 @@ impl Peer {
         let (first, most) = REDIAL_MS;
         let rest_ms = (first << self.failures.min(16)).min(most);
         self.link = Link::Down;
+        self.listed_as = None;
         self.why = why;
         self.failures += 1;
         self.rests_until = self.rests_until.max(now.mono.after_ms(rest_ms));
@@ -205,20 +236,31 @@ impl Peer {
         }
     }
 
-    /// Whether it has accepted the TCP connection but sent no Welcome.
+    /// Records that the TCP connection is established.
+    pub(crate) fn connected(&mut self, now: Now) {
+        if let Link::Dialing { since, .. } = self.link {
+            self.link = Link::Dialing { since, connected: true };
+            let took_ms = now.mono.micros_since(since) / 1000;
+            // A longer time is that of a lost packet, or of a caller that did other work.
+            self.connect_ms = if took_ms < CLIENT_HOP_MS { took_ms } else { 0 };
+        }
+    }
+
+    fn is_far(&self) -> bool {
+        self.connect_ms > ROUND_TRIP_MS_MAX
+    }
+
+    /// Whether it has accepted the TCP connection but sent no Welcome, which its distance does not explain.
     pub(crate) fn hangs(&self) -> bool {
-        matches!(self.link, Link::Dialing { connected: true, .. })
+        matches!(self.link, Link::Dialing { connected: true, .. }) && !self.is_far()
     }
 
     /// The error text for giving up on its Welcome now.
     pub(crate) fn no_welcome(&self) -> String {
-        match self.link {
-            Link::Dialing { connected: true, .. } => {
-                format!("{} accepts connections but does not answer", self.addr)
-            }
-            Link::Dialing { connected: false, .. } | Link::Down | Link::Up => {
-                format!("no connection to {} could be made in time", self.addr)
-            }
+        if self.hangs() {
+            format!("{} accepts connections but does not answer", self.addr)
+        } else {
+            format!("no connection to {} could be made in time", self.addr)
         }
     }
 

@@ -7,6 +7,7 @@ use crate::types::{ClusterId, DiskUuid, Epoch, NodeId, WallMs};
 use crate::wire::client::{ClientReply, ClusterCommand, ContactInfo, DataReply, DataRequest, DataResult};
 use crate::wire::encode_table;
 
+mod addresses;
 mod slow;
 mod strong;
 

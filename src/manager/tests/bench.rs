@@ -121,6 +121,7 @@ impl Bench {
             incarnation: Incarnation(1),
             starts: 1,
             addr: format!("n{id}:1"),
+            client_addr: None,
             zone: (self.zone)(id).to_owned(),
             weight: 100,
             epoch: Epoch(0),

@@ -10,7 +10,7 @@ use crate::wire::client::HintStatus;
 fn status(healths: &[Health]) -> ClusterStatus {
     let row = |(id, &health): (u32, &Health)| NodeStatus {
         node: NodeId(id),
-        addr: String::new(),
+        addr: format!("n{id}:1"),
         zone: String::new(),
         state: MemberState::Normal,
         health,

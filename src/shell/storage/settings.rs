@@ -53,12 +53,11 @@ impl Settings {
         let managers =
             matches.opt_str("manager").or(manager_env).unwrap_or_else(|| MANAGER_DEFAULT.to_owned());
         let listen = matches.opt_str("listen").unwrap_or_else(|| LISTEN_DEFAULT.to_owned());
-        let advertise = matches.opt_str("advertise").map(|addr| reachable_addr(&addr)).transpose();
         let settings = Self {
             inspection: inspection(matches)?,
             managers: addr_list(&managers).map_err(|error| format!("--manager: {error}"))?,
             listen: listen_addr(&listen).map_err(|error| format!("--listen: {error}"))?,
-            advertise: advertise.map_err(|error| format!("--advertise: {error}"))?,
+            advertise: addr_of(matches, "advertise")?,
             data_dir: matches.opt_str("data-dir").map(PathBuf::from),
             node: parse_node_options(matches)?,
             disk_reserve_bytes: size_of(matches, "disk-reserve-bytes")?,
@@ -101,6 +100,11 @@ impl Settings {
         self.advertise.clone().unwrap_or_else(|| bound.to_string())
     }
 
+    /// The address that clients are given.
+    pub(super) fn advertised_to_clients(&self, bound: SocketAddr) -> String {
+        self.node.client_addr.clone().unwrap_or_else(|| self.advertised(bound))
+    }
+
     /// The node's options for one start, once its port is bound and its directory is open.
     pub(super) fn node_options(&self, bound: SocketAddr, files: &Files) -> Result<node::Options, String> {
         Ok(node::Options {
@@ -121,6 +125,7 @@ impl Settings {
 fn parse_node_options(matches: &Matches) -> Result<node::Options, String> {
     let segment_bytes = size_of(matches, "segment-bytes")?.unwrap_or(SEGMENT_BYTES);
     Ok(node::Options {
+        client_addr: addr_of(matches, "advertise-clients")?,
         zone: matches.opt_str("zone").unwrap_or_default(),
         weight: value(matches, "weight", WEIGHT_DEFAULT)?,
         manual: matches.opt_present("manual"),
@@ -164,6 +169,12 @@ fn inspection(matches: &Matches) -> Result<Option<Inspection>, String> {
     })
 }
 
+/// The address to advertise that an option gives.
+fn addr_of(matches: &Matches, option: &str) -> Result<Option<String>, String> {
+    let given = matches.opt_str(option).map(|text| reachable_addr(&text)).transpose();
+    given.map_err(|error| format!("--{option}: {error}"))
+}
+
 /// The size that an option gives.
 fn size_of(matches: &Matches, option: &str) -> Result<Option<u64>, String> {
     let given = matches.opt_str(option).map(|text| size(&text)).transpose();
@@ -187,6 +198,12 @@ fn program() -> Program {
         )
         .optopt("", "listen", "where to listen (127.0.0.1:7401); port 0 picks a free one", "HOST:PORT")
         .optopt("", "advertise", "where others reach this node (the address listened on)", "HOST:PORT")
+        .optopt(
+            "",
+            "advertise-clients",
+            "where clients reach it, as through a port mapping (that of --advertise)",
+            "HOST:PORT",
+        )
         .optopt("", "data-dir", "where the data is kept (gtstore-data/storage-PORT)", "DIR")
         .optopt("", "zone", "what fails together with this node; copies go to different zones", "NAME")
         .optopt("", "weight", "share of the data relative to other nodes (100)", "W")
@@ -284,6 +301,8 @@ mod tests {
             (&["--advertise", "x"], "--advertise"),
             (&["--advertise", "0.0.0.0:1"], "--advertise"),
             (&["--listen", "0.0.0.0:7401", "--advertise", "n1:0"], "--advertise"),
+            (&["--advertise", "2001:db8::7"], "without a port"),
+            (&["--advertise-clients", "0.0.0.0:1"], "--advertise-clients"),
             (&["--cache-bytes", "x"], "--cache-bytes"),
             (&["--disk-reserve-bytes", "1.5G"], "--disk-reserve-bytes"),
             (&["--segment-bytes", "63K"], "--segment-bytes"),

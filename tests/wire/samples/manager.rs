@@ -11,6 +11,7 @@ pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
         incarnation: Incarnation(29),
         starts: 82,
         addr: "node-27:7401".to_owned(),
+        client_addr: Some("host:17401".to_owned()),
         zone: "west".to_owned(),
         weight: 100,
         epoch: Epoch(30),

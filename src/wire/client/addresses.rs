@@ -1,0 +1,68 @@
+//! Gives clients the addresses that nodes advertise for them, in place of those that nodes use among themselves.
+//!
+//! The servers' shells do this to each reply as it leaves. So a client knows one address for each node, and needs no
+//! support for `--advertise-clients`.
+
+use super::ClientReply;
+use crate::ring::Table;
+use crate::types::NodeId;
+use crate::wire::table::{decode_table, encode_table, has_client_addrs};
+
+impl ClientReply {
+    /// This reply as a client must get it, if that differs. `table` is the server's latest.
+    #[must_use]
+    pub fn for_clients(&self, table: &Table) -> Option<Self> {
+        let replace = |node: NodeId, addr: &mut String| {
+            table.client_addrs.get(&node).into_iter().for_each(|outer| addr.clone_from(outer));
+        };
+        if let ClientReply::Table(bytes) = self {
+            // It may be older than `table`, and have addresses that are gone there.
+            return has_client_addrs(bytes).then(|| decode_table(bytes.clone()).ok()).flatten().map(
+                |mut told| {
+                    for (node, addr) in std::mem::take(&mut told.client_addrs) {
+                        told.members.entry(node).and_modify(|member| member.addr = addr);
+                    }
+                    ClientReply::Table(encode_table(&told))
+                },
+            );
+        }
+        if table.client_addrs.is_empty() {
+            return None;
+        }
+        if let ClientReply::Contact(info) = self {
+            let mut info = info.clone();
+            info.nodes.iter_mut().for_each(|(node, addr)| replace(*node, addr));
+            return Some(ClientReply::Contact(info));
+        }
+        let ClientReply::Status(status) = self else { return None };
+        let mut status = status.clone();
+        status.nodes.iter_mut().for_each(|row| replace(row.node, &mut row.addr));
+        Some(ClientReply::Status(status))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ring::{Member, MemberState};
+    use crate::types::{ClusterId, DiskUuid};
+
+    #[test]
+    fn a_client_gets_the_table_of_a_cluster_that_has_only_the_outer_addresses() {
+        let table = |addr: &str| {
+            let mut table = Table::new(ClusterId(1), 1, 4);
+            let (addr, zone, state) = (addr.to_owned(), String::new(), MemberState::Normal);
+            table
+                .members
+                .insert(NodeId(1), Member { addr, disk_uuid: DiskUuid(1), zone, weight: 100, state });
+            table
+        };
+        let (mut inner, outer) = (table("n1:7401"), table("host:17401"));
+        assert_eq!(ClientReply::Table(encode_table(&inner)).for_clients(&inner), None);
+        inner.client_addrs.insert(NodeId(1), "host:17401".to_owned());
+        let bytes = encode_table(&inner);
+        assert_eq!(decode_table(bytes.clone()).as_ref(), Ok(&inner));
+        let told = ClientReply::Table(bytes).for_clients(&outer);
+        assert_eq!(told, Some(ClientReply::Table(encode_table(&outer))));
+    }
+}
