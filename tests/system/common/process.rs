@@ -1,12 +1,13 @@
 //! One process: started, listened to, signalled, and killed when it is dropped.
 
 use super::{MANAGER, STORAGE, wait_until};
+use signal_hook::consts::SIGINT;
 use socket2::{Domain, Socket, Type};
 use std::io::{BufRead, BufReader, Read};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Once};
 
 /// Lines of a failed test's process that are shown.
 const LAST_WORDS: usize = 20;
@@ -73,6 +74,7 @@ impl Lines {
 impl Process {
     /// Starts a program as it would be started by hand.
     pub fn start(program: &str, args: &[&str]) -> Self {
+        restore_sigint();
         let mut child = Command::new(program)
             .args(args)
             .env_remove("GTSTORE_MANAGER")
@@ -113,6 +115,17 @@ impl Process {
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
         line.trim().trim_end_matches("kB").trim().parse().unwrap()
     }
+}
+
+/// Tests that run behind `&` inherit SIGINT as ignored, and their programs would too. With a handler here, those begin
+/// with the default.
+fn restore_sigint() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        if gtstore::shell::process::heeded(&[SIGINT]).is_empty() {
+            signal_hook::flag::register(SIGINT, Arc::default()).unwrap();
+        }
+    });
 }
 
 impl Drop for Process {

@@ -1,7 +1,7 @@
 //! HTTP over real processes: what `docs/http.md` shows with curl, every earlier system's route with its texts,
 //! failures of nodes, and clients that are slow or mean.
 
-mod client;
+pub mod client;
 mod compat;
 mod dynamo;
 mod mean;

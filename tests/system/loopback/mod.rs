@@ -4,10 +4,12 @@
 //! condition. What a simulated cluster can show, `gtstore::sim` shows over many more seeds: here
 //! are sockets, files, signals and the binaries themselves.
 
+mod addresses;
 mod away;
 mod bad_input;
 mod changes;
 mod clocks;
+mod crowds;
 mod damage;
 mod exactly_once;
 mod expiry;
@@ -21,6 +23,7 @@ mod restart;
 mod shoppers;
 mod signals;
 mod spread;
+mod streams;
 mod strong;
 mod traces;
 mod transactions;

@@ -1,4 +1,4 @@
-//! SIGTERM, SIGHUP, SIGSTOP and SIGCONT.
+//! SIGTERM, SIGINT, SIGHUP, SIGSTOP and SIGCONT.
 
 use crate::common::client::{Client, terms, time_left};
 use crate::common::cluster::{Cluster, status_of};
@@ -64,6 +64,20 @@ fn an_idle_cluster_ends_at_once_when_told_to() {
         assert_eq!(server.process().wait().code(), Some(0));
     }
     assert!(start.elapsed() < Duration::from_secs(3), "it took {:?}", start.elapsed());
+}
+
+#[test]
+fn ctrl_c_for_another_program_of_a_script_does_not_end_a_server_behind_an_ampersand() {
+    let mut cluster = Cluster::new(1, 1);
+    cluster.nodes[0].kill();
+    cluster.nodes[0].under(&["sh", "-c", "trap '' INT; exec \"$@\"", "sh"]);
+    cluster.start_node(0);
+    cluster.settle();
+    // A second one would end it at once.
+    (0..2).for_each(|_| cluster.nodes[0].process().signal("INT"));
+    cluster.store().put("key", "value").unwrap();
+    cluster.nodes[0].process().signal("TERM");
+    assert_eq!(cluster.nodes[0].process().wait().code(), Some(0));
 }
 
 #[test]

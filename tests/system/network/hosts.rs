@@ -97,6 +97,17 @@ impl Network {
         run(&format!("ip netns exec {} nft -f -", self.namespace(host)), &rules).unwrap();
     }
 
+    /// A host drops the packets of all connections that there are, without a word. New ones pass: they come from
+    /// other ports.
+    pub fn forget_connections(&self, host: usize) {
+        let inside = format!("ip netns exec {}", self.namespace(host));
+        run(&format!("{inside} tee /proc/sys/net/ipv4/ip_local_port_range"), "20000 29999").unwrap();
+        let rules = "table inet forgotten {\n\
+                     chain input {\ntype filter hook input priority 0\n\
+                     tcp sport 32768-60999 drop\ntcp dport 32768-60999 drop\n}\n}\n";
+        run(&format!("{inside} nft -f -"), rules).unwrap();
+    }
+
     /// Starts a program on a host.
     pub fn start(&self, host: usize, program: &str, args: &[&str]) -> Process {
         let namespace = self.namespace(host);

@@ -4,5 +4,7 @@
 //! Each host is a network namespace of the test's own, and nothing leaves these. Where they cannot be made,
 //! the tests are skipped with a line that says why.
 
+mod cluster;
 mod eviction;
+mod firewall;
 mod hosts;

@@ -1,0 +1,46 @@
+//! Many connections at once, and many clients that do not read. `bench/crowds.sh` measures what others feel of them.
+
+use crate::common::cluster::Cluster;
+use crate::common::{PATIENCE, wait_until};
+use crate::http::client::Http;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+#[test]
+fn a_burst_of_connections_waits_for_a_node_that_stands_still_and_none_is_dropped() {
+    let mut cluster = Cluster::new(1, 1);
+    let node = cluster.nodes[0].process();
+    let http = node.said.after("HTTP at http://").trim_end_matches('/').parse().unwrap();
+    node.signal("STOP");
+    // Beyond the accept queue a connect would not complete before the node goes on.
+    let burst: Vec<_> = (0..300).map(|_| TcpStream::connect_timeout(&http, PATIENCE).unwrap()).collect();
+    node.signal("CONT");
+    for mut socket in burst {
+        socket.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
+        let mut answer = String::new();
+        socket.read_to_string(&mut answer).unwrap();
+        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    }
+}
+
+#[test]
+fn others_are_served_while_large_values_wait_for_their_readers_and_these_get_them_whole() {
+    let mut cluster = Cluster::new(1, 1);
+    let addr = cluster.nodes[0].process().said.after("HTTP at http://");
+    let connect = || Http::to(addr.trim_end_matches('/'));
+    let large: Vec<u8> = (0..1 << 20).map(|at: u32| (at % 251) as u8).collect();
+    let mut other = connect();
+    // A busy machine can make the node stall, and then it refuses writes for a moment.
+    let mut put = |key, value: &[u8]| {
+        wait_until("a put", || (other.ask("PUT", key, "", value).status == 200).then_some(()));
+    };
+    put("/v1/kv/large", &large);
+    let mut readers: Vec<Http> = (0..100).map(|_| connect()).collect();
+    for reader in &mut readers {
+        reader.send(b"GET /v1/kv/large HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    }
+    put("/v1/kv/small", b"1");
+    for mut reader in readers.into_iter().rev() {
+        assert!(reader.answer("GET").body == large);
+    }
+}
