@@ -106,10 +106,19 @@ function applyTheme() {
   dispatchEvent(new Event("theme"));
 }
 
+// A browser that blocks site data throws at any use of `localStorage`. The theme is then not remembered.
+function withStorage(use) {
+  try {
+    return use(localStorage);
+  } catch {
+    return null;
+  }
+}
+
 function watchTheme() {
-  theme.value = localStorage.getItem("theme") ?? "auto";
+  theme.value = withStorage((storage) => storage.getItem("theme")) ?? "auto";
   theme.addEventListener("change", () => {
-    localStorage.setItem("theme", theme.value);
+    withStorage((storage) => storage.setItem("theme", theme.value));
     applyTheme();
   });
   isDark.addEventListener("change", applyTheme);

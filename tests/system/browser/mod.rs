@@ -114,6 +114,23 @@ fn empty_site() -> String {
 }
 
 #[test]
+fn the_page_works_in_a_browser_that_blocks_site_data() {
+    let Some(browser) = browser() else { return };
+    browser.run_first(
+        "Object.defineProperty(window, 'localStorage', { get() { throw new DOMException('', 'SecurityError') } })",
+    );
+    let mut cluster = Cluster::new(0, 1);
+    let port = Port::any();
+    cluster.add_node(&["--http", &port.addr()]);
+    cluster.settle();
+    browser.open(&format!("http://{}/", port.addr()));
+    browser.wait_for(".verdict", "All is well");
+    let script = "const theme = document.getElementById('theme'); theme.value = 'dark';\
+                  theme.dispatchEvent(new Event('change')); return document.documentElement.dataset.theme";
+    assert_eq!(browser.run(script, &[]), "dark");
+}
+
+#[test]
 fn the_editor_of_a_strong_key_never_replaces_an_unseen_version() {
     let Some(browser) = browser() else { return };
     let port = Port::any();
