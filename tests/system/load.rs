@@ -88,6 +88,7 @@ fn every_workload_runs_on_a_filled_store_and_all_it_wrote_is_read_back() {
         ];
         let (status, told) = load(&cluster, &[&args[..], &further].concat());
         assert!(status.success(), "{letter}: {told}");
+        assert_eq!((&told["settings"]["seed"], &told["settings"]["seed_text"]), (&5.into(), &"5".into()));
         let counts = kinds.map(|kind| told[kind]["count"].as_u64().unwrap());
         assert!(
             counts.iter().all(|&count| count > 0) && counts.iter().sum::<u64>() == 600,

@@ -120,7 +120,7 @@ fn differing(results: &[Value]) -> BTreeSet<&str> {
     let names = settings.flat_map(|settings| settings.keys()).map(String::as_str);
     let differs =
         |name: &&str| results.windows(2).any(|pair| setting(&pair[0], name) != setting(&pair[1], name));
-    names.filter(|name| *name != "seed").filter(differs).collect()
+    names.filter(|name| !matches!(*name, "seed" | "seed_text")).filter(differs).collect()
 }
 
 fn setting<'a>(result: &'a Value, name: &str) -> &'a Value {
@@ -135,7 +135,7 @@ mod tests {
     fn result(ops: u64, p50_us: u64, conns: u64) -> Value {
         json!({
             "rate": null, "ops_per_second": ops, "error_count": 0, "get": {"p50_us": p50_us},
-            "settings": {"conns": conns, "seed": ops},
+            "settings": {"conns": conns, "seed": ops, "seed_text": ops.to_string()},
         })
     }
 

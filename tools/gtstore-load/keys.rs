@@ -3,6 +3,9 @@
 /// Exponent of the zipfian choice, as YCSB has it: the key of rank k is asked in proportion to
 /// 1 / k^0.99.
 const EXPONENT: f64 = 0.99;
+/// Ranks of the zipfian choice, whatever the number of keys, as in YCSB's `ScrambledZipfianGenerator`. The first gets
+/// 3.8 % of the requests.
+const SCRAMBLED_RANKS: u64 = 10_000_000_000;
 
 /// A key distribution.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -70,6 +73,8 @@ fn scaled(number: u64, end: u64) -> u64 {
 pub struct Chooser {
     spread: Spread,
     ranks: Ranks,
+    /// The number of keys at the start.
+    initial: u64,
     /// The next key of a sequence.
     turn: u64,
 }
@@ -77,16 +82,17 @@ pub struct Chooser {
 impl Chooser {
     /// Starts with `keys` keys, which must be at least one.
     pub fn new(spread: Spread, keys: u64) -> Self {
-        Self { spread, ranks: Ranks::new(keys), turn: 0 }
+        let ranks = Ranks::new(if spread == Spread::Zipfian { SCRAMBLED_RANKS } else { keys });
+        Self { spread, ranks, initial: keys, turn: 0 }
     }
 
     /// The next key in `0..keys`. `keys` may grow between calls.
     pub fn next(&mut self, chance: &mut Chance, keys: u64) -> u64 {
         match self.spread {
             Spread::Uniform => chance.below(keys),
-            // Ranks are scattered by a hash, as in YCSB, so two may map to one key. They cover only the initial keys,
-            // or every insert would move them all.
-            Spread::Zipfian => scaled(mixed(self.ranks.next(chance)), self.ranks.count),
+            // Ranks are scattered by a hash, as in YCSB, so many map to one key. They cover only the initial
+            // keys, or every insert would move them all.
+            Spread::Zipfian => scaled(mixed(self.ranks.next(chance)), self.initial),
             Spread::Latest => {
                 if keys != self.ranks.count {
                     self.ranks = Ranks::new(keys);
@@ -193,11 +199,12 @@ mod tests {
     }
 
     #[test]
-    fn zipfian_keys_are_few_and_scattered() {
-        let mut all = counts(Spread::Zipfian, 1000, 100_000);
-        let first = all.iter().position(|count| count == all.iter().max().unwrap());
-        assert_ne!(first, Some(0));
-        all.sort_unstable();
-        assert!(all[900..].iter().sum::<u64>() > 60_000, "a tenth of the keys gets most");
+    fn the_hottest_zipfian_key_gets_as_much_as_in_ycsb_and_is_not_the_first() {
+        for keys in [1000, 100_000] {
+            let all = counts(Spread::Zipfian, keys, 100_000);
+            let most = *all.iter().max().unwrap();
+            // YCSB's `ZETAN` is 26.469, which makes 3778. The key also gets its share of the other ranks.
+            assert!((3600..4100).contains(&most) && all[0] < most, "{most} of {keys} keys");
+        }
     }
 }

@@ -150,7 +150,10 @@ impl Settings {
         let file = |name| matches.opt_str(name).map(PathBuf::from);
         let seed = match matches.opt_str("seed") {
             Some(_) => value(matches, "seed", 0)?,
-            None => random::id().map_err(|error| format!("no random seed: {error}; give --seed"))? as u64,
+            // 53 bits, which readers of JSON keep exactly (RFC 8259, section 6).
+            None => {
+                random::id().map_err(|error| format!("no random seed: {error}; give --seed"))? as u64 >> 11
+            }
         };
         Self {
             managers: addr_list(&managers).map_err(|error| format!("--manager: {error}"))?,

@@ -95,6 +95,8 @@ pub fn json(settings: &Settings, outcome: &Outcome) -> Value {
         "ttl_ms": settings.ttl_ms,
         "txn_keys": settings.txn_keys,
         "seed": settings.seed,
+        // Many readers round a number above 2^53.
+        "seed_text": settings.seed.to_string(),
     });
     told.insert("is_cut".to_owned(), json!(outcome.is_cut));
     told.insert("settings".to_owned(), told_settings);
