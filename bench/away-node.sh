@@ -44,7 +44,7 @@ hint_most=0 disk_most=0
 look() {
   local hints disk
   hints=$("$bin/gtstore" hints -o json 2>/dev/null | python3 -c 'import json,sys; print(max([h["bytes"] for h in json.load(sys.stdin)["hints"]] or [0]))' || echo 0)
-  disk=$( (du -sb "$dir"/[1-4] 2>/dev/null || true) | sort -n | tail -1 | cut -f1)
+  disk=$( (du -sb --exclude="spare*" "$dir"/[1-4] 2>/dev/null || true) | sort -n | tail -1 | cut -f1)
   [ "$hints" -gt "$hint_most" ] && hint_most=$hints
   [ "$disk" -gt "$disk_most" ] && disk_most=$disk
   return 0

@@ -87,6 +87,6 @@ if [ -n "$keys" ]; then
     printf '| %d | %s | %s | %d | %d |\n' "$count" "$(median "keys$count")" \
       "$(times "$(median "keys$count")" "$(median "keys${counts[0]}")")" \
       $(($(rss_kib "${pids[@]}") * 1024 / 3 / count)) \
-      $(($(du -sb "$dir/keys$count"-[1-3] | awk '{ sum += $1 } END { printf "%.0f", sum }') / 3 / count))
+      $(($(du -sb --exclude="spare*" "$dir/keys$count"-[1-3] | awk '{ sum += $1 } END { printf "%.0f", sum }') / 3 / count))
   done
 fi

@@ -400,6 +400,16 @@ pub const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 /// Minimum and maximum of the default disk reserve, which is 1 % of the file system. Puts are refused below the
 /// reserve. It only has to leave room for deletes and compaction, so it need not grow with a large disk.
 pub const DISK_RESERVE_BYTES: (u64, u64) = (64 << 20, 4 << 30);
+/// The default reserve is at most this fraction of the disk, so that a small disk is not all reserve.
+pub const DISK_RESERVE_PART: u64 = 4;
+/// By default a segment is at most this fraction of the disk, so that compaction has sealed segments to reclaim, and
+/// room in the reserve to rewrite one.
+pub const DISK_SEGMENT_PART: u64 = 16;
+/// Minimum and maximum of the part of the reserve that is allocated in advance: enough for many deletes, and to
+/// compact a segment.
+pub const SPARE_BYTES: (u64, u64) = (4 << 20, SEGMENT_BYTES);
+/// Space allocated in advance for the next start, whose few small writes need room on a copy-on-write file system.
+pub const START_SPARE_BYTES: u64 = 1 << 20;
 /// Most queued disk reads of values: more than the requests in flight can wait for.
 pub const VALUE_READS_MAX: usize = 4 * PENDING_ROWS_MAX;
 /// Reads of background work that may be queued. Compaction and scrubbing ask for a few at a time.

@@ -60,8 +60,10 @@ pub enum DiskEvent {
     Full,
     /// There is space again, and queued requests are being written.
     Room,
-    /// Free bytes available to this process. Reported at startup and on change.
+    /// Free bytes available to this process. Reported at startup and on change, unless the disk has no size.
     Free(u64),
+    /// The disk's size in bytes, reported likewise.
+    Size(u64),
 }
 
 /// A read from the disk. Reads run in any order, concurrently with writes.

@@ -54,11 +54,10 @@ pub trait Storage {
     /// As for [`append`](Self::append).
     fn extend(&mut self, segment: FileName, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
-    /// Overwrites existing bytes durably. This needs no new space, so it works on a full disk. Until it returns,
-    /// each page may hold the old or the new bytes.
+    /// Overwrites existing bytes durably. Until it returns, each page may hold the old or the new bytes.
     ///
     /// # Errors
-    /// As for [`sync`](Self::sync).
+    /// As for [`sync`](Self::sync). Only on a copy-on-write file system can it fail for lack of space.
     fn overwrite(&mut self, file: FileName, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
     /// Makes a file's content durable.

@@ -7,7 +7,7 @@ use super::params::Params;
 use super::{Answered, Gateway, Next};
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::histogram::{Histogram, end_us};
-use crate::node::StrongCounts;
+use crate::node::{DiskFigures, StrongCounts};
 use crate::report::quorum::without_quorum;
 use crate::ring::Table;
 use crate::types::{Epoch, Room, WallMs};
@@ -36,6 +36,7 @@ pub(super) fn metrics(params: Params) -> Answered {
             let mut text = Text::default();
             text.gateway(gateway);
             gateway.strong_counts.iter().for_each(|counts| text.strong(counts));
+            gateway.disk.iter().for_each(|disk| text.disk(disk));
             let mut seen = None;
             for outcome in outcomes {
                 match outcome {
@@ -172,6 +173,15 @@ impl Text {
         self.one("gtstore_refused_lately", "gauge", help, vitals.refused);
         let help = "Whether the disk has room for more values.";
         self.one("gtstore_disk_has_room", "gauge", help, u8::from(vitals.room == Room::Enough));
+    }
+
+    fn disk(&mut self, disk: &DiskFigures) {
+        if let (Some(free), Some(size)) = (disk.free, disk.size) {
+            self.one("gtstore_disk_free_bytes", "gauge", "Disk space that this node can still write.", free);
+            self.one("gtstore_disk_size_bytes", "gauge", "Size of this node's disk, or of its quota.", size);
+        }
+        let help = "Free disk space below which puts are refused.";
+        self.one("gtstore_disk_reserve_bytes", "gauge", help, disk.reserve);
     }
 
     fn quorums(&mut self, status: &ClusterStatus, table: &Table) {

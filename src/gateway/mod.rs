@@ -67,7 +67,7 @@ pub use io::{Input, Output};
 use crate::client::{self, Call, CallId, Client, Intent, Outcome, Routing, Target};
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BYTES_MAX, REQUEST_TTL_MS};
 use crate::machine::Machine;
-use crate::node::{StrongCounts, is_late};
+use crate::node::{DiskFigures, StrongCounts, is_late};
 use crate::report::tally::Tally;
 use crate::types::{ClientId, ConnId, Instant, Now, RequestId};
 use crate::wire::client::ClientReply;
@@ -123,6 +123,8 @@ pub struct Gateway {
     responses: BTreeMap<u16, u64>,
     /// The local node's counts for `/metrics`; `None` at the manager.
     strong_counts: Option<StrongCounts>,
+    /// The local node's disk, likewise.
+    disk: Option<DiskFigures>,
     /// Log lines that the process has lost, for `/metrics`.
     log_lines_dropped: u64,
     /// Whether a storage node has ever been seen.
@@ -244,6 +246,7 @@ impl Gateway {
             moves: Tally::default(),
             responses: BTreeMap::new(),
             strong_counts: None,
+            disk: None,
             log_lines_dropped: 0,
             has_nodes: options.holds_keys,
             free_bytes: HTTP_BYTES_MAX,
@@ -255,6 +258,11 @@ impl Gateway {
     /// Sets the counts that `/metrics` reports. A node's shell calls this when it is asked for the process's figures.
     pub fn set_strong_counts(&mut self, counts: StrongCounts) {
         self.strong_counts = Some(counts);
+    }
+
+    /// Sets the disk space that `/metrics` reports, at the same time as the counts.
+    pub fn set_disk_figures(&mut self, disk: DiskFigures) {
+        self.disk = Some(disk);
     }
 
     /// Sets the number of lost log lines that `/metrics` reports.

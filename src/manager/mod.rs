@@ -422,7 +422,7 @@ impl Manager {
         let done = match event {
             DiskEvent::Synced(done) => done,
             DiskEvent::Full | DiskEvent::Room => return self.is_disk_full = event == DiskEvent::Full,
-            DiskEvent::Written(_) | DiskEvent::Free(_) => return,
+            DiskEvent::Written(_) | DiskEvent::Free(_) | DiskEvent::Size(_) => return,
         };
         if self.storing.is_some_and(|ticket| ticket <= done) {
             self.storing = None;

@@ -104,7 +104,8 @@ pub(super) fn goes_on(lives: &[Lived], from: Lived) -> bool {
 }
 
 fn cannot_write(error: &io::Error) -> String {
-    format!("the identity file cannot be written: {error}")
+    let advice = if is_full(error) { "; free a few MiB or raise the quota, and start again" } else { "" };
+    format!("the identity file cannot be written: {error}{advice}")
 }
 
 /// Appends the CRC-32C of `body`.

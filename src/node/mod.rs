@@ -40,6 +40,7 @@ mod watch;
 
 pub use options::Options;
 pub use peers::lives_fault;
+pub use replica::DiskFigures;
 pub use replica::{fence_fault, is_accounted_for};
 pub use traffic::StrongCounts;
 pub(crate) use traffic::is_late;

@@ -3,7 +3,7 @@
 use super::env::Env;
 use super::io::Lane;
 use super::replica::Owed;
-use super::{Node, StrongCounts};
+use super::{DiskFigures, Node, StrongCounts};
 use crate::engine::{Kind, Outline};
 use crate::limits::{DUMP_BYTES_MAX, DUMP_ENTRIES_MAX, DUMP_LOOKED_MAX};
 use crate::register;
@@ -38,6 +38,12 @@ impl Node {
             prepared_age_ms: prepared.map(|&(_, age_ms)| age_ms).max().unwrap_or(0),
             ..self.env.traffic.strong
         }
+    }
+
+    /// The space on the node's disk.
+    #[must_use]
+    pub fn disk_figures(&self) -> DiskFigures {
+        self.env.replica.disk_figures()
     }
 
     pub(super) fn vitals(&self) -> Vitals {

@@ -4,11 +4,15 @@
 //! the system drops when the process ends, however it ends. Within the process several threads may
 //! work on the directory, each through a [`Files`] of its own ([`Files::share`]).
 
+mod meter;
+mod spare;
+
 use super::log_thread::{Disk, Gauge, SyncJob};
 use super::trash::Trash;
 use crate::engine::{FileName, Storage, SyncPlan};
 use crate::limits::SEGMENT_ROOM_BYTES;
 use bytes::Bytes;
+use meter::Meter;
 use rustix::fs::{Advice, FallocateFlags};
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
@@ -51,7 +55,13 @@ fn make_directory(path: &Path) -> io::Result<()> {
     let missing = path.ancestors().take_while(|part| !part.as_os_str().is_empty() && !part.exists());
     let changed: Vec<PathBuf> = missing.map(above).collect();
     DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path)?;
-    changed.iter().try_for_each(|directory| File::open(directory)?.sync_all())
+    changed.iter().try_for_each(|directory| match File::open(directory) {
+        // A directory that may be written but not read can be synced only with its whole file system.
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            Ok(rustix::fs::syncfs(File::open(path)?)?)
+        }
+        opened => opened?.sync_all(),
+    })
 }
 
 /// [`Storage`] over a directory.
@@ -60,6 +70,11 @@ pub struct Files {
     path: PathBuf,
     /// The directory itself, to sync it.
     directory: Arc<File>,
+    /// The directory's handle for other threads. The kernel reports a failed write-back once per handle, and their
+    /// syncs must not take that report from the log thread.
+    shared_directory: Arc<File>,
+    /// Present from [`keep_reserve`](Self::keep_reserve) until the log thread takes it: while a storage node starts.
+    meter: Option<Meter>,
     /// Files with unsynced appends, and the file last appended to. A sync must use the handle that wrote, because the
     /// kernel reports a failed write-back to that handle.
     appended: Vec<Appended>,
@@ -140,7 +155,10 @@ impl Files {
             format!("cannot {what} the data directory {}: {error}", path.display())
         };
         make_directory(path).map_err(|error| failed("create", error))?;
-        let directory = File::open(path).map_err(|error| failed("open", error))?;
+        let open = || File::open(path).map(Arc::new).map_err(|error| failed("open", error));
+        let (directory, shared_directory) = (open()?, open()?);
+        // systemd-tmpfiles spares a locked directory when it removes old files below /tmp.
+        let _ = directory.try_lock_shared();
         let lock = OpenOptions::new()
             .create(true)
             .truncate(false)
@@ -158,8 +176,14 @@ impl Files {
             }
             Err(TryLockError::Error(error)) => return Err(failed("lock", error)),
         }
-        let (directory, lock) = (Arc::new(directory), Arc::new(lock));
-        Ok(Self { path: path.to_owned(), directory, appended: Vec::new(), trash: Trash::default(), lock })
+        let (path, appended, trash) = (path.to_owned(), Vec::new(), Trash::default());
+        Ok(Self { path, directory, shared_directory, meter: None, appended, trash, lock: Arc::new(lock) })
+    }
+
+    /// Has the log thread measure the free space, within `quota` bytes if given, and hold a part of the reserve in
+    /// spare files.
+    pub fn keep_reserve(&mut self, quota: Option<u64>, reserve_bytes: u64) {
+        self.meter = Some(Meter::new(&self.path, quota, reserve_bytes));
     }
 
     /// The same directory for another thread, under the same lock. The two must not write to the
@@ -168,7 +192,9 @@ impl Files {
     pub fn share(&self) -> Self {
         Self {
             path: self.path.clone(),
-            directory: Arc::clone(&self.directory),
+            directory: Arc::clone(&self.shared_directory),
+            shared_directory: Arc::clone(&self.shared_directory),
+            meter: None,
             appended: Vec::new(),
             trash: Trash::default(),
             lock: Arc::clone(&self.lock),
@@ -179,7 +205,7 @@ impl Files {
     /// pages could not be written; those are evicted too.
     ///
     /// # Errors
-    /// The directory cancannot be listed, or a file cannot be opened.
+    /// The directory cannot be listed, or a file cannot be opened.
     pub fn forget_cached(&mut self) -> io::Result<Vec<(FileName, io::Error)>> {
         let mut unwritten = Vec::new();
         for file in self.list()? {
@@ -224,13 +250,25 @@ impl Files {
         }
     }
 
-    /// Total size of the directory's file system.
+    /// Total size of the directory's file system; `None` if it has none.
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn total_bytes(&self) -> io::Result<u64> {
-        let found = rustix::fs::fstatvfs(&*self.directory)?;
-        Ok(found.f_blocks.saturating_mul(found.f_frsize))
+    pub fn total_bytes(&self) -> io::Result<Option<u64>> {
+        Ok(meter::file_system(&self.path)?.map(|disk| disk.size))
+    }
+
+    /// Makes a change that adds no data, and yet needs room on a copy-on-write file system. A starting node gives up
+    /// its spare files for it.
+    fn with_room(&mut self, mut change: impl FnMut() -> io::Result<()>) -> io::Result<()> {
+        loop {
+            match change() {
+                Err(error)
+                    if spare::lacks_space(&error)
+                        && self.meter.as_mut().is_some_and(Meter::release_for_start) => {}
+                outcome => return outcome,
+            }
+        }
     }
 
     fn path_of(&self, file: FileName) -> PathBuf {
@@ -319,12 +357,8 @@ impl Disk for Files {
         }))
     }
 
-    fn free_gauge(&self) -> Gauge {
-        let directory = Arc::clone(&self.directory);
-        Box::new(move || {
-            let found = rustix::fs::fstatvfs(&*directory)?;
-            Ok(found.f_bavail.saturating_mul(found.f_frsize))
-        })
+    fn take_gauge(&mut self) -> Option<Box<dyn Gauge>> {
+        Some(Box::new(self.meter.take()?))
     }
 }
 
@@ -345,7 +379,9 @@ impl Storage for Files {
 
     fn overwrite(&mut self, file: FileName, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let open = OpenOptions::new().write(true).open(self.path_of(file))?;
-        open.write_all_at(bytes, offset)?;
+        let write = || open.write_all_at(bytes, offset);
+        // Recovery does without rewriting a segment, which could use up the spare files.
+        if matches!(file, FileName::Segment(_)) { write() } else { self.with_room(write) }?;
         open.sync_data().map_err(sync_failed)
     }
 
@@ -378,7 +414,7 @@ impl Storage for Files {
             return open.set_length(length);
         }
         match OpenOptions::new().write(true).open(self.path_of(file)) {
-            Ok(open) => open.set_len(length),
+            Ok(open) => self.with_room(|| open.set_len(length)),
             // The file was never created.
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             Err(error) => Err(error),
@@ -405,7 +441,8 @@ impl Storage for Files {
     fn rename(&mut self, from: FileName, to: FileName) -> io::Result<()> {
         self.forget(from);
         self.forget(to);
-        fs::rename(self.path_of(from), self.path_of(to))
+        let (from, to) = (self.path_of(from), self.path_of(to));
+        self.with_room(|| fs::rename(&from, &to))
     }
 }
 
@@ -523,7 +560,6 @@ mod tests {
         let names: Vec<_> = files.appended.iter().map(|open| open.name).collect();
         assert_eq!(names, [new, FileName::Segment(18)], "what was synced is let go, what was not is kept");
         files.truncate(FileName::Segment(27), 0).unwrap();
-        assert!(files.free_gauge()().unwrap() <= files.total_bytes().unwrap());
     }
 
     #[test]
@@ -565,6 +601,7 @@ mod tests {
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, DIRECTORY_MODE);
         let error = Files::open(&path).unwrap_err();
         assert!(error.contains("in use by another process"), "{error}");
+        assert!(File::open(&path).unwrap().try_lock().is_err(), "systemd-tmpfiles would clean it");
         drop(files);
         Files::open(&path).unwrap();
     }

@@ -9,8 +9,8 @@
 //! at least once a second and every 8 MiB. Writing continues during a sync, so requests that are acknowledged on write
 //! never wait for one.
 //!
-//! On a full disk the request is kept and retried. Any other write error, and every sync error, ends the process
-//! without a retry, because the written data can no longer be trusted.
+//! On a full disk the request is kept and retried, or dropped at shutdown. Any other write error, and every sync
+//! error, ends the process without a retry, because the written data can no longer be trusted.
 
 mod state;
 #[cfg(test)]
@@ -30,8 +30,30 @@ use worker::Worker;
 
 /// Runs a sync plan on the calling thread.
 pub(crate) type SyncJob = Box<dyn FnOnce() -> io::Result<()> + Send>;
-/// Returns the free bytes of a disk.
-pub(crate) type Gauge = Box<dyn Fn() -> io::Result<u64> + Send>;
+
+/// Measures a disk's space, concurrently with writes.
+pub(crate) trait Gauge: Send {
+    /// The disk's space; `None` if it has no size. `written_bytes` counts all writes so far, and `is_full` says that
+    /// one is waiting for room.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    fn read(&mut self, written_bytes: u64, is_full: bool) -> io::Result<Option<Reading>>;
+
+    /// Releases space that was held back, because a write has not fitted.
+    fn make_room(&mut self);
+
+    /// Whether the next reading may take all free space for a moment, so that writes must wait for it.
+    fn allocates(&self) -> bool;
+}
+
+/// A disk's space, in bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Reading {
+    /// What this process can still write.
+    pub(crate) free: u64,
+    pub(crate) size: u64,
+}
 
 /// What the log thread needs of a disk beyond [`Storage`].
 pub(crate) trait Disk: Storage + Send + 'static {
@@ -42,8 +64,8 @@ pub(crate) trait Disk: Storage + Send + 'static {
     /// Any I/O error. The process must stop, as after a failed sync.
     fn sync_job(&mut self, plan: &SyncPlan) -> io::Result<SyncJob>;
 
-    /// Returns a free-space gauge that can run concurrently with writes.
-    fn free_gauge(&self) -> Gauge;
+    /// The disk's gauge, if its space is to be reported.
+    fn take_gauge(&mut self) -> Option<Box<dyn Gauge>>;
 }
 
 /// The event loop's handle to the log thread.
@@ -58,9 +80,9 @@ pub(crate) struct LogThread<D: Disk> {
 
 impl<D: Disk> LogThread<D> {
     /// Moves the storage to a new thread, which wakes the event loop when it has events.
-    pub(crate) fn start(storage: D, waker: Arc<mio::Waker>) -> io::Result<Self> {
+    pub(crate) fn start(mut storage: D, waker: Arc<mio::Waker>) -> io::Result<Self> {
         let (news, events) = mpsc::channel();
-        let gauge = storage.free_gauge();
+        let gauge = storage.take_gauge();
         let shared = Arc::new(Shared::new(LogState::new(storage, news.clone())));
         let worker = Worker::new(Arc::clone(&shared), gauge, news, waker);
         let thread = std::thread::Builder::new().name("log".to_owned()).spawn(move || worker.run())?;

@@ -4,6 +4,7 @@
 //! connections carry requests from clients and peers. Dialed connections (`links`) carry replies from peers and
 //! messages from the manager.
 
+mod disk;
 mod first;
 mod inspect;
 mod links;
@@ -141,16 +142,17 @@ impl Process {
             put_by(&mut files, &first)?;
         }
         let options = settings.node_options(bound, &files)?;
+        files.keep_reserve(settings.disk.quota_bytes, options.disk_reserve_bytes);
         let node = Node::open(&mut files, options)?;
         let readers = Readers::start(&files, &net.waker())
             .map_err(|error| format!("cannot start the threads that read: {error}"))?;
-        let spare = files.share();
+        let shared = files.share();
         let mut server = Server::start(net, files)?;
         announce(&format_args!("{NAME}: listening on {bound}"));
         let links = Links::new(settings.managers.clone(), server.now().mono);
         let mut process = Self {
             server,
-            files: spare,
+            files: shared,
             readers,
             node,
             addr,
@@ -281,6 +283,7 @@ impl Process {
             // `/metrics` begins with this request. The client protocol has no place for these counts.
             if let Some(web) = self.web.as_mut().filter(|_| conn == gateway::OWN) {
                 web.set_strong_counts(self.node.strong_counts());
+                web.set_disk_figures(self.node.disk_figures());
             }
             let (manager, manager_trouble) = self.links.manager();
             let figures = ProcessFigures { manager, manager_trouble, ..self.server.figures() };

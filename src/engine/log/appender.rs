@@ -210,7 +210,7 @@ impl Appender {
                 self.watermark = reached(&mut self.unsynced, ticket, self.watermark);
             }
             // The node handles disk space.
-            DiskEvent::Full | DiskEvent::Room | DiskEvent::Free(_) => {}
+            DiskEvent::Full | DiskEvent::Room | DiskEvent::Free(_) | DiskEvent::Size(_) => {}
         }
     }
 

@@ -68,7 +68,7 @@ impl LogWriter {
     /// Carries out one request, except for the sync of an append.
     ///
     /// # Errors
-    /// An I/O error. If the disk was full ([`is_full`]), nothing has changed and the request can be retried. After
+    /// An I/O error. If the disk was full ([`is_full`]), this request must be retried before any other. After
     /// any other error the process must stop without acknowledging later writes.
     pub fn write(&mut self, storage: &mut impl Storage, request: &DiskRequest) -> io::Result<()> {
         match request {
@@ -216,19 +216,23 @@ fn is_out_of_files(error: &io::Error) -> bool {
 
 /// Rolls back a partial append: truncates the file to its former length, or removes it if it was new.
 ///
+/// A copy-on-write file system may have no room even for that. The bytes then stay: the retry writes the same ones
+/// over them, and after a crash they are a torn tail.
+///
 /// # Errors
-/// The rollback failed. The error never looks like a full disk, so the request is not retried.
+/// The rollback failed for another reason. The error never looks like a full disk, so the request is not retried.
 fn undo(storage: &mut impl Storage, file: FileName, length: Option<u64>) -> io::Result<()> {
     let outcome = match length {
         Some(length) => storage.truncate(file, length),
         None => storage.remove(file),
     };
-    outcome.map_err(|error| {
-        io::Error::other(format!(
-            "the rest of a failed append cannot be taken off {}: {error}",
-            file.to_text()
-        ))
-    })
+    match outcome {
+        Err(error) if !is_full(&error) => {
+            let name = file.to_text();
+            Err(io::Error::other(format!("the rest of a failed append cannot be taken off {name}: {error}")))
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
 }
 
 #[cfg(test)]

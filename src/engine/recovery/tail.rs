@@ -170,7 +170,8 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         let file = FileName::Segment(start);
         log::warn!("the disk is full: {} is written anew in its place instead of copied", file.to_text());
         self.storage.remove(file.draft())?;
-        let mut offset = match self.durable {
+        let marked = highest_watermark(self.storage, Scan::tail(file, start))?;
+        let mut offset = match self.durable.max(marked) {
             durable if durable > start && durable < u64::MAX => {
                 SEGMENT_HEADER_BYTES as u64 + (durable - start)
             }
@@ -181,7 +182,12 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
             if piece.is_empty() {
                 return Ok(file);
             }
-            self.storage.overwrite(file, offset, &piece)?;
+            match self.storage.overwrite(file, offset, &piece) {
+                // A copy-on-write file system. It does not keep serving pages that it failed to write, so a sync is
+                // enough (Rebello et al., "Can applications recover from fsync failures?", 2020).
+                Err(error) if is_full(&error) => return self.storage.sync(file).map(|()| file),
+                outcome => outcome?,
+            }
             offset += piece.len() as u64;
         }
     }
@@ -214,18 +220,8 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         if position >= self.durable && !self.knows_all {
             let rest = reading.map(|(file, start)| Scan::tail(file, start).from(position));
             let later = later.iter().map(|&start| Scan::tail(FileName::Segment(start), start));
-            for mut scan in rest.into_iter().chain(later) {
-                loop {
-                    match scan.next(self.storage)? {
-                        Found::Record(_, Record::Batch { watermark }) => {
-                            self.durable = self.durable.max(watermark);
-                        }
-                        Found::Record(_, Record::Merge(_) | Record::Shelf(_) | Record::Settled(_))
-                        | Found::Bad(_)
-                        | Found::Unknown(_) => {}
-                        Found::End => break,
-                    }
-                }
+            for scan in rest.into_iter().chain(later) {
+                self.durable = self.durable.max(highest_watermark(self.storage, scan)?);
             }
             self.knows_all = true;
         }
@@ -240,6 +236,20 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
             self.storage.remove(file)?;
         }
         Ok(())
+    }
+}
+
+/// The highest watermark in the rest of a scan; 0 if there is none.
+fn highest_watermark(storage: &mut impl Storage, mut scan: Scan) -> io::Result<u64> {
+    let mut highest = 0;
+    loop {
+        match scan.next(storage)? {
+            Found::Record(_, Record::Batch { watermark }) => highest = highest.max(watermark),
+            Found::Record(_, Record::Merge(_) | Record::Shelf(_) | Record::Settled(_))
+            | Found::Bad(_)
+            | Found::Unknown(_) => {}
+            Found::End => return Ok(highest),
+        }
     }
 }
 

@@ -62,6 +62,8 @@ pub(crate) struct Compaction {
     pause: Pause,
     /// Free bytes on the disk, as last reported.
     free: Option<u64>,
+    /// Whether a write is waiting for room, whatever is reported as free.
+    is_full: bool,
 }
 
 impl Compaction {
@@ -80,7 +82,7 @@ impl Compaction {
 
     /// Whether at least `bytes` are free on the disk. True if unknown.
     pub(crate) fn has_free(&self, bytes: u64) -> bool {
-        self.free.is_none_or(|free| free >= bytes)
+        if self.is_full { bytes == 0 } else { self.free.is_none_or(|free| free >= bytes) }
     }
 
     /// Whether the disk has space for `live` bytes, plus a quarter for concurrent writes.
@@ -370,10 +372,8 @@ impl Engine {
     pub(in crate::engine) fn note_space(&mut self, event: DiskEvent) {
         match event {
             DiskEvent::Free(bytes) => self.compaction.free = Some(bytes),
-            DiskEvent::Full => self.compaction.free = Some(0),
-            // A `Free` event will report the amount.
-            DiskEvent::Room => self.compaction.free = None,
-            DiskEvent::Written(_) | DiskEvent::Synced(_) => {}
+            DiskEvent::Full | DiskEvent::Room => self.compaction.is_full = event == DiskEvent::Full,
+            DiskEvent::Written(_) | DiskEvent::Synced(_) | DiskEvent::Size(_) => {}
         }
     }
 

@@ -51,6 +51,7 @@ use bytes::Bytes;
 use fences::Fences;
 use ledger::Ledger;
 use recent::RecentWrites;
+pub use space::DiskFigures;
 use space::Space;
 use std::collections::BTreeMap;
 use sync_gate::SyncGate;

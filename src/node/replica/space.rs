@@ -18,11 +18,21 @@ use crate::version::{Content, Object, ObjectRef};
 use crate::wire::client::Reason;
 use crate::wire::peer::Refusal;
 
+/// A node's disk in bytes, for monitoring.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct DiskFigures {
+    /// What the node can still write; `None` if the disk has no size.
+    pub free: Option<u64>,
+    /// The size of the disk or of the node's quota.
+    pub size: Option<u64>,
+    /// What puts must leave free.
+    pub reserve: u64,
+}
+
 /// The disk's free space, as last reported.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Space {
-    /// Bytes that puts must leave free.
-    reserve: u64,
+    figures: DiskFigures,
     is_low: bool,
     /// Less than half of the reserve is free; less than an eighth is free.
     is_scarce: bool,
@@ -32,7 +42,8 @@ pub(super) struct Space {
 
 impl Space {
     pub(super) fn new(reserve: u64) -> Self {
-        Self { reserve, is_low: false, is_scarce: false, is_last: false, is_full: false }
+        let figures = DiskFigures { free: None, size: None, reserve };
+        Self { figures, is_low: false, is_scarce: false, is_last: false, is_full: false }
     }
 
     pub(super) fn on_disk(&mut self, event: DiskEvent) {
@@ -40,19 +51,21 @@ impl Space {
             DiskEvent::Full => self.is_full = true,
             DiskEvent::Room => self.is_full = false,
             DiskEvent::Free(bytes) => self.look(bytes),
+            DiskEvent::Size(bytes) => self.figures.size = Some(bytes),
             DiskEvent::Written(_) | DiskEvent::Synced(_) => {}
         }
     }
 
     /// Updates the state from the free bytes. `is_low` has hysteresis, so that it does not flip with every byte.
     fn look(&mut self, free: u64) {
-        (self.is_scarce, self.is_last) = (free < self.reserve / 2, free < self.reserve / 8);
-        let enough = self.reserve.saturating_add(self.reserve / 4);
-        if !self.is_low && free < self.reserve {
+        let reserve = self.figures.reserve;
+        self.figures.free = Some(free);
+        (self.is_scarce, self.is_last) = (free < reserve / 2, free < reserve / 8);
+        let enough = reserve.saturating_add(reserve / 4);
+        if !self.is_low && free < reserve {
             log::warn!(
-                "{free} bytes are free on the disk, below the reserve of {}: puts are refused until \
-                 {enough} are free; deletes and reads go on",
-                self.reserve
+                "{free} bytes are free on the disk, below the reserve of {reserve}: puts are refused until \
+                 {enough} are free; deletes and reads go on"
             );
             self.is_low = true;
         } else if self.is_low && free >= enough {
@@ -93,6 +106,11 @@ impl Replica {
     /// The state of the disk, as the node reports it.
     pub fn room(&self) -> Room {
         self.space.room()
+    }
+
+    /// The disk's space, as last reported.
+    pub fn disk_figures(&self) -> DiskFigures {
+        self.space.figures
     }
 
     /// Whether an object from a move, a hint or a repair fits on the disk and, for a `memory` keyspace, in memory. Both

@@ -60,9 +60,20 @@ impl Disk for Fake {
         let (fake, files) = (self.clone(), plan.files.len());
         Ok(Box::new(move || (0..files).try_for_each(|_| fake.sync_now())))
     }
-    fn free_gauge(&self) -> Gauge {
-        let fake = self.clone();
-        Box::new(move || Ok(*fake.0.free.lock().unwrap()))
+    fn take_gauge(&mut self) -> Option<Box<dyn Gauge>> {
+        Some(Box::new(self.clone()))
+    }
+}
+
+impl Gauge for Fake {
+    fn read(&mut self, _: u64, _: bool) -> io::Result<Option<Reading>> {
+        Ok(Some(Reading { free: *self.0.free.lock().unwrap(), size: 2_000_000 }))
+    }
+    fn make_room(&mut self) {
+        self.note("make room");
+    }
+    fn allocates(&self) -> bool {
+        false
     }
 }
 
@@ -237,12 +248,12 @@ fn a_full_disk_is_waited_out_with_nothing_lost_doubled_or_reordered() {
 }
 
 #[test]
-fn a_disk_that_is_full_to_the_end_is_no_quiet_end() {
+fn a_full_disk_is_no_failure_at_shutdown() {
     let bench = Bench::new();
     bench.fake.fail_writes(Some(ErrorKind::QuotaExceeded));
     bench.log.submit(append(1, true)).unwrap();
-    let error = bench.log.finish().unwrap_err();
-    assert!(error.contains("full"), "{error}");
+    bench.log.finish().unwrap();
+    assert!(bench.fake.count("make room") > 0);
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! The log thread: does the writes that the event loop could not do inline, and every sync.
 
 use super::state::{DiskState, LogState, Shared};
-use super::{Disk, Gauge, SyncJob};
+use super::{Disk, Gauge, Reading, SyncJob};
 use crate::engine::{DiskEvent, SyncPlan};
-use std::io::{self, ErrorKind};
+use std::io;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
@@ -17,6 +17,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Free space is also checked once 1/N of it has been written, so that a burst cannot exhaust the reserve between
 /// checks.
 const LOOK_PART: u64 = 16;
+/// It is checked after this number of bytes at the latest, so that the gauge's spare file keeps up with the data.
+const LOOK_BYTES_MAX: u64 = 4 << 20;
 /// Maximum passes over the queue before a sync. Newly queued writes should not wait for the sync, but must not starve
 /// it either.
 const ROUNDS_MAX: usize = 8;
@@ -24,7 +26,7 @@ const ROUNDS_MAX: usize = 8;
 /// The thread's own state.
 pub(super) struct Worker<D: Disk> {
     shared: Arc<Shared<D>>,
-    gauge: Gauge,
+    gauge: Option<Box<dyn Gauge>>,
     news: Sender<io::Result<DiskEvent>>,
     waker: Arc<mio::Waker>,
     /// When everything was last in sync.
@@ -35,8 +37,8 @@ pub(super) struct Worker<D: Disk> {
     written_bytes: u64,
     /// Free bytes at the last check.
     free: u64,
-    /// Free bytes last reported to the event loop.
-    told_free: Option<u64>,
+    /// The space last reported to the event loop.
+    told: Option<Reading>,
     /// Whether the last write found the disk full.
     is_full: bool,
 }
@@ -44,7 +46,7 @@ pub(super) struct Worker<D: Disk> {
 impl<D: Disk> Worker<D> {
     pub(super) fn new(
         shared: Arc<Shared<D>>,
-        gauge: Gauge,
+        gauge: Option<Box<dyn Gauge>>,
         news: Sender<io::Result<DiskEvent>>,
         waker: Arc<mio::Waker>,
     ) -> Self {
@@ -58,7 +60,7 @@ impl<D: Disk> Worker<D> {
             looked_bytes: 0,
             written_bytes: 0,
             free: u64::MAX,
-            told_free: None,
+            told: None,
             is_full: false,
         }
     }
@@ -82,9 +84,9 @@ impl<D: Disk> Worker<D> {
             let was_full = self.is_full;
             let planned = self.write(closing)?;
             let is_time = self.looked_at.is_none_or(|at| at.elapsed() >= LOOK_EVERY)
-                || self.written_bytes - self.looked_bytes >= self.free / LOOK_PART;
+                || self.written_bytes - self.looked_bytes > (self.free / LOOK_PART).min(LOOK_BYTES_MAX);
             // Check before the writes are acknowledged, because more would follow immediately.
-            if is_time || self.is_full || was_full {
+            if is_time || self.is_full != was_full {
                 self.look_at_space();
             }
             match planned {
@@ -105,8 +107,10 @@ impl<D: Disk> Worker<D> {
                     }
                 }
                 None if closing && self.is_full => {
-                    let text = "it is full; what was not acknowledged was not written";
-                    return Err(io::Error::new(ErrorKind::StorageFull, text));
+                    log::warn!(
+                        "the disk is still full: the writes that waited for it, unacknowledged, are dropped"
+                    );
+                    return Ok(());
                 }
                 None if closing && !self.shared.has_queued() => return Ok(()),
                 None => {}
@@ -157,17 +161,27 @@ impl<D: Disk> Worker<D> {
     fn look_at_space(&mut self) {
         self.looked_at = Some(Instant::now());
         self.looked_bytes = self.written_bytes;
-        let free = match (self.gauge)() {
-            Ok(free) => free,
-            Err(error) => {
-                log::warn!("the free space of the disk cannot be seen: {error}");
-                return;
-            }
+        let Some(gauge) = &mut self.gauge else { return };
+        if self.is_full {
+            gauge.make_room();
+        }
+        // The event loop writes only if it gets this lock.
+        let log = gauge.allocates().then(|| self.shared.log.lock());
+        let reading = gauge.read(self.written_bytes, self.is_full);
+        drop(log);
+        let reading = match reading {
+            Ok(Some(reading)) => reading,
+            Ok(None) => return,
+            Err(error) => return log::warn!("the free space of the disk cannot be seen: {error}"),
         };
-        self.free = free;
-        if self.told_free.is_none_or(|told| free.abs_diff(told) > told / 100) {
-            self.told_free = Some(free);
-            let _ = self.news.send(Ok(DiskEvent::Free(free)));
+        self.free = reading.free;
+        let is_resized = self.told.is_none_or(|told| told.size != reading.size);
+        if is_resized {
+            let _ = self.news.send(Ok(DiskEvent::Size(reading.size)));
+        }
+        if is_resized || self.told.is_some_and(|told| reading.free.abs_diff(told.free) > told.free / 100) {
+            self.told = Some(reading);
+            let _ = self.news.send(Ok(DiskEvent::Free(reading.free)));
             self.wake();
         }
     }

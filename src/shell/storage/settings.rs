@@ -1,11 +1,11 @@
 //! The storage node's command line.
 
 use super::NAME;
+use super::disk::DiskOptions;
 use super::inspect::Inspection;
 use crate::limits::{
-    COMPARE_EVERY_MS, DISK_RESERVE_BYTES, GARBAGE_SEGMENTS, HINT_BYTES_MAX, LEFTOVERS_EVERY_MS,
-    REAP_AFTER_MS, SCRUB_BYTES_PER_SECOND, SEGMENT_BYTES, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
-    ZONE_BYTES_MAX,
+    COMPARE_EVERY_MS, GARBAGE_SEGMENTS, HINT_BYTES_MAX, LEFTOVERS_EVERY_MS, REAP_AFTER_MS,
+    SCRUB_BYTES_PER_SECOND, ZONE_BYTES_MAX,
 };
 use crate::mutant::Planted;
 use crate::node;
@@ -13,6 +13,7 @@ use crate::shell::args::{Program, addr_list, listen_addr, reachable_addr, size, 
 use crate::shell::files::Files;
 use crate::shell::memory::memory_bytes;
 use crate::shell::{random, web};
+use crate::text::human_bytes;
 use getopts::{Matches, Options};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -36,8 +37,7 @@ pub(super) struct Settings {
     data_dir: Option<PathBuf>,
     /// Completed at each start by [`node_options`](Self::node_options).
     node: node::Options,
-    /// `None`: derived from the size of the file system.
-    disk_reserve_bytes: Option<u64>,
+    pub(super) disk: DiskOptions,
     pub(super) http: web::Settings,
 }
 
@@ -60,7 +60,11 @@ impl Settings {
             advertise: addr_of(matches, "advertise")?,
             data_dir: matches.opt_str("data-dir").map(PathBuf::from),
             node: parse_node_options(matches)?,
-            disk_reserve_bytes: size_of(matches, "disk-reserve-bytes")?,
+            disk: DiskOptions {
+                quota_bytes: size_of(matches, "disk-quota-bytes")?,
+                reserve_bytes: size_of(matches, "disk-reserve-bytes")?,
+                segment_bytes: size_of(matches, "segment-bytes")?,
+            },
             http: web::Settings::from_matches(matches)?,
         };
         settings.validate()
@@ -76,9 +80,7 @@ impl Settings {
         if self.node.zone.contains(char::is_control) {
             return Err("--zone is a name without tabs, newlines and other control characters".to_owned());
         }
-        if !(SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&self.node.segment_bytes) {
-            return Err("--segment-bytes is 64KiB to 1GiB".to_owned());
-        }
+        self.disk.validate()?;
         if self.listen.ip().is_unspecified() && self.advertise.is_none() {
             return Err(format!(
                 "--listen {} is every address of this machine: \
@@ -107,9 +109,16 @@ impl Settings {
 
     /// The node's options for one start, once its port is bound and its directory is open.
     pub(super) fn node_options(&self, bound: SocketAddr, files: &Files) -> Result<node::Options, String> {
+        let total =
+            files.total_bytes().map_err(|error| format!("cannot see the size of the disk: {error}"))?;
+        let (disk_reserve_bytes, segment_bytes) = self.disk.sizes(total);
+        let (cache, reserve) = (human_bytes(self.node.cache_bytes as u64), human_bytes(disk_reserve_bytes));
+        log::info!("the cache holds up to {cache}, and the disk's reserve is {reserve}");
         Ok(node::Options {
             addr: self.advertised(bound),
-            disk_reserve_bytes: self.disk_reserve_bytes.map_or_else(|| usual_reserve(files), Ok)?,
+            disk_reserve_bytes,
+            segment_bytes,
+            garbage_bytes: segment_bytes * GARBAGE_SEGMENTS,
             chance: random::id().map_err(|error| format!("no random numbers: {error}"))?,
             ..self.node.clone()
         })
@@ -123,7 +132,6 @@ impl Settings {
 }
 
 fn parse_node_options(matches: &Matches) -> Result<node::Options, String> {
-    let segment_bytes = size_of(matches, "segment-bytes")?.unwrap_or(SEGMENT_BYTES);
     Ok(node::Options {
         client_addr: addr_of(matches, "advertise-clients")?,
         zone: matches.opt_str("zone").unwrap_or_default(),
@@ -132,7 +140,6 @@ fn parse_node_options(matches: &Matches) -> Result<node::Options, String> {
         leave_on_stop: matches.opt_present("leave-on-stop"),
         transfer_bytes_per_second: size_of(matches, "transfer-bytes-per-second")?.unwrap_or(0),
         cache_bytes: cache_bytes(matches)?,
-        segment_bytes,
         scrub_bytes_per_second: size_of(matches, "scrub-bytes-per-second")?.unwrap_or(SCRUB_BYTES_PER_SECOND),
         hint_bytes_max: size_of(matches, "hint-bytes")?.unwrap_or(HINT_BYTES_MAX),
         compare_every_ms: value::<u64>(matches, "compare-every", COMPARE_EVERY_MS / 1000)?
@@ -140,20 +147,15 @@ fn parse_node_options(matches: &Matches) -> Result<node::Options, String> {
         reap_after_ms: value::<u64>(matches, "reap-after", REAP_AFTER_MS / 1000)?.saturating_mul(1000),
         allow_fault_injection: matches.opt_present("allow-fault-injection"),
         drop_every_ms: LEFTOVERS_EVERY_MS,
-        garbage_bytes: segment_bytes.saturating_mul(GARBAGE_SEGMENTS),
         boot_id: random::boot_id(),
         planted: Planted::default(),
-        // `Settings::node_options` fills in these three.
+        // `Settings::node_options` fills in these.
         addr: String::new(),
         disk_reserve_bytes: 0,
+        segment_bytes: 0,
+        garbage_bytes: 0,
         chance: 0,
     })
-}
-
-/// The default disk reserve in bytes: 1 % of the disk, within limits.
-fn usual_reserve(files: &Files) -> Result<u64, String> {
-    let total = files.total_bytes().map_err(|error| format!("cannot see the size of the disk: {error}"))?;
-    Ok((total / 100).clamp(DISK_RESERVE_BYTES.0, DISK_RESERVE_BYTES.1))
 }
 
 /// What to do with a directory instead of running on it, if anything.
@@ -215,7 +217,12 @@ fn program() -> Program {
             "bytes of moving sectors sent in a second; 0: as many as clients leave room for (0)",
             "SIZE",
         )
-        .optopt("", "cache-bytes", "memory for values, as 512MiB (a quarter of the machine's)", "SIZE")
+        .optopt(
+            "",
+            "cache-bytes",
+            "memory for values, as 512MiB (a quarter of RAM or of the cgroup limit)",
+            "SIZE",
+        )
         .optopt("", "hint-bytes", "disk for what each node that is away misses (64MiB)", "SIZE")
         .optopt(
             "",
@@ -232,7 +239,13 @@ fn program() -> Program {
         .optopt(
             "",
             "disk-reserve-bytes",
-            "free space below which puts are refused (1 % of the disk, 64MiB to 4GiB)",
+            "free space below which puts are refused (1 % of the disk, 64MiB to 4GiB; at most a quarter)",
+            "SIZE",
+        )
+        .optopt(
+            "",
+            "disk-quota-bytes",
+            "what the data directory may use, reserve included (the disk)",
             "SIZE",
         )
         .optopt(
@@ -305,6 +318,8 @@ mod tests {
             (&["--advertise-clients", "0.0.0.0:1"], "--advertise-clients"),
             (&["--cache-bytes", "x"], "--cache-bytes"),
             (&["--disk-reserve-bytes", "1.5G"], "--disk-reserve-bytes"),
+            (&["--disk-quota-bytes", "100"], "--disk-quota-bytes"),
+            (&["--disk-quota-bytes", "1GiB", "--disk-reserve-bytes", "1GiB"], "--disk-reserve-bytes"),
             (&["--segment-bytes", "63K"], "--segment-bytes"),
             (&["--segment-bytes", "2G"], "--segment-bytes"),
             (&["--segment-bytes", "18446744073709551615"], "--segment-bytes"),
@@ -320,13 +335,13 @@ mod tests {
     #[test]
     fn sizes_have_defaults_and_one_that_few_need_is_not_in_the_help() {
         let usual = settings(&[], None).unwrap();
-        assert_eq!((usual.node.segment_bytes, usual.disk_reserve_bytes), (64 << 20, None));
+        assert_eq!(usual.disk, DiskOptions::default());
         assert!(usual.node.cache_bytes > 0);
         let args = ["--cache-bytes", "0", "--segment-bytes", "64KiB", "--disk-reserve-bytes", "1GiB"];
         let said = settings(&args, None).unwrap();
         assert_eq!(
-            (said.node.cache_bytes, said.node.segment_bytes, said.disk_reserve_bytes),
-            (0, 64 << 10, Some(1 << 30))
+            (said.node.cache_bytes, said.disk.segment_bytes, said.disk.reserve_bytes),
+            (0, Some(64 << 10), Some(1 << 30))
         );
         let help = program().help();
         assert!(help.contains("--cache-bytes") && help.contains("--disk-reserve-bytes"));

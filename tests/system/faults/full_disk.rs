@@ -2,15 +2,11 @@
 //! again once there is room. A small tmpfs of each test's own; without root this is skipped.
 
 use super::inspect::assert_sound;
+use super::small_disk::SmallDisk;
 use crate::common::cluster::Cluster;
 use crate::common::ledger::Ledger;
-use crate::common::{tell_left_out, wait_until};
+use crate::common::wait_until;
 use gtstore::client::{ErrorKind, Reason};
-use std::fs::OpenOptions;
-use std::io::Write;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use tempfile::TempDir;
 
 const DISK_BYTES: u64 = 48 << 20;
 const RESERVE_BYTES: u64 = 16 << 20;
@@ -23,75 +19,6 @@ const BATCH: usize = 8;
 const WRITES_MAX: usize = 10 * KEYS;
 /// Below what is ever left of the reserve: nothing looks at the free space more often than once a second.
 const LEFT_BYTES_MIN: u64 = 1 << 20;
-
-/// A file system of its own, unmounted when it is dropped. Declare it before what uses it.
-struct SmallDisk {
-    dir: TempDir,
-}
-
-impl SmallDisk {
-    /// None, and a line that says so, if it may not be mounted.
-    fn mount() -> Option<Self> {
-        let dir = tempfile::tempdir().unwrap();
-        let size = format!("size={DISK_BYTES},mode=700");
-        let mount =
-            Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(dir.path()).output();
-        match mount {
-            Ok(output) if output.status.success() => Some(Self { dir }),
-            Ok(output) => {
-                tell_left_out(&format!("no tmpfs: {}", String::from_utf8_lossy(&output.stderr).trim()));
-                None
-            }
-            Err(error) => {
-                tell_left_out(&format!("no tmpfs: {error}"));
-                None
-            }
-        }
-    }
-
-    fn node_dir(&self) -> PathBuf {
-        self.dir.path().join("node")
-    }
-
-    fn ballast(&self) -> PathBuf {
-        self.dir.path().join("ballast")
-    }
-
-    /// Leaves so much less.
-    fn load(&self, bytes: u64) {
-        let filling = vec![1; usize::try_from(bytes).unwrap()];
-        std::fs::write(self.ballast(), filling).unwrap();
-    }
-
-    /// Leaves nothing.
-    fn fill(&self) {
-        let mut ballast = OpenOptions::new().append(true).open(self.ballast()).unwrap();
-        for bytes in [1 << 20, 1] {
-            let filling = vec![1; bytes];
-            while ballast.write_all(&filling).is_ok() {}
-        }
-        assert_eq!(self.free_bytes(), 0);
-    }
-
-    fn unload(&self) {
-        std::fs::remove_file(self.ballast()).unwrap();
-    }
-
-    fn free_bytes(&self) -> u64 {
-        let found = rustix::fs::statvfs(self.dir.path()).unwrap();
-        found.f_bavail * found.f_frsize
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        let unmount = |flags: &[&str], dir: &Path| Command::new("umount").args(flags).arg(dir).status();
-        // Lazily only if a failed test has left something open.
-        if !unmount(&[], self.dir.path()).is_ok_and(|status| status.success()) {
-            let _ = unmount(&["-l"], self.dir.path());
-        }
-    }
-}
 
 /// A cluster of one node on the disk.
 fn cluster_on(disk: &SmallDisk, reserve: u64) -> Cluster {
@@ -133,7 +60,7 @@ fn restart_and_check(cluster: &mut Cluster, ledger: &mut Ledger) {
 
 #[test]
 fn puts_are_refused_before_the_reserve_is_used_up_and_taken_again_when_space_returns() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let Some(disk) = SmallDisk::tmpfs(DISK_BYTES) else { return };
     disk.load(BALLAST_BYTES);
     let mut cluster = cluster_on(&disk, RESERVE_BYTES);
     let mut ledger = Ledger::new(cluster.store(), "key", KEYS, 1);
@@ -159,7 +86,7 @@ fn puts_are_refused_before_the_reserve_is_used_up_and_taken_again_when_space_ret
 
 #[test]
 fn a_disk_that_is_really_full_costs_nothing_that_was_acknowledged() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let Some(disk) = SmallDisk::tmpfs(DISK_BYTES) else { return };
     disk.load(BALLAST_BYTES);
     let mut cluster = cluster_on(&disk, 0);
     let mut ledger = Ledger::new(cluster.store(), "key", KEYS, 2);
@@ -179,6 +106,7 @@ fn a_disk_that_is_really_full_costs_nothing_that_was_acknowledged() {
     cluster.nodes[0].kill();
     for _ in 0..2 {
         disk.fill();
+        assert_eq!(disk.free_bytes(), 0);
         restart_and_check(&mut cluster, &mut ledger);
         cluster.nodes[0].process().logged.after("is written anew in its place");
         write_until_refused(&mut ledger);

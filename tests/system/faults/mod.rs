@@ -5,9 +5,11 @@
 //! Ports come from the kernel and every wait is for a condition. What needs `strace` or root is
 //! skipped with a line that says so where they are not to be had.
 
+mod disk_kinds;
 mod full_disk;
 mod inspect;
 mod kill;
 mod slow_sync;
+mod small_disk;
 mod strace;
 mod sync_error;

@@ -90,3 +90,16 @@ fn every_process_lists_all_http_addresses_and_keeps_those_that_are_down() {
     all.insert(addr_of(&mut cluster.nodes[1]));
     wait_until("the new addresses", || (targets(&mut cluster.nodes[0]) == all).then_some(()));
 }
+
+#[test]
+fn a_node_reports_the_size_of_its_disk_its_reserve_and_the_free_space() {
+    let mut cluster = Cluster::with_node_args(1, 1, &["--disk-quota-bytes", "64MiB"]);
+    cluster.store().put("key", vec![1; 1 << 20]).unwrap();
+    let mut http = http(&mut cluster.nodes[0]);
+    let mut gauge = |name: &str| -> u64 {
+        let (text, start) = (http.get("/metrics").text(), format!("gtstore_disk_{name}_bytes "));
+        text.lines().find_map(|line| line.strip_prefix(&start)).unwrap().parse().unwrap()
+    };
+    assert_eq!([gauge("size"), gauge("reserve")], [64 << 20, 16 << 20]);
+    wait_until("less free space", || (60 << 20..63 << 20).contains(&gauge("free")).then_some(()));
+}

@@ -50,12 +50,29 @@ fn an_append_for_which_no_file_can_be_opened_is_tried_again() {
 }
 
 #[test]
+fn an_append_is_tried_again_if_there_is_no_room_to_take_it_back() {
+    for (records, call) in [(2, DiskCall::Truncate), (0, DiskCall::Remove)] {
+        let mut log = Log::new(1 << 20);
+        log.fill(records, 50);
+        let request = log.batch(50);
+        log.disk.set_capacity(Some(log.disk.used() + 40));
+        log.disk.fail_next(call, io::ErrorKind::QuotaExceeded);
+        assert!(is_full(&log.writer.write(&mut log.disk, &request).unwrap_err()));
+        assert_eq!(lose_power(&log, 1), (1..=records).collect::<Vec<_>>());
+        log.disk.set_capacity(None);
+        log.writer.write(&mut log.disk, &request).unwrap();
+        log.fill(1, 50);
+        assert_eq!(lose_power(&log, 1), (1..=records + 2).collect::<Vec<_>>());
+    }
+}
+
+#[test]
 fn an_append_that_cannot_be_taken_back_is_not_to_be_tried_again() {
     let mut log = Log::new(1 << 20);
     log.fill(1, 50);
     let request = log.batch(50);
     log.disk.set_capacity(Some(log.disk.used() + 10));
-    log.disk.fail_next(DiskCall::Truncate, io::ErrorKind::StorageFull);
+    log.disk.fail_next(DiskCall::Truncate, io::ErrorKind::Other);
     let error = log.writer.write(&mut log.disk, &request).unwrap_err();
     assert!(!is_full(&error), "{error}");
 }

@@ -1,0 +1,189 @@
+//! Measures a storage node's free disk space, and keeps a part of its reserve in [spare files](super::spare).
+//!
+//! ```text
+//! holding: free = what statvfs shows + the spare, which grows with the data
+//!   |  ^
+//!   |  '--a quarter more than the spare can be allocated again
+//!   '--a write, or the spare's growth, finds no room--> short: the spare is released; free = what can be allocated
+//! ```
+//! The spare is never larger than the reserve. So a node that meets a hidden quota is below its reserve at once: it
+//! refuses puts, and has the spare's space for deletes and compaction.
+
+use super::spare::Spare;
+use crate::engine::FileName;
+use crate::limits::{SPARE_BYTES, START_SPARE_BYTES};
+use crate::shell::log_thread::{Gauge, Reading};
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+const SPARE_FILE: &str = "spare";
+const START_SPARE_FILE: &str = "spare-start";
+/// The spare is this fraction of the data, so that it fits into a small quota and costs an empty node little.
+const SPARE_PART: u64 = 4;
+/// The spare's size is a multiple of this number of bytes, so that it does not grow with every write.
+const SPARE_STEP_BYTES: u64 = 1 << 20;
+/// The pause after counting the directory's files, as a multiple of the time that the count took.
+const COUNT_REST_TIMES: u32 = 100;
+
+/// The [`Gauge`] of a data directory.
+#[derive(Debug)]
+pub(super) struct Meter {
+    directory: PathBuf,
+    /// The most bytes that the directory may use, if the operator has said so.
+    quota: Option<u64>,
+    /// For deletes and compaction.
+    spare: Spare,
+    spare_bytes_max: u64,
+    /// For the writes of the next start.
+    start_spare: Spare,
+    is_short: bool,
+    count: Count,
+}
+
+/// The last count of the directory's files.
+#[derive(Debug)]
+struct Count {
+    bytes: u64,
+    /// The log thread's total of written bytes at that time.
+    written_bytes: u64,
+    next_at: Instant,
+}
+
+/// The free and total bytes of the file system of `path`; `None` if it has no size, like a tmpfs with `size=0`.
+pub(super) fn file_system(path: &Path) -> io::Result<Option<Reading>> {
+    let found = rustix::fs::statvfs(path)?;
+    let [free, size] = [found.f_bavail, found.f_blocks].map(|blocks| blocks.saturating_mul(found.f_frsize));
+    Ok((size > 0).then_some(Reading { free, size }))
+}
+
+impl Meter {
+    /// Adopts the spare files that are there. It makes none before the first reading.
+    pub(super) fn new(directory: &Path, quota: Option<u64>, reserve_bytes: u64) -> Self {
+        Self {
+            directory: directory.to_owned(),
+            quota,
+            spare: Spare::at(directory.join(SPARE_FILE)),
+            spare_bytes_max: reserve_bytes.min(SPARE_BYTES.1),
+            start_spare: Spare::at(directory.join(START_SPARE_FILE)),
+            is_short: false,
+            count: Count { bytes: 0, written_bytes: 0, next_at: Instant::now() },
+        }
+    }
+
+    /// Releases one spare file for a write of the start. Returns false if none is left.
+    pub(super) fn release_for_start(&mut self) -> bool {
+        self.start_spare.release() || self.spare.release()
+    }
+
+    /// The bytes of the data files. Between counts, all that is written is taken to add to them.
+    fn used_bytes(&mut self, written_bytes: u64) -> u64 {
+        let began = Instant::now();
+        // The last count serves if no file descriptor is free.
+        if began >= self.count.next_at
+            && let Ok(files) = fs::read_dir(&self.directory)
+        {
+            let is_data =
+                |file: &fs::DirEntry| file.file_name().to_str().and_then(FileName::from_text).is_some();
+            let found = files.flatten().filter(is_data).filter_map(|file| file.metadata().ok());
+            let bytes = found.map(|found| found.len()).sum();
+            self.count = Count { bytes, written_bytes, next_at: began + began.elapsed() * COUNT_REST_TIMES };
+        }
+        self.count.bytes + (written_bytes - self.count.written_bytes)
+    }
+
+    /// The size that the spare should have.
+    fn spare_bytes_due(&mut self, written_bytes: u64) -> u64 {
+        if self.spare.bytes() >= self.spare_bytes_max {
+            return self.spare_bytes_max;
+        }
+        let part = (self.used_bytes(written_bytes) / SPARE_PART).next_multiple_of(SPARE_STEP_BYTES);
+        part.max(SPARE_BYTES.0).min(self.spare_bytes_max)
+    }
+
+    /// Brings the spare to `due` bytes if there is room. Returns the free bytes, of which `statvfs` shows `shown`.
+    fn keep_spare(&mut self, due: u64, shown: u64, is_full: bool) -> io::Result<u64> {
+        let held = self.spare.bytes();
+        let needed = if self.is_short { due + due / 4 } else { due };
+        if held > due && due == self.spare_bytes_max {
+            // The node was restarted with a smaller reserve.
+            self.spare.shrink(due)?;
+        }
+        if held >= needed || shown < needed - held {
+            return Ok(shown + held);
+        }
+        // A write that waits for room goes first.
+        if self.spare.grow(needed)? && !is_full {
+            self.is_short = false;
+            self.spare.shrink(due)?;
+            return Ok(shown + held);
+        }
+        let free = self.spare.bytes();
+        self.make_room();
+        Ok(free)
+    }
+
+    /// The free bytes, of which `statvfs` shows `shown`.
+    fn free_bytes(&mut self, shown: u64, written_bytes: u64, is_full: bool) -> u64 {
+        let (due, held) = (self.spare_bytes_due(written_bytes), self.spare.bytes());
+        let lacking = START_SPARE_BYTES.saturating_sub(self.start_spare.bytes());
+        // Waiting writes, and the deletes of a node that is short, need the room more.
+        let may_grow = !is_full && !self.is_short;
+        let grown = if lacking > 0 && may_grow { self.start_spare.grow(START_SPARE_BYTES) } else { Ok(true) };
+        grown.and_then(|_| self.keep_spare(due, shown, is_full)).unwrap_or_else(|error| {
+            log::debug!("no spare file can be kept in {}: {error}", self.directory.display());
+            shown + held
+        })
+    }
+}
+
+impl Gauge for Meter {
+    fn read(&mut self, written_bytes: u64, is_full: bool) -> io::Result<Option<Reading>> {
+        let disk = file_system(&self.directory)?;
+        let disk =
+            disk.map(|disk| Reading { free: self.free_bytes(disk.free, written_bytes, is_full), ..disk });
+        let Some(size) = self.quota else { return Ok(disk) };
+        let free = size.saturating_sub(self.used_bytes(written_bytes));
+        let disk = disk.unwrap_or(Reading { free, size });
+        Ok(Some(Reading { free: disk.free.min(free), size: disk.size.min(size) }))
+    }
+
+    fn make_room(&mut self) {
+        self.spare.release();
+        self.is_short = self.spare_bytes_max > 0;
+    }
+
+    fn allocates(&self) -> bool {
+        self.is_short
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn the_spare_grows_with_the_data_up_to_the_reserve_and_returns_after_a_full_disk() {
+        let temp = tempfile::tempdir().unwrap();
+        let length = |name| fs::metadata(temp.path().join(name)).map_or(0, |found| found.len());
+        let mut meter = Meter::new(temp.path(), Some(100 * MIB), 12 * MIB);
+        for (data, spare) in [(0, 4), (32, 8), (80, 12)] {
+            let segment = fs::File::create(temp.path().join(FileName::Segment(0).to_text())).unwrap();
+            segment.set_len(data * MIB).unwrap();
+            meter.count.next_at = Instant::now();
+            let reading = meter.read(0, false).unwrap();
+            assert_eq!(reading, Some(Reading { free: (100 - data) * MIB, size: 100 * MIB }));
+            assert_eq!((length(SPARE_FILE), length(START_SPARE_FILE)), (spare * MIB, START_SPARE_BYTES));
+        }
+        meter.make_room();
+        meter.read(0, true).unwrap();
+        assert_eq!((length(SPARE_FILE), length(START_SPARE_FILE)), (0, START_SPARE_BYTES));
+        meter.read(0, false).unwrap();
+        assert_eq!((length(SPARE_FILE), meter.allocates()), (12 * MIB, false));
+        Meter::new(temp.path(), None, 2 * MIB).read(0, false).unwrap();
+        assert_eq!(length(SPARE_FILE), 2 * MIB, "the reserve was lowered");
+    }
+}

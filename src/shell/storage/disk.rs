@@ -1,0 +1,66 @@
+//! The options that say how a storage node uses its disk, and their defaults for a disk of a given size.
+
+use crate::limits::{
+    DISK_RESERVE_BYTES, DISK_RESERVE_PART, DISK_SEGMENT_PART, SEGMENT_BYTES, SEGMENT_BYTES_MAX,
+    SEGMENT_BYTES_MIN,
+};
+
+/// The smallest quota, in bytes. Below it the spare files and one large value leave no room for data.
+const QUOTA_BYTES_MIN: u64 = 8 << 20;
+
+/// The options as given; `None` for the default.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct DiskOptions {
+    /// The most that the data directory may use.
+    pub(super) quota_bytes: Option<u64>,
+    pub(super) reserve_bytes: Option<u64>,
+    pub(super) segment_bytes: Option<u64>,
+}
+
+impl DiskOptions {
+    pub(super) fn validate(self) -> Result<(), String> {
+        if self.segment_bytes.is_some_and(|bytes| !(SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&bytes)) {
+            return Err("--segment-bytes is 64KiB to 1GiB".to_owned());
+        }
+        match self.quota_bytes {
+            Some(..QUOTA_BYTES_MIN) => Err("--disk-quota-bytes is 8MiB or more".to_owned()),
+            Some(quota) if self.reserve_bytes >= Some(quota) => {
+                Err("--disk-reserve-bytes is part of --disk-quota-bytes, and must be less".to_owned())
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// The reserve and the segment size in bytes, on a file system of `total_bytes`. Without a size there is no reserve.
+    pub(super) fn sizes(self, total_bytes: Option<u64>) -> (u64, u64) {
+        let size = total_bytes.into_iter().chain(self.quota_bytes).min();
+        let (least, most) = DISK_RESERVE_BYTES;
+        let reserve = |size: u64| (size / 100).clamp(least, most).min(size / DISK_RESERVE_PART);
+        let segment = |size: u64| (size / DISK_SEGMENT_PART).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES);
+        (
+            size.map_or(0, |size| self.reserve_bytes.unwrap_or(reserve(size))),
+            self.segment_bytes.or(size.map(segment)).unwrap_or(SEGMENT_BYTES),
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn the_reserve_and_the_segments_fit_the_disk() {
+        let usual = DiskOptions::default();
+        for (disk, reserve, segment) in [(64, 16, 4), (1024, 64, 64), (10_000, 100, 64), (1 << 20, 4096, 64)]
+        {
+            assert_eq!(usual.sizes(Some(disk * MIB)), (reserve * MIB, segment * MIB), "{disk} MiB");
+        }
+        assert_eq!(usual.sizes(None), (0, 64 * MIB));
+        let quota = DiskOptions { quota_bytes: Some(64 * MIB), ..usual };
+        assert_eq!([quota.sizes(None), quota.sizes(Some(1 << 40))], [(16 * MIB, 4 * MIB); 2]);
+        let given = DiskOptions { reserve_bytes: Some(7), segment_bytes: Some(MIB), ..quota };
+        assert_eq!(given.sizes(None), (7, MIB));
+    }
+}

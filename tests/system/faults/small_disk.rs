@@ -1,0 +1,91 @@
+//! A file system of a test's own. Without root, or the tools to make it, the test is skipped.
+
+use crate::common::tell_left_out;
+use std::fs::{self, File, OpenOptions};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use tempfile::TempDir;
+
+/// The size of an image: enough for btrfs. The file is sparse.
+const IMAGE_BYTES: u64 = 512 << 20;
+
+/// Unmounted when it is dropped. Declare it before what uses it.
+pub struct SmallDisk {
+    dir: TempDir,
+}
+
+/// Runs a command with a path as its last word. None, and a line that says so, if it fails.
+fn run(words: &[&str], path: &Path) -> Option<()> {
+    let why = match Command::new(words[0]).args(&words[1..]).arg(path).output() {
+        Ok(output) if output.status.success() => return Some(()),
+        Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+        Err(error) => error.to_string(),
+    };
+    tell_left_out(&format!("{}: {why}", words.join(" ")));
+    None
+}
+
+impl SmallDisk {
+    /// A tmpfs. With 0 bytes it has no size.
+    pub fn tmpfs(bytes: u64) -> Option<Self> {
+        let dir = tempfile::tempdir().unwrap();
+        run(&["mount", "-t", "tmpfs", "-o", &format!("size={bytes},mode=700"), "tmpfs"], dir.path())?;
+        Some(Self { dir })
+    }
+
+    /// A btrfs with a quota, which `statvfs` does not show.
+    pub fn btrfs_with_quota(bytes: u64) -> Option<Self> {
+        let dir = tempfile::tempdir().unwrap();
+        let image = dir.path().join("image");
+        File::create(&image).unwrap().set_len(IMAGE_BYTES).unwrap();
+        run(&["mkfs.btrfs", "--quiet"], &image)?;
+        run(&["mount", "-o", "loop", image.to_str().unwrap()], dir.path())?;
+        let disk = Self { dir };
+        run(&["btrfs", "quota", "enable"], disk.dir.path())?;
+        run(&["btrfs", "quota", "rescan", "--wait-norescan"], disk.dir.path())?;
+        run(&["btrfs", "qgroup", "limit", &bytes.to_string()], disk.dir.path())?;
+        Some(disk)
+    }
+
+    pub fn node_dir(&self) -> PathBuf {
+        self.dir.path().join("node")
+    }
+
+    fn ballast(&self) -> PathBuf {
+        self.dir.path().join("ballast")
+    }
+
+    /// Makes another program's file of this size.
+    pub fn load(&self, bytes: u64) {
+        fs::write(self.ballast(), vec![1; usize::try_from(bytes).unwrap()]).unwrap();
+    }
+
+    /// Grows that file until nothing is left.
+    pub fn fill(&self) {
+        let mut ballast = OpenOptions::new().create(true).append(true).open(self.ballast()).unwrap();
+        for bytes in [1 << 20, 4096, 1] {
+            let filling = vec![1; bytes];
+            while ballast.write_all(&filling).is_ok() {}
+        }
+    }
+
+    pub fn unload(&self) {
+        fs::remove_file(self.ballast()).unwrap();
+    }
+
+    pub fn free_bytes(&self) -> u64 {
+        let found = rustix::fs::statvfs(self.dir.path()).unwrap();
+        found.f_bavail * found.f_frsize
+    }
+}
+
+impl Drop for SmallDisk {
+    fn drop(&mut self) {
+        let unmount = |flags: &[&str], dir: &Path| Command::new("umount").args(flags).arg(dir).status();
+        // Lazily only if a failed test has left something open.
+        if !unmount(&[], self.dir.path()).is_ok_and(|status| status.success()) {
+            let _ = unmount(&["-l"], self.dir.path());
+        }
+    }
+}
