@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! heard --silent for --evict-after while a majority was heard, and a majority is heard after that--> due
-//! due --no live member hears it, each of its sectors has a complete copy on a live member,
+//! due --no live member hears it, each of its sectors has a complete copy on a live member, the others have room,
 //!       and no rebuild is running, unless the rebuild may be blocked on this member--> evicted
 //! ```
 
@@ -23,6 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const RETURN_MS: u64 = 10_000;
 /// How often a due but blocked eviction is checked again, in milliseconds.
 const AGAIN_MS: u64 = REPORT_MS;
+/// How often an eviction that the other disks have no room for is planned and logged again, in milliseconds.
+const NO_ROOM_MS: u64 = 30_000;
 /// Minimum interval between updates of silence times, in milliseconds, so that not every report causes one.
 const COUNT_MS: u64 = 100;
 
@@ -82,8 +84,14 @@ impl Manager {
         }
         self.silences.not_before = now.mono.after_ms(AGAIN_MS);
         let Some(node) = self.evictable(now.mono, next) else { return };
+        let mut without = next.clone();
+        give_up(&mut without, node);
+        if let Err(error) = self.check_room(now.mono, &without) {
+            self.silences.not_before = now.mono.after_ms(NO_ROOM_MS);
+            return log::warn!("node {node} has been away for too long, and is not evicted: {error}");
+        }
         log::warn!("node {node} has been away for too long: its sectors are rebuilt on other nodes");
-        give_up(next, node);
+        *next = without;
         // Plan in a later table: a slot's move cannot be cancelled and restarted in the same epoch.
         self.plan_at = Some(now.mono.after_ms(PLAN_SETTLE_MS));
     }

@@ -6,7 +6,7 @@ use crate::limits::{MEMBERS_MAX, PLAN_SETTLE_MS, REPORT_STALE_MS};
 use crate::mutant::{Mutant, Planted};
 use crate::ring::{Member, MemberState, Table, check_descent};
 use crate::types::{ConnId, DiskUuid, Epoch, Incarnation, Instant, NodeId, Now};
-use crate::wire::manager::{Join, ManagerToNode, NodeToManager};
+use crate::wire::manager::{DiskSpace, Join, ManagerToNode, NodeToManager};
 use crate::wire::{Vitals, decode_table};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,6 +29,7 @@ pub(super) struct Seen {
     /// Whether the node has sent a report since it joined.
     has_reported: bool,
     pub(super) vitals: Vitals,
+    pub(super) space: Option<DiskSpace>,
     /// Peers that do not answer this node.
     silent: BTreeSet<NodeId>,
     pub(super) incarnation: Incarnation,
@@ -121,6 +122,12 @@ impl Manager {
                 }
                 if node.is_some_and(|node| self.left_out.remove(&node)) {
                     self.plan_at = Some(now.mono.after_ms(PLAN_SETTLE_MS));
+                }
+            }
+            NodeToManager::Space(space) => {
+                let node = self.members.on_connection(conn);
+                if let Some(seen) = node.and_then(|node| self.members.seen.get_mut(&node)) {
+                    seen.space = Some(space);
                 }
             }
             NodeToManager::Streamed(arrived) => self.note_arrived(conn, &arrived),
@@ -262,6 +269,7 @@ impl Manager {
             heard: now.mono,
             has_reported: false,
             vitals: Vitals { epoch: join.epoch, ..Vitals::default() },
+            space: None,
             silent: BTreeSet::new(),
             incarnation: join.incarnation,
             starts: join.starts,

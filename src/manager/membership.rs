@@ -116,7 +116,7 @@ impl Manager {
         }
     }
 
-    /// Marks members that asked to leave as leaving, unless too few would remain.
+    /// Marks members that asked to leave as leaving, unless too few would remain or the others have no room.
     pub(super) fn grant_leaves(&mut self, now: Now, next: &mut Table, tell: &mut Vec<Output>) {
         for (node, conn) in std::mem::take(&mut self.wishes.leaves) {
             let state = next.members.get(&node).map(|member| member.state);
@@ -138,12 +138,23 @@ impl Manager {
             } else if let Err(error) = self.check_up(now.mono, others(), next.n) {
                 // The node asks again with every report, and keeps serving until the others return.
                 log::debug!("node {node} is to leave, and waits: {error}");
-            } else if let Some(member) = next.members.get_mut(&node) {
-                log::info!("node {node} is to leave");
-                member.state = MemberState::Leaving;
-                self.plan_at = Some(now.mono.after_ms(PLAN_SETTLE_MS));
+            } else if let Err(error) = self.let_leave(now.mono, node, next) {
+                tell.push(Output::Node {
+                    conn,
+                    message: ManagerToNode::CannotLeave { text: error.to_string() },
+                });
             }
         }
+    }
+
+    fn let_leave(&mut self, now: Instant, node: NodeId, next: &mut Table) -> Result<(), ChangeError> {
+        let mut without = next.clone();
+        without.members.entry(node).and_modify(|member| member.state = MemberState::Leaving);
+        self.check_room(now, &without)?;
+        log::info!("node {node} is to leave");
+        *next = without;
+        self.plan_at = Some(now.after_ms(PLAN_SETTLE_MS));
+        Ok(())
     }
 
     /// Settles the moving slots whose data has arrived, and those that have no source left.
@@ -329,7 +340,8 @@ impl Manager {
         if table.staged.iter().all(|change| matches!(change, Change::Move { .. })) {
             // Explicit moves need no plan. Members that are away are only excluded as sources.
             let away = self.away(now, table);
-            return Ok((enact(table, heat, &away)?, away));
+            let next = enact(table, heat, &away)?;
+            return self.check_room(now, &next).map(|()| (next, away));
         }
         let (next, left_out) = self.planned(now, before, table, |away| enact(table, heat, away))?;
         let leaves = |change: &Change| matches!(change, Change::Leave(_) | Change::Weight { weight: 0, .. });
@@ -342,6 +354,7 @@ impl Manager {
                 checked => checked?,
             }
         }
+        self.check_room(now, &next)?;
         Ok((next, left_out))
     }
 

@@ -20,6 +20,7 @@ mod membership;
 mod outlook;
 mod rivals;
 mod roll_call;
+mod room;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -31,9 +32,7 @@ use crate::limits::{
 };
 use crate::machine::Machine;
 use crate::mutant::{Mutant, Planted};
-use crate::ring::{
-    Ages, Fault, Keyspace, KeyspaceSettings, MemberState, Profile, Table, plan_around, validate,
-};
+use crate::ring::{Ages, Fault, Keyspace, KeyspaceSettings, MemberState, Profile, Table, validate};
 use crate::types::{ClusterId, ConnId, Epoch, Incarnation, Instant, KeyspaceId, NodeId, Now, RequestId};
 use crate::wire::client::ClientReply;
 use crate::wire::client::ClusterCommand;
@@ -470,16 +469,7 @@ impl Manager {
             self.plan_at = Some(self.known_at());
             return;
         }
-        let place = |away: &BTreeSet<NodeId>| {
-            let mut table = next.clone();
-            for (id, slots) in plan_around(&table, &[], away).changes {
-                if let Some(sector) = table.sectors.get_mut(usize::from(id.0)) {
-                    sector.slots = slots;
-                    sector.conf_epoch = table.epoch;
-                }
-            }
-            Ok(table)
-        };
+        let place = |away: &BTreeSet<NodeId>| Ok(outlook::placed(next, away));
         // The first placement includes members that are away, since the cluster can serve without them.
         let placed = if first {
             place(&BTreeSet::new()).map(|table| (table, BTreeSet::new()))
@@ -487,6 +477,10 @@ impl Manager {
             self.planned(now.mono, &self.table, next, place)
         };
         let Ok((placed, left_out)) = placed else { return };
+        if self.hold_back_joiners(now.mono, &placed, next) {
+            self.plan_at = Some(now.mono.after_ms(PLAN_SETTLE_MS));
+            return;
+        }
         log::info!(
             "sectors are placed over {} members: {} copies move",
             placed.present().count(),

@@ -4,10 +4,10 @@
 
 use super::Manager;
 use super::membership::small;
-use crate::ring::{Member, Sector, Slot, Table, plan};
+use crate::ring::{Member, Sector, Slot, Table, plan_around};
 use crate::types::{Epoch, Instant, NodeId, SectorId};
 use crate::wire::client::{ClusterPlan, PlanRow};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Per node, the number of copies it receives and their bytes.
 type Gets = BTreeMap<NodeId, (usize, u64)>;
@@ -89,17 +89,23 @@ fn rebuilt_later(table: &Table) -> Option<Table> {
     if !table.sectors.iter().flat_map(|sector| &sector.slots).any(is_left) {
         return None;
     }
-    let mut next = settled(table);
-    for (id, slots) in plan(&next).changes {
+    Some(placed(&settled(table), &BTreeSet::new()))
+}
+
+/// The table with its sectors spread over the members, except those that are `away`.
+pub(super) fn placed(table: &Table, away: &BTreeSet<NodeId>) -> Table {
+    let mut next = table.clone();
+    for (id, slots) in plan_around(table, &[], away).changes {
         if let Some(sector) = next.sectors.get_mut(usize::from(id.0)) {
             sector.slots = slots;
+            sector.conf_epoch = table.epoch;
         }
     }
-    Some(next)
+    next
 }
 
 /// The table after all its moves have finished.
-fn settled(table: &Table) -> Table {
+pub(super) fn settled(table: &Table) -> Table {
     let mut table = table.clone();
     for slot in table.sectors.iter_mut().flat_map(|sector| &mut sector.slots) {
         if let Slot::Moving { new, .. } = *slot {

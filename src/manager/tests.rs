@@ -4,6 +4,7 @@ mod bench;
 mod changes;
 mod eviction;
 mod rivals;
+mod room;
 
 use super::*;
 use crate::limits::{MEMBERS_AWAITED_MS, REPORT_STALE_MS};

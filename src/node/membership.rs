@@ -126,7 +126,7 @@ impl Node {
         self.env.base.reply(to, reply);
     }
 
-    /// Tells the manager this node's vitals, the peers that it does not hear, and the streams that have finished.
+    /// Tells the manager this node's vitals and disk space, the peers that it does not hear, and its finished streams.
     pub(super) fn report(&mut self) {
         self.report_at = self.env.now().after_ms(REPORT_MS);
         if !self.is_manager_up || self.env.me() == NodeId(0) {
@@ -137,11 +137,18 @@ impl Node {
         let peers = &self.env.peers;
         let silent = peers.all().filter(|&peer| peers.health(peer) > Health::Suspected).collect();
         self.tell_manager(NodeToManager::Report { vitals, silent });
+        self.report_space();
         let streamed = self.upkeep.transfers.streamed();
         if !streamed.is_empty() {
             self.tell_manager(NodeToManager::Streamed(streamed));
         }
         self.report_departure();
+    }
+
+    fn report_space(&mut self) {
+        if let Some(space) = self.env.replica.disk_space() {
+            self.tell_manager(NodeToManager::Space(space));
+        }
     }
 
     pub(super) fn tell_manager(&mut self, message: NodeToManager) {
@@ -174,6 +181,8 @@ impl Node {
         if let Some(early) = base.view.join(node) {
             self.adopt(early.table, early.bytes);
         }
+        // The manager plans this node's share before the first report is due.
+        self.report_space();
     }
 
     /// Checks that a later table has all that ours has. Every node would drop the data of anything that it lacks.

@@ -27,6 +27,8 @@ pub enum NodeToManager {
         /// kind.
         silent: Vec<NodeId>,
     },
+    /// The node's disk space, sent with each report unless the disk has no size.
+    Space(DiskSpace),
     /// These copies of sectors have been streamed to their new owners, whole and durable. Repeated with
     /// each report until the table says so too.
     Streamed(Vec<Arrived>),
@@ -46,6 +48,15 @@ pub enum NodeToManager {
     AskTime(Instant),
     /// The node's table, in reply to `OfferTable`.
     Table(Bytes),
+}
+
+/// What a node's data takes on its disk, and how much more fits. Both are estimates.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct DiskSpace {
+    /// Bytes of live records and their index files.
+    pub data_bytes: u64,
+    /// Bytes that can be added before puts are refused.
+    pub room_bytes: u64,
 }
 
 /// A copy of a sector that has arrived at its new owner, from one of its sources.
@@ -143,6 +154,7 @@ messages! {
         0x88 => Here { rival },
         0x89 => Report { vitals, silent: SomeNodes },
         0x8a => AskTime(asked),
+        0x8b => Space(space),
     }
     ManagerToNode {
         0x91 => Joined { node, cluster_id },
@@ -163,6 +175,7 @@ structs! {
         manual,
     }
     Arrived { sector, to, since }
+    DiskSpace { data_bytes, room_bytes }
 }
 
 /// The kinds of messages that carry a table or changes to one.

@@ -176,7 +176,11 @@ fn stage_all(
         });
     }
     if globals.format == Format::Table {
-        writeln!(out, "{}{}", outlook.staged_text(), outlook.rows_text())?;
+        write!(out, "{}", outlook.staged_text())?;
+        // The rows of a plan with an obstacle show no change.
+        if outlook.obstacle.is_none() {
+            writeln!(out, "{}", outlook.rows_text())?;
+        }
         out.flush()?;
     }
     outlook.plan = command(store, ClusterCommand::Apply { epoch: outlook.plan.epoch })

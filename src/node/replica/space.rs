@@ -12,11 +12,16 @@
 
 use super::Replica;
 use crate::engine::DiskEvent;
+use crate::limits::SPACE_PERCENT_TIGHT;
 use crate::ring::Durability;
 use crate::types::{Dot, Room, WallMs};
 use crate::version::{Content, Object, ObjectRef};
 use crate::wire::client::Reason;
+use crate::wire::manager::DiskSpace;
 use crate::wire::peer::Refusal;
+
+/// Estimated bytes of one record in an index file, with a short key.
+const INDEX_RECORD_BYTES: u64 = 48;
 
 /// A node's disk in bytes, for monitoring.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -111,6 +116,17 @@ impl Replica {
     /// The disk's space, as last reported.
     pub fn disk_figures(&self) -> DiskFigures {
         self.space.figures
+    }
+
+    /// The figures that the manager checks moves against; `None` if the disk has no size. Garbage counts as room,
+    /// because a filling disk is compacted.
+    pub fn disk_space(&self) -> Option<DiskSpace> {
+        let (log, DiskFigures { free, reserve, .. }) = (self.engine.figures(), self.space.figures);
+        let garbage = log.log_bytes.saturating_sub(log.live_bytes.saturating_mul(SPACE_PERCENT_TIGHT) / 100);
+        // Keys of `memory` keyspaces are in no file, and an index file is never larger than its segment.
+        let index_bytes = log.keys.saturating_mul(INDEX_RECORD_BYTES).min(log.live_bytes);
+        let room_bytes = free?.saturating_add(garbage).saturating_sub(reserve);
+        Some(DiskSpace { data_bytes: log.live_bytes + index_bytes, room_bytes })
     }
 
     /// Whether an object from a move, a hint or a repair fits on the disk and, for a `memory` keyspace, in memory. Both

@@ -250,3 +250,32 @@ fn the_shells_short_forms_take_effect_at_once() {
     let output = run(&growing.manager(), &["shell"], b"leave 1 2\n");
     assert_eq!(code(&output), 6, "{}", text(&output.stderr));
 }
+
+#[test]
+fn a_node_does_not_leave_while_the_others_have_no_room_for_its_data() {
+    let mut cluster = Cluster::of(0, 1, 64, &["--min-nodes", "2"]);
+    for _ in 0..2 {
+        cluster.add_node(&["--disk-quota-bytes", "16MiB"]);
+    }
+    cluster.settle();
+    // Each node has 12 MiB beside its reserve, and gets about 7.
+    let mut store = cluster.store();
+    (0..KEYS).for_each(|at| drop(store.put(format!("key{at}"), vec![1; 72 << 10]).unwrap()));
+    let growing = Growing { cluster };
+    let obstacle = || growing.json("cluster plan")["obstacle"].as_str().map(str::to_owned);
+    growing.ok("cluster leave 2");
+    wait_until("the nodes' reports", obstacle);
+    growing.ok("cluster revert");
+    let output = growing.run("cluster leave 2 --apply");
+    let said = text(&output.stderr);
+    assert!(
+        code(&output) == 6 && said.contains("node 1 would get about") && said.contains("Add nodes"),
+        "{said}"
+    );
+    assert!(!text(&output.stdout).contains("No copy"), "{}", text(&output.stdout));
+    growing.wait_for_states("UN UN", 2);
+
+    (0..KEYS * 3 / 4).for_each(|at| drop(store.delete(format!("key{at}")).unwrap()));
+    wait_until("room", || (code(&growing.run("cluster leave 2 --apply")) == 0).then_some(()));
+    growing.wait_for_states("UN", 1);
+}

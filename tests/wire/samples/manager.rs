@@ -2,7 +2,7 @@
 
 use super::*;
 use gtstore::types::Instant;
-use gtstore::wire::manager::{Arrived, Join};
+use gtstore::wire::manager::{Arrived, DiskSpace, Join};
 
 pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
     let join = Join {
@@ -24,6 +24,7 @@ pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
         ("", NodeToManager::Join(join)),
         ("", NodeToManager::Report { vitals: vitals(31), silent: Vec::new() }),
         ("silent", NodeToManager::Report { vitals: vitals(31), silent: vec![NodeId(85), NodeId(86)] }),
+        ("", NodeToManager::Space(DiskSpace { data_bytes: 92, room_bytes: 93 })),
         ("", NodeToManager::Streamed(streamed)),
         ("", NodeToManager::HandedOver),
         ("", NodeToManager::Leave),

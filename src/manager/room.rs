@@ -1,0 +1,104 @@
+//! Checks that the members' disks have room for a change of ownership, before it begins.
+//!
+//! A move that does not fit never ends, and leaves its receivers refusing puts. The check is an estimate from the
+//! nodes' last reports: every copy of a sector counts with the average size. A disk of unknown size always has room.
+
+use super::Manager;
+use super::outlook::{placed, settled};
+use crate::ring::{ChangeError, MemberState, Table};
+use crate::text::human_bytes;
+use crate::types::{Instant, NodeId};
+use crate::wire::manager::DiskSpace;
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The most nodes that a refusal names, so that its advice fits into a reply.
+const NAMED_MAX: usize = 3;
+
+/// A node that would get more than its disk can take.
+struct Shortage {
+    node: NodeId,
+    /// The bytes by which its data would grow.
+    needed: u64,
+    /// The bytes that it can take before it refuses puts.
+    room: u64,
+}
+
+impl fmt::Display for Shortage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (node, needed, room) = (self.node, human_bytes(self.needed), human_bytes(self.room));
+        write!(f, "node {node} would get about {needed} more and has room for {room}")
+    }
+}
+
+impl Manager {
+    /// Checks that the nodes have room for their sectors in `next`, and for those that its departing members still own.
+    ///
+    /// # Errors
+    /// The nodes that lack room, by how much, and what the operator can do.
+    pub(super) fn check_room(&self, now: Instant, next: &Table) -> Result<(), ChangeError> {
+        let shortages = self.shortages(now, next);
+        if shortages.is_empty() {
+            return Ok(());
+        }
+        let mut named: Vec<String> = shortages.iter().take(NAMED_MAX).map(ToString::to_string).collect();
+        if shortages.len() > NAMED_MAX {
+            named.push(format!("{} more lack room", shortages.len() - NAMED_MAX));
+        }
+        Err(ChangeError::Other(format!(
+            "the disks are too small, and would refuse puts: {}. Add nodes, enlarge these disks or delete keys \
+             first, or give these nodes a smaller share (`gtstore cluster weight NODE W`)",
+            named.join("; ")
+        )))
+    }
+
+    /// Makes new members of `next` wait if they have no room for their share in `planned`. Returns whether any does.
+    pub(super) fn hold_back_joiners(&self, now: Instant, planned: &Table, next: &mut Table) -> bool {
+        let owners = next.owners();
+        let mut is_any = false;
+        for shortage in self.shortages(now, planned).iter().filter(|short| !owners.contains(&short.node)) {
+            let node = shortage.node;
+            if let Some(member) = next.members.get_mut(&node).filter(|new| new.state == MemberState::Joining)
+            {
+                log::warn!(
+                    "{shortage}, so it waits: enlarge its disk, or give it a smaller share (`gtstore cluster weight \
+                     {node} W`), then run `gtstore cluster join {node}`"
+                );
+                member.state = MemberState::Waiting;
+                is_any = true;
+            }
+        }
+        is_any
+    }
+
+    /// The nodes that lack room, the worst first.
+    fn shortages(&self, now: Instant, next: &Table) -> Vec<Shortage> {
+        let held = self.table.loads();
+        let space_of = |node| self.members.seen(node).and_then(|seen| seen.space);
+        let Some(copy_bytes) = copy_bytes(&held, space_of) else { return Vec::new() };
+        let mut last = settled(next);
+        if last.owners().iter().any(|node| last.members.get(node).is_some_and(|member| !member.may_own())) {
+            last = settled(&placed(&last, &self.away(now, &last)));
+        }
+        let shortage = |(node, (copies, _)): (NodeId, (usize, usize))| {
+            // Copies that a node gives away free their space as the moves finish.
+            let gained = copies.saturating_sub(held.get(&node).map_or(0, |held| held.0));
+            let (needed, room) = (copy_bytes.saturating_mul(gained as u64), space_of(node)?.room_bytes);
+            (needed > room).then_some(Shortage { node, needed, room })
+        };
+        let mut shortages: Vec<Shortage> = last.loads().into_iter().filter_map(shortage).collect();
+        shortages.sort_by_key(|short| std::cmp::Reverse(short.needed - short.room));
+        shortages
+    }
+}
+
+/// The average bytes on disk of one copy of a sector; `None` if no owner has reported any.
+fn copy_bytes(
+    held: &BTreeMap<NodeId, (usize, usize)>,
+    space_of: impl Fn(NodeId) -> Option<DiskSpace>,
+) -> Option<u64> {
+    let owners = held.iter().filter(|entry| entry.1.0 > 0);
+    let reported = owners.filter_map(|(&node, held)| Some((space_of(node)?.data_bytes, held.0 as u64)));
+    let (bytes, copies) = reported.fold((0_u64, 0), |sum, one| (sum.0.saturating_add(one.0), sum.1 + one.1));
+    bytes.checked_div(copies).filter(|&bytes| bytes > 0)
+}

@@ -1,0 +1,92 @@
+//! Changes of membership that the disks have no room for.
+
+use super::bench::Bench;
+use super::*;
+use crate::ring::{Change, MemberState};
+use crate::wire::manager::DiskSpace;
+
+const MIB: u64 = 1 << 20;
+
+/// A node reports 1 MiB for each of its copies, and this much room.
+fn report(bench: &mut Bench, node: u32, room_mib: u64) {
+    let data_bytes = bench.copies(node) as u64 * MIB;
+    let space = DiskSpace { data_bytes, room_bytes: room_mib * MIB };
+    bench.tell(Input::Node { conn: ConnId(node.into()), message: NodeToManager::Space(space) });
+}
+
+/// Four nodes with 32 copies each, and room for nine more. Without one of them, the others get ten or eleven.
+fn nearly_full(evict_after_ms: Option<u64>) -> Bench {
+    let mut bench = Bench::evicting(4, evict_after_ms, |_| "");
+    (1..=4).for_each(|node| report(&mut bench, node, 9));
+    bench
+}
+
+#[test]
+fn a_change_without_room_is_refused_with_its_figures_until_there_is_room() {
+    let node = NodeId(4);
+    for change in
+        [Change::Leave(node), Change::Weight { node, weight: 0 }, Change::Replace { dead: node, by: None }]
+    {
+        let mut bench = nearly_full(None);
+        if matches!(change, Change::Replace { .. }) {
+            bench.die(4);
+        }
+        let obstacle = bench.command(ClusterCommand::Stage(change)).obstacle;
+        for said in ["would get about 11.0 MiB more and has room for 9.0 MiB", "Add nodes"] {
+            assert!(obstacle.contains(said), "{change}: {obstacle}");
+        }
+        let epoch = bench.manager.table().epoch;
+        assert_eq!(bench.ask(ClusterCommand::Apply { epoch }), Err(obstacle));
+        assert_eq!((bench.manager.table().epoch, bench.state(4)), (epoch, MemberState::Normal));
+
+        (1..=3).for_each(|node| report(&mut bench, node, 11));
+        assert_eq!(bench.apply().moves, 32);
+    }
+}
+
+#[test]
+fn a_node_that_asks_to_leave_is_told_that_the_others_have_no_room() {
+    let mut bench = nearly_full(None);
+    let said = bench.tell(Input::Node { conn: ConnId(4), message: NodeToManager::Leave });
+    let [Output::Node { message: ManagerToNode::CannotLeave { text }, .. }] = &said[..] else {
+        panic!("{said:?}")
+    };
+    assert!(text.contains("has room for 9.0 MiB"), "{text}");
+    assert_eq!(bench.state(4), MemberState::Normal);
+}
+
+#[test]
+fn a_dead_node_is_evicted_only_once_the_others_have_room() {
+    let mut bench = nearly_full(Some(10_000));
+    bench.die(4);
+    bench.pass(30_000);
+    assert_eq!(bench.state(4), MemberState::Normal);
+    (1..=3).for_each(|node| report(&mut bench, node, 11));
+    bench.pass(60_000);
+    assert_eq!(bench.state(4), MemberState::Lost);
+}
+
+#[test]
+fn full_nodes_are_relieved_by_a_new_one_unless_its_disk_is_too_small() {
+    let mut bench = nearly_full(None);
+    (1..=4).for_each(|node| report(&mut bench, node, 0));
+    for (node, room) in [(5, 10), (6, 30)] {
+        bench.connect(node);
+        bench.up.insert(node);
+        report(&mut bench, node, room);
+        bench.pass(3_000);
+    }
+    assert_eq!((bench.state(5), bench.copies(5)), (MemberState::Waiting, 0));
+    assert!(bench.copies(6) >= 25);
+}
+
+#[test]
+fn a_refusal_that_concerns_many_nodes_fits_into_a_reply() {
+    let mut bench = Bench::new(12);
+    (1..=12).for_each(|node| report(&mut bench, node, 0));
+    let obstacle = bench.command(ClusterCommand::Stage(Change::Leave(NodeId(1)))).obstacle;
+    assert!(
+        obstacle.contains("more lack room") && obstacle.len() < crate::limits::TEXT_BYTES_MAX - 80,
+        "{obstacle}"
+    );
+}
