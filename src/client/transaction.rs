@@ -3,9 +3,11 @@
 use super::error::{Error, ErrorKind, Intent};
 use super::io::{Answer, Call, Item};
 use crate::limits::{PREPARED_MAX, VALUE_BYTES_MAX};
+use crate::ring::Keyspace;
 use crate::wire::client::{
-    Command, DataReply, Provenance, Reason, Results, TransactionCall, TransactionReply,
+    Command, DataReply, Provenance, Reason, Results, Transaction, TransactionCall, TransactionReply,
 };
+use std::collections::BTreeSet;
 
 impl TransactionCall {
     /// The call that makes this request. Keys without a keyspace are in `keyspace`, which is empty for `default`.
@@ -36,6 +38,27 @@ impl TransactionCall {
 }
 
 impl Error {
+    /// Adds the keyspaces of a transaction to a refusal about one of them. A node's reply does not say which it is.
+    /// `transaction` is called only then, and its keys without a keyspace are in `usual`.
+    pub(crate) fn naming_keyspaces(
+        mut self,
+        usual: &str,
+        transaction: impl FnOnce() -> Option<Transaction>,
+    ) -> Self {
+        if !matches!(self.reason, Some(Reason::UnknownKeyspace | Reason::NOT_STRONG)) {
+            return self;
+        }
+        let Some(transaction) = transaction() else { return self };
+        let named =
+            |name| [name, usual].into_iter().find(|name| !name.is_empty()).unwrap_or(Keyspace::DEFAULT);
+        let names: BTreeSet<String> =
+            transaction.keys().map(|(name, _)| format!("{:?}", named(name))).collect();
+        if !names.is_empty() {
+            self.text = format!("keyspace {}: {}", Vec::from_iter(names).join(" or "), self.text);
+        }
+        self
+    }
+
     /// Rewords the unknown outcome of a commit or abort by id, which a read of the keys would not settle.
     pub(crate) fn of_decision(mut self) -> Self {
         if self.kind == ErrorKind::Unknown {

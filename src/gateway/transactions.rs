@@ -49,7 +49,8 @@ pub(super) fn run(request: &Request, mut params: Params) -> Answered {
     params.finish()?;
     let transaction = parse(&body::json(upload::body(request)?)?).map_err(|why| wrong(&why))?;
     let call = if prepares { TransactionCall::Prepare } else { TransactionCall::Run };
-    ask(call(transaction.clone()), &keyspace, timeout_ms, move |_, reply| {
+    ask(call(transaction.clone()), &keyspace.clone(), timeout_ms, move |_, reply| {
+        let reply = reply.map_err(|error| error.naming_keyspaces(&keyspace, || Some(transaction.clone())));
         Ok(Next::Respond(tell(&transaction, reply.map_err(|error| failed(&error))?)))
     })
 }

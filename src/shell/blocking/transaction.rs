@@ -2,7 +2,7 @@
 
 use super::Store;
 use crate::client::{
-    Bytes, Comparison, Error, ErrorKind, InDoubt, IntoValue, Key, Op, Relation, Results, Transaction,
+    Bytes, Call, Comparison, Error, ErrorKind, InDoubt, IntoValue, Key, Op, Relation, Results, Transaction,
     TransactionCall, TransactionId, TransactionReply, mismatch,
 };
 use crate::limits::{CLOSURE_PAUSE_MS, CLOSURE_RUNS_MAX};
@@ -130,7 +130,15 @@ impl Store {
 
     pub(crate) fn transaction_call(&mut self, call: TransactionCall) -> Result<TransactionReply, Error> {
         let call = call.call(&self.options.keyspace)?;
-        self.call(call)?.transaction()
+        // Shares the encoded bytes, which are decoded only for an error's text.
+        let sent = if let Call::Put { value, .. } = &call { value.clone() } else { Bytes::new() };
+        let decoded = || match TransactionCall::decode(sent) {
+            Ok(TransactionCall::Run(transaction) | TransactionCall::Prepare(transaction)) => {
+                Some(transaction)
+            }
+            Ok(_) | Err(_) => None,
+        };
+        self.call(call).map_err(|error| error.naming_keyspaces("", decoded))?.transaction()
     }
 }
 

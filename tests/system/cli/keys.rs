@@ -2,6 +2,7 @@
 
 use super::{Dev, GTSTORE, code, kill, run, text};
 use crate::common::wait_until;
+use gtstore::client::{Op, Store, Transaction};
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -101,6 +102,9 @@ fn an_error_about_a_keyspace_names_it_and_the_one_that_was_meant() {
         let said = fails(&dev, args, 2);
         assert!(said.contains("\"default\" is eventual") && said.contains("-k stock"), "{args:?}: {said}");
     }
+    let transaction = Transaction::new().then(Op::put("a", "1").in_keyspace("orders")).then(Op::get("b"));
+    let error = Store::connect(dev.manager()).unwrap().commit(transaction).unwrap_err();
+    assert!(error.text.starts_with("keyspace \"default\" or \"orders\": "), "{error}");
 }
 
 #[test]
