@@ -2,7 +2,7 @@
 
 use super::screen::{Screen, Style};
 use crate::client::{Error, ErrorKind};
-use crate::shell::console::say;
+use crate::shell::console::{say, show};
 use std::fmt;
 use std::io;
 use std::process::ExitCode;
@@ -135,10 +135,20 @@ impl fmt::Display for Failure {
 
 /// Prints a failure on standard error.
 pub(crate) fn tell(failure: &Failure) {
-    if !failure.text.is_empty() {
-        let screen = Screen::stderr();
-        say(screen.wrap(&format!("{} {failure}", screen.paint(Style::Bad, "gtstore:"))));
+    let screen = Screen::stderr();
+    if failure.exit == Exit::Interrupted && screen.columns.is_some() {
+        // The terminal has echoed ^C, perhaps behind a progress bar.
+        show(if screen.redraws { "\r\x1b[K" } else { "\n" });
     }
+    if !failure.text.is_empty() {
+        warn(failure);
+    }
+}
+
+/// Prints a problem on standard error, behind the program's name and fitted to the terminal.
+pub(crate) fn warn(problem: impl fmt::Display) {
+    let screen = Screen::stderr();
+    say(screen.wrap(&format!("{} {problem}", screen.paint(Style::Bad, "gtstore:"))));
 }
 
 #[cfg(test)]

@@ -81,14 +81,14 @@ pub(crate) fn wrong_keyspace(table: &Table, names: &[&str], must_be_strong: bool
 }
 
 fn eventual(table: &Table, keyspace: &Keyspace) -> Failure {
-    let advice = match table.keyspaces.iter().find(|(id, _)| id.is_strong()) {
-        Some((_, strong)) => format!("Choose one, as with -k {}", strong.name),
-        None => {
-            "Make one with 'gtstore keyspace create NAME --strong', and choose it with -k NAME".to_owned()
-        }
-    };
-    let name = &keyspace.name;
-    Failure::new(Exit::Usage, format!("this needs a strong keyspace, and {name:?} is eventual\n{advice}."))
+    let strong = table.keyspaces.iter().find(|(id, _)| id.is_strong());
+    let choice = strong.map_or("NAME", |(_, strong)| &strong.name);
+    let text = format!(
+        "this needs a strong keyspace, and {:?} is eventual; choose one with -k {choice}\n\
+         To make one: gtstore keyspace create NAME --strong",
+        keyspace.name
+    );
+    Failure::new(Exit::Usage, text)
 }
 
 #[cfg(test)]

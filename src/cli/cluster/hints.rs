@@ -1,13 +1,13 @@
 //! `hints`: the writes that nodes hold for unreachable owners.
 
 use crate::cli::ask::{ask_members, ask_status};
-use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::exit::{CommandResult, Exit, Failure, warn};
+use crate::cli::interrupt;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{print_json, print_rows};
 use crate::client::Store;
 use crate::report::json::json_hints;
 use crate::report::survey::{self, all_silent};
-use crate::shell::console::say;
 use crate::text::human_bytes;
 use crate::types::NodeId;
 use crate::wire::client::HintStatus;
@@ -17,6 +17,7 @@ use std::io::Write;
 pub(crate) fn hints(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
     let status = ask_status(store)?;
     let answers = ask_members(store, &status, survey::hints);
+    interrupt::check()?;
     let kept: Vec<(NodeId, HintStatus)> = answers
         .iter()
         .flat_map(|(&holder, kept)| kept.iter().flatten().map(move |hint| (holder, *hint)))
@@ -41,7 +42,7 @@ pub(crate) fn hints(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
     out.flush()?;
     for (node, answer) in &answers {
         if let Err(why) = answer {
-            say(format_args!("gtstore: node {node} does not say what it keeps: {why}"));
+            warn(format_args!("node {node} does not say what it keeps: {why}"));
         }
     }
     if all_silent(&answers) {

@@ -1,7 +1,7 @@
 //! `repair`: has every node compare its copies with the other owners now, and waits for that.
 
 use crate::cli::ask::{ask_each, ask_status, roll_call};
-use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::exit::{CommandResult, Exit, Failure, warn};
 use crate::cli::interrupt;
 use crate::cli::options::{Format, Globals, Repair};
 use crate::cli::output::{object, print_json, print_rows};
@@ -9,7 +9,6 @@ use crate::cli::progress::Progress;
 use crate::client::Store;
 use crate::report::json::json_silent;
 use crate::report::survey::{self, Replies, Roster, all_silent};
-use crate::shell::console::say;
 use crate::types::{NodeId, SectorId};
 use crate::wire::client::RepairStatus;
 use serde_json::{Map, Value};
@@ -104,9 +103,9 @@ fn wait(store: &mut Store, nodes: &Roster, rows: &mut Rows) -> CommandResult {
 fn conclude(rows: &Rows, asked: Repair) -> CommandResult {
     for (node, said) in rows {
         match said {
-            Err(why) => say(format_args!("gtstore: node {node} does not say how far it is: {why}")),
-            Ok(row) if row.missed > 0 => say(format_args!(
-                "gtstore: node {node} could not compare {} of its shards: their other owners are away, or \
+            Err(why) => warn(format_args!("node {node} does not say how far it is: {why}")),
+            Ok(row) if row.missed > 0 => warn(format_args!(
+                "node {node} could not compare {} of its shards: their other owners are away, or \
                  cannot do it now; see 'gtstore health'",
                 row.missed
             )),

@@ -136,7 +136,7 @@ fn status_head(status: &ClusterStatus) -> String {
         status.n,
         status.sectors,
         status.epoch,
-        standing::LETTERS
+        standing::LETTERS.replace("; ", "\n       ")
     )
 }
 

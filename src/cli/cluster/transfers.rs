@@ -3,7 +3,7 @@
 //! The table lists the moves, the source nodes report progress, and [`Tally`] adds it up.
 
 use crate::cli::ask::{ask_members, ask_status, ask_table};
-use crate::cli::exit::{CommandResult, Failure};
+use crate::cli::exit::{CommandResult, Failure, warn};
 use crate::cli::interrupt;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{plain, print_json, table};
@@ -13,7 +13,6 @@ use crate::client::Store;
 use crate::report::survey::{self, answered};
 use crate::report::tally::{Sums, Tally};
 use crate::ring::MemberState;
-use crate::shell::console::say;
 use crate::text::{human_bytes, human_span};
 use crate::types::{self, Health, NodeId};
 use crate::wire::client::{ClusterStatus, NodeStatus};
@@ -45,8 +44,9 @@ pub(crate) fn transfers(store: &mut Store, globals: &Globals, out: &mut dyn Writ
     }
     // Flush, so that the result precedes any message on standard error.
     out.flush()?;
+    interrupt::check()?;
     for (node, why) in &seen.silent {
-        say(format_args!("gtstore: node {node} does not say how far it is: {why}"));
+        warn(format_args!("node {node} does not say how far it is: {why}"));
     }
     Ok(())
 }

@@ -23,6 +23,7 @@ pub(super) const COMMANDS: &[Spec] = &[
             value("data-dir"),
             value("cache-bytes"),
             value("http-host"),
+            value("http-origin"),
             flag("any-ports"),
             flag("no-shell"),
             value("words"),
@@ -61,6 +62,7 @@ fn dev(given: &Arguments<'_>) -> Result<Command, Failure> {
     if let Some(Err(error)) = cache_bytes.as_deref().map(args::size) {
         return Err(Failure::usage(format!("--cache-bytes: {error}")));
     }
+    let as_typed = |option| Some(format!("--{option}={}", given.text(option)?));
     Ok(Command::Dev(DevOptions {
         nodes,
         nodes_given: given.has("nodes"),
@@ -70,11 +72,7 @@ fn dev(given: &Arguments<'_>) -> Result<Command, Failure> {
         data_dir: given.text("data-dir"),
         any_ports: given.has("any-ports"),
         cache_bytes,
-        http_args: given
-            .text("http-host")
-            .into_iter()
-            .flat_map(|names| ["--http-host".to_owned(), names])
-            .collect(),
+        http_args: ["http-host", "http-origin"].into_iter().filter_map(as_typed).collect(),
         shell: !given.has("no-shell"),
         vocabulary: vocabulary(given)?,
     }))
@@ -167,6 +165,8 @@ Options
                        of the machine's
   --http-host NAMES    host names that HTTP requests may carry beside localhost and addresses,
                        separated by commas, as behind a proxy
+  --http-origin URLS   origins whose pages may use the HTTP API, as http://localhost:3000, separated
+                       by commas
   --any-ports          let the system choose all ports: for several clusters, and for tests
   --no-shell           no prompt: run until Ctrl-C or SIGTERM
   --words sharded      another vocabulary for the prompt; see 'gtstore help shell'

@@ -3,10 +3,9 @@
 //! They go to standard error, since standard output lists the running processes. Called once the cluster is ready.
 
 use super::found::Former;
-use crate::cli::exit::Failure;
+use crate::cli::exit::{Failure, warn};
 use crate::report::diagnosis::diagnose_damage;
 use crate::report::finding::explain;
-use crate::shell::console::say;
 use crate::wire::client::{ClusterStatus, NodeStatus};
 
 /// Members that are not up.
@@ -17,13 +16,13 @@ pub(super) fn members(status: &ClusterStatus) -> impl Iterator<Item = &NodeStatu
 /// Reports skipped directories, failed starts, missing members and damaged logs.
 pub(super) fn tell(failed: &[(String, Failure)], former: &[Former], status: &ClusterStatus) {
     if !former.is_empty() {
-        say(format_args!("gtstore: {}\n", left_out(former)));
+        warn(format_args!("{}\n", left_out(former)));
     }
     for (name, failure) in failed {
-        say(format_args!("gtstore: {name} was not started, the others were: {failure}\n"));
+        warn(format_args!("{name} was not started, the others were: {failure}\n"));
     }
     for text in lost(status, failed.is_empty()).into_iter().chain(explain(&diagnose_damage(status))) {
-        say(format_args!("gtstore: {text}\n"));
+        warn(format_args!("{text}\n"));
     }
 }
 

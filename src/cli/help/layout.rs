@@ -53,7 +53,7 @@ pub(super) fn blocks(text: &str) -> Vec<Block<'_>> {
                 *text += &format!(" {words}");
                 continue;
             }
-            Some(&mut Block::Example(term)) if is_below(term) && !term.contains("gtstore") => {
+            Some(&mut Block::Example(term)) if is_below(term) && !term.contains("gtstore ") => {
                 blocks.pop();
                 Block::Item { term, column: indent, text: words.to_owned() }
             }

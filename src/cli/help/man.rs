@@ -4,13 +4,22 @@ use super::layout::{Block, blocks};
 use super::{ABOUT, USAGE, overview, source, summary};
 use crate::cli::commands;
 use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::screen::Screen;
 use crate::shell::console::say;
 use std::io::Write;
 use std::path::Path;
 
 /// Prints gtstore(1), or writes every page into `dir`.
 pub(in crate::cli) fn run(out: &mut dyn Write, dir: Option<&str>) -> CommandResult {
-    let Some(dir) = dir else { return Ok(out.write_all(main_page().as_bytes())?) };
+    let Some(dir) = dir else {
+        if Screen::stdout().columns.is_some() {
+            return Err(Failure::usage_of(
+                "man",
+                "this prints the page's source; read it with: gtstore man | man -l -",
+            ));
+        }
+        return Ok(out.write_all(main_page().as_bytes())?);
+    };
     let failed =
         |path: &Path, error| Failure::new(Exit::Error, format!("cannot write {}: {error}", path.display()));
     std::fs::create_dir_all(dir).map_err(|error| failed(Path::new(dir), error))?;

@@ -79,7 +79,7 @@ pub(super) fn none_found(store: &Store, prefix: &[u8]) -> String {
     match prefix {
         [] => format!("no keys {place}"),
         [.., b'*'] => {
-            format!("no keys {place} begin with {}; it is no pattern: leave out the *", quoted(prefix))
+            format!("no keys {place} begin with {}; try it without the *", quoted(prefix))
         }
         [..] => format!("no keys {place} begin with {}", quoted(prefix)),
     }

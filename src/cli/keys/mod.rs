@@ -8,7 +8,7 @@ pub(super) mod siblings;
 pub(super) mod strong;
 pub(super) mod trace;
 
-use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::exit::{CommandResult, Exit, Failure, warn};
 use crate::cli::files::target::Target;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{bare, json_provenance, json_version, object, print_json};
@@ -292,7 +292,7 @@ pub(crate) fn get_many(
             Err(error) if error.reason == Some(Reason::UnknownKeyspace) => return Err(error.into()),
             Err(error) => {
                 let failure = Failure::of(&format!("get {}", quoted(key)), &error);
-                say(format_args!("gtstore: {failure}"));
+                warn(&failure);
                 worst.get_or_insert(Failure::new(failure.exit, ""));
             }
         }

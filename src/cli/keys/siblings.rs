@@ -4,14 +4,13 @@
 //! the context of the preceding read, and replaces only the versions that this read returned.
 
 use super::{not_found, stood_behind};
-use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::exit::{CommandResult, Exit, Failure, warn};
 use crate::cli::options::{Choice, Format, Globals};
 use crate::cli::output::{json_provenance, object, print_json, print_rows};
 use crate::client::{Call, Context, Entry, Error, Store, Version, Written};
 use crate::report::json::json_siblings;
 use crate::shell::blocking;
 use crate::shell::clock::Clock;
-use crate::shell::console::say;
 use crate::text::{context_hex, escaped, json_bytes, quoted, utc};
 use crate::types::WallMs;
 use std::io::Write;
@@ -40,7 +39,7 @@ pub(crate) fn siblings(
                 1 => "One version: there is nothing to settle.".to_owned(),
                 count => format!(
                     "{count} concurrent versions. To settle them: gtstore resolve KEY with --keep N, --latest, \
-                     --value V\nor --delete; or write one with 'put --context'."
+                     --value V or --delete; or write one with 'put --context'."
                 ),
             };
             writeln!(out, "{said}")?;
@@ -159,9 +158,7 @@ pub(crate) fn resolve(
             )),
         },
         Err(failure) => {
-            say(format_args!(
-                "gtstore: settled, but whether anything came in between cannot be read: {failure}"
-            ));
+            warn(format_args!("settled, but whether anything came in between cannot be read: {failure}"));
             Ok(())
         }
     }

@@ -143,7 +143,7 @@ fn print_steps(
         writeln!(out, "{head}\n{:.2} ms from here and back\n", took.as_secs_f64() * 1e3)?;
     }
     let is_strong = steps.iter().flat_map(|step| &step.dots).any(|dot| dot.actor == Default::default());
-    let versions = if is_strong { "Version" } else { "Versions (node.incarnation:write)" };
+    let versions = if is_strong { "Version" } else { "Versions" };
     let headings = ["Role", "Node", "Asked at ms", "Answered at ms", "Took ms", versions];
     Ok(print_rows(out, format, &headings, &[2, 3, 4], steps.iter().map(row).collect())?)
 }

@@ -15,7 +15,7 @@ use rustyline::history::DefaultHistory;
 use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
 use std::cell::Cell;
-use std::io::{self, BufRead, ErrorKind, IsTerminal};
+use std::io::{self, ErrorKind, IsTerminal};
 use std::path::PathBuf;
 
 const HISTORY_LINES: usize = 1000;
@@ -60,19 +60,15 @@ impl Input {
     }
 
     pub(super) fn read(&mut self, prompt: &str) -> Result<Typed, Failure> {
-        let typed = |line: Vec<u8>| String::from_utf8(line).map_or(Typed::Garbled, Typed::Line);
         match self {
             Self::Script => {
-                let line = io::stdin().lock().split(b'\n').next().transpose().map_err(broken)?;
-                Ok(line.map_or(Typed::End, |mut line| {
-                    line.pop_if(|last| *last == b'\r');
-                    typed(line)
-                }))
+                let line = io::stdin().lines().next().transpose().map_err(broken)?;
+                Ok(line.map_or(Typed::End, Typed::Line))
             }
             Self::Dumb => {
                 show(prompt);
                 let ended = match terminal::read_line() {
-                    Ok(Some(line)) => return Ok(typed(line)),
+                    Ok(Some(line)) => return Ok(String::from_utf8(line).map_or(Typed::Garbled, Typed::Line)),
                     Ok(None) => Typed::End,
                     Err(failure) if failure.exit == Exit::Interrupted => {
                         Typed::Cancelled { was_empty: false }

@@ -15,7 +15,7 @@ use super::screen::Screen;
 use super::stdout::Messages;
 use super::{commands, help, sharded, suggest, terminal};
 use crate::client::Store;
-use crate::shell::console::{say, show};
+use crate::shell::console::say;
 use input::{Input, Typed, Words};
 use std::io::{self, IsTerminal, Write};
 
@@ -133,8 +133,6 @@ impl Shell<'_> {
     /// Goes on after Ctrl-C, with a store that has forgotten the command's calls.
     fn recover(&mut self, failure: Option<Failure>) -> Result<Next, Failure> {
         self.store = interrupt::open_store(self.store.options().clone())?;
-        // The terminal has echoed ^C, perhaps behind a progress bar.
-        show(if Screen::stderr().redraws { "\r\x1b[K" } else { "\n" });
         // Any other failure may only be a consequence of the interruption.
         let own = failure.filter(|failure| failure.exit == Exit::Interrupted);
         self.fail(&own.unwrap_or_else(|| Failure::new(Exit::Interrupted, "interrupted")));

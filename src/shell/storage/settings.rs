@@ -277,7 +277,7 @@ fn program() -> Program {
             ("gtstore-storage", "a node on 127.0.0.1:7401, of the manager on 127.0.0.1:7400"),
             ("gtstore-storage --listen 127.0.0.1:0 --data-dir /tmp/n2", "one more, on a free port"),
             (
-                "gtstore-storage --manager m1:7400 --listen 0.0.0.0:7401 --advertise n1:7401 --zone rack-1",
+                "gtstore-storage --manager m1:7400 --listen 0.0.0.0:7401 \\\n      --advertise n1:7401 --zone rack-1",
                 "one of a cluster over several machines",
             ),
             ("gtstore-storage --check /tmp/n2", "whether a stopped node's data is sound"),

@@ -127,12 +127,23 @@ fn a_second_dev_says_that_a_cluster_runs_on_its_ports_and_keeps_off_them() {
 
 #[test]
 fn dev_tells_the_http_addresses_of_its_nodes_and_passes_host_names_on() {
-    let dev = Dev::start_with(&["--nodes", "1", "--http-host", "store.example"]);
+    let dev = Dev::start_with(&[
+        "--nodes",
+        "1",
+        "--http-host",
+        "store.example",
+        "--http-origin",
+        "http://app.example",
+    ]);
     let page = dev.ready["page"].as_str().unwrap().trim_start_matches("http://").trim_end_matches('/');
     for addr in [page, dev.nodes()[0]["http"].as_str().unwrap()] {
         for (host, status) in [("store.example", "HTTP/1.1 200"), ("other.example", "HTTP/1.1 421")] {
             let (mut stream, mut answer) = (TcpStream::connect(addr).unwrap(), [0; 12]);
-            write!(stream, "GET /v1/cluster/nodes HTTP/1.1\r\nHost: {host}\r\n\r\n").unwrap();
+            write!(
+                stream,
+                "GET /v1/cluster/nodes HTTP/1.1\r\nHost: {host}\r\nOrigin: http://app.example\r\n\r\n"
+            )
+            .unwrap();
             stream.read_exact(&mut answer).unwrap();
             assert_eq!(text(&answer), status, "{host} at {addr}");
         }

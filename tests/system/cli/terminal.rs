@@ -1,6 +1,6 @@
 //! The command line on a pseudo-terminal: questions, wrong keys, Ctrl-C at every moment, widths and colours.
 
-use super::{Dev, GTSTORE, code, text, tools};
+use super::{Dev, GTSTORE, code, text};
 use crate::common::wait_until;
 use std::io::{Read, Write};
 use std::path::Path;
@@ -69,7 +69,11 @@ impl Terminal {
 impl Drop for Terminal {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("the terminal shows: {:?}", self.screen.lock().map(|screen| screen.clone()));
+            let _ = writeln!(
+                std::io::stderr(),
+                "the terminal shows: {:?}",
+                self.screen.lock().map(|screen| screen.clone())
+            );
         }
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -82,7 +86,9 @@ fn script(command: &str, home: &Path) -> Command {
     // inherit these signals as ignored.
     let line = format!("stty cols 80 rows 24; exec env --default-signal=INT,QUIT {command}");
     script.args(["-qec", &line, "/dev/null"]).current_dir(home).env_clear();
-    script.env("PATH", tools::path()).env("HOME", home).env("TMPDIR", home);
+    let path =
+        format!("{}:{}", Path::new(GTSTORE).parent().unwrap().display(), std::env::var("PATH").unwrap());
+    script.env("PATH", path).env("HOME", home).env("TMPDIR", home);
     script.envs([("SHELL", "/bin/sh"), ("TERM", "xterm"), ("LANG", "C.UTF-8")]);
     script
 }
@@ -173,6 +179,12 @@ fn leaving_dev_asks_once_and_only_if_keys_would_be_lost() {
     kept.answers("put k precious\r", "OK, stored");
     kept.types("exit\r");
     assert_eq!(kept.ends(), 0);
+
+    let mut kept = Terminal::dev("", "--data-dir kept", home.path());
+    kept.answers("keyspace create cache --durability memory\r", "OK");
+    kept.answers("put k v -k cache\r", "OK, stored");
+    kept.types("exit\r");
+    kept.shows("deletes the keys in \"cache\", which are in memory only");
 }
 
 #[test]
@@ -228,7 +240,7 @@ fn output_fits_80_columns_and_has_colours_only_where_they_are_wanted() {
         "get k -r 7",
         "put k -5",
     ];
-    let all = commands.map(|command| format!("{GTSTORE} {command}")).join("; ");
+    let all = commands.map(|command| format!("gtstore {command}")).join("; ");
     let dumb = shown("TERM=dumb", &all);
     assert!(dumb.is_ascii() && !dumb.contains('\x1b'), "{dumb}");
     assert_eq!(dumb.lines().filter(|line| line.len() > 80).collect::<Vec<_>>(), [""; 0]);

@@ -1,24 +1,10 @@
 //! The scripts for completion in the real shells, and the man pages in a real formatter.
 
+use super::terminal::Terminal;
 use super::{Dev, GTSTORE, text};
-use crate::common::tell_left_out;
-use std::path::Path;
+use crate::common::installed;
 use std::process::Command;
 use tempfile::TempDir;
-
-/// The search path, with `gtstore` in it.
-pub(super) fn path() -> String {
-    format!("{}:{}", Path::new(GTSTORE).parent().unwrap().display(), std::env::var("PATH").unwrap())
-}
-
-/// Whether a program is installed. Says so if it is not.
-pub(super) fn has(program: &str) -> bool {
-    let is_there = Command::new(program).arg("--version").output().is_ok();
-    if !is_there {
-        tell_left_out(&format!("{program} is not installed"));
-    }
-    is_there
-}
 
 #[test]
 fn tab_completes_commands_options_keyspaces_and_files_in_each_shell() {
@@ -31,11 +17,11 @@ fn tab_completes_commands_options_keyspaces_and_files_in_each_shell() {
         ("zsh", "zsh -f", "bindkey -e; autoload compinit; compinit -u -D; source <(gtstore completions zsh)"),
         ("fish", "fish -N", "gtstore completions fish | source"),
     ] {
-        if !has(shell) {
+        if installed(shell).is_none() {
             continue;
         }
         let command = format!("env GTSTORE_MANAGER={} {command}", dev.manager());
-        let mut terminal = super::terminal::Terminal::of(&command, dir.path());
+        let mut terminal = Terminal::of(&command, dir.path());
         terminal.types(&format!("{setup}; printf '<%s>' ready\r"));
         terminal.shows("<ready>");
         terminal.types(&format!("gtstore imp\t--keys\tdef\t-o js\tpack\t{show}"));
@@ -50,7 +36,7 @@ fn every_man_page_is_formatted_without_a_warning() {
     let pages: Vec<_> =
         std::fs::read_dir(dir.path().join("man1")).unwrap().map(|page| page.unwrap().path()).collect();
     assert!(pages.len() > 30, "{pages:?}");
-    if !has("groff") {
+    if installed("groff").is_none() {
         return;
     }
     let output =

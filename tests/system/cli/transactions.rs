@@ -51,7 +51,7 @@ fn mput_and_mget_all_take_all_of_their_keys_or_none() {
     dev.ends(&format!("-k s mput ann 9 {}", pairs(128)), 2, "at most 128 keys");
     dev.ends("-k s mput ann 9 bob", 2, "the last key has no value");
     dev.ends("mput ann 9", 2, "keyspace create NAME --strong");
-    dev.ends("mget --all ann", 2, "choose it with -k NAME");
+    dev.ends("mget --all ann", 2, "choose one with -k s");
     assert_eq!(dev.balances(), "ann\t3\nbob\t2");
 
     assert!(dev.in_strong(&format!("mput {} -o plain", pairs(128))).starts_with("OK\t128\t"));
@@ -82,7 +82,7 @@ fn a_transaction_applies_one_branch_and_exits_with_6_if_that_is_else() {
     dev.txn("", "incr ann 5; incr note", 6, "incr \"note\": conflict: operation 2 of `then`");
     dev.txn("", "incr ann 5; put bob", 2, "expected a value");
     dev.txn("", "incr ann 5; put @default bob 1", 2, "needs a strong keyspace");
-    dev.txn("", "incr ann 5; put @nowhere bob 1", 2, "no such keyspace");
+    dev.txn("", "incr ann 5; put @nowhere bob 1", 2, "no keyspace \"nowhere\"");
     dev.txn("", "drop ann", 2, "begins with 'if' or with an operation");
     dev.ends("-k s txn incr ann 5", 2, "put it in quotes");
     assert_eq!(dev.balances(), "ann\t10\nbob\t30");
