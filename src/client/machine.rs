@@ -204,6 +204,7 @@ impl Client {
             phase: Phase::Placing,
             wake: now.mono,
             retries: 0,
+            is_rerouted: false,
             not_owner: 0,
             restamps: 0,
             trouble: Trouble::None,

@@ -18,8 +18,8 @@
 //! - A write gets an operation id and a stamp when it is first sent. Every attempt carries the same id, stamp and
 //!   context, so that nodes can recognise a repeat.
 //! - A request that is lost with its connection is sent to another node. One that was refused without effect may
-//!   be retried after a pause, within a budget of a tenth of all requests. A write is not repeated while its reply
-//!   may still come.
+//!   be retried after a pause, within a budget of a tenth of all requests. If a node reaches no quorum, one other
+//!   node is tried at once, whatever the budget. A write is not repeated while its reply may still come.
 //! - In a strong keyspace a repeat is never applied twice. So a write that may have been applied is repeated until
 //!   its outcome is known or its deadline has come, whatever the budget.
 //! - At its deadline a read fails with [`ErrorKind::Timeout`]. A write fails with [`ErrorKind::Failed`] if no

@@ -214,6 +214,13 @@ impl Client {
         let again = now.mono.after_ms(self.jitter.delay_ms(row.retries));
         // A retry that times out would turn a known outcome into an unknown one.
         let in_time = row.deadline.ms_left(again) >= CLIENT_RETRY_WORTH_MS;
+        if reason == Reason::NoQuorum && in_time && !std::mem::replace(&mut row.is_rerouted, true) {
+            // A node that has only just come back does not hear the others yet, and refuses all that it is sent. The
+            // budget would cover a tenth of that, so each call may try one other node at once.
+            row.retries = row.retries.saturating_add(1);
+            row.phase = Phase::Placing;
+            return self.place(now, id, row, out);
+        }
         // A change of leader refuses all writes of a shard at once. The budget is there for overload.
         let is_free = reason != Reason::Overloaded && self.is_strong_write(&row);
         if !(in_time && (is_free || (row.retries < CLIENT_RETRIES_MAX && self.budget.spend()))) {

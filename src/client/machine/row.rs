@@ -116,6 +116,8 @@ pub(crate) struct Row {
     pub(crate) wake: Instant,
     /// Retries after refusals.
     pub(crate) retries: u8,
+    /// It has had its one retry outside the budget, after a node reached no quorum.
+    pub(crate) is_rerouted: bool,
     /// The number of `NotOwner` refusals.
     pub(crate) not_owner: u8,
     /// How often the write got a new stamp because its own was refused.
@@ -161,6 +163,7 @@ impl Row {
             phase: Phase::Resting,
             wake,
             retries: 0,
+            is_rerouted: false,
             not_owner: 0,
             avoid: None,
             last_round: None,

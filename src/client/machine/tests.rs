@@ -281,6 +281,24 @@ fn a_refusal_after_a_lost_attempt_is_unknown_never_failed() {
 }
 
 #[test]
+fn a_node_that_has_only_just_come_back_is_passed_by_whatever_the_budget() {
+    for routing in [Routing::Direct, Routing::Forwarder] {
+        let mut world = World::new(routing);
+        world.table = Some(table(1, 1));
+        for _ in 0..3 * crate::limits::CLIENT_RETRY_BURST {
+            world.call(put("k"));
+            let (first, request, _) = world.sent();
+            world.answer(&first, request, DataResult::Refused(Reason::NoQuorum));
+            let (second, request, message) = world.sent();
+            assert_ne!(second, first);
+            assert_eq!(write_of(&message).attempt, 0, "nothing was applied");
+            world.answer(&second, request, stored());
+            world.outcome().unwrap();
+        }
+    }
+}
+
+#[test]
 fn time_up_makes_a_read_timed_out_a_sent_write_unknown_and_an_unsent_one_failed() {
     let mut world = World::new(Routing::Forwarder);
     world.mute = (1..=3).map(node_addr).collect();
