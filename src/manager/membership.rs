@@ -14,7 +14,7 @@ use super::{Asker, Manager, TOO_LATE};
 use crate::limits::{ARRIVALS_GAP_MS, EPOCH_GAP_MS, PLAN_SETTLE_MS};
 use crate::mutant::Mutant;
 use crate::ring::change::{enact, stage};
-use crate::ring::{Change, ChangeError, MemberState, Sector, Slot, Table, validate};
+use crate::ring::{Change, ChangeError, Member, MemberState, Sector, Slot, Table, validate};
 use crate::types::{ConnId, Epoch, Instant, NodeId, Now, RequestId, SectorId};
 use crate::wire::client::{ClientReply, ClusterCommand, SectorLoad};
 use crate::wire::manager::{Arrived, ManagerToNode};
@@ -132,7 +132,13 @@ impl Manager {
             }
             let others = || next.eligible().map(|(id, _)| id).filter(|&id| id != node);
             let (left, needed) = (others().count(), usize::from(next.n));
-            if left < needed {
+            let hands_over = |(id, member): (NodeId, &Member)| {
+                member.state == MemberState::Leaving && self.members.is_up(id, now.mono)
+            };
+            if left < needed && next.present().any(hands_over) {
+                // A refused node stops, and the leaving ones need it. It asks again with every report.
+                log::debug!("node {node} cannot leave, and waits for those that are leaving");
+            } else if left < needed {
                 let text = ChangeError::TooFew { left, needed }.to_string();
                 tell.push(Output::Node { conn, message: ManagerToNode::CannotLeave { text } });
             } else if let Err(error) = self.check_up(now.mono, others(), next.n) {

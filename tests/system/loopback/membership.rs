@@ -219,6 +219,17 @@ fn a_node_told_to_stop_leaves_first_if_it_is_to() {
 }
 
 #[test]
+fn nodes_that_are_all_told_to_leave_at_once_all_end() {
+    let mut cluster = Cluster::with_node_args(5, 3, &["--leave-on-stop"]);
+    assert!(
+        cluster.store().put_many((0..200).map(|key| (format!("key{key}"), "v"))).iter().all(Result::is_ok)
+    );
+    cluster.nodes.iter_mut().for_each(|node| node.process().signal("TERM"));
+    let have_left: Vec<bool> = cluster.nodes.iter_mut().map(|node| node.process().wait().success()).collect();
+    assert_eq!(have_left.iter().filter(|&&has_left| has_left).count(), 2, "three must keep the copies");
+}
+
+#[test]
 fn a_node_that_leaves_when_it_is_told_to_stop_has_the_time_that_this_takes() {
     let mut cluster =
         Cluster::with_node_args(4, 3, &["--leave-on-stop", "--transfer-bytes-per-second", "4KiB"]);
