@@ -107,9 +107,9 @@ enum Cargo {
 }
 
 impl Stream {
-    fn new(start: Cursor, env: &Env) -> Self {
+    fn new(to: NodeId, start: Cursor, env: &Env) -> Self {
         let mut stream = Self {
-            phase: Phase::Streamed,
+            phase: Phase::Ready(start.clone()),
             start: start.clone(),
             turn: 0,
             is_held_up: false,
@@ -123,7 +123,10 @@ impl Stream {
             keys_total: start.shards(env).map(|shard| env.replica.engine.count(shard)).sum(),
             bytes_sent: 0,
         };
-        stream.go_on(start, env);
+        // Even an empty sector waits for its new owner, or a node that no peer reaches would be given its share.
+        if env.reaches(to) {
+            stream.go_on(start, env);
+        }
         stream
     }
 
@@ -176,8 +179,8 @@ impl Transfers {
             let known = if ignores_epoch { before.keys().copied().find(same_way) } else { Some(slot) };
             let known =
                 known.and_then(|known| before.remove(&known)).filter(|stream| stream.start.rank == rank);
-            self.streams
-                .insert(slot, known.unwrap_or_else(|| Stream::new(Cursor::start(slot.sector, rank), env)));
+            let new = || Stream::new(slot.to, Cursor::start(slot.sector, rank), env);
+            self.streams.insert(slot, known.unwrap_or_else(new));
         }
         self.streams.extend(before.into_iter().filter(|(_, stream)| ignores_epoch && stream.is_streamed()));
         env.traffic.is_streaming = !self.streams.is_empty();
@@ -250,8 +253,8 @@ impl Transfers {
 
     /// Begins all streams again, because this node's copies may lack acknowledged writes.
     pub(super) fn start_over(&mut self, env: &mut Env) {
-        for stream in self.streams.values_mut() {
-            let before = std::mem::replace(stream, Stream::new(stream.start.clone(), env));
+        for (slot, stream) in &mut self.streams {
+            let before = std::mem::replace(stream, Stream::new(slot.to, stream.start.clone(), env));
             if before.is_in_flight() {
                 (stream.phase, stream.starts_over) = (before.phase, true);
             }
