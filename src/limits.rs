@@ -294,6 +294,11 @@ pub const PEER_SILENT_MS: u64 = 1000;
 /// Timeout for asking other peers about a silent one, in milliseconds. They are asked twice, so a peer that stops
 /// answering is marked down after at most `PEER_SILENT_MS + 2 * PEER_ASK_MS + WATCH_MS`.
 pub const PEER_ASK_MS: u64 = 500;
+/// How long a node that starts before the others stays unready, in milliseconds. Nodes that are started together have
+/// met by then.
+pub const READY_ALONE_AFTER_MS: u64 = 5000;
+/// How long `/readyz` waits for the manager's view, in milliseconds. Orchestrators give a probe one second.
+pub const READY_MANAGER_WAIT_MS: u32 = 500;
 /// How often other peers are asked again about one that stays silent, in milliseconds.
 pub const PEER_ASK_AGAIN_MS: u64 = 2000;
 /// How many peers are asked about a silent one (SWIM's k).
@@ -555,6 +560,10 @@ pub const STRONG_SWEEP_KEYS: usize = 2000;
 pub const REMOVAL_WAIT_MS: u64 = 30_000;
 /// How often the other clocks are read, if there is a strong keyspace.
 pub const CLOCK_ASK_MS: u64 = 1000;
+/// How often they are read otherwise, only to report clocks that differ.
+pub const CLOCK_WATCH_MS: u64 = 5000;
+/// A clock that is further from the cluster's is reported. Twice the error of a reading, and far above NTP's.
+pub const CLOCK_OFFSET_MS_MAX: u64 = 1000;
 /// A slower reading of a clock is ignored. A key may end twice this late.
 pub const CLOCK_REPLY_MS_MAX: u64 = 500;
 /// How long the last reading of a silent clock counts. Clocks drift apart by some 30 ms in that time.

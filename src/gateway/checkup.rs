@@ -4,16 +4,16 @@ use super::ask::{ask_each, ask_status, ask_table};
 use super::http::Response;
 use super::keys::json;
 use super::params::Params;
-use super::{Answered, Next};
-use crate::client::Target;
+use super::{Answered, Gateway, Next};
+use crate::client::{Outcome, Target};
+use crate::limits::READY_MANAGER_WAIT_MS;
 use crate::report::checkup::Checkup;
 use crate::report::json::object;
-use crate::report::quorum::without_quorum;
+use crate::report::readiness::{Facts, Verdict};
 use crate::report::survey::{self, REPLY_TIMEOUT_MS, RollCall, Roster, Survey};
-use crate::ring::{Sector, Table};
-use crate::types::NodeId;
+use crate::ring::Table;
+use crate::types::Now;
 use crate::wire::client::ClusterStatus;
-use serde_json::Value;
 
 /// `GET /v1/cluster/health`: what `gtstore health` says.
 pub(super) fn health(params: Params) -> Answered {
@@ -36,12 +36,24 @@ fn ask_nodes(status: ClusterStatus, table: Option<Table>) -> Answered {
         |_| survey::status(),
         move |_, _, statuses| {
             let roll_call = RollCall::new(roster, statuses);
+            let mut present = roll_call.present.clone();
             ask_each(
-                &roll_call.present.clone(),
+                &present.clone(),
                 |_| survey::hints(),
-                move |_, _, hints| ask_manager(Survey::new(status, table, roll_call, hints)),
+                move |_, _, hints| {
+                    present.skip_silent(&hints);
+                    ask_reports(&present, Survey::new(status, table, roll_call, hints))
+                },
             )
         },
+    )
+}
+
+fn ask_reports(present: &Roster, nodes: Survey) -> Answered {
+    ask_each(
+        present,
+        |_| survey::self_report(),
+        move |_, _, reports| ask_manager(Survey { reports, ..nodes }),
     )
 }
 
@@ -70,47 +82,48 @@ pub(super) fn alive(params: Params) -> Answered {
     Ok(Next::Respond(Response::new(200, "text/plain; charset=utf-8", "ok\n")))
 }
 
-/// `GET /readyz`: whether this process can serve requests, and if not, why. The manager forwards HTTP requests to
-/// nodes, so it is ready when the cluster is.
+/// `GET /readyz`: whether this process should be sent requests, and if not, why.
 pub(super) fn ready(params: Params) -> Answered {
     params.finish()?;
-    ask_status(|gateway, _, status| {
-        let is_node = gateway.options.holds_keys;
-        if !status.serving {
-            return Ok(Next::Respond(tell_ready(unready(&status, None, is_node))));
-        }
-        ask_table(move |_, _, table| Ok(Next::Respond(tell_ready(unready(&status, Some(&table), is_node)))))
+    ask_readiness(|_, Verdict { reasons, note }| {
+        let is_ready = reasons.is_empty();
+        let mut body = object([("ready", is_ready.into()), ("reasons", reasons.into())]);
+        body.extend(note.map(|note| ("note".to_owned(), note.into())));
+        Ok(Next::Respond(json(if is_ready { 200 } else { 503 }, body)))
     })
 }
 
-fn tell_ready(reasons: Vec<String>) -> Response {
-    let status = if reasons.is_empty() { 200 } else { 503 };
-    let reasons: Vec<Value> = reasons.into_iter().map(Value::from).collect();
-    json(status, object([("ready", (status == 200).into()), ("reasons", reasons.into())]))
+/// Gathers the facts about this process, and continues with them and its readiness.
+pub(super) fn ask_readiness(then: impl FnOnce(Facts, Verdict) -> Answered + Send + 'static) -> Answered {
+    ask_facts(|gateway, now, mut facts| {
+        let judge = move |gateway: &mut Gateway, now: Now, facts: Facts| {
+            let verdict = gateway.readiness.judge(&facts, now.mono);
+            then(facts, verdict)
+        };
+        if !gateway.readiness.needs_manager(&facts) {
+            return judge(gateway, now, facts);
+        }
+        let question = survey::status();
+        Next::ask(question.call(Target::Manager), READY_MANAGER_WAIT_MS, move |gateway, now, outcome| {
+            // A manager that was started with an empty directory knows nothing of this cluster.
+            facts.manager =
+                question.read(outcome).ok().filter(|view| view.cluster_id == facts.status.cluster_id);
+            judge(gateway, now, facts)
+        })
+    })
 }
 
-/// Why a node, or the manager, is not ready.
-fn unready(status: &ClusterStatus, table: Option<&Table>, is_node: bool) -> Vec<String> {
-    let mut reasons = Vec::new();
-    if is_node && status.observer == NodeId(0) {
-        reasons.push("this node has not joined a cluster yet".to_owned());
-    } else if !status.serving {
-        reasons.push("the cluster does not serve yet".to_owned());
-    }
-    if status.held_up {
-        reasons.push("it cannot store its table: its disk is full".to_owned());
-    }
-    let newest = status.nodes.iter().filter(|node| node.health.is_up()).map(|node| node.vitals.epoch).max();
-    if let Some(newest) = newest.filter(|&newest| newest > status.epoch) {
-        reasons.push(format!("its table has epoch {}, others have {newest}", status.epoch));
-    }
-    let Some(table) = table else { return reasons };
-    let is_owned = |sector: &&Sector| sector.slots.iter().any(|slot| slot.holder() == status.observer);
-    let short = without_quorum(status, table);
-    let (count, whose) =
-        if is_node { (short.filter(is_owned).count(), "its") } else { (short.count(), "the cluster's") };
-    if count > 0 {
-        reasons.push(format!("{count} of {whose} sectors have no quorum of owners that are up"));
-    }
-    reasons
+/// Asks the local machine for its status, table and report.
+fn ask_facts(then: impl FnOnce(&mut Gateway, Now, Facts) -> Answered + Send + 'static) -> Answered {
+    ask_status(|_, _, status| {
+        let (table, report) = (survey::table(), survey::self_report());
+        let calls = vec![table.call(Target::Any), report.call(Target::Any)];
+        let finish = move |gateway: &mut Gateway, now, outcomes: Vec<Outcome>| {
+            let mut outcomes = outcomes.into_iter();
+            let table = outcomes.next().and_then(|outcome| table.read(outcome).ok());
+            let report = outcomes.next().and_then(|outcome| report.read(outcome).ok());
+            then(gateway, now, Facts { status, table, report, manager: None })
+        };
+        Ok(Next::Ask(calls, 0, Box::new(finish)))
+    })
 }

@@ -2,29 +2,31 @@
 //!
 //! Metrics have base units, a common prefix and a help text. Process metrics use the standard `process_` names.
 
+use super::checkup::ask_readiness;
 use super::http::Response;
 use super::params::Params;
 use super::{Answered, Gateway, Next};
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::histogram::{Histogram, end_us};
 use crate::node::{DiskFigures, StrongCounts};
-use crate::report::quorum::without_quorum;
-use crate::ring::Table;
-use crate::types::{Epoch, Room, WallMs};
+use crate::report::quorum::{unserved, without_majority, without_quorum};
+use crate::report::readiness::{Facts, Verdict};
+use crate::types::{Room, WallMs};
 use crate::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, Figures, HintStatus, ProcessFigures, TransferStatus,
 };
-use crate::wire::decode_table;
 use std::fmt::{Display, Write as _};
 
 /// `GET /metrics`.
 pub(super) fn metrics(params: Params) -> Answered {
     params.finish()?;
+    ask_readiness(collect)
+}
+
+fn collect(facts: Facts, verdict: Verdict) -> Answered {
     let own = |request| Call::Ask { to: Target::Any, request };
     let calls = vec![
         own(ClientRequest::Process),
-        own(ClientRequest::Status),
-        own(ClientRequest::Table { known: Epoch(0) }),
         own(ClientRequest::Figures { since: WallMs(u64::MAX) }),
         own(ClientRequest::Hints),
         own(ClientRequest::Transfers),
@@ -32,23 +34,16 @@ pub(super) fn metrics(params: Params) -> Answered {
     Ok(Next::Ask(
         calls,
         0,
-        Box::new(|gateway, _, outcomes| {
+        Box::new(move |gateway, _, outcomes| {
             let mut text = Text::default();
             text.gateway(gateway);
             gateway.strong_counts.iter().for_each(|counts| text.strong(counts));
             gateway.disk.iter().for_each(|disk| text.disk(disk));
-            let mut seen = None;
+            text.status(&facts.status);
+            text.readiness(&facts, &verdict);
             for outcome in outcomes {
                 match outcome {
                     Ok(Answer::Told(ClientReply::Process(process))) => text.process(&process),
-                    Ok(Answer::Told(ClientReply::Status(status))) => {
-                        text.status(&status);
-                        seen = Some(status);
-                    }
-                    Ok(Answer::Told(ClientReply::Table(bytes))) => {
-                        let table = decode_table(bytes).ok();
-                        seen.iter().zip(table).for_each(|(status, table)| text.quorums(status, &table));
-                    }
                     Ok(Answer::Told(ClientReply::Figures(figures))) => text.figures(&figures),
                     Ok(Answer::Told(ClientReply::Hints(hints))) => text.hints(&hints),
                     Ok(Answer::Told(ClientReply::Transfers(copies))) => text.transfers(&copies),
@@ -184,9 +179,26 @@ impl Text {
         self.one("gtstore_disk_reserve_bytes", "gauge", help, disk.reserve);
     }
 
-    fn quorums(&mut self, status: &ClusterStatus, table: &Table) {
-        let help = "Sectors that cannot be read or written, as this process sees it: too few owners are up.";
-        self.one("gtstore_sectors_without_quorum", "gauge", help, without_quorum(status, table).count());
+    fn readiness(&mut self, Facts { status, table, report, .. }: &Facts, verdict: &Verdict) {
+        let is_ready = u8::from(verdict.reasons.is_empty());
+        self.one("gtstore_ready", "gauge", "Whether /readyz answers 200.", is_ready);
+        if let Some(table) = table {
+            let help = "Sectors with too few owners up for strict reads and writes, as this process sees it.";
+            self.one("gtstore_sectors_without_quorum", "gauge", help, without_quorum(status, table).count());
+            let help = "Sectors that cannot be read or written even with fallbacks, as this process sees it.";
+            self.one("gtstore_sectors_unserved", "gauge", help, unserved(status, table));
+            let help = "Sectors whose strong keys have no majority of owners up, as this process sees it.";
+            self.one("gtstore_sectors_without_majority", "gauge", help, without_majority(status, table));
+        }
+        let Some(report) = report else { return };
+        for (name, whose, offset_ms) in [
+            ("gtstore_clock_offset_seconds", "This node's", report.clock_offset_ms),
+            ("gtstore_manager_clock_offset_seconds", "The manager's", report.manager_clock_offset_ms),
+        ] {
+            let help =
+                format!("{whose} clock minus the median of the cluster's clocks; NaN if it is unknown.");
+            self.one(name, "gauge", &help, offset_ms.map_or(f64::NAN, |ms| ms as f64 / 1e3));
+        }
     }
 
     fn figures(&mut self, figures: &Figures) {

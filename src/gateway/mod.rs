@@ -68,6 +68,7 @@ use crate::client::{self, Call, CallId, Client, Intent, Outcome, Routing, Target
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BYTES_MAX, REQUEST_TTL_MS};
 use crate::machine::Machine;
 use crate::node::{DiskFigures, StrongCounts, is_late};
+use crate::report::readiness::Readiness;
 use crate::report::tally::Tally;
 use crate::types::{ClientId, ConnId, Instant, Now, RequestId};
 use crate::wire::client::ClientReply;
@@ -119,6 +120,7 @@ pub struct Gateway {
     http_addrs: targets::HttpAddrs,
     /// Progress of moving sectors, kept while clients poll for it.
     moves: Tally,
+    readiness: Readiness,
     /// Responses sent, by status.
     responses: BTreeMap<u16, u64>,
     /// The local node's counts for `/metrics`; `None` at the manager.
@@ -244,6 +246,7 @@ impl Gateway {
             follower: Follower::default(),
             http_addrs: targets::HttpAddrs::default(),
             moves: Tally::default(),
+            readiness: Readiness::default(),
             responses: BTreeMap::new(),
             strong_counts: None,
             disk: None,
@@ -461,6 +464,7 @@ impl Machine for Gateway {
             Input::Told { request, message } => self.told(now, request.0, message, out),
             Input::Client(input) => self.tell_client(now, input, out),
             Input::Tick => {
+                self.readiness.start(now.mono);
                 if self.client.deadline().is_some_and(|due| due <= now.mono) {
                     self.tell_client(now, client::Input::Tick, out);
                 }

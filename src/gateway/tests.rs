@@ -17,7 +17,7 @@ use crate::wire::client::{
     NodeStatus, Provenance, Reason, Status, Version,
 };
 use crate::wire::hello::Server;
-use crate::wire::{Vitals, encode_table};
+use crate::wire::{SelfReport, Vitals, encode_table};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -168,6 +168,9 @@ impl Node {
             ClientRequest::Transfers => ClientReply::Transfers(Vec::new()),
             ClientRequest::Heat => ClientReply::Heat { over_ms: 1000, sectors: Vec::new() },
             ClientRequest::Figures { .. } => ClientReply::Figures(Box::<Figures>::default()),
+            ClientRequest::Dump { .. } if *request == SelfReport::request() => {
+                SelfReport::default().to_reply()
+            }
             ClientRequest::Dump { after, .. } if self == Node::HoldsOneBehindMany => {
                 if after.as_ref().is_none_or(|(sector, _)| sector.0 < 50) {
                     return ClientReply::Dump { entries: Vec::new(), next: Some(cursor_behind(after)) };

@@ -13,6 +13,7 @@ use crate::machine::Machine;
 use crate::mutant::Mutant;
 use crate::ring::Durability;
 use crate::types::NodeId;
+use crate::wire::SelfReport;
 use crate::wire::client::{ClientReply, ClientRequest, Reason};
 use crate::wire::peer::{ClusterReply, PeerReply, PeerRequest, Refusal, TimeLeft};
 
@@ -66,6 +67,9 @@ impl Node {
             ClientRequest::Contact => self.contact(),
             ClientRequest::Table { known } => self.table_since(known),
             ClientRequest::Status => ClientReply::Status(self.cluster_status()),
+            ClientRequest::Dump { keyspace, .. } if keyspace == SelfReport::KEYSPACE => {
+                self.self_report().to_reply()
+            }
             ClientRequest::Dump { keyspace, prefix, after } => self.dump(&keyspace, &prefix, after),
             ClientRequest::Transfers => ClientReply::Transfers(self.upkeep.transfers.status()),
             ClientRequest::Heat => {

@@ -3,17 +3,18 @@
 use super::env::Env;
 use super::io::Lane;
 use super::replica::Owed;
+use super::view::Shared;
 use super::{DiskFigures, Node, StrongCounts};
 use crate::engine::{Kind, Outline};
 use crate::limits::{DUMP_BYTES_MAX, DUMP_ENTRIES_MAX, DUMP_LOOKED_MAX};
 use crate::register;
 use crate::ring::Slot;
 use crate::types::{Epoch, Health, Incarnation, Key, Lived, NodeId, SectorId, Shard, WallMs};
-use crate::wire::Vitals;
 use crate::wire::client::{
     ClientReply, ClusterStatus, ContactInfo, DumpEntry, Figures, HintStatus, NodeStatus,
 };
 use crate::wire::peer::Heartbeat;
+use crate::wire::{SelfReport, Vitals};
 
 impl Node {
     pub(super) fn heartbeat(&self) -> Heartbeat {
@@ -66,6 +67,29 @@ impl Node {
             repairs: u32::try_from(anti_entropy.repairs_left()).unwrap_or(u32::MAX),
             room: replica.room(),
             refused: traffic.admission.lately(base.now.mono),
+        }
+    }
+
+    pub(super) fn self_report(&self) -> SelfReport {
+        let Env { base, replica, peers, .. } = &self.env;
+        // These learners wait for a move, a repair or an owner, and not for this node's start.
+        let is_held_up = |shard: Shard| {
+            let is_down =
+                |shared: Shared| shared.others.iter().any(|&owner| peers.health(owner) == Health::Down);
+            base.view.is_arriving(shard.1, base.view.me())
+                || replica.engine.is_quarantined(shard)
+                || base.view.shared(shard).is_none_or(is_down)
+        };
+        let learners = replica.voter.learning.iter().filter(|&&shard| !is_held_up(shard)).count();
+        let mut awaited = self.upkeep.anti_entropy.awaited(&self.env);
+        // A new member has nothing to compare, but needs its links, too.
+        awaited.extend(peers.all().filter(|&peer| peers.health(peer) == Health::Suspected));
+        SelfReport {
+            is_stopping: base.is_stopping,
+            awaited: awaited.into_iter().collect(),
+            learners: u32::try_from(learners).unwrap_or(u32::MAX),
+            clock_offset_ms: peers.clocks.own_offset_ms(base.now),
+            manager_clock_offset_ms: peers.clocks.manager_offset_ms(base.now),
         }
     }
 

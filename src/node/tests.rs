@@ -156,6 +156,7 @@ impl Stage {
                         | PeerRequest::Probe { .. }
                         | PeerRequest::Gossip { .. }
                         | PeerRequest::AskAfter { .. }
+                        | PeerRequest::AskTime(_)
                 ) {
                     asked.push((*request, message.clone()));
                 }

@@ -13,7 +13,7 @@ use super::env::Env;
 use super::io::{Lane, Output};
 use super::peers::Next;
 use crate::engine::FileName;
-use crate::limits::STALL_MS;
+use crate::limits::{CLOCK_ASK_MS, CLOCK_WATCH_MS, STALL_MS};
 use crate::types::{Epoch, Health, Lived, NodeId};
 use crate::wire::manager::NodeToManager;
 use crate::wire::peer::{ClusterReply, Heartbeat, Introduction, PeerRequest};
@@ -49,10 +49,11 @@ impl Node {
         self.env.peers.schedule.plan(now, wanted);
     }
 
-    /// Reads the clocks of the peers and the manager, if that is due. Only strong keyspaces need them.
+    /// Reads the clocks of the peers and the manager, if that is due. Strong keyspaces need them more often.
     pub(super) fn ask_clocks(&mut self) {
         let Env { base, peers, .. } = &mut self.env;
-        if base.view.has_strong() && peers.clocks.take_turn(base.now) {
+        let every_ms = if base.view.has_strong() { CLOCK_ASK_MS } else { CLOCK_WATCH_MS };
+        if base.view.table().is_some() && peers.clocks.take_turn(base.now, every_ms) {
             let now = base.now.mono;
             peers.linked().for_each(|peer| base.notify(peer, Lane::Foreground, PeerRequest::AskTime(now)));
             base.out.extend(self.is_manager_up.then_some(Output::Manager(NodeToManager::AskTime(now))));
@@ -94,6 +95,9 @@ impl Node {
                 asker,
                 ClusterReply::Introduced(Introduction { lives, missed, common, is_sound, reaped }),
             );
+            if missed.is_none() {
+                self.upkeep.anti_entropy.peer_linked(peer, &self.env);
+            }
         }
     }
 
@@ -110,7 +114,9 @@ impl Node {
             self.upkeep.fall_behind(peer, missed, is_sound && is_current, env);
         }
         if is_current && named.first().is_some_and(|present| env.peers.open(peer, present.life, env.now())) {
-            env.peers.clocks.ask_now();
+            if env.base.view.has_strong() {
+                env.peers.clocks.ask_now();
+            }
             self.probe(peer);
             self.upkeep.transfers.stream(&mut self.env);
         }

@@ -3,20 +3,22 @@
 use super::finding::{Debt, Finding, MANAGER, Sight, WaitsFor};
 use super::quorum::{is_served, without_majority, without_quorum};
 use super::standing::joined;
-use super::survey::Survey;
-use crate::limits::PREPARED_OVERDUE_MS;
+use super::survey::{Replies, Survey, answered};
+use crate::limits::{CLOCK_OFFSET_MS_MAX, PREPARED_OVERDUE_MS};
 use crate::ring::{MemberState, Sector, Slot, Table};
 use crate::types::{Health, NodeId, Room};
+use crate::wire::SelfReport;
 use crate::wire::client::{ClusterStatus, NodeStatus};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// All problems that a survey shows, the worst first within a kind.
 pub(crate) fn diagnose(survey: &Survey) -> Vec<Finding> {
     let mut findings = Vec::from_iter(not_serving(&survey.status, survey.table.as_ref()));
-    let no_quorum = survey.table.as_ref().and_then(|table| no_quorum(&survey.status, table));
+    let status = data_path_view(survey);
+    let no_quorum = survey.table.as_ref().and_then(|table| no_quorum(&status, table));
     let is_refused = |finding: &Finding| !matches!(finding, Finding::NoQuorum { stood_in: true, .. });
     findings.extend(no_quorum.clone().filter(is_refused));
-    findings.extend(no_majority(&survey.status, survey.table.as_ref()));
+    findings.extend(no_majority(&status, survey.table.as_ref()));
     if let Some(Err(why)) = &survey.manager {
         findings.push(Finding::NoManager { why: why.clone() });
     }
@@ -25,7 +27,8 @@ pub(crate) fn diagnose(survey: &Survey) -> Vec<Finding> {
     }
     // The manager sees all nodes up, since they dial it.
     findings.extend(shared_addresses(survey.manager.iter().flatten().next().unwrap_or(&survey.status)));
-    let sights: Vec<Sight> = survey.status.nodes.iter().map(|node| sight(survey, node.node)).collect();
+    let mut sights: Vec<Sight> = survey.status.nodes.iter().map(|node| sight(survey, node.node)).collect();
+    findings.extend(manager_cut_off(survey, &mut sights));
     let up: BTreeSet<NodeId> = sights.iter().filter(|sight| sight.is_up()).map(|sight| sight.node).collect();
     let given_up: BTreeMap<NodeId, u16> = given_up(&survey.status).collect();
     let is_amiss = |sight: &Sight| !sight.is_well() && !given_up.contains_key(&sight.node);
@@ -41,7 +44,57 @@ pub(crate) fn diagnose(survey: &Survey) -> Vec<Finding> {
     findings.extend(fresh_reports(survey).filter_map(forgetful));
     findings.extend(fresh_reports(survey).filter_map(overloaded));
     findings.extend(in_doubt(survey));
+    findings.extend(clocks(&survey.reports));
     findings
+}
+
+/// The status by which quorums are judged. The manager is not on the data path, so a node that it does not hear counts
+/// as up if it answers and another node hears it.
+fn data_path_view(survey: &Survey) -> ClusterStatus {
+    let mut status = survey.status.clone();
+    for row in status.nodes.iter_mut().filter(|_| survey.status.observer == MANAGER) {
+        let Sight { answers, seen, .. } = sight(survey, row.node);
+        if answers && (survey.views.len() == 1 || seen.contains_key(&Health::Up)) {
+            row.health = Health::Up;
+        }
+    }
+    status
+}
+
+/// If the manager hears no node although some answer, that is one problem, and its opinion of them does not count.
+fn manager_cut_off(survey: &Survey, sights: &mut [Sight]) -> Option<Finding> {
+    let Some(Ok(manager)) = &survey.manager else { return None };
+    if survey.views.is_empty() || !is_lone_manager(manager) {
+        return None;
+    }
+    for sight in sights {
+        sight.seen.retain(|_, observers| {
+            observers.remove(&MANAGER);
+            !observers.is_empty()
+        });
+    }
+    Some(Finding::ManagerCutOff { nodes: survey.views.keys().copied().collect() })
+}
+
+/// Whether a status is that of a manager which has members and hears none.
+pub(crate) fn is_lone_manager(status: &ClusterStatus) -> bool {
+    status.observer == MANAGER
+        && !status.nodes.is_empty()
+        && !status.nodes.iter().any(|row| row.health.is_up())
+}
+
+/// The clocks that are far from the cluster's, the manager's last.
+pub(crate) fn clocks(reports: &Replies<SelfReport>) -> impl Iterator<Item = Finding> {
+    let nodes = answered(reports).filter_map(|(node, report)| Some((node, report.clock_offset_ms?)));
+    let all = nodes.chain(manager_clock_offset_ms(reports).map(|offset_ms| (MANAGER, offset_ms)));
+    all.filter(|clock| clock.1.unsigned_abs() > CLOCK_OFFSET_MS_MAX)
+        .map(|(of, offset_ms)| Finding::Clock { of, offset_ms })
+}
+
+/// The manager's clock minus the cluster's: the smallest difference that a node has measured.
+pub(crate) fn manager_clock_offset_ms(reports: &Replies<SelfReport>) -> Option<i64> {
+    let offsets = answered(reports).filter_map(|(_, report)| report.manager_clock_offset_ms);
+    offsets.min_by_key(|offset_ms| offset_ms.unsigned_abs())
 }
 
 fn in_doubt(survey: &Survey) -> Option<Finding> {

@@ -22,6 +22,10 @@ pub(crate) enum Finding {
     NoMajority { sectors: usize },
     /// The manager does not answer.
     NoManager { why: String },
+    /// The manager answers, but hears no node, although these nodes answer.
+    ManagerCutOff { nodes: BTreeSet<NodeId> },
+    /// The clock of a node or of the manager is ahead of the cluster's median, or behind it if negative.
+    Clock { of: NodeId, offset_ms: i64 },
     /// The manager cannot store a new table.
     ManagerFull,
     /// At least one observer cannot reach a node.
@@ -155,6 +159,8 @@ impl Finding {
             Finding::NoQuorum { .. } => "no_quorum",
             Finding::NoMajority { .. } => "no_majority",
             Finding::NoManager { .. } => "manager",
+            Finding::ManagerCutOff { .. } => "manager_cut_off",
+            Finding::Clock { .. } => "clock",
             Finding::ManagerFull => "manager_disk",
             Finding::Node(_) => "node",
             Finding::SharedAddress { .. } => "shared_address",
@@ -182,7 +188,9 @@ impl Finding {
             | Finding::Damaged { node, .. }
             | Finding::Forgetful { node, .. }
             | Finding::Overloaded { node, .. } => Some(*node),
+            Finding::Clock { of, .. } => Some(*of).filter(|&of| of != MANAGER),
             Finding::NotServing { .. }
+            | Finding::ManagerCutOff { .. }
             | Finding::NoQuorum { .. }
             | Finding::NoMajority { .. }
             | Finding::NoManager { .. }
@@ -194,7 +202,7 @@ impl Finding {
         }
     }
 
-    /// The number of sectors, hints, requests or transactions affected, if the finding has one.
+    /// The number of sectors, hints, requests or transactions affected, or a clock's error in milliseconds.
     pub(crate) fn count(&self) -> Option<u64> {
         match self {
             Finding::NoQuorum { sectors, .. }
@@ -208,7 +216,9 @@ impl Finding {
                 Some(u64::from(*count))
             }
             Finding::Damaged { sectors, .. } | Finding::GivenUp { sectors, .. } => Some(u64::from(*sectors)),
+            Finding::Clock { offset_ms, .. } => Some(offset_ms.unsigned_abs()),
             Finding::NotServing { .. }
+            | Finding::ManagerCutOff { .. }
             | Finding::NoManager { .. }
             | Finding::ManagerFull
             | Finding::Node(_)
@@ -239,6 +249,15 @@ impl Finding {
                 format!("{} no majority of owners that are up: their strong keys are refused", have(*sectors))
             }
             Finding::NoManager { why } => format!("the manager does not answer ({why})"),
+            Finding::ManagerCutOff { nodes } => {
+                format!("the manager is cut off: it hears no node, but replies come from {}", names(nodes))
+            }
+            Finding::Clock { of, offset_ms } => {
+                let whose = names(&BTreeSet::from([*of]));
+                let span = human_span(offset_ms.unsigned_abs().saturating_add(500) / 1000);
+                let side = if *offset_ms > 0 { "ahead of" } else { "behind" };
+                format!("the clock of {whose} is {span} {side} the median of the cluster's clocks")
+            }
             Finding::ManagerFull => "the manager can change nothing: its disk is full".to_owned(),
             Finding::Node(sight) => sight.text(),
             Finding::SharedAddress { addr, nodes } => {
@@ -325,6 +344,15 @@ impl Finding {
                 "Start the manager again. Reads and writes go on without it; no node can join, and no \
                  keyspace be made."
             }
+            Finding::ManagerCutOff { .. } => {
+                "Reads and writes go on without the manager; no node can join, and no keyspace be made. If this \
+                 lasts, check the network between it and the nodes. If it has a new address, restart each node with \
+                 that as '--manager'."
+            }
+            Finding::Clock { .. } => {
+                "Set the wrong clock, and keep it right with NTP. Until then values with a lifetime may end early or \
+                 late, and the wrong one of two concurrent writes may win."
+            }
             Finding::ManagerFull => {
                 "Free some space on the manager's disk: pending changes are then applied. Reads and writes go on."
             }
@@ -407,7 +435,7 @@ fn are(sectors: u16) -> String {
 }
 
 /// `node 1`, or `nodes 1, 2`, or `nodes 1, 2 and the manager`.
-fn names(observers: &BTreeSet<NodeId>) -> String {
+pub(super) fn names(observers: &BTreeSet<NodeId>) -> String {
     let nodes: Vec<String> =
         observers.iter().filter(|&&node| node != MANAGER).map(ToString::to_string).collect();
     let plural = if nodes.len() == 1 { "" } else { "s" };

@@ -7,6 +7,7 @@
 //! | `survey` | which nodes are asked what, and how replies are read |
 //! | `diagnosis`, `finding`, `checkup` | detecting problems; their text and advice; the health report |
 //! | `status`, `standing`, `quorum` | reading one status: vitals, member states, quorums |
+//! | `readiness` | whether one process is ready |
 //! | `heat`, `tally`, `ranges` | load per sector; progress of moves; the table as ranges |
 //! | `json`, `transaction` | the JSON forms |
 
@@ -17,6 +18,7 @@ pub(crate) mod heat;
 pub(crate) mod json;
 pub(crate) mod quorum;
 pub(crate) mod ranges;
+pub(crate) mod readiness;
 pub(crate) mod standing;
 pub(crate) mod status;
 pub(crate) mod survey;

@@ -44,6 +44,14 @@ pub(crate) fn is_served(status: &ClusterStatus, table: &Table) -> bool {
     there(status).filter(|row| row.sectors.0 > 0).count() >= needed(table)
 }
 
+/// The number of sectors whose reads and writes are refused even with fallbacks.
+pub(crate) fn unserved(status: &ClusterStatus, table: &Table) -> usize {
+    let is_served = is_served(status, table);
+    let there: BTreeSet<NodeId> = there(status).map(|row| row.node).collect();
+    let has_coordinator = |sector: &Sector| sector.slots.iter().any(|slot| there.contains(&slot.holder()));
+    without_quorum(status, table).filter(|sector| !is_served || !has_coordinator(sector)).count()
+}
+
 fn needed(table: &Table) -> usize {
     table.keyspace("").map_or(1, |(_, keyspace)| keyspace.settings.r.max(keyspace.settings.w)).into()
 }

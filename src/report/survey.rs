@@ -12,11 +12,12 @@ pub(crate) use crate::client::listing::Page;
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::ring::Table;
 use crate::text::host_of;
-use crate::types::{Key, NodeId, SectorId, WallMs};
+use crate::types::{Epoch, Key, NodeId, SectorId, WallMs};
 use crate::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, Figures, HintStatus, InDoubt, NodeStatus, ProcessFigures,
     RepairStatus, SectorLoad, TransactionCall, TransactionReply, TransferStatus, http_addr,
 };
+use crate::wire::{SelfReport, decode_table};
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,6 +75,17 @@ macro_rules! question {
 /// The server's view of the cluster.
 pub(crate) fn status() -> Question<ClusterStatus> {
     question!(ClientRequest::Status, ClientReply::Status(status) => status)
+}
+
+/// The server's table.
+pub(crate) fn table() -> Question<Table> {
+    let extract = |reply| if let ClientReply::Table(bytes) = reply { decode_table(bytes).ok() } else { None };
+    Question { request: ClientRequest::Table { known: Epoch(0) }, extract }
+}
+
+/// The node's report on its recovery and its clock.
+pub(crate) fn self_report() -> Question<SelfReport> {
+    Question { request: SelfReport::request(), extract: SelfReport::from_reply }
 }
 
 /// The server's process metrics.
@@ -258,6 +270,8 @@ pub(crate) struct Survey {
     pub(crate) replaced: BTreeMap<NodeId, NodeId>,
     /// The hints that each node holds.
     pub(crate) hints: BTreeMap<NodeId, Vec<HintStatus>>,
+    /// Each node's report on itself.
+    pub(crate) reports: Replies<SelfReport>,
     /// The manager's view, or why it did not reply; `None` if there was no manager to ask.
     pub(crate) manager: Option<Result<ClusterStatus, String>>,
     /// The prepared transactions, oldest first.
@@ -275,7 +289,7 @@ impl Default for Prepared {
 }
 
 impl Survey {
-    /// Collects the replies of the nodes. The caller adds the manager's, and the prepared transactions.
+    /// Collects the replies of the nodes. The caller adds their reports, the manager's view and the transactions.
     pub(crate) fn new(
         status: ClusterStatus,
         table: Option<Table>,

@@ -69,9 +69,10 @@ fn ask(store: &mut Store) -> Result<Survey, Failure> {
     };
     let roll_call = roll_call(store, Roster::all(&status));
     let hints = ask_each(store, &roll_call.present, |_| survey::hints());
+    let reports = ask_each(store, &roll_call.present, |_| survey::self_report());
     let named = if has_manager(store, &status) { ask_named_manager(store) } else { None };
     let manager = named.or_else(|| ask_manager_of_node(store));
-    let mut survey = Survey { manager, ..Survey::new(status, table, roll_call, hints) };
+    let mut survey = Survey { manager, reports, ..Survey::new(status, table, roll_call, hints) };
     if let Some(call) = survey.call_for_prepared() {
         survey.read_prepared(store.within_ms(REPLY_TIMEOUT_MS, |store| store.call(call)));
     }

@@ -5,17 +5,19 @@ use crate::cli::exit::CommandResult;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{cell, print_json, print_rows, table_sparing};
 use crate::client::{Store, Target};
-use crate::report::diagnosis::diagnose_status;
-use crate::report::finding::explain;
+use crate::report::diagnosis::{clocks, diagnose_status, is_lone_manager, manager_clock_offset_ms};
+use crate::report::finding::{Finding, explain};
 use crate::report::json::{json_process, json_status};
 use crate::report::standing::{self, state_letters};
 use crate::report::status::Known;
-use crate::report::survey::{self, Roster};
+use crate::report::survey::{self, Replies, Roster, answered};
+use crate::ring::Table;
 use crate::text::human_bytes;
 use crate::types::{NodeId, Room};
-use crate::wire::Vitals;
 use crate::wire::client::{ClusterStatus, NodeStatus};
+use crate::wire::{SelfReport, Vitals};
 use serde_json::{Map, Value};
+use std::collections::BTreeSet;
 use std::io::Write;
 
 /// The usual columns.
@@ -76,7 +78,7 @@ pub(crate) fn status(store: &mut Store, globals: &Globals, out: &mut dyn Write) 
         Format::Table => {
             write!(out, "{}{}", status_head(&status), status_table(&status))?;
             let table = if status.serving { None } else { ask_table(store).ok() };
-            let problems = explain(&diagnose_status(&status, table.as_ref()));
+            let problems = explain(&findings(&status, table.as_ref(), &ask_reports(store, &status)));
             for text in standing::advice(&status).into_iter().chain(problems) {
                 writeln!(out, "\n{text}")?;
             }
@@ -96,8 +98,25 @@ pub(crate) fn status(store: &mut Store, globals: &Globals, out: &mut dyn Write) 
     Ok(())
 }
 
+/// Asks the nodes that are up for their reports. If the manager hears none, all are asked: it may be cut off.
+fn ask_reports(store: &mut Store, status: &ClusterStatus) -> Replies<SelfReport> {
+    let is_up = |node| status.nodes.iter().any(|row| row.node == node && row.health.is_up());
+    let asks_all = is_lone_manager(status);
+    ask_each(store, &Roster::presumed(status).only(|node| asks_all || is_up(node)), |_| survey::self_report())
+}
+
+fn findings(status: &ClusterStatus, table: Option<&Table>, reports: &Replies<SelfReport>) -> Vec<Finding> {
+    let nodes: BTreeSet<NodeId> = answered(reports).map(|(node, _)| node).collect();
+    let mut findings = match is_lone_manager(status) && !nodes.is_empty() {
+        true => vec![Finding::ManagerCutOff { nodes }],
+        false => diagnose_status(status, table),
+    };
+    findings.extend(clocks(reports));
+    findings
+}
+
 /// The status as JSON, with the process metrics of the contacted server, and those of each node with its HTTP address
-/// (null if it is silent).
+/// and clock offset (null if it is silent).
 fn with_processes(store: &mut Store, status: &ClusterStatus) -> Map<String, Value> {
     let json = |process: Box<_>| Value::from(json_process(&process));
     let own = ask_one(store, Target::Any, &survey::process());
@@ -105,7 +124,9 @@ fn with_processes(store: &mut Store, status: &ClusterStatus) -> Map<String, Valu
     let mut answering = Roster::presumed(status);
     answering.skip_silent(&processes);
     let mut https = ask_each(store, &answering, |_| survey::http_addr());
+    let reports = ask_reports(store, status);
     let mut line = json_status(status);
+    line.insert("manager_clock_offset_ms".to_owned(), manager_clock_offset_ms(&reports).into());
     line.insert("process".to_owned(), own.ok().map(json).into());
     let rows = line.get_mut("nodes").and_then(Value::as_array_mut);
     for (row, node) in rows.into_iter().flatten().zip(&status.nodes) {
@@ -114,6 +135,8 @@ fn with_processes(store: &mut Store, status: &ClusterStatus) -> Map<String, Valu
         if let Some(row) = row.as_object_mut() {
             row.insert("http".to_owned(), http.map(|bound| survey::http_at(bound, &node.addr)).into());
             row.insert("process".to_owned(), process.map(json).into());
+            let offset_ms = reports.get(&node.node).and_then(|report| report.as_ref().ok()?.clock_offset_ms);
+            row.insert("clock_offset_ms".to_owned(), offset_ms.into());
         }
     }
     line

@@ -1,11 +1,11 @@
 //! The cluster's time, by which strong keys expire: the median of the clocks of all nodes.
 //!
-//! Each clock is asked once a second. A reading is kept as two bounds on its distance from this node's monotonic
+//! The same readings show which clocks are wrong. Each is kept as two bounds on its distance from this node's monotonic
 //! clock, so a slow reply widens the bounds and does not shift them, and a node that has died still counts for a while.
 //! The manager's clock breaks the tie among an even number. It does not count otherwise, since it is often a node's.
 
 use crate::limits::{
-    CLOCK_ASK_MS, CLOCK_READING_KEPT_MS, CLOCK_REPLY_MS_MAX, CLOCK_STEP_MS, CLOCKS_AGREE_MS,
+    CLOCK_READING_KEPT_MS, CLOCK_REPLY_MS_MAX, CLOCK_STEP_MS, CLOCK_WATCH_MS, CLOCKS_AGREE_MS,
 };
 use crate::register::ClusterTime;
 use crate::types::{Instant, NodeId, Now, WallMs};
@@ -25,7 +25,8 @@ pub struct Clocks {
     stepped_at: Instant,
     /// Bounds on the median minus the monotonic clock; none while one wrong clock could decide it.
     median_ms: Option<(i64, i64)>,
-    ask_at: Instant,
+    /// When the clocks were last asked; none if they are to be asked at once.
+    asked_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -36,16 +37,16 @@ struct Reading {
 
 impl Clocks {
     /// Returns whether the other clocks are to be asked now.
-    pub fn take_turn(&mut self, now: Now) -> bool {
+    pub fn take_turn(&mut self, now: Now, every_ms: u64) -> bool {
         if self.has_stepped(now) {
             // The machine may have been suspended, which stops the monotonic clock and makes every reading wrong.
             *self =
                 Self { stepped_at: now.mono, suspect: std::mem::take(&mut self.readings), ..Self::default() };
         }
-        if now.mono < self.ask_at {
+        if self.asked_at.is_some_and(|at| now.mono < at.after_ms(every_ms)) {
             return false;
         }
-        (self.own_ms, self.ask_at) = (distance_ms(now.wall, now.mono), now.mono.after_ms(CLOCK_ASK_MS));
+        (self.own_ms, self.asked_at) = (distance_ms(now.wall, now.mono), Some(now.mono));
         self.readings.retain(|_, reading| now.mono < reading.at.after_ms(CLOCK_READING_KEPT_MS));
         self.find_median(now.mono);
         true
@@ -53,7 +54,7 @@ impl Clocks {
 
     /// Has the clocks asked in this turn, because another one can be reached.
     pub fn ask_now(&mut self) {
-        self.ask_at = Instant::default();
+        self.asked_at = None;
     }
 
     /// A clock showed `wall` at some time between `asked` and now.
@@ -78,18 +79,46 @@ impl Clocks {
         Some(ClusterTime { earliest: at(low.saturating_sub(1)), latest: at(high.saturating_add(2)) })
     }
 
+    /// This node's clock minus the median, in milliseconds.
+    pub fn own_offset_ms(&self, now: Now) -> Option<i64> {
+        self.offset_ms(self.own_ms, now)
+    }
+
+    /// The manager's clock minus the median, in milliseconds, if it was read lately.
+    pub fn manager_offset_ms(&self, now: Now) -> Option<i64> {
+        let is_recent = |reading: &&Reading| now.mono < reading.at.after_ms(2 * CLOCK_WATCH_MS);
+        let (low, high) = self.readings.get(&NodeId(0)).filter(is_recent)?.bounds_ms;
+        self.offset_ms(low.midpoint(high), now)
+    }
+
+    /// Two clocks that differ and have no third share the difference.
+    fn offset_ms(&self, distance_ms: i64, now: Now) -> Option<i64> {
+        let (count, low, high) = self.median(now.mono);
+        let is_known = count > 1 && self.is_complete(now.mono) && !self.has_stepped(now);
+        is_known.then(|| distance_ms.saturating_sub(low.midpoint(high)))
+    }
+
     fn find_median(&mut self, now: Instant) {
-        // A tie is not one before all nodes have had the time to reply.
-        let is_complete = now >= self.stepped_at.after_ms(CLOCK_REPLY_MS_MAX);
+        let (count, low, high) = self.median(now);
+        let is_sure = count > 2 || count == 2 && high.abs_diff(low) <= CLOCKS_AGREE_MS;
+        self.median_ms = is_sure.then_some((low, high));
+    }
+
+    /// The number of clocks that count, and the bounds on their median.
+    fn median(&self, now: Instant) -> (usize, i64, i64) {
         let nodes = self.readings.range(NodeId(1)..).map(|(_, reading)| reading);
-        let manager = self.readings.get(&NodeId(0)).filter(|_| is_complete && nodes.clone().count() % 2 == 1);
+        // A tie is not one before all nodes have had the time to reply.
+        let is_tie = self.is_complete(now) && nodes.clone().count() % 2 == 1;
+        let manager = self.readings.get(&NodeId(0)).filter(|_| is_tie);
         let all = nodes.chain(manager).map(|reading| reading.bounds_ms).chain([(self.own_ms, self.own_ms)]);
         let (mut lows, mut highs): (Vec<i64>, Vec<i64>) = all.unzip();
         let count = lows.len();
-        let (low, high) =
-            (*lows.select_nth_unstable((count - 1) / 2).1, *highs.select_nth_unstable(count / 2).1);
-        let is_sure = count > 2 || count == 2 && high.abs_diff(low) <= CLOCKS_AGREE_MS;
-        self.median_ms = is_sure.then_some((low, high));
+        (count, *lows.select_nth_unstable((count - 1) / 2).1, *highs.select_nth_unstable(count / 2).1)
+    }
+
+    /// Whether all clocks have had the time to reply since this node's last jumped.
+    fn is_complete(&self, now: Instant) -> bool {
+        now >= self.stepped_at.after_ms(CLOCK_REPLY_MS_MAX)
     }
 
     fn has_stepped(&self, now: Now) -> bool {
@@ -104,6 +133,7 @@ fn distance_ms(wall: WallMs, mono: Instant) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits::CLOCK_ASK_MS;
 
     const NOON: u64 = 1_800_000_000_000;
     const HOUR: u64 = 3_600_000;
@@ -112,7 +142,7 @@ mod tests {
     /// `others` are the clocks of a peer, the manager, and another peer.
     fn time_with(own: u64, others: &[u64]) -> (Clocks, Option<(u64, u64)>) {
         let (mut clocks, now) = (Clocks::default(), Now { mono: START, wall: WallMs(own) });
-        assert!(clocks.take_turn(Now { mono: Instant(0), wall: WallMs(own - START.0 / 1000) }));
+        assert!(clocks.take_turn(Now { mono: Instant(0), wall: WallMs(own - START.0 / 1000) }, CLOCK_ASK_MS));
         [1, 0, 2]
             .into_iter()
             .zip(others)
@@ -133,6 +163,20 @@ mod tests {
     }
 
     #[test]
+    fn only_the_wrong_clock_has_an_offset() {
+        let offsets = |own, others: &[u64]| {
+            let (clocks, now) = (time_with(own, others).0, Now { mono: START, wall: WallMs(own) });
+            (clocks.own_offset_ms(now), clocks.manager_offset_ms(now))
+        };
+        let hour = HOUR.cast_signed();
+        assert_eq!(offsets(NOON - HOUR, &[NOON, NOON, NOON]), (Some(-hour), Some(0)));
+        assert_eq!(offsets(NOON, &[NOON - HOUR, NOON, NOON]), (Some(0), Some(0)));
+        assert_eq!(offsets(NOON, &[NOON, NOON + HOUR, NOON]), (Some(0), Some(hour)));
+        assert_eq!(offsets(NOON, &[NOON + HOUR]), (Some(-hour / 2), None));
+        assert_eq!(offsets(NOON, &[]), (None, None));
+    }
+
+    #[test]
     fn the_time_is_unknown_until_two_clocks_agree_or_a_third_decides() {
         assert_eq!(time_with(NOON, &[]).1, None);
         assert_eq!(time_with(NOON, &[NOON + HOUR]).1, None);
@@ -144,7 +188,7 @@ mod tests {
         let (mut clocks, _) = time_with(NOON, &[NOON, NOON, NOON]);
         for later_ms in [1, 5000] {
             let now = Now { mono: START.after_ms(later_ms), wall: WallMs(NOON + HOUR + later_ms) };
-            assert!(clocks.take_turn(now));
+            assert!(clocks.take_turn(now, CLOCK_ASK_MS));
             clocks.note(NodeId(0), now.mono, now.wall, now.mono);
             clocks.note(NodeId(1), now.mono, WallMs(NOON + later_ms), now.mono);
             assert_eq!(clocks.time(now).map(|time| time.earliest), Some(WallMs(NOON + later_ms - 1)));
@@ -156,7 +200,7 @@ mod tests {
         let (mut clocks, _) = time_with(NOON, &[NOON, NOON]);
         let awake = Now { mono: START.after_ms(1), wall: WallMs(NOON + HOUR) };
         assert_eq!(clocks.time(awake), None);
-        assert!(clocks.take_turn(awake));
+        assert!(clocks.take_turn(awake, CLOCK_ASK_MS));
         (0..2).for_each(|node| clocks.note(NodeId(node), START, WallMs(NOON), awake.mono));
         assert_eq!(clocks.time(awake), None);
     }

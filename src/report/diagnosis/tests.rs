@@ -256,3 +256,38 @@ fn a_single_status_gets_the_advice_of_a_survey() {
     assert_eq!(findings.iter().map(Finding::node).collect::<Vec<_>>(), [Some(NodeId(2))]);
     assert!(findings[0].advice().contains("the network between them"));
 }
+
+#[test]
+fn a_manager_that_is_cut_off_is_one_finding_and_no_lack_of_quorum() {
+    let slots = [1, 2, 3].map(|node| Slot::Settled(NodeId(node))).to_vec();
+    let mut table =
+        Table { sectors: vec![Sector { conf_epoch: Epoch(1), slots }], ..Table::new(ClusterId(1), 3, 1) };
+    let locks = Keyspace { name: "locks".to_owned(), settings: KeyspaceSettings::majority(3) };
+    table.keyspaces.insert(KeyspaceId::FIRST_STRONG, locks);
+    let through_manager = |seen: &[(u32, &[Health])]| Survey {
+        status: status(&[DOWN; 3]),
+        manager: Some(Ok(status(&[DOWN; 3]))),
+        table: Some(table.clone()),
+        ..survey(seen)
+    };
+    let kinds = |seen| diagnose(&through_manager(seen)).iter().map(Finding::kind).collect::<Vec<_>>();
+    assert_eq!(kinds(&[(1, &[UP; 3]), (2, &[UP; 3]), (3, &[UP; 3])]), ["manager_cut_off"]);
+    assert_eq!(kinds(&[(1, &[UP, UP, DOWN]), (2, &[UP, UP, DOWN])]), ["manager_cut_off", "node", "short"]);
+    assert_eq!(kinds(&[(1, &[UP, DOWN, DOWN])])[..3], ["no_quorum", "no_majority", "manager_cut_off"]);
+    assert!(!kinds(&[]).contains(&"manager_cut_off"), "all nodes are down");
+}
+
+#[test]
+fn a_wrong_clock_is_named_with_its_error() {
+    let mut survey = survey(&[(1, &[UP, UP]), (2, &[UP, UP])]);
+    for (node, offset_ms) in [(1, 900), (2, -10_799_998)] {
+        let (clock_offset_ms, manager_clock_offset_ms) = (Some(offset_ms), Some(90_000));
+        let report = SelfReport { clock_offset_ms, manager_clock_offset_ms, ..SelfReport::default() };
+        survey.reports.insert(NodeId(node), Ok(report));
+    }
+    let expected = [
+        "the clock of node 2 is 3 h behind the median of the cluster's clocks",
+        "the clock of the manager is 1 min 30 s ahead of the median of the cluster's clocks",
+    ];
+    assert_eq!(texts(&survey), expected);
+}

@@ -7,6 +7,7 @@ mod dynamo;
 mod mean;
 mod monitoring;
 mod proxies;
+mod ready;
 mod strong;
 mod transactions;
 mod two_phase;
@@ -37,6 +38,7 @@ fn every_process_tells_everything() {
     let Cluster { manager, nodes, .. } = &mut cluster;
     for server in nodes.iter_mut().chain([manager]) {
         let mut http = http(server);
+        wait_until("it to be ready", || (http.get("/readyz").status == 200).then_some(()));
         assert_eq!(http.ask("PUT", "/v1/kv/k", "", b"v").status, 200);
         for path in [
             "/",

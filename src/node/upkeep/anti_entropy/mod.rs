@@ -33,6 +33,7 @@ use rebuild::Rebuild;
 use repair::Repair;
 use returned::Returned;
 use rounds::Rounds;
+use std::collections::BTreeSet;
 
 /// The pause while clients come first, or while a peer is about to be ready.
 const BUSY_MS: u64 = 50;
@@ -48,6 +49,8 @@ pub struct AntiEntropy {
     gaps: Gaps,
     returned: Returned,
     rounds: Rounds,
+    /// The members at this node's start that have not opened their link to it since.
+    unlinked: BTreeSet<NodeId>,
 }
 
 /// Where an exchange came from, and so who is told of its end.
@@ -64,6 +67,22 @@ impl AntiEntropy {
     /// The node starts, and has been out of touch with every member.
     pub fn start(&mut self, env: &Env) {
         env.base.view.other_members().for_each(|peer| self.returned.set(peer, Some(Shard::default())));
+        self.unlinked = env.base.view.other_members().collect();
+    }
+
+    /// A peer has opened its link to this node, and sends it writes from now on. A comparison that began before the
+    /// first such link may have missed some.
+    pub fn peer_linked(&mut self, peer: NodeId, env: &Env) {
+        if !self.unlinked.remove(&peer) {
+            return;
+        }
+        if let Some((exchange, Purpose::Returned { next })) = &mut self.running
+            && exchange.peer == peer
+        {
+            *next = Some(Shard::default());
+        }
+        self.returned.set(peer, Some(Shard::default()));
+        self.look_within(0, env);
     }
 
     /// Takes the next step, if it is time and clients leave room.
@@ -141,6 +160,12 @@ impl AntiEntropy {
     /// The number of sectors that are yet to be compared with peers that are back.
     pub fn sectors_uncompared(&self, env: &Env) -> usize {
         self.returned.sectors(env)
+    }
+
+    /// The peers that may hold writes which this node has lost or missed.
+    pub fn awaited(&self, env: &Env) -> BTreeSet<NodeId> {
+        let unlinked = self.unlinked.iter().copied().filter(|&peer| env.peers.is_peer(peer));
+        unlinked.chain(self.returned.awaited(env)).chain(self.rebuild.awaited(env)).collect()
     }
 
     pub(super) fn wake(&self) -> Instant {

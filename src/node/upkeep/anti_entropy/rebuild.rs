@@ -95,6 +95,16 @@ impl Rebuild {
         self.running.retain(|place| !shards.contains(&place.shard()));
     }
 
+    /// The owners that shards in doubt have not been compared with. A quarantine may need an operator, and is left out.
+    pub(super) fn awaited(&self, env: &Env) -> BTreeSet<NodeId> {
+        let mut owners = BTreeSet::new();
+        let doubted = env.replica.unhealed().filter(|&shard| !env.replica.engine.is_quarantined(shard));
+        for shared in doubted.filter_map(|shard| env.base.view.shared(shard)) {
+            owners.extend(self.uncompared(&shared, env));
+        }
+        owners
+    }
+
     /// A shard has all that a peer holds of it.
     fn count(&mut self, place: Place, peer: NodeId, env: &mut Env) {
         let shard = place.shard();

@@ -8,7 +8,7 @@ use super::exchange::{Exchange, can_compare};
 use crate::limits::COMPARE_PLACES_MAX;
 use crate::node::env::Env;
 use crate::ring::Sector;
-use crate::types::{Health, NodeId, Shard};
+use crate::types::{Health, NodeId, Room, Shard};
 use std::collections::BTreeMap;
 
 /// By peer, the first shard that has not been compared since.
@@ -62,6 +62,12 @@ impl Returned {
                 && sector.nodes(usize::MAX).any(|node| back.contains(&node))
         };
         table.sectors.iter().filter(is_shared).count()
+    }
+
+    /// The peers that are yet to be compared with. One whose disk is full takes no hints, and so is not compared.
+    pub(super) fn awaited(&self, env: &Env) -> impl Iterator<Item = NodeId> {
+        let has_room = |peer| env.peers.heartbeat(peer).vitals.room == Room::Enough;
+        self.0.keys().copied().filter(move |&peer| env.peers.is_peer(peer) && has_room(peer))
     }
 
     pub(super) fn is_empty(&self) -> bool {
