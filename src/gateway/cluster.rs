@@ -2,10 +2,11 @@
 
 use super::ask::{ask_each, ask_members, ask_status, ask_table};
 use super::compat::dynamo::KILLED;
-use super::http::{Header, Method, Request, Response};
-use super::keys::{json, names};
+use super::http::{Method, Request};
+use super::keys::json;
 use super::params::Params;
 use super::problem::{problem, wrong};
+use super::tags::Conditions;
 use super::{Answered, Gateway, Next};
 use crate::report::heat::{Heat, per_second};
 use crate::report::json::{json_hints, json_keyspace, json_shares, json_status, object};
@@ -54,18 +55,14 @@ pub(super) fn keyspaces(params: Params) -> Answered {
 /// `GET /v1/cluster/ring`.
 pub(super) fn ring(request: &Request, params: Params) -> Answered {
     params.finish()?;
-    let known = request.header(Header::IfNoneMatch);
+    let conditions = Conditions::of(request);
     ask_status(move |_, _, status| {
         ask_table(move |_, _, table| {
             let (sectors, members) = (table.sectors.len(), status.clone());
             let tell = move |heat: Value| {
                 let told = json(200, json_ring(&status, &table, heat));
                 let tag = format!("\"{:08x}\"", crc32c::crc32c(&told.body));
-                let response = if known.is_some_and(|known| names(&known, &tag)) {
-                    Response { status: 304, ..Response::default() }
-                } else {
-                    told
-                };
+                let response = conditions.instead(&tag).unwrap_or(told);
                 Ok(Next::Respond(response.with("ETag", &tag)))
             };
             ask_members(&members, survey::heat, move |_, _, replies| tell(heat(sectors, &replies)))

@@ -4,15 +4,13 @@ use super::ask::ask_table;
 use super::http::{Header, Request, Response};
 use super::params::{Params, Terms, Use};
 use super::problem::{failed, not_found, problem, wrong};
+use super::tags::{self, Conditions};
 use super::{Answered, Next};
-use crate::client::{
-    Answer, Call, Context, Entry, Error, ErrorKind, Item, Outcome, Provenance, Version, Written,
-};
+use crate::client::{Answer, Call, Context, Entry, Error, ErrorKind, Item, Outcome, Provenance, Written};
 use crate::report::json::{json_owners, json_provenance, json_siblings, json_steps, object};
 use crate::text::{context_from_hex, context_hex, json_bytes, quoted};
 use crate::types::{Key, Now};
 use crate::wire::client::{Action, Command, Condition, Effect, Status};
-use bytes::Bytes;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -95,20 +93,18 @@ pub(super) fn told_deleted(key: &Key, deleted: Deleted) -> Response {
 }
 
 pub(super) fn read(request: &Request, key: Key, terms: &Terms, latest: bool) -> Answered {
-    let known = request.header(Header::IfNoneMatch);
+    let conditions = Conditions::of(request);
     let item = terms.to_read(key.clone());
     Next::ask(Call::Get { item }, terms.timeout_ms, move |_, _, outcome| {
         let entry = outcome.and_then(entry).map_err(|error| failed(&error))?;
         let version = entry.context.version();
-        let tag = version.map_or_else(|| tag(&entry.values), version_tag);
-        let response = match &entry.values[..] {
-            [] => not_found(&entry.by),
-            _ if known.is_some_and(|known| names(&known, &tag)) => {
-                Response { status: 304, ..Response::default() }
-            }
-            [one] => Response::new(200, RAW, one.value.clone()),
-            [.., last] if latest => Response::new(200, RAW, last.value.clone()),
-            [..] => json(300, json_siblings(&key, &in_order(entry.clone()))),
+        let tag = tags::of_entry(&entry);
+        let response = match (&entry.values[..], conditions.instead(&tag)) {
+            ([], _) => not_found(&entry.by),
+            (_, Some(instead)) => instead,
+            ([one], None) => Response::new(200, RAW, one.value.clone()),
+            ([.., last], None) if latest => Response::new(200, RAW, last.value.clone()),
+            ([..], None) => json(300, json_siblings(&key, &in_order(entry.clone()))),
         };
         let response = match version {
             None if !entry.values.is_empty() => response.with("ETag", &tag),
@@ -123,28 +119,6 @@ pub(super) fn read(request: &Request, key: Key, terms: &Terms, latest: bool) -> 
 fn in_order(mut entry: Entry) -> Entry {
     entry.values.sort_by_key(|version| version.dot);
     entry
-}
-
-/// An entity tag made of the dots of the current versions.
-fn tag(values: &[Version]) -> String {
-    if let [one] = values {
-        return format!("\"{}\"", one.dot);
-    }
-    let mut dots: Vec<_> = values.iter().map(|version| version.dot).collect();
-    dots.sort_unstable();
-    let dots: Vec<String> = dots.iter().map(ToString::to_string).collect();
-    format!("\"{}\"", dots.join("+"))
-}
-
-/// The entity tag of a strong key.
-fn version_tag(version: u64) -> String {
-    format!("\"{version}\"")
-}
-
-/// Whether a list of entity tags names this one.
-pub(super) fn names(list: &Bytes, tag: &str) -> bool {
-    let mut tags = list.split(|&byte| byte == b',').map(<[u8]>::trim_ascii);
-    tags.any(|listed| listed == b"*" || listed.strip_prefix(b"W/").unwrap_or(listed) == tag.as_bytes())
 }
 
 /// The causal context from `X-GTStore-Context`, if sent.
@@ -162,7 +136,7 @@ fn missing(entry: &Entry) -> Response {
 /// version of a strong key that has a value.
 pub(super) fn known_by(mut response: Response, by: &Provenance, context: &Context) -> Response {
     if let Some(version @ 1..) = context.version() {
-        response = response.with("ETag", &version_tag(version));
+        response = response.with("ETag", &tags::of_version(version));
     }
     response
         .with("X-GTStore-Fallbacks", &by.fallbacks.to_string())

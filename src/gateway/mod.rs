@@ -20,6 +20,7 @@
 //! | `upload`, `body` | checks on request bodies; JSON bodies |
 //! | `room` | the memory cap on responses |
 //! | `kv`, `keys`, `listing`, `batch` | reading and writing keys |
+//! | `tags`, `late` | entity tags and conditional reads; writes that must not replace newer ones |
 //! | `strong` | conditions and commands in strong keyspaces |
 //! | `transactions` | running, listing and deciding transactions |
 //! | `compat` | the routes of two earlier systems |
@@ -42,6 +43,7 @@ pub mod http;
 mod io;
 mod keys;
 mod kv;
+mod late;
 mod listing;
 mod metrics;
 mod moves;
@@ -52,6 +54,7 @@ mod problem;
 mod room;
 mod routes;
 mod strong;
+mod tags;
 mod targets;
 #[cfg(test)]
 mod tests;

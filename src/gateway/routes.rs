@@ -5,7 +5,7 @@ use super::http::{Method, Request, Response, decoded};
 use super::params::Params;
 use super::problem::{problem, wrong};
 use super::{
-    Answered, Gateway, Next, batch, checkup, cluster, guard, keys, kv, listing, metrics, moves, pace,
+    Answered, Gateway, Next, batch, checkup, cluster, guard, keys, kv, late, listing, metrics, moves, pace,
     targets, transactions, ui, upload,
 };
 use crate::types::{Key, Now};
@@ -31,6 +31,7 @@ pub(super) fn begin(gateway: &mut Gateway, now: Now, request: &Request) -> Answe
         reads(request)?;
         return ui::file(request, path.strip_prefix(b"/ui/").unwrap_or(b"index.html"));
     }
+    late::check_route(request, &path)?;
     let params = Params::of(&query);
     match &path[..] {
         // HAProxy's health checks use OPTIONS unless told otherwise.
@@ -43,7 +44,7 @@ pub(super) fn begin(gateway: &mut Gateway, now: Now, request: &Request) -> Answe
     }
     let mut params = params?;
     if let Some(key) = key_in(&path, b"/v1/kv/", &mut params)? {
-        return kv::kv(request, key, params);
+        return kv::kv(request, key, params, now.wall);
     }
     if let Some(rest) = path.strip_prefix(b"/v1/transactions/") {
         return transactions::decide(request, rest, params);

@@ -24,7 +24,7 @@ pub(super) struct Executed {
 
 /// The condition in `If-Match` or `If-None-Match`, if a write has one.
 pub(super) fn condition(request: &Request) -> Result<Option<Condition>, Response> {
-    let condition = match (request.header(Header::IfMatch), request.header(Header::IfNoneMatch)) {
+    let condition = match (request.list(Header::IfMatch), request.list(Header::IfNoneMatch)) {
         (None, None) => return Ok(None),
         (Some(tag), None) if tag == "*" => Some(Condition::Exists),
         (Some(tag), None) => version_in(&tag).map(Condition::Version),
@@ -35,7 +35,7 @@ pub(super) fn condition(request: &Request) -> Result<Option<Condition>, Response
     condition.map(Some).ok_or_else(|| {
         wrong(
             "a write takes one of If-Match: \"VERSION\", If-Match: *, If-None-Match: * and X-GTStore-Context; \
-             only the last works in an eventual keyspace; make a strong one with \
+             an eventual keyspace takes the last, or If-Match with an ETag of its own; make a strong one with \
              `gtstore keyspace create NAME --strong`",
         )
     })

@@ -1,6 +1,7 @@
 //! The gateway with a mock node and no sockets.
 
 mod clients;
+mod late;
 mod transactions;
 
 use super::http::{Decoder, Part, Response};
@@ -351,6 +352,7 @@ const CASES: &[Case] = &[
     ("post", KV, "/v1/kv/k?op=incr", "", FULL, 429),
     ("post", KV, "/v1/kv/k?op=incr", "", AWAY, 503),
     ("post", KV, "/v1/kv/k?op=incr", "", LATE, 504),
+    ("get", KV, "/v1/kv/k HTTP/1.1\r\nIf-Match: \"other\"", "", ONE, 412),
     ("delete", KV, "/v1/kv/k HTTP/1.1\r\nIf-Match: \"6\"", "", UNMET, 412),
     ("delete", KV, "/v1/kv/k", "", ONE, 200),
     ("delete", KV, "/v1/kv/k?ttl=1", "", ONE, 400),
@@ -655,7 +657,7 @@ fn what_may_have_waited_for_long_changes_nothing() {
 #[test]
 fn an_eventual_keyspace_refuses_a_condition_and_names_the_way_out() {
     for method in ["PUT", "DELETE"] {
-        for condition in ["If-Match: \"1.1:1\"", "If-None-Match: *"] {
+        for condition in ["If-Match: \"1\"", "If-Match: *", "If-None-Match: *"] {
             let response = Bench::new(ONE).ask(&format!("{method} /v1/kv/k HTTP/1.1\r\n{condition}"), "");
             assert_eq!(response.status, 400, "{method} {condition}");
             assert!(String::from_utf8_lossy(&response.body).contains("--strong"), "{response:?}");

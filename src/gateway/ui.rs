@@ -1,8 +1,8 @@
 //! Serves the page's files, which are embedded in the program.
 
-use super::http::{Header, Request, Response};
-use super::keys::names;
+use super::http::{Request, Response};
 use super::problem::problem;
+use super::tags::Conditions;
 use super::{Answered, Next};
 use bytes::Bytes;
 
@@ -55,11 +55,8 @@ pub(super) fn file(request: &Request, name: &[u8]) -> Answered {
         return Err(problem(404, "no_route", "the page has no such file"));
     };
     let tag = format!("\"{:08x}\"", crc32c::crc32c(bytes));
-    let response = if request.header(Header::IfNoneMatch).is_some_and(|known| names(&known, &tag)) {
-        Response { status: 304, ..Response::default() }
-    } else {
-        Response::new(200, content_type, Bytes::from_static(bytes))
-    };
+    let content = || Response::new(200, content_type, Bytes::from_static(bytes));
+    let response = Conditions::of(request).instead(&tag).unwrap_or_else(content);
     let response = response.with("ETag", &tag);
     Ok(Next::Respond(response.with("Content-Security-Policy", POLICY).with("Referrer-Policy", "no-referrer")))
 }

@@ -201,7 +201,7 @@ impl Found {
         let says = |word: &[u8]| header.value.eq_ignore_ascii_case(word);
         if let Some(known) = Header::of(header.name) {
             let Some(place) = self.places.get_mut(known as usize) else { return Ok(()) };
-            if std::mem::replace(place, Place::of(head, header.value)).is_some() {
+            if std::mem::replace(place, Place::of(head, header.value)).is_some() && !known.is_list() {
                 return Err(Fault::bad("a header that can be there once is there twice"));
             }
         } else if is("content-length") {

@@ -39,6 +39,8 @@ pub enum Header {
     IfNoneMatch,
     /// An entity tag that must still match.
     IfMatch,
+    /// When the client sent a write, in milliseconds since 1970.
+    Sent,
     /// The last event that a client of the event stream has seen.
     LastEvent,
     /// Marks the body as part of a larger one.
@@ -53,7 +55,7 @@ pub enum Header {
 
 impl Header {
     /// Every variant.
-    pub const ALL: [Header; 12] = [
+    pub const ALL: [Header; 13] = [
         Header::Host,
         Header::Origin,
         Header::FetchSite,
@@ -61,6 +63,7 @@ impl Header {
         Header::Context,
         Header::IfNoneMatch,
         Header::IfMatch,
+        Header::Sent,
         Header::LastEvent,
         Header::ContentRange,
         Header::ContentType,
@@ -79,12 +82,19 @@ impl Header {
             Header::Context => "x-gtstore-context",
             Header::IfNoneMatch => "if-none-match",
             Header::IfMatch => "if-match",
+            Header::Sent => "x-gtstore-sent",
             Header::LastEvent => "last-event-id",
             Header::ContentRange => "content-range",
             Header::ContentType => "content-type",
             Header::ContentEncoding => "content-encoding",
             Header::PreflightMethod => "access-control-request-method",
         }
+    }
+
+    /// Whether its value is a list, which may come in several lines (RFC 9110, section 5.3).
+    #[must_use]
+    pub fn is_list(self) -> bool {
+        matches!(self, Header::IfMatch | Header::IfNoneMatch)
     }
 
     /// Looks a header up by name, ignoring case.
@@ -146,6 +156,18 @@ impl Request {
     #[must_use]
     pub fn header(&self, header: Header) -> Option<Bytes> {
         self.part(*self.headers.get(header as usize)?)
+    }
+
+    /// The value of a header that [is a list](Header::is_list), its lines joined by commas.
+    #[must_use]
+    pub fn list(&self, header: Header) -> Option<Bytes> {
+        self.header(header)?;
+        let values = self.head.split(|&byte| byte == b'\n').filter_map(|line| {
+            let (name, rest) = line.split_at_checked(header.name().len())?;
+            let value = rest.strip_prefix(b":")?.trim_ascii();
+            name.eq_ignore_ascii_case(header.name().as_bytes()).then_some(value)
+        });
+        Some(values.collect::<Vec<_>>().join(&b',').into())
     }
 
     fn part(&self, place: Place) -> Option<Bytes> {

@@ -4,6 +4,7 @@
 pub mod client;
 mod compat;
 mod dynamo;
+mod late;
 mod mean;
 mod monitoring;
 mod proxies;
