@@ -3,7 +3,7 @@
 #
 #   bench/crowds.sh [--seconds 10] [--connects 1000] [--readers 300] [--nodes 3]
 #
-# One client puts and gets a small value at one node over HTTP, 100 times a second; times count from when each
+# One client puts and gets small values at one node over HTTP, 100 times a second; times count from when each
 # request was due. Prints its p50, p99 and slowest time, undisturbed and while that node meets each of these:
 # its log is a full pipe; each second --connects connections open at once, half of them to each of its ports; each
 # second --readers new clients ask for a value of 1 MiB and do not read it.
@@ -36,6 +36,8 @@ python3 - "$dir/1.log" "$(address "$dir/1.out")" "$(sed -n 's|.*HTTP at http://\
   "$seconds" "$connects" "$readers" <<'P'
 import contextlib, http.client, os, signal, socket, sys, time
 
+# Several keys, so that a node of a larger cluster forwards its share of the requests.
+KEYS = 10
 log = sys.argv[1]
 native, web = ((text.split(":")[0], int(text.split(":")[1])) for text in sys.argv[2:4])
 seconds, connects, readers = float(sys.argv[4]), int(sys.argv[5]), int(sys.argv[6])
@@ -69,7 +71,8 @@ def ask_and_do_not_read():
     for each in sockets:
         each.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         each.connect(web)
-    for each in sockets: each.send(b"GET /v1/kv/large HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    for at, each in enumerate(sockets):
+        each.send(b"GET /v1/kv/large%d HTTP/1.1\r\nHost: localhost\r\n\r\n" % (at % KEYS))
     return sockets
 
 def measure(name, disturb):
@@ -90,7 +93,8 @@ def measure(name, disturb):
         for at in range(int(seconds * 100)):
             due = start + at / 100
             time.sleep(max(0, due - time.monotonic()))
-            errors += not (ask("GET", "small") if at % 2 else ask("PUT", "small", b"1"))
+            key = f"small{at // 2 % KEYS}"
+            errors += not (ask("GET", key) if at % 2 else ask("PUT", key, b"1"))
             times.append((time.monotonic() - due) * 1000)
     finally:
         os.kill(child, signal.SIGKILL)
@@ -100,7 +104,7 @@ def measure(name, disturb):
     print(f"{name:<24} p50 {p50:6.2f}   p99 {p99:7.2f}   slowest {times[-1]:7.2f} ms   errors {errors}", flush=True)
     return was_disturbed and p99 < 100 and errors == 0
 
-assert ask("PUT", "large", os.urandom(1 << 20))
+assert all(ask("PUT", f"large{at}", os.urandom(1 << 20)) for at in range(KEYS))
 stages = [("undisturbed", list), ("the log's pipe full", fill_log), (f"{connects} connects at once", connect_at_once),
           (f"{readers} slow readers", ask_and_do_not_read)]
 sys.exit(0 if all([measure(*stage) for stage in stages]) else 1)
