@@ -97,11 +97,13 @@ pub const NODE_CONNECTIONS_MAX: usize = MEMBERS_MAX;
 /// Connections that may wait to be accepted on each port. After a restart all clients and nodes dial at once, and a
 /// connect that finds the queue full waits a second. Linux lowers this to `net.core.somaxconn`.
 pub const ACCEPT_QUEUE_MAX: i32 = 16_384;
-/// A client with more bytes of replies queued shares [`LARGE_WRITE_BYTES_PER_TURN`] with the others. It is above a
+/// More bytes than this, queued for a client or in a reply to a forwarder, let smaller replies go first. It is above a
 /// turn's small replies to one client.
 pub const LARGE_WRITE_BYTES_MIN: usize = 64 << 10;
 /// Bytes of large replies written per turn: a millisecond or two of copying.
 pub const LARGE_WRITE_BYTES_PER_TURN: usize = 2 << 20;
+/// Most bytes of large values that wait for their turn on the links to forwarders. Most are shared with the cache.
+pub const HELD_RELAY_BYTES_MAX: usize = 256 << 20;
 /// Bytes read from one socket before the next one gets its turn.
 pub const READ_BYTES_PER_TURN: usize = 256 << 10;
 /// Requests taken from one client per turn; the rest waits in its buffer.

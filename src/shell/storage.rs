@@ -8,6 +8,7 @@ mod disk;
 mod first;
 mod inspect;
 mod links;
+mod relays;
 mod settings;
 
 use super::files::Files;
@@ -33,6 +34,7 @@ use crate::wire::peer::{PeerReply, PeerRequest};
 use ahash::AHashMap;
 use first::{Taken, look_for_first};
 use links::{Line, Links, own_id};
+use relays::Relays;
 use settings::Settings;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -100,6 +102,7 @@ struct Process {
     askers: AHashMap<ConnId, Asker>,
     /// Connections that we dial.
     links: Links,
+    relays: Relays,
     /// The HTTP gateway, which owns all other connections.
     web: Option<Web>,
     /// Inputs not yet passed to the node, other than those from sockets.
@@ -160,6 +163,7 @@ impl Process {
             is_announced: false,
             askers: AHashMap::new(),
             links,
+            relays: Relays::default(),
             web,
             inputs: VecDeque::new(),
             outputs: Vec::new(),
@@ -196,7 +200,9 @@ impl Process {
         while self.end.is_none() && !turn.is_overdue {
             self.links.dial_due(&mut self.server.net, now, self.node.identity());
             self.server.net.expect(self.node.requests_to_read());
-            self.server.wait(&mut turn, now, self.deadline())?;
+            let deadline = if self.relays.is_due(&self.server.net) { Some(now) } else { self.deadline() };
+            self.server.wait(&mut turn, now, deadline)?;
+            self.relays.release(&mut self.server.net);
             if let Some(web) = &mut self.web {
                 web.begin_turn(turn.now, turn.lag_us);
             }
@@ -332,8 +338,7 @@ impl Process {
                 net.reject(*conn, error);
                 self.askers.remove(conn);
             }
-            // A closed connection is not an error.
-            Output::PeerReply { conn, request, message } => drop(net.send(*conn, *request, message)),
+            Output::PeerReply { conn, request, message } => self.relays.send(net, *conn, *request, message),
             Output::Peer { to, lane, request, message } => {
                 self.inputs.extend(links.ask(net, now.mono, (*to, *lane), (*request, message)));
             }

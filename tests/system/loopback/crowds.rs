@@ -1,8 +1,13 @@
 //! Many connections at once, and many clients that do not read. `bench/crowds.sh` measures what others feel of them.
 
-use crate::common::cluster::Cluster;
+use crate::common::client::{Client, terms};
+use crate::common::cluster::{Cluster, status_of};
 use crate::common::{PATIENCE, wait_until};
 use crate::http::client::Http;
+use gtstore::limits::REQUEST_TTL_MS_MAX;
+use gtstore::shell::clock;
+use gtstore::wire::client::{ClientRequest, DataRequest};
+use gtstore::wire::peer::TimeLeft;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
@@ -43,4 +48,30 @@ fn others_are_served_while_large_values_wait_for_their_readers_and_these_get_the
     for mut reader in readers.into_iter().rev() {
         assert!(reader.answer("GET").body == large);
     }
+}
+
+#[test]
+fn a_small_value_overtakes_large_ones_on_the_link_to_a_forwarder() {
+    const LARGE: usize = 40;
+    let cluster = Cluster::new(2, 1);
+    let mut client = Client::of(&cluster.nodes[0].addr());
+    let get = |key: &str| DataRequest::Get { terms: terms("", key) };
+    let here = status_of(&cluster.nodes[0].addr()).unwrap().observer;
+    let mut forwarded =
+        (0..).map(|at| format!("key{at}")).filter(|key| client.data(get(key)).by.coordinator != here);
+    let (large, small) = (forwarded.next().unwrap(), forwarded.next().unwrap());
+    let mut store = cluster.store();
+    wait_until("a put", || store.put(&large, vec![7; 1 << 20]).ok());
+    client.put(&small, "1");
+
+    let time_left = TimeLeft { ttl_ms: REQUEST_TTL_MS_MAX, sent_us: clock::mono().0 };
+    let patient = |key| ClientRequest::Data { time_left, request: get(key) };
+    for _ in 0..LARGE {
+        client.begin(&patient(large.as_str()));
+    }
+    let asked = client.begin(&patient(small.as_str()));
+    let before =
+        std::iter::from_fn(|| Some(client.next().unwrap().0)).take_while(|&request| request != asked);
+    // The kernel's buffers hold a few.
+    assert!(before.count() < LARGE / 2);
 }

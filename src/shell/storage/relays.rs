@@ -1,0 +1,64 @@
+//! Holds back large values on their way to a forwarder, so that the link's other replies do not queue behind them.
+//!
+//! A link is one stream. If hundreds of clients read large values through one node, every write and probe of that node
+//! would wait until all those values have passed. Forwarded requests are answered in any order anyway.
+
+use crate::limits::{HELD_RELAY_BYTES_MAX, LARGE_WRITE_BYTES_MIN, READ_BYTES_PER_TURN};
+use crate::shell::net::Net;
+use crate::types::{ConnId, RequestId};
+use crate::wire::client::{DataReply, DataResult};
+use crate::wire::peer::PeerReply;
+use std::collections::{BTreeMap, VecDeque};
+
+/// The large replies that wait for their links.
+#[derive(Debug, Default)]
+pub(super) struct Relays {
+    held: BTreeMap<ConnId, VecDeque<(RequestId, PeerReply)>>,
+    bytes: usize,
+}
+
+impl Relays {
+    /// Sends a reply to a peer, or holds it back. A closed connection is not an error.
+    pub(super) fn send(&mut self, net: &mut Net, conn: ConnId, request: RequestId, reply: &PeerReply) {
+        let bytes = value_bytes(reply);
+        // Beyond the cap the link fills up, and the peer's requests are no longer read.
+        let may_wait = bytes > LARGE_WRITE_BYTES_MIN && self.bytes + bytes <= HELD_RELAY_BYTES_MAX;
+        if may_wait && (self.held.contains_key(&conn) || !has_room(net, conn)) {
+            self.bytes += bytes;
+            self.held.entry(conn).or_default().push_back((request, reply.clone()));
+        } else {
+            net.send(conn, request, reply);
+        }
+    }
+
+    /// Sends what the links have room for. Call this at the start of a turn, when the last turn's replies have left.
+    pub(super) fn release(&mut self, net: &mut Net) {
+        self.held.retain(|&conn, replies| {
+            // A closed connection has room for all.
+            while has_room(net, conn)
+                && let Some((request, reply)) = replies.pop_front()
+            {
+                self.bytes -= value_bytes(&reply);
+                net.send(conn, request, &reply);
+            }
+            !replies.is_empty()
+        });
+    }
+
+    /// Whether [`release`](Self::release) has work. If not, a link that drains will wake the loop.
+    pub(super) fn is_due(&self, net: &Net) -> bool {
+        self.held.keys().any(|&conn| has_room(net, conn))
+    }
+}
+
+/// The peer reads no more than this in a turn.
+fn has_room(net: &Net, conn: ConnId) -> bool {
+    net.queued(conn) < READ_BYTES_PER_TURN
+}
+
+fn value_bytes(reply: &PeerReply) -> usize {
+    let PeerReply::Forwarded(DataReply { result: DataResult::Found { values, .. }, .. }) = reply else {
+        return 0;
+    };
+    values.iter().map(|version| version.value.len()).sum()
+}
