@@ -200,6 +200,7 @@ impl Node {
             ClusterReply::Heard { node, ms_ago } => self.env.peers.told_of(node, ms_ago),
             ClusterReply::Gossip { rumors } => self.hear_rumors(&rumors),
             ClusterReply::Time { asked, wall } => {
+                self.env.peers.note_round_trip(from, asked, self.env.base.now.mono);
                 self.env.peers.clocks.note(from, asked, wall, self.env.base.now.mono);
             }
             ClusterReply::Table(bytes) => self.on_table(&bytes),

@@ -88,6 +88,7 @@ impl Node {
             is_stopping: base.is_stopping,
             awaited: awaited.into_iter().collect(),
             learners: u32::try_from(learners).unwrap_or(u32::MAX),
+            too_far: peers.too_far(),
             clock_offset_ms: peers.clocks.own_offset_ms(base.now),
             manager_clock_offset_ms: peers.clocks.manager_offset_ms(base.now),
         }

@@ -44,6 +44,7 @@ pub(crate) fn diagnose(survey: &Survey) -> Vec<Finding> {
     findings.extend(fresh_reports(survey).filter_map(forgetful));
     findings.extend(fresh_reports(survey).filter_map(overloaded));
     findings.extend(in_doubt(survey));
+    findings.extend(too_far(&survey.reports));
     findings.extend(clocks(&survey.reports));
     findings
 }
@@ -81,6 +82,14 @@ pub(crate) fn is_lone_manager(status: &ClusterStatus) -> bool {
     status.observer == MANAGER
         && !status.nodes.is_empty()
         && !status.nodes.iter().any(|row| row.health.is_up())
+}
+
+fn too_far(reports: &Replies<SelfReport>) -> impl Iterator<Item = Finding> {
+    answered(reports).filter_map(|(node, report)| {
+        let round_trip_ms = report.too_far.iter().map(|&(_, took_ms)| took_ms).max()?;
+        let peers = report.too_far.iter().map(|&(peer, _)| peer).collect();
+        Some(Finding::TooFar { node, peers, round_trip_ms })
+    })
 }
 
 /// The clocks that are far from the cluster's, the manager's last.

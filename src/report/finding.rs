@@ -2,6 +2,7 @@
 //!
 //! This is the only copy of that advice: `health`, `status`, `ring`, `dev`, HTTP and the page all show it.
 
+use crate::limits::ROUND_TRIP_MS_MAX;
 use crate::text::{human_bytes, human_span, quoted};
 use crate::types::{Health, NodeId, Room};
 use crate::wire::client::InDoubt;
@@ -32,6 +33,8 @@ pub(crate) enum Finding {
     Node(Sight),
     /// Nodes that are up advertise the same address.
     SharedAddress { addr: String, nodes: BTreeSet<NodeId> },
+    /// Round trips from a node to these peers are too long to be served. The longest takes `round_trip_ms`.
+    TooFar { node: NodeId, peers: BTreeSet<NodeId>, round_trip_ms: u32 },
     /// A node was evicted, and its copies of `sectors` sectors remain to be rebuilt.
     GivenUp { node: NodeId, sectors: u16 },
     /// Sectors with some copies, but not all, on nodes that are up.
@@ -164,6 +167,7 @@ impl Finding {
             Finding::ManagerFull => "manager_disk",
             Finding::Node(_) => "node",
             Finding::SharedAddress { .. } => "shared_address",
+            Finding::TooFar { .. } => "distance",
             Finding::GivenUp { .. } => "given_up",
             Finding::Short { .. } => "short",
             Finding::Lost { .. } => "lost",
@@ -181,6 +185,7 @@ impl Finding {
     pub(crate) fn node(&self) -> Option<NodeId> {
         match self {
             Finding::Node(Sight { node, .. })
+            | Finding::TooFar { node, .. }
             | Finding::GivenUp { node, .. }
             | Finding::Owed { node, .. }
             | Finding::Lacking { node, .. }
@@ -210,6 +215,7 @@ impl Finding {
             | Finding::Short { sectors, .. }
             | Finding::Lost { sectors, .. } => Some(*sectors as u64),
             Finding::InDoubt { overdue, .. } => Some(*overdue as u64),
+            Finding::TooFar { round_trip_ms, .. } => Some(u64::from(*round_trip_ms)),
             Finding::Owed { debt, .. } => Some(debt.hints),
             Finding::Lacking { copies, .. } => Some(*copies),
             Finding::Overloaded { refused: count, .. } | Finding::Forgetful { copies: count, .. } => {
@@ -266,6 +272,11 @@ impl Finding {
                     names(nodes)
                 )
             }
+            Finding::TooFar { node, peers, round_trip_ms } => format!(
+                "node {node} is too far from {}: a round trip takes {round_trip_ms} ms, and up to {ROUND_TRIP_MS_MAX} \
+                 ms are served",
+                names(peers)
+            ),
             Finding::GivenUp { node, sectors } => {
                 format!("node {node} is given up as dead: its copies of {sectors} sectors are being rebuilt")
             }
@@ -360,6 +371,10 @@ impl Finding {
             Finding::SharedAddress { .. } => {
                 "Nodes with the same address: restart each with one of its own that the other machines reach, with \
                  --advertise (and --advertise-clients, if it is given)."
+            }
+            Finding::TooFar { .. } => {
+                "Forwarded requests time out between nodes that are too far apart: bring them closer together. If they \
+                 are close, look for a congested link or a machine that is overloaded."
             }
             Finding::GivenUp { .. } => {
                 "The copies of a node that was given up are rebuilt automatically: 'gtstore cluster transfers' shows \

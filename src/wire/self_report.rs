@@ -20,6 +20,8 @@ pub struct SelfReport {
     pub awaited: Vec<NodeId>,
     /// The strong shards in which it does not vote yet, although no owner is down.
     pub learners: u32,
+    /// The peers that are too far away to be served, each with its round trip in milliseconds.
+    pub too_far: Vec<(NodeId, u32)>,
     /// Its clock minus the median of the cluster's clocks, in milliseconds; `None` until it has read another clock.
     pub clock_offset_ms: Option<i64>,
     /// The manager's clock minus that median, in milliseconds; `None` if it has no recent reading.
@@ -27,7 +29,10 @@ pub struct SelfReport {
 }
 
 structs! {
-    SelfReport { is_stopping, awaited: List<MEMBERS_MAX>, learners, clock_offset_ms, manager_clock_offset_ms }
+    SelfReport {
+        is_stopping, awaited: List<MEMBERS_MAX>, learners, too_far: List<MEMBERS_MAX>, clock_offset_ms,
+        manager_clock_offset_ms,
+    }
 }
 
 impl SelfReport {

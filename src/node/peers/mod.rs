@@ -10,9 +10,11 @@
 //! | [`incarnations`] | each peer's last known incarnation, by which a restored directory is noticed |
 //! | [`hedges`] | peers' latencies, and when a read asks one owner more |
 //! | [`clocks`] | the cluster's time |
+//! | [`distance`] | whether a peer is too far away |
 //! | [`full_fallbacks`] | peers without room for hints |
 
 mod clocks;
+mod distance;
 mod full_fallbacks;
 mod gossip;
 mod hedges;
@@ -22,13 +24,14 @@ mod schedule;
 
 use super::identity::goes_on;
 use super::io::{Lane, Output};
-use crate::limits::{PEER_SUSPECT_MS, PROBE_MS};
+use crate::limits::{PEER_SUSPECT_MS, PROBE_MS, ROUND_TRIP_MS_MAX};
 use crate::mutant::Planted;
 use crate::ring::Table;
 use crate::types::{Health, Incarnation, Instant, Lived, NodeId};
 use crate::wire::Vitals;
 use crate::wire::peer::Heartbeat;
 use clocks::Clocks;
+use distance::Distance;
 use full_fallbacks::FullFallbacks;
 pub use full_fallbacks::HintRoom;
 use hedges::Hedges;
@@ -62,6 +65,7 @@ struct Peer {
     /// Until then it is expected to refuse writes, because it has just done so.
     refuses_until: Instant,
     liveness: Liveness,
+    distance: Distance,
     heartbeat: Heartbeat,
     /// The incarnation on the foreground link, once the peer has introduced itself.
     life: Option<Incarnation>,
@@ -80,6 +84,7 @@ impl Peer {
             passed_over: None,
             refuses_until: Instant::default(),
             liveness: Liveness::new(now),
+            distance: Distance::default(),
             heartbeat: Heartbeat::default(),
             life: None,
             restored: None,
@@ -199,6 +204,24 @@ impl Peers {
     /// Records a reply from a peer. Returns whether it ends a silence.
     pub fn hear(&mut self, node: NodeId, now: Instant) -> bool {
         self.peers.get_mut(&node).is_some_and(|peer| peer.liveness.hear(now))
+    }
+
+    /// Records a peer's reply to a question that was sent at `asked`.
+    pub fn note_round_trip(&mut self, node: NodeId, asked: Instant, now: Instant) {
+        let Some(Peer { distance, .. }) = self.peers.get_mut(&node) else { return };
+        let was_near = distance.too_far_ms().is_none();
+        distance.note(u32::try_from(now.micros_since(asked) / 1000).unwrap_or(u32::MAX));
+        if let Some(took_ms) = distance.too_far_ms().filter(|_| was_near) {
+            log::warn!(
+                "a round trip to node {node} takes {took_ms} ms; up to {ROUND_TRIP_MS_MAX} ms are served"
+            );
+        }
+    }
+
+    /// The peers that answer but are too far away, each with its round trip in milliseconds.
+    pub fn too_far(&self) -> Vec<(NodeId, u32)> {
+        let answering = self.peers.iter().filter(|(_, peer)| peer.answers());
+        answering.filter_map(|(&node, peer)| Some((node, peer.distance.too_far_ms()?))).collect()
     }
 
     /// Records how long ago another node heard a peer; `None` if that node does not hear it either.

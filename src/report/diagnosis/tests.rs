@@ -278,6 +278,15 @@ fn a_manager_that_is_cut_off_is_one_finding_and_no_lack_of_quorum() {
 }
 
 #[test]
+fn nodes_that_are_too_far_apart_are_named_with_their_round_trip() {
+    let mut survey = survey(&[(1, &[UP, UP]), (2, &[UP, UP])]);
+    let report = SelfReport { too_far: vec![(NodeId(2), 410)], ..SelfReport::default() };
+    survey.reports.insert(NodeId(1), Ok(report));
+    let expected = "node 1 is too far from node 2: a round trip takes 410 ms, and up to 300 ms are served";
+    assert_eq!(texts(&survey), [expected]);
+}
+
+#[test]
 fn a_wrong_clock_is_named_with_its_error() {
     let mut survey = survey(&[(1, &[UP, UP]), (2, &[UP, UP])]);
     for (node, offset_ms) in [(1, 900), (2, -10_799_998)] {
