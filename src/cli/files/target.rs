@@ -8,6 +8,8 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+const STDOUT: &str = "standard output";
+
 /// An export's destination, being written.
 pub(crate) enum Target<'a> {
     /// Standard output, a device or a pipe, which is written directly.
@@ -26,7 +28,7 @@ impl<'a> Target<'a> {
     /// Opens the named file, or `out` for `-`.
     pub(crate) fn open(out: &'a mut dyn Write, name: &str) -> Result<Self, Failure> {
         if name == "-" {
-            return Ok(Target::Straight { out: Box::new(out), name: "standard output".to_owned() });
+            return Ok(Target::Straight { out: Box::new(out), name: STDOUT.to_owned() });
         }
         Self::open_file(name).map_err(|error| cannot_write(Path::new(name), &error))
     }
@@ -81,6 +83,8 @@ impl<'a> Target<'a> {
         match self {
             // The reader closed the pipe.
             Target::Straight { .. } if error.kind() == io::ErrorKind::BrokenPipe => error.into(),
+            // Its errors name it.
+            Target::Straight { name, .. } if name == STDOUT => error.into(),
             Target::Straight { name, .. } => cannot_write(Path::new(&name), &error),
             Target::Beside { partial, path, .. } => {
                 // The write error matters more than a failure to clean up.
