@@ -54,6 +54,12 @@ pub const LIVES_KEPT_EVERY_MS: u64 = 60_000;
 pub const FORMER_LIVES_MAX: usize = 300;
 /// Most keyspaces of a cluster. Each is a row in the table that every node holds.
 pub const KEYSPACES_MAX: usize = 256;
+/// Most keyspaces of one kind, eventual or strong, that a cluster can ever create. Ids are not used again, and have
+/// three bits fewer than 16: those mark strong keyspaces and the two kinds of hints.
+pub const KEYSPACE_IDS_MAX: usize = 1 << 13;
+/// How long a started node waits for the manager's table before it answers from its own copy alone, in milliseconds.
+/// By its stored table a name may still mean a keyspace that has been deleted or renamed.
+pub const TABLE_CHECK_MS: u64 = 500;
 /// Longest keyspace name in bytes.
 pub const KEYSPACE_NAME_BYTES_MAX: usize = 64;
 /// Longest address in bytes: a host name of 255 and a port.
@@ -447,6 +453,12 @@ pub const LEFTOVERS_LOOK_MS: u64 = 1000;
 /// Minimum interval between drops of copies that a node no longer owns, in milliseconds. Each drop starts a new
 /// incarnation, and contexts grow with incarnations.
 pub const LEFTOVERS_EVERY_MS: u64 = 30_000;
+/// The pause between two searches for data of deleted keyspaces, in milliseconds.
+pub const DELETED_LOOK_MS: u64 = 250;
+/// Shards of a deleted keyspace that one turn drops. Each takes a log record; its keys are freed later.
+pub const DELETED_SHARDS_PER_TURN: usize = 8;
+/// Keys of a deleted strong keyspace that one turn searches for open transactions: a fifth of a millisecond.
+pub const DRAINED_KEYS_PER_TURN: usize = 2000;
 /// Length of one interval in a node's metrics history, in milliseconds.
 pub const FIGURE_STEP_MS: u64 = 5000;
 /// Intervals in a node's metrics history: 15 minutes, at about 700 bytes each.

@@ -233,6 +233,10 @@ pub enum Mutant {
     BreakPrepared,
     /// A prepared transaction can be decided a second time.
     ResolveTwice,
+    /// A deleted strong keyspace is dropped although it has verdicts that are not carried out yet.
+    DropUndrained,
+    /// A started node answers from its copy alone before it could hear that the keyspace was deleted.
+    TrustStoredNames,
 }
 
 impl Mutant {
@@ -351,6 +355,8 @@ impl Mutant {
         ("reap-pinned", Mutant::ReapPinned),
         ("break-prepared", Mutant::BreakPrepared),
         ("resolve-twice", Mutant::ResolveTwice),
+        ("drop-undrained", Mutant::DropUndrained),
+        ("trust-stored-names", Mutant::TrustStoredNames),
     ];
 }
 

@@ -24,6 +24,23 @@ impl<T> ShardMap<T> {
         &mut sectors[at]
     }
 
+    /// Removes a shard's value, and with the last of a keyspace its vector.
+    pub(crate) fn remove(&mut self, shard: Shard) {
+        *self.slot(shard) = None;
+        if self.0.get(&shard.0).is_some_and(|sectors| sectors.iter().all(Option::is_none)) {
+            self.0.remove(&shard.0);
+        }
+    }
+
+    /// Keeps the keyspaces for which `keeps` holds, given their values.
+    pub(crate) fn retain(&mut self, keeps: impl Fn(KeyspaceId, &[Option<T>]) -> bool) {
+        self.0.retain(|&keyspace, sectors| keeps(keyspace, sectors));
+    }
+
+    pub(crate) fn keyspaces(&self) -> impl Iterator<Item = KeyspaceId> {
+        self.0.keys().copied()
+    }
+
     pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.0.values_mut().flatten().flatten()
     }

@@ -4,6 +4,7 @@
 
 mod cluster;
 mod keys;
+mod keyspaces;
 mod membership;
 mod strong;
 mod tools;
@@ -18,10 +19,11 @@ use super::exit::Failure;
 use super::options::Command;
 
 /// All commands, under the headings of `gtstore help`.
-pub(super) const COMMANDS: [(&str, &[Spec]); 8] = [
+pub(super) const COMMANDS: [(&str, &[Spec]); 9] = [
     ("Keys", keys::COMMANDS),
     ("In strong keyspaces (also: put --if-absent, --if-version, del --must-exist)", strong::COMMANDS),
     ("Transactions, in strong keyspaces (also: mget --all)", transactions::COMMANDS),
+    ("Keyspaces", keyspaces::COMMANDS),
     ("Cluster", cluster::COMMANDS),
     ("Growing, shrinking, replacing ('gtstore help cluster')", membership::COMMANDS),
     ("Trying out", trying::COMMANDS),

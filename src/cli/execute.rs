@@ -78,7 +78,10 @@ fn prints_messages(command: &Command) -> bool {
             | Command::Transaction { .. }
             | Command::Decide { .. }
             | Command::Import { .. }
-            | Command::KeyspaceCreate(_)
+            | Command::KeyspaceCreate { .. }
+            | Command::KeyspaceSet { .. }
+            | Command::KeyspaceRename { .. }
+            | Command::KeyspaceDelete { .. }
             | Command::Repair(_)
             | Command::Health
     )
@@ -127,7 +130,10 @@ fn dispatch(store: &mut Store, globals: &Globals, out: &mut dyn Write, command: 
         Command::Query => query::query(store, globals, out),
         Command::TraceGet { key } => trace::get(store, globals, out, key),
         Command::TracePut { key, value } => trace::put(store, globals, out, key, value),
-        Command::KeyspaceCreate(new) => keyspace::create(store, globals, out, new),
+        Command::KeyspaceCreate { name, choice } => keyspace::create(store, globals, out, name, *choice),
+        Command::KeyspaceSet { name, choice } => keyspace::set(store, globals, out, name, *choice),
+        Command::KeyspaceRename { name, new } => keyspace::rename(store, globals, out, name, new),
+        Command::KeyspaceDelete { name, yes } => keyspace::delete(store, globals, out, name, *yes),
         Command::KeyspaceList => keyspace::list(store, globals, out),
         Command::HealthWatch => health::watch(store, globals, out),
         Command::Shell(_)

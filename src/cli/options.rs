@@ -5,7 +5,7 @@ mod cluster;
 pub(crate) use cluster::{Balance, ClusterAction, Named, Typed};
 
 use crate::client::{self, Condition, Context, Key, StoreOptions};
-use crate::ring::{Conflict, Durability, Profile};
+use crate::ring::{Profile, SettingsChoice};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -155,7 +155,22 @@ pub(crate) enum Command {
         key: Key,
         value: String,
     },
-    KeyspaceCreate(NewKeyspace),
+    KeyspaceCreate {
+        name: String,
+        choice: SettingsChoice,
+    },
+    KeyspaceSet {
+        name: String,
+        choice: SettingsChoice,
+    },
+    KeyspaceRename {
+        name: String,
+        new: String,
+    },
+    KeyspaceDelete {
+        name: String,
+        yes: bool,
+    },
     KeyspaceList,
     Shell(Vocabulary),
     Dev(DevOptions),
@@ -203,18 +218,6 @@ pub(crate) enum Choice {
 pub(crate) struct Repair {
     pub(crate) sector: Option<u16>,
     pub(crate) waits: bool,
-}
-
-/// `keyspace create`. N defaults to the cluster's, R and W to a majority.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct NewKeyspace {
-    pub(crate) name: String,
-    pub(crate) n: Option<u8>,
-    pub(crate) r: Option<u8>,
-    pub(crate) w: Option<u8>,
-    pub(crate) conflict: Conflict,
-    pub(crate) durability: Durability,
-    pub(crate) strong: bool,
 }
 
 /// `lock`: the lock, and the command to run under it.

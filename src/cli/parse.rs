@@ -61,8 +61,8 @@ pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Fail
     }
     let command = (spec.parse)(&given)?;
     let mut globals = globals(&given, inherited)?;
-    if !matches!(command, Command::KeyspaceCreate(_)) {
-        // For `keyspace create`, -r and -w are the keyspace's settings rather than this request's quorums.
+    if !matches!(command, Command::KeyspaceCreate { .. } | Command::KeyspaceSet { .. }) {
+        // For these two, -r and -w are the keyspace's settings rather than this request's quorums.
         globals.store.r = replicas(&given, "r")?.unwrap_or(globals.store.r);
         globals.store.w = replicas(&given, "w")?.unwrap_or(globals.store.w);
     }

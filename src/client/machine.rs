@@ -30,6 +30,7 @@ use super::io::{Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, T
 use crate::clock::HybridClock;
 use crate::limits::{CLIENT_BYTES_MAX, CLIENT_CALLS_MAX, CLIENT_HOP_MS, REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
 use crate::machine::Machine;
+use crate::ring::Edit;
 use crate::types::{ClientId, ClusterId, Instant, Now, OpId, RequestId, Stamp};
 use crate::version::{Content, Context};
 use crate::wire::client::{ClientRequest, Reason, Terms, Write};
@@ -581,7 +582,7 @@ fn job_of(request: Call) -> Result<Job, Error> {
             let w = item.quorum;
             Job::ReadToDelete { terms: Terms { quorum: 0, ..terms(item) }, w }
         }
-        Call::Ask { request: ClientRequest::Data { .. }, .. } => {
+        Call::Ask { request: request @ ClientRequest::Data { .. }, .. } if Edit::of(&request).is_none() => {
             let text = "reads and writes of keys are calls of their own: Get, Put and Delete";
             return Err(Error::new(ErrorKind::Usage, text));
         }

@@ -9,7 +9,8 @@
 //! | compare and swap, count, or lock, in a strong keyspace | [`Store::execute`], [`Command`], [`Store::lock`] |
 //! | change several keys at once | [`Store::commit`], [`Transaction`], [`Store::transact`] |
 //! | pipeline mixed calls, or set options for one call | [`Store::submit`], [`Call`], [`Item`] |
-//! | get the status, create keyspaces, change members | [`Store::ask`], [`ClientRequest`] |
+//! | create, change and delete keyspaces | [`Store::create_keyspace`], [`Store::keyspaces`] |
+//! | get the status, change members | [`Store::ask`], [`ClientRequest`] |
 //! | run the client in your own event loop | [`Client`] |
 //!
 //! # Routing, retries and timeouts
@@ -29,6 +30,7 @@
 mod entry;
 mod error;
 mod io;
+pub(crate) mod keyspaces;
 pub(crate) mod listing;
 mod machine;
 mod transaction;
@@ -39,6 +41,7 @@ pub use entry::{Entry, Lifetime, Written};
 pub(crate) use error::Intent;
 pub use error::{Error, ErrorKind};
 pub use io::{Answer, Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, Target};
+pub use keyspaces::KeyspaceInfo;
 pub use listing::ListedKey;
 pub use machine::{Client, Options};
 pub(crate) use transaction::mismatch;

@@ -19,7 +19,7 @@
 //! | `index/` | keys, versions, hash trees and cached values in memory |
 //! | `log/` | file formats, the writer, live bytes per segment |
 //! | `recovery/` | replay at startup, torn tails, quarantine |
-//! | `upkeep/` | compaction, scrub, salvage, expiry |
+//! | `upkeep/` | compaction, scrub, salvage, expiry, deleted keyspaces |
 //! | `inspect` | offline checks and dumps |
 
 mod commit;
@@ -73,6 +73,7 @@ use settings::Settings;
 use upkeep::compaction::Compaction;
 use upkeep::emptied::Emptied;
 use upkeep::past::Past;
+use upkeep::reclaim::Reclaim;
 use upkeep::salvage::Salvage;
 use upkeep::scrub::Scrub;
 
@@ -89,6 +90,7 @@ pub struct Engine {
     past: Past,
     emptied: Emptied,
     compaction: Compaction,
+    reclaim: Reclaim,
     scrub: Scrub,
     salvage: Salvage,
     quarantine: Quarantine,

@@ -27,7 +27,15 @@ pub(super) fn ask_status(
 pub(super) fn ask_table(
     then: impl FnOnce(&mut Gateway, Now, crate::ring::Table) -> Answered + Send + 'static,
 ) -> Answered {
-    let call = Call::Ask { to: Target::Any, request: ClientRequest::Table { known: Epoch(0) } };
+    ask_table_of(Target::Any, then)
+}
+
+/// Asks a server for its table.
+pub(super) fn ask_table_of(
+    to: Target,
+    then: impl FnOnce(&mut Gateway, Now, crate::ring::Table) -> Answered + Send + 'static,
+) -> Answered {
+    let call = Call::Ask { to, request: ClientRequest::Table { known: Epoch(0) } };
     Next::ask(call, 0, move |gateway, now, outcome| {
         let table = match outcome.map_err(|error| failed(&error))? {
             Answer::Told(ClientReply::Table(bytes)) => decode_table(bytes).ok(),

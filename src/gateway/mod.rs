@@ -42,6 +42,7 @@ mod guard;
 pub mod http;
 mod io;
 mod keys;
+mod keyspaces;
 mod kv;
 mod late;
 mod listing;

@@ -5,8 +5,8 @@ use super::http::{Method, Request, Response, decoded};
 use super::params::Params;
 use super::problem::{problem, wrong};
 use super::{
-    Answered, Gateway, Next, batch, checkup, cluster, guard, keys, kv, late, listing, metrics, moves, pace,
-    targets, transactions, ui, upload,
+    Answered, Gateway, Next, batch, checkup, cluster, guard, keys, keyspaces, kv, late, listing, metrics,
+    moves, pace, targets, transactions, ui, upload,
 };
 use crate::types::{Key, Now};
 use bytes::Bytes;
@@ -45,6 +45,9 @@ pub(super) fn begin(gateway: &mut Gateway, now: Now, request: &Request) -> Answe
     let mut params = params?;
     if let Some(key) = key_in(&path, b"/v1/kv/", &mut params)? {
         return kv::kv(request, key, params, now.wall);
+    }
+    if let Some(rest) = path.strip_prefix(b"/v1/keyspaces/") {
+        return keyspaces::keyspace(request, rest, params);
     }
     if let Some(rest) = path.strip_prefix(b"/v1/transactions/") {
         return transactions::decide(request, rest, params);

@@ -1,6 +1,7 @@
 //! The gateway with a mock node and no sockets.
 
 mod clients;
+mod keyspaces;
 mod late;
 mod transactions;
 
@@ -162,6 +163,8 @@ impl Node {
 
     fn answer(self, request: &ClientRequest) -> ClientReply {
         match request {
+            ClientRequest::CreateKeyspace { .. } => ClientReply::KeyspaceCreated(KeyspaceId(1)),
+            _ if let Some((id, _)) = crate::ring::Edit::of(request) => ClientReply::KeyspaceCreated(id),
             ClientRequest::Data { request, .. } => self.data(request),
             ClientRequest::Table { .. } => ClientReply::Table(encode_table(&self.table())),
             ClientRequest::Status => ClientReply::Status(self.status()),
@@ -192,8 +195,7 @@ impl Node {
             | ClientRequest::Repair { .. }
             | ClientRequest::Cluster(_)
             | ClientRequest::Faults { .. }
-            | ClientRequest::Dropped
-            | ClientRequest::CreateKeyspace { .. } => ClientReply::Error("no".to_owned()),
+            | ClientRequest::Dropped => ClientReply::Error("no".to_owned()),
         }
     }
 }
@@ -275,7 +277,8 @@ impl Bench {
                         if addr == SILENT {
                             self.silent.insert(server);
                         }
-                        let by = Server::Node(NodeId(1));
+                        let is_manager = addr == "m:1" && self.node == Node::Follows;
+                        let by = if is_manager { Server::Manager } else { Server::Node(NodeId(1)) };
                         self.gateway.handle(
                             self.now,
                             Input::Client(client::Input::Welcomed { server, by, cluster_id: ClusterId(1) }),
@@ -483,7 +486,9 @@ fn head(method: &str, target: &str) -> String {
 #[test]
 fn the_api_is_what_its_file_says() {
     let mut done = BTreeSet::new();
-    for &(method, path, target, body, node, status) in CASES.iter().chain(transactions::CASES) {
+    for &(method, path, target, body, node, status) in
+        CASES.iter().chain(transactions::CASES).chain(keyspaces::CASES)
+    {
         let response = Bench::new(node).ask(&head(method, target), body);
         let text = String::from_utf8_lossy(&response.body);
         assert_eq!(response.status, status, "{method} {target} of {node:?}: {text}");

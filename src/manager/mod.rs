@@ -15,6 +15,7 @@
 mod absence;
 mod eviction;
 pub mod io;
+mod keyspaces;
 mod members;
 mod membership;
 mod outlook;
@@ -32,7 +33,7 @@ use crate::limits::{
 };
 use crate::machine::Machine;
 use crate::mutant::{Mutant, Planted};
-use crate::ring::{Ages, Fault, Keyspace, KeyspaceSettings, MemberState, Profile, Table, validate};
+use crate::ring::{Ages, Fault, MemberState, Profile, Table, validate};
 use crate::types::{ClusterId, ConnId, Epoch, Incarnation, Instant, KeyspaceId, NodeId, Now, RequestId};
 use crate::wire::client::ClientReply;
 use crate::wire::client::ClusterCommand;
@@ -42,15 +43,13 @@ use crate::wire::{decode_table, encode_table, table_sum};
 use bytes::Bytes;
 use eviction::Silences;
 use io::{Input, Output};
+use keyspaces::{Granted, KeyspaceWish};
 use members::Members;
 use membership::{Arrivals, FormerWeights};
 use rivals::Rival;
 use roll_call::RollCall;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-
-/// How long the reply to a keyspace creation waits for nodes to get the new table, in milliseconds.
-const KEYSPACE_WAIT_MS: u64 = 1000;
 
 /// The error for a request that expired while waiting for the disk.
 const TOO_LATE: &str = "the manager could store nothing for a minute, and has not done this: ask again";
@@ -113,7 +112,9 @@ pub struct Manager {
     plan_at: Option<Instant>,
     /// Set while a member holds a newer table. No table is made until that one has been fetched.
     behind: Option<(ConnId, Epoch)>,
-    created: Vec<CreatedWait>,
+    granted: Vec<Granted>,
+    /// The nodes that have found a draining keyspace free of open transactions, and under which epoch.
+    drained: BTreeMap<(KeyspaceId, NodeId), Epoch>,
     clock: HybridClock,
     /// Contact requests answered. Rotates the contact nodes, and numbers clients for display.
     contacts: u32,
@@ -124,7 +125,7 @@ pub struct Manager {
 #[derive(Debug, Default)]
 struct Wishes {
     joins: Vec<(ConnId, Join)>,
-    keyspaces: Vec<(Asker, String, KeyspaceSettings)>,
+    keyspaces: Vec<KeyspaceWish>,
     commands: Vec<(Asker, ClusterCommand)>,
     /// Leaving members that have handed everything over.
     handed_over: BTreeSet<NodeId>,
@@ -158,19 +159,9 @@ impl Wishes {
     /// Drops the requests of a closed connection.
     fn forget(&mut self, conn: ConnId) {
         self.joins.retain(|waiting| waiting.0 != conn);
-        self.keyspaces.retain(|waiting| waiting.0.conn != conn);
+        self.keyspaces.retain(|wish| wish.asker().is_none_or(|asker| asker.conn != conn));
         self.commands.retain(|waiting| waiting.0.conn != conn);
     }
-}
-
-/// A created keyspace whose reply waits until the nodes know about it.
-#[derive(Debug)]
-struct CreatedWait {
-    conn: ConnId,
-    request: RequestId,
-    keyspace: KeyspaceId,
-    epoch: Epoch,
-    until: Instant,
 }
 
 impl Options {
@@ -283,7 +274,8 @@ impl Manager {
             epoch_at: Instant::default(),
             plan_at: is_unfinished.then(Instant::default),
             behind: None,
-            created: Vec::new(),
+            granted: Vec::new(),
+            drained: BTreeMap::new(),
             clock: HybridClock::default(),
             contacts: 0,
             stopping: false,
@@ -327,8 +319,8 @@ impl Manager {
         let same = Table { epoch: self.table.epoch, ..next.clone() } == self.table;
         tell.extend(self.answers(now.mono, done, if same { &self.table } else { &next }));
         if same {
-            // The keyspace already existed, so its reply waits only for the current epoch.
-            for wait in self.created.iter_mut().filter(|wait| wait.epoch == next.epoch) {
+            // The keyspace was as asked already, so its reply waits only for the current epoch.
+            for wait in self.granted.iter_mut().filter(|wait| wait.epoch == next.epoch) {
                 wait.epoch = self.table.epoch;
             }
             out.append(&mut tell);
@@ -361,7 +353,7 @@ impl Manager {
                 refuse(conn, request);
             }
         }
-        self.created.retain(|wait| {
+        self.granted.retain(|wait| {
             let stays = wait.epoch != next.epoch;
             if !stays {
                 refuse(wait.conn, wait.request);
@@ -431,25 +423,6 @@ impl Manager {
         }
     }
 
-    fn grant_keyspaces(&mut self, now: Now, next: &mut Table, tell: &mut Vec<Output>) {
-        for (asker, name, settings) in std::mem::take(&mut self.wishes.keyspaces) {
-            let Asker { conn, request, .. } = asker;
-            let made = if asker.has_given_up(now.mono) {
-                Err(TOO_LATE.to_owned())
-            } else {
-                make_keyspace(next, &name, settings)
-            };
-            match made {
-                Ok(keyspace) => {
-                    let until = now.mono.after_ms(KEYSPACE_WAIT_MS);
-                    let wait = CreatedWait { conn, request, keyspace, epoch: next.epoch, until };
-                    self.created.push(wait);
-                }
-                Err(text) => tell.push(Output::Reply { conn, request, message: ClientReply::Error(text) }),
-            }
-        }
-    }
-
     /// Spreads the sectors over the members, unless sectors are moving: one plan at a time.
     fn plan_when_due(&mut self, now: Now, next: &mut Table) {
         if self.plan_at.is_none_or(|at| at > now.mono) {
@@ -491,52 +464,6 @@ impl Manager {
             self.plan_at = Some(now.mono.after_ms(PLAN_SETTLE_MS));
         }
     }
-
-    /// Replies to keyspace creations that are durable, once every connected node has the table or the wait has
-    /// expired.
-    fn answer_created(&mut self, now: Now, out: &mut Vec<Output>) {
-        let known = self.members.lowest_epoch(now.mono);
-        let durable = self.durable.0;
-        self.created.retain(|wait| {
-            let is_told = known.is_none_or(|epoch| epoch >= wait.epoch) || wait.until <= now.mono;
-            let done = wait.epoch <= durable && is_told;
-            if done {
-                let message = ClientReply::KeyspaceCreated(wait.keyspace);
-                out.push(Output::Reply { conn: wait.conn, request: wait.request, message });
-            }
-            !done
-        });
-    }
-}
-
-/// Adds a keyspace, or finds the one of equal name and settings.
-fn make_keyspace(table: &mut Table, name: &str, settings: KeyspaceSettings) -> Result<KeyspaceId, String> {
-    use crate::ring::{Durability, NameError};
-    let (settings, is_strong) = settings.resolved();
-    if is_strong && settings.durability == Durability::Memory {
-        return Err("a strong keyspace needs the disk: its durability is sync or os".to_owned());
-    }
-    Keyspace::check(name, &settings, table.n).map_err(|error| match error {
-        NameError::BadName => format!("{name:?} is no keyspace name: 1 to 64 of a-z A-Z 0-9 _ . -"),
-        NameError::BadQuorum { n_max } => {
-            format!("a keyspace needs 1 <= r <= n, 1 <= w <= n and n <= {n_max}, the copies of this cluster")
-        }
-    })?;
-    if let Some((id, existing)) = table.keyspace(name) {
-        return if existing.settings == settings && id.is_strong() == is_strong {
-            Ok(id)
-        } else {
-            Err(format!("keyspace {name:?} exists with other settings; see `gtstore keyspace list`"))
-        };
-    }
-    if table.keyspaces.len() >= crate::limits::KEYSPACES_MAX {
-        return Err(format!("there are {} keyspaces already, the most there can be", table.keyspaces.len()));
-    }
-    let first = if is_strong { KeyspaceId::FIRST_STRONG } else { KeyspaceId(0) };
-    let last = table.keyspaces.keys().rfind(|id| id.is_strong() == is_strong);
-    let id = last.map_or(first, |last| KeyspaceId(last.0 + 1));
-    table.keyspaces.insert(id, Keyspace { name: name.to_owned(), settings });
-    Ok(id)
 }
 
 impl Machine for Manager {
@@ -558,15 +485,15 @@ impl Machine for Manager {
         self.work(now, out);
         // Again, because `work` may have admitted a node that has rivals.
         self.settle_rivals(now.mono, out);
-        self.answer_created(now, out);
+        self.answer_granted(now, out);
         if self.stopping && self.storing.is_none() {
             out.push(Output::Stopped);
         }
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let stored = self.created.iter().filter(|wait| wait.epoch <= self.durable.0);
-        let created = stored.map(|wait| wait.until).min();
+        let stored = self.granted.iter().filter(|wait| wait.epoch <= self.durable.0);
+        let granted = stored.map(|wait| wait.until).min();
         let wishes = &self.wishes;
         let waiting = !(wishes.joins.is_empty()
             && wishes.keyspaces.is_empty()
@@ -582,6 +509,6 @@ impl Machine for Manager {
             let due = [self.plan_at, self.evict_at(), self.arrivals.due].into_iter().flatten().min();
             due.map(|at| at.max(may_at))
         };
-        [created, next_table, self.rivals_at()].into_iter().flatten().min()
+        [granted, next_table, self.rivals_at()].into_iter().flatten().min()
     }
 }

@@ -1,13 +1,15 @@
-//! Client requests to the manager: contact nodes, the table, status, cluster commands and new keyspaces.
+//! Client requests to the manager: contact nodes, the table, status, cluster commands and keyspaces.
 
 use super::io::Output;
+use super::keyspaces::KeyspaceWish;
 use super::roll_call::TOO_EARLY;
-use super::{Asker, CreatedWait, KEYSPACE_WAIT_MS, Manager};
-use crate::limits::{KEYSPACE_NAME_BYTES_MAX, WISHES_MAX};
-use crate::types::{ConnId, Health, Incarnation, NodeId, Now, RequestId};
+use super::{Asker, Manager};
+use crate::limits::WISHES_MAX;
+use crate::types::{ConnId, Health, Incarnation, Instant, NodeId, Now, RequestId};
 use crate::wire::client::{
     ClientReply, ClientRequest, ClusterCommand, ClusterStatus, ContactInfo, DataReply, NodeStatus, Reason,
 };
+use crate::wire::client_table;
 
 impl Manager {
     pub(super) fn on_client(
@@ -19,24 +21,16 @@ impl Manager {
         out: &mut Vec<Output>,
     ) {
         let asker = Asker { conn, request, since: now.mono };
-        if let ClientRequest::CreateKeyspace { name, settings } = &message
-            && self.storing.is_none()
-            && self.created.len() < WISHES_MAX
-            && let Some((keyspace, entry)) = self.table.keyspace(name)
-            && entry.name == *name
-            && (entry.settings, keyspace.is_strong()) == settings.resolved()
-        {
-            // Scripts repeat the creation at every start, perhaps of the whole cluster. Keyspaces are permanent,
-            // so no new table is needed.
-            let (epoch, until) = (self.table.epoch, now.mono.after_ms(KEYSPACE_WAIT_MS));
-            return self.created.push(CreatedWait { conn, request, keyspace, epoch, until });
+        if let Some(wish) = KeyspaceWish::of(asker, &message) {
+            let refusal = self.queue_keyspace(now.mono, wish);
+            return out.extend(refusal.map(|message| Output::Reply { conn, request, message }));
         }
         let message = match message {
             ClientRequest::Data { .. } => ClientReply::Data(DataReply::refused(Reason::NotOnDataPath)),
             ClientRequest::Contact => self.contact(now),
             // Publish only a durable table: the previous one while the next is being stored.
             ClientRequest::Table { known } if self.durable.0 > known => {
-                ClientReply::Table(self.durable.1.clone())
+                ClientReply::Table(client_table(&self.durable.1))
             }
             ClientRequest::Table { known } => ClientReply::TableIsCurrent(known),
             ClientRequest::Status => ClientReply::Status(self.status(now)),
@@ -44,18 +38,10 @@ impl Manager {
             ClientRequest::Cluster(ClusterCommand::Plan) if self.storing.is_none() => {
                 ClientReply::Plan(self.plan_from(now.mono, &self.table))
             }
-            ClientRequest::Cluster(_) | ClientRequest::CreateKeyspace { .. } if self.wishes.is_full() => {
-                let text = format!(
-                    "{WISHES_MAX} requests wait for the manager's disk, the most there can be; see `gtstore health`"
-                );
-                ClientReply::Error(text)
-            }
-            ClientRequest::Cluster(_) | ClientRequest::CreateKeyspace { .. }
-                if self.is_too_early(now.mono) =>
-            {
-                ClientReply::Error(TOO_EARLY.to_owned())
-            }
-            ClientRequest::Cluster(command) => return self.wishes.commands.push((asker, command)),
+            ClientRequest::Cluster(command) => match self.refuses_wishes(now.mono) {
+                Some(refusal) => refusal,
+                None => return self.wishes.commands.push((asker, command)),
+            },
             ClientRequest::Process => {
                 ClientReply::Error("the manager is alone here: no loop runs it".to_owned())
             }
@@ -70,14 +56,21 @@ impl Manager {
             | ClientRequest::Repair { .. } => {
                 ClientReply::Error("the manager holds no keys; ask a storage node".to_owned())
             }
-            ClientRequest::CreateKeyspace { name, settings } if name.len() <= KEYSPACE_NAME_BYTES_MAX => {
-                return self.wishes.keyspaces.push((asker, name, settings));
-            }
-            ClientRequest::CreateKeyspace { .. } => {
-                ClientReply::Error("a keyspace name has at most 64 bytes".to_owned())
-            }
+            // Taken above.
+            ClientRequest::CreateKeyspace { .. } => return,
         };
         out.push(Output::Reply { conn, request, message });
+    }
+
+    /// The reply to a client's change that cannot be queued now.
+    pub(super) fn refuses_wishes(&self, now: Instant) -> Option<ClientReply> {
+        if self.wishes.is_full() {
+            let text = format!(
+                "{WISHES_MAX} requests wait for the manager's disk, the most there can be; see `gtstore health`"
+            );
+            return Some(ClientReply::Error(text));
+        }
+        self.is_too_early(now).then(|| ClientReply::Error(TOO_EARLY.to_owned()))
     }
 
     /// Round robin over the nodes that are up, or over all members if none is known to be up.

@@ -3,12 +3,14 @@
 mod bench;
 mod changes;
 mod eviction;
+mod keyspaces;
 mod rivals;
 mod room;
 
+use super::keyspaces::KEYSPACE_WAIT_MS;
 use super::*;
 use crate::limits::{MEMBERS_AWAITED_MS, REPORT_STALE_MS};
-use crate::ring::Member;
+use crate::ring::{Keyspace, KeyspaceSettings, Member};
 use crate::sim::SimDisk;
 use crate::types::{DiskUuid, WallMs};
 use crate::wire::Vitals;
@@ -309,7 +311,7 @@ impl Restarted {
 /// The table with one keyspace more, at a later epoch.
 fn later(table: &Table, epoch: u64, name: &str) -> Table {
     let mut later = Table { epoch: Epoch(epoch), ..table.clone() };
-    make_keyspace(&mut later, name, KeyspaceSettings::majority(1)).unwrap();
+    later.create_keyspace(name, KeyspaceSettings::majority(1)).unwrap();
     later
 }
 

@@ -7,7 +7,7 @@ use super::pending::{Owner, Pending, RowId, Wait};
 use super::view::View;
 use crate::limits::{PENDING_ROWS_MAX, REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR, UNOWED_ROWS_MAX};
 use crate::mutant::Mutant;
-use crate::types::{ConnId, Instant, NodeId, Now, RequestId};
+use crate::types::{ConnId, Instant, KeyspaceId, NodeId, Now, RequestId};
 use crate::wire::peer::{PeerReply, PeerRequest, TimeLeft};
 
 /// The request id of messages whose reply needs no row.
@@ -26,6 +26,8 @@ pub struct Base {
     pub disk_waits: DiskWaits,
     /// The node finishes the requests in flight, and begins nothing new.
     pub is_stopping: bool,
+    /// From when on the table counts as current: the manager has sent its own, or has had time to.
+    pub table_checked_at: Instant,
 }
 
 /// Where the reply to a request goes.
@@ -39,8 +41,8 @@ impl Base {
     pub fn new(options: Options, view: View) -> Self {
         let reuse_ids = options.planted.is(Mutant::ReuseRequestId);
         let pending = Pending::new(PENDING_ROWS_MAX, UNOWED_ROWS_MAX, reuse_ids);
-        let (now, out, disk_waits) = Default::default();
-        Self { now, out, options, view, pending, disk_waits, is_stopping: false }
+        let (now, out, disk_waits, table_checked_at) = Default::default();
+        Self { now, out, options, view, pending, disk_waits, is_stopping: false, table_checked_at }
     }
 
     /// Sends a request whose reply goes to a row.
@@ -75,6 +77,12 @@ impl Base {
     /// step every [`REPAIR_STEP_MS_MAX`].
     pub fn yields_to_clients(&self, last: Instant) -> bool {
         self.pending.owed() > REQUESTS_BEFORE_REPAIR && self.now.mono < last.after_ms(REPAIR_STEP_MS_MAX)
+    }
+
+    /// Whether a keyspace may have lost its name while this node was down. No peer would contradict an answer from
+    /// this node's copy alone.
+    pub fn doubts_name_of(&self, keyspace: KeyspaceId) -> bool {
+        keyspace != KeyspaceId(0) && self.now.mono < self.table_checked_at
     }
 
     /// Whether the table lists this node at another address than this process has.

@@ -251,6 +251,8 @@ impl Node {
         }
         self.upkeep.transfers.tick(&mut self.env);
         self.upkeep.leftovers.tick(&mut self.env);
+        self.upkeep.deleted.tick(&mut self.env);
+        self.drain();
         if self.env.now() >= self.report_at {
             self.report();
         }

@@ -55,12 +55,14 @@ impl Node {
                 self.fail(in_use(&first, self.env.me()));
             }
             ManagerToNode::Taken { first, .. } => self.env.base.out.push(Output::Taken(first)),
-            ManagerToNode::Table(bytes) => self.on_table(&bytes),
-            ManagerToNode::Changes(changes) => {
-                if !self.apply_changes(&changes) {
-                    self.tell_manager(NodeToManager::WantTable);
-                }
+            ManagerToNode::Table(bytes) => {
+                self.on_table(&bytes);
+                self.env.base.table_checked_at = self.env.now();
             }
+            ManagerToNode::Changes(changes) => match self.apply_changes(&changes) {
+                true => self.env.base.table_checked_at = self.env.now(),
+                false => self.tell_manager(NodeToManager::WantTable),
+            },
             ManagerToNode::CannotLeave { text } => self.on_leave_refused(&text),
             ManagerToNode::Time { asked, wall } => {
                 self.env.peers.clocks.note(NodeId(0), asked, wall, self.env.base.now.mono);
@@ -142,6 +144,7 @@ impl Node {
         if !streamed.is_empty() {
             self.tell_manager(NodeToManager::Streamed(streamed));
         }
+        self.report_drained();
         self.report_departure();
     }
 
@@ -216,7 +219,7 @@ impl Node {
     fn adopt(&mut self, table: Arc<Table>, bytes: Bytes) {
         log::info!("table of epoch {}", table.epoch);
         let Env { base, replica, peers, .. } = &mut self.env;
-        let had_moved = base.has_moved();
+        let (had_moved, is_revised) = (base.has_moved(), table.revised_at() > base.view.epoch());
         let ticket = replica.replace_file(FileName::Table, bytes.clone(), base);
         peers.follow(&table, base.view.me(), base.now.mono, &mut base.out);
         base.view.adopt(table, bytes, ticket);
@@ -225,6 +228,11 @@ impl Node {
         let is_open = |peer| peers.is_unmet(peer) || peers.has_link(peer, Lane::Foreground);
         let waiting: Vec<NodeId> = peers.all().filter(|&peer| had_moved && is_open(peer)).collect();
         waiting.into_iter().for_each(|peer| self.env.introduce(peer));
+        if is_revised {
+            let Env { base, peers, .. } = &mut self.env;
+            peers.linked().for_each(|peer| peers.push_revisions(peer, base));
+            self.requests.strong.forget_deleted(&mut self.env);
+        }
         self.route_to_all(|| Event::TableChanged);
     }
 }

@@ -17,6 +17,7 @@
 mod base;
 mod disk_wait;
 mod dispatch;
+mod drain;
 mod env;
 mod faults;
 pub mod identity;
@@ -46,13 +47,14 @@ pub use traffic::StrongCounts;
 pub(crate) use traffic::is_late;
 
 use crate::engine::{Engine, Storage};
-use crate::limits::OWED_BYTES_MAX;
+use crate::limits::{OWED_BYTES_MAX, TABLE_CHECK_MS};
 use crate::machine::Machine;
 use crate::mutant::Mutant;
 use crate::ring::{Durability, Table};
 use crate::types::{Epoch, Health, Instant, NodeId, Now, Shard};
 use crate::wire::hello;
 use base::Base;
+use drain::Drain;
 use env::Env;
 use faults::Faults;
 use io::{Input, Output};
@@ -75,6 +77,7 @@ pub struct Node {
     faults: Faults,
     stage: Stage,
     departure: Departure,
+    drain: Drain,
     is_manager_up: bool,
     /// When the next report to the manager is due.
     report_at: Instant,
@@ -107,6 +110,7 @@ impl Node {
             env: Env { traffic: Traffic::new(&options), base: Base::new(options, view), replica, peers },
             stage: Stage::Opened,
             departure: Departure::default(),
+            drain: Drain::default(),
             is_manager_up: false,
             report_at: Instant::default(),
             clients: 0,
@@ -150,6 +154,9 @@ impl Node {
         self.stage = Stage::Running;
         let env = &mut self.env;
         env.traffic.statistics.start(env.base.now.wall);
+        if !env.is_planted(Mutant::TrustStoredNames) {
+            env.base.table_checked_at = env.now().after_ms(TABLE_CHECK_MS);
+        }
         env.replica.assess(&env.base.view);
         env.replica.count_hints();
         if env.base.has_moved() {
@@ -235,6 +242,7 @@ impl Machine for Node {
         let optional = [
             self.env.base.pending.next_wake(),
             self.engine().deadline(),
+            self.drain.look_at,
             self.requests.strong.wake(&self.env),
         ];
         timers.into_iter().chain(optional.into_iter().flatten()).min()

@@ -13,6 +13,7 @@ use crate::types::{Epoch, Health, Incarnation, Key, Lived, NodeId, SectorId, Sha
 use crate::wire::client::{
     ClientReply, ClusterStatus, ContactInfo, DumpEntry, Figures, HintStatus, NodeStatus,
 };
+use crate::wire::client_table;
 use crate::wire::peer::Heartbeat;
 use crate::wire::{SelfReport, Vitals};
 
@@ -132,7 +133,7 @@ impl Node {
 
     pub(super) fn table_since(&self, known: Epoch) -> ClientReply {
         match self.env.base.view.adopted() {
-            Some(view) if view.table.epoch > known => ClientReply::Table(view.bytes.clone()),
+            Some(view) if view.table.epoch > known => ClientReply::Table(client_table(&view.bytes)),
             Some(view) => ClientReply::TableIsCurrent(view.table.epoch),
             None => not_joined(),
         }
@@ -195,6 +196,9 @@ impl Node {
                 "there is no keyspace {keyspace:?}; see `gtstore keyspace list`"
             ));
         };
+        if self.env.base.doubts_name_of(id) {
+            return ClientReply::Error("this node has only just started; try again".to_owned());
+        }
         let from = after.as_ref().map_or(SectorId(0), |cursor| cursor.0);
         let places = self.engine().places((id, from)).take_while(|place| place.0 == id);
         let mut entries: Vec<DumpEntry> = Vec::new();

@@ -6,6 +6,7 @@ mod contexts;
 mod doubts;
 mod faults;
 mod hints;
+mod keyspaces;
 mod leftovers;
 mod lifetimes;
 mod lives;

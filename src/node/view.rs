@@ -147,6 +147,11 @@ impl View {
         )
     }
 
+    /// Whether a keyspace is deleted, so that nothing is stored in it any more.
+    pub fn is_deleted(&self, keyspace: KeyspaceId) -> bool {
+        self.table().is_some_and(|table| table.is_deleted(keyspace))
+    }
+
     /// Whether the cluster has a strong keyspace.
     pub fn has_strong(&self) -> bool {
         self.table().and_then(|table| table.keyspaces.last_key_value()).is_some_and(|(id, _)| id.is_strong())
@@ -282,7 +287,11 @@ impl View {
     #[inline]
     fn check_route(&self, place: Place, key: Option<&[u8]>) -> Result<(Durability, Route), Refusal> {
         let Some(table) = self.table() else { return Err(Refusal::Behind(Epoch(0))) };
-        let settings = table.keyspaces.get(&place.keyspace).ok_or(Refusal::Behind(table.epoch))?.settings;
+        let unknown = || match table.is_deleted(place.keyspace) {
+            true => Refusal::Stale(table.epoch),
+            false => Refusal::Behind(table.epoch),
+        };
+        let settings = table.keyspaces.get(&place.keyspace).ok_or_else(unknown)?.settings;
         let route = self.route(place.sector, settings.n);
         if place.conf_epoch > route.conf_epoch {
             return Err(Refusal::Behind(table.epoch));

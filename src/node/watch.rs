@@ -117,6 +117,7 @@ impl Node {
             if env.base.view.has_strong() {
                 env.peers.clocks.ask_now();
             }
+            env.peers.push_revisions(peer, &mut env.base);
             self.probe(peer);
             self.upkeep.transfers.stream(&mut self.env);
         }

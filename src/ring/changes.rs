@@ -83,10 +83,11 @@ impl Ages {
         self
     }
 
-    /// The delta from epoch `since` to `table`, whose checksum is `sum`. `None` if tracking began after `since`.
+    /// The delta from epoch `since` to `table`, whose checksum is `sum`. `None` if tracking began after `since`,
+    /// or a keyspace was revised since: that is rare enough to send the whole table.
     #[must_use]
     pub fn changes(&self, table: &Table, sum: u32, since: Epoch) -> Option<Changes> {
-        if since < self.from {
+        if since < self.from || since < table.revised_at() {
             return None;
         }
         let is_newer = |id: &NodeId| self.members.get(id).is_some_and(|&at| at > since);

@@ -3,6 +3,7 @@
 pub mod change;
 mod changes;
 mod hash;
+mod keyspaces;
 mod plan;
 mod table;
 mod validate;
@@ -10,9 +11,10 @@ mod validate;
 pub use change::ChangeError;
 pub use changes::{Ages, Changes};
 pub use hash::{HASH_SLOTS, hash_slot, sector_of, tag_beside, tag_of};
+pub use keyspaces::{Edit, KeyspaceError, SettingsChoice};
 pub use plan::{MoveError, Plan, move_sectors, plan, plan_around, plan_by_load};
 pub use table::{
     Change, Conflict, Durability, Keyspace, KeyspaceSettings, Member, MemberState, NameError, Profile,
-    Sector, Slot, Table,
+    Revision, Sector, Slot, Table,
 };
 pub use validate::{Fault, check_descent, validate};

@@ -138,10 +138,21 @@ pub struct KeyspaceSettings {
 /// A named set of keys with its own settings.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Keyspace {
-    /// 1 to 64 of `a-z A-Z 0-9 _ . -`.
+    /// 1 to 64 of `a-z A-Z 0-9 _ . -`; empty while it [drains](Self::is_draining).
     pub name: String,
     /// Its settings.
     pub settings: KeyspaceSettings,
+}
+
+/// The last change of a keyspace that is not as it was created. It stays when the keyspace is deleted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Revision {
+    /// A checksum of the first name and settings. A manager started from an old copy may have given the id to another.
+    pub origin: u32,
+    /// The epoch of the change.
+    pub epoch: Epoch,
+    /// Its durability was `os` at some time, so a power loss may have cost acknowledged writes.
+    pub was_unsynced: bool,
 }
 
 /// Why a keyspace cannot be made.
@@ -177,6 +188,8 @@ pub struct Table {
     pub client_addrs: BTreeMap<NodeId, String>,
     /// Keyspaces by id; 0 is `default`.
     pub keyspaces: BTreeMap<KeyspaceId, Keyspace>,
+    /// The keyspaces that were renamed, changed or deleted. Clients are not sent these.
+    pub revisions: BTreeMap<KeyspaceId, Revision>,
     /// Q sectors, Q a power of two.
     pub sectors: Vec<Sector>,
     /// Changes that an operator has staged, in order.
@@ -328,6 +341,7 @@ impl Table {
             members: BTreeMap::new(),
             client_addrs: BTreeMap::new(),
             keyspaces: BTreeMap::from([(KeyspaceId(0), default)]),
+            revisions: BTreeMap::new(),
             sectors: vec![Sector::default(); count],
             staged: Vec::new(),
             holders: Holders::default(),

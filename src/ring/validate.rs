@@ -7,7 +7,7 @@
 #[cfg(test)]
 mod tests;
 
-use super::{Keyspace, Member, Slot, Table};
+use super::{Member, Slot, Table};
 use crate::types::{KeyspaceId, NodeId, SectorId};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,7 +21,7 @@ pub enum Fault {
     Epoch,
     /// A member is missing: those that left stay in the table, so that no id is used twice.
     MemberMissing(NodeId),
-    /// A keyspace is missing or has changed. Keyspaces are permanent.
+    /// A keyspace is missing, has changed or has returned, and no revision says so.
     KeyspaceMissing(KeyspaceId),
     /// A changed sector does not have N slots.
     Copies(SectorId),
@@ -93,8 +93,7 @@ pub fn check_descent(before: &Table, after: &Table) -> Result<(), Fault> {
     if let Some(&node) = before.members.keys().find(|node| !after.members.contains_key(node)) {
         return Err(Fault::MemberMissing(node));
     }
-    let is_there = |id: &KeyspaceId, known: &Keyspace| after.keyspaces.get(id) == Some(known);
-    if let Some((&id, _)) = before.keyspaces.iter().find(|&(id, known)| !is_there(id, known)) {
+    if let Some(id) = before.keyspace_lost_in(after) {
         return Err(Fault::KeyspaceMissing(id));
     }
     let sectors = (0..=u16::MAX).map(SectorId).zip(before.sectors.iter().zip(&after.sectors));

@@ -4,6 +4,7 @@
 //! routing and retries are the state machine's.
 
 mod keys;
+mod keyspaces;
 mod lifetime;
 mod lock;
 mod shared;

@@ -9,6 +9,7 @@ mod command;
 mod encoding;
 mod figures;
 pub mod http_addr;
+mod keyspace;
 mod membership;
 mod process;
 mod reason;
@@ -294,7 +295,7 @@ pub enum ClientReply {
     Dropped(Vec<NodeId>),
     /// The metrics of the server's process.
     Process(Box<ProcessFigures>),
-    /// The keyspace exists, durably.
+    /// The keyspace exists, or has been changed as asked, durably.
     KeyspaceCreated(KeyspaceId),
     /// The request failed. The text says why, and what to do.
     Error(String),

@@ -8,10 +8,11 @@ use super::field::{Clipped, Field, List, Optional, Shared};
 use super::layout::{messages, structs};
 use super::vitals::Vitals;
 use crate::limits::{
-    ADDR_BYTES_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX, TEXT_BYTES_MAX, ZONE_BYTES_MAX,
+    ADDR_BYTES_MAX, KEYSPACES_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX, TEXT_BYTES_MAX,
+    ZONE_BYTES_MAX,
 };
 use crate::ring::Changes;
-use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, Instant, NodeId, SectorId, WallMs};
+use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, Instant, KeyspaceId, NodeId, SectorId, WallMs};
 use bytes::Bytes;
 
 /// A message from a node to the manager.
@@ -46,6 +47,13 @@ pub enum NodeToManager {
     WantTable,
     /// Asks for the wall clock. Carries the sender's monotonic clock.
     AskTime(Instant),
+    /// This node holds no open transaction in these draining keyspaces. Repeated with each report.
+    Drained {
+        /// The epoch of the table under which it has searched.
+        epoch: Epoch,
+        /// The keyspaces.
+        keyspaces: Vec<KeyspaceId>,
+    },
     /// The node's table, in reply to `OfferTable`.
     Table(Bytes),
 }
@@ -155,6 +163,7 @@ messages! {
         0x89 => Report { vitals, silent: SomeNodes },
         0x8a => AskTime(asked),
         0x8b => Space(space),
+        0x8c => Drained { epoch, keyspaces: List<KEYSPACES_MAX> },
     }
     ManagerToNode {
         0x91 => Joined { node, cluster_id },

@@ -12,6 +12,7 @@
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Field, Max, NoneIsZero};
 use super::layout::{enums, structs};
+use super::revisions;
 use crate::limits::{
     ADDR_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, REPLICAS_MAX, SECTORS_MAX,
     STAGED_MAX, ZONE_BYTES_MAX,
@@ -50,8 +51,9 @@ pub fn encode_table(table: &Table) -> Bytes {
         out.u32(id.0);
         member.write(&mut out);
     }
-    out.count(table.keyspaces.len());
-    for (id, keyspace) in &table.keyspaces {
+    let named = table.keyspaces.iter().filter(|(_, keyspace)| !keyspace.is_draining());
+    out.count(named.clone().count());
+    for (id, keyspace) in named {
         encode_keyspace(*id, keyspace, &mut out);
     }
     out.count(table.sectors.len());
@@ -69,7 +71,7 @@ pub fn encode_table(table: &Table) -> Bytes {
     let mut out = Writer::default();
     out.raw(&fields);
     out.u32(crc32c::crc32c(&fields));
-    out.into_bytes()
+    revisions::wrap(table, out.into_bytes())
 }
 
 /// Reads a table and checks it.
@@ -77,6 +79,13 @@ pub fn encode_table(table: &Table) -> Bytes {
 /// # Errors
 /// It is damaged, over a cap, of another format, or breaks an invariant.
 pub fn decode_table(bytes: Bytes) -> Result<Table, DecodeError> {
+    match Reader::new(bytes.clone()).u16()? {
+        revisions::FORMAT => revisions::unwrap(checked(&bytes)?, decode_unrevised),
+        _ => decode_unrevised(bytes),
+    }
+}
+
+fn decode_unrevised(bytes: Bytes) -> Result<Table, DecodeError> {
     let is_extended = has_client_addrs(&bytes);
     let format = if is_extended { FORMAT } else { Reader::new(bytes.clone()).u16()? };
     let mut reader = match format {
@@ -147,6 +156,7 @@ pub fn decode_table(bytes: Bytes) -> Result<Table, DecodeError> {
         members,
         client_addrs,
         keyspaces,
+        revisions: BTreeMap::new(),
         sectors,
         staged,
         holders,

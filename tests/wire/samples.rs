@@ -175,7 +175,19 @@ family!(
     Reap(ReapReply: Settled, FenceRaised),
     Cluster(ClusterReply: Introduced, Alive, Heard, Gossip, Table, Changes, Time)
 );
-family!(NodeToManager { Join, Report, Streamed, HandedOver, Leave, Here, WantTable, Table, AskTime, Space });
+family!(NodeToManager {
+    Join,
+    Report,
+    Streamed,
+    HandedOver,
+    Leave,
+    Here,
+    WantTable,
+    Table,
+    AskTime,
+    Space,
+    Drained
+});
 family!(ManagerToNode { Joined, Rejected, Contested, Taken, CannotLeave, Table, Changes, OfferTable, Time });
 
 /// Every sample of every family.

@@ -81,6 +81,8 @@ impl Hunt {
             | Mutant::TrustEarlierInquiry
             | Mutant::AbortUnstamped
             | Mutant::AbortWhenOver
+            | Mutant::DropUndrained
+            | Mutant::TrustStoredNames
             | Mutant::YieldAnyLock => Hunt::Scenario,
             Mutant::AdmitAll => Hunt::Overload,
             Mutant::KeepLeftovers => Hunt::None,

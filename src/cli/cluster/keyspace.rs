@@ -1,15 +1,18 @@
-//! `keyspace create` and `keyspace list`.
+//! `keyspace create`, `list`, `set`, `rename` and `delete`.
+//!
+//! A change begins with the manager's table. So a missing manager is noticed before anything is requested, and the
+//! refusals here can name options.
 
 use crate::cli::ask::{ask_table, ask_table_of};
 use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::cli::options::{Format, Globals, NewKeyspace};
+use crate::cli::options::{Format, Globals};
 use crate::cli::output::{print_json, print_rows};
-use crate::client::{ErrorKind, Store, Target};
+use crate::cli::{suggest, terminal};
+use crate::client::keyspaces::KeyspaceCall;
+use crate::client::{KeyspaceInfo, Store, Target};
 use crate::report::json::json_keyspace;
-use crate::ring::{Keyspace, KeyspaceSettings, NameError};
-use crate::shell::blocking::unexpected;
+use crate::ring::{Edit, Keyspace, KeyspaceSettings, NameError, SettingsChoice, Table};
 use crate::types::KeyspaceId;
-use crate::wire::client::{ClientReply, ClientRequest};
 use serde_json::Value;
 use std::io::Write;
 
@@ -18,48 +21,93 @@ pub(crate) fn create(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
-    new: &NewKeyspace,
+    name: &str,
+    choice: SettingsChoice,
 ) -> CommandResult {
-    // Ask the manager first, so that its absence is noticed before any change is requested.
-    let n_max = ask_table_of(store, Target::Manager)?.n;
-    let usual = KeyspaceSettings::majority(new.n.unwrap_or(n_max));
-    let settings = KeyspaceSettings {
-        n: usual.n,
-        r: new.r.unwrap_or(usual.r),
-        w: new.w.unwrap_or(usual.w),
-        conflict: new.conflict,
-        durability: new.durability,
-    };
-    if let Err(error) = Keyspace::check(&new.name, &settings, n_max) {
-        return Err(Failure::usage(match error {
-            NameError::BadName => {
-                format!("{:?} is no keyspace name: it has 1 to 64 of a-z A-Z 0-9 _ . -", new.name)
-            }
-            NameError::BadQuorum { n_max } => bad_quorum(&settings, n_max),
-        }));
+    let table = ask_table_of(store, Target::Manager)?;
+    let usual = KeyspaceSettings::majority(choice.n.unwrap_or(table.n));
+    let settings = SettingsChoice { strong: false, ..choice }.over(usual);
+    check(name, &settings, &table)?;
+    check_existing(&table, name, (&settings, choice.strong))?;
+    let created = store.keyspace_call(KeyspaceCall::create(table, name, choice.over(usual))?)?;
+    print(out, globals, &created)
+}
+
+/// `keyspace set NAME`.
+pub(crate) fn set(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    name: &str,
+    choice: SettingsChoice,
+) -> CommandResult {
+    let (table, before) = find(store, name)?;
+    check(name, &SettingsChoice { n: None, strong: false, ..choice }.over(before), &table)?;
+    let changed = store.keyspace_call(KeyspaceCall::edit(table, name, &Edit::Set(choice.over(before)))?)?;
+    print(out, globals, &changed)
+}
+
+/// `keyspace rename NAME NEW`.
+pub(crate) fn rename(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    name: &str,
+    new: &str,
+) -> CommandResult {
+    let (table, _) = find(store, name)?;
+    let renamed = store.keyspace_call(KeyspaceCall::edit(table, name, &Edit::Rename(new.to_owned()))?)?;
+    print(out, globals, &renamed)
+}
+
+/// `keyspace delete NAME`. The call is made for the keyspace that has the name before the question.
+pub(crate) fn delete(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    name: &str,
+    yes: bool,
+) -> CommandResult {
+    let (table, _) = find(store, name)?;
+    let call = KeyspaceCall::edit(table, name, &Edit::Delete)?;
+    terminal::confirm(&format!("Delete the keyspace {name:?} with all its keys, for good?"), yes)?;
+    let deleted = store.keyspace_call(call)?;
+    if globals.format != Format::Table {
+        return print(out, globals, &deleted);
     }
-    let asked = if new.strong { KeyspaceSettings::strong(settings.n, settings.durability) } else { settings };
-    let request = ClientRequest::CreateKeyspace { name: new.name.clone(), settings: asked };
-    let reply = match store.ask(Target::Manager, request) {
-        Ok(reply) => reply,
-        Err(error) if error.kind == ErrorKind::Refused => {
-            return Err(other_settings(store, new, &settings).unwrap_or_else(|| error.into()));
-        }
-        // The manager just replied, so it may have created the keyspace even though this reply is missing.
-        Err(error) => {
-            let text = format!("{error}\nWhether it was made is not known: see 'gtstore keyspace list'.");
-            return Err(Failure::new(Exit::Unknown, text));
-        }
-    };
-    let ClientReply::KeyspaceCreated(id) = reply else { return Err(unexpected(&reply).into()) };
+    let later =
+        if deleted.id.is_strong() { "; its disk space returns once its transactions have ended" } else { "" };
+    Ok(writeln!(out, "OK, deleted keyspace {name}{later}")?)
+}
+
+/// The manager's table, and the settings of a keyspace that must be in it.
+fn find(store: &mut Store, name: &str) -> Result<(Table, KeyspaceSettings), Failure> {
+    let table = ask_table_of(store, Target::Manager)?;
+    let settings = table.keyspace(name).ok_or_else(|| suggest::keyspace(&table, name))?.1.settings;
+    Ok((table, settings))
+}
+
+fn print(out: &mut dyn Write, globals: &Globals, keyspace: &KeyspaceInfo) -> CommandResult {
+    let KeyspaceInfo { id, name, settings } = keyspace;
     match globals.format {
         Format::Table => {
-            writeln!(out, "OK, keyspace {} ({})", new.name, settings_text(&settings, new.strong))?;
+            writeln!(out, "OK, keyspace {name} ({})", settings_words(settings, id.is_strong()).join(", "))?
         }
-        Format::Plain => writeln!(out, "OK\t{}\t{}", new.name, id.0)?,
-        Format::Json => print_json(out, json_keyspace(id.0, &new.name, &settings))?,
+        Format::Plain => writeln!(out, "OK\t{name}\t{}", id.0)?,
+        Format::Json => print_json(out, json_keyspace(id.0, name, settings))?,
     }
     Ok(())
+}
+
+fn check(name: &str, settings: &KeyspaceSettings, table: &Table) -> CommandResult {
+    Keyspace::check(name, settings, table.n).map_err(|error| {
+        Failure::usage(match error {
+            NameError::BadName => {
+                format!("{name:?} is no keyspace name: it has 1 to 64 of a-z A-Z 0-9 _ . -")
+            }
+            NameError::BadQuorum { n_max } => bad_quorum(settings, n_max),
+        })
+    })
 }
 
 /// Names the one of N, R and W that is out of range, and its range.
@@ -71,27 +119,22 @@ fn bad_quorum(asked: &KeyspaceSettings, n_max: u8) -> String {
     format!("--{name} takes 1 to {}, the copies of this keyspace, not {wrong}", asked.n)
 }
 
-/// The conflict to report if the keyspace exists with other settings. The manager's refusal is only text, so the
-/// table has to be checked.
-fn other_settings(store: &mut Store, new: &NewKeyspace, asked: &KeyspaceSettings) -> Option<Failure> {
-    let table = ask_table(store).ok()?;
-    let (id, Keyspace { settings: there, .. }) = table.keyspace(&new.name)?;
-    let (mut has, mut wanted) = (Vec::new(), Vec::new());
-    for (there, asked) in
-        settings_words(there, id.is_strong()).into_iter().zip(settings_words(asked, new.strong))
-    {
-        if there != asked {
-            has.push(there);
-            wanted.push(asked);
-        }
+/// Names the settings that differ, if the keyspace exists with others.
+fn check_existing(table: &Table, name: &str, (asked, strong): (&KeyspaceSettings, bool)) -> CommandResult {
+    let Some((id, there)) = table.keyspace(name) else { return Ok(()) };
+    let pairs =
+        settings_words(&there.settings, id.is_strong()).into_iter().zip(settings_words(asked, strong));
+    let (has, wanted): (Vec<_>, Vec<_>) = pairs.filter(|(there, asked)| there != asked).unzip();
+    if has.is_empty() {
+        return Ok(());
     }
-    let (has, wanted) = (has.join(", "), wanted.join(", "));
     let text = format!(
-        "keyspace {:?} exists with other settings: it has {has}; asked for was {wanted}. \
-         Settings stay as they were made: give these, or another name",
-        new.name
+        "keyspace {name:?} exists with other settings: it has {}; asked for was {}. \
+         Give these or another name, or see 'keyspace set'",
+        has.join(", "),
+        wanted.join(", ")
     );
-    (!has.is_empty()).then(|| Failure::new(Exit::Conflict, text))
+    Err(Failure::new(Exit::Conflict, text))
 }
 
 fn settings_words(settings: &KeyspaceSettings, strong: bool) -> [String; 5] {
@@ -107,10 +150,6 @@ fn settings_words(settings: &KeyspaceSettings, strong: bool) -> [String; 5] {
 /// What becomes of concurrent writes: `lww`, `siblings`, or `strong`, which puts them in one order.
 fn conflict_word(settings: &KeyspaceSettings, strong: bool) -> String {
     if strong { "strong".to_owned() } else { settings.conflict.to_string() }
-}
-
-fn settings_text(settings: &KeyspaceSettings, strong: bool) -> String {
-    settings_words(settings, strong).join(", ")
 }
 
 /// `keyspace list`.

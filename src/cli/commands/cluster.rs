@@ -1,11 +1,10 @@
 //! Commands that inspect the cluster: table entries, argument parsers and help texts.
 
-use super::{ESCAPED, KEYSPACE, R, Spec, W, flag, letter, value};
+use super::{ESCAPED, KEYSPACE, Spec, flag, value};
 use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
-use crate::cli::options::{Command, NewKeyspace, Repair};
+use crate::cli::options::{Command, Repair};
 use crate::limits::KEY_BYTES_MAX;
-use crate::ring::{Conflict, Durability};
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {
@@ -66,22 +65,6 @@ pub(super) const COMMANDS: &[Spec] = &[
         parse: dump,
         help: DUMP_HELP,
     },
-    Spec {
-        name: "keyspace create",
-        usage: "NAME",
-        summary: "create a keyspace with its own quorums and durability",
-        options: &[letter("n"), R, W, value("conflict"), value("durability"), flag("strong")],
-        parse: create_keyspace,
-        help: KEYSPACE_HELP,
-    },
-    Spec {
-        name: "keyspace list",
-        usage: "",
-        summary: "the keyspaces and their settings",
-        options: &[],
-        parse: |given| given.none().map(|()| Command::KeyspaceList),
-        help: KEYSPACE_HELP,
-    },
 ];
 
 fn repair(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -102,33 +85,6 @@ fn owners(given: &Arguments<'_>) -> Result<Command, Failure> {
 fn dump(given: &Arguments<'_>) -> Result<Command, Failure> {
     given.none()?;
     Ok(Command::Dump { node: given.value("node", "a node's number")? })
-}
-
-fn create_keyspace(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let [name] = given.exactly()?;
-    let strong = given.has("strong");
-    if strong && ["r", "w", "conflict"].into_iter().any(|option| given.has(option)) {
-        let text =
-            "a strong keyspace uses majorities and has no conflicts: leave out --r, --w and --conflict";
-        return Err(Failure::usage_of("keyspace", text));
-    }
-    let durability = given.value("durability", "sync, os or memory")?.unwrap_or(Durability::Sync);
-    if strong && durability == Durability::Memory {
-        return Err(Failure::usage_of(
-            "keyspace",
-            "a strong keyspace needs the disk: --durability sync or os",
-        ));
-    }
-    Ok(Command::KeyspaceCreate(NewKeyspace {
-        name,
-        n: given.value("n", "a number of copies")?,
-        // R and W are checked against N later, since N defaults to the cluster's.
-        r: given.value("r", "a number of copies")?,
-        w: given.value("w", "a number of copies")?,
-        conflict: given.value("conflict", "lww or siblings")?.unwrap_or(Conflict::Lww),
-        durability,
-        strong,
-    }))
 }
 
 const STATUS_HELP: &str = "\
@@ -264,20 +220,4 @@ In a strong keyspace it shows 0.0:BALLOT, which orders the copies of a key and i
 version that --if-version takes.
 
 -o json gives the table as one object, and a line per key with --node.
-";
-
-const KEYSPACE_HELP: &str = "\
-gtstore keyspace create NAME [--n N --r R --w W --conflict lww|siblings
-                              --durability sync|os|memory]
-gtstore keyspace create NAME --strong [--n N --durability sync|os]
-gtstore keyspace list
-
-A keyspace is a named set of keys with its own copies (N), answers a read needs (R),
-acknowledgements a write needs (W), what becomes of concurrent writes (lww: the latest wins;
-siblings: readers see all), and durability. What is not given follows the cluster: its N, a
-majority for R and W, lww, sync. Creating one needs the manager; doing so twice with equal
-settings is harmless. One that is there with other settings: exit code 6, and it stays as it is.
-
-With --strong its keys are linearizable, and it has conditional writes, cas, incr, append, ttl,
-expire, persist and lock. A key is then available only while a majority of its owners is.
 ";

@@ -42,9 +42,9 @@ fn the_short_forms_are_commands() {
 fn a_keyspaces_quorums_are_its_own_with_one_dash_or_two() {
     let (globals, command) = run("keyspace create c --n 3 --r=2 -w 1 --conflict siblings --durability os");
     assert_eq!((globals.store.r, globals.store.w), (0, 0));
-    let Command::KeyspaceCreate(new) = command else { panic!("{command:?}") };
+    let Command::KeyspaceCreate { choice: new, .. } = command else { panic!("{command:?}") };
     assert_eq!((new.n, new.r, new.w), (Some(3), Some(2), Some(1)));
-    assert_eq!((new.conflict, new.durability), (Conflict::Siblings, Durability::Os));
+    assert_eq!((new.conflict, new.durability), (Some(Conflict::Siblings), Some(Durability::Os)));
 }
 
 #[test]

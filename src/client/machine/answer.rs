@@ -138,7 +138,10 @@ impl Client {
     fn observe(&mut self, now: Now, row: &Row, context: &Context) {
         match context.version().and(row.terms()) {
             Some(terms) => self.strong.note(&terms.keyspace),
-            None => self.clock.observe(context.stamp, now.wall),
+            None => {
+                self.clock.observe(context.stamp, now.wall);
+                self.note_eventual(row);
+            }
         }
     }
 

@@ -84,6 +84,15 @@ impl Route {
         self.table = Some(table);
     }
 
+    /// Removes a strong keyspace from the table, because its name has passed to another.
+    pub(crate) fn forget_strong(&mut self, name: &str) {
+        if let Some(table) = &mut self.table
+            && let Some((id, _)) = table.keyspace(name).filter(|(id, _)| id.is_strong())
+        {
+            table.keyspaces.remove(&id);
+        }
+    }
+
     /// Records that no table could be fetched.
     pub(crate) fn go_without_table(&mut self, now: Now) {
         self.tableless_until = now.mono.after_ms(PEER_SUSPECT_MS);

@@ -42,6 +42,16 @@ impl Client {
             || listed().is_some_and(|(id, _)| id.is_strong())
     }
 
+    /// A reply has shown the row's keyspace to be eventual. A strong one may have had its name before, and writes must
+    /// not be repeated as they were for that one.
+    pub(super) fn note_eventual(&mut self, row: &Row) {
+        let named = row.terms().filter(|terms| !terms.keyspace.is_empty() && terms.quorum != Command::QUORUM);
+        if let Some(terms) = named {
+            self.strong.0.remove(&terms.keyspace);
+            self.route.forget_strong(&terms.keyspace);
+        }
+    }
+
     /// Whether the row is a strong write that may have been applied. A repeat can find out, so only the deadline
     /// ends it with an unknown outcome.
     pub(super) fn is_in_doubt(&self, row: &Row) -> bool {

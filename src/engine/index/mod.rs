@@ -375,6 +375,16 @@ impl Index {
         }
     }
 
+    /// The keyspaces that have shelves, even empty ones.
+    pub(super) fn keyspaces(&self) -> impl Iterator<Item = KeyspaceId> {
+        self.shelves.keys().copied()
+    }
+
+    /// Frees the shelves of a keyspace, which must all be empty.
+    pub(super) fn remove_keyspace(&mut self, keyspace: KeyspaceId) {
+        self.shelves.remove(&keyspace);
+    }
+
     /// Whether there are entries of dropped shelves.
     pub(super) fn is_dropping(&self) -> bool {
         !self.dropped.is_empty()

@@ -79,6 +79,11 @@ impl ValuelessRecords {
         self.by_key.get(&shard)?.get(key).map(|said| said.location)
     }
 
+    /// The shards that have such records.
+    pub(crate) fn shards(&self) -> impl Iterator<Item = Shard> {
+        self.by_key.keys().copied()
+    }
+
     /// All tracked keys with their record locations.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Shard, &[u8], Location)> {
         self.by_key

@@ -15,6 +15,7 @@ use crate::engine::settings::Settings;
 use crate::engine::upkeep::compaction::Compaction;
 use crate::engine::upkeep::emptied::Emptied;
 use crate::engine::upkeep::past::Past;
+use crate::engine::upkeep::reclaim::Reclaim;
 use crate::engine::upkeep::salvage::Salvage;
 use crate::engine::upkeep::scrub::Scrub;
 use crate::engine::{Engine, Recovered, RecoveryError, Storage};
@@ -39,6 +40,7 @@ impl Engine {
             past: Past::new(settings.reap_after_ms),
             emptied: Emptied::default(),
             compaction: Compaction::default(),
+            reclaim: Reclaim::default(),
             scrub: Scrub::default(),
             salvage: Salvage::default(),
             quarantine: Quarantine::default(),

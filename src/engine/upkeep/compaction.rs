@@ -140,6 +140,7 @@ impl Engine {
                 }
                 if self.compaction.phase == Phase::Idle {
                     self.seal_garbage();
+                    self.reclaim_further();
                 }
             }
             Phase::Scanning { .. } => self.scan_ahead(now.mono),
@@ -171,7 +172,8 @@ impl Engine {
         let may = if self.is_tight() {
             SizeLimit { percent: SPACE_PERCENT_TIGHT, spare_bytes: 0 }
         } else {
-            SizeLimit { percent: SPACE_PERCENT_MAX, spare_bytes: self.settings.garbage_bytes }
+            let usual = SizeLimit { percent: SPACE_PERCENT_MAX, spare_bytes: self.settings.garbage_bytes };
+            self.reclaim.limit().unwrap_or(usual)
         };
         let found = self.segments.victim(durable, may, hour);
         // Records of forgotten keys can only be dropped from the oldest segment, so that one must be compactable.
@@ -283,8 +285,8 @@ impl Engine {
             Record::Merge(merge) => self.rewrite_merge(position, merge),
             Record::Shelf(shelf) => {
                 let held = self.shelf_records.get(&(shelf.keyspace, shelf.sector));
-                if held.is_some_and(|(_, location)| location.position == position) {
-                    self.write_shelf(shelf, false);
+                if let Some(&(_, location)) = held.filter(|(_, location)| location.position == position) {
+                    self.rewrite_shelf(shelf, location);
                 }
             }
             Record::Settled(stretch) => self.rewrite_settled(position, stretch),

@@ -9,5 +9,6 @@
 pub(super) mod compaction;
 pub(super) mod emptied;
 pub(super) mod past;
+pub(super) mod reclaim;
 pub(super) mod salvage;
 pub(super) mod scrub;

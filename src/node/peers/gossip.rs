@@ -80,6 +80,15 @@ impl Peers {
         base.notify(peer, Lane::Foreground, message);
     }
 
+    /// Sends the table to a peer that may not know of a renamed or deleted keyspace. Forwarded requests name their
+    /// keyspace, and arrive behind it on the same link.
+    pub fn push_revisions(&self, peer: NodeId, base: &mut Base) {
+        let known = self.heartbeat(peer).vitals.epoch;
+        if base.view.table().is_some_and(|table| known < table.revised_at()) {
+            self.compare_epoch(peer, known, base);
+        }
+    }
+
     /// A pseudo-random number below `count` that differs by node, beat and `salt`.
     fn draw(&self, me: Actor, salt: NodeId, count: usize) -> usize {
         let mut hasher = XxHash3_64::with_seed(u64::from(self.beat));

@@ -170,7 +170,12 @@ impl Replica {
         }
         // A shard without another owner is not in doubt: there is nobody to ask.
         let has_others = |&shard: &Shard| view.shared(shard).is_some_and(|shared| !shared.others.is_empty());
-        let has_lost = |shard: &Shard| self.trust.has_lost(view.durability(shard.0));
+        let was_unsynced =
+            |id| view.table().and_then(|table| table.revisions.get(&id)).is_some_and(|it| it.was_unsynced);
+        let has_lost = |&(id, _): &Shard| {
+            self.trust.has_lost(view.durability(id))
+                || (was_unsynced(id) && self.trust.has_lost(Durability::Os))
+        };
         let doubted: BTreeSet<Shard> = view.owned().filter(has_lost).filter(has_others).collect();
         if !doubted.is_empty() {
             log::info!("{} shards may lack unsynced writes from before this start: comparing", doubted.len());

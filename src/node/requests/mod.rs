@@ -196,13 +196,12 @@ impl Requests {
             self.strong.seal(env);
         }
         for (key, call) in std::mem::take(&mut self.strong.returned) {
-            self.forward(
-                call.to,
-                &call.request(key, env).borrowed(),
-                &call.checked,
-                Some(Reason::NoQuorum),
-                env,
-            );
+            match call.request(key, env) {
+                Some(request) => {
+                    self.forward(call.to, &request.borrowed(), &call.checked, Some(Reason::NoQuorum), env)
+                }
+                None => call.refuse(Reason::UnknownKeyspace, env),
+            }
         }
     }
 
@@ -259,6 +258,9 @@ impl Requests {
     ) -> Result<(), NotBegun> {
         if env.replica.withholds(checked.place.shard()) {
             return Err(Reason::Unreadable { copies: 1 }.into());
+        }
+        if checked.quorum == 1 && env.base.doubts_name_of(checked.place.keyspace) {
+            return Err(Reason::NoQuorum.into());
         }
         let ready = match &request.write {
             _ if checked.is_strong() => {

@@ -80,7 +80,7 @@ impl Leftovers {
     }
 }
 
-/// Stored shards that other nodes own. Keyspaces are never deleted, so data of one that the table lacks is left alone.
+/// Stored shards that other nodes own. Data of a keyspace that the table lacks is not a leftover: see `deleted`.
 fn leftovers(env: &Env) -> impl Iterator<Item = Shard> {
     let stored = env.replica.engine.places(Shard::default()).take_while(|&shard| shard < FIRST_SHELF);
     let is_known = |shard: &Shard| env.table().is_some_and(|table| table.keyspaces.contains_key(&shard.0));

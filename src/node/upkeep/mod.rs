@@ -8,12 +8,14 @@
 //! | [`restored`] | drops the stale data of a directory that was restored from a snapshot |
 //! | [`reaping`] | leads the rounds that remove tombstones |
 //! | [`leftovers`] | drops shards that have moved away |
+//! | [`deleted`] | drops the data and hints of deleted keyspaces |
 //!
 //! The first three send their objects through [`bulk`]. All use the bulk lane, so no client's request queues behind
 //! them.
 
 mod anti_entropy;
 mod bulk;
+mod deleted;
 mod handoff;
 mod leftovers;
 mod reaping;
@@ -27,6 +29,7 @@ use super::pending::{Event, RowId, Task};
 use crate::mutant::Mutant;
 use crate::types::{Instant, Lived, NodeId};
 use anti_entropy::{AntiEntropy, Fetches};
+use deleted::Deleted;
 use handoff::Handoffs;
 use leftovers::Leftovers;
 use reaping::Reaping;
@@ -41,6 +44,7 @@ pub struct Upkeep {
     pub fetches: Fetches,
     pub reaping: Reaping,
     pub leftovers: Leftovers,
+    pub deleted: Deleted,
     /// The hints of a restored directory are gone. Those that came since are current.
     has_dropped_hints: bool,
 }
@@ -81,7 +85,8 @@ impl Upkeep {
 
     /// When some work next wants a tick. Hints are delivered when the node checks its peers.
     pub fn wake(&self) -> Instant {
-        let optional = [self.transfers.wake(), self.leftovers.wake()].into_iter().flatten();
+        let optional =
+            [self.transfers.wake(), self.leftovers.wake(), self.deleted.wake()].into_iter().flatten();
         optional.fold(self.anti_entropy.wake().min(self.reaping.wake()), Instant::min)
     }
 }

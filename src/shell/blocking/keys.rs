@@ -3,8 +3,8 @@
 use super::{Store, told, unexpected};
 use crate::client::listing::{Merge, Page};
 use crate::client::{
-    Call, ClientReply, ClientRequest, Error, ErrorKind, Intent, Key, KeyspaceId, KeyspaceSettings, ListedKey,
-    NodeId, Provenance, Reason, Target,
+    Call, ClientReply, ClientRequest, Epoch, Error, ErrorKind, Intent, Key, KeyspaceId, KeyspaceSettings,
+    ListedKey, NodeId, Provenance, Reason, Target,
 };
 use crate::limits::KEY_BYTES_MAX;
 use crate::ring::Table;
@@ -35,7 +35,7 @@ pub struct Listing {
 /// # Listing keys
 /// Keys are spread by their hash, so they come in no useful order, and a prefix does not shorten the scan.
 impl Store {
-    /// The keys of this store's keyspace that begin with `prefix`, each once. Memory use does not grow with their number.
+    /// The keys of this store's keyspace that begin with `prefix`, each once, in bounded memory.
     ///
     /// A key that exists during the whole listing is among them; one that is written or deleted meanwhile may be. If
     /// too few owners could be asked to be sure of that, the last item is an error.
@@ -68,13 +68,14 @@ impl Store {
         let (id, keyspace) = table
             .keyspace(&self.options.keyspace)
             .ok_or_else(|| Error::no_keyspace(&self.options.keyspace))?;
-        let (keyspace, addrs) = ((id, keyspace.settings), self.nodes_present()?);
+        let (keyspace, addrs) = ((id, keyspace.settings), self.nodes_present(id, table.epoch)?);
         let merge = Some(Merge::new(addrs.keys().copied(), None, id.is_strong()));
         Ok(Listing { keyspace, prefix: Key::copy_from_slice(prefix.as_ref()), table, addrs, merge })
     }
 
-    /// The members that reply at their addresses. Another node at a member's address does not count for it.
-    fn nodes_present(&mut self) -> Result<BTreeMap<NodeId, String>, Error> {
+    /// The members that reply at their addresses. Another node at a member's address does not count for it, nor does
+    /// one whose table gives the keyspace's name another id than the table of `epoch` does.
+    fn nodes_present(&mut self, id: KeyspaceId, epoch: Epoch) -> Result<BTreeMap<NodeId, String>, Error> {
         let reply = self.ask(Target::Any, ClientRequest::Status)?;
         let ClientReply::Status(status) = reply else { return Err(unexpected(&reply)) };
         let up: Vec<_> = status.nodes.into_iter().filter(|node| node.health.is_up()).collect();
@@ -82,10 +83,20 @@ impl Store {
             .iter()
             .map(|node| Call::Ask { to: Target::Addr(node.addr.clone()), request: ClientRequest::Status });
         let replies = self.many(calls, |_, call| call, told);
-        let present = up.into_iter().zip(replies).filter(
-            |(node, reply)| matches!(reply, Ok(ClientReply::Status(own)) if own.observer == node.node),
-        );
-        Ok(present.map(|(node, _)| (node.node, node.addr)).collect())
+        let mut present = BTreeMap::new();
+        for (node, reply) in up.into_iter().zip(replies) {
+            let Ok(ClientReply::Status(own)) = reply else { continue };
+            let mut agrees = || {
+                let table = self.table(Target::Addr(node.addr.clone()));
+                table.is_ok_and(|table| {
+                    table.keyspace(&self.options.keyspace).is_some_and(|found| found.0 == id)
+                })
+            };
+            if own.observer == node.node && (own.epoch == epoch || agrees()) {
+                present.insert(node.node, node.addr);
+            }
+        }
+        Ok(present)
     }
 }
 

@@ -1,27 +1,21 @@
 //! The methods of [`Store`] for strong keyspaces: conditional writes, counters and lifetimes.
 
-use super::{Store, entry, unexpected};
+use super::{Store, entry};
 use crate::client::{
-    Action, Answer, Call, ClientReply, ClientRequest, Command, Condition, Durability, Effect, Entry, Error,
-    ErrorKind, IntoValue, KeyspaceSettings, Lifetime, Status, Target, Written,
+    Action, Answer, Call, Command, Condition, Durability, Effect, Entry, Error, ErrorKind, IntoValue,
+    KeyspaceSettings, Lifetime, Status, Written,
 };
 use std::time::Duration;
 
 /// # Strong keyspaces
 /// Each of these writes is atomic, and is applied once however often the client has to send it.
 impl Store {
-    /// Creates a strong keyspace with `n` copies, unless it exists with these settings. To use it, open a store
-    /// with its name in [`StoreOptions::keyspace`](super::StoreOptions::keyspace).
+    /// Short for [`create_keyspace`](Self::create_keyspace) with [`KeyspaceSettings::strong`].
     ///
     /// # Errors
-    /// The manager does not reply, the name is invalid or taken, `n` is above the cluster's, or the durability is
-    /// [`Durability::Memory`].
+    /// As there. The durability cannot be [`Durability::Memory`].
     pub fn create_strong_keyspace(&mut self, name: &str, n: u8, durability: Durability) -> Result<(), Error> {
-        let settings = KeyspaceSettings::strong(n, durability);
-        let reply =
-            self.ask(Target::Manager, ClientRequest::CreateKeyspace { name: name.to_owned(), settings })?;
-        let ClientReply::KeyspaceCreated(_) = reply else { return Err(unexpected(&reply)) };
-        Ok(())
+        self.create_keyspace(name, KeyspaceSettings::strong(n, durability)).map(drop)
     }
 
     /// Reads one owner's copy. That needs no majority, but the copy may be old, or hold a write that is later lost.

@@ -7,6 +7,7 @@
 mod dev;
 mod files;
 mod keys;
+mod keyspaces;
 mod library;
 mod lock;
 mod membership;

@@ -354,3 +354,22 @@ fn nodes_are_cut_off_and_healed_where_that_is_allowed() {
     wait_until("its end", || (!is_cut(&mut http)).then_some(()));
     assert_eq!(in_force(&mut http)[0]["drops"], serde_json::json!([]));
 }
+
+#[test]
+fn keyspaces_are_managed_at_a_node_and_at_the_manager() {
+    let mut cluster = Cluster::new(1, 1);
+    let Cluster { manager, nodes, .. } = &mut cluster;
+    for server in [&mut nodes[0], manager] {
+        let mut http = http(server);
+        assert_eq!(
+            http.ask("PUT", "/v1/keyspaces/a?conflict=siblings", "", b"").json()["conflict"],
+            "siblings"
+        );
+        assert_eq!(http.ask("PUT", "/v1/kv/k?keyspace=a", "", b"v").status, 200);
+        assert_eq!(http.ask("POST", "/v1/keyspaces/a/set?durability=os", "", b"").json()["durability"], "os");
+        assert_eq!(http.ask("POST", "/v1/keyspaces/a/rename?to=b", "", b"").json()["name"], "b");
+        assert_eq!(http.get("/v1/kv/k?keyspace=b").text(), "v");
+        assert_eq!(http.ask("DELETE", "/v1/keyspaces/b", "", b"").status, 200);
+        assert_eq!(status(&http.get("/v1/kv/k?keyspace=b")), (404, "unknown_keyspace".to_owned()));
+    }
+}

@@ -15,6 +15,7 @@ mod exactly_once;
 mod expiry;
 mod failed_sync;
 mod failures;
+mod keyspaces;
 mod members;
 mod membership;
 mod repair;

@@ -27,6 +27,7 @@ pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
         ("", NodeToManager::Space(DiskSpace { data_bytes: 92, room_bytes: 93 })),
         ("", NodeToManager::Streamed(streamed)),
         ("", NodeToManager::HandedOver),
+        ("", NodeToManager::Drained { epoch: Epoch(9), keyspaces: vec![KeyspaceId(0x2001)] }),
         ("", NodeToManager::Leave),
         ("", NodeToManager::Here { rival: Incarnation(84) }),
         ("", NodeToManager::WantTable),

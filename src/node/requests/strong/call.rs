@@ -167,26 +167,25 @@ impl Call {
     }
 
     /// Answers "not applied" for this reason, or "unknown" if it may have been.
-    pub(super) fn refuse(&self, reason: Reason, env: &mut Env) {
+    pub(in crate::node::requests) fn refuse(&self, reason: Reason, env: &mut Env) {
         let reason = if self.may_be_applied { Reason::Unconfirmed } else { reason };
         self.to.send(self.checked.refusal(reason, env), env);
     }
 
-    /// The request again, to be forwarded to another owner.
-    pub(in crate::node::requests) fn request(&self, key: Key, env: &Env) -> DataRequest {
+    /// The request again, to be forwarded to another owner; none if its keyspace has been deleted.
+    pub(in crate::node::requests) fn request(&self, key: Key, env: &Env) -> Option<DataRequest> {
         let id = self.checked.place.keyspace;
-        let keyspace = env.table().and_then(|table| table.keyspaces.get(&id)).map(|entry| entry.name.clone());
+        let keyspace = env.table()?.keyspaces.get(&id).filter(|entry| !entry.is_draining())?.name.clone();
         let key_mark = env.replica.key_marks(id).of(&key);
-        let mut terms =
-            Terms { keyspace: keyspace.unwrap_or_default(), key, trace: self.is_traced, ..Terms::default() };
+        let mut terms = Terms { keyspace, key, trace: self.is_traced, ..Terms::default() };
         let Some(Operation { id: op, stamp, ref command, ttl_ms }) = self.operation else {
-            return DataRequest::Get { terms };
+            return Some(DataRequest::Get { terms });
         };
         let attempt = self.may_be_applied.into();
         let mut write = Write { content: Content::Tombstone, context: None, op, attempt, stamp, ttl_ms };
         if self.is_command {
             (terms.quorum, write.content) = (Command::QUORUM, Content::Value(command.encoded()));
-            return DataRequest::Put { terms, write };
+            return Some(DataRequest::Put { terms, write });
         }
         if let Action::Put(value) = &command.action {
             write.content = Content::Value(value.clone());
@@ -194,7 +193,7 @@ impl Call {
         if let Condition::Version(version) = command.condition {
             write.context = Some(Context::of_version(version, key_mark));
         }
-        DataRequest::Put { terms, write }
+        Some(DataRequest::Put { terms, write })
     }
 }
 

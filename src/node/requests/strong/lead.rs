@@ -93,6 +93,13 @@ impl Leads {
         }
     }
 
+    /// Frees the leads of deleted keyspaces, unless a queue still waits for one.
+    pub(super) fn forget_deleted(&mut self, env: &Env) {
+        self.0.retain(|id, leads| {
+            !env.base.view.is_deleted(id) || leads.iter().flatten().any(|lead| !lead.parked.is_empty())
+        });
+    }
+
     pub(super) fn of(&mut self, shard: Shard, env: &Env) -> &mut Lead {
         self.0.slot(shard).get_or_insert_with(|| Lead::new(env.base.view.place(shard)))
     }

@@ -37,7 +37,7 @@ use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Wait};
 use crate::register::{Holder, Lock};
-use crate::types::{ConnId, Instant, Key, NodeId, Shard};
+use crate::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Shard};
 use crate::wire::client::{Reason, RequestRef};
 use crate::wire::peer::{Address, Motion, PeerRequest, Step, StepReply, StepRequest};
 use call::{Call, Copies};
@@ -198,6 +198,18 @@ impl Strong {
         self.leads.resign_if_unable(env);
     }
 
+    /// Frees what is kept for the shards of deleted keyspaces.
+    pub fn forget_deleted(&mut self, env: &mut Env) {
+        self.leads.forget_deleted(env);
+        env.traffic.prepared.retain(|&id, _| !env.base.view.is_deleted(id));
+    }
+
+    /// Whether a verdict for a record in this keyspace is queued or in flight.
+    pub fn is_deciding_in(&self, keyspace: KeyspaceId) -> bool {
+        let queues = self.queues.iter().map(|(_, queue)| queue).filter(|queue| queue.shard.0 == keyspace);
+        queues.flat_map(|queue| &queue.steps).any(|call| matches!(call.step, Step::Decide(_)))
+    }
+
     /// Does a slice of the sweep, if it is time.
     pub fn tick(&mut self, env: &mut Env) {
         if env.base.view.has_strong() {
@@ -226,9 +238,14 @@ impl Strong {
         {
             return Err(Reason::NoQuorum);
         }
+        let begins = matches!(request.step, Step::Lock { .. } | Step::Peek(_) | Step::Enlist(_));
+        if (begins || matches!(request.step, Step::Decide(_)))
+            && env.table().is_some_and(|it| it.is_draining(shard.0))
+        {
+            return Err(Reason::UnknownKeyspace);
+        }
         // Steps that end a transaction make room, so they get twice as much.
-        let share =
-            if matches!(request.step, Step::Lock { .. } | Step::Peek(_) | Step::Enlist(_)) { 1 } else { 2 };
+        let share = if begins { 1 } else { 2 };
         if self.calls >= share * PENDING_ROWS_MAX || self.bytes > share * PENDING_BYTES_MAX {
             return Err(Reason::Overloaded);
         }

@@ -121,11 +121,14 @@ impl Job for Listing {
     }
 }
 
-/// Describes a prepared transaction, with as many keys as fit in `room` bytes.
+/// Describes a prepared transaction, with as many keys as fit in `room` bytes. Those of deleted keyspaces are only
+/// counted.
 fn in_doubt(verdict: &Verdict, room: &mut usize, env: &Env) -> Option<InDoubt> {
     let (prepared, table) = (verdict.prepared.as_ref()?, env.table()?);
-    let keys = verdict.keys.iter().map_while(|Address { keyspace, key }| {
-        let name = &table.keyspaces.get(keyspace)?.name;
+    let named = verdict.keys.iter().filter_map(|Address { keyspace, key }| {
+        Some((&table.keyspaces.get(keyspace).filter(|keyspace| !keyspace.is_draining())?.name, key))
+    });
+    let keys = named.map_while(|(name, key)| {
         *room = room.checked_sub(name.len() + key.len() + 8)?;
         Some((name.clone(), key.clone()))
     });

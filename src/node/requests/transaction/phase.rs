@@ -77,6 +77,7 @@ impl Phase {
         match reply {
             _ if matches!(errand.state, State::Answered(_)) => return false,
             StepReply::Refused(_) if !is_awaited => return false,
+            StepReply::Refused(Reason::UnknownKeyspace) => self.fail(Reason::UnknownKeyspace),
             StepReply::Refused(reason) => self.pause(at, reason, env),
             // It would say that the verdict was never stored, but another copy of the step may have stored it.
             StepReply::WrongClock(_) if errand.sends > 1 && matches!(errand.step, Step::Decide(_)) => {
@@ -143,6 +144,13 @@ impl Phase {
 
     fn send(&mut self, at: usize, outbox: &mut Outbox, env: &Env) {
         let errand = &mut self.errands[at];
+        if env.base.view.is_deleted(errand.address.keyspace) {
+            let Some(reply) = reply_of_deleted(&errand.step) else {
+                return self.fail(Reason::UnknownKeyspace);
+            };
+            (errand.state, self.unanswered) = (State::Answered(reply), self.unanswered - 1);
+            return;
+        }
         let Some(owner) = errand.next_owner(env) else { return self.pause(at, Reason::NoQuorum, env) };
         (errand.state, errand.sends) = (State::Sent(owner, env.now()), errand.sends.saturating_add(1));
         let id = StepId { row: self.row.into(), at: at as u16 };
@@ -177,5 +185,23 @@ impl Errand {
         let others = holders.filter(|&node| Some(node) != leader && env.reaches(node));
         let owners: SmallVec<[NodeId; 8]> = leader.into_iter().chain(others).collect();
         owners.get(usize::from(self.failures) % owners.len().max(1)).copied()
+    }
+}
+
+/// Answers a step that cleans up in a deleted keyspace. That has drained, so a run with its record there has either
+/// unlocked all its keys or can never commit. Other steps fail.
+fn reply_of_deleted(step: &Step) -> Option<StepReply> {
+    match step {
+        Step::Unlock { .. } | Step::Close | Step::Delist(_) => Some(StepReply::Done),
+        Step::Ask { .. } => Some(StepReply::Undecided { is_aborted: true }),
+        Step::List => Some(StepReply::Listed(Vec::new())),
+        Step::Lock { .. }
+        | Step::Peek(_)
+        | Step::Inspect
+        | Step::Decide(_)
+        | Step::Recall(_)
+        | Step::Resolve { .. }
+        | Step::Join { .. }
+        | Step::Enlist(_) => None,
     }
 }

@@ -59,6 +59,8 @@ pub(super) struct Cluster {
     pub(super) repairs: bool,
     /// A node has reported that the moving slot has arrived.
     pub(super) has_arrived: bool,
+    /// The keyspaces that nodes have reported as drained.
+    pub(super) drained: BTreeSet<(u32, KeyspaceId)>,
     pub(super) calls: u64,
     pub(super) results: BTreeMap<RequestId, DataResult>,
     pub(super) stepped: BTreeMap<RequestId, StepReply>,
@@ -124,6 +126,7 @@ impl Cluster {
             has_arrived,
             calls,
             results,
+            drained: BTreeSet::new(),
             stepped: BTreeMap::new(),
             loses: |_| false,
         };
@@ -190,6 +193,13 @@ impl Cluster {
         self.until(|cluster| cluster.has_arrived);
         let at = self.table.sectors[0].slots.iter().position(|slot| matches!(slot, Slot::Moving { .. }));
         self.set_slot(at.unwrap(), Slot::Settled(NodeId(4)), told);
+    }
+
+    /// Makes the next table, and tells all nodes.
+    pub(super) fn change_table(&mut self, change: impl FnOnce(&mut Table)) {
+        self.table.epoch.0 += 1;
+        change(&mut self.table);
+        self.publish(&self.hosts.keys().copied().collect::<Vec<_>>());
     }
 
     /// Gives these nodes the latest table.
@@ -308,6 +318,9 @@ impl Cluster {
                 self.send(own, Input::Manager(ManagerToNode::Time { asked, wall: self.now().wall }));
             }
             Output::Manager(NodeToManager::Streamed(_)) => self.has_arrived = true,
+            Output::Manager(NodeToManager::Drained { keyspaces, .. }) => {
+                self.drained.extend(keyspaces.into_iter().map(|keyspace| (id, keyspace)));
+            }
             Output::Disk(request) => {
                 let Host { disk, writer, is_stalled, .. } = self.host(id);
                 writer.write(disk, &request).unwrap();

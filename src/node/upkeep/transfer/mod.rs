@@ -319,6 +319,7 @@ impl Transfers {
             stream.phase = Phase::Streamed;
             return;
         }
+        stream.doubted.retain(|shard| !env.base.view.is_deleted(shard.0));
         if let Some(&shard) = stream.doubted.last() {
             stream.phase = Phase::Sending;
             let chunk = Chunk { slot, cargo: Cargo::Doubt(shard), next: from.clone(), from, retry_at };

@@ -1,0 +1,118 @@
+//! Commands for keyspaces: table entries, argument parsers and help texts.
+
+use super::{Opt, R, Spec, W, YES, flag, letter, value};
+use crate::cli::arguments::Arguments;
+use crate::cli::exit::Failure;
+use crate::cli::options::Command;
+use crate::ring::{Durability, SettingsChoice};
+
+const SETTINGS: &[Opt] = &[letter("n"), R, W, value("conflict"), value("durability"), flag("strong")];
+
+pub(super) const COMMANDS: &[Spec] = &[
+    Spec {
+        name: "keyspace create",
+        usage: "NAME",
+        summary: "create a keyspace with its own quorums and durability",
+        options: SETTINGS,
+        parse: create,
+        help: KEYSPACE_HELP,
+    },
+    Spec {
+        name: "keyspace list",
+        usage: "",
+        summary: "the keyspaces and their settings",
+        options: &[],
+        parse: |given| given.none().map(|()| Command::KeyspaceList),
+        help: KEYSPACE_HELP,
+    },
+    Spec {
+        name: "keyspace set",
+        usage: "NAME",
+        summary: "change its R, W or durability",
+        options: SETTINGS,
+        parse: set,
+        help: KEYSPACE_HELP,
+    },
+    Spec {
+        name: "keyspace rename",
+        usage: "NAME NEW",
+        summary: "give it another name; its keys stay",
+        options: &[],
+        parse: |given| given.exactly().map(|[name, new]| Command::KeyspaceRename { name, new }),
+        help: KEYSPACE_HELP,
+    },
+    Spec {
+        name: "keyspace delete",
+        usage: "NAME",
+        summary: "delete it with all its keys, after a question",
+        options: &[YES],
+        parse: |given| given.exactly().map(|[name]| Command::KeyspaceDelete { name, yes: given.has("yes") }),
+        help: KEYSPACE_HELP,
+    },
+];
+
+fn create(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let ([name], choice) = (given.exactly()?, choice(given)?);
+    if choice.strong && choice.durability == Some(Durability::Memory) {
+        return Err(Failure::usage_of(
+            "keyspace",
+            "a strong keyspace needs the disk: --durability sync or os",
+        ));
+    }
+    Ok(Command::KeyspaceCreate { name, choice })
+}
+
+fn set(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let ([name], choice) = (given.exactly()?, choice(given)?);
+    if choice == SettingsChoice::default() {
+        return Err(Failure::usage_of("keyspace", "say what to change: --r, --w or --durability"));
+    }
+    Ok(Command::KeyspaceSet { name, choice })
+}
+
+/// R and W are checked against N later, since N comes from the cluster.
+fn choice(given: &Arguments<'_>) -> Result<SettingsChoice, Failure> {
+    let strong = given.has("strong");
+    if strong && ["r", "w", "conflict"].into_iter().any(|option| given.has(option)) {
+        let text =
+            "a strong keyspace uses majorities and has no conflicts: leave out --r, --w and --conflict";
+        return Err(Failure::usage_of("keyspace", text));
+    }
+    Ok(SettingsChoice {
+        n: given.value("n", "a number of copies")?,
+        r: given.value("r", "a number of copies")?,
+        w: given.value("w", "a number of copies")?,
+        conflict: given.value("conflict", "lww or siblings")?,
+        durability: given.value("durability", "sync, os or memory")?,
+        strong,
+    })
+}
+
+const KEYSPACE_HELP: &str = "\
+gtstore keyspace create NAME [--n N --r R --w W --conflict lww|siblings
+                              --durability sync|os|memory]
+gtstore keyspace create NAME --strong [--n N --durability sync|os]
+gtstore keyspace list
+gtstore keyspace set NAME [--r R --w W --durability sync|os]
+gtstore keyspace rename NAME NEW
+gtstore keyspace delete NAME [--yes]
+
+A keyspace is a named set of keys with its own copies (N), answers a read needs (R),
+acknowledgements a write needs (W), what becomes of concurrent writes (lww: the latest wins;
+siblings: readers see all), and durability. What is not given follows the cluster: its N, a
+majority for R and W, lww, sync. Creating one twice with equal settings is harmless. One that is
+there with other settings: exit code 6, and it stays as it is. All but 'list' need the manager.
+
+With --strong its keys are linearizable, and it has conditional writes, cas, incr, append, ttl,
+expire, persist and lock. A key is then available only while a majority of its owners is.
+
+'set' changes an eventual keyspace for later requests. Other changes are not safe for stored
+keys, and are refused: create another keyspace, and copy the keys with export and import.
+
+'rename' keeps the keys, and requests with the old name are refused. A name that is taken: exit
+code 6.
+
+'delete' cannot be undone. It asks first at a terminal, and needs -y, --yes elsewhere. The name
+is free at once, and the nodes give the disk space back in the background: that of a strong
+keyspace once its transactions have ended. 'default' can be neither renamed nor deleted.
+";

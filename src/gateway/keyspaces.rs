@@ -1,0 +1,96 @@
+//! `/v1/keyspaces/NAME`: shows, creates, changes, renames and deletes a keyspace.
+
+use super::ask::{ask_table, ask_table_of};
+use super::http::{Method, Request, Response};
+use super::keys::json;
+use super::params::Params;
+use super::problem::{failed, problem, wrong};
+use super::{Answered, Next};
+use crate::client::keyspaces::KeyspaceCall;
+use crate::client::{Conflict, Durability, Error, KeyspaceInfo, KeyspaceSettings, Target};
+use crate::limits::REPLICAS_MAX;
+use crate::report::json::json_keyspace;
+use crate::ring::{Edit, SettingsChoice, Table};
+
+/// Answers a request for the path after `/v1/keyspaces/`.
+pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> Answered {
+    let path = String::from_utf8_lossy(path);
+    let (name, action) = path.split_once('/').map_or((&*path, None), |(name, action)| (name, Some(action)));
+    if name.is_empty() || !matches!(action, None | Some("set" | "rename")) {
+        return Err(problem(
+            404,
+            "no_route",
+            "a keyspace is at /v1/keyspaces/NAME, with /set and /rename below it",
+        ));
+    }
+    if !request.body.is_empty() {
+        return Err(wrong("a keyspace's settings go into the query, as in ?r=1&w=3, and there is no body"));
+    }
+    let (name, method) = (name.to_owned(), request.method);
+    match action {
+        None if matches!(method, Method::Get | Method::Head) => {
+            params.finish()?;
+            ask_table(move |_, _, table| respond(KeyspaceInfo::named(&table, &name)))
+        }
+        None if method == Method::Put => {
+            let choice = choice(&mut params)?;
+            change(params, move |table| {
+                let settings = choice.over(KeyspaceSettings::majority(choice.n.unwrap_or(table.n)));
+                KeyspaceCall::create(table, &name, settings)
+            })
+        }
+        None if method == Method::Delete => {
+            change(params, move |table| KeyspaceCall::edit(table, &name, &Edit::Delete))
+        }
+        None => {
+            let refused = problem(405, "method_not_allowed", "a keyspace is read, put and deleted");
+            Err(refused.with("Allow", "GET, HEAD, PUT, DELETE"))
+        }
+        Some(_) if method != Method::Post => {
+            Err(problem(405, "method_not_allowed", "a change of a keyspace is posted").with("Allow", "POST"))
+        }
+        Some("rename") => {
+            let new = params.parsed("to")?.ok_or_else(|| wrong("the new name is missing: ?to=NAME"))?;
+            change(params, move |table| KeyspaceCall::edit(table, &name, &Edit::Rename(new)))
+        }
+        Some(_) => {
+            let choice = choice(&mut params)?;
+            change(params, move |table| {
+                let settings = choice.over(KeyspaceInfo::named(&table, &name)?.settings);
+                KeyspaceCall::edit(table, &name, &Edit::Set(settings))
+            })
+        }
+    }
+}
+
+fn choice(params: &mut Params) -> Result<SettingsChoice, Response> {
+    let mut copies =
+        |name| Ok::<_, Response>(params.number(name, 1, REPLICAS_MAX as u32)?.map(|count| count as u8));
+    let (n, r, w) = (copies("n")?, copies("r")?, copies("w")?);
+    let conflict = params.parsed::<Conflict>("conflict")?;
+    let durability = params.parsed::<Durability>("durability")?;
+    let strong = params.parsed("strong")?.unwrap_or(false);
+    if strong && (r.is_some() || w.is_some() || conflict.is_some()) {
+        return Err(wrong(
+            "a strong keyspace uses majorities and has no conflicts: leave out r, w and conflict",
+        ));
+    }
+    Ok(SettingsChoice { n, r, w, conflict, durability, strong })
+}
+
+/// Plans a change on the manager's table, and asks the manager for it.
+fn change(
+    params: Params,
+    plan: impl FnOnce(Table) -> Result<KeyspaceCall, Error> + Send + 'static,
+) -> Answered {
+    params.finish()?;
+    ask_table_of(Target::Manager, move |_, _, table| {
+        let call = plan(table).map_err(|error| failed(&error))?;
+        Next::ask(call.call(), 0, move |_, _, outcome| respond(call.finish(outcome)))
+    })
+}
+
+fn respond(keyspace: Result<KeyspaceInfo, Error>) -> Answered {
+    let KeyspaceInfo { id, name, settings } = keyspace.map_err(|error| failed(&error))?;
+    Ok(Next::Respond(json(200, json_keyspace(id.0, &name, &settings))))
+}

@@ -1,0 +1,131 @@
+//! A strong keyspace is deleted under its transactions, and each of them stays atomic in the keyspaces that remain.
+
+use super::cluster::KEYSPACE;
+use super::steps::key;
+use super::*;
+use crate::limits::STUCK_MS;
+use crate::ring::{Edit, KeyspaceSettings};
+use crate::types::KeyspaceId;
+use crate::wire::client::TransactionCall::{Commit, List, Prepare, Run};
+use crate::wire::client::{DataResult, Op, Reason, Transaction, TransactionReply};
+use crate::wire::peer::Step;
+
+const DOOMED: KeyspaceId = KeyspaceId(KeyspaceId::FIRST_STRONG.0 + 1);
+
+fn with_two_keyspaces(planted: Planted) -> Cluster {
+    let mut cluster = Cluster::of_three(planted);
+    let settings = KeyspaceSettings::strong(3, Durability::Sync);
+    cluster.change_table(|table| assert_eq!(table.create_keyspace("doomed", settings), Ok(DOOMED)));
+    cluster.pass(1500);
+    cluster
+}
+
+/// Writes the key in both keyspaces. The record lives in the first.
+fn both(keyspaces: [&str; 2]) -> Transaction {
+    keyspaces
+        .map(|name| Op::put(key(), "a").in_keyspace(name))
+        .into_iter()
+        .fold(Transaction::new(), Transaction::then)
+}
+
+impl Cluster {
+    fn delete(&mut self, id: KeyspaceId) {
+        self.change_table(|table| table.edit_keyspace(id, &Edit::Delete).unwrap());
+    }
+
+    /// Plays the manager for a while: the keyspace is dropped if all nodes have reported it drained.
+    fn drops(&mut self, id: KeyspaceId) -> bool {
+        self.pass(2 * STUCK_MS);
+        let is_drained = (1..=3).all(|node| self.drained.contains(&(node, id)));
+        if is_drained {
+            self.change_table(|table| table.end_draining(id));
+            self.pass(2000);
+            assert!((1..=3).all(|node| self.node(node).engine().keyspaces().all(|stored| stored != id)));
+        }
+        is_drained
+    }
+}
+
+#[test]
+fn a_commit_whose_record_is_in_the_deleted_keyspace_reaches_its_other_keys() {
+    shows(Mutant::DropUndrained, ["a"], ["missing"], |planted| {
+        let mut cluster = with_two_keyspaces(planted);
+        // The coordinator unlocks nothing, and dies. That is left to the leader's sweep.
+        cluster.loses = |step| matches!(step, Step::Unlock { .. });
+        assert!(cluster.ask(2, &Run(both(["doomed", KEYSPACE]))).results().is_ok());
+        cluster.cut_power(2);
+        cluster.delete(DOOMED);
+        cluster.pass(1500);
+        if (1..=3).all(|node| cluster.drained.contains(&(node, DOOMED))) {
+            cluster.change_table(|table| table.end_draining(DOOMED));
+        }
+        cluster.loses = |_| false;
+        assert!(cluster.drops(DOOMED));
+        [cluster.get(1)]
+    });
+}
+
+#[test]
+fn a_prepared_transaction_keeps_its_record_until_it_is_decided() {
+    let mut cluster = with_two_keyspaces(Planted::NONE);
+    let id = cluster.ask(2, &Prepare(both(["doomed", KEYSPACE]))).results().unwrap().id;
+    cluster.delete(DOOMED);
+    (1..=3).for_each(|node| cluster.cut_power(node));
+    assert!(!cluster.drops(DOOMED));
+    let TransactionReply::Listed(listed) = cluster.ask(1, &List) else { panic!("no list") };
+    assert_eq!((listed[0].id, &listed[0].keys[..]), (id, &[(KEYSPACE.to_owned(), key())][..]));
+    assert_eq!(cluster.ask(3, &Commit(id)), TransactionReply::Committed);
+    assert!(cluster.drops(DOOMED));
+    assert_eq!(cluster.get(1), "a");
+}
+
+#[test]
+fn a_prepared_transaction_with_its_record_elsewhere_outlives_the_keyspace() {
+    let mut cluster = with_two_keyspaces(Planted::NONE);
+    let id = cluster.ask(2, &Prepare(both([KEYSPACE, "doomed"]))).results().unwrap().id;
+    cluster.delete(DOOMED);
+    assert!(cluster.drops(DOOMED));
+    assert_eq!(cluster.ask(3, &Commit(id)), TransactionReply::Committed);
+    assert_eq!(cluster.get(1), "a");
+    // Its record is closed although one key cannot be unlocked.
+    cluster.delete(KeyspaceId::FIRST_STRONG);
+    assert!(cluster.drops(KeyspaceId::FIRST_STRONG));
+}
+
+#[test]
+fn a_transaction_that_is_undecided_at_the_deletion_never_commits_and_frees_its_keys() {
+    let mut cluster = with_two_keyspaces(Planted::NONE);
+    cluster.loses = |step| matches!(step, Step::Decide(_));
+    let write = cluster.call(&Run(both(["doomed", KEYSPACE])));
+    let id = cluster.submit(2, &write);
+    cluster.pass(50);
+    cluster.delete(DOOMED);
+    cluster.loses = |_| false;
+    assert_eq!(cluster.reply(id), None);
+    assert!(cluster.drops(DOOMED));
+    assert_eq!(cluster.get(1), "missing");
+
+    let write = cluster.call(&Run(both(["doomed", KEYSPACE])));
+    let id = cluster.submit(2, &write);
+    assert_eq!(
+        (cluster.reply(id), &cluster.results[&id]),
+        (None, &DataResult::Refused(Reason::UnknownKeyspace))
+    );
+}
+
+#[test]
+fn a_write_that_waits_at_the_deletion_goes_to_no_other_keyspace() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    cluster.hold(|message| message.0 == Vote);
+    for value in ["proposed", "queued"] {
+        let write = cluster.command(Condition::Always, Action::Put(value.into()));
+        cluster.submit(1, &write);
+    }
+    let queued = crate::types::RequestId(cluster.calls);
+    cluster.delete(KeyspaceId::FIRST_STRONG);
+    cluster.change_table(|table| table.end_draining(KeyspaceId::FIRST_STRONG));
+    cluster.hold(|_| false);
+    cluster.pass(3000);
+    assert_eq!(cluster.results[&queued], DataResult::Refused(Reason::UnknownKeyspace));
+    assert!((1..=3).all(|node| cluster.node(node).engine().size().0 == 0));
+}

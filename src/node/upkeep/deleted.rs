@@ -1,0 +1,60 @@
+//! Drops the data and the hints of deleted keyspaces, a slice in each turn.
+//!
+//! The table lists them for ever, so a node that was away or restarts needs no state of its own for this. The search
+//! is repeated, because a request that was in flight may leave a hint behind. No new incarnation is needed, as it is
+//! for [`leftovers`](super::leftovers): these shards never return.
+
+use crate::limits::{DELETED_LOOK_MS, DELETED_SHARDS_PER_TURN, HINTS_WALKED_PER_TURN};
+use crate::node::env::Env;
+use crate::node::replica::kind_of;
+use crate::types::{Instant, KeyspaceId, SectorId};
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Deleted {
+    is_busy: bool,
+    look_at: Instant,
+}
+
+impl Deleted {
+    /// Drops the next slice, if it is time.
+    pub fn tick(&mut self, env: &mut Env) {
+        if env.now() < self.look_at {
+            return;
+        }
+        let stored = next_deleted(env);
+        self.is_busy = stored.is_some();
+        self.look_at = env.now().after_ms(if self.is_busy { 1 } else { DELETED_LOOK_MS });
+        if let Some(stored) = stored {
+            drop_slice(stored, env);
+        }
+    }
+
+    /// When the next slice is due. An idle search needs no timer, because the node ticks for each report.
+    pub(super) fn wake(&self) -> Option<Instant> {
+        self.is_busy.then_some(self.look_at)
+    }
+}
+
+/// A number under which the engine has keys or hints of a deleted keyspace.
+fn next_deleted(env: &Env) -> Option<KeyspaceId> {
+    let table =
+        env.base.view.durable_table().filter(|table| !table.revisions.is_empty() && !env.base.is_stopping)?;
+    let keyspace_of = |stored| kind_of((stored, SectorId(0))).map_or(stored, |(_, shard)| shard.0);
+    env.replica.engine.keyspaces().find(|&stored| table.is_deleted(keyspace_of(stored)))
+}
+
+fn drop_slice(stored: KeyspaceId, env: &mut Env) {
+    let Env { base, replica, .. } = env;
+    // Hints are removed one by one, because the ledger counts them for their nodes.
+    let shelves = replica.engine.places((stored, SectorId(0)));
+    let shelves = shelves.take_while(|&shelf| shelf.0 == stored && kind_of(shelf).is_some());
+    let hints = shelves.flat_map(|shelf| replica.engine.walk(shelf, None).map(move |hint| (shelf, hint)));
+    let hints: Vec<_> = hints.take(HINTS_WALKED_PER_TURN).collect();
+    for (shelf, (name, outline)) in &hints {
+        replica.remove_delivered(*shelf, name, outline, &base.view);
+    }
+    if hints.is_empty() {
+        replica.engine.drop_keyspace(stored, DELETED_SHARDS_PER_TURN);
+    }
+}

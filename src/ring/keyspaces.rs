@@ -1,0 +1,284 @@
+//! The rules by which keyspaces are created, renamed, changed and deleted (`docs/protocol.md`, "Keyspaces").
+//!
+//! ```text
+//! created --delete, if eventual------------------------------------------> deleted
+//!        '--delete, if strong--> draining --no transaction needs it any more--^
+//! ```
+//! Data is stored under a keyspace's id, and no id is used twice. So a keyspace that takes the name of a deleted one
+//! cannot see its data, whatever is left of that on some disk. The manager applies these rules to its table; clients
+//! try them on a copy first, to learn the kind of a refusal.
+
+#[cfg(test)]
+mod tests;
+
+use super::{Conflict, Durability, Keyspace, KeyspaceSettings, NameError, Revision, Table};
+use crate::limits::{KEYSPACE_IDS_MAX, KEYSPACES_MAX};
+use crate::types::{Epoch, KeyspaceId};
+use std::fmt;
+
+/// A change of an existing keyspace. Repeating it has no further effect.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Edit {
+    /// Delete it with all its keys.
+    Delete,
+    /// Give it this name.
+    Rename(String),
+    /// Give it these settings.
+    Set(KeyspaceSettings),
+}
+
+/// The settings that a command line or an HTTP query names.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct SettingsChoice {
+    /// Copies.
+    pub n: Option<u8>,
+    /// Answers a read needs.
+    pub r: Option<u8>,
+    /// Acknowledgements a write needs.
+    pub w: Option<u8>,
+    /// Conflict policy.
+    pub conflict: Option<Conflict>,
+    /// Durability.
+    pub durability: Option<Durability>,
+    /// Whether the keyspace is to be strong.
+    pub strong: bool,
+}
+
+/// Why a keyspace cannot be created or changed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum KeyspaceError {
+    /// The request is wrong in every cluster of this size, for this reason.
+    Invalid(String),
+    /// Another keyspace has this name, or this one has other settings.
+    Exists(String),
+    /// The change is not safe for stored keys, for this reason.
+    Fixed(&'static str),
+    /// The cluster is at a limit.
+    Limit(String),
+    /// The keyspace has been deleted.
+    Deleted,
+}
+
+impl SettingsChoice {
+    /// The settings to ask for. Those that are not named are as in `base`.
+    #[must_use]
+    pub fn over(self, base: KeyspaceSettings) -> KeyspaceSettings {
+        let (n, durability) = (self.n.unwrap_or(base.n), self.durability.unwrap_or(base.durability));
+        if self.strong {
+            return KeyspaceSettings::strong(n, durability);
+        }
+        let (r, w) = (self.r.unwrap_or(base.r), self.w.unwrap_or(base.w));
+        KeyspaceSettings { n, r, w, conflict: self.conflict.unwrap_or(base.conflict), durability }
+    }
+}
+
+impl Keyspace {
+    /// Whether it is deleted for clients, and is kept only until its transactions have ended. No request can name it.
+    #[must_use]
+    pub fn is_draining(&self) -> bool {
+        self.name.is_empty()
+    }
+}
+
+impl Table {
+    /// Adds a keyspace, or finds the one of equal name and settings.
+    ///
+    /// # Errors
+    /// The name or the settings are invalid, the name is taken, or there are too many keyspaces.
+    pub fn create_keyspace(
+        &mut self,
+        name: &str,
+        settings: KeyspaceSettings,
+    ) -> Result<KeyspaceId, KeyspaceError> {
+        let (settings, is_strong) = settings.resolved();
+        if is_strong && settings.durability == Durability::Memory {
+            let text = "a strong keyspace needs the disk: its durability is sync or os";
+            return Err(KeyspaceError::Invalid(text.to_owned()));
+        }
+        self.check_keyspace(name, &settings)?;
+        if let Some((id, existing)) = self.keyspace(name) {
+            let is_same = existing.settings == settings && id.is_strong() == is_strong;
+            let text = format!("keyspace {name:?} exists with other settings; see `gtstore keyspace list`");
+            return if is_same { Ok(id) } else { Err(KeyspaceError::Exists(text)) };
+        }
+        if self.keyspaces.len() >= KEYSPACES_MAX {
+            let text =
+                format!("there are {KEYSPACES_MAX} keyspaces already, the most there can be; delete one");
+            return Err(KeyspaceError::Limit(text));
+        }
+        let id = self.unused_id(is_strong)?;
+        self.keyspaces.insert(id, Keyspace { name: name.to_owned(), settings });
+        Ok(id)
+    }
+
+    /// Changes a keyspace as of this table's epoch.
+    ///
+    /// # Errors
+    /// The change is invalid or not safe. The table is then unchanged.
+    pub fn edit_keyspace(&mut self, id: KeyspaceId, edit: &Edit) -> Result<(), KeyspaceError> {
+        let Some(before) = self.keyspaces.get(&id).filter(|keyspace| !keyspace.is_draining()).cloned() else {
+            return if *edit == Edit::Delete { Ok(()) } else { Err(KeyspaceError::Deleted) };
+        };
+        let after = match edit {
+            Edit::Delete | Edit::Rename(_) if id == KeyspaceId(0) => {
+                let text = "the keyspace \"default\" serves requests that name none, so it cannot be deleted or \
+                            renamed; `gtstore del --all` deletes its keys";
+                return Err(KeyspaceError::Invalid(text.to_owned()));
+            }
+            Edit::Delete => id.is_strong().then(|| Keyspace { name: String::new(), ..before }),
+            Edit::Rename(name) => {
+                self.check_keyspace(name, &before.settings)?;
+                if self.keyspace(name).is_some_and(|(other, _)| other != id) {
+                    let text = format!("keyspace {name:?} exists; delete or rename that one first");
+                    return Err(KeyspaceError::Exists(text));
+                }
+                Some(Keyspace { name: name.clone(), ..before })
+            }
+            Edit::Set(settings) => {
+                let settings = check_change(id, before.settings, *settings).map_err(KeyspaceError::Fixed)?;
+                self.check_keyspace(&before.name, &settings)?;
+                Some(Keyspace { settings, ..before })
+            }
+        };
+        self.revise(id, after);
+        Ok(())
+    }
+
+    /// Deletes a keyspace that has drained.
+    pub fn end_draining(&mut self, id: KeyspaceId) {
+        if self.is_draining(id) {
+            self.revise(id, None);
+        }
+    }
+
+    /// Whether a keyspace is deleted, so that its data can be dropped. An unknown one may be in a later table.
+    #[must_use]
+    pub fn is_deleted(&self, id: KeyspaceId) -> bool {
+        self.revisions.contains_key(&id) && !self.keyspaces.contains_key(&id)
+    }
+
+    /// Whether a keyspace is [draining](Keyspace::is_draining).
+    #[must_use]
+    pub fn is_draining(&self, id: KeyspaceId) -> bool {
+        self.revisions.contains_key(&id) && self.keyspaces.get(&id).is_some_and(Keyspace::is_draining)
+    }
+
+    /// The keyspaces that are draining.
+    pub fn draining(&self) -> impl Iterator<Item = (KeyspaceId, KeyspaceSettings)> {
+        let draining = self.keyspaces.iter().filter(|(_, keyspace)| keyspace.is_draining());
+        draining.map(|(&id, keyspace)| (id, keyspace.settings))
+    }
+
+    /// The epoch in which a keyspace was last renamed, changed or deleted; 0 if none ever was.
+    #[must_use]
+    pub fn revised_at(&self) -> Epoch {
+        self.revisions.values().map(|revision| revision.epoch).max().unwrap_or_default()
+    }
+
+    /// A keyspace of this table whose state in a `later` one no edits explain.
+    pub(super) fn keyspace_lost_in(&self, later: &Table) -> Option<KeyspaceId> {
+        self.keyspaces.keys().chain(self.revisions.keys()).copied().find(|id| {
+            let (known, revision) = (self.keyspaces.get(id), later.revisions.get(id));
+            if revision == self.revisions.get(id) {
+                return later.keyspaces.get(id) != known;
+            }
+            let origin = known.map(|known| self.origin(*id, known));
+            revision.is_none_or(|revision| revision.epoch <= self.epoch || Some(revision.origin) != origin)
+        })
+    }
+
+    /// Replaces or removes a keyspace, and records that.
+    fn revise(&mut self, id: KeyspaceId, after: Option<Keyspace>) {
+        let Some(before) = self.keyspaces.get(&id).filter(|&before| Some(before) != after.as_ref()) else {
+            return;
+        };
+        let was_unsynced = before.settings.durability == Durability::Os
+            || self.revisions.get(&id).is_some_and(|earlier| earlier.was_unsynced);
+        self.revisions
+            .insert(id, Revision { origin: self.origin(id, before), epoch: self.epoch, was_unsynced });
+        match after {
+            Some(after) => self.keyspaces.insert(id, after),
+            None => self.keyspaces.remove(&id),
+        };
+    }
+
+    fn origin(&self, id: KeyspaceId, keyspace: &Keyspace) -> u32 {
+        let KeyspaceSettings { n, r, w, conflict, durability } = keyspace.settings;
+        let sum =
+            || crc32c::crc32c(format!("{} {n} {r} {w} {conflict} {durability}", keyspace.name).as_bytes());
+        self.revisions.get(&id).map_or_else(sum, |revision| revision.origin)
+    }
+
+    fn unused_id(&self, is_strong: bool) -> Result<KeyspaceId, KeyspaceError> {
+        let first = if is_strong { KeyspaceId::FIRST_STRONG.0 } else { 0 };
+        let used =
+            self.keyspaces.keys().chain(self.revisions.keys()).filter(|id| id.is_strong() == is_strong);
+        let next = used.max().map_or(first, |last| last.0.saturating_add(1));
+        if usize::from(next - first) < KEYSPACE_IDS_MAX {
+            return Ok(KeyspaceId(next));
+        }
+        Err(KeyspaceError::Limit(format!(
+            "this cluster has created {KEYSPACE_IDS_MAX} keyspaces of this kind, the most it can, deleted ones \
+             included; empty one with `gtstore del --all`, and rename it"
+        )))
+    }
+
+    fn check_keyspace(&self, name: &str, settings: &KeyspaceSettings) -> Result<(), KeyspaceError> {
+        Keyspace::check(name, settings, self.n).map_err(|error| {
+            KeyspaceError::Invalid(match error {
+                NameError::BadName => format!("{name:?} is no keyspace name: 1 to 64 of a-z A-Z 0-9 _ . -"),
+                NameError::BadQuorum { n_max } => {
+                    format!("a keyspace needs 1 <= r <= n, 1 <= w <= n and n <= {n_max}, the copies of this cluster")
+                }
+            })
+        })
+    }
+}
+
+/// The new settings as the table has them, or the reason why stored keys forbid them.
+fn check_change(
+    id: KeyspaceId,
+    before: KeyspaceSettings,
+    asked: KeyspaceSettings,
+) -> Result<KeyspaceSettings, &'static str> {
+    let (after, is_strong) = asked.resolved();
+    let is_in_memory = |settings: KeyspaceSettings| settings.durability == Durability::Memory;
+    Err(if is_strong && !id.is_strong() {
+        "an eventual keyspace cannot become strong: strong keys are stored in another form"
+    } else if after.n != before.n {
+        "n cannot be changed: reads would count owners that have no copy yet, or miss the only one that has a write"
+    } else if id.is_strong() && after != before {
+        "the settings of a strong keyspace cannot be changed: its guarantees rest on majorities that agree on them"
+    } else if after.conflict != before.conflict {
+        match after.conflict {
+            Conflict::Lww => {
+                "the conflict policy cannot be changed: siblings that nobody has resolved would be lost"
+            }
+            Conflict::Siblings => {
+                "the conflict policy cannot be changed: values that were overwritten could return"
+            }
+        }
+    } else if is_in_memory(after) != is_in_memory(before) {
+        "durability cannot be changed to or from memory: a restart would find only a part of the writes on the disk"
+    } else {
+        return Ok(after);
+    })
+}
+
+impl fmt::Display for KeyspaceError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            KeyspaceError::Invalid(text) | KeyspaceError::Exists(text) | KeyspaceError::Limit(text) => {
+                f.write_str(text)
+            }
+            KeyspaceError::Fixed(why) => write!(
+                f,
+                "{why}. Nothing was changed. Create a keyspace with the new settings, and copy the keys with \
+                 `gtstore export` and `gtstore import`"
+            ),
+            KeyspaceError::Deleted => {
+                f.write_str("the keyspace has been deleted; see `gtstore keyspace list`")
+            }
+        }
+    }
+}

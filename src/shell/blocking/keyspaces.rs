@@ -1,0 +1,65 @@
+//! The methods of [`Store`] that list, create, change and delete keyspaces.
+
+use super::Store;
+use crate::client::keyspaces::KeyspaceCall;
+use crate::client::{Error, KeyspaceInfo, KeyspaceSettings, Target};
+use crate::ring::Edit;
+
+/// # Keyspaces
+/// Changes need the manager among the store's addresses. They return once the nodes that are up know of them. After
+/// [`ErrorKind::Unknown`](crate::client::ErrorKind::Unknown), [`keyspaces`](Self::keyspaces) shows what happened.
+impl Store {
+    /// All keyspaces.
+    ///
+    /// # Errors
+    /// No server replies.
+    pub fn keyspaces(&mut self) -> Result<Vec<KeyspaceInfo>, Error> {
+        let table = self.table(Target::Any)?;
+        Ok(table.keyspaces.iter().map(|(&id, keyspace)| KeyspaceInfo::new((id, keyspace))).collect())
+    }
+
+    /// Creates a keyspace, unless it exists with these settings. Start from [`KeyspaceSettings::majority`] or
+    /// [`KeyspaceSettings::strong`]. To use it, open a store with its name in
+    /// [`StoreOptions::keyspace`](super::StoreOptions::keyspace).
+    ///
+    /// # Errors
+    /// A conflict if it exists with other settings. The name or settings are invalid, or the manager does not reply.
+    pub fn create_keyspace(&mut self, name: &str, settings: KeyspaceSettings) -> Result<KeyspaceInfo, Error> {
+        let call = KeyspaceCall::create(self.table(Target::Manager)?, name, settings)?;
+        self.keyspace_call(call)
+    }
+
+    /// Changes an eventual keyspace's R and W, or its durability between `sync` and `os`, for later requests.
+    ///
+    /// # Errors
+    /// Another setting differs from the present one, the keyspace does not exist, or the manager does not reply.
+    pub fn set_keyspace(&mut self, name: &str, settings: KeyspaceSettings) -> Result<KeyspaceInfo, Error> {
+        self.edit_keyspace(name, &Edit::Set(settings))
+    }
+
+    /// Renames a keyspace. Its keys stay, and requests with the old name are refused.
+    ///
+    /// # Errors
+    /// A conflict if the new name is taken. The keyspace is `default` or does not exist, or the manager does not reply.
+    pub fn rename_keyspace(&mut self, name: &str, new_name: &str) -> Result<KeyspaceInfo, Error> {
+        self.edit_keyspace(name, &Edit::Rename(new_name.to_owned()))
+    }
+
+    /// Deletes a keyspace with all its keys, for good. The name is free at once.
+    ///
+    /// # Errors
+    /// The keyspace is `default` or does not exist, or the manager does not reply.
+    pub fn delete_keyspace(&mut self, name: &str) -> Result<(), Error> {
+        self.edit_keyspace(name, &Edit::Delete).map(drop)
+    }
+
+    pub(crate) fn keyspace_call(&mut self, call: KeyspaceCall) -> Result<KeyspaceInfo, Error> {
+        let outcome = self.call(call.call());
+        call.finish(outcome)
+    }
+
+    fn edit_keyspace(&mut self, name: &str, edit: &Edit) -> Result<KeyspaceInfo, Error> {
+        let call = KeyspaceCall::edit(self.table(Target::Manager)?, name, edit)?;
+        self.keyspace_call(call)
+    }
+}

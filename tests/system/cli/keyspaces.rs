@@ -1,0 +1,29 @@
+//! `keyspace set`, `rename` and `delete`.
+
+use super::Dev;
+
+#[test]
+fn a_keyspace_is_changed_renamed_and_deleted_and_each_refusal_says_why() {
+    let dev = Dev::start(1, 1, None);
+    dev.ends("keyspace create carts", 0, "");
+    dev.ends("put k v -k carts", 0, "");
+    assert_eq!(
+        dev.ends("keyspace set carts --durability os", 0, ""),
+        "OK, keyspace carts (n 1, r 1, w 1, lww, os)"
+    );
+    dev.ends("keyspace set carts", 2, "say what to change");
+    dev.ends("keyspace set carts -w 2", 2, "--w takes 1 to 1");
+    for fixed in ["--n 2", "--conflict siblings", "--durability memory", "--strong"] {
+        dev.ends(&format!("keyspace set carts {fixed}"), 2, "gtstore export");
+    }
+    dev.ends("keyspace rename carts default", 6, "exists");
+    dev.ends("keyspace rename carts baskets", 0, "");
+    dev.ends("get k -k carts", 2, "no keyspace");
+    dev.ends("keyspace delete basket --yes", 2, "did you mean");
+    dev.ends("keyspace delete default --yes", 2, "cannot be deleted");
+    dev.ends("keyspace delete baskets", 2, "add --yes");
+    assert_eq!(dev.ends("get k -k baskets -o plain", 0, ""), "v");
+    assert_eq!(dev.ends("keyspace delete baskets --yes", 0, ""), "OK, deleted keyspace baskets");
+    dev.ends("keyspace create baskets", 0, "");
+    assert_eq!(dev.ends("keys -k baskets -o plain", 0, ""), "");
+}
