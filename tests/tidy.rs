@@ -213,3 +213,28 @@ fn tests_wait_on_conditions() {
     }
     report("a test pauses only inside a helper named for polling or waiting on a condition", &broken);
 }
+
+#[test]
+fn the_page_of_the_library_lists_every_method_of_the_blocking_client() {
+    let page = include_str!("../docs/client.md");
+    let mut broken = Vec::new();
+    for source in sources().iter().filter(|source| source.path.starts_with("src/shell/blocking")) {
+        let mut owner = "";
+        for (number, line) in source.code() {
+            if let Some(rest) = line.strip_prefix("impl ") {
+                owner = rest.split([' ', '<']).next().unwrap_or_default();
+            }
+            let Some(method) =
+                line.strip_prefix("    pub fn ").and_then(|rest| rest.split(['(', '<']).next())
+            else {
+                continue;
+            };
+            let table = page.split("\n\n").find(|table| table.starts_with(&format!("| `{owner}` |")));
+            let mut names = table.unwrap_or_default().lines().filter_map(|row| row.split('|').nth(1));
+            if owner != "StoreOptions" && !names.any(|names| names.contains(&format!("`{method}`"))) {
+                broken.push(format!("{}:{number}: {owner}::{method}", source.path));
+            }
+        }
+    }
+    report("docs/client.md has each public method in the first column of its type's table", &broken);
+}
