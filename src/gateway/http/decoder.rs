@@ -158,10 +158,7 @@ fn read_head(head: &[u8]) -> Result<(Request, Framing, bool), Fault> {
     for header in parsed.headers.iter() {
         found.take(head, header)?;
     }
-    let target = parsed.path.unwrap_or_default();
-    if !target.starts_with('/') {
-        return Err(Fault::bad("only paths can be asked for: this is no proxy"));
-    }
+    let target = path_of(parsed.path.unwrap_or_default(), head, &mut found.places)?;
     let request = Request {
         method: method(parsed.method.unwrap_or_default()),
         body: bytes::Bytes::new(),
@@ -181,6 +178,21 @@ fn read_head(head: &[u8]) -> Result<(Request, Framing, bool), Fault> {
         return Err(Fault::BODY_TOO_LARGE);
     }
     Ok((request, framing, found.expects && !is_old))
+}
+
+/// The path and query of a request's target. A proxy may send a whole URL, whose host then replaces the `Host`
+/// header (RFC 9112, section 3.2.2).
+fn path_of<'a>(target: &'a str, head: &[u8], places: &mut Places) -> Result<&'a str, Fault> {
+    if target.starts_with('/') {
+        return Ok(target);
+    }
+    let rest = target.strip_prefix("http://").or_else(|| target.strip_prefix("https://"));
+    let parts = rest.and_then(|rest| rest.split_at_checked(rest.find('/')?));
+    let (host, path) = parts.ok_or(Fault::bad("only paths can be asked for: this is no proxy"))?;
+    if let Some(place) = places.get_mut(Header::Host as usize) {
+        *place = Place::of(head, host.as_bytes());
+    }
+    Ok(path)
 }
 
 /// The headers parsed so far.

@@ -54,6 +54,16 @@ fn headers_are_found_whatever_their_case() {
 }
 
 #[test]
+fn the_host_of_a_whole_url_is_the_one_that_is_checked() {
+    for host in ["", "Host: localhost\r\n"] {
+        let head = format!("GET https://other.example:1/v1/kv/k?r=1 HTTP/1.1\r\n{host}\r\n");
+        let request = decode(&[head.as_bytes()]).unwrap().remove(0);
+        assert_eq!(request.target(), "/v1/kv/k?r=1");
+        assert_eq!(request.header(Header::Host), Some(Bytes::from("other.example:1")));
+    }
+}
+
+#[test]
 fn what_could_be_read_in_two_ways_is_refused() {
     let with = |more: &str| format!("POST / HTTP/1.1\r\nHost: a\r\n{more}\r\n\r\n");
     for (text, status) in [
@@ -79,7 +89,7 @@ fn what_could_be_read_in_two_ways_is_refused() {
         (with("Content-Length: 99999999"), 413),
         ("POST / HTTP/1.0\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n".to_owned(), 400),
         ("POST / HTTP/2.0\r\nHost: a\r\n\r\n".to_owned(), 505),
-        ("GET http://a/ HTTP/1.1\r\nHost: a\r\n\r\n".to_owned(), 400),
+        ("GET ftp://a/ HTTP/1.1\r\nHost: a\r\n\r\n".to_owned(), 400),
         ("CONNECT a:1 HTTP/1.1\r\nHost: a\r\n\r\n".to_owned(), 400),
         // These two must fail at once: their heads never end.
         ("\u{16}\u{3}\u{1}".to_owned(), 400),
