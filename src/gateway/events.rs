@@ -7,6 +7,7 @@
 use super::http::{Header, Request, Response};
 use super::keys::json;
 use super::params::Params;
+use super::troubles::Troubles;
 use super::{Answered, Next};
 use crate::limits::{EVENTS_MAX, HTTP_STREAMS_MAX};
 use crate::report::json::object;
@@ -51,6 +52,7 @@ struct Event {
 pub(super) struct Events {
     /// When the next poll is due.
     pub(super) look_at: Instant,
+    pub(super) troubles: Troubles,
     seen: Option<ClusterStatus>,
     /// Recent events with their ids, which increase with wall time.
     log: VecDeque<(u64, Value)>,
@@ -62,6 +64,7 @@ impl Events {
     /// Records the current status. Returns the text to send to subscribers.
     pub(super) fn look(&mut self, wall: WallMs, status: ClusterStatus) -> String {
         let found = self.seen.as_ref().map(|before| changes(before, &status)).unwrap_or_default();
+        self.troubles.note(&status);
         self.seen = Some(status);
         let mut text = String::new();
         for event in found {
@@ -261,6 +264,20 @@ mod tests {
             events.look(WallMs(3000), status(2, &[(1, Health::Up), (2, Health::Down), (3, Health::Up)])),
             ""
         );
+    }
+
+    #[test]
+    fn troubles_that_are_over_stay_counted_once_each() {
+        let well = ClusterStatus { observer: NodeId(1), ..status(1, &[(1, Health::Up), (2, Health::Up)]) };
+        let mut unwell = well.clone();
+        unwell.nodes[0].vitals = Vitals { room: Room::Low, damaged: 3, ..Vitals::default() };
+        unwell.nodes[1].health = Health::Down;
+        let mut events = Events::default();
+        for status in [&unwell, &well, &unwell, &unwell, &well] {
+            events.look(WallMs(1), status.clone());
+        }
+        let Troubles { member_outages, disk_full, damage_found, .. } = events.troubles;
+        assert_eq!((member_outages, disk_full.count, damage_found.count), (1, 2, 2));
     }
 
     #[test]

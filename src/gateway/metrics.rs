@@ -5,16 +5,18 @@
 use super::checkup::ask_readiness;
 use super::http::Response;
 use super::params::Params;
+use super::troubles::Troubles;
 use super::{Answered, Gateway, Next};
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::histogram::{Histogram, end_us};
-use crate::node::{DiskFigures, StrongCounts};
+use crate::node::{DiskFigures, NodeMetrics, StrongCounts};
 use crate::report::quorum::{unserved, without_majority, without_quorum};
 use crate::report::readiness::{Facts, Verdict};
-use crate::types::{Room, WallMs};
+use crate::types::{ClusterId, NodeId, Room, WallMs};
 use crate::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, Figures, HintStatus, ProcessFigures, TransferStatus,
 };
+use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
 
 /// `GET /metrics`.
@@ -37,15 +39,15 @@ fn collect(facts: Facts, verdict: Verdict) -> Answered {
         Box::new(move |gateway, _, outcomes| {
             let mut text = Text::default();
             text.gateway(gateway);
-            gateway.strong_counts.iter().for_each(|counts| text.strong(counts));
-            gateway.disk.iter().for_each(|disk| text.disk(disk));
+            gateway.node_metrics.iter().for_each(|node| text.node(node, &gateway.events.troubles));
+            text.identity(&facts.status, gateway.options.holds_keys);
             text.status(&facts.status);
             text.readiness(&facts, &verdict);
             for outcome in outcomes {
                 match outcome {
                     Ok(Answer::Told(ClientReply::Process(process))) => text.process(&process),
                     Ok(Answer::Told(ClientReply::Figures(figures))) => text.figures(&figures),
-                    Ok(Answer::Told(ClientReply::Hints(hints))) => text.hints(&hints),
+                    Ok(Answer::Told(ClientReply::Hints(hints))) => text.hints(&facts.status, &hints),
                     Ok(Answer::Told(ClientReply::Transfers(copies))) => text.transfers(&copies),
                     // The manager holds no keys, so it has no request metrics, hints or transfers.
                     Outcome::Ok(_) | Outcome::Err(_) => {}
@@ -106,8 +108,36 @@ impl Text {
         self.by("gtstore_build_info", "gauge", "What runs here; always 1.", "program", [(build, 1)]);
         let help = "HTTP requests that were answered, by status.";
         self.by("gtstore_http_responses_total", "counter", help, "status", gateway.responses.iter());
+        let help = "Times that a member went down or was cut off, as this process saw it.";
+        self.one("gtstore_member_outages_total", "counter", help, gateway.events.troubles.member_outages);
         let help = "Log lines that were lost, because standard error was not read or could not be written.";
         self.one("gtstore_log_lines_dropped_total", "counter", help, gateway.log_lines_dropped);
+    }
+
+    fn identity(&mut self, status: &ClusterStatus, is_node: bool) {
+        let (cluster, node) = match (is_node, status.cluster_id) {
+            (true, ClusterId(0)) => Default::default(),
+            (true, cluster) => (cluster.to_string(), status.observer.to_string()),
+            (false, cluster) => (cluster.to_string(), "manager".to_owned()),
+        };
+        let name = "gtstore_cluster_info";
+        self.head(
+            name,
+            "gauge",
+            "The cluster of this process and its place there, empty until it joins; always 1.",
+        );
+        let _ = writeln!(self.0, "{name}{{gtstore_cluster=\"{cluster}\",gtstore_node=\"{node}\"}} 1");
+    }
+
+    fn node(&mut self, node: &NodeMetrics, troubles: &Troubles) {
+        self.strong(&node.strong);
+        self.disk(&node.disk);
+        let help = "Clients' requests refused because of overload, after its first second.";
+        self.one("gtstore_refused_total", "counter", help, node.refused);
+        let help = "Times that the disk ran out of room for values.";
+        self.one("gtstore_disk_full_total", "counter", help, troubles.disk_full.count);
+        let help = "Times that this node found its log damaged.";
+        self.one("gtstore_damage_found_total", "counter", help, troubles.damage_found.count);
     }
 
     fn process(&mut self, process: &ProcessFigures) {
@@ -239,7 +269,7 @@ impl Text {
         self.one("gtstore_transactions_prepared_age_seconds", "gauge", help, age);
     }
 
-    fn hints(&mut self, hints: &[HintStatus]) {
+    fn hints(&mut self, status: &ClusterStatus, hints: &[HintStatus]) {
         type Row = (&'static str, &'static str, &'static str, fn(&HintStatus) -> u64);
         const ROWS: [Row; 4] = [
             ("gtstore_hints", "gauge", "Writes kept for a node that is away.", |hint| hint.hints),
@@ -252,8 +282,13 @@ impl Text {
                 |hint| hint.dropped,
             ),
         ];
+        // Every peer has its series from the start, or `increase` would miss the first outage.
+        let peers = status.nodes.iter().map(|node| node.node).filter(|&node| node != status.observer);
+        let zeros: BTreeMap<NodeId, u64> = peers.map(|node| (node, 0)).collect();
         for (name, kind, help, value) in ROWS {
-            self.by(name, kind, help, "owed_to", hints.iter().map(|hint| (hint.owed_to, value(hint))));
+            let mut rows = zeros.clone();
+            rows.extend(hints.iter().map(|hint| (hint.owed_to, value(hint))));
+            self.by(name, kind, help, "owed_to", rows);
         }
     }
 

@@ -26,7 +26,7 @@
 //! | `compat` | the routes of two earlier systems |
 //! | `ask` | requests about the cluster |
 //! | `cluster`, `moves`, `pace`, `checkup` | reports about the cluster |
-//! | `events` | the event stream |
+//! | `events`, `troubles` | the event stream; counts of troubles that are over |
 //! | `metrics`, `targets` | metrics for Prometheus, and the addresses that it scrapes |
 //! | `ui` | the page's files |
 
@@ -60,6 +60,7 @@ mod targets;
 #[cfg(test)]
 mod tests;
 mod transactions;
+mod troubles;
 mod ui;
 mod upload;
 
@@ -71,7 +72,7 @@ pub use io::{Input, Output};
 use crate::client::{self, Call, CallId, Client, Intent, Outcome, Routing, Target};
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BYTES_MAX, REQUEST_TTL_MS};
 use crate::machine::Machine;
-use crate::node::{DiskFigures, StrongCounts, is_late};
+use crate::node::{NodeMetrics, is_late};
 use crate::report::readiness::Readiness;
 use crate::report::tally::Tally;
 use crate::types::{ClientId, ConnId, Instant, Now, RequestId};
@@ -127,10 +128,8 @@ pub struct Gateway {
     readiness: Readiness,
     /// Responses sent, by status.
     responses: BTreeMap<u16, u64>,
-    /// The local node's counts for `/metrics`; `None` at the manager.
-    strong_counts: Option<StrongCounts>,
-    /// The local node's disk, likewise.
-    disk: Option<DiskFigures>,
+    /// The local node's part of `/metrics`; `None` at the manager.
+    node_metrics: Option<NodeMetrics>,
     /// Log lines that the process has lost, for `/metrics`.
     log_lines_dropped: u64,
     /// Whether a storage node has ever been seen.
@@ -252,8 +251,7 @@ impl Gateway {
             moves: Tally::default(),
             readiness: Readiness::default(),
             responses: BTreeMap::new(),
-            strong_counts: None,
-            disk: None,
+            node_metrics: None,
             log_lines_dropped: 0,
             has_nodes: options.holds_keys,
             free_bytes: HTTP_BYTES_MAX,
@@ -262,14 +260,9 @@ impl Gateway {
         }
     }
 
-    /// Sets the counts that `/metrics` reports. A node's shell calls this when it is asked for the process's figures.
-    pub fn set_strong_counts(&mut self, counts: StrongCounts) {
-        self.strong_counts = Some(counts);
-    }
-
-    /// Sets the disk space that `/metrics` reports, at the same time as the counts.
-    pub fn set_disk_figures(&mut self, disk: DiskFigures) {
-        self.disk = Some(disk);
+    /// Sets the node's part of `/metrics`. A node's shell calls this when it is asked for the process's figures.
+    pub fn set_node_metrics(&mut self, metrics: NodeMetrics) {
+        self.node_metrics = Some(metrics);
     }
 
     /// Sets the number of lost log lines that `/metrics` reports.

@@ -43,6 +43,7 @@ pub use options::Options;
 pub use peers::lives_fault;
 pub use replica::DiskFigures;
 pub use replica::{fence_fault, is_accounted_for};
+pub use status::NodeMetrics;
 pub use traffic::StrongCounts;
 pub(crate) use traffic::is_late;
 

@@ -17,6 +17,17 @@ use crate::wire::client_table;
 use crate::wire::peer::Heartbeat;
 use crate::wire::{SelfReport, Vitals};
 
+/// What `/metrics` reports of a node beyond what the client protocol carries.
+#[derive(Clone, Copy, Debug)]
+pub struct NodeMetrics {
+    /// Its work on strong keyspaces.
+    pub strong: StrongCounts,
+    /// Its disk space.
+    pub disk: DiskFigures,
+    /// Clients' requests that it has refused as overload since it started.
+    pub refused: u64,
+}
+
 impl Node {
     pub(super) fn heartbeat(&self) -> Heartbeat {
         let identity = &self.env.replica.identity;
@@ -42,10 +53,11 @@ impl Node {
         }
     }
 
-    /// The space on the node's disk.
+    /// The node's part of `/metrics`.
     #[must_use]
-    pub fn disk_figures(&self) -> DiskFigures {
-        self.env.replica.disk_figures()
+    pub fn metrics(&self) -> NodeMetrics {
+        let (disk, refused) = (self.env.replica.disk_figures(), self.env.traffic.admission.refused_total());
+        NodeMetrics { strong: self.strong_counts(), disk, refused }
     }
 
     pub(super) fn vitals(&self) -> Vitals {

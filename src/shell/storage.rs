@@ -288,8 +288,7 @@ impl Process {
         if let Input::Client { conn, request, message: ClientRequest::Process } = input {
             // `/metrics` begins with this request. The client protocol has no place for these counts.
             if let Some(web) = self.web.as_mut().filter(|_| conn == gateway::OWN) {
-                web.set_strong_counts(self.node.strong_counts());
-                web.set_disk_figures(self.node.disk_figures());
+                web.set_node_metrics(self.node.metrics());
             }
             let (manager, manager_trouble) = self.links.manager();
             let figures = ProcessFigures { manager, manager_trouble, ..self.server.figures() };

@@ -10,7 +10,7 @@ use super::net::{Net, NetEvent};
 use super::random;
 use crate::gateway::{Compat, Gateway, Hosts, Input, Options, Origins, Output, Role};
 use crate::machine::Machine;
-use crate::node::{DiskFigures, StrongCounts};
+use crate::node::NodeMetrics;
 use crate::ring::{Keyspace, KeyspaceSettings};
 use crate::types::{ClientId, Instant, Now, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest};
@@ -212,14 +212,9 @@ impl Web {
         self.handle(net, now, Input::Told { request, message });
     }
 
-    /// Passes the node's counts to `/metrics`.
-    pub(super) fn set_strong_counts(&mut self, counts: StrongCounts) {
-        self.gateway.set_strong_counts(counts);
-    }
-
-    /// Passes the node's disk space to `/metrics`.
-    pub(super) fn set_disk_figures(&mut self, disk: DiskFigures) {
-        self.gateway.set_disk_figures(disk);
+    /// Passes on the node's part of `/metrics`.
+    pub(super) fn set_node_metrics(&mut self, metrics: NodeMetrics) {
+        self.gateway.set_node_metrics(metrics);
     }
 
     /// Drains the requests for the local node or manager, to be sent as [`OWN`](crate::gateway::OWN).

@@ -1,86 +1,239 @@
-# Prometheus alerts on the /metrics of GTStore processes.
-# Scrape every process: the manager on 8400, storage nodes from 8401 up (see docs/http.md). To scrape under a name other
-# than localhost or that of --advertise, start the process with --http-host NAME.
+# Prometheus rules for GTStore: see docs/monitoring.md. They work with any job name and any number of clusters, and with
+# scrape intervals of up to two minutes. `promtool test rules alerts.test.yml` shows each alert firing and calming.
+#
+# - The join with gtstore_cluster_info adds the cluster's label, and leaves out processes that are down.
+# - Alerts with `for` use irate, which sees only the latest scrape interval. With rate, a short trouble would stay in
+#   the window, and fire the alert after it has ended.
 groups:
   - name: gtstore
     rules:
+      # The targets that are GTStore processes. One that is down stays in the list by its own last value. One that has
+      # never answered is known by the label from /v1/cluster/targets, or by its job.
+      - record: gtstore:process
+        expr: |
+          group by (job, instance, gtstore_cluster) (gtstore_cluster_info)
+          or on (job, instance) (gtstore:process and on (job, instance) up == 0)
+          or on (job, instance) group by (job, instance, gtstore_cluster) (up{gtstore_cluster!=""} or up{job="gtstore"})
+
+      # Processes and members
       - alert: GTStoreProcessDown
-        expr: up{job="gtstore"} == 0
+        expr: (up == 0) * on (job, instance) group_left (gtstore_cluster) gtstore:process
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: "If its process has ended, start it again from its data directory; its log says why."
+      - alert: GTStoreRestarts
+        expr: |
+          (changes(process_start_time_seconds[15m]) >= 3)
+          * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has started {{ $value }} times in 15 minutes"
+          description: "Its log says why it ends. If it says nothing, look for the kernel's out-of-memory killer."
+      - alert: GTStoreNotReady
+        expr: (gtstore_ready == 0) * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not ready"
+          description: "Its /readyz gives the reasons."
       - alert: GTStoreMemberDown
-        expr: min by (member) (gtstore_member_up) == 0
+        expr: |
+          min by (gtstore_cluster, member) (
+            gtstore_member_up
+            * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info{gtstore_node!="manager"}
+          ) == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Some process does not reach member {{ $labels.member }}"
+          summary: "Some node does not reach member {{ $labels.member }}"
           description: "See 'gtstore health'. If the node is lost for good: 'gtstore help cluster replace'."
+      - alert: GTStoreManagerCutOff
+        expr: |
+          min by (gtstore_cluster, member) (
+            gtstore_member_up
+            * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info{gtstore_node="manager"}
+          ) == 0
+          and
+          min by (gtstore_cluster, member) (
+            gtstore_member_up
+            * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info{gtstore_node!="manager"}
+          ) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The manager does not hear member {{ $labels.member }}, though all nodes do"
+          description: "Reads and writes go on, but changes of the membership wait. Check the network to the manager."
+      - alert: GTStoreTablesDiffer
+        expr: |
+          max by (gtstore_cluster) (gtstore_epoch
+          * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info)
+          - min by (gtstore_cluster) (
+            gtstore_epoch * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Processes work from tables of different epochs"
+          description: "One of them hears neither the manager nor the others."
+      - alert: GTStoreClockDiffers
+        expr: |
+          (abs(gtstore_clock_offset_seconds) > 1)
+          * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off the cluster's"
+          description: "Lifetimes and the order of concurrent writes depend on it. Check that machine's time service."
+      - alert: GTStoreManagerClockDiffers
+        expr: |
+          min by (gtstore_cluster) (
+            abs(gtstore_manager_clock_offset_seconds)
+            * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The manager's clock is {{ $value | humanizeDuration }} off the cluster's"
+          description: "Check that machine's time service."
+      - alert: GTStoreLogLinesDropped
+        expr: |
+          (increase(gtstore_log_lines_dropped_total[5m]) > 0)
+          * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} drops lines of its log"
+          description: "Its standard error is not read fast enough. Requests are not delayed."
+
+      # Service. A process that is cut off sees no quorum anywhere, so the most hopeful view counts.
       - alert: GTStoreNotServing
-        expr: max(gtstore_serving) == 0
+        expr: |
+          max by (gtstore_cluster) (
+            gtstore_serving * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info{gtstore_cluster!=""}
+          ) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "The cluster does not serve"
           description: "Too few storage nodes have joined."
       - alert: GTStoreNoQuorum
-        expr: max(gtstore_sectors_without_quorum) > 0
+        expr: |
+          min by (gtstore_cluster) (
+            gtstore_sectors_unserved * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} sectors cannot be read or written"
           description: "Too few of their owners are up: start those that are down, see 'gtstore health'."
+      - alert: GTStoreNoMajority
+        expr: |
+          min by (gtstore_cluster) (
+            gtstore_sectors_without_majority * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The strong keys of {{ $value }} sectors cannot be read or written"
+          description: "No majority of their owners is up: start those that are down, see 'gtstore health'."
+      - alert: GTStoreNoStrictQuorum
+        expr: |
+          min by (gtstore_cluster) (
+            gtstore_sectors_without_quorum * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} sectors have no quorum of owners"
+          description: "Strict requests fail there, and others need fallbacks. See 'gtstore health'."
       - alert: GTStoreRequestsFail
-        expr: sum(rate(gtstore_requests_failed_total[5m])) > 0.01 * sum(rate(gtstore_request_seconds_count[5m]))
-        for: 5m
+        expr: |
+          sum by (gtstore_cluster) (
+            irate(gtstore_requests_failed_total[5m])
+            * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 0.01 * sum by (gtstore_cluster) (
+            irate(gtstore_request_seconds_count[5m])
+            * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          )
+        for: 1m
         labels: {severity: critical}
         annotations:
           summary: "More than one request in a hundred fails"
           description: "See 'gtstore health': too few owners that are up, full disks, or more work than the nodes can do."
       - alert: GTStoreSlow
-        expr: histogram_quantile(0.99, sum by (le, operation) (rate(gtstore_request_seconds_bucket[5m]))) > 0.25
-        for: 10m
+        expr: |
+          histogram_quantile(0.99, sum by (gtstore_cluster, operation, le) (
+            irate(gtstore_request_seconds_bucket[5m])
+            * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          )) > 0.25
+        for: 5m
         labels: {severity: warning}
         annotations:
           summary: "One {{ $labels.operation }} in a hundred takes more than 250 ms"
           description: "Look at gtstore_sync_seconds (the disk) and gtstore_loop_turn_seconds (the processor)."
-      - alert: GTStoreDiskFull
-        expr: gtstore_disk_has_room == 0
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} refuses puts: its disk is full up to the reserve"
-          description: "Free some space there, or add a node. Nothing has to be restarted."
       - alert: GTStoreOverloaded
-        expr: gtstore_refused_lately > 0
+        expr: |
+          (irate(gtstore_refused_total[5m]) > 0)
+          * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot keep up, and refuses requests"
           description: "Nothing was done of what it refuses. Ask less, or add nodes."
-      - alert: GTStoreDamaged
-        expr: gtstore_sectors{role="damaged"} > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} has found its log damaged"
-          description: "Other owners fill the copies again: keep them up, all of them."
-      - alert: GTStoreHintsDropped
-        expr: increase(gtstore_hints_dropped_total[15m]) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} had no room for writes that node {{ $labels.owed_to }} misses"
-          description: "Comparing copies brings them once that node is back."
-      - alert: GTStoreTablesDiffer
-        expr: max(gtstore_epoch) - min(gtstore_epoch) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "Processes work from tables of different epochs"
-          description: "One of them hears neither the manager nor the others."
       - alert: GTStoreTransactionInDoubt
-        expr: max(gtstore_transactions_prepared_age_seconds) > 60
+        expr: |
+          max by (gtstore_cluster) (
+            gtstore_transactions_prepared_age_seconds
+            * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 60
         labels: {severity: warning}
         annotations:
           summary: "A prepared transaction has waited {{ $value | humanizeDuration }} for its decision"
           description: "Writes to its keys are refused. See 'gtstore tx list', then 'gtstore tx commit ID' or 'abort ID'."
+
+      # Disks and data
+      - alert: GTStoreDiskFilling
+        expr: |
+          (
+            predict_linear(gtstore_disk_free_bytes[1h], 4 * 3600) < gtstore_disk_reserve_bytes
+            and gtstore_disk_free_bytes < 0.4 * gtstore_disk_size_bytes
+          ) * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "At this rate {{ $labels.instance }} will refuse puts within four hours"
+          description: "Its disk is filling. Free some space there, or add a node."
+      - alert: GTStoreDiskLow
+        expr: |
+          ((gtstore_disk_free_bytes - gtstore_disk_reserve_bytes) / gtstore_disk_size_bytes < 0.1)
+          * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has less than a tenth of its disk left for values"
+          description: "Free some space there, or add a node, before it refuses puts."
+      - alert: GTStoreDiskFull
+        expr: |
+          (gtstore_disk_has_room == 0 or increase(gtstore_disk_full_total[5m]) > 0)
+          * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses puts, or just has: its disk is full up to the reserve"
+          description: "Free some space there, or add a node. Nothing has to be restarted."
+      - alert: GTStoreDamaged
+        expr: |
+          (sum without (role) (gtstore_sectors{role="damaged"}) > 0 or increase(gtstore_damage_found_total[15m]) > 0)
+          * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found its log damaged"
+          description: "Other owners fill the copies again: keep them up, all of them. Check the disk."
+      - alert: GTStoreHintsDropped
+        expr: |
+          (increase(gtstore_hints_dropped_total[15m]) > 0)
+          * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} had no room for writes that node {{ $labels.owed_to }} misses"
+          description: "Comparing copies brings them once that node is back."

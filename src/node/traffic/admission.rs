@@ -26,6 +26,7 @@ pub struct Admission {
     since: Instant,
     /// Requests refused in the present window and in the previous one.
     refused: (u32, u32),
+    refused_total: u64,
     /// The first and last time of the latest run of refusals without a long pause.
     series: (Instant, Instant),
     /// Requests read in this turn of the loop, and how many of them were refused.
@@ -36,7 +37,15 @@ pub struct Admission {
 impl Admission {
     pub fn new(planted: Planted) -> Self {
         let (since, refused, series) = Default::default();
-        Self { planted, since, refused, series, turn: (0, 0), requests_to_read: CLIENT_REQUESTS_PER_TURN }
+        Self {
+            planted,
+            since,
+            refused,
+            refused_total: 0,
+            series,
+            turn: (0, 0),
+            requests_to_read: CLIENT_REQUESTS_PER_TURN,
+        }
     }
 
     /// Scales the next turn's read limit by this turn's refusals, so that the usual number of requests is admitted.
@@ -78,6 +87,12 @@ impl Admission {
             self.since = now;
         }
         self.refused = (refused.0.saturating_add(1), refused.1);
+        self.refused_total += 1;
+    }
+
+    /// All refusals for overload that were counted since the start.
+    pub fn refused_total(&self) -> u64 {
+        self.refused_total
     }
 
     /// Refusals for overload in the last one to two windows of [`ADMISSION_TOLD_MS`].
@@ -145,5 +160,6 @@ mod tests {
         assert_eq!(admission.lately(at(ADMISSION_TOLD_MS)), 11);
         assert_eq!(admission.lately(at(2 * ADMISSION_TOLD_MS)), 1);
         assert_eq!(admission.lately(at(3 * ADMISSION_TOLD_MS)), 0);
+        assert_eq!(admission.refused_total(), 11, "the counter keeps them");
     }
 }

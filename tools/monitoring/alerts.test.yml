@@ -1,0 +1,401 @@
+# promtool test rules tools/monitoring/alerts.test.yml
+#
+# Each test lists all alerts that fire before, during and after a trouble. Clusters "a" and "b" share the job "kv".
+# Instance a0 is a manager. `5x3` stands for four samples of 5.
+rule_files: [alerts.yml]
+evaluation_interval: 10s
+tests:
+  - name: a process is down for two hours, beside another program of the same job
+    interval: 1m
+    input_series:
+      - series: 'gtstore_cluster_info{job="kv",instance="a3",gtstore_cluster="a",gtstore_node="3"}'
+        values: '1 1 stale _x119 1x5'
+      - {series: 'up{job="kv",instance="a3"}', values: '1 1 0x119 1x5'}
+      - {series: 'up{job="kv",instance="other"}', values: '0x130'}
+    promql_expr_test:
+      - eval_time: 2m
+        expr: &firing count by (alertname, gtstore_cluster) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreProcessDown",gtstore_cluster="a"}', value: 1}]
+      - eval_time: 121m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreProcessDown",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 122m, expr: *firing, exp_samples: []}
+
+  - name: a discovered process has never answered
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kv",instance="a3",gtstore_cluster="a"}', values: '0x3 1x3'}
+    promql_expr_test:
+      - {eval_time: 0m, expr: *firing, exp_samples: []}
+      - eval_time: 1m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreProcessDown",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 4m, expr: *firing, exp_samples: []}
+
+  - name: 'a process of the job "gtstore" has never answered'
+    interval: 1m
+    input_series:
+      - {series: 'up{job="gtstore",instance="a3"}', values: '0x3 1x3'}
+    promql_expr_test:
+      - {eval_time: 0m, expr: *firing, exp_samples: []}
+      - eval_time: 1m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreProcessDown"}', value: 1}]
+      - {eval_time: 4m, expr: *firing, exp_samples: []}
+
+  - name: a process ends and starts between scrapes
+    interval: 1m
+    input_series:
+      - &a1
+        series: 'gtstore_cluster_info{job="kv",instance="a1",gtstore_cluster="a",gtstore_node="1"}'
+        values: '1x60'
+      - {series: 'process_start_time_seconds{job="kv",instance="a1"}', values: '0 0 100 200 300x20'}
+      - {series: 'process_start_time_seconds{job="kv",instance="other"}', values: '0+100x20'}
+    promql_expr_test:
+      - {eval_time: 3m, expr: *firing, exp_samples: []}
+      - eval_time: 4m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreRestarts",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 17m, expr: *firing, exp_samples: []}
+
+  - name: a node stays unready
+    interval: 1m
+    input_series:
+      - *a1
+      - &b1
+        series: 'gtstore_cluster_info{job="kv",instance="b1",gtstore_cluster="b",gtstore_node="1"}'
+        values: '1x60'
+      - {series: 'gtstore_ready{job="kv",instance="a1"}', values: '1 1 0x6 1x5'}
+      - {series: 'gtstore_ready{job="kv",instance="b1"}', values: '1x20'}
+    promql_expr_test:
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+      - eval_time: 7m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreNotReady",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 9m, expr: *firing, exp_samples: []}
+
+  - name: member 2 of one cluster is down
+    interval: 1m
+    input_series:
+      - &a0
+        series: 'gtstore_cluster_info{job="kv",instance="a0",gtstore_cluster="a",gtstore_node="manager"}'
+        values: '1x60'
+      - *a1
+      - *b1
+      - {series: 'gtstore_member_up{job="kv",instance="a1",member="2"}', values: '1 1 0x3 1x5'}
+      - {series: 'gtstore_member_up{job="kv",instance="a0",member="2"}', values: '1 1 0x3 1x5'}
+      - {series: 'gtstore_member_up{job="kv",instance="b1",member="2"}', values: '1x20'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreMemberDown",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+
+  - name: only the manager is cut off
+    interval: 1m
+    input_series:
+      - *a0
+      - *a1
+      - {series: 'gtstore_member_up{job="kv",instance="a0",member="2"}', values: '1 1 0x3 1x5'}
+      - {series: 'gtstore_member_up{job="kv",instance="a1",member="2"}', values: '1x20'}
+      - {series: 'gtstore_sectors_unserved{job="kv",instance="a0"}', values: '0 0 64x3 0x5'}
+      - {series: 'gtstore_sectors_unserved{job="kv",instance="a1"}', values: '0x20'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreManagerCutOff",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+
+  - name: a process keeps an old table; clusters differ anyway
+    interval: 1m
+    input_series:
+      - *a0
+      - *a1
+      - *b1
+      - {series: 'gtstore_epoch{job="kv",instance="a0"}', values: '4 4 5x20'}
+      - {series: 'gtstore_epoch{job="kv",instance="a1"}', values: '4x8 5x10'}
+      - {series: 'gtstore_epoch{job="kv",instance="b1"}', values: '90x20'}
+    promql_expr_test:
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+      - eval_time: 7m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreTablesDiffer",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 9m, expr: *firing, exp_samples: []}
+
+  - name: a node's clock is behind
+    interval: 1m
+    input_series:
+      - *a1
+      - *b1
+      - {series: 'gtstore_clock_offset_seconds{job="kv",instance="a1"}', values: '0.2 0.2 -30x3 0.2x5'}
+      - {series: 'gtstore_clock_offset_seconds{job="kv",instance="b1"}', values: '0.2x20'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreClockDiffers",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+
+  - name: the manager's clock is ahead
+    interval: 1m
+    input_series:
+      - *a1
+      - *b1
+      - {series: 'gtstore_manager_clock_offset_seconds{job="kv",instance="a1"}', values: '0.2 0.2 30x3 0.2x5'}
+      - {series: 'gtstore_manager_clock_offset_seconds{job="kv",instance="b1"}', values: '0.2x20'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreManagerClockDiffers",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+
+  - name: lines of the log are dropped
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_log_lines_dropped_total{job="kv",instance="a1"}', values: '0 0 40x10'}
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing, exp_samples: []}
+      - eval_time: 2m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreLogLinesDropped",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 7m, expr: *firing, exp_samples: []}
+
+  - name: one cluster does not serve
+    interval: 1m
+    input_series:
+      - *a1
+      - *b1
+      - {series: 'gtstore_serving{job="kv",instance="a1"}', values: '1 1 0x3 1x5'}
+      - {series: 'gtstore_serving{job="kv",instance="b1"}', values: '1x20'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreNotServing",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+
+  - name: sectors are not served
+    interval: 1m
+    input_series:
+      - *a1
+      - *b1
+      - {series: 'gtstore_sectors_unserved{job="kv",instance="a1"}', values: '0 0 9x3 0x5'}
+      - {series: 'gtstore_sectors_unserved{job="kv",instance="b1"}', values: '0x20'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreNoQuorum",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+
+  - name: strong keys have no majority
+    interval: 1m
+    input_series:
+      - *a1
+      - *b1
+      - {series: 'gtstore_sectors_without_majority{job="kv",instance="a1"}', values: '0 0 9x3 0x5'}
+      - {series: 'gtstore_sectors_without_majority{job="kv",instance="b1"}', values: '0x20'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreNoMajority",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+
+  - name: only fallbacks keep sectors served
+    interval: 1m
+    input_series:
+      - *a1
+      - *b1
+      - {series: 'gtstore_sectors_without_quorum{job="kv",instance="a1"}', values: '0 0 9x3 0x5'}
+      - {series: 'gtstore_sectors_without_quorum{job="kv",instance="b1"}', values: '0x20'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreNoStrictQuorum",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+
+  - name: all requests fail from 1:00 to 2:20, beside a busy cluster
+    interval: 10s
+    input_series:
+      - *a1
+      - *b1
+      - series: 'gtstore_request_seconds_count{job="kv",instance="a1",operation="read"}'
+        values: '0+100x6 600x7 700+100x50'
+      - {series: 'gtstore_requests_failed_total{job="kv",instance="a1"}', values: '0x6 100+100x7 800x50'}
+      - {series: 'gtstore_request_seconds_count{job="kv",instance="b1",operation="read"}', values: '0+100000x60'}
+      - {series: 'gtstore_requests_failed_total{job="kv",instance="b1"}', values: '0x60'}
+    promql_expr_test:
+      - {eval_time: 1m30s, expr: *firing, exp_samples: []}
+      - eval_time: 2m10s
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreRequestsFail",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 2m30s, expr: *firing, exp_samples: []}
+      - {eval_time: 6m30s, expr: *firing, exp_samples: []}
+
+  - name: requests fail for three minutes, scraped once a minute
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_request_seconds_count{job="kv",instance="a1",operation="read"}', values: '0+600x20'}
+      - {series: 'gtstore_requests_failed_total{job="kv",instance="a1"}', values: '0 0 60 120 180x10'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreRequestsFail",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 5m, expr: *firing, exp_samples: []}
+
+  - name: 'requests fail for 20 s: no alert, then or later'
+    interval: 10s
+    input_series:
+      - *a1
+      - {series: 'gtstore_request_seconds_count{job="kv",instance="a1",operation="read"}', values: '0+100x60'}
+      - {series: 'gtstore_requests_failed_total{job="kv",instance="a1"}', values: '0x6 100 200x50'}
+    promql_expr_test:
+      - {eval_time: 1m20s, expr: *firing, exp_samples: []}
+      - {eval_time: 2m10s, expr: *firing, exp_samples: []}
+      - {eval_time: 6m10s, expr: *firing, exp_samples: []}
+
+  - name: 'a node dies while its requests fail: its last rate does not count'
+    interval: 1m
+    input_series:
+      - series: 'gtstore_cluster_info{job="kv",instance="a3",gtstore_cluster="a",gtstore_node="3"}'
+        values: '1x3 stale'
+      - {series: 'gtstore_request_seconds_count{job="kv",instance="a3",operation="read"}', values: '0+600x3 stale'}
+      - {series: 'gtstore_requests_failed_total{job="kv",instance="a3"}', values: '0 0 60 120 stale'}
+    promql_expr_test:
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreRequestsFail",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 4m, expr: *firing, exp_samples: []}
+
+  - name: reads are slow
+    interval: 1m
+    input_series:
+      - *a1
+      - series: 'gtstore_request_seconds_bucket{job="kv",instance="a1",operation="read",le="0.13"}'
+        values: '0 100 100x6 200+100x5'
+      - series: 'gtstore_request_seconds_bucket{job="kv",instance="a1",operation="read",le="0.52"}'
+        values: '0+100x20'
+      - series: 'gtstore_request_seconds_bucket{job="kv",instance="a1",operation="read",le="+Inf"}'
+        values: '0+100x20'
+    promql_expr_test:
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+      - eval_time: 7m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreSlow",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 9m, expr: *firing, exp_samples: []}
+
+  - name: a node refuses bursts between scrapes
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_refused_total{job="kv",instance="a1"}', values: '0 0 50 100 150x10'}
+      - {series: 'gtstore_refused_lately{job="kv",instance="a1"}', values: '0x20'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreOverloaded",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 5m, expr: *firing, exp_samples: []}
+
+  - name: a prepared transaction waits
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_transactions_prepared_age_seconds{job="kv",instance="a1"}', values: '0 0 30 90 150 0x5'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreTransactionInDoubt",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 5m, expr: *firing, exp_samples: []}
+
+  - name: a disk fills steadily, until space is freed
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_disk_free_bytes{job="kv",instance="a1"}', values: '420-2x40 800x20'}
+      - {series: 'gtstore_disk_size_bytes{job="kv",instance="a1"}', values: '1000x130'}
+      - {series: 'gtstore_disk_reserve_bytes{job="kv",instance="a1"}', values: '10x130'}
+    promql_expr_test:
+      - {eval_time: 20m, expr: *firing, exp_samples: []}
+      - eval_time: 21m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreDiskFilling",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 41m, expr: *firing, exp_samples: []}
+
+  - name: a disk has little room left, until space is freed
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_disk_free_bytes{job="kv",instance="a1"}', values: '100x5 800x20'}
+      - {series: 'gtstore_disk_size_bytes{job="kv",instance="a1"}', values: '1000x130'}
+      - {series: 'gtstore_disk_reserve_bytes{job="kv",instance="a1"}', values: '10x130'}
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing, exp_samples: []}
+      - eval_time: 2m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreDiskLow",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+
+  - name: a disk is full, and later once more between two scrapes
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_disk_has_room{job="kv",instance="a1"}', values: '1 1 0x7 1x20'}
+      - {series: 'gtstore_disk_full_total{job="kv",instance="a1"}', values: '0 0 1x12 2x20'}
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing, exp_samples: []}
+      - eval_time: 2m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreDiskFull",gtstore_cluster="a"}', value: 1}]
+      - eval_time: 9m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreDiskFull",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 10m, expr: *firing, exp_samples: []}
+      - eval_time: 15m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreDiskFull",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 20m, expr: *firing, exp_samples: []}
+
+  - name: damage is found, and later some is repaired between two scrapes
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_sectors{job="kv",instance="a1",role="damaged"}', values: '0 0 3x17 0x40'}
+      - {series: 'gtstore_damage_found_total{job="kv",instance="a1"}', values: '0 0 1x22 2x30'}
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing, exp_samples: []}
+      - eval_time: 2m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreDamaged",gtstore_cluster="a"}', value: 1}]
+      - eval_time: 19m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreDamaged",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 20m, expr: *firing, exp_samples: []}
+      - eval_time: 25m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreDamaged",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 40m, expr: *firing, exp_samples: []}
+
+  - name: hints are dropped
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_hints_dropped_total{job="kv",instance="a1",owed_to="2"}', values: '0 0 500x30'}
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing, exp_samples: []}
+      - eval_time: 2m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreHintsDropped",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 17m, expr: *firing, exp_samples: []}
