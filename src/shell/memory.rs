@@ -50,7 +50,7 @@ fn limit_below(mount: &str, groups: &str, read: Read<'_>) -> Option<u64> {
     own.ancestors().filter_map(|group| limit_of(&point.join(group), read)).min()
 }
 
-/// A group's limit in version 2. Above `memory.high` the kernel throttles the process; a file without a limit has `max`.
+/// A group's limit in version 2, where `max` means none. Above `memory.high` the kernel throttles the process.
 fn limit_v2(group: &Path, read: Read<'_>) -> Option<u64> {
     ["memory.max", "memory.high"].iter().filter_map(|file| read(&group.join(file)).trim().parse().ok()).min()
 }

@@ -16,7 +16,7 @@ use crate::shell::log_thread::{Gauge, Reading};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 const SPARE_FILE: &str = "spare";
 const START_SPARE_FILE: &str = "spare-start";
@@ -26,6 +26,8 @@ const SPARE_PART: u64 = 4;
 const SPARE_STEP_BYTES: u64 = 1 << 20;
 /// The pause after counting the directory's files, as a multiple of the time that the count took.
 const COUNT_REST_TIMES: u32 = 100;
+/// The longest such pause. A count seems slow if the process was stopped during it.
+const COUNT_REST_MAX: Duration = Duration::from_secs(10);
 
 /// The [`Gauge`] of a data directory.
 #[derive(Debug)]
@@ -88,7 +90,8 @@ impl Meter {
                 |file: &fs::DirEntry| file.file_name().to_str().and_then(FileName::from_text).is_some();
             let found = files.flatten().filter(is_data).filter_map(|file| file.metadata().ok());
             let bytes = found.map(|found| found.len()).sum();
-            self.count = Count { bytes, written_bytes, next_at: began + began.elapsed() * COUNT_REST_TIMES };
+            let rest = (began.elapsed() * COUNT_REST_TIMES).min(COUNT_REST_MAX);
+            self.count = Count { bytes, written_bytes, next_at: began + rest };
         }
         self.count.bytes + (written_bytes - self.count.written_bytes)
     }

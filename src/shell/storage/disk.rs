@@ -31,7 +31,7 @@ impl DiskOptions {
         }
     }
 
-    /// The reserve and the segment size in bytes, on a file system of `total_bytes`. Without a size there is no reserve.
+    /// The reserve and the segment size in bytes, on a file system of `total_bytes`. No size means no reserve.
     pub(super) fn sizes(self, total_bytes: Option<u64>) -> (u64, u64) {
         let size = total_bytes.into_iter().chain(self.quota_bytes).min();
         let (least, most) = DISK_RESERVE_BYTES;
