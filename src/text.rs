@@ -251,11 +251,17 @@ pub(crate) fn write_json_line(
     value: &[u8],
     expiry: Option<WallMs>,
 ) -> io::Result<()> {
-    let mut object = Map::new();
-    json_bytes(&mut object, "key", key);
-    json_bytes(&mut object, "value", value);
-    object.extend(expiry.map(|at| (EXPIRY.to_owned(), at.0.into())));
-    writeln!(out, "{}", Value::Object(object))
+    for (start, bytes) in [("{\"key", key), (",\"value", value)] {
+        out.write_all(start.as_bytes())?;
+        match std::str::from_utf8(bytes) {
+            Ok(text) => out.write_all(b"\":").and_then(|()| Ok(serde_json::to_writer(&mut *out, text)?))?,
+            Err(_) => write!(out, "_base64\":\"{}\"", base64(bytes))?,
+        }
+    }
+    match expiry {
+        Some(at) => writeln!(out, ",\"{EXPIRY}\":{}}}", at.0),
+        None => out.write_all(b"}\n"),
+    }
 }
 
 /// `HOST[:PORT]` without its port.

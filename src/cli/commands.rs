@@ -3,6 +3,7 @@
 //! A new command needs a [`Spec`] in one of the sections, a variant of [`Command`], and an arm in `execute`.
 
 mod cluster;
+mod files;
 mod keys;
 mod keyspaces;
 mod membership;
@@ -19,8 +20,9 @@ use super::exit::Failure;
 use super::options::Command;
 
 /// All commands, under the headings of `gtstore help`.
-pub(super) const COMMANDS: [(&str, &[Spec]); 9] = [
+pub(super) const COMMANDS: [(&str, &[Spec]); 10] = [
     ("Keys", keys::COMMANDS),
+    ("Files", files::COMMANDS),
     ("In strong keyspaces (also: put --if-absent, --if-version, del --must-exist)", strong::COMMANDS),
     ("Transactions, in strong keyspaces (also: mget --all)", transactions::COMMANDS),
     ("Keyspaces", keyspaces::COMMANDS),

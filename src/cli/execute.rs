@@ -6,7 +6,7 @@ use super::exit::{CommandResult, Exit, Failure};
 use super::files::{export, import};
 use super::interrupt::{self, Muted};
 use super::keys::{self, delete, list, print_conflict, siblings, strong, trace};
-use super::options::{ClusterAction, Command, Format, Globals};
+use super::options::{ClusterAction, Command, Format, Globals, Import};
 use super::screen::Wrapped;
 use super::stdout::Messages;
 use super::transaction::{self, prepared};
@@ -77,7 +77,7 @@ fn prints_messages(command: &Command) -> bool {
             | Command::Resolve { .. }
             | Command::Transaction { .. }
             | Command::Decide { .. }
-            | Command::Import { .. }
+            | Command::Import(Import { is_dry_run: false, .. })
             | Command::KeyspaceCreate { .. }
             | Command::KeyspaceSet { .. }
             | Command::KeyspaceRename { .. }
@@ -115,8 +115,9 @@ fn dispatch(store: &mut Store, globals: &Globals, out: &mut dyn Write, command: 
         Command::ShortGet { key } => keys::short_get(store, globals, out, key),
         Command::Siblings { key } => siblings::siblings(store, globals, out, key),
         Command::Resolve { key, choice } => siblings::resolve(store, globals, out, key, choice),
-        Command::Import { file, format } => import::import(store, out, globals.format, file, *format),
-        Command::Export { file, format } => export::export(store, out, file, *format),
+        Command::Import(asked) if asked.is_dry_run => import::dry_run(out, globals.format, asked),
+        Command::Import(asked) => import::import(store, out, globals.format, asked),
+        Command::Export(asked) => export::export(store, out, globals.format, asked),
         Command::Owners { key } => ring::owners(store, globals, out, key),
         Command::Dump { node: None } => dump::dump_table(store, globals, out),
         Command::Dump { node: Some(node) } => dump::dump_node(store, globals, out, *node),

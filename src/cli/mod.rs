@@ -125,6 +125,9 @@ fn start(globals: &Globals, command: &Command, out: &mut dyn Write) -> CommandRe
         Command::Dev(options) => return dev::run(globals, options, out),
         Command::Completions(script) => return Ok(out.write_all(script.as_bytes())?),
         Command::Manual(dir) => return help::man::run(out, dir.as_deref()),
+        Command::Import(asked) if asked.is_dry_run => {
+            return files::import::dry_run(out, globals.format, asked);
+        }
         Command::Lock(_) if !lock::is_holder() => return lock::supervise(),
         _ => {}
     }

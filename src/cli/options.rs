@@ -1,8 +1,10 @@
 //! The parsed form of a command line: the command and the options of its requests.
 
 mod cluster;
+mod files;
 
 pub(crate) use cluster::{Balance, ClusterAction, Named, Typed};
+pub(crate) use files::{Charset, Choices, Export, FileFormat, Import, Syntax};
 
 use crate::client::{self, Condition, Context, Key, StoreOptions};
 use crate::ring::{Profile, SettingsChoice};
@@ -24,15 +26,6 @@ pub(crate) enum Format {
     Json,
     /// Tab-separated fields; stable.
     Plain,
-}
-
-/// How a file of keys and values is written.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum FileFormat {
-    /// An object per line.
-    JsonLines,
-    /// Key, tab, value.
-    Tabs,
 }
 
 /// Options shared between commands.
@@ -123,14 +116,8 @@ pub(crate) enum Command {
     ShortGet {
         key: Key,
     },
-    Import {
-        file: String,
-        format: Option<FileFormat>,
-    },
-    Export {
-        file: String,
-        format: Option<FileFormat>,
-    },
+    Import(Import),
+    Export(Export),
     Owners {
         key: Key,
     },
@@ -271,7 +258,8 @@ impl Command {
 
     /// Whether the command takes its data from standard input.
     pub(crate) fn reads_stdin(&self) -> bool {
-        matches!(self, Command::PutFile { path: file, .. } | Command::Import { file, .. } if file == "-")
+        matches!(self, Command::PutFile { path, .. } if path == "-")
+            || matches!(self, Command::Import(import) if import.files.iter().any(|file| file == "-"))
     }
 }
 
@@ -288,17 +276,6 @@ impl FromStr for Format {
             "table" => Ok(Format::Table),
             "json" => Ok(Format::Json),
             "plain" => Ok(Format::Plain),
-            _ => Err(()),
-        }
-    }
-}
-
-impl FromStr for FileFormat {
-    type Err = ();
-    fn from_str(text: &str) -> Result<Self, ()> {
-        match text {
-            "jsonl" | "json" | "ndjson" => Ok(FileFormat::JsonLines),
-            "tsv" | "tab" | "txt" => Ok(FileFormat::Tabs),
             _ => Err(()),
         }
     }

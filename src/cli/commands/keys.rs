@@ -89,22 +89,6 @@ pub(super) const COMMANDS: &[Spec] = &[
         help: RESOLVE_HELP,
     },
     Spec {
-        name: "import",
-        usage: "FILE|-",
-        summary: "write every key of a file (JSON Lines or tab-separated)",
-        options: &[KEYSPACE, STRICT, R, W, TTL, value("format")],
-        parse: import,
-        help: IMPORT_HELP,
-    },
-    Spec {
-        name: "export",
-        usage: "FILE|-",
-        summary: "write every key of the keyspace to a file",
-        options: &[KEYSPACE, STRICT, R, value("format")],
-        parse: export,
-        help: EXPORT_HELP,
-    },
-    Spec {
         name: "trace get",
         usage: "KEY",
         summary: "read a key and show what each node did",
@@ -198,16 +182,6 @@ fn del(given: &Arguments<'_>) -> Result<Command, Failure> {
 fn short_put(given: &Arguments<'_>) -> Result<Command, Failure> {
     let value = given.text("val").ok_or_else(|| Failure::usage("--put KEY goes with --val VALUE"))?;
     given.only_key().map(|key| Command::ShortPut { key, value })
-}
-
-fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let [file] = given.exactly()?;
-    Ok(Command::Import { file, format: given.value("format", "jsonl or tsv")? })
-}
-
-fn export(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let [file] = given.exactly()?;
-    Ok(Command::Export { file, format: given.value("format", "jsonl or tsv")? })
 }
 
 fn resolve(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -391,52 +365,6 @@ versions (how many there were), key, and what put gives of the answer.
 
   gtstore -k carts resolve ann --keep 2
   gtstore -k carts resolve ann --value 'apples, pears'
-";
-
-const IMPORT_HELP: &str = "\
-gtstore import FILE|-  [--format jsonl|tsv]
-
-Writes every key of a file, many at a time. The format is told by the name (.jsonl .json
-.ndjson; .tsv .tab .txt), else by the first line.
-
-  jsonl   one object per line: {\"key\":\"k\",\"value\":\"v\"}; bytes that are not UTF-8 as
-          \"key_base64\" and \"value_base64\"; \"expires_ms\", where a value is to be visible for a
-          while: until when, in milliseconds since 1970
-  tsv     key, tab, value. In both, \\\\ \\t \\n \\r and \\xNN stand for backslash, tab, newline,
-          carriage return and any byte; any other backslash stands for itself
-
-In an 'lww' keyspace a line replaces what is there, and of two lines with one key the later one
-wins. In a 'siblings' keyspace lines with one key are its concurrent values, as export writes
-them. There each key is read first, and a value it has is not written again: it ends with the
-values of the file beside those it had, and the same import once more changes nothing. To go
-back to just what is in the file, import into a keyspace of its own. The last line printed
-counts values: lines that were written, that failed, that were there already, and that had
-expired, which are not written; with -o json it is an object (imported, failed, already_there,
-expired, seconds), with -o plain four numbers. --ttl is for the lines that do not say
-themselves how long they are to be visible. A line that fails because nodes are away or
-overloaded is tried again for ten seconds. Lines that failed are told on standard error, and
-the exit code is that of the first failure. At a line of more than 8 MiB, which no key and
-value need, the import stops. So it does when no server has answered for 512 keys in a row, and
-says from which line to go on. Over a link of less than 20 Mbit/s give large values more time,
-as with --timeout-ms 10000.
-
-  dpkg-query -W -f='${Package}\\t${Version}\\n' | gtstore import -
-";
-
-const EXPORT_HELP: &str = "\
-gtstore export FILE|-  [--format jsonl|tsv]
-
-Writes every key of the keyspace, in sector order, each read by quorum. The formats are those
-of import, jsonl if the name says nothing. Keys written meanwhile may be in it or not.
-Concurrent values are written as several lines. How long a value is to be visible goes along in
-jsonl; tsv cannot carry it, and it is said how many values have lost it so. The count goes to
-standard error: keys, and values where there are more of them.
-It is written to FILE.partial, which replaces FILE when it is whole and on disk. If keys may
-be missing because their owners are down, or cannot be read within ten seconds, it says so
-and the exit code is 4: FILE.partial is kept, and an earlier FILE is left as it was. It stops
-when too few owners answer for 512 keys in a row. With -r 1 a single copy of each key is enough,
-perhaps an old one.
-Over a link of less than 20 Mbit/s give large values more time, as with --timeout-ms 10000.
 ";
 
 const TRACE_HELP: &str = "\

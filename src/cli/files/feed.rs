@@ -1,179 +1,129 @@
-//! Reads a file or pipe on a separate thread, so that an import can process replies while it waits for input.
+//! Reads a file on a separate thread, so that an import can process replies while it waits for input.
 //!
-//! The thread wakes the import after each read. It reads the next buffer only when the last is used up, so at
-//! most one buffer is taken from the pipe without being imported.
+//! The thread queues what it finds, and waits while the queue is full. The import takes the whole queue at a time.
 
-use crate::limits::IMPORT_LINE_BYTES_MAX;
-use std::io::{self, ErrorKind, Read};
-use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
+use super::read::{Listener, Origin, read};
+use super::record::{Parsed, Place};
+use crate::cli::options::Choices;
+use crate::limits::IMPORT_QUEUE_BYTES;
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-/// Bytes read at once.
-const BUFFER_BYTES: usize = 64 << 10;
-
-/// A non-blocking source of lines.
-pub(crate) struct Feed {
-    /// Buffers for the thread to fill, one at a time.
-    empty: SyncSender<Vec<u8>>,
-    /// Filled buffers; an empty one marks the end of the input.
-    filled: Receiver<io::Result<Vec<u8>>>,
-    state: State,
-    buffer: Vec<u8>,
-    /// Bytes of `buffer` already consumed.
-    taken: usize,
-    /// The incomplete current line.
-    line: Vec<u8>,
+/// What is found in a file, in this order.
+pub(super) enum Event {
+    /// What the file is taken for.
+    Recognised(String),
+    Found(Place, Parsed),
+    /// The notes about the file, or why the rest of it cannot be read.
+    Ended(io::Result<Vec<String>>),
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
-    /// The thread is idle.
-    Idle,
-    /// The thread is filling a buffer.
-    Reading,
-    Ended,
+/// A non-blocking source of events. Dropping it ends the thread at its next record.
+pub(super) struct Feed {
+    shared: Arc<Shared>,
+    taken: VecDeque<Event>,
 }
 
-/// The result of asking for the next line.
-#[derive(PartialEq, Eq, Debug)]
-pub(crate) enum Next {
-    /// A complete line, without its line feed.
-    Line(Vec<u8>),
-    /// The line is incomplete. The waker fires when more input arrives.
-    NotYet,
-    /// The line exceeds [`IMPORT_LINE_BYTES_MAX`].
-    TooLong,
-    /// End of input.
-    End,
+#[derive(Default)]
+struct Shared {
+    queue: Mutex<Queue>,
+    emptied: Condvar,
+}
+
+#[derive(Default)]
+struct Queue {
+    events: VecDeque<Event>,
+    bytes: usize,
+    /// The import found the queue empty, and must be woken.
+    is_awaited: bool,
+    is_closed: bool,
+}
+
+/// The thread's end of the queue.
+struct Sender<F> {
+    shared: Arc<Shared>,
+    wake: F,
 }
 
 impl Feed {
-    /// Reads `input`, and calls `wake` whenever there is more of it.
-    pub(crate) fn start(
-        mut input: impl Read + Send + 'static,
+    /// Starts to read. `wake` is called when there is an event after [`next_event`](Self::next_event) had none.
+    pub(super) fn start(
+        origin: Origin,
+        name: String,
+        choices: Choices,
         wake: impl Fn() + Send + 'static,
     ) -> io::Result<Self> {
-        let (empty, to_fill) = sync_channel(1);
-        let (tell, filled) = sync_channel(1);
-        std::thread::Builder::new().name("input".to_owned()).spawn(move || {
-            for buffer in to_fill {
-                // The receiver is gone if the command has ended.
-                let _ = tell.send(fill(&mut input, buffer));
-                wake();
-            }
+        let shared = Arc::new(Shared::default());
+        let mut sender = Sender { shared: Arc::clone(&shared), wake };
+        std::thread::Builder::new().name("records".to_owned()).spawn(move || {
+            let ended = read(origin, &name, &choices, &mut sender);
+            // This fails only if the command has ended.
+            let _ = sender.send(Event::Ended(ended), 0);
         })?;
-        let (state, buffer, line) = (State::Idle, Vec::new(), Vec::new());
-        Ok(Self { empty, filled, state, buffer, taken: 0, line })
+        Ok(Self { shared, taken: VecDeque::new() })
     }
 
-    /// The next line, if it is complete. Never blocks.
-    ///
-    /// # Errors
-    /// The input cannot be read.
-    pub(crate) fn next(&mut self) -> io::Result<Next> {
-        loop {
-            let rest = self.buffer.get(self.taken..).unwrap_or_default();
-            let end = rest.iter().position(|&byte| byte == b'\n');
-            let part = &rest[..end.unwrap_or(rest.len())];
-            self.line.extend_from_slice(part);
-            self.taken += part.len() + usize::from(end.is_some());
-            if self.line.len() > IMPORT_LINE_BYTES_MAX {
-                return Ok(Next::TooLong);
-            }
-            if end.is_some() {
-                return Ok(Next::Line(std::mem::take(&mut self.line)));
-            }
-            if !self.read_on()? {
-                return Ok(match self.state {
-                    State::Idle | State::Reading => Next::NotYet,
-                    State::Ended if self.line.is_empty() => Next::End,
-                    State::Ended => Next::Line(std::mem::take(&mut self.line)),
-                });
+    /// The next event, if there is one yet.
+    pub(super) fn next_event(&mut self) -> Option<Event> {
+        if self.taken.is_empty() {
+            let mut queue = self.shared.lock();
+            std::mem::swap(&mut queue.events, &mut self.taken);
+            queue.is_awaited = self.taken.is_empty();
+            if std::mem::take(&mut queue.bytes) >= IMPORT_QUEUE_BYTES {
+                self.shared.emptied.notify_one();
             }
         }
-    }
-
-    /// Has the thread refill the exhausted buffer. Returns whether new bytes are available.
-    fn read_on(&mut self) -> io::Result<bool> {
-        let gone = || io::Error::other("the thread that reads it has ended");
-        if self.state == State::Idle {
-            self.empty.send(std::mem::take(&mut self.buffer)).map_err(|_| gone())?;
-            (self.state, self.taken) = (State::Reading, 0);
-        }
-        if self.state == State::Reading {
-            self.buffer = match self.filled.try_recv() {
-                Ok(read) => read?,
-                Err(TryRecvError::Empty) => return Ok(false),
-                Err(TryRecvError::Disconnected) => return Err(gone()),
-            };
-            self.state = if self.buffer.is_empty() { State::Ended } else { State::Idle };
-        }
-        Ok(self.state != State::Ended)
+        self.taken.pop_front()
     }
 }
 
-/// One blocking read, retried if a signal interrupts it.
-fn fill(input: &mut impl Read, mut buffer: Vec<u8>) -> io::Result<Vec<u8>> {
-    buffer.resize(BUFFER_BYTES, 0);
-    loop {
-        match input.read(&mut buffer) {
-            Ok(bytes) => {
-                buffer.truncate(bytes);
-                return Ok(buffer);
-            }
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
+impl Drop for Feed {
+    fn drop(&mut self) {
+        self.shared.lock().is_closed = true;
+        self.shared.emptied.notify_one();
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::io::Write;
-    use std::sync::mpsc::channel;
-
-    /// A feed, and a channel that receives its wake-ups.
-    fn feed(input: impl Read + Send + 'static) -> (Feed, Receiver<()>) {
-        let (tell, woken) = channel();
-        (Feed::start(input, move || tell.send(()).unwrap_or_default()).unwrap(), woken)
+impl Shared {
+    fn lock(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
 
-    fn next((feed, woken): &mut (Feed, Receiver<()>)) -> Next {
-        loop {
-            match feed.next().unwrap() {
-                Next::NotYet => woken.recv().unwrap(),
-                next => return next,
-            }
+impl Queue {
+    fn check_open(&self) -> io::Result<()> {
+        if self.is_closed { Err(ErrorKind::BrokenPipe.into()) } else { Ok(()) }
+    }
+}
+
+impl<F: Fn()> Sender<F> {
+    fn send(&self, event: Event, bytes: usize) -> io::Result<()> {
+        let is_full = |queue: &mut Queue| queue.bytes >= IMPORT_QUEUE_BYTES && !queue.is_closed;
+        let waited = self.shared.emptied.wait_while(self.shared.lock(), is_full);
+        let mut queue = waited.unwrap_or_else(PoisonError::into_inner);
+        queue.check_open()?;
+        queue.events.push_back(event);
+        queue.bytes += bytes + size_of::<Event>();
+        if std::mem::take(&mut queue.is_awaited) {
+            drop(queue);
+            (self.wake)();
         }
+        Ok(())
+    }
+}
+
+impl<F: Fn()> Listener for Sender<F> {
+    fn recognised(&mut self, description: String) -> io::Result<()> {
+        self.send(Event::Recognised(description), 0)
     }
 
-    #[test]
-    fn lines_are_whole_however_they_come() {
-        let long = "l".repeat(3 * BUFFER_BYTES);
-        let mut feed = feed(io::Cursor::new(format!("one\n\n{long}\nlast")));
-        for line in ["one", "", &long, "last"] {
-            assert_eq!(next(&mut feed), Next::Line(line.into()));
-        }
-        assert_eq!((next(&mut feed), next(&mut feed)), (Next::End, Next::End));
+    fn checking(&mut self) -> io::Result<()> {
+        self.shared.lock().check_open()
     }
 
-    #[test]
-    fn a_line_that_is_not_there_yet_is_not_waited_for() {
-        let (reader, mut writer) = io::pipe().unwrap();
-        let mut feed = feed(reader);
-        writer.write_all(b"one\ntw").unwrap();
-        assert_eq!(next(&mut feed), Next::Line(b"one".to_vec()));
-        assert_eq!(feed.0.next().unwrap(), Next::NotYet);
-        writer.write_all(b"o\n").unwrap();
-        assert_eq!(next(&mut feed), Next::Line(b"two".to_vec()));
-        drop(writer);
-        assert_eq!(next(&mut feed), Next::End);
-    }
-
-    #[test]
-    fn a_line_without_an_end_is_not_read_to_its_end() {
-        assert_eq!(next(&mut feed(io::repeat(b'a'))), Next::TooLong);
-        let most = vec![b'a'; IMPORT_LINE_BYTES_MAX];
-        assert_eq!(next(&mut feed(io::Cursor::new(most.clone()))), Next::Line(most));
+    fn found(&mut self, place: Place, parsed: Parsed) -> io::Result<()> {
+        let bytes = parsed.as_ref().map_or_else(String::len, |record| record.key.len() + record.value.len());
+        self.send(Event::Found(place, parsed), bytes)
     }
 }

@@ -1,10 +1,24 @@
 //! Files of keys and values: `import` and `export`.
+//!
+//! ```text
+//! import:  source -> compression -> encoding -> formats/* -> feed -> load -> cluster
+//!          `------------- read/, on threads of its own --------'
+//! export:  cluster -> writer -> compression -> target
+//! ```
+//!
+//! `read/detect.rs` chooses the format from the first bytes. A new format needs a file in `formats`, and a variant of
+//! `Plan` there.
 
+mod compression;
 pub(super) mod export;
 mod feed;
+mod formats;
 pub(super) mod import;
-mod lines;
+mod load;
+mod read;
+mod record;
 pub(super) mod target;
+mod writer;
 
 /// How many failures an import or export prints individually; the rest are only counted.
-const FAILURES_TOLD: usize = 20;
+const FAILURES_TOLD: u64 = 20;

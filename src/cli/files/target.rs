@@ -1,11 +1,13 @@
 //! The destination of an export. A file is written as `FILE.partial` and renamed when complete, so an existing
-//! file is either untouched or fully replaced.
+//! file is either untouched or fully replaced. A file that cannot be renamed over, such as one mounted into a
+//! container, is overwritten with the complete export instead.
 
 use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::shell::random;
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, BufWriter, Write};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 const STDOUT: &str = "standard output";
@@ -52,7 +54,15 @@ impl<'a> Target<'a> {
         let mut partial = OsString::from(&path);
         partial.push(".partial");
         let partial = PathBuf::from(partial);
-        let file = alone(&partial)?;
+        let file = match alone(&partial) {
+            Ok(file) => file,
+            // The temporary folder is shared, so the file keeps its private mode.
+            Err(error) if there.is_some() && is_read_only(&error) => {
+                let (file, partial) = temporary()?;
+                return Ok(Target::Beside { file: BufWriter::new(file), partial, path });
+            }
+            Err(error) => return Err(error),
+        };
         if let Some(there) = there {
             // The new file must not be more widely readable than the old one.
             file.set_permissions(there.permissions())?;
@@ -67,15 +77,31 @@ impl<'a> Target<'a> {
         }
     }
 
+    /// Whether it is a plain file, which is written whole or not at all.
+    pub(crate) fn is_file(&self) -> bool {
+        matches!(self, Target::Beside { .. })
+    }
+
     /// Completes the export. A file is synced, then renamed.
     pub(crate) fn finish(mut self) -> CommandResult {
         let done = match &mut self {
             Target::Straight { out, .. } => out.flush(),
             Target::Beside { file, partial, path } => {
-                file.flush().and_then(|()| file.get_ref().sync_all()).and_then(|()| replace(partial, path))
+                match file.flush().and_then(|()| file.get_ref().sync_all()) {
+                    Ok(()) => return replace(partial, path),
+                    Err(error) => Err(error),
+                }
             }
         };
         done.map_err(|error| self.discard(error))
+    }
+
+    /// Removes what was written of a file. Returns a clause that says so.
+    pub(crate) fn abandon(self) -> String {
+        let Target::Beside { partial, path, .. } = self else { return String::new() };
+        // The reason for giving up matters more than a failure to clean up.
+        let _ = fs::remove_file(&partial);
+        format!("; {} was removed{}", partial.display(), old(&path))
     }
 
     /// Abandons the export after a write error.
@@ -86,11 +112,9 @@ impl<'a> Target<'a> {
             // Its errors name it.
             Target::Straight { name, .. } if name == STDOUT => error.into(),
             Target::Straight { name, .. } => cannot_write(Path::new(&name), &error),
-            Target::Beside { partial, path, .. } => {
-                // The write error matters more than a failure to clean up.
-                let _ = fs::remove_file(&partial);
-                let Failure { exit, text, .. } = cannot_write(&partial, &error);
-                Failure::new(exit, format!("{text}; it was removed{}", old(&path)))
+            Target::Beside { ref path, .. } => {
+                let Failure { exit, text, .. } = cannot_write(path, &error);
+                Failure::new(exit, text + &self.abandon())
             }
         }
     }
@@ -156,10 +180,41 @@ fn alone(partial: &Path) -> io::Result<File> {
     }
 }
 
-fn replace(partial: &Path, path: &Path) -> io::Result<()> {
-    fs::rename(partial, path)?;
-    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
+/// Whether an error says that no file can be made in a folder.
+fn is_read_only(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem)
+}
+
+/// A new file in the temporary folder, which only this user can open.
+fn temporary() -> io::Result<(File, PathBuf)> {
+    let path = std::env::temp_dir().join(format!("gtstore-{:032x}.partial", random::id()?));
+    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(|error| {
+        let text = format!("its folder takes no new file, nor does {}: {error}; set TMPDIR", path.display());
+        io::Error::new(error.kind(), text)
+    })?;
+    Ok((file, path))
+}
+
+/// Puts the complete file in its place. If that fails, the complete file is kept.
+fn replace(partial: &Path, path: &Path) -> CommandResult {
+    if fs::rename(partial, path).is_ok() {
+        let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        let synced =
+            File::open(directory.unwrap_or(Path::new("."))).and_then(|directory| directory.sync_all());
+        return synced.map_err(|error| cannot_write(path, &error));
+    }
+    overwrite(partial, path).map_err(|error| {
+        let Failure { exit, text, .. } = cannot_write(path, &error);
+        Failure::new(exit, format!("{text}; it may be incomplete, and the whole is in {}", partial.display()))
+    })
+}
+
+fn overwrite(partial: &Path, path: &Path) -> io::Result<()> {
+    let (mut source, mut target) =
+        (File::open(partial)?, OpenOptions::new().write(true).truncate(true).open(path)?);
+    io::copy(&mut source, &mut target)?;
+    target.sync_all()?;
+    fs::remove_file(partial)
 }
 
 fn old(path: &Path) -> String {
@@ -206,12 +261,25 @@ mod tests {
         assert_eq!((fs::read(&path).unwrap(), fs::read(&partial).unwrap()), (b"old".into(), b"new".into()));
 
         let failure = begun(&path).discard(io::Error::other("the disk is full"));
-        assert!(failure.text.contains("the disk is full; it was removed"), "{failure}");
+        assert!(failure.text.contains(".partial was removed"), "{failure}");
         assert_eq!((fs::read(&path).unwrap(), partial.exists()), (b"old".into(), false));
 
         begun(&path).finish().unwrap();
         assert_eq!((fs::read(&path).unwrap(), partial.exists()), (b"new".into(), false));
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+
+    #[test]
+    fn a_file_that_cannot_be_renamed_over_is_overwritten() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("all");
+        fs::write(&path, b"old and long").unwrap();
+        let (mut file, partial) = temporary().unwrap();
+        file.write_all(b"new").unwrap();
+        let failure = replace(&partial, &dir.path().join("no/folder")).unwrap_err();
+        assert!(failure.text.contains("the whole is in") && partial.exists(), "{failure}");
+        overwrite(&partial, &path).unwrap();
+        assert_eq!((fs::read(&path).unwrap(), partial.exists()), (b"new".into(), false));
     }
 
     #[test]

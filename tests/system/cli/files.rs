@@ -123,13 +123,79 @@ fn an_import_stops_at_a_line_without_an_end() {
     let dev = Dev::start(1, 1, None);
     let output = dev.run(&["import", "/dev/zero"]);
     assert_eq!(code(&output), 2);
-    assert!(text(&output.stderr).contains("line 1 of /dev/zero is longer than"), "{}", text(&output.stderr));
+    assert!(text(&output.stderr).contains("it is binary data"), "{}", text(&output.stderr));
     let long = [b"first\t1\n", &vec![b'x'; (8 << 20) + 1][..], b"\nlast\t1\n"].concat();
     let output = run(dev.manager(), &["import", "-"], &long);
     assert_eq!((code(&output), text(&output.stdout).starts_with("imported 1 values, 0 failed")), (2, true));
-    assert!(text(&output.stderr).contains("line 2 of standard input"), "{}", text(&output.stderr));
+    assert!(text(&output.stderr).contains("line 2: a record is longer than"), "{}", text(&output.stderr));
     assert_eq!(dev.ok(&["get", "first"]), "1\n");
     assert_eq!(code(&dev.run(&["get", "last"])), 3);
+}
+
+#[test]
+fn what_is_exported_under_a_name_is_what_the_name_says_and_comes_back() {
+    let (dev, dir) = (Dev::start(1, 1, None), TempDir::new().unwrap());
+    let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
+    dev.ok(&["put", "user:1", "Zoë, \"Z\"\n"]);
+    dev.ok(&["put", "other", "1"]);
+    for (at, (name, start)) in [
+        ("a.csv", "key,value,expires_ms\nuser:1,\"Zoë, \"\"Z\"\"\n\",\n".as_bytes()),
+        ("a.TSV.gz", b"\x1f\x8b"),
+        ("a.jsonl.zst", b"\x28\xb5\x2f\xfd"),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let told = dev.ok(&["export", &path(name), "--prefix", "user:", "-o", "json"]);
+        assert!(told.starts_with(r#"{"exported":1,"values":1,"failed":0,"whole":true"#), "{told}");
+        assert!(std::fs::read(path(name)).unwrap().starts_with(start), "{name}");
+        let keyspace = format!("copy{at}");
+        dev.ok(&["keyspace", "create", &keyspace]);
+        dev.ok(&["-k", &keyspace, "import", &path(name)]);
+        assert_eq!(dev.ok(&["-k", &keyspace, "export", "-"]), dev.ok(&["export", "-", "--prefix", "user:"]));
+    }
+    for name in ["a.xlsx", "a.jsonl.xz", "a.yaml"] {
+        assert_eq!(code(&dev.run(&["export", &path(name)])), 2, "{name}");
+    }
+    assert_eq!(code(&run(dev.manager(), &["import", "-"], b"bytes\t\\xff\n")), 0);
+    let before = std::fs::read(path("a.csv")).unwrap();
+    let output = dev.run(&["export", &path("a.csv")]);
+    assert!(code(&output) == 1 && text(&output.stderr).contains("not UTF-8"), "{output:?}");
+    assert_eq!(std::fs::read(path("a.csv")).unwrap(), before);
+    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 3, "nothing else is left");
+}
+
+#[test]
+fn a_dry_run_and_a_refused_file_store_nothing() {
+    let (dev, dir) = (Dev::start(1, 1, None), TempDir::new().unwrap());
+    let output = run(dev.manager(), &["import", "-", "--dry-run"], b"key;value\r\na;1\r\n");
+    assert_eq!(
+        text(&output.stdout),
+        "  \"a\" = \"1\"\nwould import 1 values, 0 failed; nothing was stored\n"
+    );
+    assert!(text(&output.stderr).contains("is taken for semicolon-separated text, a header"), "{output:?}");
+
+    let [good, bad] = ["good.env", "bad.json"].map(|name| dir.path().join(name).to_str().unwrap().to_owned());
+    std::fs::write(&good, "A=1\nA=2\n").unwrap();
+    std::fs::write(&bad, "[{\"key\":\"b\",\"value\":1},").unwrap();
+    assert_eq!(code(&dev.run(&["import", &good, "missing.tsv"])), 1);
+    assert_eq!(dev.ok(&["export", "-"]), "");
+    let output = dev.run(&["import", &good, &bad, "--quiet"]);
+    assert_eq!(code(&output), 2);
+    assert!(text(&output.stderr).starts_with("gtstore: nothing of "), "{output:?}");
+    assert_eq!(dev.ok(&["export", "-", "--format", "tsv"]), "A\t2\n");
+}
+
+#[test]
+fn an_interrupted_import_says_how_far_it_came() {
+    let dev = Dev::start(1, 1, None);
+    let mut child = import_under_way(&dev);
+    let mut input = child.stdin.take().unwrap();
+    input.write_all(b"a\t1\n").unwrap();
+    wait_until("the line is stored", || (code(&dev.run(&["get", "a"])) == 0).then_some(()));
+    kill("INT", u64::from(child.id()));
+    let output = child.wait_with_output().unwrap();
+    assert!(text(&output.stderr).contains("interrupted after "), "{output:?}");
 }
 
 #[test]

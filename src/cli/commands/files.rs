@@ -1,0 +1,158 @@
+//! `import` and `export`: table entries, argument parsers and help texts.
+
+use super::{KEYSPACE, Opt, R, STRICT, Spec, TTL, W, flag, value};
+use crate::cli::arguments::Arguments;
+use crate::cli::exit::Failure;
+use crate::cli::options::{Choices, Command, Export, FileFormat, Import};
+
+const FORMAT: Opt = value("format");
+const QUIET: Opt = flag("quiet").or("q");
+
+pub(super) const COMMANDS: &[Spec] = &[
+    Spec {
+        name: "import",
+        usage: "FILE|-...",
+        summary: "write the keys of JSON, CSV, dumps or settings",
+        options: &[
+            KEYSPACE,
+            STRICT,
+            R,
+            W,
+            TTL,
+            FORMAT,
+            QUIET,
+            flag("dry-run"),
+            value("key"),
+            value("value"),
+            value("encoding"),
+            value("separator"),
+            flag("header"),
+            flag("no-header"),
+        ],
+        parse: import,
+        help: IMPORT_HELP,
+    },
+    Spec {
+        name: "export",
+        usage: "FILE|-",
+        summary: "write every key of the keyspace to a file",
+        options: &[KEYSPACE, STRICT, R, FORMAT, QUIET, value("prefix")],
+        parse: export,
+        help: EXPORT_HELP,
+    },
+];
+
+fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let files = given.some()?.to_vec();
+    given.at_most_one(&["header", "no-header"])?;
+    let formats = "jsonl, json, json-object, tsv, tsv-raw, csv, redis, env, ini, properties, toml or yaml";
+    let choices = Choices {
+        format: given.value("format", formats)?,
+        charset: given
+            .value("encoding", "a name such as utf-8, utf-16le, windows-1252 or shift_jis, or bytes")?,
+        key: given.text("key"),
+        value: given.text("value"),
+        has_header: (given.has("header") || given.has("no-header")).then(|| given.has("header")),
+        separator: given.text("separator").map(|text| separator(&text)).transpose()?,
+    };
+    if choices.separator.is_some() && matches!(choices.format, Some(FileFormat::Tabs | FileFormat::RawTabs)) {
+        return Err(Failure::usage_of("import", "--separator goes with --format csv, or with no --format"));
+    }
+    Ok(Command::Import(Import {
+        files,
+        choices,
+        is_dry_run: given.has("dry-run"),
+        is_quiet: given.has("quiet"),
+    }))
+}
+
+fn separator(text: &str) -> Result<u8, Failure> {
+    match text.as_bytes() {
+        b"tab" | b"\\t" => Ok(b'\t'),
+        [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),
+        _ => Err(Failure::usage(format!("--separator takes one ASCII character, or tab, not '{text}'"))),
+    }
+}
+
+fn export(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [file] = given.exactly()?;
+    let format = given.value("format", "jsonl, json-array, tsv or csv")?;
+    let prefix = given.text("prefix").unwrap_or_default();
+    Ok(Command::Export(Export { file, format, prefix, is_quiet: given.has("quiet") }))
+}
+
+const IMPORT_HELP: &str = "\
+gtstore import FILE|-... [--dry-run] [--key NAME] [--value NAME]
+
+Writes the keys of files, many at a time. The content decides what a file is taken for, and a
+line on standard error says it. A file may be compressed with gzip or zstd, and in UTF-8,
+UTF-16 or Windows-1252. The formats, by their names for --format:
+
+  jsonl         an object per line: {\"key\":\"k\",\"value\":\"v\"}. Other bytes than UTF-8 are in
+                \"key_base64\" and \"value_base64\", a lifetime in \"expires_ms\" (since 1970),
+                \"ttl_ms\" or \"ttl\" (seconds). Numbers, lists and objects are stored as JSON text
+  json          such objects in any layout, also from redis-dump, Consul and etcd
+  json-object   one object, whose names are the keys
+  tsv           key, tab, value, as export writes them: \\\\ \\t \\n \\r and \\xNN stand for
+                backslash, tab, newline, carriage return and any byte
+  tsv-raw       tab-separated, and a backslash is a backslash
+  csv           commas, semicolons, tabs or bars, with quotes, a header and a title
+  redis         SET commands, as for redis-cli --pipe, or the strings of a dump.rdb
+  env           NAME=value, as in a .env file
+  properties    settings of Java
+  ini           settings in sections, which give keys such as database.port
+  toml, yaml    settings, likewise; lists are stored as JSON text
+
+Options:
+  --dry-run         show the first keys and count the rest; needs no cluster
+  --format jsonl|json|json-object|tsv|tsv-raw|csv|redis|env|ini|toml|yaml
+                    what the files are
+  --key NAME        the field or column of the keys; a column also by its number
+  --value NAME      the field or column of the values
+  --header          the first row of a table names the columns
+  --no-header       the first row of a table is data
+  --separator C     the character between the cells of a table
+  --encoding NAME   such as windows-1251 or shift_jis; 'bytes' converts nothing
+  --ttl SPAN        the lifetime of records that have none
+  -q, --quiet       no progress, and no line about the format
+
+A file that is not understood is refused with exit code 2, and nothing of it is stored. Only a
+pipe can be refused after its start was stored. A single bad record is told on standard error,
+the others are stored, and the exit code is that of the first failure. A write that fails
+because nodes are away or overloaded is tried again for ten seconds. The import stops when no
+server answers any more, and says where to go on.
+
+In an 'lww' keyspace a record replaces what is there, and of two with one key the later one
+wins. In a 'siblings' keyspace records with one key are its concurrent values, and a value that
+the key has is not written again. The last line counts the values that were written, failed,
+were there already, and had expired. -o json: imported, failed, already_there, expired,
+seconds. -o plain: those four numbers. Over a link of less than 20 Mbit/s give large values
+more time, as with --timeout-ms 10000.
+
+  gtstore import people.csv --key id --value name --dry-run
+  consul kv export | gtstore import -
+  dpkg-query -W -f='${Package}\\t${Version}\\n' | gtstore import -
+";
+
+const EXPORT_HELP: &str = "\
+gtstore export FILE|- [--prefix PREFIX] [--format jsonl|json-array|tsv|csv]
+
+Writes every key of the keyspace, or those that begin with a prefix, each read by quorum. The
+name tells the format: .csv, .tsv (also .tab and .txt), and otherwise JSON Lines. With .gz or
+.zst after that, the file is compressed. Keys written meanwhile may be in it or not. Concurrent
+values are written as several records. tsv cannot carry lifetimes, and says how many are lost;
+csv cannot carry bytes that are not UTF-8, and fails at them.
+
+It is written to FILE.partial, which replaces FILE when it is whole and on disk. If keys may
+be missing because their owners are down, or cannot be read within ten seconds, it says so
+and the exit code is 4: FILE.partial is kept, and an earlier FILE is left as it was. It stops
+when too few owners answer for 512 keys in a row. With -r 1 a single copy of each key is enough,
+perhaps an old one. Over a link of less than 20 Mbit/s give large values more time, as with
+--timeout-ms 10000.
+
+The count goes to standard error; -q or --quiet leaves it out, and the progress. With a file,
+-o json prints exported, values, failed, whole and seconds.
+
+  gtstore export all.jsonl.zst
+  gtstore export users.csv --prefix user:
+";

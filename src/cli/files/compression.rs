@@ -1,0 +1,173 @@
+//! gzip and zstd, both ways. Import goes by a file's first bytes, export by its name.
+
+use super::record::refusal;
+use crate::limits::IMPORT_ZSTD_WINDOW_BYTES_MAX;
+use flate2::read::MultiGzDecoder;
+use flate2::write::GzEncoder;
+use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
+use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
+use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
+
+/// Bytes that go into one frame of zstd. The encoder takes a frame's input all at once.
+const FRAME_BYTES: usize = 1 << 20;
+/// The last is a skippable frame, with which `pzstd` begins.
+const MAGIC: [(&[u8], Compression); 3] = [
+    (b"\x1f\x8b", Compression::Gzip),
+    (b"\x28\xb5\x2f\xfd", Compression::Zstd),
+    (b"\x50\x2a\x4d\x18", Compression::Zstd),
+];
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Compression {
+    Gzip,
+    Zstd,
+}
+
+impl Compression {
+    /// Splits `all.csv.gz` into `all.csv` and gzip.
+    pub(super) fn of_name(name: &str) -> (&str, Option<Self>) {
+        let Some((stem, extension)) = name.rsplit_once('.') else { return (name, None) };
+        match extension.to_ascii_lowercase().as_str() {
+            "gz" | "gzip" => (stem, Some(Compression::Gzip)),
+            "zst" | "zstd" => (stem, Some(Compression::Zstd)),
+            _ => (name, None),
+        }
+    }
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Compression::Gzip => "gzip",
+            Compression::Zstd => "zstd",
+        }
+    }
+
+    /// Says that a decoder's error is the fault of the data, unless the system reported it.
+    pub(super) fn blame(self, error: io::Error) -> io::Error {
+        if error.raw_os_error().is_some() {
+            return error;
+        }
+        refusal(format!("the {} data is damaged, cut short or not supported: {error}", self.name()))
+    }
+}
+
+/// Waits for the first bytes of `input`, and decompresses it if they say so.
+pub(super) fn unpack(
+    mut input: impl Read + Send + 'static,
+) -> io::Result<(Box<dyn Read + Send>, Option<Compression>)> {
+    let mut start = Vec::new();
+    while MAGIC.iter().any(|(magic, _)| magic.len() > start.len() && magic.starts_with(&start)) {
+        // A terminal tells its end only once, so it must not be read again.
+        if input.by_ref().take(1).read_to_end(&mut start)? == 0 {
+            return Ok((Box::new(io::Cursor::new(start)), None));
+        }
+    }
+    let compression = MAGIC.iter().find(|(magic, _)| start == *magic).map(|(_, compression)| *compression);
+    let input = io::Cursor::new(start).chain(input);
+    let unpacked: Box<dyn Read + Send> = match compression {
+        None => Box::new(input),
+        Some(Compression::Gzip) => Box::new(MultiGzDecoder::new(input)),
+        Some(Compression::Zstd) => Box::new(Frames::new(input)),
+    };
+    Ok((unpacked, compression))
+}
+
+/// Decodes all frames of a zstd stream, and verifies their checksums. `StreamingDecoder` does neither.
+struct Frames<R> {
+    input: BufReader<R>,
+    decoder: FrameDecoder,
+    is_in_frame: bool,
+}
+
+impl<R: Read> Frames<R> {
+    fn new(input: R) -> Self {
+        let mut decoder = FrameDecoder::new();
+        decoder.set_max_window_size(IMPORT_ZSTD_WINDOW_BYTES_MAX);
+        Self { input: BufReader::new(input), decoder, is_in_frame: false }
+    }
+
+    fn begin_frame(&mut self) -> io::Result<()> {
+        match self.decoder.reset(&mut self.input) {
+            Ok(()) => self.is_in_frame = true,
+            Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {
+                length, ..
+            })) => {
+                if io::copy(&mut self.input.by_ref().take(length.into()), &mut io::sink())? < length.into() {
+                    return Err(ErrorKind::UnexpectedEof.into());
+                }
+            }
+            Err(error) => return Err(io::Error::other(error)),
+        }
+        Ok(())
+    }
+}
+
+impl<R: Read> Read for Frames<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            if !self.is_in_frame {
+                if self.input.fill_buf()?.is_empty() {
+                    return Ok(0);
+                }
+                self.begin_frame()?;
+            } else if self.decoder.can_collect() > 0 {
+                return self.decoder.read(buffer);
+            } else if self.decoder.is_finished() {
+                let stated = self.decoder.get_checksum_from_data();
+                if stated.is_some() && stated != self.decoder.get_calculated_checksum() {
+                    return Err(io::Error::other("wrong checksum"));
+                }
+                self.is_in_frame = false;
+            } else {
+                let one = BlockDecodingStrategy::UptoBlocks(1);
+                self.decoder.decode_blocks(&mut self.input, one).map_err(io::Error::other)?;
+            }
+        }
+    }
+}
+
+/// Compresses what an export writes, or passes it on.
+pub(super) enum Packer<W: Write> {
+    Plain(W),
+    Gzip(Box<GzEncoder<W>>),
+    Zstd { out: W, frame: Vec<u8> },
+}
+
+impl<W: Write> Packer<W> {
+    pub(super) fn new(out: W, compression: Option<Compression>) -> Self {
+        match compression {
+            None => Packer::Plain(out),
+            Some(Compression::Gzip) => {
+                Packer::Gzip(Box::new(GzEncoder::new(out, flate2::Compression::new(3))))
+            }
+            Some(Compression::Zstd) => Packer::Zstd { out, frame: Vec::new() },
+        }
+    }
+
+    pub(super) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        match self {
+            Packer::Plain(out) => out.write_all(bytes),
+            Packer::Gzip(encoder) => encoder.write_all(bytes),
+            Packer::Zstd { out, frame } => {
+                if frame.len() >= FRAME_BYTES {
+                    write_frame(out, frame)?;
+                    frame.clear();
+                }
+                frame.extend_from_slice(bytes);
+                Ok(())
+            }
+        }
+    }
+
+    pub(super) fn finish(self) -> io::Result<()> {
+        match self {
+            Packer::Plain(_) => Ok(()),
+            Packer::Gzip(mut encoder) => encoder.try_finish(),
+            Packer::Zstd { mut out, frame } => write_frame(&mut out, &frame),
+        }
+    }
+}
+
+fn write_frame(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+    out.write_all(&compress_to_vec(bytes, CompressionLevel::Fastest))
+}

@@ -1,0 +1,178 @@
+//! What the formats read from: a buffered input that counts lines and caps their length, and a sample of its start.
+
+use crate::cli::files::record::refusal_at;
+use crate::limits::IMPORT_LINE_BYTES_MAX;
+use std::io::{self, ErrorKind};
+
+/// Windows programs start a file with this mark. Joined files have it at the start of later lines too.
+pub(super) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+/// Lines of a sample that decide on a layout.
+pub(super) const SAMPLE_LINES: usize = 1000;
+
+/// The bytes of a file, piece by piece.
+pub(crate) type Chunks = Box<dyn Iterator<Item = io::Result<Vec<u8>>>>;
+
+/// A file being read.
+pub(crate) struct Input {
+    chunks: Chunks,
+    chunk: Vec<u8>,
+    /// Bytes of `chunk` that are consumed.
+    taken: usize,
+    /// The number of the line that the next byte is on, from 1.
+    pub(super) line: u64,
+    /// Line feed, or carriage return for the files of old Macs.
+    pub(super) line_end: u8,
+}
+
+/// The start of a text.
+pub(crate) struct Sample<'a> {
+    /// Whole lines, unless there is no line end.
+    pub(super) text: &'a [u8],
+    pub(crate) line_end: u8,
+    /// Whether it is all of the file.
+    pub(crate) is_whole: bool,
+    /// Whether a refusal leads to another try with a longer sample.
+    pub(super) may_grow: bool,
+}
+
+impl Input {
+    pub(crate) fn new(chunks: Chunks, line_end: u8) -> Self {
+        Self { chunks: Box::new(chunks.fuse()), chunk: Vec::new(), taken: 0, line: 1, line_end }
+    }
+
+    /// Some of the next bytes; none only at the end.
+    pub(super) fn peek(&mut self) -> io::Result<&[u8]> {
+        while self.taken == self.chunk.len() {
+            match self.chunks.next() {
+                Some(Ok(chunk)) => (self.chunk, self.taken) = (chunk, 0),
+                Some(Err(error)) if error.kind() == ErrorKind::InvalidData => return Err(self.refusal(error)),
+                Some(Err(error)) => return Err(error),
+                None => break,
+            }
+        }
+        Ok(&self.chunk[self.taken..])
+    }
+
+    pub(super) fn peek_byte(&mut self) -> io::Result<Option<u8>> {
+        Ok(self.peek()?.first().copied())
+    }
+
+    /// Consumes bytes that [`peek`](Self::peek) has shown.
+    pub(super) fn advance(&mut self, bytes: usize) {
+        let passed = &self.chunk[self.taken..][..bytes];
+        self.line += passed.iter().filter(|&&byte| byte == self.line_end).count() as u64;
+        self.taken += bytes;
+    }
+
+    pub(super) fn skip_byte_order_mark(&mut self) -> io::Result<()> {
+        if self.peek()?.starts_with(BYTE_ORDER_MARK) {
+            self.advance(BYTE_ORDER_MARK.len());
+        }
+        Ok(())
+    }
+
+    /// Reads a line, without its end, into `text`. Returns its number, or `None` at the end of the input.
+    pub(super) fn read_line(&mut self, text: &mut Vec<u8>) -> io::Result<Option<u64>> {
+        let (line, line_end) = (self.line, self.line_end);
+        if self.peek()?.is_empty() {
+            return Ok(None);
+        }
+        text.clear();
+        let has_end = self.read_until(text, |bytes| bytes.iter().position(|&byte| byte == line_end))?;
+        self.advance(usize::from(has_end));
+        text.pop_if(|byte| *byte == b'\r');
+        if text.starts_with(BYTE_ORDER_MARK) {
+            text.drain(..BYTE_ORDER_MARK.len());
+        }
+        Ok(Some(line))
+    }
+
+    /// Appends to `text` until `end` finds an offset in the bytes that it is shown. False if the input ends first.
+    pub(super) fn read_until(
+        &mut self,
+        text: &mut Vec<u8>,
+        mut end: impl FnMut(&[u8]) -> Option<usize>,
+    ) -> io::Result<bool> {
+        let line = self.line;
+        loop {
+            let bytes = self.peek()?;
+            if bytes.is_empty() {
+                return Ok(false);
+            }
+            let found = end(bytes);
+            let length = found.unwrap_or(bytes.len());
+            check_length(line, text.len() + length)?;
+            text.extend_from_slice(&bytes[..length]);
+            self.advance(length);
+            if found.is_some() {
+                return Ok(true);
+            }
+        }
+    }
+
+    /// Shows exactly `length` bytes to `take`, in pieces. False if the input ends first.
+    pub(super) fn read_exact(&mut self, mut length: u64, mut take: impl FnMut(&[u8])) -> io::Result<bool> {
+        while length > 0 {
+            let bytes = self.peek()?;
+            let piece = bytes.len().min(usize::try_from(length).unwrap_or(usize::MAX));
+            if piece == 0 {
+                return Ok(false);
+            }
+            take(&bytes[..piece]);
+            self.advance(piece);
+            length -= piece as u64;
+        }
+        Ok(true)
+    }
+
+    /// Refuses the file at the current line.
+    pub(super) fn refusal(&self, why: impl std::fmt::Display) -> io::Error {
+        refusal_at(self.line, why)
+    }
+}
+
+/// Refuses a record that is too long. It is not skipped, for its end may never come.
+pub(super) fn check_length(line: u64, bytes: usize) -> io::Result<()> {
+    if bytes <= IMPORT_LINE_BYTES_MAX {
+        return Ok(());
+    }
+    Err(refusal_at(
+        line,
+        format!("a record is longer than {IMPORT_LINE_BYTES_MAX} bytes, which no key and value need"),
+    ))
+}
+
+/// Whether a line has only spaces, or the mark with which DOS ends a text.
+pub(super) fn is_blank(line: &[u8]) -> bool {
+    line.iter().all(|&byte| byte == b' ' || byte == 0x1a)
+}
+
+impl<'a> Sample<'a> {
+    pub(crate) fn new(text: &'a [u8], is_whole: bool, may_grow: bool) -> Self {
+        let count = |wanted: u8| text.iter().filter(|&&byte| byte == wanted).count();
+        let first_end = text.iter().position(|byte| matches!(byte, b'\n' | b'\r')).map(|at| &text[at..]);
+        let is_old_mac =
+            matches!(first_end, Some([b'\r', next, ..]) if *next != b'\n' && count(b'\r') > 2 * count(b'\n'));
+        let line_end = if is_old_mac { b'\r' } else { b'\n' };
+        let whole_lines = text.iter().rposition(|&byte| byte == line_end).filter(|_| !is_whole);
+        let text = whole_lines.map_or(text, |end| &text[..=end]);
+        Self { text: text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text), line_end, is_whole, may_grow }
+    }
+
+    /// All lines that are not blank, without their ends.
+    pub(super) fn all_lines(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        let line_end = self.line_end;
+        let lines = self.text.split(move |&byte| byte == line_end);
+        lines.map(|line| line.strip_suffix(b"\r").unwrap_or(line)).filter(|line| !is_blank(line))
+    }
+
+    /// The first lines that are not blank.
+    pub(crate) fn lines(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        self.all_lines().take(SAMPLE_LINES)
+    }
+
+    /// The sample as an input, to try a reader on.
+    pub(super) fn input(&self) -> Input {
+        Input::new(Box::new(std::iter::once(Ok(self.text.to_vec()))), self.line_end)
+    }
+}

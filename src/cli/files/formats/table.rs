@@ -1,0 +1,187 @@
+//! Turns the rows of a table into records. `layout` finds the separator, the header and the columns.
+
+use super::csv::{self, Cells};
+use super::input::{Input, is_blank};
+use super::tsv::{self, Backslash};
+use crate::cli::files::record::{Lifetime, Parsed, Record, Sink, Unit, listed};
+use crate::limits::IMPORT_COLUMNS_MAX;
+use crate::text::{quoted, unescaped};
+use std::io;
+
+/// How a table is read. Columns count from 0.
+pub(crate) struct Table {
+    pub(super) dialect: Dialect,
+    /// The first line after the title.
+    pub(super) first_line: u64,
+    /// The cells of the header. Joined files repeat it.
+    pub(super) header: Option<Vec<Vec<u8>>>,
+    /// The number of columns. Any further cells must be empty.
+    pub(super) width: usize,
+    pub(super) key: usize,
+    pub(super) value: usize,
+    pub(super) lifetime: Option<(usize, (&'static str, Unit))>,
+}
+
+/// How a line is split into cells.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Dialect {
+    /// At each tab.
+    Tabs(Backslash),
+    /// At the first tab.
+    Pairs(Backslash),
+    /// At each separator outside quotes.
+    Quoted {
+        separator: u8,
+        /// Whether spaces after a separator belong to it.
+        is_spaced: bool,
+    },
+}
+
+/// Reads the rows of any dialect. Escapes are left in place.
+pub(super) enum Rows {
+    Plain { cells_max: usize, text: Vec<u8> },
+    Quoted(Box<csv::Reader>),
+}
+
+impl Rows {
+    pub(super) fn new(dialect: Dialect, line_end: u8) -> Self {
+        match dialect {
+            Dialect::Tabs(_) => Rows::Plain { cells_max: IMPORT_COLUMNS_MAX, text: Vec::new() },
+            Dialect::Pairs(_) => Rows::Plain { cells_max: 2, text: Vec::new() },
+            Dialect::Quoted { separator, is_spaced } => {
+                Rows::Quoted(Box::new(csv::Reader::new(separator, is_spaced, line_end)))
+            }
+        }
+    }
+
+    /// The next row with the number of its first line; `None` at the end.
+    pub(super) fn next_row(&mut self, input: &mut Input) -> io::Result<Option<(u64, Cells)>> {
+        match self {
+            Rows::Plain { cells_max, text } => Ok(input.read_line(text)?.map(|line| {
+                (line, Ok(text.splitn(*cells_max, |&byte| byte == b'\t').map(<[u8]>::to_vec).collect()))
+            })),
+            Rows::Quoted(reader) => reader.next_row(input),
+        }
+    }
+}
+
+/// Whether a row is an empty line or has only separators.
+pub(super) fn is_empty(cells: &[Vec<u8>]) -> bool {
+    cells.iter().all(Vec::is_empty) || matches!(cells, [only] if is_blank(only))
+}
+
+impl Dialect {
+    /// The separator's name.
+    pub(super) fn separator(self) -> String {
+        match self {
+            Dialect::Tabs(_) | Dialect::Pairs(_) | Dialect::Quoted { separator: b'\t', .. } => {
+                "tab".to_owned()
+            }
+            Dialect::Quoted { separator: b',', .. } => "comma".to_owned(),
+            Dialect::Quoted { separator: b';', .. } => "semicolon".to_owned(),
+            Dialect::Quoted { separator, .. } => quoted(&[separator]),
+        }
+    }
+}
+
+impl Table {
+    /// Key, tab and value, as `export` writes them.
+    pub(crate) fn exported() -> Self {
+        let dialect = Dialect::Pairs(Backslash::Escapes);
+        Self { dialect, first_line: 1, header: None, width: 2, key: 0, value: 1, lifetime: None }
+    }
+
+    /// Reads an export exactly, but makes notes of what another program may have meant otherwise.
+    pub(crate) fn perhaps_exported() -> Self {
+        Self { dialect: Dialect::Pairs(Backslash::MayEscape), ..Self::exported() }
+    }
+
+    pub(super) fn read(&self, input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
+        let mut rows = Rows::new(self.dialect, input.line_end);
+        while let Some((line, cells)) = rows.next_row(input)? {
+            let is_data = |cells: &Vec<Vec<u8>>| !is_empty(cells) && self.header.as_ref() != Some(cells);
+            if line >= self.first_line && cells.as_ref().map_or(true, is_data) {
+                let parsed = cells.and_then(|cells| self.record(&cells, sink));
+                sink.at_line(line, parsed)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn record(&self, cells: &[Vec<u8>], sink: &mut Sink<'_>) -> Parsed {
+        let (Some(key), Some(value)) = (cells.get(self.key), cells.get(self.value)) else {
+            return Err(match cells.len() {
+                1 => format!("no {} between key and value", self.dialect.separator()),
+                count => format!("it has only {count} of {} cells", self.width),
+            });
+        };
+        if cells.iter().skip(self.width).any(|cell| !cell.is_empty()) {
+            let (count, width, separator) = (cells.len(), self.width, self.dialect.separator());
+            return Err(format!("it has {count} cells, not {width}: a cell with a {separator} needs quotes"));
+        }
+        let is_guess = self.header.is_none() && self.dialect != Dialect::Pairs(Backslash::Escapes);
+        if is_guess && value.eq_ignore_ascii_case(b"value") {
+            sink.note("a row that looks like a header was taken for data; --header skips the first row");
+        }
+        let lifetime = match self.lifetime.and_then(|(column, field)| Some((cells.get(column)?, field))) {
+            Some((cell, field)) if !tsv::is_null(cell) => Lifetime::parse(field, cell)?,
+            Some(_) | None => None,
+        };
+        Ok(Record { key: self.text_of(key, sink)?, value: self.text_of(value, sink)?, lifetime })
+    }
+
+    /// The bytes that a cell stands for. Where that is a guess, it makes a note.
+    fn text_of(&self, cell: &[u8], sink: &mut Sink<'_>) -> Result<Vec<u8>, String> {
+        let backslash = match self.dialect {
+            Dialect::Tabs(backslash) | Dialect::Pairs(backslash) => Some(backslash),
+            Dialect::Quoted { .. } => None,
+        };
+        if backslash == Some(Backslash::Escapes) {
+            return Ok(unescaped(cell));
+        }
+        if cell.starts_with(b" ") || cell.ends_with(b" ") {
+            sink.note("spaces at the start or end of a cell were kept");
+        }
+        if backslash.is_some() && cell.contains(&b'\t') {
+            sink.note("a line has more columns than two, and the value is all after the first tab");
+        }
+        if backslash.is_some() && matches!(cell, [b'"', .., b'"']) {
+            sink.note("quotes around a cell were kept; --format csv removes them");
+        }
+        if backslash != Some(Backslash::MayEscape) || !cell.contains(&b'\\') {
+            return Ok(cell.to_vec());
+        }
+        if tsv::is_null(cell) {
+            return Err("\\N stands for NULL; --format tsv-raw stores these two characters".to_owned());
+        }
+        if !tsv::has_only_escapes(cell) {
+            return Ok(cell.to_vec());
+        }
+        sink.note("backslash escapes in a cell were undone; --format tsv-raw keeps backslashes");
+        Ok(unescaped(cell))
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let kind = match self.dialect {
+            Dialect::Tabs(Backslash::Itself) | Dialect::Pairs(Backslash::Itself) => " with plain backslashes",
+            Dialect::Quoted { separator: b'\t', .. } => " with quotes",
+            Dialect::Tabs(_) | Dialect::Pairs(_) | Dialect::Quoted { .. } => "",
+        };
+        let mut text = format!("{}-separated text{kind}", self.dialect.separator());
+        if self.first_line > 1 {
+            text += &format!(", from line {} (a title is above it)", self.first_line);
+        }
+        let Some(header) = &self.header else {
+            let (key, value) = (self.key + 1, self.value + 1);
+            return format!("{text}, no header, keys in column {key}, values in column {value}");
+        };
+        let name = |column: usize| quoted(header.get(column).map_or(&[], |name| name.trim_ascii()));
+        text += &format!(", a header, keys in {}, values in {}", name(self.key), name(self.value));
+        let lifetime = self.lifetime.map(|(column, _)| column);
+        text.extend(lifetime.map(|column| format!(", lifetimes in {}", name(column))));
+        let is_used = |column: usize| column == self.key || column == self.value || Some(column) == lifetime;
+        let unused =
+            listed(header.iter().take(self.width).enumerate().filter(|at| !is_used(at.0)).map(|at| at.1));
+        if unused.is_empty() { text } else { format!("{text}, leaving out {unused}") }
+    }
+}

@@ -1,0 +1,63 @@
+//! TOML. Tables give dotted keys, and arrays are stored as JSON text.
+
+use crate::cli::files::record::{Record, Sink, refusal, refusal_at};
+use crate::limits::KEY_BYTES_MAX;
+use ::toml::de::{DeTable, DeValue};
+use serde_json::Value;
+use std::io;
+
+pub(super) fn is_valid(text: &str) -> bool {
+    DeTable::parse(text).is_ok()
+}
+
+pub(super) fn read(text: &str, sink: &mut Sink<'_>) -> io::Result<()> {
+    let table = DeTable::parse(text).map_err(|error| {
+        let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+        refusal_at(
+            1 + before.filter(|&byte| byte == b'\n').count() as u64,
+            format!("not TOML: {}", error.message()),
+        )
+    })?;
+    flatten("", table.get_ref(), sink)
+}
+
+/// The parser limits the depth of tables and arrays, and so of this recursion.
+fn flatten(prefix: &str, table: &DeTable<'_>, sink: &mut Sink<'_>) -> io::Result<()> {
+    if prefix.len() > KEY_BYTES_MAX {
+        return Err(refusal("the name of a table is longer than a key may be"));
+    }
+    for (name, value) in table {
+        let key = format!("{prefix}{}", name.get_ref());
+        match value.get_ref() {
+            DeValue::Table(inner) => flatten(&format!("{key}."), inner, sink)?,
+            DeValue::String(text) => sink.push(Ok(Record::new(key, text.as_bytes())))?,
+            DeValue::Datetime(time) => sink.push(Ok(Record::new(key, time.to_string())))?,
+            DeValue::Float(number) => sink.push(Ok(Record::new(key, number.as_str())))?,
+            other => sink.push(Ok(Record::new(key, json(other))))?,
+        }
+    }
+    Ok(())
+}
+
+fn json(value: &DeValue<'_>) -> String {
+    let string = |text: &str| Value::from(text).to_string();
+    match value {
+        DeValue::String(text) => string(text),
+        DeValue::Datetime(time) => string(&time.to_string()),
+        DeValue::Boolean(flag) => flag.to_string(),
+        DeValue::Integer(number) => i128::from_str_radix(number.as_str(), number.radix())
+            .map_or_else(|_| string(&number.to_string()), |number| number.to_string()),
+        // JSON has no infinity.
+        DeValue::Float(number) if number.as_str().ends_with(char::is_alphabetic) => string(number.as_str()),
+        DeValue::Float(number) => number.as_str().trim_start_matches('+').to_owned(),
+        DeValue::Array(items) => {
+            format!("[{}]", items.iter().map(|item| json(item.get_ref())).collect::<Vec<_>>().join(","))
+        }
+        DeValue::Table(table) => {
+            let members = table
+                .iter()
+                .map(|(name, value)| format!("{}:{}", string(name.get_ref()), json(value.get_ref())));
+            format!("{{{}}}", members.collect::<Vec<_>>().join(","))
+        }
+    }
+}

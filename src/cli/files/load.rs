@@ -1,0 +1,289 @@
+//! Writes the records of an import to the cluster, many at a time, and counts what becomes of them.
+
+use super::FAILURES_TOLD;
+use super::record::{Lifetime, Place, Record};
+use crate::cli::exit::{CommandResult, Exit, Failure, exit_of};
+use crate::client::{Call, CallId, Context, Error, ErrorKind, Item, Outcome, Store};
+use crate::limits::IMPORT_IN_FLIGHT;
+use crate::ring::Conflict;
+use crate::shell::blocking::{IN_FLIGHT_BYTES, entry, written};
+use crate::shell::clock::Clock;
+use crate::shell::console::say;
+use crate::text::quoted;
+use ahash::{AHashMap, AHashSet};
+use bytes::Bytes;
+
+/// The import stops after this many consecutive keys without a reply from any server. One of them must have been sent
+/// after the first failed, since all keys in flight fail together when a single server is lost.
+const SILENT_KEYS_MAX: u64 = 512;
+
+/// What has become of the records so far.
+pub(super) struct Tally {
+    pub(super) stored: u64,
+    /// Values skipped because the key already had them.
+    pub(super) there: u64,
+    /// Values skipped because they had expired.
+    pub(super) expired: u64,
+    pub(super) failed: u64,
+    /// The first failure's exit code is the command's.
+    pub(super) exit: Option<Exit>,
+    /// Precedes the place of a failure: the file's name, if there are several files.
+    pub(super) label: String,
+    clock: Clock,
+}
+
+/// The writes of one file.
+pub(super) struct Load<'a> {
+    store: &'a mut Store,
+    conflict: Conflict,
+    waiting: AHashMap<CallId, Waiting>,
+    /// The keys of `waiting`.
+    keys: AHashSet<Bytes>,
+    waiting_bytes: usize,
+    silence: Silence,
+}
+
+/// The latest run of consecutive keys without a reply from any server.
+#[derive(Default)]
+struct Silence {
+    keys: u64,
+    /// The first place in the run.
+    from: Option<Place>,
+    /// The last place that was sent before the run began.
+    last_sent: Option<Place>,
+    /// Whether a later place is in the run.
+    has_lasted: bool,
+}
+
+/// A record in flight.
+struct Waiting {
+    key: Bytes,
+    place: Place,
+    /// Bytes of key and value.
+    size: usize,
+    lifetime: Option<Lifetime>,
+    step: Step,
+}
+
+/// The request that a record waits for.
+enum Step {
+    /// In a `siblings` keyspace the key is read first, and the value written only if it is missing. A blind put
+    /// would add a duplicate sibling with every import.
+    Looking { value: Vec<u8> },
+    /// The put is in flight.
+    Writing,
+}
+
+impl Tally {
+    pub(super) fn new() -> Self {
+        Self {
+            stored: 0,
+            there: 0,
+            expired: 0,
+            failed: 0,
+            exit: None,
+            label: String::new(),
+            clock: Clock::start(),
+        }
+    }
+
+    /// Counts a failure, and prints it if it is among the first.
+    pub(super) fn fail(&mut self, what: impl std::fmt::Display, exit: Exit, why: &str) {
+        self.failed += 1;
+        self.exit.get_or_insert(exit);
+        if self.failed <= FAILURES_TOLD {
+            say(format_args!("gtstore: {}{what} not imported: {why}", self.label));
+        }
+    }
+
+    /// Milliseconds until a lifetime ends; 0 if it has.
+    pub(super) fn left_ms(&mut self, lifetime: Lifetime) -> u64 {
+        lifetime.left_ms(self.clock.now().wall)
+    }
+}
+
+impl<'a> Load<'a> {
+    pub(super) fn new(store: &'a mut Store, conflict: Conflict) -> Self {
+        let (waiting, keys) = (AHashMap::new(), AHashSet::new());
+        Self { store, conflict, waiting, keys, waiting_bytes: 0, silence: Silence::default() }
+    }
+
+    /// Starts to write a record, once there is room for it.
+    pub(super) fn submit(&mut self, place: Place, record: Record, tally: &mut Tally) -> CommandResult {
+        let Record { key, value, lifetime } = record;
+        let (size, key) = (key.len() + value.len(), Bytes::from(key));
+        // Records with the same key run one at a time, so that the last one wins or sees the earlier ones.
+        while self.waiting.len() >= IMPORT_IN_FLIGHT
+            || self.waiting_bytes >= IN_FLIGHT_BYTES
+            || !self.keys.insert(key.clone())
+        {
+            self.wait_for_one(tally)?;
+        }
+        self.waiting_bytes += size;
+        self.silence.sent(place);
+        match self.conflict {
+            Conflict::Lww => {
+                self.put(Waiting { key, place, size, lifetime, step: Step::Writing }, value, None, tally)
+            }
+            Conflict::Siblings => {
+                let call = self.store.submit(Call::Get { item: self.item(&key, self.store.options().r) });
+                self.waiting
+                    .insert(call, Waiting { key, place, size, lifetime, step: Step::Looking { value } });
+            }
+        }
+        Ok(())
+    }
+
+    /// Processes a reply, or returns when the store's waker is used.
+    pub(super) fn wait(&mut self, tally: &mut Tally) -> CommandResult {
+        if let Some((call, outcome)) = self.store.next_done_or_woken()? {
+            self.take(call, outcome, tally);
+        }
+        Ok(())
+    }
+
+    /// Waits for all records in flight.
+    pub(super) fn drain(&mut self, tally: &mut Tally) -> CommandResult {
+        while !self.waiting.is_empty() {
+            self.wait_for_one(tally)?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the servers have stopped replying.
+    pub(super) fn check_heard(&self, name: &str) -> CommandResult {
+        self.silence.check(name)
+    }
+
+    /// The first place whose outcome is not known yet.
+    pub(super) fn first_in_flight(&self) -> Option<Place> {
+        self.waiting.values().map(|waiting| waiting.place).min()
+    }
+
+    fn item(&self, key: &Bytes, quorum: u8) -> Item {
+        Item { key: key.clone(), ..self.store.item(b"", quorum) }
+    }
+
+    fn put(&mut self, writing: Waiting, value: Vec<u8>, context: Option<Context>, tally: &mut Tally) {
+        let mut item = self.item(&writing.key, self.store.options().w);
+        if let Some(lifetime) = writing.lifetime {
+            // A TTL of 0 would mean no expiry.
+            item.ttl_ms = Some(tally.left_ms(lifetime).max(1));
+        }
+        let call = self.store.submit(Call::Put { item, value: value.into(), context });
+        self.waiting.insert(call, writing);
+    }
+
+    fn wait_for_one(&mut self, tally: &mut Tally) -> CommandResult {
+        let done = self.store.next_done()?;
+        let (call, outcome) =
+            done.ok_or_else(|| Failure::new(Exit::Unknown, "a write has had no outcome"))?;
+        self.take(call, outcome, tally);
+        Ok(())
+    }
+
+    /// Handles the outcome of a record's request.
+    fn take(&mut self, call: CallId, outcome: Outcome, tally: &mut Tally) {
+        let Some(Waiting { key, place, size, lifetime, step }) = self.waiting.remove(&call) else { return };
+        let outcome = match step {
+            Step::Looking { value } => match outcome.and_then(entry) {
+                Ok(entry) if entry.values.iter().any(|version| version.value == value) => {
+                    tally.there += 1;
+                    Ok(())
+                }
+                Ok(entry) => {
+                    // Replace a tombstone, but keep existing values: they have not been resolved.
+                    let context = entry.values.is_empty().then_some(entry.context);
+                    let writing = Waiting { key, place, size, lifetime, step: Step::Writing };
+                    return self.put(writing, value, context, tally);
+                }
+                Err(error) => Err(error),
+            },
+            Step::Writing => outcome.and_then(written).map(|_| tally.stored += 1),
+        };
+        self.waiting_bytes -= size;
+        self.keys.remove(&key);
+        match outcome {
+            Ok(()) => self.silence.end(),
+            Err(error) => {
+                tally.fail(format_args!("{place}, {}", quoted(&key)), exit_of(&error), &error.to_string());
+                self.silence.note(place, &error);
+            }
+        }
+    }
+}
+
+impl Silence {
+    fn sent(&mut self, place: Place) {
+        if self.keys == 0 {
+            self.last_sent = Some(place);
+        }
+    }
+
+    fn is_too_long(&self) -> bool {
+        self.has_lasted && self.keys >= SILENT_KEYS_MAX
+    }
+
+    /// A server replied. Once the import has stopped, late replies must not erase the place to resume from.
+    fn end(&mut self) {
+        if !self.is_too_long() {
+            *self = Self { last_sent: self.last_sent, ..Self::default() };
+        }
+    }
+
+    /// A refusal counts as a reply; an error without a reason means there was none.
+    fn note(&mut self, place: Place, error: &Error) {
+        let was_answered = match error.kind {
+            ErrorKind::Failed | ErrorKind::Unknown | ErrorKind::Timeout => error.reason.is_some(),
+            ErrorKind::Refused | ErrorKind::Conflict | ErrorKind::Usage => true,
+        };
+        if was_answered {
+            return self.end();
+        }
+        self.keys += 1;
+        self.has_lasted |= Some(place) > self.last_sent;
+        self.from = Some(self.from.map_or(place, |from| from.min(place)));
+    }
+
+    fn check(&self, name: &str) -> CommandResult {
+        let Some(from) = self.from.filter(|_| self.is_too_long()) else { return Ok(()) };
+        let text = format!(
+            "no server answered for {} keys in a row: the import has stopped. All before {from} of {name} is imported, \
+             but for what failed earlier; see `gtstore health`, and import it again or go on from {from}",
+            self.keys
+        );
+        Err(Failure::new(Exit::Unavailable, text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::Reason;
+
+    #[test]
+    fn an_import_stops_for_a_silence_and_for_no_refusals() {
+        let mut silence = Silence::default();
+        let nobody = Error::new(ErrorKind::Failed, "no server");
+        let refusal = Error { reason: Some(Reason::NoQuorum), ..nobody.clone() };
+        silence.sent(Place::Line(3));
+        for _ in 0..2 * SILENT_KEYS_MAX {
+            silence.note(Place::Line(3), &nobody);
+        }
+        assert!(silence.check("all.tsv").is_ok(), "all were in flight together");
+        silence.note(Place::Line(3), &refusal);
+        for line in (1..SILENT_KEYS_MAX).chain([7]) {
+            assert!(silence.check("all.tsv").is_ok(), "a server has replied");
+            silence.note(Place::Line(line + 10), &nobody);
+        }
+        // Requests in flight at the stop: one is refused, one is stored, and one from an earlier line is lost.
+        silence.note(Place::Line(9000), &refusal);
+        silence.end();
+        silence.note(Place::Line(9), &nobody);
+        let text = silence.check("all.tsv").unwrap_err().text;
+        assert!(
+            text.contains("All before line 9 of all.tsv") && text.contains("go on from line 9"),
+            "{text}"
+        );
+    }
+}

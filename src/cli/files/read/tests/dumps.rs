@@ -1,0 +1,85 @@
+//! The dumps of other stores, and settings files.
+
+use super::*;
+use crate::types::WallMs;
+
+/// Saved by Redis 7.0: four strings, one of them compressed and one with a lifetime, and five collections.
+pub(super) fn snapshot() -> Vec<u8> {
+    let hex = "\
+        524544495330303130fa0972656469732d76657206372e302e3135fa0a72656469732d62697473c040fa056374696d65c20b\
+        e52e6bfa08757365642d6d656dc268da0f00fa08616f662d62617365c000fe00fb0901000161c001fc7bd8c32cbb03000000\
+        0173046f70656e02017502017001710b01740c02000000020000000100020012016c01020d0d0000000200817802817902ff\
+        1001680d0d0000000200816602817602ff00046c6f6e67c30b405a0361626361e04b0201626300016ec290eefeff11017a0c\
+        0c0000000200816d020101ffffbc9cace95dba5ed0";
+    crate::text::from_hex(hex.as_bytes()).unwrap()
+}
+
+#[test]
+fn a_snapshot_of_redis_gives_its_strings_and_names_the_rest() {
+    let mut told = piped(snapshot());
+    told.records.sort_by_key(|record| record.key.clone());
+    assert_eq!(told.pairs(), format!("a=1|long={}|n=-70000|s=open", "abc".repeat(30)));
+    assert_eq!(told.lifetimes(), [None, None, None, Some(Lifetime::Until(WallMs(4_102_444_800_123)))]);
+    assert_eq!(told.says("\"l\" is a list, set or hash").failures.len(), 5);
+    for at in 10..snapshot().len() {
+        let mut damaged = snapshot();
+        damaged[at] ^= 4;
+        piped(damaged).is_refused("");
+        piped(&snapshot()[..at]).is_refused("cut short");
+    }
+}
+
+#[test]
+fn commands_of_redis_keep_their_lifetimes_to_the_millisecond() {
+    let protocol =
+        "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$4\r\n1\r\n2\r\n*3\r\n$7\r\nPEXPIRE\r\n$1\r\na\r\n$4\r\n1501\r\n";
+    assert_eq!(piped(protocol).is("a=1\r\n2").lifetimes(), [Some(Lifetime::For(1501))]);
+    piped(&protocol[..27]).is_refused("cut short");
+    let told = piped("SELECT 0\nset a \"x\\x41\\n\" ex 2\nMSET b 'y z' c 3\nEXPIREAT c 4102444800\n");
+    let lifetimes = [Some(Lifetime::For(2000)), None, Some(Lifetime::Until(WallMs(4_102_444_800_000)))];
+    assert_eq!(told.is("a=xA\n|b=y z|c=3").lifetimes(), lifetimes);
+    assert_eq!(piped("RPUSH l 1\nRPUSH l 2\nEXPIRE l 5\nSET a 1\n").failures.len(), 1);
+    piped("SET a 1\nSET b 2\nDEL a\n").is_refused("command 3, \"DEL\"");
+}
+
+#[test]
+fn json_of_redis_consul_and_etcd_is_decoded() {
+    let told = piped(
+        r#"{"db":0,"key":"a","ttl":-1,"type":"string","value":"1","size":1}
+{"db":1,"key":"b","ttl":3600,"type":"list","value":["x"],"size":1}"#,
+    );
+    told.is(r#"a=1|b=["x"]"#).says("redis-dump").says("other than 0");
+    assert_eq!(told.lifetimes(), [None, Some(Lifetime::For(3_600_000))]);
+    let consul = r#"{"key":"a","flags":7,"value":"MQ=="}"#;
+    piped(consul).is("a=1").says("Consul").says("flags");
+    as_format("jsonl", consul).is("a=MQ==");
+    piped(r#"[{"LockIndex":0,"Key":"dir/","Flags":0,"Value":null}]"#).is("dir/=");
+    let kvs =
+        r#"{"key":"YQ==","create_revision":2,"mod_revision":2,"value":"MQ==","lease":9},{"key":"Yg=="}"#;
+    let etcd = format!(r#"{{"header":{{"cluster_id":1}},"kvs":[{kvs}],"more":true,"count":9}}"#);
+    piped(etcd).is("a=1|b=").says("etcd").says("lease").says("--limit");
+    piped(kvs.replace("},{", "}\n{")).is("a=1|b=");
+    piped(r#"{"header":{"cluster_id":1}}"#).is("");
+}
+
+#[test]
+fn settings_are_told_apart_by_their_content() {
+    let env = "# keys\nexport A=1,2 # two\nB=\"x\\n${A}\ny\"\nC='\\n#'\nD=\n";
+    piped(env).is("A=1,2|B=x\n${A}\ny|C=\\n#|D=").says(".env").says("not expanded");
+    piped("; all\ntop = x\n[db]\nhost = a b\nport=\"5\"\n").is("top=x|db.host=a b|db.port=5").says("INI");
+    let toml = "v = 1.10\n[db]\nports = [0x10, 2.5, \"x\"]\ntls.on = true\n[[u]]\nn = 'a'\n";
+    piped(toml).is(r#"db.ports=[16,2.5,"x"]|db.tls.on=true|u=[{"n":"a"}]|v=1.10"#).says("TOML");
+    let yaml = "---\nv: 1.10\ndb:\n  text: |\n    a, b\nlist:\n- 1\n- {a: '2', b: ~}\n";
+    piped(yaml).is("v=1.10|db.text=a, b\n|list=[1,{\"a\":\"2\",\"b\":null}]").says("YAML");
+    named("a.properties", "! c\na\\ b : x\\\n  y\nc \\u00eb\\ud83d\\ude00\n").is("a b=xy|c=ë😀");
+    named("prod.env.gz", "A = 1\n").is("A=1").says(".env");
+}
+
+#[test]
+fn a_wrong_line_of_settings_refuses_the_file() {
+    piped("A=1\nB=\"open\n").is_refused("line 2: a quote is not closed");
+    named("a.ini", "[a]\nb=1\nwhat\n").is_refused("line 3");
+    named("a.toml", "a = 1\nb = what\n").is_refused("line 2: not TOML");
+    piped("a: &x [1]\nb: *x\n").is_refused("line 2: the YAML has an alias");
+    piped("a: 1\n---\nb: 2\n").is_refused("second document");
+}

@@ -1,0 +1,165 @@
+//! Properties: every export is read back exactly, and no bytes make a reader panic.
+
+use super::*;
+use crate::cli::files::writer::{Form, Writer};
+use crate::limits::SECTORS_DEFAULT;
+use crate::ring::{sector_of, tag_of};
+use crate::types::WallMs;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+/// Pieces that mean something to a reader.
+const PIECES: &[&str] = &[
+    "key",
+    "value",
+    "ttl",
+    "a",
+    "1",
+    "ë",
+    "\t",
+    "\n",
+    "\r",
+    "\r\n",
+    " ",
+    ",",
+    ";",
+    "|",
+    "\"",
+    "'",
+    "\\",
+    "\\n",
+    "\\N",
+    "=",
+    ": ",
+    "#",
+    "{",
+    "}",
+    "[",
+    "]",
+    "\u{feff}",
+    "\0",
+    "C:",
+    "SET a ",
+    "```",
+    "<",
+    ">",
+    "sep=",
+    "- ",
+    "REDIS0009",
+    "*1",
+    "$1",
+    "{\"key\":\"a\",\"value\":",
+    "\\u",
+    "PAR1",
+];
+const FORMATS: &[&str] = &[
+    "",
+    "",
+    "jsonl",
+    "json",
+    "json-object",
+    "tsv",
+    "tsv-raw",
+    "csv",
+    "redis",
+    "env",
+    "ini",
+    "properties",
+    "toml",
+    "yaml",
+];
+
+fn tricky_text(pieces: std::ops::Range<usize>) -> impl Strategy<Value = Vec<u8>> {
+    vec(select(PIECES), pieces).prop_map(|pieces| pieces.concat().into_bytes())
+}
+
+fn field(least: usize) -> impl Strategy<Value = Vec<u8>> {
+    prop_oneof![4 => tricky_text(least..4), 1 => vec(any::<u8>(), least..20)]
+}
+
+/// Records in the order of an export.
+fn records<S: Strategy<Value = Vec<u8>>>(field: fn(usize) -> S) -> impl Strategy<Value = Vec<Record>> {
+    let expiry = proptest::option::of(1u64 << 40..).prop_map(|at| at.map(|ms| Lifetime::Until(WallMs(ms))));
+    let record =
+        (field(1), field(0), expiry).prop_map(|(key, value, lifetime)| Record { key, value, lifetime });
+    vec(record, 0..14).prop_map(|mut records| {
+        records.sort_by_key(|Record { key, .. }| {
+            (sector_of(key, SECTORS_DEFAULT.into()), tag_of(key), key.clone())
+        });
+        records
+    })
+}
+
+fn exported(records: &[Record], style: (Form, Option<Compression>)) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let mut writer = Writer::new(&mut bytes, style).unwrap();
+    for Record { key, value, lifetime } in records {
+        writer.write(key, value, lifetime.map(|lifetime| WallMs(lifetime.left_ms(WallMs(0))))).unwrap();
+    }
+    writer.finish().unwrap();
+    bytes
+}
+
+fn compression() -> impl Strategy<Value = Option<Compression>> {
+    select(&[None, None, Some(Compression::Gzip), Some(Compression::Zstd)][..])
+}
+
+proptest! {
+    #[test]
+    fn exported_json_is_imported_exactly(records in records(field), compression in compression()) {
+        for form in [Form::JsonLines, Form::JsonArray] {
+            prop_assert_eq!(&piped(exported(&records, (form, compression))).records, &records);
+        }
+    }
+
+    #[test]
+    fn exported_tabs_are_imported_exactly_whatever_they_resemble(mut records in records(field)) {
+        records.iter_mut().for_each(|record| record.lifetime = None);
+        let bytes = exported(&records, (Form::Tabs, None));
+        prop_assert_eq!(&named("all.tsv", &bytes).records, &records);
+        prop_assert_eq!(&as_format("tsv", &bytes).records, &records);
+    }
+
+    #[test]
+    fn exported_csv_is_imported_exactly(
+        records in records(|least| tricky_text(least..5)),
+        compression in compression(),
+    ) {
+        prop_assert_eq!(&piped(exported(&records, (Form::Csv, compression))).records, &records);
+    }
+
+    #[test]
+    fn no_text_panics_and_its_records_do_not_depend_on_how_it_arrives(
+        bytes in prop_oneof![4 => tricky_text(0..40), 1 => vec(any::<u8>(), 0..60)],
+        chunk_bytes in 1..9usize,
+    ) {
+        let mut source = Origin::Stream(Box::new(io::Cursor::new(bytes.clone()))).open().unwrap();
+        prop_assume!(source.read_head().is_ok() && source.is_whole());
+        for format in FORMATS {
+            let choices = Choices { format: format.parse().ok(), ..Choices::default() };
+            let Ok(reading) = Reading::choose(&source, None, &choices) else { continue };
+            let found = |size: usize| {
+                let chunks: Vec<_> = bytes.chunks(size).map(|chunk| Ok(chunk.to_vec())).collect();
+                let mut found = Vec::new();
+                let ended = reading.run(Box::new(chunks.into_iter()), &mut |place, parsed| {
+                    found.push((place, parsed));
+                    Ok(())
+                });
+                (found, ended.map_err(|error| error.to_string()))
+            };
+            prop_assert_eq!(found(chunk_bytes), found(usize::MAX), "as {:?}", format);
+        }
+    }
+
+    #[test]
+    fn no_damage_to_binary_data_panics(at: prop::sample::Index, noise in vec(any::<u8>(), 1..6)) {
+        let text = "key\tvalue value value\n".repeat(50);
+        let [zstd, gzip] = [Compression::Zstd, Compression::Gzip].map(|kind| packed(text.as_bytes(), kind));
+        for mut bytes in [dumps::snapshot(), zstd, gzip] {
+            let at = at.index(bytes.len());
+            bytes.iter_mut().skip(at).zip(&noise).for_each(|(byte, noise)| *byte = *noise);
+            piped(bytes);
+        }
+    }
+}

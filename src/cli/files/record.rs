@@ -1,0 +1,192 @@
+//! What a format's reader produces, and the sink that it puts it into.
+
+use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use crate::text::{EXPIRY, quoted};
+use crate::types::WallMs;
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+use std::io::{self, ErrorKind};
+use std::ops::Range;
+
+/// Most different notes about one file. Their texts may contain names from the file.
+const NOTES_MAX: usize = 20;
+/// As milliseconds these times lie between 1970 and 1973, as seconds after 2001. Seconds are meant.
+const LIKELY_SECONDS: Range<u64> = 1_000_000_000..100_000_000_000;
+
+/// The fields and columns that give a lifetime. The first that a record has counts.
+pub(super) const LIFETIME_FIELDS: [(&str, Unit); 5] = [
+    (EXPIRY, Unit::UnixMs),
+    ("expireat", Unit::UnixSeconds),
+    ("ttl_ms", Unit::Ms),
+    ("pttl", Unit::Ms),
+    ("ttl", Unit::Seconds),
+];
+
+/// A key and one of its values.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Record {
+    pub(super) key: Vec<u8>,
+    pub(super) value: Vec<u8>,
+    /// `None` if the file gives none.
+    pub(super) lifetime: Option<Lifetime>,
+}
+
+/// When a value expires.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Lifetime {
+    Until(WallMs),
+    /// Milliseconds from when it is written.
+    For(u64),
+}
+
+/// How a file gives a lifetime.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Unit {
+    UnixMs,
+    UnixSeconds,
+    Ms,
+    Seconds,
+}
+
+/// Where a record is in its file, counted from 1.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Place {
+    Line(u64),
+    /// For files whose lines mean nothing.
+    Record(u64),
+}
+
+/// A record, or why it cannot be imported. Other records of the file are not affected.
+pub(super) type Parsed = Result<Record, String>;
+
+/// Takes the records of a file, and collects notes about what was decided or left out.
+pub(super) struct Sink<'a> {
+    take: &'a mut dyn FnMut(Place, Parsed) -> io::Result<()>,
+    count: u64,
+    /// How often each note was made.
+    notes: BTreeMap<String, u64>,
+}
+
+impl Record {
+    pub(super) fn new(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Self {
+        Self { key: key.into(), value: value.into(), lifetime: None }
+    }
+
+    fn within_limits(self) -> Parsed {
+        match (self.key.len(), self.value.len()) {
+            (0, _) => Err("the key is empty".to_owned()),
+            (bytes, _) if bytes > KEY_BYTES_MAX => {
+                Err(format!("the key {} is longer than {KEY_BYTES_MAX} bytes", quoted(&self.key)))
+            }
+            (_, bytes) if bytes > VALUE_BYTES_MAX => Err(too_large(&self.key)),
+            (_, _) => Ok(self),
+        }
+    }
+}
+
+impl Lifetime {
+    /// Reads the number in a field. Nothing, or a span that is not positive, means no lifetime.
+    pub(super) fn parse((name, unit): (&str, Unit), text: &[u8]) -> Result<Option<Self>, String> {
+        let text = String::from_utf8_lossy(text.trim_ascii());
+        if text.is_empty() {
+            return Ok(None);
+        }
+        let wrong = |what: &str| format!("\"{name}\" is not {what}");
+        // The cast saturates, and turns what is negative into 0.
+        let scaled =
+            |ms: f64| text.parse::<f64>().ok().filter(|n| n.is_finite()).map(|n| (n * ms).round() as u64);
+        let (ms, what, lifetime): (_, _, fn(u64) -> Self) = match unit {
+            Unit::UnixMs => {
+                return match text.parse() {
+                    Ok(ms) if LIKELY_SECONDS.contains(&ms) => Err(wrong(
+                        "in milliseconds, but seems to be in seconds: multiply it by 1000, or call it \"expireat\"",
+                    )),
+                    Ok(ms) => Ok(Some(Lifetime::Until(WallMs(ms)))),
+                    Err(_) => Err(wrong("a time in milliseconds since 1970")),
+                };
+            }
+            Unit::UnixSeconds => {
+                (scaled(1000.0), "a time in seconds since 1970", |ms| Lifetime::Until(WallMs(ms)))
+            }
+            Unit::Ms => (scaled(1.0), "a number of milliseconds", Lifetime::For),
+            Unit::Seconds => (scaled(1000.0), "a number of seconds", Lifetime::For),
+        };
+        ms.map(|ms| (ms > 0).then(|| lifetime(ms))).ok_or_else(|| wrong(what))
+    }
+
+    /// Milliseconds until it ends; 0 if it has.
+    pub(super) fn left_ms(self, now: WallMs) -> u64 {
+        match self {
+            Lifetime::Until(at) => at.0.saturating_sub(now.0),
+            Lifetime::For(ms) => ms,
+        }
+    }
+}
+
+impl Display for Place {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Place::Line(number) => write!(out, "line {number}"),
+            Place::Record(number) => write!(out, "record {number}"),
+        }
+    }
+}
+
+impl<'a> Sink<'a> {
+    /// An error of `take` ends the reading.
+    pub(super) fn new(take: &'a mut dyn FnMut(Place, Parsed) -> io::Result<()>) -> Self {
+        Self { take, count: 0, notes: BTreeMap::new() }
+    }
+
+    /// Takes the record that begins on a line.
+    pub(super) fn at_line(&mut self, line: u64, parsed: Parsed) -> io::Result<()> {
+        (self.take)(Place::Line(line), parsed.and_then(Record::within_limits))
+    }
+
+    /// Takes the next record of a file whose lines mean nothing.
+    pub(super) fn push(&mut self, parsed: Parsed) -> io::Result<()> {
+        self.count += 1;
+        (self.take)(Place::Record(self.count), parsed.and_then(Record::within_limits))
+    }
+
+    /// Counts a case of something that the user should know.
+    pub(super) fn note(&mut self, text: &str) {
+        if let Some(count) = self.notes.get_mut(text) {
+            *count += 1;
+        } else if self.notes.len() < NOTES_MAX {
+            self.notes.insert(text.to_owned(), 1);
+        }
+    }
+
+    /// The notes, each with its count.
+    pub(super) fn into_notes(self) -> Vec<String> {
+        let counted = |(text, count)| if count == 1 { text } else { format!("{text} ({count} times)") };
+        self.notes.into_iter().map(counted).collect()
+    }
+}
+
+/// The error for a file that cannot be read any further because of what it contains.
+pub(super) fn refusal(why: impl Into<String>) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, why.into())
+}
+
+/// A [`refusal`] that names a line.
+pub(super) fn refusal_at(line: u64, why: impl Display) -> io::Error {
+    refusal(format!("line {line}: {why}"))
+}
+
+/// Why a key's value cannot be stored.
+pub(super) fn too_large(key: &[u8]) -> String {
+    format!("the value of {} is longer than {VALUE_BYTES_MAX} bytes", quoted(key))
+}
+
+/// Names of columns or fields, for a message.
+pub(super) fn listed<T: AsRef<[u8]>>(names: impl IntoIterator<Item = T>) -> String {
+    const SHOWN: usize = 12;
+    let mut names: Vec<String> =
+        names.into_iter().take(SHOWN + 1).map(|name| quoted(name.as_ref())).collect();
+    if let Some(last) = names.get_mut(SHOWN) {
+        "...".clone_into(last);
+    }
+    names.join(", ")
+}

@@ -1,0 +1,107 @@
+//! Writes the records of an export in the format that the file's name or `--format` asks for.
+
+use super::compression::{Compression, Packer};
+use super::formats::{csv, tsv};
+use crate::cli::exit::Failure;
+use crate::cli::options::{Export, FileFormat};
+use crate::text::write_json_line;
+use crate::types::WallMs;
+use std::io::{self, Write};
+use std::path::Path;
+
+/// Bytes that are collected for one write.
+const BUFFER_BYTES: usize = 64 << 10;
+/// Extensions of compressed files and archives that are not written.
+const OTHER_PACKINGS: [&str; 8] = ["xz", "bz2", "lz4", "br", "zip", "7z", "tar", "tgz"];
+/// Extensions of formats that are neither written nor read as text.
+const OTHER_FORMATS: [&str; 9] = ["xlsx", "xls", "ods", "xml", "html", "parquet", "rdb", "sql", "sqlite"];
+
+/// The formats that are written.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Form {
+    JsonLines,
+    JsonArray,
+    Tabs,
+    Csv,
+}
+
+/// An export's content, being written.
+pub(super) struct Writer<W: Write> {
+    out: Packer<W>,
+    form: Form,
+    buffer: Vec<u8>,
+    is_first: bool,
+}
+
+/// What an export is to write. It refuses a name that promises something else.
+pub(super) fn choose(asked: &Export) -> Result<(Form, Option<Compression>), Failure> {
+    let (stem, compression) = Compression::of_name(&asked.file);
+    let extension = Path::new(stem).extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
+    let refuse = |text: String| Err(Failure::usage_of("export", &text));
+    if OTHER_PACKINGS.contains(&extension.as_str()) {
+        return refuse(format!(
+            "export writes no .{extension} file: use .gz or .zst, or pipe 'export -' to a program"
+        ));
+    }
+    let form = match asked.format.or_else(|| FileFormat::of_name(stem)) {
+        None if !OTHER_FORMATS.contains(&extension.as_str()) => Form::JsonLines,
+        Some(FileFormat::JsonLines | FileFormat::Json) => Form::JsonLines,
+        Some(FileFormat::JsonArray) => Form::JsonArray,
+        Some(FileFormat::Tabs) => Form::Tabs,
+        Some(FileFormat::Csv) => Form::Csv,
+        None
+        | Some(FileFormat::JsonObject | FileFormat::RawTabs | FileFormat::Redis | FileFormat::Settings(_)) => {
+            let what = if asked.format.is_some() {
+                "that format".to_owned()
+            } else {
+                format!("a .{extension} file")
+            };
+            return refuse(format!("export cannot write {what}: use --format jsonl, json-array, tsv or csv"));
+        }
+    };
+    Ok((form, compression))
+}
+
+impl<W: Write> Writer<W> {
+    pub(super) fn new(out: W, (form, compression): (Form, Option<Compression>)) -> io::Result<Self> {
+        let mut buffer = Vec::new();
+        match form {
+            Form::JsonArray => buffer.push(b'['),
+            Form::Csv => csv::write_header(&mut buffer)?,
+            Form::JsonLines | Form::Tabs => {}
+        }
+        Ok(Self { out: Packer::new(out, compression), form, buffer, is_first: true })
+    }
+
+    pub(super) fn write(&mut self, key: &[u8], value: &[u8], expiry: Option<WallMs>) -> io::Result<()> {
+        match self.form {
+            Form::JsonLines => write_json_line(&mut self.buffer, key, value, expiry)?,
+            Form::JsonArray => {
+                self.buffer.extend_from_slice(if std::mem::take(&mut self.is_first) {
+                    b"\n"
+                } else {
+                    b",\n"
+                });
+                write_json_line(&mut self.buffer, key, value, expiry)?;
+                // The comma comes before the line's end.
+                self.buffer.pop();
+            }
+            Form::Tabs => tsv::write_line(&mut self.buffer, key, value)?,
+            Form::Csv => csv::write_row(&mut self.buffer, key, value, expiry)?,
+        }
+        if self.buffer.len() >= BUFFER_BYTES {
+            self.out.write(&self.buffer)?;
+            self.buffer.clear();
+        }
+        Ok(())
+    }
+
+    /// Writes what is left, and the end of the format.
+    pub(super) fn finish(mut self) -> io::Result<()> {
+        if self.form == Form::JsonArray {
+            self.buffer.extend_from_slice(b"\n]\n");
+        }
+        self.out.write(&self.buffer)?;
+        self.out.finish()
+    }
+}

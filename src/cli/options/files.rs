@@ -1,0 +1,142 @@
+//! The parsed forms of `import` and `export`.
+
+use encoding_rs::Encoding;
+use std::path::Path;
+use std::str::FromStr;
+
+/// `import`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Import {
+    /// Paths; `-` is standard input.
+    pub(crate) files: Vec<String>,
+    pub(crate) choices: Choices,
+    pub(crate) is_dry_run: bool,
+    pub(crate) is_quiet: bool,
+}
+
+/// What the user says about a file. The content decides what is left open.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Choices {
+    pub(crate) format: Option<FileFormat>,
+    pub(crate) charset: Option<Charset>,
+    /// The name of a field or column, or the number of a column, from 1.
+    pub(crate) key: Option<String>,
+    /// In the same form as `key`.
+    pub(crate) value: Option<String>,
+    pub(crate) has_header: Option<bool>,
+    pub(crate) separator: Option<u8>,
+}
+
+/// `export`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Export {
+    /// A path; `-` is standard output.
+    pub(crate) file: String,
+    pub(crate) format: Option<FileFormat>,
+    pub(crate) prefix: String,
+    pub(crate) is_quiet: bool,
+}
+
+/// The values of `--format`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum FileFormat {
+    /// An object per line, whose fields are taken as they are.
+    JsonLines,
+    /// Any JSON on import, JSON Lines on export.
+    Json,
+    JsonArray,
+    /// One object, whose names are the keys.
+    JsonObject,
+    /// Key, tab, value, with backslash escapes.
+    Tabs,
+    /// Tab-separated, without escapes or quotes.
+    RawTabs,
+    /// Cells in optional quotes, with any separator.
+    Csv,
+    /// Redis commands.
+    Redis,
+    Settings(Syntax),
+}
+
+/// The languages of settings files.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Syntax {
+    Env,
+    Ini,
+    Properties,
+    Toml,
+    Yaml,
+}
+
+/// The values of `--encoding`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Charset {
+    /// No conversion and no check.
+    Bytes,
+    /// Converted to UTF-8.
+    Text(&'static Encoding),
+}
+
+impl Choices {
+    /// Whether `--key` or `--value` was given.
+    pub(crate) fn names_fields(&self) -> bool {
+        self.key.is_some() || self.value.is_some()
+    }
+
+    /// Whether an option was given that only a table has.
+    pub(crate) fn implies_table(&self) -> bool {
+        self.has_header.is_some() || self.separator.is_some()
+    }
+}
+
+impl FileFormat {
+    /// The format that a file's extension suggests.
+    pub(crate) fn of_name(name: &str) -> Option<Self> {
+        let name = Path::new(name).file_name()?.to_str()?.to_ascii_lowercase();
+        match name.rsplit_once('.')?.1 {
+            _ if name.starts_with(".env.") => Some(FileFormat::Settings(Syntax::Env)),
+            "cfg" | "conf" => Some(FileFormat::Settings(Syntax::Ini)),
+            extension => extension.parse().ok(),
+        }
+    }
+}
+
+impl FromStr for FileFormat {
+    type Err = ();
+    fn from_str(text: &str) -> Result<Self, ()> {
+        Ok(match text {
+            "jsonl" | "ndjson" => FileFormat::JsonLines,
+            "json" => FileFormat::Json,
+            "json-array" => FileFormat::JsonArray,
+            "json-object" => FileFormat::JsonObject,
+            "tsv" | "tab" | "txt" => FileFormat::Tabs,
+            "tsv-raw" => FileFormat::RawTabs,
+            "csv" => FileFormat::Csv,
+            "redis" => FileFormat::Redis,
+            "env" => FileFormat::Settings(Syntax::Env),
+            "ini" => FileFormat::Settings(Syntax::Ini),
+            "properties" => FileFormat::Settings(Syntax::Properties),
+            "toml" => FileFormat::Settings(Syntax::Toml),
+            "yaml" | "yml" => FileFormat::Settings(Syntax::Yaml),
+            _ => return Err(()),
+        })
+    }
+}
+
+impl FromStr for Charset {
+    type Err = ();
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let label = match text.to_ascii_lowercase().as_str() {
+            "bytes" => return Ok(Charset::Bytes),
+            // Common names that the WHATWG Encoding Standard lacks.
+            "latin-1" => "latin1",
+            "utf16" => "utf-16",
+            "macroman" | "mac-roman" => "macintosh",
+            "cp932" => "shift_jis",
+            "cp936" => "gbk",
+            "cp949" => "euc-kr",
+            _ => text,
+        };
+        Encoding::for_label_no_replacement(label.as_bytes()).map(Charset::Text).ok_or(())
+    }
+}
