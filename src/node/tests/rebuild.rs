@@ -248,3 +248,19 @@ fn a_leaf_with_more_keys_than_one_answer_takes_is_offered_bit_by_bit() {
     }
     assert_eq!(told, [(1, 1), (0, 4096), (1, 904)]);
 }
+
+#[test]
+fn a_restarted_node_awaits_a_peer_until_it_has_compared_after_that_peer_linked_up() {
+    let table = table(1, settled(&[1, 2]));
+    let mut stage = Stage::on(Stage::with(&table).disk, &table);
+    let awaits = |stage: &Stage| stage.node.self_report().awaited.contains(&NodeId(2));
+    stage.equal(2);
+    assert!(awaits(&stage), "node 2 does not send its writes here yet");
+    let lives = vec![Lived { life: Incarnation(1), until: u64::MAX }];
+    stage.asked_by_peer(PeerRequest::Introduce { lives });
+    assert!(awaits(&stage), "it may have had writes since the comparison");
+    stage.equal(2);
+    stage.now_us += 100_000;
+    stage.tell(Input::Tick);
+    assert!(!awaits(&stage));
+}

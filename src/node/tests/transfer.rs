@@ -182,3 +182,14 @@ fn a_write_from_before_a_move_is_refused() {
 fn an_owner_that_takes_writes_from_before_a_move_is_caught() {
     assert!(stores_under_old_owners(Planted::one(crate::mutant::Mutant::AcceptOldOwners)));
 }
+
+#[test]
+fn an_empty_sector_arrives_only_at_a_node_that_can_be_reached() {
+    let mut stage = Stage::with(&sectors(1, &[3, 4], false));
+    stage.tell(Input::LinkDown { peer: NodeId(4), lane: Lane::Foreground });
+    stage.adopt(&sectors(2, &[3, 4], true));
+    stage.sync();
+    assert_eq!([stage.arrived(3), stage.arrived(4)], [4, 0]);
+    stage.link(4);
+    assert_eq!(stage.arrived(4), 4);
+}
