@@ -51,7 +51,8 @@ fn prints_prose(command: &Command) -> bool {
             | Command::GetAll { .. }
             | Command::Keys { .. }
             | Command::Dump { node: Some(_) }
-            | Command::Export { .. }
+            | Command::Import(Import { is_dry_run: true, .. })
+            | Command::Export(_)
     )
 }
 
