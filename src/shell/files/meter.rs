@@ -136,6 +136,8 @@ impl Meter {
         let grown = if lacking > 0 && may_grow { self.start_spare.grow(START_SPARE_BYTES) } else { Ok(true) };
         grown.and_then(|_| self.keep_spare(due, shown, is_full)).unwrap_or_else(|error| {
             log::debug!("no spare file can be kept in {}: {error}", self.directory.display());
+            // Without preallocation the spare never returns, so nothing else would end the state.
+            self.is_short &= error.kind() != io::ErrorKind::Unsupported;
             shown + held
         })
     }
