@@ -61,8 +61,7 @@ pub(super) fn walk(
     let failed = |error| interrupt::check().err().unwrap_or_else(|| Failure::from(error));
     let mut listing = store.listing(prefix).map_err(failed)?;
     while let Some(page) = listing.next_page(store).map_err(failed)? {
-        // A copy, so that a key that is held does not keep its whole reply alive.
-        take(store, page.iter().map(|listed| Key::copy_from_slice(&listed.key)).collect())?;
+        take(store, page.into_iter().map(|listed| listed.key).collect())?;
     }
     Ok(())
 }
