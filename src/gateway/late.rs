@@ -16,9 +16,9 @@ use bytes::Bytes;
 
 /// What a write says about the state of the key that it is meant for.
 pub(super) struct Expected {
-    /// No write is later than this.
+    /// `X-GTStore-Sent`: the key must not have been written after this time.
     sent: Option<WallMs>,
-    /// The key has one of these entity tags.
+    /// `If-Match`: the key must have one of these entity tags.
     tags: Option<Bytes>,
 }
 

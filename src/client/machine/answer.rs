@@ -218,8 +218,8 @@ impl Client {
         // A retry that times out would turn a known outcome into an unknown one.
         let in_time = row.deadline.ms_left(again) >= CLIENT_RETRY_WORTH_MS;
         if reason == Reason::NoQuorum && in_time && !std::mem::replace(&mut row.is_rerouted, true) {
-            // A node that has only just come back does not hear the others yet, and refuses all that it is sent. The
-            // budget would cover a tenth of that, so each call may try one other node at once.
+            // A node that has just restarted has no links yet, and refuses every request. The budget would retry only
+            // a tenth of them, so each call may try one other node at once.
             row.retries = row.retries.saturating_add(1);
             row.phase = Phase::Placing;
             return self.place(now, id, row, out);

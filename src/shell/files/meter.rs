@@ -40,6 +40,7 @@ pub(super) struct Meter {
     spare_bytes_max: u64,
     /// For the writes of the next start.
     start_spare: Spare,
+    /// The spare was released because the disk was full, and has not been allocated again.
     is_short: bool,
     count: Count,
 }

@@ -1,7 +1,8 @@
 //! Thins out log lines that repeat: the first few of a kind are shown, and then one summary a minute.
 //!
-//! Warnings and errors are of one kind if they differ only in their numbers. Other lines must be equal, since their
-//! numbers are the news. A kind is forgotten after a minute in which none of its lines was hidden.
+//! Warnings and errors are of one kind if they differ only in their numbers. Other lines must be equal, because
+//! their numbers, such as a table's epoch, are what they report. A kind is forgotten after a minute in which none of
+//! its lines was hidden.
 
 use crate::limits::{LOG_KINDS_MAX, LOG_REPEATS_MAX, LOG_REPEATS_WINDOW};
 use log::Level;

@@ -352,12 +352,12 @@ impl Conn {
         self.decoder.begun()
     }
 
-    /// Whether the received bytes that are no frame yet begin like this.
+    /// Whether the received bytes that have not been decoded begin with `bytes`.
     pub(super) fn begins_with(&self, bytes: &[u8]) -> bool {
         self.decoder.begins_with(bytes)
     }
 
-    /// Whether this is a client with so much to be sent that it must share the turn's budget for large writes.
+    /// Whether this is a client whose queued replies count against the turn's budget for large writes.
     pub(super) fn has_large_write(&self) -> bool {
         self.queued() > LARGE_WRITE_BYTES_MIN && self.is_client()
     }

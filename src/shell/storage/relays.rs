@@ -51,7 +51,7 @@ impl Relays {
     }
 }
 
-/// The peer reads no more than this in a turn.
+/// Whether the link has queued less than the peer reads in one turn.
 fn has_room(net: &Net, conn: ConnId) -> bool {
     net.queued(conn) < READ_BYTES_PER_TURN
 }
