@@ -6,8 +6,8 @@
 //!   |  '--a quarter more than the spare can be allocated again
 //!   '--a write, or the spare's growth, finds no room--> short: the spare is released; free = what can be allocated
 //! ```
-//! The spare is never larger than the reserve. So a node that meets a hidden quota is below its reserve at once: it
-//! refuses puts, and has the spare's space for deletes and compaction.
+//! The spare is at most half of the reserve, so the other half stays free for other programs. A node that meets a hidden
+//! quota is below its reserve at once: it refuses puts, and has the spare's space for deletes and compaction.
 
 use super::spare::Spare;
 use crate::engine::FileName;
@@ -68,7 +68,7 @@ impl Meter {
             directory: directory.to_owned(),
             quota,
             spare: Spare::at(directory.join(SPARE_FILE)),
-            spare_bytes_max: reserve_bytes.min(SPARE_BYTES.1),
+            spare_bytes_max: (reserve_bytes / 2).min(SPARE_BYTES.1),
             start_spare: Spare::at(directory.join(START_SPARE_FILE)),
             is_short: false,
             count: Count { bytes: 0, written_bytes: 0, next_at: Instant::now() },
@@ -172,10 +172,10 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     #[test]
-    fn the_spare_grows_with_the_data_up_to_the_reserve_and_returns_after_a_full_disk() {
+    fn the_spare_grows_with_the_data_up_to_half_the_reserve_and_returns_after_a_full_disk() {
         let temp = tempfile::tempdir().unwrap();
         let length = |name| fs::metadata(temp.path().join(name)).map_or(0, |found| found.len());
-        let mut meter = Meter::new(temp.path(), Some(100 * MIB), 12 * MIB);
+        let mut meter = Meter::new(temp.path(), Some(100 * MIB), 24 * MIB);
         for (data, spare) in [(0, 4), (32, 8), (80, 12)] {
             let segment = fs::File::create(temp.path().join(FileName::Segment(0).to_text())).unwrap();
             segment.set_len(data * MIB).unwrap();
@@ -189,7 +189,7 @@ mod tests {
         assert_eq!((length(SPARE_FILE), length(START_SPARE_FILE)), (0, START_SPARE_BYTES));
         meter.read(0, false).unwrap();
         assert_eq!((length(SPARE_FILE), meter.allocates()), (12 * MIB, false));
-        Meter::new(temp.path(), None, 2 * MIB).read(0, false).unwrap();
+        Meter::new(temp.path(), None, 4 * MIB).read(0, false).unwrap();
         assert_eq!(length(SPARE_FILE), 2 * MIB, "the reserve was lowered");
     }
 }
