@@ -7,6 +7,7 @@
 use super::http::{Header, Request, Response};
 use super::keys::json;
 use super::params::Params;
+use super::problem::problem;
 use super::troubles::Troubles;
 use super::{Answered, Next};
 use crate::limits::{EVENTS_MAX, HTTP_STREAMS_MAX};
@@ -24,8 +25,7 @@ pub(super) const LOOK_MS: u64 = 1000;
 const LOOKS_PER_BEAT: u32 = 5;
 /// The heartbeat: a comment line, which clients ignore.
 const BEAT: &str = ": still here\n\n";
-/// The whole stream for a client over the cap. It comes with status 200, because after any other a browser's
-/// `EventSource` never reconnects.
+/// The whole stream for a browser over the cap.
 const COME_BACK: &str =
     ": too many clients listen; reconnect later, or poll /v1/events?since=0\nretry: 5000\n\n";
 const STREAM: &str = "text/event-stream";
@@ -102,9 +102,7 @@ impl Events {
         params.finish()?;
         Ok(match since {
             Some(since) => Next::Respond(self.list(since)),
-            None if self.listeners.len() >= HTTP_STREAMS_MAX => {
-                Next::Respond(Response { closes: true, ..Response::new(200, STREAM, COME_BACK) })
-            }
+            None if self.listeners.len() >= HTTP_STREAMS_MAX => Next::Respond(turn_away(request)),
             None => Next::Listen(self.open(request)),
         })
     }
@@ -126,6 +124,14 @@ impl Events {
 
     pub(super) fn listeners(&self) -> impl Iterator<Item = ConnId> {
         self.listeners.iter().copied()
+    }
+}
+
+/// The answer to a listener over the cap. A browser's `EventSource` never reconnects after a status other than 200.
+fn turn_away(request: &Request) -> Response {
+    match request.header(Header::Accept).is_some_and(|accepted| accepted[..] == *STREAM.as_bytes()) {
+        true => Response { closes: true, ..Response::new(200, STREAM, COME_BACK) },
+        false => problem(503, "too_many_listeners", "too many clients listen; poll /v1/events?since=0"),
     }
 }
 

@@ -41,6 +41,8 @@ pub enum Header {
     IfMatch,
     /// When the client sent a write, in milliseconds since 1970.
     Sent,
+    /// The media types that the client reads.
+    Accept,
     /// The last event that a client of the event stream has seen.
     LastEvent,
     /// Marks the body as part of a larger one.
@@ -55,7 +57,7 @@ pub enum Header {
 
 impl Header {
     /// Every variant.
-    pub const ALL: [Header; 13] = [
+    pub const ALL: [Header; 14] = [
         Header::Host,
         Header::Origin,
         Header::FetchSite,
@@ -64,6 +66,7 @@ impl Header {
         Header::IfNoneMatch,
         Header::IfMatch,
         Header::Sent,
+        Header::Accept,
         Header::LastEvent,
         Header::ContentRange,
         Header::ContentType,
@@ -83,6 +86,7 @@ impl Header {
             Header::IfNoneMatch => "if-none-match",
             Header::IfMatch => "if-match",
             Header::Sent => "x-gtstore-sent",
+            Header::Accept => "accept",
             Header::LastEvent => "last-event-id",
             Header::ContentRange => "content-range",
             Header::ContentType => "content-type",

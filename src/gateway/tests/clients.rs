@@ -120,7 +120,8 @@ fn only_an_allowed_origin_is_granted_a_preflight_and_may_read_responses() {
 fn a_listener_over_the_cap_is_told_to_come_back_and_then_gets_a_place() {
     let mut bench = Bench::new(ONE);
     (100..).take(HTTP_STREAMS_MAX).for_each(|conn| bench.gateway.events.listen(ConnId(conn)));
-    let over = bench.ask("GET /v1/events HTTP/1.1", "");
+    assert_eq!(bench.ask("GET /v1/events HTTP/1.1", "").status, 503);
+    let over = bench.ask("GET /v1/events HTTP/1.1\r\nAccept: text/event-stream", "");
     assert_eq!((over.status, over.content_type, over.streams), (200, "text/event-stream", false));
     assert!(over.body.ends_with(b"\nretry: 5000\n\n"));
     assert_eq!(bench.gateway.events.listeners().count(), HTTP_STREAMS_MAX);
