@@ -96,7 +96,7 @@ impl Node {
         let learners = replica.voter.learning.iter().filter(|&&shard| !is_held_up(shard)).count();
         let mut awaited = self.upkeep.anti_entropy.awaited(&self.env);
         // A new member has nothing to compare, but needs its links, too.
-        awaited.extend(peers.all().filter(|&peer| peers.health(peer) == Health::Suspected));
+        awaited.extend(peers.all().filter(|&peer| peers.is_awaited(peer)));
         SelfReport {
             is_stopping: base.is_stopping,
             awaited: awaited.into_iter().collect(),

@@ -21,6 +21,7 @@ use crate::types::{Health, Instant};
 #[derive(Clone, Copy, Debug)]
 pub struct Liveness {
     heard: Instant,
+    has_replied: bool,
     /// When the peer was last probed.
     probed: Instant,
     silence: Option<Silence>,
@@ -54,13 +55,18 @@ pub enum Next {
 impl Liveness {
     /// A new peer counts as just heard, so it has the usual time to reply.
     pub fn new(now: Instant) -> Self {
-        Self { heard: now, probed: now, silence: None }
+        Self { heard: now, has_replied: false, probed: now, silence: None }
     }
 
     /// Records a reply. Returns whether it ends a silence.
     pub fn hear(&mut self, now: Instant) -> bool {
-        self.heard = now;
+        (self.heard, self.has_replied) = (now, true);
         self.silence.take().is_some()
+    }
+
+    /// Whether it has replied since this node started.
+    pub fn has_replied(&self) -> bool {
+        self.has_replied
     }
 
     /// The link has closed, so the peer is suspected at once.

@@ -313,6 +313,12 @@ impl Peers {
         })
     }
 
+    /// Whether a peer has not replied since this node started, and is not yet known to be down.
+    pub fn is_awaited(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| !peer.liveness.has_replied())
+            && self.health(node) == Health::Suspected
+    }
+
     /// A peer's health as seen from here. Without a link it is at least suspected, however short its silence.
     pub fn health(&self, node: NodeId) -> Health {
         let Some(peer) = self.peers.get(&node) else { return Health::Down };
