@@ -80,7 +80,7 @@ impl Route {
         if self.table.as_ref().is_some_and(|held| held.epoch >= table.epoch) {
             return;
         }
-        self.owners = table.present().map(|(node, member)| (node, servers.id_of(&member.addr))).collect();
+        self.owners = table.present().map(|(node, member)| (node, servers.way_to(&member.addr))).collect();
         self.table = Some(table);
     }
 
