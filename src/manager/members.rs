@@ -143,7 +143,7 @@ impl Manager {
                 out.push(Output::Node { conn, message: ManagerToNode::Time { asked, wall: now.wall } });
             }
             NodeToManager::Drained { epoch, keyspaces } => {
-                self.note_drained(now.mono, conn, epoch, &keyspaces)
+                self.note_drained(now.mono, conn, epoch, &keyspaces);
             }
             NodeToManager::HandedOver => self.note_handed_over(conn),
             NodeToManager::Table(bytes) => self.adopt(now, bytes, out),

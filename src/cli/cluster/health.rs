@@ -38,7 +38,7 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
         let seen = store.contact().map_err(Failure::from).and_then(|_| ask(store)).map(Checkup::of);
         match (&seen, globals.format) {
             (Ok(found), Format::Json) => print_json(out, found.json())?,
-            (Ok(found), Format::Table) if redraws => write!(out, "{CLEAR}{}", report(&found))?,
+            (Ok(found), Format::Table) if redraws => write!(out, "{CLEAR}{}", report(found))?,
             (Ok(found), Format::Table | Format::Plain) => writeln!(out, "{}", found.one_line())?,
             (Err(failure), Format::Json) => {
                 print_json(out, object([("well", Value::Null), ("error", failure.text.clone().into())]))?;

@@ -91,7 +91,7 @@ fn print(out: &mut dyn Write, globals: &Globals, keyspace: &KeyspaceInfo) -> Com
     let KeyspaceInfo { id, name, settings } = keyspace;
     match globals.format {
         Format::Table => {
-            writeln!(out, "OK, keyspace {name} ({})", settings_words(settings, id.is_strong()).join(", "))?
+            writeln!(out, "OK, keyspace {name} ({})", settings_words(settings, id.is_strong()).join(", "))?;
         }
         Format::Plain => writeln!(out, "OK\t{name}\t{}", id.0)?,
         Format::Json => print_json(out, json_keyspace(id.0, name, settings))?,

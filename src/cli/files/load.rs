@@ -123,7 +123,7 @@ impl<'a> Load<'a> {
         self.silence.sent(place);
         match self.conflict {
             Conflict::Lww => {
-                self.put(Waiting { key, place, size, lifetime, step: Step::Writing }, value, None, tally)
+                self.put(Waiting { key, place, size, lifetime, step: Step::Writing }, value, None, tally);
             }
             Conflict::Siblings => {
                 let call = self.store.submit(Call::Get { item: self.item(&key, self.store.options().r) });

@@ -147,7 +147,7 @@ pub(super) fn version(out: &mut dyn Write, format: Format) -> CommandResult {
     let version = env!("CARGO_PKG_VERSION");
     match format {
         Format::Json => {
-            print_json(out, object([("program", "gtstore".into()), ("version", version.into())]))?
+            print_json(out, object([("program", "gtstore".into()), ("version", version.into())]))?;
         }
         Format::Table | Format::Plain => writeln!(out, "gtstore {version}")?,
     }

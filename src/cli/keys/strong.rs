@@ -23,7 +23,7 @@ pub(crate) fn run(
     let (effect, written) = outcome.map_err(|error| Failure::of(&what, &error))?;
     match globals.format {
         Format::Json => {
-            print_json(out, json_effect(key, &command.action, effect, &written.by, &written.context))?
+            print_json(out, json_effect(key, &command.action, effect, &written.by, &written.context))?;
         }
         format if written.written => {
             print_applied(out, format, key, &command.action, effect.number, &written)?;

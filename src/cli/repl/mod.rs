@@ -165,7 +165,7 @@ impl Shell<'_> {
             (None, ..) => {}
             (Some("exit" | "quit"), ..) => return leave(&words[1..]),
             (Some(first), Some(cluster), _) if commands::is_process_command(first) => {
-                cluster.run(&words, self.out)?
+                cluster.run(&words, self.out)?;
             }
             (Some(_), _, Vocabulary::Own) => self.run_command(&line::in_full(&words))?,
             (Some(_), _, Vocabulary::Sharded) => {

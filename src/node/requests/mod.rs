@@ -198,7 +198,7 @@ impl Requests {
         for (key, call) in std::mem::take(&mut self.strong.returned) {
             match call.request(key, env) {
                 Some(request) => {
-                    self.forward(call.to, &request.borrowed(), &call.checked, Some(Reason::NoQuorum), env)
+                    self.forward(call.to, &request.borrowed(), &call.checked, Some(Reason::NoQuorum), env);
                 }
                 None => call.refuse(Reason::UnknownKeyspace, env),
             }

@@ -27,7 +27,7 @@ pub(super) fn read(text: &str, sink: &mut Sink<'_>) -> io::Result<()> {
             Event::StreamEnd => return Ok(()),
             Event::Scalar(text, style, ..) if is_null(&text, style) => {}
             Event::MappingStart(..) if !std::mem::replace(&mut has_mapping, true) => {
-                document.flatten("", sink)?
+                document.flatten("", sink)?;
             }
             Event::MappingStart(..) => return Err(document.unsupported("a second document")),
             _ => return Err(document.unsupported("something other than a mapping at its top")),
