@@ -6,8 +6,8 @@
 //!   |  '--a quarter more than the spare can be allocated again
 //!   '--a write, or the spare's growth, finds no room--> short: the spare is released; free = what can be allocated
 //! ```
-//! The spare is at most half of the reserve, so the other half stays free for other programs. A node that meets a hidden
-//! quota is below its reserve at once: it refuses puts, and has the spare's space for deletes and compaction.
+//! The spare is at most half of the reserve, so the other half stays free for other programs. A node that meets a
+//! hidden quota is below its reserve at once: it refuses puts, and has the spare's space for deletes and compaction.
 
 use super::spare::Spare;
 use crate::engine::FileName;
