@@ -240,23 +240,48 @@ pub const HEDGE_DELAY_US: (u64, u64) = (2000, 30_000);
 pub const READS_PER_HEDGE: u32 = 10;
 /// Most hedges that can be saved up, so that reads in flight to a node that stalls can quickly go elsewhere.
 pub const HEDGES_KEPT_MAX: u32 = 100;
-/// Most keys reaped in one fence round. The message size, [`TRANSFER_CHUNK_BYTES`], may limit a round sooner.
+/// Most keys that one message names for removal.
 pub const REAPED_AT_ONCE: usize = 4096;
 /// Minimum age of a tombstone before it is reaped, in milliseconds. It exceeds the lifetime of any request with
-/// its retries ([`REQUEST_TTL_MS_MAX`]) and ordinary clock skew. Age alone never suffices.
+/// its retries ([`REQUEST_TTL_MS_MAX`]) and ordinary clock skew. Age alone never suffices. A member that is down
+/// for this long is excluded from reaping: the first deletes that it has missed are then due.
 pub const REAP_AFTER_MS: u64 = 600_000;
-/// Interval between steps of the scan for keys to reap, in milliseconds.
-pub const REAP_LOOK_MS: u64 = 100;
-/// Keys examined in one step of the scan for keys to reap.
-pub const REAP_LOOK_KEYS: usize = 1000;
-/// Pause after a full scan for keys to reap, in milliseconds.
+/// Interval between steps of the scan for keys to reap while it finds few, in milliseconds.
+pub const REAP_LOOK_MS: u64 = 200;
+/// That interval while it finds many, and between the removals of two batches, in milliseconds.
+pub const REAP_BUSY_MS: u64 = 1;
+/// Keys examined in one step of that scan: a few times the writes of one turn, in under a millisecond.
+pub const REAP_LOOK_KEYS: usize = 2000;
+const _: () = assert!(REAP_LOOK_KEYS <= REAPED_AT_ONCE);
+/// Keys that the scan may examine at full speed for each that it finds. It speeds up until one key in this many is
+/// due where it looks, which is one in twice as many overall.
+pub const REAP_LOOKS_PER_FIND: usize = 16;
+/// Most of those looks that can be saved up, to cross shards in which nothing is due.
+pub const REAP_LOOKS_SAVED_MAX: usize = 64 * REAP_LOOK_KEYS;
+/// Pause after a full scan that found no keys to reap, in milliseconds.
 pub const REAP_REST_MS: u64 = 5000;
+/// Bytes of keys and contexts at which a batch of keys to reap is full.
+pub const REAP_BATCH_BYTES_MAX: usize = 256 << 10;
+/// Most batches that await the owners' replies. Enough that round trips do not limit the rate.
+pub const REAP_AGREEING_MAX: usize = 16;
+/// Most batches that a node holds until a round has fenced them. Every step of the scan looks at all of them.
+pub const REAP_BATCHES_MAX: usize = 1024;
+/// Most bytes of those batches: a quarter of a million short keys for each node and round.
+pub const REAP_HELD_BYTES_MAX: usize = 32 << 20;
+/// Bounds on the pause between two fence rounds, in milliseconds. A round costs every member four synced files.
+pub const REAP_ROUND_PAUSE_MS: (u64, u64) = (250, 2000);
+/// How long a round's leader may be silent before another node begins a round, in milliseconds.
+pub const REAP_ROUND_AWAITED_MS: u64 = 4 * REAP_RETRY_MS;
 /// Delay after a failed fence round, and the resend interval within a round, in milliseconds.
 pub const REAP_RETRY_MS: u64 = 500;
-/// Timeout of one step of a fence round, in milliseconds.
+/// Delay before a member is asked again whose older requests had not ended, in milliseconds.
+pub const REAP_AGAIN_MS: u64 = 25;
+/// Timeout of an agreement, and of one step of a fence round, in milliseconds.
 pub const REAP_STEP_MS_MAX: u64 = 10_000;
-/// Largest accepted jump of a node's fence. Every member takes part in every round, so none is more than a few behind.
-pub const FENCE_STEP_MAX: u32 = 1 << 20;
+/// Most shards that a fence round leaves out. They take 256 KiB in a message; with more the round fails.
+pub const STRAY_SHARDS_MAX: usize = 1 << 16;
+/// Largest accepted jump of a node's fence: two years of rounds at the highest rate.
+pub const FENCE_STEP_MAX: u32 = 1 << 28;
 /// Most bytes of memory-only values under 16 KiB, regardless of `--cache-bytes`. Their arena addresses 32 GiB, and
 /// a value beyond that would be acknowledged but not stored.
 pub const PINNED_SMALL_BYTES_MAX: u64 = 30 << 30;
@@ -339,9 +364,9 @@ pub const COMPARE_RETRY_MS: u64 = 1000;
 pub const COMPARE_PLACES_MAX: usize = 1024;
 /// Most keys whose hashes one message lists: a megabyte.
 pub const LISTED_KEYS_MAX: usize = 65_536;
-/// Unanswered requests in flight above which anti-entropy and reaping yield to clients.
+/// Unanswered requests in flight above which anti-entropy yields to clients.
 pub const REQUESTS_BEFORE_REPAIR: usize = 256;
-/// Longest time that anti-entropy and reaping yield before taking a step anyway, in milliseconds.
+/// Longest time that anti-entropy yields before taking a step anyway, in milliseconds.
 pub const REPAIR_STEP_MS_MAX: u64 = 1000;
 /// Most fallbacks that one request uses.
 pub const FALLBACKS_MAX: usize = 8;

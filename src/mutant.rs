@@ -83,14 +83,28 @@ pub enum Mutant {
     SkipRaise,
     /// A tombstone is reaped without a fence round.
     ReapWithoutFence,
-    /// A node adopts a fence while it holds hinted copies.
+    /// A shard is reaped while a node holds hinted copies of it.
     ReapWithHints,
     /// A node confirms a fence while requests in flight hold objects read before it.
     ReapWithOldRows,
     /// A tombstone is reaped although not every owner holds it.
     ReapUnequal,
-    /// An owner says that it holds a tombstone before that is durable.
-    AgreeBeforeDurable,
+    /// An owner's agreement to a tombstone still counts after that owner has restarted.
+    ReapAfterRestart,
+    /// Keys are reaped behind a fence whose round began before the owners had agreed.
+    ReapBehindEarlierFence,
+    /// A key is reaped although an excluded member has coordinated a write of it.
+    ReapWritesOfExcluded,
+    /// A member that has missed a round takes the new fence, and keeps its copies as they are.
+    ReturnUncompared,
+    /// A member that has missed a round keeps its hints.
+    ReturnWithHints,
+    /// A member that has missed a round drops the writes that it has coordinated, too.
+    ReturnWithoutOwn,
+    /// Reads are served between a member that has missed a round and one that has not.
+    ReadAcrossFence,
+    /// Hints are kept for an excluded member as for any other.
+    HintExcluded,
     /// An object read before an enforced fence is merged.
     AcceptOldFence,
     /// A write is accepted with a context from another cluster.
@@ -283,7 +297,14 @@ impl Mutant {
         ("reap-with-hints", Mutant::ReapWithHints),
         ("reap-with-old-rows", Mutant::ReapWithOldRows),
         ("reap-unequal", Mutant::ReapUnequal),
-        ("agree-before-durable", Mutant::AgreeBeforeDurable),
+        ("reap-after-restart", Mutant::ReapAfterRestart),
+        ("reap-behind-earlier-fence", Mutant::ReapBehindEarlierFence),
+        ("reap-writes-of-excluded", Mutant::ReapWritesOfExcluded),
+        ("return-uncompared", Mutant::ReturnUncompared),
+        ("return-with-hints", Mutant::ReturnWithHints),
+        ("return-without-own", Mutant::ReturnWithoutOwn),
+        ("read-across-fence", Mutant::ReadAcrossFence),
+        ("hint-excluded", Mutant::HintExcluded),
         ("accept-old-fence", Mutant::AcceptOldFence),
         ("take-any-context", Mutant::TakeAnyContext),
         ("vouch-after-loss", Mutant::VouchAfterLoss),

@@ -149,6 +149,14 @@ pub struct Now {
     pub wall: WallMs,
 }
 
+impl Fence {
+    /// The fence of the round after this one.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self(self.0.saturating_add(1))
+    }
+}
+
 impl KeyspaceId {
     /// Strong keyspaces are numbered from here on. So a shard or a log record shows its kind without the table, and
     /// the table keeps a format that every client reads.

@@ -262,6 +262,9 @@ planted! {
     reap_without_fence_is_caught: ReapWithoutFence, 145;
     reap_with_hints_is_caught: ReapWithHints, 114;
     reap_unequal_is_caught: ReapUnequal, 404;
+    reap_writes_of_excluded_is_caught: ReapWritesOfExcluded, 0;
+    return_uncompared_is_caught: ReturnUncompared, 0;
+    hint_excluded_is_caught: HintExcluded, 0;
     trust_own_clock_is_caught: TrustOwnClock, 7;
     serve_quarantined_is_caught: ServeQuarantined, 164;
     lift_after_one_owner_is_caught: LiftAfterOneOwner, 93;

@@ -1,8 +1,7 @@
 //! Removes a key durably, including its context.
 //!
-//! Used for delivered hints and reaped keys. Unlike a delete, it leaves no tombstone. An object is never forgotten
-//! in part: its context would still cover the removed siblings, and any replica that merged it would treat them as
-//! replaced.
+//! Used for delivered hints and reaped keys. Unlike a delete, it leaves no tombstone. A context never goes on
+//! covering a forgotten sibling: any replica that merged it would treat the sibling as replaced.
 //!
 //! The log gets an empty merge record, which stays live while an older record of the key may be in the log.
 
@@ -11,7 +10,7 @@ use super::index::outline::Outline;
 use super::log::record::{MergeRecord, Record};
 use super::write::Merged;
 use crate::ring::Durability;
-use crate::types::{Key, Shard};
+use crate::types::{Dot, Key, Shard};
 use crate::version::VersionVector;
 
 impl Engine {
@@ -46,6 +45,23 @@ impl Engine {
         Merged { ticket: self.log.last_record(), changed: true, replaced: false }
     }
 
+    /// Removes siblings as if they had never arrived: the context no longer covers them, nor any later dot of their
+    /// actors. No such later dot may be a sibling that stays. A key without siblings is forgotten.
+    pub fn forget_siblings(&mut self, shard: Shard, key: &Key, dots: &[Dot], durability: Durability) {
+        let Some(before) = self.outline(shard, key) else { return };
+        let kept: Vec<_> = before.siblings().iter().filter(|one| !dots.contains(&one.dot)).cloned().collect();
+        if kept.is_empty() {
+            self.forget(shard, key, before.context(), durability);
+            return;
+        }
+        let lowered = before.context().entries().iter().map(|&(actor, seq)| {
+            let gone = dots.iter().filter(|dot| dot.actor == actor);
+            (actor, gone.map(|dot| dot.seq.saturating_sub(1)).fold(seq, u64::min))
+        });
+        let context = VersionVector::from_entries(lowered.filter(|&(_, seq)| seq > 0));
+        self.replace_outline(shard, key, &before, &Outline::from_parts(context, kept), durability);
+    }
+
     /// Cuts a key's context down to its siblings' own dots.
     ///
     /// Call only when no node has a copy of any write that the removed entries cover.
@@ -59,7 +75,25 @@ impl Engine {
         if context == *before.context() {
             return nothing;
         }
-        let after = Outline::from_parts(context, before.siblings().to_vec());
+        self.replace_outline(
+            shard,
+            key,
+            &before,
+            &Outline::from_parts(context, before.siblings().to_vec()),
+            durability,
+        );
+        Merged { ticket: self.log.last_record(), changed: true, replaced: false }
+    }
+
+    /// Replaces a key's outline with one that has no new sibling.
+    fn replace_outline(
+        &mut self,
+        shard: Shard,
+        key: &Key,
+        before: &Outline,
+        after: &Outline,
+        durability: Durability,
+    ) {
         if durability != Durability::Memory {
             let record = MergeRecord {
                 keyspace: shard.0,
@@ -70,10 +104,9 @@ impl Engine {
                 added: Vec::new(),
             };
             let location = self.append(&Record::Merge(record), durability == Durability::Sync);
-            self.note_valueless(shard, key, location, &after);
+            self.note_valueless(shard, key, location, after);
         }
-        self.account(Some(&before), &after);
-        self.index.install(shard, key, Some(&before), &after);
-        Merged { ticket: self.log.last_record(), changed: true, replaced: false }
+        self.account(Some(before), after);
+        self.index.install(shard, key, Some(before), after);
     }
 }

@@ -13,6 +13,7 @@ use crate::node::{DiskFigures, NodeMetrics, StrongCounts};
 use crate::report::quorum::{unserved, without_majority, without_quorum};
 use crate::report::readiness::{Facts, Verdict};
 use crate::types::{ClusterId, NodeId, Room, WallMs};
+use crate::wire::Backlog;
 use crate::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, Figures, HintStatus, ProcessFigures, TransferStatus,
 };
@@ -221,6 +222,7 @@ impl Text {
             self.one("gtstore_sectors_without_majority", "gauge", help, without_majority(status, table));
         }
         let Some(report) = report else { return };
+        self.reaping(&report.backlog);
         for (name, whose, offset_ms) in [
             ("gtstore_clock_offset_seconds", "This node's", report.clock_offset_ms),
             ("gtstore_manager_clock_offset_seconds", "The manager's", report.manager_clock_offset_ms),
@@ -229,6 +231,17 @@ impl Text {
                 format!("{whose} clock minus the median of the cluster's clocks; NaN if it is unknown.");
             self.one(name, "gauge", &help, offset_ms.map_or(f64::NAN, |ms| ms as f64 / 1e3));
         }
+    }
+
+    fn reaping(&mut self, backlog: &Backlog) {
+        let help = "Deleted and expired keys that are due and could not be reaped. One node counts each.";
+        self.one("gtstore_reap_backlog_keys", "gauge", help, backlog.waiting);
+        let help = "Keys of eventual keyspaces that this node has reaped or trimmed as their leader.";
+        self.one("gtstore_reaped_total", "counter", help, backlog.reaped);
+        let help = "Members that reaping waits for: they are unreachable, or have a full disk.";
+        self.one("gtstore_reap_awaited_members", "gauge", help, backlog.awaited.len());
+        let help = "Members that have been down for so long that reaping goes on without them.";
+        self.one("gtstore_reap_excluded_members", "gauge", help, backlog.excluded.len());
     }
 
     fn figures(&mut self, figures: &Figures) {

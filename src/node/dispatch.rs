@@ -15,7 +15,7 @@ use crate::ring::Durability;
 use crate::types::NodeId;
 use crate::wire::SelfReport;
 use crate::wire::client::{ClientReply, ClientRequest, Reason};
-use crate::wire::peer::{ClusterReply, PeerReply, PeerRequest, Refusal, TimeLeft};
+use crate::wire::peer::{ClusterReply, PeerReply, PeerRequest, ReapReply, Refusal, TimeLeft};
 
 impl Node {
     pub(super) fn dispatch(&mut self, input: Input) {
@@ -115,11 +115,11 @@ impl Node {
                 }
             }
             PeerRequest::Confirm(questions) => replica.confirm(asker, &questions, base)?,
-            PeerRequest::Read { time_left, place, key, digest, kept, fence } => {
+            PeerRequest::Read { time_left, place, key, digest, kept, fence, enforced } => {
                 match deadline_of(time_left) {
                     Some(deadline) => {
-                        let read =
-                            PeerRead { from: asker, place, key, digest, of_hints: kept, fence, deadline };
+                        let (from, of_hints) = (asker, kept);
+                        let read = PeerRead { from, place, key, digest, of_hints, fence, enforced, deadline };
                         replica.read(read, &Loaded::new(), base);
                     }
                     None => log::debug!("a read from node {from} came after its deadline"),
@@ -142,17 +142,23 @@ impl Node {
                 base.reply(asker, ClusterReply::Time { asked, wall: base.now.wall });
             }
             PeerRequest::Doubt { place } => replica.inherit_doubt(asker, place, base)?,
-            PeerRequest::Settle { reap: false, places, .. } => {
-                replica.confirm_candidates(asker, &places, base);
+            PeerRequest::Agree(places) => {
+                let reply = replica.confirm_candidates(from, &places, base);
+                base.reply(asker, reply);
             }
-            PeerRequest::Settle { reap: true, fence, places } => {
-                replica.reap_candidates(asker, fence, &places, base);
+            PeerRequest::Reap { fence, places } => {
+                replica.reap_candidates(fence, &places, base);
             }
+            PeerRequest::RoundFinished(round) => self.upkeep.reaping.on_round(&round, &mut self.env),
             PeerRequest::RaiseFence(request) => {
-                let (reply, ticket) = replica.raise_fence(from, &request, base);
+                let is_vetoed = request.excluded.iter().any(|&node| peers.is_up(node, Lane::Foreground));
+                let (reply, ticket) = replica.raise_fence(&request, is_vetoed, base);
+                let reply = ReapReply::FenceRaised(reply);
                 replica.reply_when_durable(asker, reply.into(), (ticket, Durability::Sync), base);
             }
-            PeerRequest::Compare { places } => self.env.base.reply(asker, compare_roots(&places, &self.env)),
+            PeerRequest::Compare { places, enforced } => {
+                self.env.base.reply(asker, compare_roots(&places, enforced, &self.env));
+            }
             PeerRequest::List { place, leaves, listed } => {
                 self.env.base.reply(asker, compare_lists(place, &leaves, &listed, &self.env)?);
             }
@@ -195,6 +201,7 @@ impl Node {
             ClusterReply::Introduced(introduction) => self.on_introduced(from, &introduction),
             ClusterReply::Alive(heartbeat) => {
                 self.env.peers.note_heartbeat(from, heartbeat);
+                self.learn_fence(&heartbeat);
                 self.env.peers.compare_epoch(from, heartbeat.vitals.epoch, &mut self.env.base);
             }
             ClusterReply::Heard { node, ms_ago } => self.env.peers.told_of(node, ms_ago),
@@ -210,14 +217,11 @@ impl Node {
 
     /// Removes the cause of a refusal, if it is a table or a fence that one side lacks.
     fn learn_from(&mut self, peer: NodeId, refusal: Refusal) {
-        let Env { base, replica, peers, .. } = &mut self.env;
         match refusal {
-            Refusal::Fenced { fence, epoch } if epoch <= base.view.epoch() => {
-                replica.learn_fence(fence, base);
-            }
-            // The table comes before the fence: this node may no longer be a member.
-            Refusal::Stale(epoch) | Refusal::Behind(epoch) | Refusal::Fenced { epoch, .. } => {
-                peers.compare_epoch(peer, epoch, base);
+            // The reply brings the peer's heartbeat, and its table if that is newer.
+            Refusal::Fenced => self.probe(peer),
+            Refusal::Stale(epoch) | Refusal::Behind(epoch) => {
+                self.env.peers.compare_epoch(peer, epoch, &mut self.env.base);
             }
             Refusal::Overloaded | Refusal::Unreadable | Refusal::Full => {}
         }

@@ -9,7 +9,7 @@ use super::traffic::Traffic;
 use crate::mutant::Mutant;
 use crate::register::ClusterTime;
 use crate::ring::{Slot, Table};
-use crate::types::{Instant, NodeId, Room, SectorId, Shard, WallMs};
+use crate::types::{Health, Instant, NodeId, Room, SectorId, Shard, WallMs};
 use crate::wire::client::Reason;
 use crate::wire::peer::PeerRequest;
 use std::sync::Arc;
@@ -75,6 +75,17 @@ impl Env {
     /// Whether a node is this one, or is expected to reply promptly.
     pub fn trusts(&self, node: NodeId) -> bool {
         node == self.me() || self.peers.is_trusted(node, self.now())
+    }
+
+    /// Whether a peer has been down for so long that reaping goes on without it.
+    pub fn excludes(&self, node: NodeId) -> bool {
+        let is_long = |ms: u32| u64::from(ms) >= self.base.options.reap_after_ms;
+        self.peers.health(node) == Health::Down && self.peers.silent_ms(node, self.now()).is_some_and(is_long)
+    }
+
+    /// Whether a peer's hints are left to anti-entropy. They would hold their shards' reaping up, and fill their cap.
+    pub fn spares_hints(&self, node: NodeId) -> bool {
+        self.excludes(node) && !self.is_planted(Mutant::HintExcluded)
     }
 
     /// Time since a node was last heard.

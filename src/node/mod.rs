@@ -52,7 +52,7 @@ use crate::limits::{OWED_BYTES_MAX, TABLE_CHECK_MS};
 use crate::machine::Machine;
 use crate::mutant::Mutant;
 use crate::ring::{Durability, Table};
-use crate::types::{Epoch, Health, Instant, NodeId, Now, Shard};
+use crate::types::{Epoch, Fence, Health, Instant, NodeId, Now, Shard};
 use crate::wire::hello;
 use base::Base;
 use drain::Drain;
@@ -212,6 +212,16 @@ impl Node {
     #[must_use]
     pub fn is_learner(&self, shard: Shard) -> bool {
         self.engine().votes(shard).is_learner
+    }
+
+    /// The fence that the node has adopted, and the one that it enforces.
+    pub(crate) fn fences(&self) -> (Fence, Fence) {
+        (self.env.replica.fence(), self.env.replica.enforced_fence())
+    }
+
+    /// The number of keys and hints that it has dropped because they may have been reaped without it.
+    pub(crate) fn discarded(&self) -> u64 {
+        self.env.replica.discarded
     }
 
     /// Whether an earlier incarnation may have lost unsynced writes.

@@ -15,7 +15,7 @@ use crate::wire::client::{
 };
 use crate::wire::client_table;
 use crate::wire::peer::Heartbeat;
-use crate::wire::{SelfReport, Vitals};
+use crate::wire::{Backlog, SelfReport, Vitals};
 
 /// What `/metrics` reports of a node beyond what the client protocol carries.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +37,9 @@ impl Node {
             beat: self.env.peers.beat(),
             lived,
             long_past: self.engine().long_past(),
+            enforced: self.env.replica.enforced_fence(),
+            reaped: self.env.replica.reaped_stamp(),
+            outdated_since: self.env.replica.outdated_since(),
             vitals: self.vitals(),
         }
     }
@@ -60,6 +63,11 @@ impl Node {
         NodeMetrics { strong: self.strong_counts(), disk, refused }
     }
 
+    /// The state of reaping in the eventual shards that this node leads.
+    pub(super) fn backlog(&self) -> Backlog {
+        self.upkeep.reaping.backlog(&self.env)
+    }
+
     pub(super) fn vitals(&self) -> Vitals {
         let (Env { base, replica, traffic, .. }, anti_entropy) = (&self.env, &self.upkeep.anti_entropy);
         let (size, hints) = (replica.engine.size(), replica.ledger.in_engine());
@@ -67,6 +75,7 @@ impl Node {
         let uncompared = replica
             .trust
             .shards_in_doubt()
+            .max(replica.trust.unreaped.len())
             .max(replica.voter.learning.len())
             .max(anti_entropy.sectors_uncompared(&self.env));
         Vitals {
@@ -99,6 +108,7 @@ impl Node {
         awaited.extend(peers.all().filter(|&peer| peers.is_awaited(peer)));
         SelfReport {
             is_stopping: base.is_stopping,
+            backlog: self.backlog(),
             awaited: awaited.into_iter().collect(),
             learners: u32::try_from(learners).unwrap_or(u32::MAX),
             too_far: peers.too_far(),

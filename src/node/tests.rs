@@ -4,6 +4,7 @@ mod absence;
 mod batches;
 mod contexts;
 mod doubts;
+mod excluded;
 mod faults;
 mod hints;
 mod keyspaces;

@@ -149,9 +149,17 @@ impl Node {
             }
         }
         peers.hear_rumors(rumors, base);
+        rumors.iter().for_each(|(_, heartbeat)| self.learn_fence(heartbeat));
     }
 
-    fn probe(&mut self, peer: NodeId) {
+    /// A heartbeat may show that this node has missed a round. The table comes first: it may no longer be a member.
+    pub(super) fn learn_fence(&mut self, heartbeat: &Heartbeat) {
+        if heartbeat.vitals.epoch <= self.env.base.view.epoch() {
+            self.upkeep.learn_fence(heartbeat.enforced, heartbeat.reaped, &mut self.env);
+        }
+    }
+
+    pub(super) fn probe(&mut self, peer: NodeId) {
         let env = &mut self.env;
         if env.peers.is_unmet(peer) {
             env.introduce(peer);

@@ -45,6 +45,7 @@ pub(crate) fn diagnose(survey: &Survey) -> Vec<Finding> {
     findings.extend(fresh_reports(survey).filter_map(overloaded));
     findings.extend(in_doubt(survey));
     findings.extend(too_far(&survey.reports));
+    findings.extend(unreaped(&survey.reports));
     findings.extend(clocks(&survey.reports));
     findings
 }
@@ -90,6 +91,17 @@ fn too_far(reports: &Replies<SelfReport>) -> impl Iterator<Item = Finding> {
         let peers = report.too_far.iter().map(|&(peer, _)| peer).collect();
         Some(Finding::TooFar { node, peers, round_trip_ms })
     })
+}
+
+/// The keys that reaping has to leave, if members are the reason.
+pub(crate) fn unreaped(reports: &Replies<SelfReport>) -> Option<Finding> {
+    let backlogs =
+        || answered(reports).map(|(_, report)| &report.backlog).filter(|backlog| backlog.waiting > 0);
+    let keys = backlogs().fold(0, |sum: u64, backlog| sum.saturating_add(backlog.waiting));
+    let mut members: BTreeSet<NodeId> = backlogs().flat_map(|backlog| &backlog.awaited).copied().collect();
+    let is_excluded = members.is_empty();
+    members.extend(backlogs().flat_map(|backlog| &backlog.excluded));
+    (!members.is_empty()).then_some(Finding::Unreaped { keys, members, is_excluded })
 }
 
 /// The clocks that are far from the cluster's, the manager's last.

@@ -27,6 +27,9 @@ pub(crate) enum Finding {
     ManagerCutOff { nodes: BTreeSet<NodeId> },
     /// The clock of a node or of the manager is ahead of the cluster's median, or behind it if negative.
     Clock { of: NodeId, offset_ms: i64 },
+    /// Deleted and expired keys are due for reaping, and wait for these members. `is_excluded`: reaping goes on without
+    /// them, except for these keys.
+    Unreaped { keys: u64, members: BTreeSet<NodeId>, is_excluded: bool },
     /// The manager cannot store a new table.
     ManagerFull,
     /// At least one observer cannot reach a node.
@@ -164,6 +167,7 @@ impl Finding {
             Finding::NoManager { .. } => "manager",
             Finding::ManagerCutOff { .. } => "manager_cut_off",
             Finding::Clock { .. } => "clock",
+            Finding::Unreaped { .. } => "unreaped",
             Finding::ManagerFull => "manager_disk",
             Finding::Node(_) => "node",
             Finding::SharedAddress { .. } => "shared_address",
@@ -193,6 +197,7 @@ impl Finding {
             | Finding::Damaged { node, .. }
             | Finding::Forgetful { node, .. }
             | Finding::Overloaded { node, .. } => Some(*node),
+            Finding::Unreaped { members, .. } => members.first().copied().filter(|_| members.len() == 1),
             Finding::Clock { of, .. } => Some(*of).filter(|&of| of != MANAGER),
             Finding::NotServing { .. }
             | Finding::ManagerCutOff { .. }
@@ -222,6 +227,7 @@ impl Finding {
                 Some(u64::from(*count))
             }
             Finding::Damaged { sectors, .. } | Finding::GivenUp { sectors, .. } => Some(u64::from(*sectors)),
+            Finding::Unreaped { keys, .. } => Some(*keys),
             Finding::Clock { offset_ms, .. } => Some(offset_ms.unsigned_abs()),
             Finding::NotServing { .. }
             | Finding::ManagerCutOff { .. }
@@ -257,6 +263,11 @@ impl Finding {
             Finding::NoManager { why } => format!("the manager does not answer ({why})"),
             Finding::ManagerCutOff { nodes } => {
                 format!("the manager is cut off: it hears no node, but replies come from {}", names(nodes))
+            }
+            Finding::Unreaped { keys, members, is_excluded } => {
+                let wait = if *keys == 1 { "key waits" } else { "keys wait" };
+                let others = if *is_excluded { "; reaping of the others goes on" } else { "" };
+                format!("{keys} deleted or expired {wait} for {}{others}", names(members))
             }
             Finding::Clock { of, offset_ms } => {
                 let whose = names(&BTreeSet::from([*of]));
@@ -359,6 +370,11 @@ impl Finding {
                 "Reads and writes go on without the manager; no node can join, and no keyspace be made. If this \
                  lasts, check the network between it and the nodes. If it has a new address, restart each node with \
                  that as '--manager'."
+            }
+            Finding::Unreaped { .. } => {
+                "Bring the members back that deleted keys wait for, give them disk space, or replace them. Once a \
+                 member has been down for --reap-after, only the keys that it has written wait, if most members and \
+                 most owners of a key are up."
             }
             Finding::Clock { .. } => {
                 "Set the wrong clock, and keep it right with NTP. Until then values with a lifetime may end early or \

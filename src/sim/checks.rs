@@ -74,8 +74,8 @@ impl Judge<'_> {
     }
 
     /// Whether at least one copy of an acknowledged write must have survived.
-    fn is_kept(&self, write: &Op) -> bool {
-        let lost = self.seen.lost_since(write.start_us, self.space.settings.durability);
+    fn is_kept(&self, write: &Op, dot: Dot) -> bool {
+        let lost = self.seen.lost_since(write.start_us, self.space.settings.durability, Some(dot.actor.node));
         lost < usize::from(write.needed)
     }
 
@@ -118,8 +118,8 @@ impl Judge<'_> {
         let is_last = read.is_last;
         self.acknowledged_before(read)
             .filter(move |(write, _)| is_last || (by_owners && write.fallbacks == 0))
-            .filter(move |(write, _)| {
-                self.is_kept(write) && (is_last || !self.is_forgotten_since(write.start_us))
+            .filter(move |(write, dot)| {
+                self.is_kept(write, *dot) && (is_last || !self.is_forgotten_since(write.start_us))
             })
     }
 
@@ -150,7 +150,7 @@ impl Judge<'_> {
         let may_be_older = |write: &Op| !context.is_empty() && self.is_forgotten_since(write.start_us);
         let mut missed = self.acknowledged_before(read).filter(|(write, dot)| {
             write.fallbacks == 0
-                && self.is_kept(write)
+                && self.is_kept(write, *dot)
                 && is_there(*dot)
                 && !context.covers(*dot)
                 && !may_be_older(write)
@@ -162,8 +162,12 @@ impl Judge<'_> {
     }
 
     /// Whether a write was reaped before a read. Restoring a key's only copy brings it back, as a backup should.
-    /// So does a read with R = 1 from a restored node that has not reached a peer yet.
+    /// So does a read with R = 1 from a restored node that has not reached a peer yet, and one that only nodes
+    /// answer that do not know yet that they were excluded.
     fn must_stay_gone(&self, dot: Dot, read: &Op) -> bool {
+        if self.seen.absences.unaware_during(read.start_us, read.end_us) >= usize::from(read.needed).max(1) {
+            return false;
+        }
         let is_undone = |at_us| {
             let is_alone = read.needed == 1 && self.seen.was_unaware(at_us, read.start_us);
             (self.space.settings.n == 1 || is_alone) && self.seen.was_restored(at_us, read.end_us)

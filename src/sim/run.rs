@@ -1,5 +1,6 @@
 //! One seed, from the first process to the verdict.
 
+mod away;
 mod contents;
 mod ending;
 mod evicting;
@@ -189,6 +190,9 @@ impl Run {
             // Lifetimes are checked exactly only if the clocks agree.
             storm.clock_skew_ms *= rng.below(2);
         }
+        if Rng::new(settings.seed.rotate_left(7)).once_in(4) {
+            weather.add(Fault::Exclusion);
+        }
         let transactions =
             strong.as_ref().and_then(|_| Transactions::draw(settings.seed, settings.transactions, n));
         let fresh = Rng::new(rng.any());
@@ -227,6 +231,7 @@ impl Run {
             self.count_copies(usize::MAX);
             self.demand();
             self.drain();
+            self.reap_while_away();
             self.evict();
             self.leave_under_writes();
         }

@@ -48,11 +48,14 @@ pub enum Fault {
     Stop,
     /// A node is down for so long that the others reap strong keys without it. Affects one node at a time.
     Absence,
+    /// A node is down, stopped or cut off from the other servers for so long that they may reap without it. Clients
+    /// still reach it. Affects one node at a time.
+    Exclusion,
 }
 
 impl Fault {
     /// All kinds of fault.
-    pub const ALL: [Fault; 19] = [
+    pub const ALL: [Fault; 20] = [
         Fault::Kill,
         Fault::PowerLoss,
         Fault::TornWrite,
@@ -72,6 +75,7 @@ impl Fault {
         Fault::FailedSync,
         Fault::Stop,
         Fault::Absence,
+        Fault::Exclusion,
     ];
 }
 
@@ -129,6 +133,7 @@ impl Weather {
                     | Fault::FailedSync
                     | Fault::Stop
                     | Fault::Absence
+                    | Fault::Exclusion
             )
         };
         let all = || Fault::ALL.into_iter().filter(is_drawn);
@@ -273,7 +278,14 @@ impl Weather {
             Fault::FailedSync => world.procs[victim.0].sync_fails = true,
             Fault::Stop if victim == MANAGER => return false,
             Fault::Stop => world.stop_in_order(victim),
-            Fault::Absence if victim == MANAGER || world.now_us < self.absence_from_us => return false,
+            Fault::Absence | Fault::Exclusion if victim == MANAGER || world.now_us < self.absence_from_us => {
+                return false;
+            }
+            Fault::Exclusion => {
+                let away_us = rng.range(ABSENCE_US.0, ABSENCE_US.1);
+                self.absence_from_us = world.now_us + away_us;
+                send_away(world, rng, victim, away_us);
+            }
             Fault::Absence => {
                 let away_us = rng.range(ABSENCE_US.0, ABSENCE_US.1);
                 self.absence_from_us = world.now_us + 2 * away_us;
@@ -304,6 +316,24 @@ impl Weather {
 const ABSENCE_US: (u64, u64) = (6_000_000, 16_000_000);
 /// Maximum free bytes left by a full-disk fault.
 const ROOM_BYTES: u64 = 2000;
+
+/// Kills a node, stops it, or cuts it off from the other servers, for a while.
+pub(super) fn send_away(world: &mut World, rng: &mut Rng, victim: ProcId, away_us: u64) {
+    match rng.below(3) {
+        0 => {
+            world.crash(victim, false);
+            world.order(away_us, Outside::Restart(victim));
+        }
+        1 => world.procs[victim.0].paused_until = world.now_us + away_us,
+        _ => {
+            let is_server = |id: ProcId| id == MANAGER || world.name_of(id).starts_with("node");
+            let others: Vec<ProcId> =
+                everybody(world).into_iter().filter(|&id| id != victim && is_server(id)).collect();
+            others.into_iter().for_each(|other| world.part(victim, other));
+            world.order(away_us, Outside::Reunite);
+        }
+    }
+}
 
 /// Stalls a process a few times briefly, or once for long enough that its peers continue without it.
 fn stall(world: &mut World, rng: &mut Rng, victim: ProcId) {

@@ -3,6 +3,7 @@
 //! Every message passes through the real codec. Connections behave like TCP where nodes rely on it: a request on a
 //! broken connection gets no reply. Otherwise they are worse, and may lose, duplicate and reorder messages.
 
+mod absences;
 mod audit;
 mod disks;
 mod network;
@@ -375,6 +376,7 @@ impl World {
         if let Running::Node(machine) = &mut self.procs[proc.0].running {
             machine.handle(now, input, &mut out);
         }
+        self.notice_fence(proc);
         if self.work_us > 0 {
             let work_us: u64 = out.iter().map(|output| self.work_of(output)).sum();
             let process = &mut self.procs[proc.0];

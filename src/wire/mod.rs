@@ -12,6 +12,7 @@
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
+mod backlog;
 mod changes;
 pub mod client;
 pub mod codec;
@@ -52,6 +53,7 @@ pub(crate) fn tells_table(kind: u8) -> bool {
     peer::TABLE_KINDS.contains(&kind) || manager::TABLE_KINDS.contains(&kind)
 }
 
+pub use backlog::Backlog;
 pub use changes::{changed_table, table_sum};
 pub use frame::pack;
 pub(crate) use object::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};

@@ -2,6 +2,7 @@
 
 mod encoding;
 mod proposal;
+mod reaping;
 mod records;
 mod step;
 
@@ -13,6 +14,9 @@ pub(crate) use encoding::{
 
 pub use super::time_left::TimeLeft;
 pub use proposal::{Accepted, Envelope, Motion, Proposal, Report, Vote, is_pinned};
+pub use reaping::{
+    FenceReply, FenceRequest, FenceStep, FenceVerdict, FinishedRound, ReapCandidate, RoundId, Tenure,
+};
 pub use records::{Body, Question, Questions, Record, Records};
 pub(crate) use step::Runs;
 pub use step::{
@@ -26,7 +30,7 @@ use crate::ring::Changes;
 use crate::types::{
     Epoch, Fence, Incarnation, Instant, Key, KeyspaceId, Lived, NodeId, SectorId, Shard, Stamp, WallMs,
 };
-use crate::version::{Object, VersionVector};
+use crate::version::Object;
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -63,6 +67,12 @@ pub struct Heartbeat {
     pub lived: Lived,
     /// A time that has been past by its clock for `--reap-after` of running time.
     pub long_past: WallMs,
+    /// The fence that it enforces. A node that has adopted only a lower one has missed a round.
+    pub enforced: Fence,
+    /// No higher stamp was reaped behind that fence.
+    pub reaped: Stamp,
+    /// While it catches up with rounds that it has missed: the last fence that it had adopted before.
+    pub outdated_since: Option<Fence>,
     /// The node's metrics.
     pub vitals: Vitals,
 }
@@ -112,6 +122,8 @@ pub enum PeerRequest {
         kept: bool,
         /// The fence under which the sender will pass the object on.
         fence: Fence,
+        /// The fence that the sender enforces. A receiver that has missed it refuses.
+        enforced: Fence,
     },
     /// Merge these objects, and acknowledge once they are durable.
     Transfer {
@@ -130,11 +142,11 @@ pub enum PeerRequest {
         /// The shard and its configuration.
         place: Place,
     },
-    /// Confirm that these keys have identical objects at the receiver or, after the fence round, reap them.
-    Settle {
-        /// Whether to reap the keys rather than confirm them.
-        reap: bool,
-        /// The fence of the round.
+    /// Confirm that these keys, by shard, have identical objects at the receiver and are due there too.
+    Agree(Vec<(Place, Vec<ReapCandidate>)>),
+    /// Reap these keys if they are unchanged. It has no reply.
+    Reap {
+        /// The fence of a round that began after the agreement.
         fence: Fence,
         /// The keys, by shard.
         places: Vec<(Place, Vec<ReapCandidate>)>,
@@ -156,6 +168,8 @@ pub enum PeerRequest {
     AskTime(Instant),
     /// A step of a fence round.
     RaiseFence(FenceRequest),
+    /// Keys that were agreed on before this round may be reaped. It has no reply.
+    RoundFinished(FinishedRound),
     /// Checks that the receiver is alive, and compares table epochs.
     Probe {
         /// The epoch of the sender's table.
@@ -181,6 +195,8 @@ pub enum PeerRequest {
     Compare {
         /// Shards, each with the root of the sender's hash tree.
         places: Vec<(Place, u64)>,
+        /// The fence that the sender enforces. A receiver that has missed it compares no eventual shard.
+        enforced: Fence,
     },
     /// Report which keys differ under these leaves.
     List {
@@ -214,42 +230,6 @@ pub enum TransferRole {
     NewOwner,
     /// A fallback that keeps them as hints for this absent owner.
     Fallback(NodeId),
-}
-
-/// A key that has only tombstones and expired values, or whose context has grown.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ReapCandidate {
-    /// The key.
-    pub key: Key,
-    /// The object's digest, as in reads.
-    pub digest: u64,
-    /// The object's context.
-    pub context: VersionVector,
-    /// Only the context is trimmed. The leader decides this: if each owner used its own clock, some would reap the key
-    /// and the others would bring it back.
-    pub stays: bool,
-}
-
-/// Identifies a fence round. If two rounds ask for the same fence, only one gets it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct RoundId {
-    /// The table's epoch. The round is valid only for that table's members.
-    pub epoch: Epoch,
-    /// The leader.
-    pub leader: NodeId,
-    /// The leader's incarnation.
-    pub incarnation: Incarnation,
-    /// The leader's count of rounds.
-    pub number: u32,
-}
-
-/// A member's step in a fence round.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum FenceStep {
-    /// Mark objects read from now on with the fence.
-    Adopt,
-    /// Refuse objects read under an older fence.
-    Enforce,
 }
 
 /// One key in an anti-entropy listing.
@@ -339,6 +319,8 @@ pub enum CompareReply {
         offered: Vec<Key>,
         /// Hashes of keys that are missing or different here.
         wanted: Vec<u64>,
+        /// No key of the shard was reaped here behind a higher fence, as far as is known.
+        reaped: Fence,
     },
     /// The requested objects.
     Objects {
@@ -356,20 +338,15 @@ pub enum CompareReply {
 /// A reply in a round that reaps tombstones.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReapReply {
-    /// The candidates that were not confirmed, or not reaped.
-    Settled {
-        /// Their indexes among all candidates of the request, ascending.
+    /// The owner confirms the candidates, with exceptions.
+    Agreed {
+        /// The confirmation holds for as long as this lasts.
+        tenure: Tenure,
+        /// The indexes of the exceptions among all candidates of the request, ascending.
         differ: Vec<u16>,
     },
     /// The result of a member's step in a fence round.
-    FenceRaised {
-        /// Whether the step is done, and nothing read under an older fence is left here.
-        done: bool,
-        /// The fence adopted here; one above that if another round has taken the one that was asked for.
-        fence: Fence,
-        /// The round's sectors in which this node has data that it does not own, or an incomplete copy.
-        stray: Vec<SectorId>,
-    },
+    FenceRaised(FenceReply),
 }
 
 /// A reply about nodes or tables. No request in flight waits for it.
@@ -412,12 +389,7 @@ pub enum Refusal {
     /// The refusing node has an older table, of this epoch. The requester should push its own.
     Behind(Epoch),
     /// The objects were read before the fence that this node enforces.
-    Fenced {
-        /// That fence.
-        fence: Fence,
-        /// The table's epoch under which it was raised.
-        epoch: Epoch,
-    },
+    Fenced,
     /// The node is too busy.
     Overloaded,
     /// The stored object is unreadable, or its shard is incomplete.
@@ -440,21 +412,6 @@ pub struct Introduction {
     /// The listener lacks no synced write, as far as it knows.
     pub is_sound: bool,
     /// No tombstone with a higher stamp has been reaped in the cluster.
-    pub reaped: Stamp,
-}
-
-/// A leader's request to take a step of a round.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct FenceRequest {
-    /// Names the round.
-    pub round: RoundId,
-    /// The step to take.
-    pub step: FenceStep,
-    /// The round's fence.
-    pub fence: Fence,
-    /// The sectors in which the round reaps.
-    pub sectors: Vec<SectorId>,
-    /// The highest stamp that the round may reap.
     pub reaped: Stamp,
 }
 

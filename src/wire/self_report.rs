@@ -1,8 +1,9 @@
-//! What a node knows about its own readiness and clock, for `/readyz`, `/metrics`, `health` and `status`.
+//! What a node knows about its own readiness, clock and reaping, for `/readyz`, `/metrics`, `health` and `status`.
 //!
 //! Programs match on the client's enums, so the report has no variants of its own there. It is requested as a dump of a
 //! keyspace whose name is invalid, and returned in the reply that carries opaque bytes.
 
+use super::Backlog;
 use super::client::{ClientReply, ClientRequest};
 use super::codec::{Reader, Writer};
 use super::field::{Field, List};
@@ -26,12 +27,14 @@ pub struct SelfReport {
     pub clock_offset_ms: Option<i64>,
     /// The manager's clock minus that median, in milliseconds; `None` if it has no recent reading.
     pub manager_clock_offset_ms: Option<i64>,
+    /// The state of reaping in the shards that it leads.
+    pub backlog: Backlog,
 }
 
 structs! {
     SelfReport {
         is_stopping, awaited: List<MEMBERS_MAX>, learners, too_far: List<MEMBERS_MAX>, clock_offset_ms,
-        manager_clock_offset_ms,
+        manager_clock_offset_ms, backlog,
     }
 }
 

@@ -1,6 +1,7 @@
 //! What the operator of a cluster in trouble is told: `health`, `status` and `hints` against real
 //! processes.
 
+use crate::common::client::Client;
 use crate::common::cluster::{Cluster, status_of};
 use crate::common::process::Server;
 use crate::common::wait_until;
@@ -164,4 +165,34 @@ fn a_transaction_that_was_just_prepared_is_told_and_all_is_well() {
     for part in ["; 1 transaction is prepared.", &format!("{id}, prepared "), "keys: \"ann\" in accounts"] {
         assert!(report.contains(part), "{report}");
     }
+}
+
+#[test]
+fn keys_that_wait_for_an_absent_member_are_told_and_none_comes_back_with_it() {
+    let mut cluster = Cluster::with_node_args(3, 3, &["--reap-after", "1"]);
+    let away = id_of(&cluster, 2);
+    Client::of(&cluster.nodes[2].addr()).put("its own", "value");
+    Client::of(&cluster.nodes[0].addr()).put("another's", "value");
+    let held =
+        |cluster: &Cluster, node: u32| text(&gtstore(cluster, &["dump", "--node", &node.to_string()]).stdout);
+    wait_until("its copy", || held(&cluster, away).contains("another's").then_some(()));
+    cluster.nodes[2].kill();
+    let mut store = cluster.store_from(0);
+    for key in ["its own", "another's"] {
+        wait_until("a delete", || store.delete(key).ok());
+    }
+    let stays = format!("1 deleted or expired key waits for node {away}; reaping of the others goes on");
+    wait_until("the other key to be reaped", || {
+        (of_kind(&findings(&cluster, &["unreaped"]), "unreaped")["text"] == *stays).then_some(())
+    });
+    assert!(text(&gtstore(&cluster, &["status"]).stdout).contains("key waits for node"));
+
+    cluster.start_node(2);
+    let members =
+        [0, 1, 2].map(|at| wait_until("a status", || status_of(&cluster.nodes[at].addr())).observer.0);
+    wait_until("both keys to be gone everywhere", || {
+        let is_gone =
+            |&node: &u32| ["its own", "another's"].iter().all(|key| !held(&cluster, node).contains(key));
+        members.iter().all(is_gone).then_some(())
+    });
 }

@@ -29,9 +29,9 @@ use gtstore::wire::frame::write_frame;
 use gtstore::wire::hello::{Hello, Opening, RefusalCause, Refused, Role, Server, Welcome};
 use gtstore::wire::manager::{ManagerToNode, NodeToManager};
 use gtstore::wire::peer::{
-    ClusterReply, CompareReply, Exception, FenceRequest, FenceStep, Heartbeat, Introduction, Listed,
-    PeerReply, PeerRequest, Place, Question, Questions, ReadReply, ReapCandidate, ReapReply, Records,
-    Refusal, RoundId, TimeLeft, TransferRole,
+    ClusterReply, CompareReply, Exception, FenceReply, FenceRequest, FenceStep, FenceVerdict, FinishedRound,
+    Heartbeat, Introduction, Listed, PeerReply, PeerRequest, Place, Question, Questions, ReadReply,
+    ReapCandidate, ReapReply, Records, Refusal, RoundId, Tenure, TimeLeft, TransferRole,
 };
 use gtstore::wire::{Message, Vitals};
 use std::collections::BTreeSet;
@@ -164,7 +164,9 @@ family!(PeerRequest {
     Compare,
     List,
     Fetch,
-    Settle,
+    Agree,
+    Reap,
+    RoundFinished,
     RaiseFence,
     Gossip
 });
@@ -172,7 +174,7 @@ family!(
     PeerReply { Forwarded, Stored, Confirmed, Voted, Stepped, Refused },
     Read(ReadReply: Same, Held, Absent),
     Compare(CompareReply: Differ, Listing, Objects),
-    Reap(ReapReply: Settled, FenceRaised),
+    Reap(ReapReply: Agreed, FenceRaised),
     Cluster(ClusterReply: Introduced, Alive, Heard, Gossip, Table, Changes, Time)
 );
 family!(NodeToManager {
@@ -228,6 +230,9 @@ fn saying(first: u32) -> Heartbeat {
         beat: first + 1,
         lived: lived(first + 2),
         long_past: WallMs(86),
+        enforced: Fence(47),
+        reaped: Stamp(87),
+        outdated_since: Some(Fence(46)),
         vitals: vitals(first),
     }
 }

@@ -16,7 +16,7 @@ enum Hunt {
     Strong,
     /// Such a cluster with transactions too.
     Transactions,
-    /// A scenario in `src/node/tests/strong`, which `cargo test` runs. Seeds seldom meet the bug.
+    /// A scenario in `src/node/tests`, which `cargo test` runs. Seeds seldom meet the bug.
     Scenario,
     /// One engine, crashed at every operation of its disk.
     Crashes,
@@ -81,6 +81,10 @@ impl Hunt {
             | Mutant::TrustEarlierInquiry
             | Mutant::AbortUnstamped
             | Mutant::AbortWhenOver
+            | Mutant::ReapAfterRestart
+            | Mutant::ReapBehindEarlierFence
+            | Mutant::ReturnWithoutOwn
+            | Mutant::ReadAcrossFence
             | Mutant::DropUndrained
             | Mutant::TrustStoredNames
             | Mutant::YieldAnyLock => Hunt::Scenario,

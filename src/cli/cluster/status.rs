@@ -5,7 +5,7 @@ use crate::cli::exit::CommandResult;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{cell, print_json, print_rows, table_sparing};
 use crate::client::{Store, Target};
-use crate::report::diagnosis::{clocks, diagnose_status, is_lone_manager, manager_clock_offset_ms};
+use crate::report::diagnosis::{clocks, diagnose_status, is_lone_manager, manager_clock_offset_ms, unreaped};
 use crate::report::finding::{Finding, explain};
 use crate::report::json::{json_process, json_status};
 use crate::report::standing::{self, state_letters};
@@ -111,6 +111,7 @@ fn findings(status: &ClusterStatus, table: Option<&Table>, reports: &Replies<Sel
         true => vec![Finding::ManagerCutOff { nodes }],
         false => diagnose_status(status, table),
     };
+    findings.extend(unreaped(reports));
     findings.extend(clocks(reports));
     findings
 }
@@ -136,6 +137,9 @@ fn with_processes(store: &mut Store, status: &ClusterStatus) -> Map<String, Valu
             row.insert("http".to_owned(), http.map(|bound| survey::http_at(bound, &node.addr)).into());
             row.insert("process".to_owned(), process.map(json).into());
             let offset_ms = reports.get(&node.node).and_then(|report| report.as_ref().ok()?.clock_offset_ms);
+            let waiting =
+                reports.get(&node.node).and_then(|report| Some(report.as_ref().ok()?.backlog.waiting));
+            row.insert("reap_backlog".to_owned(), waiting.into());
             row.insert("clock_offset_ms".to_owned(), offset_ms.into());
         }
     }

@@ -153,7 +153,7 @@ terminal, else a line each time; how it ends says nothing of the cluster.
 
 -o json: well, nodes, moving, repairs, findings[kind, node, count, text, advice]; kind is node,
 given_up, manager, manager_disk, no_quorum, no_majority, short, lost, disk, hints,
-hints_dropped, damaged, refilling, overloaded or not_serving; given_up, no_quorum, no_majority,
+hints_dropped, unreaped, damaged, refilling, overloaded or not_serving; given_up, no_quorum, no_majority,
 short and lost count sectors.
 -o plain: kind, node, count, text of each finding; nothing where all is well.
 ";

@@ -178,7 +178,7 @@ impl Replica {
             .inspect(|&node| self.ledger.note_dropped(node))
     }
 
-    /// Removes all hints of a restored directory. They were delivered long ago, and their keys may have been reaped.
+    /// Removes all hints, because their keys may have been reaped: this node was restored, or has missed a round.
     pub fn drop_all_hints(&mut self) {
         for shelf in self.engine.places(FIRST_SHELF).collect::<Vec<_>>() {
             self.engine.drop_shelf(shelf);
@@ -222,11 +222,6 @@ impl Replica {
                 })
             })
         })
-    }
-
-    /// Whether any copies are kept for absent owners. Debts do not count: their objects are read at delivery.
-    pub fn has_hinted_copies(&self) -> bool {
-        self.engine.places(FIRST_COPY_SHELF).next().is_some()
     }
 
     pub(super) fn has_hinted_copies_of(&self, shard: Shard) -> bool {

@@ -9,13 +9,16 @@
 //! | [`hints`], [`ledger`] | writes kept for absent owners |
 //! | [`space`] | refusing writes before the disk is full |
 //! | [`trust`] | shards that are damaged, outdated, or may lack writes |
-//! | [`fences`], [`reap`] | a member's part in reaping tombstones |
+//! | [`fences`], [`raise`], [`reap`] | a member's part in reaping tombstones |
+//! | [`excluded`] | catching up after others have reaped without this node |
 //!
 //! The replica replies to peers and never asks them anything. It acknowledges a write only through the sync gate.
 
+mod excluded;
 mod fences;
 mod hints;
 mod ledger;
+mod raise;
 mod read;
 mod reap;
 mod recent;
@@ -28,6 +31,7 @@ mod vote;
 pub use fences::fence_fault;
 pub use hints::{FIRST_SHELF, HintKind, is_accounted_for, kind_of, split_name};
 pub use ledger::Owed;
+use raise::Joined;
 pub use read::PeerRead;
 pub use reap::is_dead;
 pub use recent::WriteName;
@@ -43,7 +47,7 @@ use crate::engine::{Damage, DiskEvent, Engine, EngineSettings, FileName, Recover
 use crate::limits::BATCH_REQUESTS_MAX;
 use crate::mutant::{Mutant, Planted};
 use crate::ring::Durability;
-use crate::types::{Dot, Instant, KeyspaceId, Shard};
+use crate::types::{Dot, Fence, Instant, KeyspaceId, Shard};
 use crate::version::{KeyMarks, Object, VersionVector};
 use crate::wire::codec::DecodeError;
 use crate::wire::peer::{PeerReply, Refusal};
@@ -78,6 +82,13 @@ pub struct Replica {
     gate: SyncGate<Ack>,
     space: Space,
     fences: Fences,
+    /// The disk request that last wrote `fences`.
+    fences_ticket: Ticket,
+    joined: Joined,
+    /// See [`reaped_behind`](Self::reaped_behind).
+    reaped_behind: BTreeMap<Shard, Fence>,
+    /// Keys and hints dropped since the start because they may have been reaped without this node.
+    pub discarded: u64,
     /// When the next warning that clocks differ may be logged.
     clock_warning_at: Instant,
     /// Peers' reads that wait for the disk.
@@ -111,7 +122,7 @@ impl Replica {
         let (engine, found) = Engine::open(storage, settings).map_err(|error| error.to_string())?;
         raised.log_read(storage, options.boot_id, (found.next_position, found.cut_bytes == 0))?;
         log_recovery(&found, engine.unsettled_damage());
-        Ok(Self {
+        let mut replica = Self {
             engine,
             trust: Trust::new(&raised),
             voter: Voter::default(),
@@ -125,10 +136,16 @@ impl Replica {
             gate: SyncGate::default(),
             space: Space::new(options.disk_reserve_bytes),
             fences: Fences::read(storage)?,
+            fences_ticket: Ticket::default(),
+            joined: Joined::default(),
+            reaped_behind: BTreeMap::new(),
+            discarded: 0,
             clock_warning_at: Instant::default(),
             reads: BTreeMap::new(),
             planted: options.planted,
-        })
+        };
+        replica.resume_return();
+        Ok(replica)
     }
 
     /// Names a new write. The dot is above all that the held object and the client's context claim of this actor: a
@@ -209,8 +226,6 @@ impl Replica {
     /// Removes shards that other nodes own now.
     pub fn drop_shards(&mut self, shards: &[Shard]) {
         shards.iter().for_each(|&shard| self.engine.drop_shelf(shard));
-        // The present round must not take them for gone before that is durable.
-        self.fences.void_round();
     }
 
     /// Whether an acknowledgement waits for the disk.

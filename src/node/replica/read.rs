@@ -3,6 +3,7 @@
 use super::{Replica, decode_batch};
 use crate::engine::{Fetched, Found, HashedKey, Loaded, Prefetch, Wanted};
 use crate::limits::PREFETCHED_KEYS;
+use crate::mutant::Mutant;
 use crate::node::base::{Asker, Base};
 use crate::node::disk_wait::DiskWait;
 use crate::node::pending::{Event, Owner, RowId};
@@ -22,6 +23,8 @@ pub struct PeerRead {
     pub of_hints: bool,
     /// The fence under which the coordinator will pass the object on.
     pub fence: Fence,
+    /// The fence that the coordinator enforces.
+    pub enforced: Fence,
     pub deadline: Instant,
 }
 
@@ -72,10 +75,10 @@ impl Replica {
 
     /// Replies to a read, at once or when its values have come from the disk.
     pub fn read(&mut self, read: PeerRead, loaded: &Loaded, base: &mut Base) {
-        let found = match read.of_hints {
+        let found = self.check_rounds(&read).and_then(|()| match read.of_hints {
             true => self.find_hinted(&read, loaded, base),
             false => self.find_own(&read, loaded, base),
-        };
+        });
         match found {
             Ok(Lookup::Reply(reply)) => base.reply(read.from, reply),
             Ok(Lookup::OnDisk(_)) if base.pending.is_full() => base.reply(read.from, Refusal::Overloaded),
@@ -97,6 +100,14 @@ impl Replica {
             // Not `Unreadable`: the copy needs no repair.
             Err(_) => base.reply(read.from, Refusal::Overloaded),
         }
+    }
+
+    /// If either side has missed a round, its copy may hold a reaped value that the other's absence cannot contradict.
+    fn check_rounds(&self, read: &PeerRead) -> Result<(), Refusal> {
+        if read.place.keyspace.is_strong() || self.planted.is(Mutant::ReadAcrossFence) {
+            return Ok(());
+        }
+        if self.has_missed(read.enforced) { Err(Refusal::Overloaded) } else { self.check_fence(read.fence) }
     }
 
     fn find_own(&mut self, read: &PeerRead, loaded: &Loaded, base: &Base) -> Result<Lookup, Refusal> {

@@ -7,12 +7,10 @@
 
 use super::Replica;
 use crate::engine::Outline;
-use crate::mutant::Mutant;
-use crate::node::base::{Asker, Base};
+use crate::node::base::Base;
 use crate::node::io::Output;
-use crate::ring::{Durability, Slot};
-use crate::types::{Fence, SectorId, WallMs};
-use crate::wire::peer::{Place, ReapCandidate, ReapReply};
+use crate::types::{Fence, NodeId, Shard, WallMs};
+use crate::wire::peer::{Place, ReapCandidate, ReapReply, Tenure};
 
 /// Least time between two warnings that clocks differ.
 const CLOCK_WARNING_EVERY_MS: u64 = 600_000;
@@ -23,8 +21,13 @@ pub fn is_dead(outline: &Outline, wall: WallMs) -> bool {
 }
 
 impl Replica {
-    /// Tells the leader which candidates this node cannot confirm, once all that it holds is durable.
-    pub fn confirm_candidates(&mut self, to: Asker, places: &[(Place, Vec<ReapCandidate>)], base: &mut Base) {
+    /// Finds the candidates that this node cannot confirm. The next round makes the others durable.
+    pub fn confirm_candidates(
+        &mut self,
+        leader: NodeId,
+        places: &[(Place, Vec<ReapCandidate>)],
+        base: &Base,
+    ) -> ReapReply {
         let (mut differ, past) = (Vec::new(), self.engine.long_past());
         for (index, (place, candidate)) in numbered(places) {
             let held = self.held_as(place, candidate);
@@ -33,39 +36,42 @@ impl Replica {
                 differ.push(index);
             }
             if held.is_some_and(|held| !is_due(&held) && !is_dead(&held, base.now.wall)) {
-                self.warn_of_clocks(place.sector, base);
+                self.warn_of_clocks(leader, base);
             }
         }
-        let reply = ReapReply::Settled { differ };
-        if self.planted.is(Mutant::AgreeBeforeDurable) {
-            return base.reply(to, reply);
-        }
-        let ticket = self.store_fences(base);
-        self.reply_when_durable(to, reply.into(), (ticket, Durability::Sync), base);
+        self.note_reaping(places, self.promised_fence().next());
+        ReapReply::Agreed { tenure: self.tenure(), differ }
     }
 
-    /// Reaps the candidates of a round that has raised this fence.
+    /// Reaps the candidates behind a fence that this node enforces. Returns how many were still unchanged.
     pub fn reap_candidates(
         &mut self,
-        to: Asker,
         fence: Fence,
         places: &[(Place, Vec<ReapCandidate>)],
         base: &mut Base,
-    ) {
-        // Always true if the leader keeps to the protocol.
-        let is_fenced = self.fences.enforces(fence) || self.planted.is(Mutant::ReapWithoutFence);
-        let mut differ = Vec::new();
-        for (index, (place, candidate)) in numbered(places) {
-            if !(is_fenced && self.serves(place, base) && self.reap(place, candidate, base)) {
-                differ.push(index);
+    ) -> usize {
+        self.note_reaping(places, fence);
+        let mut count = 0;
+        for (place, candidates) in places {
+            if fence <= self.enforced_fence() && self.serves(*place, base) {
+                count += candidates.iter().filter(|candidate| self.reap(*place, candidate, base)).count();
             }
         }
-        self.store_fences(base);
-        base.reply(to, ReapReply::Settled { differ });
+        count
+    }
+
+    /// Whether this node's copy of a shard can take part in reaping. None can while it catches up with missed rounds,
+    /// so that [`outdated_since`](Self::outdated_since) holds for all its shards.
+    pub fn may_reap(&self, shard: Shard) -> bool {
+        !self.is_incomplete(shard) && self.outdated_since().is_none()
+    }
+
+    pub fn tenure(&self) -> Tenure {
+        Tenure { incarnation: self.identity.incarnation, setbacks: self.trust.setbacks }
     }
 
     /// Removes a key or trims its context, if it is still held as the leader found it. Returns whether it was.
-    pub fn reap(&mut self, place: Place, candidate: &ReapCandidate, base: &mut Base) -> bool {
+    fn reap(&mut self, place: Place, candidate: &ReapCandidate, base: &mut Base) -> bool {
         let Some(held) = self.held_as(place, candidate) else { return false };
         let (shard, durability) = (place.shard(), base.view.durability(place.keyspace).unsynced());
         let mut left = Vec::new();
@@ -76,7 +82,6 @@ impl Replica {
             self.engine.forget(shard, &candidate.key, held.context(), durability)
         };
         if done.changed {
-            self.fences.raise_stamp(held.highest_stamp());
             let (key, context) = (candidate.key.clone(), held.context().clone());
             base.out.push(Output::Reaped { at: shard, key, context, left });
         }
@@ -84,7 +89,7 @@ impl Replica {
     }
 
     fn serves(&self, place: Place, base: &Base) -> bool {
-        base.view.check_owner(place, None).is_ok() && !self.is_incomplete(place.shard())
+        base.view.check_owner(place, None).is_ok() && self.may_reap(place.shard())
     }
 
     /// The key's object, if it equals the leader's.
@@ -95,13 +100,12 @@ impl Replica {
     }
 
     /// A value is alive by this node's clock, and long expired by that of the sector's leader.
-    fn warn_of_clocks(&mut self, sector: SectorId, base: &Base) {
+    fn warn_of_clocks(&mut self, leader: NodeId, base: &Base) {
         if base.now.mono >= self.clock_warning_at {
             self.clock_warning_at = base.now.mono.after_ms(CLOCK_WARNING_EVERY_MS);
             log::warn!(
-                "the clocks of this node and node {} differ by more than {} s: a value is kept until it has \
+                "the clocks of this node and node {leader} differ by more than {} s: a value is kept until it has \
                  expired by both",
-                base.view.slots(sector, 1).first().map(Slot::holder).unwrap_or_default(),
                 base.options.reap_after_ms / 1000
             );
         }

@@ -223,11 +223,8 @@ impl Replica {
 
     /// Checks that this node can be a fallback for a shard.
     fn admit_hints(&mut self, place: Place, fence: Fence, base: &Base) -> Result<(), Refusal> {
-        // Hints are delivered under our fence. If they were read before it, it must not be enforced.
-        if fence < self.fence() {
-            self.fences.void_round();
-        }
         base.view.check_place(place, None)?;
+        self.note_hint(place.shard(), fence);
         if base.view.owns(place.shard()) { Err(Refusal::Stale(base.view.epoch())) } else { Ok(()) }
     }
 

@@ -4,7 +4,7 @@
 //! |---|---|---|---|---|
 //! | in doubt | writes may be lost: a restart (`memory`), power loss or failed sync (`os`) | yes | yes | no |
 //! | quarantined | the log is damaged | no | yes | no |
-//! | outdated | the directory was restored from a snapshot | no | no | no |
+//! | outdated | the directory was restored from a snapshot, or others have reaped without this node | no | no | no |
 //!
 //! A shard in doubt must not say "nothing here", or it would complete a quorum that has forgotten a write. It may again
 //! once it was compared with every other owner, even if all of them lost theirs. When no shard is in doubt any more
@@ -31,11 +31,17 @@ pub struct Trust {
     lost_memory: bool,
     lost_unsynced: bool,
     lost_synced: bool,
+    /// Writes of any eventual keyspace, dropped while catching up with missed rounds.
+    pub(super) lost_eventual: bool,
     /// None before there is a table.
     doubted: Option<BTreeSet<Shard>>,
     /// Strong shards that have come into doubt, until this node is a learner in them.
     pub(super) newly_doubted: Vec<Shard>,
+    /// Shards that are outdated by a restore, and by missed rounds.
     outdated: BTreeSet<Shard>,
+    pub unreaped: BTreeSet<Shard>,
+    /// How often shards have become outdated since the start.
+    pub(super) setbacks: u32,
     /// While a restored directory is not healed: the shards that it owned by the last table.
     owned: Option<BTreeSet<Shard>>,
     /// Peers that know a later state of this directory.
@@ -74,7 +80,7 @@ impl Trust {
             return None;
         }
         let shared: Vec<Shard> = view.owned().filter(|&shard| is_ahead && view.shares(shard, peer)).collect();
-        self.is_syncing = false;
+        (self.is_syncing, self.setbacks) = (false, self.setbacks + 1);
         self.outdated.extend(&shared);
         view.owned().for_each(|shard| self.doubt(shard));
         self.owned = Some(view.owned().collect());
@@ -98,11 +104,25 @@ impl Trust {
         self.doubted.as_ref().is_some_and(|doubted| doubted.contains(&shard))
     }
 
+    /// Whether a shard is in doubt, or may be once it has caught up with missed rounds.
+    pub fn may_lack_writes(&self, shard: Shard) -> bool {
+        self.is_in_doubt(shard) || self.unreaped.contains(&shard)
+    }
+
     pub fn shards_in_doubt(&self) -> usize {
         self.doubted.as_ref().map_or(0, BTreeSet::len)
     }
 
+    pub(super) fn doubts_eventual(&self) -> bool {
+        self.doubted.as_ref().is_none_or(|doubted| doubted.first().is_some_and(|shard| !shard.0.is_strong()))
+    }
+
     pub fn is_outdated(&self, shard: Shard) -> bool {
+        self.is_put_back(shard) || self.unreaped.contains(&shard)
+    }
+
+    /// Whether a shard is outdated by a restore.
+    pub fn is_put_back(&self, shard: Shard) -> bool {
         self.outdated.contains(&shard)
     }
 
@@ -143,7 +163,7 @@ impl Trust {
         self.owned = Some(view.owned().collect());
     }
 
-    fn doubt(&mut self, shard: Shard) {
+    pub(super) fn doubt(&mut self, shard: Shard) {
         if self.doubted.get_or_insert_default().insert(shard) && shard.0.is_strong() {
             self.newly_doubted.push(shard);
         }
@@ -157,6 +177,7 @@ impl Replica {
         self.quarantine_damage(view);
         self.trust.doubt_gained(view);
         self.doubt_losses(view);
+        self.follow_ownership(view);
         self.stop_voting_in_doubt();
         let strong = view.shards((KeyspaceId::FIRST_STRONG, SectorId(0)));
         self.voter.learning =
@@ -175,6 +196,7 @@ impl Replica {
         let has_lost = |&(id, _): &Shard| {
             self.trust.has_lost(view.durability(id))
                 || (was_unsynced(id) && self.trust.has_lost(Durability::Os))
+                || (self.trust.lost_eventual && !id.is_strong())
         };
         let doubted: BTreeSet<Shard> = view.owned().filter(has_lost).filter(has_others).collect();
         if !doubted.is_empty() {
@@ -261,8 +283,8 @@ impl Replica {
 
     /// The shards that must be compared with every other owner. One may come more than once.
     pub fn unhealed(&self) -> impl Iterator<Item = Shard> {
-        let Trust { doubted, outdated, .. } = &self.trust;
-        self.engine.rebuilding().chain(doubted.iter().flatten().chain(outdated).copied())
+        let Trust { doubted, outdated, unreaped, .. } = &self.trust;
+        self.engine.rebuilding().chain(doubted.iter().flatten().chain(outdated).chain(unreaped).copied())
     }
 
     /// Whether no synced write is missing here, as far as is known.

@@ -24,7 +24,8 @@ impl Stage {
         self.tell(Input::Tick);
         let time_left = TimeLeft { ttl_ms: 2000, sent_us: self.now_us };
         let (key, fence) = (Key::from_static(b"k"), Fence(0));
-        let read = PeerRequest::Read { time_left, place, key, digest: None, kept: false, fence };
+        let read =
+            PeerRequest::Read { time_left, place, key, digest: None, kept: false, fence, enforced: fence };
         match self.asked_by_peer(read) {
             PeerReply::Read(ReadReply::Absent { vouched }) => vouched,
             other => panic!("{other:?}"),

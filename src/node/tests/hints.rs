@@ -202,7 +202,7 @@ fn an_owner_is_compared_with_first_that_lacks_what_hints_had_no_room_for() {
     // Beside the hints that there are.
     let compared = |stage: &mut Stage| loop {
         match stage.compared_with(3) {
-            (request, PeerRequest::Compare { places }) => return (request, places.len()),
+            (request, PeerRequest::Compare { places, .. }) => return (request, places.len()),
             (request, PeerRequest::Transfer { .. }) => stage.answer(3, request, STORED),
             (_, other) => panic!("{other:?}"),
         }
@@ -590,7 +590,7 @@ fn an_owner_that_was_away_is_compared_with_whatever_is_known_of_it() {
     let shared = stage.sectors_uncompared();
     assert!(shared > 0, "health is well before it has what it missed");
     let (request, places) = match stage.compared_with(3) {
-        (request, PeerRequest::Compare { places }) => (request, places.len()),
+        (request, PeerRequest::Compare { places, .. }) => (request, places.len()),
         (_, other) => panic!("{other:?}"),
     };
     assert_eq!((places, stage.sectors_uncompared()), (shared, shared));

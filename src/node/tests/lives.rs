@@ -55,7 +55,7 @@ fn log_positions_are_stored_with_a_new_fence_however_recently_they_were_stored()
     let mut stage = Stage::with(&table);
     stage.tell(Input::Tick);
     log_of(&mut stage, 3, 1, 700);
-    stage.answer(2, NO_ROW, Refusal::Fenced { fence: Fence(1), epoch: Epoch(1) }.into());
+    stage.answer(2, NO_ROW, excluded::enforcing(1, None));
     stage.sync();
     let mut stage = Stage::on(stage.disk, &table);
     assert_eq!(met(&mut stage, 3, 699), Some(Lived { life: Incarnation(1), until: 700 }));
@@ -143,7 +143,11 @@ fn catch_up_without_the_key(stage: &mut Stage) {
     stage.answer(2, request, CompareReply::Differ { compared: 1, apart: Vec::new(), places }.into());
     let (request, PeerRequest::List { listed, .. }) = stage.compared_with(2) else { panic!("no list") };
     let wanted = listed.iter().map(|entry| entry.key).collect();
-    stage.answer(2, request, CompareReply::Listing { done: 1, offered: Vec::new(), wanted }.into());
+    stage.answer(
+        2,
+        request,
+        CompareReply::Listing { done: 1, offered: Vec::new(), wanted, reaped: Fence(0) }.into(),
+    );
     stage.equal(3);
 }
 

@@ -39,7 +39,7 @@ fn tombstones_are_let_go_of_however_much_clients_ask_for() {
     let message =
         PeerRequest::Transfer { role: TransferRole::Owner, place: place(), fence: Fence(0), entries };
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(3), message });
-    assert!(is_asked(&mut stage, 2, |message| matches!(message, PeerRequest::Settle { .. })));
+    assert!(is_asked(&mut stage, 2, |message| matches!(message, PeerRequest::Agree(_))));
 }
 
 #[test]
@@ -133,7 +133,11 @@ fn a_node_without_memory_for_what_it_lacks_does_not_have_all_of_it_sent_in_every
     );
     let (request, _) = stage.compared_with(2);
     let offered = ["new", "newer", "key1"].map(Key::from).to_vec();
-    stage.answer(2, request, PeerReply::Compare(CompareReply::Listing { done: 1, offered, wanted: vec![] }));
+    stage.answer(
+        2,
+        request,
+        PeerReply::Compare(CompareReply::Listing { done: 1, offered, wanted: vec![], reaped: Fence(0) }),
+    );
     let (request, _) = stage.compared_with(2);
     let entries = vec![(Key::from("new"), copy(200, 200, large()).1)];
     stage.answer(

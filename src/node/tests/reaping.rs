@@ -1,12 +1,15 @@
-//! Letting go of tombstones: who has to say what before one may go.
+//! Reaping: what must be agreed and fenced before a tombstone goes, with all members and without one.
 
 use super::*;
-use crate::types::Fence;
 use crate::types::Room;
 use crate::wire::Vitals;
-use crate::wire::peer::{FenceStep, Heartbeat, ReapCandidate};
+use crate::wire::peer::{
+    FenceReply, FenceStep, FenceVerdict, FinishedRound, Heartbeat, ReapCandidate, RoundId, Tenure,
+};
 
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
+pub(super) const SHARD: (KeyspaceId, SectorId) = (KeyspaceId(0), SectorId(0));
+const TENURE: Tenure = Tenure { incarnation: Incarnation(1), setbacks: 0 };
 
 /// Node 1 of four, first owner of three, with a tombstone of each key.
 fn stage() -> Stage {
@@ -28,7 +31,7 @@ fn stage_at(slots: Vec<Slot>, planted: Planted) -> Stage {
     stage
 }
 
-/// Of the beginning of time: old enough for any clock.
+/// Written by node 2 at the beginning of time: old enough for any clock.
 fn tombstone(seq: u64) -> Object {
     let dot = Dot { actor: Actor { node: NodeId(2), incarnation: Incarnation(1) }, seq };
     let mut object = Object::default();
@@ -37,147 +40,261 @@ fn tombstone(seq: u64) -> Object {
     object
 }
 
-fn store(stage: &mut Stage, key: &'static str, object: &Object, fence: Fence) {
+pub(super) fn store(stage: &mut Stage, key: &'static str, object: &Object, fence: Fence) {
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
-    let (key, object) = (Key::from_static(key.as_bytes()), object.clone());
-    let message = PeerRequest::Store {
-        time_left,
-        fence,
-        owed_to: None,
-        records: Records::one(place(), None, &key, &object),
-    };
+    let records = Records::one(place(), None, key.as_bytes(), object);
+    request(stage, PeerRequest::Store { time_left, fence, owed_to: None, records });
+}
+
+/// Node 2 sends a request. Returns the reply, once the disk is done.
+pub(super) fn request(stage: &mut Stage, message: PeerRequest) -> Option<PeerReply> {
     stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(3), message });
-}
-
-/// The answers of these peers to what each was asked last, and all disks done.
-fn answer(stage: &mut Stage, answers: &[(u32, PeerReply)]) {
-    for (peer, reply) in answers {
-        let (request, _) = stage.asked(*peer).pop().unwrap();
-        stage.answer(*peer, request, reply.clone());
-    }
     stage.sync();
+    let at = stage.out.iter().rposition(|output| matches!(output, Output::PeerReply { .. }))?;
+    let Output::PeerReply { message, .. } = stage.out.remove(at) else { return None };
+    Some(message)
 }
 
-fn begin(stage: &mut Stage) {
+fn tick(stage: &mut Stage) {
+    stage.now_us += 30_000;
     stage.tell(Input::Tick);
     stage.sync();
 }
 
 fn keys_of(places: &[(Place, Vec<ReapCandidate>)]) -> Vec<Key> {
-    places.iter().flat_map(|entry| &entry.1).map(|relic| relic.key.clone()).collect()
+    places.iter().flat_map(|entry| &entry.1).map(|candidate| candidate.key.clone()).collect()
 }
 
-fn raised(done: bool) -> PeerReply {
-    PeerReply::Reap(ReapReply::FenceRaised { done, fence: Fence(1), stray: Vec::new() })
+fn agreed(differ: &[u16]) -> PeerReply {
+    ReapReply::Agreed { tenure: TENURE, differ: differ.to_vec() }.into()
+}
+
+fn done(request: &FenceRequest) -> FenceReply {
+    let (verdict, promised, stray) = (FenceVerdict::Done, request.fence, Vec::new());
+    FenceReply { verdict, tenure: TENURE, promised, enforced: Fence(0), reaped: Stamp(0), stray }
 }
 
 fn held(stage: &Stage) -> Vec<&'static str> {
-    let at = (KeyspaceId(0), SectorId(0));
-    KEYS.into_iter().filter(|key| stage.node.engine().outline(at, key.as_bytes()).is_some()).collect()
+    KEYS.into_iter().filter(|key| stage.node.engine().outline(SHARD, key.as_bytes()).is_some()).collect()
+}
+
+/// Plays these members for longer than a round takes. They hold what node 1 holds, and reply to the steps of a round
+/// as `step` has it. Returns all other requests.
+fn play(
+    stage: &mut Stage,
+    members: &[u32],
+    step: impl Fn(u32, &FenceRequest) -> FenceReply,
+) -> Vec<(u32, RequestId, PeerRequest)> {
+    let mut others = Vec::new();
+    for _ in 0..12 {
+        tick(stage);
+        for &peer in members {
+            stage.answer(peer, NO_ROW, PeerReply::STORED);
+            for (id, message) in stage.asked(peer) {
+                match &message {
+                    PeerRequest::Agree(_) => stage.answer(peer, id, agreed(&[])),
+                    PeerRequest::RaiseFence(request) => {
+                        stage.answer(peer, id, ReapReply::FenceRaised(step(peer, request)).into());
+                    }
+                    _ => others.push((peer, id, message)),
+                }
+            }
+        }
+    }
+    others
+}
+
+fn all_agree(stage: &mut Stage) -> Vec<(u32, RequestId, PeerRequest)> {
+    play(stage, &[2, 3, 4], |_, request| done(request))
+}
+
+fn agreement_asked(stage: &mut Stage, peer: u32) -> Option<(RequestId, Vec<Key>)> {
+    stage.asked(peer).into_iter().find_map(|(id, message)| match message {
+        PeerRequest::Agree(places) => Some((id, keys_of(&places))),
+        _ => None,
+    })
 }
 
 #[test]
 fn what_every_owner_holds_goes_behind_a_fence_that_every_member_has() {
     let mut stage = stage();
-    begin(&mut stage);
-    assert_eq!(stage.asked(4), [], "it owns nothing of it");
-    let (request, message) = stage.asked(3).pop().unwrap();
-    let PeerRequest::Settle { reap: false, ref places, .. } = message else { panic!("{message:?}") };
-    let told = keys_of(places);
+    tick(&mut stage);
+    assert_eq!(agreement_asked(&mut stage, 4), None, "it owns nothing of it");
+    let (id, told) = agreement_asked(&mut stage, 3).unwrap();
     assert_eq!(told.len(), KEYS.len());
     // Whatever the one has said, the other's numbers are those of what it was asked.
-    let differ = |differ: &[u16]| PeerReply::Reap(ReapReply::Settled { differ: differ.to_vec() });
-    stage.answer(3, request, differ(&[0]));
-    answer(&mut stage, &[(2, differ(&[2]))]);
-    answer(&mut stage, &[2, 3, 4].map(|peer| (peer, raised(true))));
-    assert_eq!(held(&stage), KEYS);
-    for peer in [2, 3] {
-        let (request, message) = stage.asked(peer).pop().unwrap();
-        assert!(
-            matches!(message, PeerRequest::RaiseFence(FenceRequest { step: FenceStep::Enforce, .. })),
-            "{message:?}"
-        );
-        stage.answer(peer, request, raised(true));
-    }
-    stage.sync();
+    stage.answer(3, id, agreed(&[0]));
+    stage.answer(2, id, agreed(&[2]));
+    play(&mut stage, &[2, 3, 4], |peer, request| match (peer, request.step) {
+        (4, FenceStep::Enforce) => FenceReply { verdict: FenceVerdict::NotYet, ..done(request) },
+        _ => done(request),
+    });
     assert_eq!(held(&stage), KEYS, "one member is not behind the fence");
-    answer(&mut stage, &[(4, raised(true))]);
-    let left: Vec<Key> = held(&stage).into_iter().map(Key::from).collect();
-    let stays = |key: &Key| *key == told[0] || *key == told[2];
-    assert!(left.len() == 2 && left.iter().all(stays), "{left:?} of {told:?}");
-    let message = stage.asked(2).pop().unwrap().1;
-    let PeerRequest::Settle { reap: true, fence: Fence(1), places } = message else { panic!("{message:?}") };
-    assert_eq!(keys_of(&places), [told[1].clone(), told[3].clone()]);
+    let orders = all_agree(&mut stage).into_iter().filter_map(|(peer, _, message)| match message {
+        PeerRequest::Reap { fence: Fence(1), places } => Some((peer, keys_of(&places))),
+        _ => None,
+    });
+    let reaped = vec![told[1].clone(), told[3].clone()];
+    assert_eq!(orders.collect::<Vec<_>>(), [(2, reaped.clone()), (3, reaped.clone())]);
+    assert!(reaped.iter().all(|key| stage.node.engine().outline(SHARD, key).is_none()));
+}
 
-    // What was read before the fence comes too late; what was read behind it does not.
-    let mut refused = |fence| {
-        store(&mut stage, "a", &tombstone(1), fence);
-        stage.sync();
-        let is_refusal = |output: &Output| {
-            matches!(output, Output::PeerReply { message: PeerReply::Refused(Refusal::Fenced { .. }), .. })
-        };
-        let found = stage.out.iter().any(is_refusal);
-        stage.out.clear();
-        found
-    };
-    assert_eq!((refused(Fence(0)), refused(Fence(1))), (true, false));
+/// What the leader holds after a round in which one member has replied so.
+fn held_after(planted: Planted, change: impl Fn(FenceReply) -> FenceReply) -> Vec<&'static str> {
+    let mut stage = stage_with(planted);
+    play(
+        &mut stage,
+        &[2, 3, 4],
+        |peer, request| if peer == 3 { change(done(request)) } else { done(request) },
+    );
+    held(&stage)
+}
+
+fn restarted(reply: FenceReply) -> FenceReply {
+    FenceReply { tenure: Tenure { incarnation: Incarnation(2), ..TENURE }, ..reply }
 }
 
 #[test]
-fn a_member_that_is_not_done_or_away_holds_a_round_up() {
-    let mut stage = stage();
-    begin(&mut stage);
-    answer(
-        &mut stage,
-        &[2, 3].map(|peer| (peer, PeerReply::Reap(ReapReply::Settled { differ: Vec::new() }))),
-    );
-    answer(&mut stage, &[(2, raised(true)), (3, raised(true)), (4, raised(false))]);
-    // Asked again, and again.
-    stage.now_us += 600_000;
-    stage.tell(Input::Tick);
-    answer(&mut stage, &[(4, raised(false))]);
-    assert_eq!(held(&stage), KEYS);
-    stage.tell(Input::LinkDown { peer: NodeId(4), lane: Lane::Bulk });
-    stage.now_us += 600_000;
-    stage.tell(Input::Tick);
-    stage.sync();
+fn nothing_is_reaped_after_a_refusal_a_stray_copy_or_an_owners_loss() {
+    let held = |change: fn(FenceReply) -> FenceReply| held_after(Planted::NONE, change);
+    assert_eq!(held(|reply| reply), [""; 0]);
+    assert_eq!(held(|reply| FenceReply { verdict: FenceVerdict::Refused, ..reply }), KEYS);
+    assert_eq!(held(|reply| FenceReply { stray: vec![SHARD], ..reply }), KEYS);
+    assert_eq!(held(|reply| FenceReply { tenure: Tenure { setbacks: 1, ..TENURE }, ..reply }), KEYS);
+    assert_eq!(held(restarted), KEYS);
     assert_eq!(
-        stage.asked(2).into_iter().filter(|asked| matches!(asked.1, PeerRequest::Settle { .. })).count(),
-        0
+        held(|reply| FenceReply { enforced: Fence(1), ..reply }),
+        KEYS,
+        "the leader has missed a round"
     );
-    assert_eq!(held(&stage), KEYS);
+}
+
+/// Harm comes of it only if that owner has lost the tombstone, and is sent the old value in time.
+#[cfg(feature = "planted-bugs")]
+#[test]
+fn a_leader_that_reaps_after_an_owners_restart_is_caught() {
+    assert_eq!(held_after(Planted::one(Mutant::ReapAfterRestart), restarted), [""; 0]);
+}
+
+/// Node 2 leads a round. Node 1's owners agree before it, or else after its first step.
+fn held_after_round_of_another(planted: Planted, agrees_first: bool) -> Vec<&'static str> {
+    let mut stage = stage_with(planted);
+    tick(&mut stage);
+    let (id, _) = agreement_asked(&mut stage, 2).unwrap();
+    let agree = |stage: &mut Stage| [2, 3].into_iter().for_each(|peer| stage.answer(peer, id, agreed(&[])));
+    if agrees_first {
+        agree(&mut stage);
+    }
+    for step in [FenceStep::Promise, FenceStep::Adopt, FenceStep::Enforce] {
+        assert_eq!(take_step(&mut stage, step, 1, &[]).verdict, FenceVerdict::Done);
+        agree(&mut stage);
+    }
+    let mut members = [2, 3, 4].map(|node| (NodeId(node), TENURE)).to_vec();
+    members.push((NodeId(1), stage.node.env.replica.tenure()));
+    let (excluded, stray) = Default::default();
+    let round = FinishedRound { epoch: Epoch(1), fence: Fence(1), members, excluded, stray };
+    request(&mut stage, PeerRequest::RoundFinished(round));
+    tick(&mut stage);
+    held(&stage)
+}
+
+/// Node 2 asks for a step of its round with this fence.
+fn take_step(stage: &mut Stage, step: FenceStep, fence: u32, excluded: &[NodeId]) -> FenceReply {
+    let round = RoundId { epoch: Epoch(1), leader: NodeId(2), incarnation: Incarnation(1), number: fence };
+    let (fence, excluded, enforced, reaped) = (Fence(fence), excluded.to_vec(), Fence(0), Stamp(0));
+    match request(
+        stage,
+        PeerRequest::RaiseFence(FenceRequest { round, step, fence, excluded, enforced, reaped }),
+    ) {
+        Some(PeerReply::Reap(ReapReply::FenceRaised(reply))) => reply,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn another_nodes_round_serves_the_keys_that_were_agreed_on_before_it() {
+    assert_eq!(held_after_round_of_another(Planted::NONE, true), [""; 0]);
+    assert_eq!(held_after_round_of_another(Planted::NONE, false), KEYS);
+}
+
+/// An old value must be read between that round's fence and the agreement, and arrive after the reaping.
+#[cfg(feature = "planted-bugs")]
+#[test]
+fn a_leader_that_reaps_behind_an_earlier_fence_is_caught() {
+    assert_eq!(held_after_round_of_another(Planted::one(Mutant::ReapBehindEarlierFence), false), [""; 0]);
+}
+
+#[test]
+fn a_member_keeps_its_promise_and_excludes_no_node_that_it_hears() {
+    let mut stage = stage();
+    assert_eq!(take_step(&mut stage, FenceStep::Promise, 1, &[NodeId(4)]).verdict, FenceVerdict::Refused);
+    for fence in [1, 2] {
+        assert_eq!(take_step(&mut stage, FenceStep::Promise, fence, &[]).verdict, FenceVerdict::Done);
+    }
+    assert_eq!(take_step(&mut stage, FenceStep::Adopt, 1, &[]).verdict, FenceVerdict::Refused);
+    let mut stage = Stage::on(stage.disk, &table(1, settled(&[1, 2, 3])));
+    for step in [FenceStep::Promise, FenceStep::Adopt] {
+        assert_eq!(take_step(&mut stage, step, 2, &[]).verdict, FenceVerdict::Refused, "after a restart");
+    }
+}
+
+/// The links to these members close. Returns the stage after `seconds`, in which the others agree to everything.
+fn without(away: &[u32], seconds: u64) -> Stage {
+    let mut stage = stage();
+    for (&peer, lane) in away.iter().flat_map(|peer| [(peer, Lane::Foreground), (peer, Lane::Bulk)]) {
+        stage.tell(Input::LinkDown { peer: NodeId(peer), lane });
+    }
+    let present: Vec<u32> = (2..=4).filter(|peer| !away.contains(peer)).collect();
+    let until_us = stage.now_us + seconds * 1_000_000;
+    while stage.now_us < until_us {
+        play(&mut stage, &present, |_, request| done(request));
+    }
+    stage
+}
+
+#[test]
+fn reaping_waits_for_an_absent_member_and_then_goes_on_without_it() {
+    let stage = without(&[3], 2);
+    let backlog = stage.node.backlog();
+    assert_eq!((held(&stage), backlog.waiting, backlog.awaited), (KEYS.to_vec(), 4, vec![NodeId(3)]));
+    let stage = without(&[3], 12);
+    let backlog = stage.node.backlog();
+    assert_eq!((held(&stage), backlog.waiting, backlog.excluded), (vec![], 0, vec![NodeId(3)]));
+}
+
+#[test]
+fn keys_that_an_excluded_member_has_written_wait_for_its_return() {
+    let stage = without(&[2], 12);
+    assert_eq!((held(&stage), stage.node.backlog().waiting), (KEYS.to_vec(), 4));
+}
+
+#[test]
+fn half_of_the_members_exclude_nobody() {
+    let stage = without(&[3, 4], 12);
+    assert_eq!((held(&stage), stage.node.backlog().excluded), (KEYS.to_vec(), vec![]));
 }
 
 #[test]
 fn nobody_is_asked_while_a_member_cannot_write_anything_down() {
-    let mut stage = stage();
-    let mut beat = 0;
-    let mut asked_when = |own: DiskEvent, theirs: Room| {
-        beat += 1;
-        stage.now_us += 600_000;
-        for (peer, room) in [(2, Room::Enough), (3, Room::Enough), (4, theirs)] {
-            let vitals = Vitals { room, epoch: Epoch(1), ..Vitals::default() };
-            let said = Heartbeat { starts: 1, beat, vitals, ..Heartbeat::default() };
-            stage.answer(peer, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(said)));
-        }
+    let is_asked = |own: DiskEvent, theirs: Room| {
+        let mut stage = stage();
+        let vitals = Vitals { room: theirs, epoch: Epoch(1), ..Vitals::default() };
+        let said = Heartbeat { starts: 1, beat: 1, vitals, ..Heartbeat::default() };
+        stage.answer(4, NO_ROW, ClusterReply::Alive(said).into());
         stage.tell(Input::Disk(own));
-        begin(&mut stage);
-        stage.asked(2).iter().any(|(_, message)| matches!(message, PeerRequest::Settle { .. }))
+        tick(&mut stage);
+        agreement_asked(&mut stage, 2).is_some()
     };
-    assert!(!asked_when(DiskEvent::Room, Room::Full), "node 4 owns nothing of it, but is to raise its fence");
-    assert!(!asked_when(DiskEvent::Full, Room::Low));
-    assert!(asked_when(DiskEvent::Room, Room::Low));
-    assert!(!asked_when(DiskEvent::Room, Room::Full), "a round that is under way ends");
+    assert!(!is_asked(DiskEvent::Room, Room::Full), "node 4 owns nothing of it, but is to raise its fence");
+    assert!(!is_asked(DiskEvent::Full, Room::Low));
+    assert!(is_asked(DiskEvent::Room, Room::Low));
 }
 
 /// What a leader holds in the end, if everybody else agrees to all, while a copy is on its way to node 4.
 fn held_while_moving(planted: Planted) -> Vec<&'static str> {
     let moving = Slot::Moving { old: NodeId(3), new: NodeId(4), since: Epoch(1) };
     let mut stage = stage_at([settled(&[1, 2]), vec![moving]].concat(), planted);
-    begin(&mut stage);
-    for _ in 0..4 {
-        go_on(&mut stage);
-    }
+    all_agree(&mut stage);
     held(&stage)
 }
 
@@ -190,84 +307,38 @@ fn nothing_is_let_go_while_a_copy_is_on_its_way() {
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn a_leader_that_lets_go_while_a_copy_is_on_its_way_is_caught() {
-    assert_eq!(held_while_moving(Planted::one(crate::mutant::Mutant::ReapWhileMoving)), [""; 0]);
+    assert_eq!(held_while_moving(Planted::one(Mutant::ReapWhileMoving)), [""; 0]);
 }
 
-/// Whether a deleted key is back when a copy that was read before all let go of it arrives late.
-fn is_back_with_a_late_copy(planted: Planted) -> bool {
+/// Whether a deleted key is back when a copy that was read under this fence arrives after the reaping.
+fn is_back_with_a_late_copy(planted: Planted, fence: Fence) -> bool {
     let mut stage = stage_with(planted);
-    begin(&mut stage);
-    for _ in 0..4 {
-        go_on(&mut stage);
-    }
+    all_agree(&mut stage);
     assert_eq!(held(&stage), [""; 0]);
-    store(&mut stage, "a", &value_of_node(7, None), Fence(0));
-    stage.sync();
+    store(&mut stage, "a", &value_of_node(7, None), fence);
     held(&stage) == ["a"]
 }
 
 #[test]
 fn a_copy_from_before_the_fence_brings_nothing_back() {
-    assert!(!is_back_with_a_late_copy(Planted::NONE));
+    assert!(!is_back_with_a_late_copy(Planted::NONE, Fence(0)));
+    assert!(is_back_with_a_late_copy(Planted::NONE, Fence(1)));
 }
 
 /// The copy has to be on its way for as long as a whole round takes: few seeds have that.
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn an_owner_that_takes_copies_from_before_the_fence_is_caught() {
-    assert!(is_back_with_a_late_copy(Planted::one(crate::mutant::Mutant::AcceptOldFence)));
+    assert!(is_back_with_a_late_copy(Planted::one(Mutant::AcceptOldFence), Fence(0)));
 }
 
-/// Whether an owner agrees to a tombstone before its disk has it.
-fn agrees_before_its_disk(planted: Planted) -> bool {
+/// A leader whose members are all behind the fence, and the read that it began before.
+fn with_a_read_in_hand(planted: Planted) -> (Stage, Vec<(u32, RequestId, PeerRequest)>) {
     let mut stage = stage_with(planted);
-    store(&mut stage, "e", &tombstone(5), Fence(0));
-    let outline = stage.node.engine().outline((KeyspaceId(0), SectorId(0)), b"e").unwrap();
-    let digest = stage.node.env.replica.digest(&outline, b"e");
-    let relic = ReapCandidate {
-        key: Key::from_static(b"e"),
-        digest,
-        context: outline.context().clone(),
-        stays: false,
-    };
-    let message = PeerRequest::Settle { reap: false, fence: Fence(1), places: vec![(place(), vec![relic])] };
-    stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(4), message });
-    let agrees = |stage: &Stage| {
-        let agreement = PeerReply::Reap(ReapReply::Settled { differ: Vec::new() });
-        let is_agreement =
-            |output: &Output| matches!(output, Output::PeerReply { message, .. } if *message == agreement);
-        stage.out.iter().any(is_agreement)
-    };
-    let is_early = agrees(&stage);
-    stage.sync();
-    assert!(is_early || agrees(&stage));
-    is_early
-}
-
-#[test]
-fn an_owner_agrees_to_a_tombstone_when_its_disk_has_it() {
-    assert!(!agrees_before_its_disk(Planted::NONE));
-}
-
-/// Harm comes of it only if that owner then loses power, and the others have let go by then.
-#[cfg(feature = "planted-bugs")]
-#[test]
-fn an_owner_that_agrees_before_its_disk_has_it_is_caught() {
-    assert!(agrees_before_its_disk(Planted::one(crate::mutant::Mutant::AgreeBeforeDurable)));
-}
-
-/// A leader whose members are all behind the fence, and which has a read of its own in hand that was
-/// begun before; and that.
-fn with_a_read_in_hand(planted: Planted) -> (Stage, Vec<(u32, RequestId)>) {
-    let mut stage = stage_with(planted);
-    begin(&mut stage);
     stage.ask(DataRequest::Get { terms: Terms { direct: true, trace: true, ..terms() } });
-    // It asks one of the owners, and is not answered yet.
-    let reads = go_on(&mut stage);
-    assert_eq!(reads.len(), 1);
-    for _ in 0..4 {
-        go_on(&mut stage);
-    }
+    let mut reads = all_agree(&mut stage);
+    reads.retain(|asked| matches!(asked.2, PeerRequest::Read { .. }));
+    assert!(!reads.is_empty());
     (stage, reads)
 }
 
@@ -276,7 +347,7 @@ fn with_a_read_in_hand(planted: Planted) -> (Stage, Vec<(u32, RequestId)>) {
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn a_leader_that_does_not_wait_for_what_it_has_in_hand_is_caught() {
-    let (stage, _) = with_a_read_in_hand(Planted::one(crate::mutant::Mutant::ReapWithOldRows));
+    let (stage, _) = with_a_read_in_hand(Planted::one(Mutant::ReapWithOldRows));
     assert_eq!(held(&stage), [""; 0]);
 }
 
@@ -284,36 +355,22 @@ fn a_leader_that_does_not_wait_for_what_it_has_in_hand_is_caught() {
 fn a_leader_with_a_request_of_its_own_in_hand_goes_on_when_that_is_over() {
     let (mut stage, reads) = with_a_read_in_hand(Planted::NONE);
     assert_eq!(held(&stage), KEYS, "what is in hand may have been read before the fence");
-    for (peer, request) in reads {
-        stage.answer(peer, request, PeerReply::Read(ReadReply::Absent { vouched: true }));
+    for (peer, id, _) in reads {
+        stage.answer(peer, id, PeerReply::Read(ReadReply::Absent { vouched: true }));
     }
     assert!(stage.told().is_some());
-    for _ in 0..3 {
-        stage.now_us += 600_000;
-        stage.tell(Input::Tick);
-        go_on(&mut stage);
-    }
+    all_agree(&mut stage);
     assert_eq!(held(&stage), [""; 0]);
 }
 
-/// Every other member holds the same, and is done with what it was asked for. Returns the reads that
-/// were asked besides.
-fn go_on(stage: &mut Stage) -> Vec<(u32, RequestId)> {
-    let mut reads = Vec::new();
-    for peer in [2, 3, 4] {
-        for (request, message) in stage.asked(peer) {
-            match message {
-                PeerRequest::Settle { .. } => {
-                    stage.answer(peer, request, PeerReply::Reap(ReapReply::Settled { differ: Vec::new() }));
-                }
-                PeerRequest::RaiseFence(_) => stage.answer(peer, request, raised(true)),
-                PeerRequest::Read { .. } => reads.push((peer, request)),
-                _ => {}
-            }
-        }
-    }
-    stage.sync();
-    reads
+/// A key as node 1 holds it.
+fn candidate(stage: &Stage, key: &'static str, stays: bool) -> Vec<(Place, Vec<ReapCandidate>)> {
+    let outline = stage.node.engine().outline(SHARD, key.as_bytes()).unwrap();
+    let digest = stage.node.env.replica.digest(&outline, key.as_bytes());
+    vec![(
+        place(),
+        vec![ReapCandidate { key: key.into(), digest, context: outline.context().clone(), stays }],
+    )]
 }
 
 #[test]
@@ -323,24 +380,15 @@ fn the_leader_alone_decides_between_forgetting_a_key_and_trimming_its_context() 
     for node in 10..30 {
         object.merge(&value_of_node(node, None));
     }
-    let actor = Actor { node: NodeId(40), incarnation: Incarnation(1) };
-    let passing = value_of_node(40, Some(WallMs(u64::MAX)));
-    let lasting = value_of_node(40, None);
-    assert_eq!(passing.siblings()[0].dot.actor, actor);
+    let (passing, lasting) = (value_of_node(40, Some(WallMs(u64::MAX))), value_of_node(40, None));
     let cases = [("passing", &passing, false), ("staying", &passing, true), ("lasting", &lasting, true)];
     for (key, latest, stays) in cases {
         let mut object = object.clone();
         object.put(Replaces::All, &VersionVector::default(), latest.siblings()[0].clone());
         store(&mut stage, key, &object, Fence(0));
-        stage.sync();
-        let at = (KeyspaceId(0), SectorId(0));
-        let outline = stage.node.engine().outline(at, key.as_bytes()).unwrap();
-        let digest = stage.node.env.replica.digest(&outline, key.as_bytes());
-        let relic = ReapCandidate { key: key.into(), digest, context: outline.context().clone(), stays };
-        let message =
-            PeerRequest::Settle { reap: true, fence: Fence(0), places: vec![(place(), vec![relic])] };
-        stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(4), message });
-        let entries = stage.node.engine().outline(at, key.as_bytes());
+        let places = candidate(&stage, key, stays);
+        request(&mut stage, PeerRequest::Reap { fence: Fence(0), places });
+        let entries = stage.node.engine().outline(SHARD, key.as_bytes());
         let left = entries.map(|outline| outline.context().entries().len());
         assert_eq!(left, stays.then_some(1), "{key}");
     }
@@ -349,9 +397,8 @@ fn the_leader_alone_decides_between_forgetting_a_key_and_trimming_its_context() 
 #[test]
 fn a_value_is_agreed_to_be_over_only_once_it_has_been_by_our_clock_for_long() {
     let mut stage = stage();
-    let at = (KeyspaceId(0), SectorId(0));
     // The stage's clock says 1,000 ms, and for how many seconds it does decides.
-    for (seconds, key, expiry, agreed) in
+    for (seconds, key, expiry, is_agreed) in
         [(1, "early", 999, false), (3, "over", 999, true), (1, "alive", 1001, false)]
     {
         for _ in 0..seconds {
@@ -359,44 +406,14 @@ fn a_value_is_agreed_to_be_over_only_once_it_has_been_by_our_clock_for_long() {
             stage.sync();
         }
         store(&mut stage, key, &value_of_node(7, Some(WallMs(expiry))), Fence(0));
-        stage.sync();
-        stage.out.clear();
-        let outline = stage.node.engine().outline(at, key.as_bytes()).unwrap();
-        let digest = stage.node.env.replica.digest(&outline, key.as_bytes());
-        let relic =
-            ReapCandidate { key: key.into(), digest, context: outline.context().clone(), stays: false };
-        let message =
-            PeerRequest::Settle { reap: false, fence: Fence(1), places: vec![(place(), vec![relic])] };
-        stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: RequestId(4), message });
-        stage.sync();
-        let differ = if agreed { vec![] } else { vec![0] };
-        let answers = |output: &Output| match output {
-            Output::PeerReply { message, .. } => {
-                *message == PeerReply::Reap(ReapReply::Settled { differ: differ.clone() })
-            }
-            _ => false,
-        };
-        assert!(stage.out.iter().any(answers), "{key}: {:?}", stage.out);
+        let (places, tenure) = (candidate(&stage, key, false), stage.node.env.replica.tenure());
+        let expected = ReapReply::Agreed { tenure, differ: if is_agreed { vec![] } else { vec![0] } };
+        assert_eq!(request(&mut stage, PeerRequest::Agree(places)), Some(expected.into()), "{key}");
     }
 }
 
-#[test]
-fn a_node_that_joins_takes_the_fence_that_the_others_have_however_high() {
-    let mut stage = stage();
-    for fence in [Fence(5_000_000), Fence(5_000_001)] {
-        let told = PeerReply::Refused(Refusal::Fenced { fence, epoch: Epoch(1) });
-        stage.answer(2, RequestId(77), told);
-        assert_eq!(stage.node.env.replica.fence(), fence);
-    }
-    stage.answer(
-        2,
-        RequestId(77),
-        PeerReply::Refused(Refusal::Fenced { fence: Fence(u32::MAX), epoch: Epoch(1) }),
-    );
-    assert_eq!(stage.node.env.replica.fence(), Fence(5_000_001), "one bad number would use them all up");
-}
-
-fn value_of_node(node: u32, expiry: Option<WallMs>) -> Object {
+/// A value whose stamp is the number of the node that wrote it.
+pub(super) fn value_of_node(node: u32, expiry: Option<WallMs>) -> Object {
     let dot = Dot { actor: Actor { node: NodeId(node), incarnation: Incarnation(1) }, seq: 1 };
     let mut object = Object::default();
     let content = Content::Value(Bytes::from_static(b"v"));

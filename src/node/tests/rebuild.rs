@@ -94,9 +94,10 @@ fn a_copy_in_quarantine_takes_what_it_is_brought_and_gives_nothing() {
         digest: None,
         kept: false,
         fence: Fence(0),
+        enforced: Fence(0),
     };
     assert_eq!(stage.asked_by_peer(read), PeerReply::Refused(Refusal::Unreadable));
-    let compare = PeerRequest::Compare { places: vec![(place(), 0)] };
+    let compare = PeerRequest::Compare { places: vec![(place(), 0)], enforced: Fence(0) };
     assert_eq!(stage.asked_by_peer(compare), differ(vec![0], Vec::new()));
     let list = PeerRequest::List { place: place(), leaves: vec![0], listed: Vec::new() };
     assert_eq!(stage.asked_by_peer(list), PeerReply::Refused(Refusal::Unreadable));
@@ -124,7 +125,7 @@ fn a_copy_is_whole_again_when_every_other_owner_has_told_all_that_it_holds() {
     stage.answer(
         2,
         request,
-        PeerReply::Compare(CompareReply::Listing { done: 1, offered, wanted: Vec::new() }),
+        PeerReply::Compare(CompareReply::Listing { done: 1, offered, wanted: Vec::new(), reaped: Fence(0) }),
     );
     let (request, message) = stage.compared_with(2);
     assert!(matches!(message, PeerRequest::Fetch { .. }), "{message:?}");
@@ -164,7 +165,7 @@ fn an_owner_that_cannot_read_what_it_holds_is_asked_again_before_a_copy_counts_a
     stage.answer(
         3,
         request,
-        PeerReply::Compare(CompareReply::Listing { done: 1, offered, wanted: Vec::new() }),
+        PeerReply::Compare(CompareReply::Listing { done: 1, offered, wanted: Vec::new(), reaped: Fence(0) }),
     );
     let (request, _) = stage.compared_with(3);
     stage.answer(
@@ -190,7 +191,7 @@ fn what_was_compared_under_other_owners_counts_for_nothing_and_a_sector_given_up
     stage.sync();
     stage.answer(4, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(Default::default())));
     let (request, message) = stage.compared_with(2);
-    let PeerRequest::Compare { places } = message else { panic!("{message:?}") };
+    let PeerRequest::Compare { places, .. } = message else { panic!("{message:?}") };
     assert_eq!(places[0].0.conf_epoch, Epoch(2));
     stage.answer(2, request, differ(Vec::new(), Vec::new()));
     assert!(stage.is_quarantined(), "node 4 is an owner, too");
@@ -233,7 +234,8 @@ fn a_leaf_with_more_keys_than_one_answer_takes_is_offered_bit_by_bit() {
     let mut leaves = vec![8, 9];
     while !leaves.is_empty() {
         let list = PeerRequest::List { place: place(), leaves: leaves.clone(), listed: listed.clone() };
-        let PeerReply::Compare(CompareReply::Listing { done, offered, wanted }) = stage.asked_by_peer(list)
+        let PeerReply::Compare(CompareReply::Listing { done, offered, wanted, .. }) =
+            stage.asked_by_peer(list)
         else {
             panic!()
         };

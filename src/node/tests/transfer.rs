@@ -79,7 +79,7 @@ fn compared_with(stage: &mut Stage) -> BTreeSet<u32> {
         for peer in [2, 3, 4] {
             stage.answer(peer, RequestId(0), PeerReply::Cluster(ClusterReply::Alive(Default::default())));
             for (request, message) in stage.asked(peer) {
-                let PeerRequest::Compare { places } = message else { continue };
+                let PeerRequest::Compare { places, .. } = message else { continue };
                 compared.insert(peer);
                 let compared = u16::try_from(places.len()).unwrap();
                 stage.answer(

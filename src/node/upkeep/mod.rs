@@ -27,7 +27,7 @@ pub use anti_entropy::{compare_lists, compare_roots};
 use super::env::Env;
 use super::pending::{Event, RowId, Task};
 use crate::mutant::Mutant;
-use crate::types::{Instant, Lived, NodeId};
+use crate::types::{Fence, Instant, Lived, NodeId, Stamp};
 use anti_entropy::{AntiEntropy, Fetches};
 use deleted::Deleted;
 use handoff::Handoffs;
@@ -57,7 +57,7 @@ impl Upkeep {
             Task::Handoff => self.handoffs.on(id, event, env),
             Task::Compare => self.anti_entropy.on(id, event, env),
             Task::Fetch => self.fetches.on(id, event, env),
-            Task::Reap => self.reaping.on(event, env),
+            Task::Reap => self.reaping.on(id, event, env),
         }
     }
 
@@ -81,6 +81,21 @@ impl Upkeep {
         self.anti_entropy.start_over(&outdated, env);
         self.transfers.start_over(env);
         restored::record_progress(env);
+    }
+
+    /// Another node enforces this fence. If this one has missed the round, its copies are outdated.
+    pub fn learn_fence(&mut self, enforced: Fence, reaped: Stamp, env: &mut Env) {
+        let Some(outdated) = env.replica.learn_fence(enforced, reaped, &mut env.base) else { return };
+        if !outdated.is_empty() {
+            log::warn!(
+                "deleted keys were reaped while this node was away: {} shards are compared with other owners' \
+                 copies before they are served again",
+                outdated.len()
+            );
+            // New owners must inherit the doubt.
+            self.transfers.start_over(env);
+        }
+        self.anti_entropy.start_over(&outdated, env);
     }
 
     /// When some work next wants a tick. Hints are delivered when the node checks its peers.

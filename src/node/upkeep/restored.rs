@@ -23,7 +23,7 @@ use crate::types::{Actor, Key, NodeId, Shard};
 /// Drops a stale key, if its shard is outdated and is being compared with a peer that is ahead.
 pub(super) fn drop_stale(shard: Shard, key: &Key, peer: NodeId, env: &mut Env) {
     // A stale register is harmless: it is below the floor of the other owners.
-    if shard.0.is_strong() || !env.replica.trust.is_outdated(shard) || !env.replica.trust.is_ahead(peer) {
+    if shard.0.is_strong() || !env.replica.trust.is_put_back(shard) || !env.replica.trust.is_ahead(peer) {
         return;
     }
     if let Some(held) = env.replica.engine.outline(shard, key).filter(|held| is_stale(held, peer, env)) {

@@ -22,6 +22,8 @@ impl Run {
     pub(super) fn heal(&mut self) {
         self.world.climate = Climate { clock_skew_ms: self.storm.clock_skew_ms, ..Climate::FAIR };
         self.world.blocked.clear();
+        // Events that a pause has put off stay put off, so the wait below must outlast it.
+        let paused_until = self.world.procs.iter().map(|process| process.paused_until).max().unwrap_or(0);
         if let Some(clocks) = &mut self.clocks {
             clocks.set_right(&mut self.world);
         }
@@ -45,7 +47,7 @@ impl Run {
         self.until(HEAL_US, "hints were not handed over", handed_over);
         // Abandoned write attempts live until their deadline, and links across a partition break late. Wait out both
         // before comparing copies.
-        self.pass(QUIET_US);
+        self.pass(QUIET_US.max(paused_until.saturating_sub(self.world.now_us)));
     }
 
     /// Lets time pass.
@@ -107,7 +109,7 @@ impl Run {
     fn copies_needed(&self, op: &Op) -> usize {
         let durability =
             self.spaces.get(op.space).map_or(Durability::Sync, |space| space.settings.durability);
-        usize::from(op.needed).saturating_sub(self.world.seen.lost_since(op.start_us, durability))
+        usize::from(op.needed).saturating_sub(self.world.seen.lost_since(op.start_us, durability, None))
     }
 
     /// Reads every key from all its owners. Each read must succeed, and leaves the copies equal.

@@ -53,7 +53,7 @@ impl World {
         let Some(durability) = keyspace.map(|keyspace| keyspace.settings.durability) else { return };
         // Also count nodes that have since lost data to corruption, or to a fault that this durability need not
         // survive.
-        let had_it: BTreeSet<ProcId> = self.seen.losers_since(*begun_us, durability);
+        let had_it: BTreeSet<ProcId> = self.seen.losers_since(*begun_us, durability, None);
         let has_all = |id| !had_it.contains(&ProcId(id));
         let rest = needed.saturating_sub(had_it.len());
         let copies = self.copies_of(dot, rest, has_all, |id| self.engine_after_loss(id, durability));

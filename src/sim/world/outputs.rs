@@ -60,6 +60,7 @@ impl World {
             Output::Reaped { at, key, context, left } => {
                 let name = self.name_of(proc).to_owned();
                 self.note(|| format!("{name} lets {key:?} of {at:?} go: {context:?}, left {left:?}"));
+                self.notice_reaping(proc);
                 self.seen.note_reaped(self.now_us, (at.0, key), context, left);
             }
             Output::IdentityChanged => {}

@@ -1,10 +1,11 @@
 //! Observes the cluster for the checkers: dots, tables, retries, losses and reaping.
 
 use super::World;
+use super::absences::Absences;
 use crate::engine::{DiskRequest, FileName};
 use crate::ring::Durability;
 use crate::sim::process::ProcId;
-use crate::types::{ClientId, Dot, Key, KeyspaceId, OpId};
+use crate::types::{ClientId, Dot, Key, KeyspaceId, NodeId, OpId};
 use crate::version::{Content, Context, Object, VersionVector};
 use crate::wire::client::DataRequest;
 use crate::wire::peer::{PeerRequest, Record};
@@ -33,6 +34,8 @@ pub(in crate::sim) struct Seen {
     losses: Vec<Loss>,
     /// Reap events, by keyspace and key.
     reaped: BTreeMap<(KeyspaceId, Key), Vec<Reaped>>,
+    /// Members that reaping has excluded.
+    pub(in crate::sim) absences: Absences,
 }
 
 /// An event that bears on whether a node has lost its copies of strong keys.
@@ -120,12 +123,22 @@ impl Seen {
     }
 
     /// How many nodes may have lost a write started at `since_us` to an injected fault.
-    pub(in crate::sim) fn lost_since(&self, since_us: u64, durability: Durability) -> usize {
-        self.losers_since(since_us, durability).len()
+    pub(in crate::sim) fn lost_since(
+        &self,
+        since_us: u64,
+        durability: Durability,
+        spared: Option<NodeId>,
+    ) -> usize {
+        self.losers_since(since_us, durability, spared).len()
     }
 
-    /// The nodes that may have lost a write started at `since_us`.
-    pub(super) fn losers_since(&self, since_us: u64, durability: Durability) -> BTreeSet<ProcId> {
+    /// The nodes that may have lost a write started at `since_us`. Exclusion is no excuse for the node `spared`.
+    pub(super) fn losers_since(
+        &self,
+        since_us: u64,
+        durability: Durability,
+        spared: Option<NodeId>,
+    ) -> BTreeSet<ProcId> {
         // A restored node always counts: whenever another peer reveals the restore, it again drops data that other
         // owners lack.
         let is_lost = |loss: &&Loss| {
@@ -136,7 +149,8 @@ impl Seen {
                     Durability::Memory => true,
                 }
         };
-        self.losses.iter().filter(is_lost).map(|loss| loss.node).collect()
+        let losers = self.losses.iter().filter(is_lost).map(|loss| loss.node);
+        losers.chain(self.absences.discarders_since(since_us, spared)).collect()
     }
 
     /// Whether a node may have lost such a write without a trace. Corruption does not count, because it is detected.
@@ -153,7 +167,7 @@ impl Seen {
         };
         let forgets = move |loss: &&Loss| loss.is_put_back || of_this(loss.of);
         let lost = self.losses.iter().filter(move |loss| loss.at_us >= since_us).filter(forgets);
-        lost.map(|loss| loss.node)
+        lost.map(|loss| loss.node).chain(self.absences.discarders_since(since_us, None))
     }
 
     fn reaped_of(&self, keyspace: KeyspaceId, key: &Key, dot: Dot) -> impl Iterator<Item = &Reaped> {
@@ -224,7 +238,9 @@ impl World {
             PeerRequest::Introduce { .. }
             | PeerRequest::Transfer { .. }
             | PeerRequest::Doubt { .. }
-            | PeerRequest::Settle { .. }
+            | PeerRequest::Agree(_)
+            | PeerRequest::Reap { .. }
+            | PeerRequest::RoundFinished(_)
             | PeerRequest::RaiseFence { .. }
             | PeerRequest::Confirm(_)
             | PeerRequest::Read { .. }

@@ -2,9 +2,8 @@
 //! Gaps in the numbers are kinds of earlier protocol versions.
 
 use super::{
-    ClusterReply, CompareReply, Exception, FenceRequest, FenceStep, Heartbeat, Introduction, LEAVES, Listed,
-    PeerReply, PeerRequest, Place, Questions, ReadReply, ReapCandidate, ReapReply, Records, Refusal, RoundId,
-    TransferRole,
+    ClusterReply, CompareReply, Exception, Heartbeat, Introduction, LEAVES, Listed, PeerReply, PeerRequest,
+    Place, Questions, ReadReply, ReapCandidate, ReapReply, Records, Refusal, TransferRole,
 };
 use crate::limits::{
     BATCH_REQUESTS_MAX, COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX, KEY_BYTES_MAX,
@@ -30,17 +29,17 @@ type Incarnations = List<{ FORMER_LIVES_MAX + 2 }>;
 messages! {
     PeerRequest {
         0x41 as FORWARD_REQUEST => Forward { time_left, begin_ms, request },
-        0x43 as READ => Read { time_left, place, fence, key: OneKey, kept, digest },
+        0x43 as READ => Read { time_left, place, fence, enforced, key: OneKey, kept, digest },
         0x44 => Transfer { role, place, fence, entries: Entries },
         0x45 => Probe { epoch },
         0x46 => FetchTable,
         0x47 as PUSH_TABLE => PushTable(table: Shared<MANAGER_BODY_BYTES_MAX>),
         0x48 => AskAfter { node },
         0x49 => Gossip { rumors: List<GOSSIP_RUMORS_MAX> },
-        0x4a => Compare { places: List<COMPARE_PLACES_MAX> },
+        0x4a => Compare { places: List<COMPARE_PLACES_MAX>, enforced },
         0x4b => List { place, leaves: List<LEAVES>, listed: List<LISTED_KEYS_MAX> },
         0x4c => Fetch { place, keys: Keys },
-        0x4d => Settle { reap, fence, places: Candidates },
+        0x4d => Agree(places: Candidates),
         0x4e => RaiseFence(request),
         0x4f => FetchChanges { since },
         0x50 as PUSH_CHANGES => PushChanges(changes),
@@ -53,6 +52,8 @@ messages! {
         0x57 => ConfirmArrival(places: List<KEYSPACES_MAX>),
         0x58 => AskTime(asked),
         0x59 => Steps(steps: List<BATCH_REQUESTS_MAX>),
+        0x5a => Reap { fence, places: Candidates },
+        0x5b => RoundFinished(round),
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),
@@ -77,12 +78,12 @@ messages! {
             apart: List<COMPARE_PLACES_MAX>,
             places: List<COMPARE_PLACES_MAX, (Plain, List<LEAVES>)>,
         },
-        0x70 => Listing { done, offered: Keys, wanted: List<LISTED_KEYS_MAX> },
+        0x70 => Listing { done, offered: Keys, wanted: List<LISTED_KEYS_MAX>, reaped },
         0x71 => Objects { taken, lacking, fence, entries: Entries },
     }
     ReapReply {
-        0x72 => Settled { differ: List<REAPED_AT_ONCE> },
-        0x73 => FenceRaised { done, fence, stray: List<REAPED_AT_ONCE> },
+        0x72 => Agreed { tenure, differ: List<REAPED_AT_ONCE> },
+        0x73 => FenceRaised(reply),
     }
     ClusterReply {
         0x68 => Alive(heartbeat),
@@ -100,22 +101,18 @@ structs! {
     Records { keyspace, bytes: Shared<PEER_BODY_BYTES_MAX> }
     Questions { keyspace, bytes: Shared<PEER_BODY_BYTES_MAX> }
     Lived { life, until }
-    Heartbeat { starts, beat, lived, long_past, vitals }
+    Heartbeat { starts, beat, lived, long_past, enforced, reaped, outdated_since, vitals }
     Introduction { lives: Incarnations, is_sound, missed, common: NoneIsZero, reaped }
-    FenceRequest { round, step, fence, sectors: List<REAPED_AT_ONCE>, reaped }
     Listed { key, object }
-    RoundId { epoch, leader, incarnation, number }
-    ReapCandidate { key: OneKey, digest, context, stays }
 }
 
 enums! {
     TransferRole, "transfer role" { 0 => Owner, 1 => NewOwner, 2 => Fallback(owed_to) }
-    FenceStep, "fence step" { 0 => Adopt, 1 => Enforce }
     Exception, "exception" { 0 => Refused(refusal), 1 => Below(stamp), 2 => Repeated }
     Refusal, "refusal" {
         0 => Stale(epoch),
         1 => Behind(epoch),
-        2 => Fenced { fence, epoch },
+        2 => Fenced,
         3 => Overloaded,
         4 => Unreadable,
         5 => Full,

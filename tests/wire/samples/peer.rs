@@ -15,9 +15,22 @@ fn raise_fence(step: FenceStep) -> PeerRequest {
         round,
         step,
         fence: Fence(57),
-        sectors: vec![SectorId(0), SectorId(58)],
+        excluded: vec![NodeId(58)],
+        enforced: Fence(56),
         reaped: Stamp(87),
     })
+}
+
+const TENURE: Tenure = Tenure { incarnation: Incarnation(49), setbacks: 2 };
+
+fn fence_raised(verdict: FenceVerdict) -> PeerReply {
+    let (promised, enforced, reaped, stray) = (Fence(48), Fence(47), Stamp(87), vec![place().shard()]);
+    ReapReply::FenceRaised(FenceReply { verdict, tenure: TENURE, promised, enforced, reaped, stray }).into()
+}
+
+fn finished_round() -> FinishedRound {
+    let (members, excluded) = (vec![(NodeId(54), TENURE)], vec![NodeId(58)]);
+    FinishedRound { epoch: Epoch(53), fence: Fence(57), members, excluded, stray: vec![place().shard()] }
 }
 
 fn proposals() -> Vec<Proposal> {
@@ -61,6 +74,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         digest,
         kept: false,
         fence: Fence(59),
+        enforced: Fence(58),
     };
     let hint = PeerRequest::Store {
         time_left: time_left(),
@@ -75,6 +89,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         digest: None,
         kept: true,
         fence: Fence(59),
+        enforced: Fence(58),
     };
     let transfer = |role| {
         let entries = vec![(key(), object()), (Bytes::from_static(b"k"), Object::default())];
@@ -99,12 +114,14 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("", PeerRequest::Doubt { place: place() }),
         ("", PeerRequest::Probe { epoch: Epoch(20) }),
         ("", PeerRequest::AskAfter { node: NodeId(26) }),
-        ("", PeerRequest::Compare { places: vec![(place(), 31), (place(), 32)] }),
+        ("", PeerRequest::Compare { places: vec![(place(), 31), (place(), 32)], enforced: Fence(58) }),
         ("", PeerRequest::List { place: place(), leaves: vec![0, 255], listed }),
         ("", PeerRequest::Fetch { place: place(), keys: vec![key(), Bytes::from_static(b"k")] }),
         ("", PeerRequest::Gossip { rumors: vec![(NodeId(27), saying(28)), (NodeId(29), saying(30))] }),
-        ("ask", PeerRequest::Settle { reap: false, fence: Fence(47), places: relics() }),
-        ("reap", PeerRequest::Settle { reap: true, fence: Fence(47), places: relics() }),
+        ("", PeerRequest::Agree(relics())),
+        ("", PeerRequest::Reap { fence: Fence(47), places: relics() }),
+        ("", PeerRequest::RoundFinished(finished_round())),
+        ("promise", raise_fence(FenceStep::Promise)),
         ("adopt", raise_fence(FenceStep::Adopt)),
         ("enforce", raise_fence(FenceStep::Enforce)),
         ("", PeerRequest::Introduce { lives: vec![lived(77), lived(79)] }),
@@ -156,6 +173,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
         (
             "",
             PeerReply::Compare(CompareReply::Listing {
+                reaped: Fence(47),
                 done: 43,
                 offered: vec![key()],
                 wanted: vec![40, 41],
@@ -170,20 +188,11 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
                 entries: vec![(key(), object())],
             }),
         ),
-        ("", PeerReply::Reap(ReapReply::Settled { differ: vec![0, 7] })),
-        (
-            "done",
-            PeerReply::Reap(ReapReply::FenceRaised {
-                done: true,
-                fence: Fence(48),
-                stray: vec![SectorId(49)],
-            }),
-        ),
-        (
-            "not done",
-            PeerReply::Reap(ReapReply::FenceRaised { done: false, fence: Fence(48), stray: Vec::new() }),
-        ),
-        ("fenced", PeerReply::Refused(Refusal::Fenced { fence: Fence(50), epoch: Epoch(51) })),
+        ("", PeerReply::Reap(ReapReply::Agreed { tenure: TENURE, differ: vec![0, 7] })),
+        ("done", fence_raised(FenceVerdict::Done)),
+        ("not yet", fence_raised(FenceVerdict::NotYet)),
+        ("refused", fence_raised(FenceVerdict::Refused)),
+        ("fenced", PeerReply::Refused(Refusal::Fenced)),
         ("", PeerReply::Cluster(ClusterReply::Heard { node: NodeId(27), ms_ago: Some(28) })),
         ("not at all", PeerReply::Cluster(ClusterReply::Heard { node: NodeId(27), ms_ago: None })),
         (

@@ -71,7 +71,7 @@ impl Read {
                 fallback.asks += 1;
                 return self.send(from, TraceRole::Fallback, env);
             }
-            Ok(ReadReply::Same) | Err(Refusal::Stale(_) | Refusal::Behind(_) | Refusal::Fenced { .. }) => {
+            Ok(ReadReply::Same) | Err(Refusal::Stale(_) | Refusal::Behind(_) | Refusal::Fenced) => {
                 return;
             }
         };

@@ -49,6 +49,8 @@ pub(super) struct Read {
     key: Key,
     /// The fence under which the first copy was read.
     fence: Fence,
+    /// The fence that this node enforced then.
+    enforced: Fence,
     own: Own,
     copies: Copies,
     /// Owners that were asked, once for each time.
@@ -85,6 +87,14 @@ impl Request for Read {
     }
 
     fn on(&mut self, event: Event, env: &mut Env) -> Step {
+        if self.enforced != env.replica.enforced_fence() {
+            // Keys may be reaped by now that the copies collected so far still have.
+            if self.to.is_none() {
+                return Step::Done;
+            }
+            self.restart(env);
+            return self.advance(env);
+        }
         match event {
             Event::Reply(from, PeerReply::Read(ReadReply::Held(object)))
                 if object.lacks_value(env.base.now.wall) =>
@@ -136,6 +146,7 @@ impl Read {
             checked: *checked,
             key: Key::copy_from_slice(key),
             fence: env.replica.fence(),
+            enforced: env.replica.enforced_fence(),
             own: Own::Nothing,
             copies: Copies::default(),
             asked: SmallVec::new(),
@@ -194,6 +205,7 @@ impl Read {
             digest: self.own.digest().filter(|_| !kept && !is_disk_late),
             kept,
             fence: self.fence,
+            enforced: self.enforced,
         };
         env.base.send(to, Lane::Foreground, self.id, message);
     }
@@ -222,13 +234,16 @@ impl Read {
                 self.replies.refuse(from);
                 self.ask_one_more(env);
             }
-            // Our table has just been pushed on the same link, so it arrives first.
-            Err(Refusal::Behind(_)) if self.asked.iter().filter(|&&node| node == from).count() < ASKS_MAX => {
+            // Our table or a probe for the peer's fence has just been sent on the same link, and is handled first.
+            Err(Refusal::Behind(_) | Refusal::Fenced)
+                if self.to.is_some()
+                    && self.asked.iter().filter(|&&node| node == from).count() < ASKS_MAX =>
+            {
                 self.is_first_round = false;
                 self.ask(from, env);
             }
-            // After `Stale` the newer table is fetched, which restarts the read. `Fenced` refuses only a repair.
-            Err(Refusal::Stale(_) | Refusal::Behind(_) | Refusal::Fenced { .. }) => {}
+            // After `Stale` the newer table is fetched, which restarts the read.
+            Err(Refusal::Stale(_) | Refusal::Behind(_) | Refusal::Fenced) => {}
         }
     }
 
@@ -373,11 +388,12 @@ impl Read {
         Step::Wait
     }
 
-    /// The sector's owners have changed, so the read starts again in a new row. Earlier replies must not count: a node
-    /// that owns its slot alone now may have replied "absent" while it was still being filled.
+    /// The sector's owners or the fence have changed, so the read starts again in a new row. Earlier replies must not
+    /// count: a node that owns its slot alone now may have replied "absent" while it was still being filled.
     fn restart(&mut self, env: &mut Env) {
         self.id = env.base.pending.renew(self.id, Owner::Requests);
         self.checked.place = env.base.view.place(self.checked.place.shard());
+        (self.fence, self.enforced) = (env.replica.fence(), env.replica.enforced_fence());
         (self.replies, self.witnesses) =
             (self.replies.again(self.checked.slots(env)), witnesses(&self.checked, env));
         (self.own, self.copies, self.asked, self.fallbacks) = Default::default();

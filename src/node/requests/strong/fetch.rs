@@ -54,6 +54,7 @@ impl Fetch {
                 digest: None,
                 kept: false,
                 fence,
+                enforced: env.replica.enforced_fence(),
             };
             env.base.send(owner, Lane::Foreground, row, read);
         }

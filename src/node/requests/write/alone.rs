@@ -38,7 +38,7 @@ impl Write {
             }
             _ if self.is_alone => {}
             Event::Reply(from, PeerReply::Refused(refusal))
-                if matches!(refusal, Refusal::Fenced { .. }) || !self.has_same_fallbacks(env) =>
+                if matches!(refusal, Refusal::Fenced) || !self.has_same_fallbacks(env) =>
             {
                 let members = self.take(|_| true);
                 self.split(members, env, |write, env| write.resume(from, refused(from, refusal), env));
@@ -145,7 +145,11 @@ impl Write {
     /// Merges and sends the object under a new row, so that replies to an earlier sending do not count.
     fn store_again(&mut self, object: &Object, decided: Option<Verdict>, env: &mut Env) -> Step {
         let Checked { place, settings, .. } = self.checked;
-        self.ticket = env.replica.engine.merge(place.shard(), self.key(), object, settings.durability).ticket;
+        // If this node has missed a round since it read the object, other siblings in it may have been reaped.
+        if env.replica.check_fence(self.fence).is_ok() {
+            self.ticket =
+                env.replica.engine.merge(place.shard(), self.key(), object, settings.durability).ticket;
+        }
         self.id = env.base.pending.renew(self.id, Owner::Requests);
         env.replica.recent.note_own(self.only().name, self.only().dot, self.id);
         self.store(decided, env)
@@ -212,7 +216,9 @@ impl Write {
     /// The key's present object, if all its values are in memory.
     fn read_held(&self, env: &mut Env) -> Option<Object> {
         match env.replica.engine.read(self.checked.place.shard(), self.key(), |_| true, &Loaded::new()) {
-            Fetched::Whole(object) => Some(object),
+            Fetched::Whole(object) => {
+                Some(object).filter(|_| !env.replica.withholds(self.checked.place.shard()))
+            }
             Fetched::Absent | Fetched::OnDisk(_) | Fetched::Unreadable => None,
         }
     }

@@ -115,8 +115,18 @@ impl Write {
         if self.fallbacks.len() >= FALLBACKS_MAX || !env.base.view.is_current(self.checked.place) {
             return None;
         }
+        if env.spares_hints(absent) && self.owners_suffice(env) {
+            return None;
+        }
         let is_free = |&node: &NodeId| self.stands_in_for(node).is_none() && self.may_keep(node, absent, env);
         env.fallbacks(self.checked.place.sector).find(is_free)
+    }
+
+    /// Whether the quorum can be reached without any fallback.
+    fn owners_suffice(&self, env: &Env) -> bool {
+        let takes_it = |owner| env.reaches(owner) && !self.tally.is_refused(owner);
+        let slots = self.checked.slots(env).iter().filter(|slot| slot.nodes().all(takes_it));
+        slots.count() >= usize::from(self.checked.quorum)
     }
 
     /// Returns the owner that the fallback stands in for.

@@ -240,7 +240,7 @@ impl Write {
             }
             // Our table has just been pushed on the same link, so it arrives first.
             Refusal::Behind(epoch) => may_resend && epoch < env.base.view.epoch(),
-            Refusal::Fenced { .. } => may_resend && self.read_under_new_fence(env),
+            Refusal::Fenced => may_resend && self.read_under_new_fence(env),
             // The newer table is being fetched. Adopting it sends the write to the owners that it names.
             Refusal::Stale(_) => false,
         };
@@ -323,7 +323,7 @@ impl Write {
     fn end(&self, env: &mut Env) -> Step {
         for owner in self.tally.missing() {
             let lacks_them = self.tally.is_refused(owner) || !env.peers.is_well(owner, Lane::Foreground);
-            if owner != env.me() && lacks_them && !self.is_hinted_for(owner) {
+            if owner != env.me() && lacks_them && !self.is_hinted_for(owner) && !env.spares_hints(owner) {
                 let records = self.members.iter().filter_map(|member| self.records.at(member.record.start));
                 env.replica.keep_debts(records, owner, &env.base);
             }

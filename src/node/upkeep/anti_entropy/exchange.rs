@@ -44,6 +44,8 @@ pub(super) struct Exchange {
     listed: Option<Place>,
     /// The first differing leaf has more keys to offer than fit in a reply.
     has_more: bool,
+    /// The last fence behind which the peer may have reaped in that shard.
+    reaped: Fence,
     keys: Option<Keys>,
     /// Shards that could not be made equal.
     missed: BTreeMap<Shard, Place>,
@@ -96,6 +98,7 @@ impl Exchange {
             differing: VecDeque::new(),
             listed: None,
             has_more: false,
+            reaped: Fence(0),
             keys: None,
             missed: BTreeMap::new(),
         }
@@ -158,7 +161,7 @@ impl Exchange {
     fn send_roots(&mut self, env: &mut Env) -> Progress {
         let root = |&place: &Place| (place, env.replica.engine.tree_root(place.shard()));
         let places = self.places.iter().take(ROOTS_AT_ONCE).map(root).collect();
-        self.ask(PeerRequest::Compare { places }, Awaited::Roots, env)
+        self.ask(PeerRequest::Compare { places, enforced: env.replica.enforced_fence() }, Awaited::Roots, env)
     }
 
     /// Lists the keys under as many leaves as fit in a request.
@@ -228,8 +231,9 @@ impl Exchange {
             }
             (
                 Awaited::Listing(place, leaves),
-                PeerReply::Compare(CompareReply::Listing { done, offered, wanted }),
+                PeerReply::Compare(CompareReply::Listing { done, offered, wanted, reaped }),
             ) => {
+                self.reaped = reaped;
                 self.on_listing(place, leaves, usize::from(done), (offered, wanted), env);
             }
             (
@@ -237,6 +241,9 @@ impl Exchange {
                 PeerReply::Compare(CompareReply::Objects { taken, lacking, fence, entries }),
             ) => {
                 let is_merged = self.merge(place, fence, &entries, env);
+                if is_merged && lacking == 0 {
+                    self.drop_vanished(usize::from(taken), &entries, env);
+                }
                 self.on_objects(usize::from(taken), lacking > 0, is_merged, env);
             }
             (Awaited::Stored(count), PeerReply::Stored { .. }) => self.sent += count as u64,
@@ -291,7 +298,7 @@ impl Exchange {
         if env.replica.trust.is_outdated(shard) {
             let offered = BTreeSet::from_iter(&offered);
             for key in wanted.iter().filter(|key| !offered.contains(key)) {
-                restored::drop_stale(shard, key, self.peer, env);
+                self.drop_stale(shard, key, env);
             }
         }
         if env.replica.is_incomplete(shard) {
@@ -313,13 +320,36 @@ impl Exchange {
         let mut merged = 0;
         for (key, object) in entries {
             if env.replica.takes_copy(object, durability) {
-                restored::drop_stale(shard, key, self.peer, env);
+                self.drop_stale(shard, key, env);
                 env.replica.merge_copy(shard, key, object, durability);
                 merged += 1;
             }
         }
         self.fetched += merged as u64;
         merged == entries.len()
+    }
+
+    /// Drops the stale part of keys that the peer has offered and then reaped.
+    fn drop_vanished(&self, taken: usize, entries: &[(Key, Object)], env: &mut Env) {
+        let Some(Keys { place, offered, .. }) = &self.keys else { return };
+        if env.replica.trust.is_outdated(place.shard()) {
+            let sent: BTreeSet<&Key> = entries.iter().map(|(key, _)| key).collect();
+            for key in offered.iter().take(taken).filter(|key| !sent.contains(key)) {
+                self.drop_stale(place.shard(), key, env);
+            }
+        }
+    }
+
+    /// In an outdated shard, drops what may have been reaped of a key that differs at the peer.
+    fn drop_stale(&self, shard: Shard, key: &Key, env: &mut Env) {
+        restored::drop_stale(shard, key, self.peer, env);
+        let has_missed = env.replica.outdated_since().is_some_and(|since| since < self.reaped);
+        if has_missed
+            && env.replica.trust.unreaped.contains(&shard)
+            && !env.base.view.is_arriving(shard.1, self.peer)
+        {
+            env.replica.drop_reaped(shard, key, &env.base.view);
+        }
     }
 
     /// The peer has sent what it could of the first `taken` offered keys.

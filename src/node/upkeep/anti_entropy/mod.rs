@@ -1,7 +1,7 @@
 //! Anti-entropy: owners compare their copies in the background, and exchange what differs.
 //!
-//! This file runs one [`exchange`] at a time, and yields to clients between its steps; [`serve`] is the peer's side.
-//! The next exchange comes from the first of these that has one:
+//! This file runs one [`exchange`] at a time, and yields to clients between its steps unless a copy is known to lack
+//! writes; [`serve`] is the peer's side. The next exchange comes from the first of these that has one:
 //!
 //! 1. [`repair`]: an operator asked for it
 //! 2. [`rebuild`]: this node's shards are damaged, outdated or in doubt
@@ -27,7 +27,7 @@ use crate::node::env::Env;
 use crate::node::pending::{Event, RowId};
 use crate::types::{Instant, NodeId, SectorId, Shard};
 use crate::wire::client::RepairStatus;
-use exchange::{Exchange, Progress};
+use exchange::{Exchange, Progress, can_compare};
 use gaps::Gaps;
 use rebuild::Rebuild;
 use repair::Repair;
@@ -89,6 +89,7 @@ impl AntiEntropy {
     pub fn tick(&mut self, transfers: &Transfers, env: &mut Env) {
         if env.now() >= self.look_at {
             restored::record_progress(env);
+            env.replica.record_return(&mut env.base);
             env.replica.record_end_of_doubts(&mut env.base);
             self.look_at = env.now().after_ms(self.step(transfers, env));
         }
@@ -178,7 +179,7 @@ impl AntiEntropy {
         if !has_rounds && !was_repairing && !self.has_urgent_work(env) && self.running.is_none() {
             return COMPARE_EVERY_MS;
         }
-        if env.base.yields_to_clients(self.last_step_at)
+        if (env.base.yields_to_clients(self.last_step_at) && !self.holds_reaping_up(env))
             || env.base.is_stopping
             || env.is_planted(Mutant::SkipAntiEntropy)
         {
@@ -283,6 +284,17 @@ impl AntiEntropy {
             || env.replica.trust.is_catching_up()
             || !self.gaps.is_empty()
             || !self.returned.is_empty()
+    }
+
+    /// Whether a copy is known to differ, and can be repaired now. Its dead keys stay until then, and clients would
+    /// add them faster than an exchange that yields gets on.
+    fn holds_reaping_up(&self, env: &Env) -> bool {
+        let is_mending =
+            |purpose| matches!(purpose, Purpose::Rebuild | Purpose::Gaps | Purpose::Returned { .. });
+        self.running_for(is_mending).is_some()
+            || !env.replica.trust.unreaped.is_empty()
+            || self.returned.ready(env).is_some()
+            || env.peers.all().any(|peer| can_compare(peer, env) && self.gaps.of(peer).next().is_some())
     }
 
     fn is_repairing(&self) -> bool {

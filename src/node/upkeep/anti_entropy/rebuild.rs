@@ -12,7 +12,9 @@ use super::exchange::{Exchange, can_compare};
 use crate::limits::{COMPARE_EVERY_MS, COMPARE_PLACES_MAX, COMPARE_RETRY_MS};
 use crate::mutant::Mutant;
 use crate::node::env::Env;
+use crate::node::io::Lane;
 use crate::node::view::Shared;
+use crate::ring::Slot;
 use crate::types::{Epoch, Instant, NodeId, Shard};
 use crate::wire::peer::Place;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,8 +39,14 @@ impl Rebuild {
             let Some(shared) = env.base.view.shared(shard) else {
                 // It is no longer this node's. Should it return, it is streamed here in full.
                 env.replica.mark_healed(shard);
+                if env.replica.engine.count(shard) == 0 {
+                    env.replica.trust.unreaped.remove(&shard);
+                }
                 continue;
             };
+            if env.replica.trust.unreaped.contains(&shard) && is_latest_copy(shard, env) {
+                env.replica.trust.unreaped.remove(&shard);
+            }
             let trust = &mut env.replica.trust;
             if shared.others.is_empty() {
                 // Nobody is left to ask. A quarantine stays, for the operator to decide.
@@ -48,9 +56,11 @@ impl Rebuild {
                 trust.catch_up(shard);
             }
             let trust = &env.replica.trust;
-            for peer in self
-                .uncompared(&shared, env)
-                .filter(|&peer| !trust.is_outdated(shard) || trust.is_ahead(peer))
+            let can_correct = |&peer: &NodeId| {
+                (!trust.is_put_back(shard) || trust.is_ahead(peer))
+                    && !(trust.unreaped.contains(&shard) && env.base.view.is_arriving(shard.1, peer))
+            };
+            for peer in self.uncompared(&shared, env).filter(|_| is_unhealed(shard, env)).filter(can_correct)
             {
                 by_peer.entry(peer).or_default().push(shared.place);
             }
@@ -114,6 +124,11 @@ impl Rebuild {
         }
         owners.insert(peer);
         env.replica.trust.catch_up(shard);
+        env.replica.trust.unreaped.remove(&shard);
+        if !is_unhealed(shard, env) {
+            self.compared.remove(&shard);
+            return;
+        }
         let is_complete = |shared: Shared| self.uncompared(&shared, env).next().is_none();
         if env.base.view.has_other_holder(shard) && env.base.view.shared(shard).is_some_and(is_complete) {
             self.compared.remove(&shard);
@@ -130,4 +145,23 @@ impl Rebuild {
             move |owner: &NodeId| known.is_some_and(|entry| one_is_enough || entry.1.contains(owner));
         shared.others.iter().copied().filter(move |owner| !is_done(owner))
     }
+}
+
+fn is_unhealed(shard: Shard, env: &Env) -> bool {
+    env.replica.is_incomplete(shard) || env.replica.trust.is_in_doubt(shard)
+}
+
+/// Whether nothing of a shard can have been reaped in the rounds that this node has missed. That takes most of its
+/// owners, and one that has missed fewer. Otherwise owners that were excluded in turn would wait for each other.
+fn is_latest_copy(shard: Shard, env: &Env) -> bool {
+    let (view, own) = (&env.base.view, env.replica.outdated_since());
+    let has_missed_more = |peer: NodeId| {
+        let heartbeat = env.peers.heartbeat(peer);
+        env.peers.is_well(peer, Lane::Foreground)
+            && heartbeat.enforced >= env.replica.enforced_fence()
+            && heartbeat.outdated_since.is_some_and(|since| Some(since) <= own)
+    };
+    let holders = view.slots_of(shard).iter().map(Slot::holder);
+    let is_indispensable = view.slots_of(shard).len() <= 2 && view.route_of(shard).is_holder;
+    is_indispensable || holders.filter(|&peer| view.shares(shard, peer)).all(has_missed_more)
 }

@@ -6,7 +6,7 @@ use crate::node::base::Asker;
 use crate::node::env::Env;
 use crate::node::pending::{Event, RowId, Task};
 use crate::node::upkeep::bulk::{Batch, ENTRY_OVERHEAD_BYTES, value_bytes};
-use crate::types::{Key, Shard};
+use crate::types::{Fence, Key, Shard};
 use crate::wire::peer::{CompareReply, Listed, Place, Refusal};
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
@@ -35,14 +35,16 @@ pub(super) fn hash_of(key: &[u8]) -> u64 {
 }
 
 /// Finds the first few shards whose hash trees differ, and those that cannot be compared because the tables differ or
-/// the copy here is incomplete.
-pub fn compare_roots(places: &[(Place, u64)], env: &Env) -> CompareReply {
+/// the copy here is incomplete. `enforced` is the peer's fence, which this node may not know that it has missed.
+pub fn compare_roots(places: &[(Place, u64)], enforced: Fence, env: &Env) -> CompareReply {
     let (mut differing, mut apart, mut compared) = (Vec::new(), Vec::new(), 0_u16);
     for &(place, root) in places {
         if differing.len() >= DIFFERING_MAX {
             break;
         }
-        if env.base.view.check_owner(place, None).is_err() || env.replica.is_incomplete(place.shard()) {
+        let is_incomplete = env.replica.is_incomplete(place.shard())
+            || (env.replica.has_missed(enforced) && !place.keyspace.is_strong());
+        if env.base.view.check_owner(place, None).is_err() || is_incomplete {
             apart.push(compared);
         } else if env.replica.engine.tree_root(place.shard()) != root {
             differing.push((place, env.replica.engine.tree_leaves(place.shard()).to_vec()));
@@ -93,7 +95,7 @@ pub fn compare_lists(
         done = done.saturating_add(1);
     }
     offered.truncate(OFFERED_MAX);
-    Ok(CompareReply::Listing { done, offered, wanted })
+    Ok(CompareReply::Listing { done, offered, wanted, reaped: env.replica.reaped_behind(place.shard()) })
 }
 
 impl Fetches {

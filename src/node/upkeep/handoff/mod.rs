@@ -159,6 +159,7 @@ impl Handoffs {
     fn has_receivers(&self, node: NodeId, env: &Env) -> bool {
         env.peers.is_well(node, Lane::Bulk)
             || self.has_own_shards
+            || env.spares_hints(node)
             || env.base.view.is_leaving()
             || env.table().is_some_and(|table| table.is_lost(node))
             || env.base.view.other_members().all(|member| member != node)
@@ -180,11 +181,17 @@ impl Walk {
         let mut budget = HINTS_WALKED_PER_TURN;
         for shelf in env.replica.engine.places(self.cursor.shelf).collect::<Vec<_>>() {
             let Some((kind, shard)) = kind_of(shelf) else { continue };
+            let from =
+                Cursor { shelf, after: self.cursor.after.clone().filter(|_| shelf == self.cursor.shelf) };
+            if kind == HintKind::Debt && env.spares_hints(self.owed_to) {
+                if self.drop_debts(&from, &mut budget, env) {
+                    continue;
+                }
+                return true;
+            }
             let Some(receivers) = receivers::choose(shelf, self.owed_to, &self.refused_by, env) else {
                 continue;
             };
-            let from =
-                Cursor { shelf, after: self.cursor.after.clone().filter(|_| shelf == self.cursor.shelf) };
             let (mut hints, next) = self.next_hints(&from, &mut budget, env);
             let mut batch = Batch::default();
             hints.retain(|hint| hint.read((shelf, kind, shard), &mut batch, loaded, env));
@@ -208,6 +215,27 @@ impl Walk {
             }
         }
         false
+    }
+
+    /// Drops the debts on a shelf. They count toward no quorum. Returns false if the walk pauses there.
+    fn drop_debts(&mut self, from: &Cursor, budget: &mut usize, env: &mut Env) -> bool {
+        let names: Vec<Key> = env
+            .replica
+            .engine
+            .names(from.shelf, from.after.as_ref())
+            .take(*budget)
+            .map(Key::copy_from_slice)
+            .collect();
+        *budget -= names.len();
+        for name in names.iter().filter(|name| split_name(name).is_some_and(|(node, _)| node == self.owed_to))
+        {
+            env.replica.drop_hint(from.shelf, name, &env.base.view);
+        }
+        if *budget == 0 {
+            self.cursor = Cursor { shelf: from.shelf, after: names.last().cloned() };
+            self.phase = Phase::Idle(env.now());
+        }
+        *budget > 0
     }
 
     /// The hints for the next batch, and the position behind them.

@@ -2,7 +2,8 @@
 //!
 //! Hints go to the shard's *present* owners: to the slot of the node that they are owed to while it has one, and
 //! otherwise to all slots. If those cannot be reached the hints wait, with three exceptions: this node is leaving, it
-//! has become an owner itself (two copies would share its disk), or the hints' target was evicted.
+//! has become an owner itself (two copies would share its disk), or the hints' target was evicted or is
+//! excluded from reaping.
 
 use crate::mutant::Mutant;
 use crate::node::env::Env;
@@ -37,7 +38,7 @@ pub(super) fn choose(shelf: Shard, owed_to: NodeId, refused_by: &[NodeId], env: 
         return Some(owners(wanted.iter().flat_map(living).collect()));
     }
     let must_pass_on = view.is_leaving() || (kind == HintKind::Copy && view.owns(shard));
-    if !must_pass_on && !table.is_lost(owed_to) {
+    if !must_pass_on && !table.is_lost(owed_to) && !env.spares_hints(owed_to) {
         return None;
     }
     // With another fallback the write stays on as many disks as acknowledged it. This is not done merely because the

@@ -1,328 +1,215 @@
-//! Removes old tombstones and trims grown contexts (`docs/protocol.md`, "Tombstones and fences"). The first owner of a
-//! sector leads a round for many keys at once.
+//! Removes old tombstones and trims grown contexts (`docs/protocol.md`, "Tombstones and fences").
 //!
 //! ```text
-//! scan --candidates-->
-//!   Agreeing   every owner holds the same objects, durably; other keys drop out
-//!   Adopt      every member marks its reads with a new fence, keeps no hints, and has ended its older requests
-//!   Enforce    every member refuses objects that were read before the fence
-//! --> every owner removes the keys that are unchanged --> scan
+//! scan --> batch: the owners hold the same objects --> round: older objects are refused --> every owner reaps
 //! ```
 //! The order makes it safe. Every owner has the tombstone before the fence is adopted, so an object read behind the
 //! fence has the tombstone or its replacement, and an object read before is refused. No copy of the deleted value is
-//! left to bring it back, even if the order to reap comes late or twice. Any failure ends the round; an owner that
-//! keeps its tombstone spreads it again, and a later round finds it.
+//! left to bring it back, even if the order to reap comes late or twice. An owner that keeps its tombstone spreads it
+//! again, and a later pass finds it.
 //!
-//! An absent member blocks every round, because nobody knows what it will bring back. So does a member with a full
-//! disk, which can make nothing durable. A sector is left out while it moves, or while a non-owner has a copy.
+//! Every node scans the shards that it leads, and has many batches under way. Any node with an agreed batch leads a
+//! round if no other does, and that round serves all nodes. So the rate grows with the nodes.
 
+mod attendance;
+mod batch;
+mod round;
 mod scan;
 
-use crate::limits::{REAP_LOOK_MS, REAP_REST_MS, REAP_RETRY_MS, REAP_STEP_MS_MAX};
-use crate::mutant::Mutant;
+use crate::limits::{
+    REAP_AGREEING_MAX, REAP_BATCHES_MAX, REAP_BUSY_MS, REAP_HELD_BYTES_MAX, REAP_LOOK_MS, REAP_RETRY_MS,
+    REAP_ROUND_AWAITED_MS, REAP_ROUND_PAUSE_MS, REAP_STEP_MS_MAX,
+};
 use crate::node::env::Env;
-use crate::node::io::Lane;
-use crate::node::pending::{Event, Owner, RowId, Task, Wait};
-use crate::ring::Durability;
-use crate::types::{Fence, Instant, Key, NodeId, Room, SectorId, Stamp};
-use crate::wire::peer::{FenceRequest, FenceStep, PeerReply, PeerRequest, Place, ReapReply, RoundId};
-use scan::{Candidates, Scan};
+use crate::node::pending::{Event, RowId};
+use crate::types::{Fence, Instant, Shard};
+use crate::wire::Backlog;
+use crate::wire::peer::FinishedRound;
+use attendance::Attendance;
+use batch::{Batch, Phase};
+use round::{Outcome, Round};
+use scan::Scan;
+use std::collections::{BTreeSet, VecDeque};
+
+/// Rounds within `--reap-after`, so that waiting for one adds little to the keys that are held.
+const ROUNDS_PER_REAP_AFTER: u64 = 64;
+/// Nodes wait for different times before they lead a round, so that they seldom collide.
+const TURNS: u32 = 7;
+const TURN_MS: u64 = 30;
 
 /// The reaping that this node leads.
 #[derive(Debug, Default)]
 pub struct Reaping {
     look_at: Instant,
-    last_step_at: Instant,
     scan: Scan,
+    scan_at: Instant,
+    /// In the order of the scan.
+    batches: VecDeque<Batch>,
     round: Option<Round>,
-    /// Rounds led since the start.
+    /// This node leads no round before then.
+    round_at: Instant,
+    /// Rounds led since the start, and the highest fence that their members had promised.
     rounds: u32,
-}
-
-#[derive(Debug)]
-struct Round {
-    id: RoundId,
-    fence: Fence,
-    /// No candidate has a higher stamp.
-    highest: Stamp,
-    /// Unchanged during a step, because replies name keys by their index. Emptied to end the round.
-    candidates: Candidates,
-    /// Keys and sectors that drop out at the end of the step.
-    differing: Vec<(Place, Key)>,
-    stray: Vec<SectorId>,
-    step: Step,
-    step_deadline: Instant,
-    row: RowId,
-    /// Members that have not replied, and members that were not ready and are asked again.
-    awaited: Vec<NodeId>,
-    not_ready: Vec<NodeId>,
-    /// This node's own reply, until it is durable.
-    own: Option<ReapReply>,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum Step {
-    Agreeing,
-    Fencing(FenceStep),
-}
-
-enum Outcome {
-    Running,
-    Failed,
-    Reaped,
+    promised: Fence,
+    /// The last round's stray shards, which the scan leaves out until then.
+    stray: BTreeSet<Shard>,
+    stray_until: Instant,
+    /// Keys reaped or trimmed as leader since the start.
+    reaped: u64,
 }
 
 impl Reaping {
-    /// Scans further or begins a round, if it is time and clients leave room.
+    /// Reaps one batch, scans for another, and begins a round, as far as these are due. It does not yield to clients:
+    /// the work is in proportion to their writes, and must keep pace with them.
     pub fn tick(&mut self, env: &mut Env) {
         let now = env.now();
         if now < self.look_at {
             return;
         }
         self.look_at = now.after_ms(REAP_LOOK_MS);
-        if env.table().is_none() {
+        if env.table().is_none() || env.base.is_stopping {
             return;
         }
-        if self.round.is_some() || env.base.is_stopping {
-            self.look_at = now.after_ms(REAP_REST_MS);
-            return;
+        let (attendance, epoch) = (Attendance::take(env), env.base.view.epoch());
+        self.update_batches(env, |batch, env| {
+            let is_fenced = matches!(batch.phase, Phase::Fenced(_));
+            if batch.epoch != epoch || !(is_fenced || attendance.allows(&batch.excluded)) {
+                batch.abandon(env);
+            }
+        });
+        self.reap_next(env);
+        if now >= self.scan_at && self.has_room() {
+            self.scan_on(&attendance, env);
         }
-        if env.base.yields_to_clients(self.last_step_at) {
-            return;
+        if self.round_due_at(env).is_some_and(|at| at <= now) {
+            self.begin_round(attendance, env);
         }
-        self.last_step_at = now;
-        if !all_can_take_part(env) || env.replica.has_hinted_copies() {
-            self.look_at = now.after_ms(REAP_RETRY_MS);
-            return;
-        }
-        let is_at_end = self.scan.step(env);
-        if let Some(candidates) = self.scan.take() {
-            self.rounds += 1;
-            let round = self.round.insert(Round::new(self.rounds, candidates, self.scan.highest, env));
-            let outcome =
-                if env.is_planted(Mutant::ReapUnequal) { round.next_step(env) } else { round.ask_all(env) };
-            self.conclude(outcome, env);
-        } else if is_at_end {
-            self.look_at = now.after_ms(REAP_REST_MS);
-        }
+        self.plan(env);
     }
 
-    pub(super) fn on(&mut self, event: Event, env: &mut Env) {
-        if let Some(outcome) = self.round.as_mut().map(|round| round.on(event, env)) {
+    pub(super) fn on(&mut self, id: RowId, event: Event, env: &mut Env) {
+        if let Some(round) = self.round.as_mut().filter(|round| round.row == id) {
+            let outcome = round.on(event, env);
             self.conclude(outcome, env);
+        } else if let Some(at) = self.batches.iter().rposition(|batch| batch.row() == Some(id)) {
+            let batch = &mut self.batches[at];
+            let before = batch.keys();
+            batch.on(event, env);
+            self.scan.note_stayed(before - batch.keys());
+            if batch.is_empty() {
+                self.batches.remove(at);
+                // The next keys are likely to fail for the same reason.
+                self.scan_at = self.scan_at.max(env.now().after_ms(REAP_LOOK_MS));
+            }
         }
+        self.plan(env);
+    }
+
+    /// A round is finished, whichever node has led it.
+    pub fn on_round(&mut self, round: &FinishedRound, env: &mut Env) {
+        env.replica.end_round(round.fence);
+        let (least_ms, most_ms) = REAP_ROUND_PAUSE_MS;
+        let pause_ms = (env.base.options.reap_after_ms / ROUNDS_PER_REAP_AFTER).clamp(least_ms, most_ms);
+        // The leader of this round gets the first turn at the next.
+        let is_leader = self.round.as_ref().is_some_and(|own| own.promised == round.fence);
+        let turn_ms = if is_leader { 0 } else { REAP_RETRY_MS + turn(env) * TURN_MS };
+        self.round_at = env.now().after_ms(pause_ms + turn_ms);
+        let stray = BTreeSet::from_iter(round.stray.iter().copied());
+        self.update_batches(env, |batch, env| batch.on_round(round, &stray, env));
+        (self.stray, self.stray_until) = (stray, env.now().after_ms(REAP_STEP_MS_MAX));
+        self.plan(env);
+    }
+
+    /// The state of reaping in the shards that this node leads.
+    pub fn backlog(&self, env: &Env) -> Backlog {
+        let Attendance { excluded, awaited } = Attendance::take(env);
+        Backlog { waiting: self.scan.staying(), reaped: self.reaped, awaited, excluded }
     }
 
     pub(super) fn wake(&self) -> Instant {
         self.look_at
     }
 
+    fn reap_next(&mut self, env: &mut Env) {
+        if let Some((at, fence)) = self.next_fenced()
+            && let Some(batch) = self.batches.remove(at)
+        {
+            self.reaped += batch.reap(fence, env) as u64;
+        }
+    }
+
+    fn scan_on(&mut self, attendance: &Attendance, env: &mut Env) {
+        if env.now() >= self.stray_until {
+            self.stray.clear();
+        }
+        let oldest = self.batches.front().map(|batch| batch.from);
+        let (found, pause_ms) = self.scan.step(attendance, &self.stray, oldest, env);
+        self.scan_at = env.now().after_ms(pause_ms);
+        if !found.candidates.is_empty() {
+            self.batches.push_back(Batch::begin(found, attendance.excluded.clone(), env));
+        }
+    }
+
+    fn begin_round(&mut self, attendance: Attendance, env: &mut Env) {
+        self.rounds = self.rounds.wrapping_add(1);
+        let fence = self.promised.max(env.replica.promised_fence()).next();
+        let outcome =
+            self.round.insert(Round::new(self.rounds, fence, attendance.excluded, env)).ask_all(env);
+        self.conclude(outcome, env);
+    }
+
     fn conclude(&mut self, outcome: Outcome, env: &mut Env) {
-        self.look_at = match outcome {
+        match outcome {
             Outcome::Running => return,
-            // Leaders whose rounds collided pause for different times.
-            Outcome::Failed => env.now().after_ms(REAP_RETRY_MS * (u64::from(env.me().0 % 7) + 1)),
-            Outcome::Reaped => env.now(),
-        };
+            Outcome::Failed => self.round_at = env.now().after_ms(REAP_RETRY_MS * (turn(env) + 1)),
+            Outcome::Finished(finished) => self.on_round(&finished, env),
+        }
         if let Some(round) = self.round.take() {
+            self.promised = round.promised;
             env.base.pending.end(round.row);
         }
     }
-}
 
-impl Round {
-    fn new(number: u32, candidates: Candidates, highest: Stamp, env: &Env) -> Self {
-        let incarnation = env.replica.identity.incarnation;
-        Self {
-            id: RoundId { epoch: env.base.view.epoch(), leader: env.me(), incarnation, number },
-            fence: Fence(env.replica.fence().0.saturating_add(1)),
-            highest,
-            candidates,
-            differing: Vec::new(),
-            stray: Vec::new(),
-            step: Step::Agreeing,
-            step_deadline: env.now().after_ms(REAP_STEP_MS_MAX),
-            row: RowId::default(),
-            awaited: Vec::new(),
-            not_ready: Vec::new(),
-            own: None,
-        }
-    }
-
-    fn on(&mut self, event: Event, env: &mut Env) -> Outcome {
-        match event {
-            Event::Reply(from, reply) => self.take_reply(from, reply, env),
-            Event::Durable => self.take_own_reply(env),
-            // The member may restart, and then its earlier replies no longer hold.
-            Event::Lost(..) => return Outcome::Failed,
-            Event::Due if env.now() >= self.step_deadline || !all_can_take_part(env) => {
-                return Outcome::Failed;
-            }
-            Event::Due if self.own.is_some() => {
-                self.set_timer(env);
-                return Outcome::Running;
-            }
-            Event::Due => {
-                let members = self.not_ready.drain(..).chain(self.awaited.drain(..)).collect();
-                self.ask(members, env);
-            }
-            Event::Loaded(_) | Event::TableChanged => return Outcome::Running,
-        }
-        self.advance(env)
-    }
-
-    fn ask_all(&mut self, env: &mut Env) -> Outcome {
-        if !all_can_take_part(env) {
-            return Outcome::Failed;
-        }
-        self.ask(env.base.view.other_members().chain([env.me()]).collect(), env);
-        self.advance(env)
-    }
-
-    /// Asks members to take the present step. It uses a new row, so that earlier replies do not count.
-    fn ask(&mut self, members: Vec<NodeId>, env: &mut Env) {
-        self.row = env.base.pending.renew(self.row, Owner::Upkeep(Task::Reap));
-        self.set_timer(env);
-        let mut own = None;
-        for member in members {
-            if member == env.me() {
-                own = Some(match self.step {
-                    // This node holds what it found, and only has to make that durable.
-                    Step::Agreeing => {
-                        (ReapReply::Settled { differ: Vec::new() }, env.replica.store_fences(&mut env.base))
-                    }
-                    Step::Fencing(step) => {
-                        env.replica.raise_fence(member, &self.fence_request(step), &mut env.base)
-                    }
-                });
-            } else if let Some(message) = self.message(member, env) {
-                env.base.send(member, Lane::Bulk, self.row, message);
-                self.awaited.push(member);
-            }
-        }
-        if let Some((reply, ticket)) = own {
-            self.awaited.push(env.me());
-            self.own = Some(reply);
-            if env.replica.await_durable(self.row, ticket, Durability::Sync, &env.base) {
-                self.take_own_reply(env);
-            }
-        }
-    }
-
-    /// The present step's request to a member; none if it has no part in it.
-    fn message(&self, member: NodeId, env: &Env) -> Option<PeerRequest> {
-        let fence = self.fence;
-        match self.step {
-            Step::Agreeing => {
-                let places = self.candidates_of(member, env);
-                (!places.is_empty()).then_some(PeerRequest::Settle { reap: false, fence, places })
-            }
-            Step::Fencing(step) => Some(PeerRequest::RaiseFence(self.fence_request(step))),
-        }
-    }
-
-    fn take_own_reply(&mut self, env: &Env) {
-        if let Some(reply) = self.own.take() {
-            self.take_reply(env.me(), reply.into(), env);
-        }
-    }
-
-    fn take_reply(&mut self, from: NodeId, reply: PeerReply, env: &Env) {
-        let Some(at) = self.awaited.iter().position(|&node| node == from) else { return };
-        self.awaited.remove(at);
-        // A refusal means that the tables differ.
-        let PeerReply::Reap(reply) = reply else { return self.candidates.clear() };
-        match (self.step, reply) {
-            (Step::Agreeing, ReapReply::Settled { differ }) => {
-                let sent = self.candidates_of(from, env).into_iter();
-                let sent: Vec<_> =
-                    sent.flat_map(|(place, all)| all.into_iter().map(move |one| (place, one.key))).collect();
-                self.differing
-                    .extend(differ.iter().filter_map(|&index| sent.get(usize::from(index))).cloned());
-            }
-            (Step::Fencing(_), ReapReply::FenceRaised { done: true, stray, .. }) => self.stray.extend(stray),
-            (Step::Fencing(_), ReapReply::FenceRaised { fence, .. }) if fence <= self.fence => {
-                self.not_ready.push(from);
-            }
-            // Another leader's round has taken the fence.
-            (_, ReapReply::FenceRaised { .. } | ReapReply::Settled { .. }) => self.candidates.clear(),
-        }
-    }
-
-    fn advance(&mut self, env: &mut Env) -> Outcome {
-        if self.candidates.is_empty() || env.base.view.epoch() != self.id.epoch {
-            Outcome::Failed
-        } else if self.awaited.is_empty() && self.not_ready.is_empty() {
-            self.next_step(env)
-        } else {
-            Outcome::Running
-        }
-    }
-
-    fn next_step(&mut self, env: &mut Env) -> Outcome {
-        let (differing, stray) = (std::mem::take(&mut self.differing), std::mem::take(&mut self.stray));
-        self.candidates.retain_mut(|(place, candidates)| {
-            candidates
-                .retain(|candidate| !differing.iter().any(|(at, key)| at == place && *key == candidate.key));
-            !candidates.is_empty() && !stray.contains(&place.sector)
+    /// Applies a change that may drop candidates, and removes the batches that have none left.
+    fn update_batches(&mut self, env: &mut Env, change: impl Fn(&mut Batch, &mut Env)) {
+        self.batches.retain_mut(|batch| {
+            change(batch, env);
+            !batch.is_empty()
         });
-        if self.candidates.is_empty() {
-            return Outcome::Failed;
-        }
-        self.step_deadline = env.now().after_ms(REAP_STEP_MS_MAX);
-        self.step = match self.step {
-            Step::Agreeing if !env.is_planted(Mutant::ReapWithoutFence) => Step::Fencing(FenceStep::Adopt),
-            Step::Fencing(FenceStep::Adopt) => Step::Fencing(FenceStep::Enforce),
-            Step::Agreeing | Step::Fencing(FenceStep::Enforce) => return self.reap(env),
-        };
-        self.ask_all(env)
     }
 
-    /// Reaps here, and tells the other owners to.
-    fn reap(&self, env: &mut Env) -> Outcome {
-        let mut count = 0;
-        for (place, candidates) in &self.candidates {
-            count += candidates.iter().filter(|one| env.replica.reap(*place, one, &mut env.base)).count();
-        }
-        for member in env.base.view.other_members().collect::<Vec<_>>() {
-            let places = self.candidates_of(member, env);
-            if !places.is_empty() && env.peers.is_up(member, Lane::Bulk) {
-                env.base.notify(
-                    member,
-                    Lane::Bulk,
-                    PeerRequest::Settle { reap: true, fence: self.fence, places },
-                );
-            }
-        }
-        env.replica.store_fences(&mut env.base);
-        log::debug!("{count} keys reaped or trimmed behind fence {}", self.fence.0);
-        Outcome::Reaped
+    /// Brings the next tick forward if work is due before it.
+    fn plan(&mut self, env: &Env) {
+        let soon = env.now().after_ms(REAP_BUSY_MS);
+        let wanted = [self.next_fenced().map(|_| soon), self.has_room().then_some(self.scan_at)];
+        let next = wanted.into_iter().chain([self.round_due_at(env)]).flatten().min();
+        self.look_at = next.map_or(self.look_at, |next| next.max(soon).min(self.look_at));
     }
 
-    fn set_timer(&self, env: &mut Env) {
-        env.base.pending.wait(self.row, Wait::until(env.now().after_ms(REAP_RETRY_MS)));
+    /// When this node should lead a round; none if it needs none, or leads one.
+    fn round_due_at(&self, env: &Env) -> Option<Instant> {
+        let is_needed = self.batches.iter().any(|batch| matches!(batch.phase, Phase::Agreed { .. }));
+        // A later round would end the one that is under way.
+        let awaited_ms = REAP_ROUND_AWAITED_MS + turn(env) * TURN_MS;
+        let free_at = env.replica.round_asked_at().map_or(Instant(0), |at| at.after_ms(awaited_ms));
+        (is_needed && self.round.is_none()).then_some(self.round_at.max(free_at))
     }
 
-    /// The candidates in the shards that a node owns.
-    fn candidates_of(&self, node: NodeId, env: &Env) -> Candidates {
-        let view = &env.base.view;
-        let is_skipped =
-            |place: Place| env.is_planted(Mutant::ReapWhileMoving) && view.is_arriving(place.sector, node);
-        let owns = |place: Place| view.is_owner(node, place.shard()) && !is_skipped(place);
-        self.candidates.iter().filter(|entry| owns(entry.0)).cloned().collect()
+    fn next_fenced(&self) -> Option<(usize, Fence)> {
+        self.batches.iter().enumerate().find_map(|(at, batch)| match batch.phase {
+            Phase::Fenced(fence) => Some((at, fence)),
+            Phase::Agreeing { .. } | Phase::Agreed { .. } => None,
+        })
     }
 
-    fn fence_request(&self, step: FenceStep) -> FenceRequest {
-        let mut sectors: Vec<SectorId> = self.candidates.iter().map(|entry| entry.0.sector).collect();
-        sectors.sort_unstable();
-        sectors.dedup();
-        FenceRequest { round: self.id, step, fence: self.fence, sectors, reaped: self.highest }
+    /// Whether another batch may begin.
+    fn has_room(&self) -> bool {
+        self.batches.len() < REAP_BATCHES_MAX
+            && self.batches.iter().filter_map(Batch::row).count() < REAP_AGREEING_MAX
+            && self.batches.iter().map(|batch| batch.bytes).sum::<usize>() < REAP_HELD_BYTES_MAX
     }
 }
 
-/// Whether every member replies, and no disk is full.
-fn all_can_take_part(env: &Env) -> bool {
-    let is_fit =
-        |node| env.peers.is_well(node, Lane::Bulk) && env.peers.heartbeat(node).vitals.room != Room::Full;
-    env.replica.room() != Room::Full && env.base.view.other_members().all(is_fit)
+fn turn(env: &Env) -> u64 {
+    u64::from(env.me().0 % TURNS)
 }

@@ -1,98 +1,155 @@
-//! Finds the keys to reap in the sectors that this node leads, a few keys at a time. No messages here.
+//! Finds the keys to reap in the shards that this node leads, a slice at a time. No messages here.
+//!
+//! The scan is slow while it finds little. Each key that it finds earns it [`REAP_LOOKS_PER_FIND`] further looks at
+//! full speed. So it keeps pace with any rate of deletes, and costs in proportion to that rate, not to the keys stored.
 
+use super::attendance::Attendance;
 use crate::engine::Outline;
 use crate::limits::{
-    CONTEXT_GROWN, HISTORY_ACTORS_MAX, REAP_LOOK_KEYS, REAPED_AT_ONCE, TRANSFER_CHUNK_BYTES,
+    CONTEXT_GROWN, HISTORY_ACTORS_MAX, REAP_BATCH_BYTES_MAX, REAP_BUSY_MS, REAP_LOOK_KEYS, REAP_LOOK_MS,
+    REAP_LOOKS_PER_FIND, REAP_LOOKS_SAVED_MAX, REAP_REST_MS,
 };
 use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::replica::is_dead;
-use crate::types::{Key, Shard, Stamp};
+use crate::ring::Slot;
+use crate::types::{Key, NodeId, Shard, Stamp};
 use crate::wire::peer::{Place, ReapCandidate};
+use std::collections::BTreeSet;
 
 /// Keys to reap, by shard.
 pub(super) type Candidates = Vec<(Place, Vec<ReapCandidate>)>;
 
+/// A pass of the scan, and a shard in it.
+pub(super) type Position = (u64, Shard);
+
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Scan {
-    cursor: Option<(Shard, Option<Key>)>,
-    /// The candidates found since the last round, their number, and about their bytes in a message.
-    found: Candidates,
-    count: usize,
-    bytes: usize,
-    /// The highest stamp of any candidate so far.
+    pass: u64,
+    cursor: (Shard, Option<Key>),
+    /// Looks that may be taken at full speed.
+    credit: usize,
+    /// Whether this pass has found candidates.
+    has_found: bool,
+    /// Keys that were due and had to stay, in this pass and in the last.
+    staying: (u64, u64),
+}
+
+/// The result of one step.
+#[derive(Debug, Default)]
+pub(super) struct Found {
+    pub(super) candidates: Candidates,
+    /// The position of the first.
+    pub(super) from: Position,
+    /// About their bytes in memory.
+    pub(super) bytes: usize,
     pub(super) highest: Stamp,
 }
 
 impl Scan {
-    /// Looks at the next keys. Returns whether it has reached the end, and will begin again.
-    pub(super) fn step(&mut self, env: &Env) -> bool {
-        let (from, mut after) = self.cursor.take().unwrap_or_default();
-        let mut looked = 0;
+    /// Looks at the next keys. It does not lap `oldest`, where the candidates begin that are not reaped yet. Returns
+    /// the pause until the next step too, in milliseconds.
+    pub(super) fn step(
+        &mut self,
+        attendance: &Attendance,
+        stray: &BTreeSet<Shard>,
+        oldest: Option<Position>,
+        env: &Env,
+    ) -> (Found, u64) {
+        let (from, mut after) = std::mem::take(&mut self.cursor);
+        let (mut found, mut looked) = (Found::default(), 0);
         for shard in env.replica.engine.places(from).filter(|&shard| leads(shard, env)) {
-            let after = after.take().filter(|_| shard == from);
-            let (mut found, mut last) = (Vec::new(), None);
-            for (key, outline) in env.replica.engine.walk(shard, after.as_ref()) {
-                if looked >= REAP_LOOK_KEYS || self.is_full() {
-                    self.cursor = Some((shard, last));
-                    break;
+            let mut last = after.take().filter(|_| shard == from);
+            let laps = oldest.is_some_and(|(pass, oldest)| pass < self.pass && oldest <= shard);
+            let is_open = attendance.covers(shard, env) && !stray.contains(&shard) && is_settled(shard, env);
+            for (key, outline) in env.replica.engine.walk(shard, last.clone().as_ref()) {
+                if laps || looked >= REAP_LOOK_KEYS || found.bytes >= REAP_BATCH_BYTES_MAX {
+                    self.cursor = (shard, last);
+                    self.credit = self.credit.saturating_sub(looked);
+                    return (found, if self.credit > 0 && !laps { REAP_BUSY_MS } else { REAP_LOOK_MS });
                 }
                 looked += 1;
-                if let Some(candidate) = candidate(&key, &outline, env) {
-                    self.count += 1;
-                    self.highest = self.highest.max(outline.highest_stamp());
-                    self.bytes += 32 + key.len() + 16 * candidate.context.entries().len();
-                    found.push(candidate);
+                match fate(&outline, env) {
+                    None => {}
+                    Some(fate) if is_open && !names_any(&outline, &attendance.excluded, env) => {
+                        self.credit = (self.credit + REAP_LOOKS_PER_FIND).min(REAP_LOOKS_SAVED_MAX);
+                        self.has_found = true;
+                        found.add((self.pass, shard), &key, &outline, fate, env);
+                    }
+                    Some(fate) => self.staying.0 += u64::from(fate == Fate::Reaped),
                 }
                 last = Some(key);
             }
-            if !found.is_empty() {
-                self.found.push((env.base.view.place(shard), found));
-            }
-            if self.cursor.is_some() {
-                return false;
-            }
         }
-        true
+        (self.pass, self.staying) = (self.pass + 1, (0, self.staying.0));
+        self.credit = self.credit.saturating_sub(looked);
+        (found, if std::mem::take(&mut self.has_found) { REAP_LOOK_MS } else { REAP_REST_MS })
     }
 
-    /// The candidates for a round, once they fill a message or the scan has reached the end.
-    pub(super) fn take(&mut self) -> Option<Candidates> {
-        let is_ready = self.count > 0 && (self.is_full() || self.cursor.is_none());
-        is_ready.then(|| {
-            (self.count, self.bytes) = (0, 0);
-            std::mem::take(&mut self.found)
-        })
+    /// Candidates have dropped out, and will be found again. They earn no speed.
+    pub(super) fn note_stayed(&mut self, keys: usize) {
+        self.staying.0 += keys as u64;
+        self.credit = self.credit.saturating_sub(keys * REAP_LOOKS_PER_FIND);
     }
 
-    fn is_full(&self) -> bool {
-        self.bytes >= TRANSFER_CHUNK_BYTES || self.count >= REAPED_AT_ONCE
+    /// About how many keys are due and could not be reaped.
+    pub(super) fn staying(&self) -> u64 {
+        self.staying.0.max(self.staying.1)
     }
 }
 
-/// The leader is the first owner, if its copy is complete and the sector is not moving. Strong shards are reaped
-/// by their checkpoints.
+impl Found {
+    fn add(&mut self, position: Position, key: &Key, outline: &Outline, fate: Fate, env: &Env) {
+        let (shard, context) = (position.1, outline.context().clone());
+        self.bytes += size_of::<ReapCandidate>() + key.len() + 16 * context.entries().len();
+        self.highest = self.highest.max(outline.highest_stamp());
+        let digest = env.replica.digest(outline, key);
+        let candidate = ReapCandidate { key: key.clone(), digest, context, stays: fate == Fate::Trimmed };
+        if self.candidates.is_empty() {
+            self.from = position;
+        }
+        match self.candidates.last_mut().filter(|(place, _)| place.shard() == shard) {
+            Some((_, candidates)) => candidates.push(candidate),
+            None => self.candidates.push((env.base.view.place(shard), vec![candidate])),
+        }
+    }
+}
+
+/// What a round would do to a key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Fate {
+    Reaped,
+    Trimmed,
+}
+
+/// The leader is the first owner that is up. Strong shards are reaped by their checkpoints.
 fn leads(shard: Shard, env: &Env) -> bool {
-    env.base.view.slots_of(shard).first().is_some_and(|slot| slot.holder() == env.me())
-        && (!env.base.view.is_moving(shard.1) || env.is_planted(Mutant::ReapWhileMoving))
-        && !shard.0.is_strong()
-        && !env.replica.is_incomplete(shard)
+    let mut owners = env.base.view.slots_of(shard).iter().map(Slot::holder);
+    !shard.0.is_strong() && owners.find(|&owner| env.reaches(owner)) == Some(env.me())
 }
 
-/// A key is a candidate if it has been dead for long, or if its context has far more entries than it has siblings. Such
-/// a context is trimmed when the key has been idle for long, or at once if it nears its limit.
-fn candidate(key: &Key, outline: &Outline, env: &Env) -> Option<ReapCandidate> {
+fn is_settled(shard: Shard, env: &Env) -> bool {
+    (!env.base.view.is_moving(shard.1) || env.is_planted(Mutant::ReapWhileMoving))
+        && env.replica.may_reap(shard)
+}
+
+/// A key is reaped if it has been dead for long. A context with far more entries than siblings is trimmed when the key
+/// has been idle for long, or at once if it nears its limit.
+fn fate(outline: &Outline, env: &Env) -> Option<Fate> {
     let past = env.replica.engine.long_past();
     let is_idle = outline.siblings().iter().all(|sibling| sibling.stamp.wall() <= past);
-    let goes = is_idle && is_dead(outline, past);
+    if is_idle && is_dead(outline, past) {
+        return Some(Fate::Reaped);
+    }
     let entries = outline.context().entries().len();
-    let has_grown =
-        entries >= outline.siblings().len() + CONTEXT_GROWN && (is_idle || entries >= HISTORY_ACTORS_MAX / 4);
-    (goes || has_grown).then(|| ReapCandidate {
-        key: key.clone(),
-        digest: env.replica.digest(outline, key),
-        context: outline.context().clone(),
-        stays: !goes,
-    })
+    let has_grown = entries >= outline.siblings().len() + CONTEXT_GROWN;
+    (has_grown && (is_idle || entries >= HISTORY_ACTORS_MAX / 4)).then_some(Fate::Trimmed)
+}
+
+/// Whether one of these members has coordinated a write of the key. It keeps its own writes when it returns, so only
+/// the tombstone can remove them.
+fn names_any(outline: &Outline, excluded: &[NodeId], env: &Env) -> bool {
+    outline.context().entries().iter().any(|(actor, _)| excluded.contains(&actor.node))
+        && !env.is_planted(Mutant::ReapWritesOfExcluded)
 }

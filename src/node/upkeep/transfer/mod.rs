@@ -116,7 +116,7 @@ impl Stream {
             starts_over: false,
             doubted: start
                 .shards(env)
-                .filter(|&shard| !shard.0.is_strong() && env.replica.trust.is_in_doubt(shard))
+                .filter(|&shard| !shard.0.is_strong() && env.replica.trust.may_lack_writes(shard))
                 .collect(),
             is_confirmed: env.is_planted(Mutant::MoveWithoutCheckpoint),
             keys_arrived: 0,

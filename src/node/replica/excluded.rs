@@ -1,0 +1,125 @@
+//! The return of a member that rounds have excluded (`docs/protocol.md`, "Reaping without a member").
+//!
+//! ```text
+//! current --another node enforces a fence that this one has not adopted--> outdated: all hints are dropped
+//!   each stored shard is compared with a complete copy; siblings that may have been reaped are dropped
+//! --> in doubt: shards that have dropped something are merged with every other owner's copy --> current
+//! ```
+//! No round reaps a key whose context names an excluded member. So the writes that this node has coordinated are never
+//! dropped, and they are the ones that may exist nowhere else. `upkeep::anti_entropy` makes the comparisons.
+
+use super::Replica;
+use super::fences::Standing;
+use super::hints::FIRST_SHELF;
+use crate::engine::{Outline, Stored};
+use crate::mutant::Mutant;
+use crate::node::base::Base;
+use crate::node::view::View;
+use crate::types::{Dot, Fence, Key, NodeId, Shard, Stamp};
+use crate::version::Sibling;
+use crate::wire::peer::{Place, ReapCandidate};
+
+impl Replica {
+    /// Takes the fence that another node enforces, and that node's bound on reaped stamps. If this node has missed the
+    /// round, returns the shards that are outdated now.
+    pub fn learn_fence(&mut self, enforced: Fence, reaped: Stamp, base: &mut Base) -> Option<Vec<Shard>> {
+        let me = base.view.me();
+        let is_member = base.view.table().is_some_and(|table| table.present().any(|(node, _)| node == me));
+        if !self.has_missed(enforced) || !self.is_near(enforced) || !is_member {
+            return None;
+        }
+        if !self.planted.is(Mutant::ReturnWithHints) {
+            self.discarded += self.ledger.all().map(|(_, owed)| owed.hints).sum::<u64>();
+            self.drop_all_hints();
+        }
+        let since = self.outdated_since().unwrap_or(self.fences.adopted);
+        (self.fences.adopted, self.fences.enforced) = (enforced, enforced);
+        self.fences.promised = self.fences.promised.max(enforced);
+        self.raise_reaped(reaped);
+        self.trust.setbacks += 1;
+        self.reaped_behind.values_mut().for_each(|fence| *fence = enforced.max(*fence));
+        if !self.planted.is(Mutant::ReturnUncompared) {
+            self.outdate_stored();
+        }
+        if !self.trust.unreaped.is_empty() {
+            self.fences.standing = Standing::Outdated { since };
+        }
+        self.store_fences(base);
+        Some(self.trust.unreaped.iter().copied().collect())
+    }
+
+    /// Goes on after a restart. Which shards had caught up or were in doubt is not recorded, so all are.
+    pub(super) fn resume_return(&mut self) {
+        self.trust.lost_eventual = self.fences.standing != Standing::Current;
+        if self.outdated_since().is_some() {
+            self.outdate_stored();
+        }
+    }
+
+    /// While shards are outdated by missed rounds: the last fence that this node had adopted before.
+    pub fn outdated_since(&self) -> Option<Fence> {
+        match self.fences.standing {
+            Standing::Outdated { since } => Some(since),
+            Standing::Current | Standing::InDoubt => None,
+        }
+    }
+
+    /// An upper bound on the fences behind which keys of a shard were reaped. A returning member that has adopted that
+    /// fence drops nothing: what is missing here was lost or never received.
+    pub fn reaped_behind(&self, shard: Shard) -> Fence {
+        self.reaped_behind.get(&shard).copied().unwrap_or(Fence(u32::MAX))
+    }
+
+    /// Keys of these shards are about to be reaped, behind `fence` or a later one.
+    pub fn note_reaping(&mut self, places: &[(Place, Vec<ReapCandidate>)], fence: Fence) {
+        for (place, _) in places {
+            self.reaped_behind.entry(place.shard()).and_modify(|known| *known = fence.max(*known));
+        }
+    }
+
+    /// At the start, and of a shard that is new here, only the enforced fence bounds what was reaped.
+    pub(super) fn follow_ownership(&mut self, view: &View) {
+        self.reaped_behind.retain(|&shard, _| view.owns(shard));
+        for shard in view.owned().filter(|shard| !shard.0.is_strong()) {
+            self.reaped_behind.entry(shard).or_insert(self.fences.enforced);
+        }
+    }
+
+    /// Drops the siblings of a key that may have been reaped. The key differs in a complete copy, which is merged next.
+    pub fn drop_reaped(&mut self, shard: Shard, key: &Key, view: &View) {
+        let Some(held) = self.engine.outline(shard, key) else { return };
+        let stale = self.stale_dots(&held, view.me());
+        if !stale.is_empty() {
+            self.engine.forget_siblings(shard, key, &stale, view.durability(shard.0).unsynced());
+            self.discarded += 1;
+            // The complete copy may merely have missed the write.
+            self.trust.doubt(shard);
+        }
+    }
+
+    /// Records the progress of the return, behind all that was dropped and fetched for it.
+    pub fn record_return(&mut self, base: &mut Base) {
+        let standing = match self.fences.standing {
+            Standing::Outdated { .. } if self.trust.unreaped.is_empty() => Standing::InDoubt,
+            Standing::InDoubt if !self.trust.doubts_eventual() => Standing::Current,
+            Standing::Current | Standing::Outdated { .. } | Standing::InDoubt => return,
+        };
+        self.fences.standing = standing;
+        self.store_fences(base);
+    }
+
+    fn outdate_stored(&mut self) {
+        let stored = self.engine.places(Shard::default()).take_while(|&shard| shard < FIRST_SHELF);
+        self.trust.unreaped.extend(stored.filter(|shard| !shard.0.is_strong()));
+    }
+
+    /// A sibling cannot have been reaped if this node coordinated it, or if its stamp is above all reaped ones. Earlier
+    /// siblings of the same actor then stay too: the later dot covers them, and would replace them on other owners.
+    fn stale_dots(&self, held: &Outline, me: NodeId) -> Vec<Dot> {
+        let is_own = |dot: Dot| dot.actor.node == me && !self.planted.is(Mutant::ReturnWithoutOwn);
+        let is_safe = |sibling: &&Sibling<Stored>| is_own(sibling.dot) || sibling.stamp > self.reaped_stamp();
+        let safe = || held.siblings().iter().filter(is_safe).map(|sibling| sibling.dot);
+        let is_stale = |dot: &Dot| !safe().any(|safe| safe.actor == dot.actor && safe.seq >= dot.seq);
+        held.siblings().iter().map(|sibling| sibling.dot).filter(is_stale).collect()
+    }
+}

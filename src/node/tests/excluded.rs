@@ -1,0 +1,210 @@
+//! The return of a member that has missed a round: what it serves, drops and keeps.
+
+use super::reaping::{SHARD, request, store, value_of_node};
+use super::*;
+use crate::wire::Vitals;
+use crate::wire::peer::Heartbeat;
+use twox_hash::XxHash3_64;
+
+/// Stamps up to this one were reaped while node 1 was away.
+const REAPED: Stamp = Stamp(50);
+
+/// A peer's heartbeat, with the fence that it enforces.
+pub(super) fn enforcing(fence: u32, outdated_since: Option<Fence>) -> PeerReply {
+    let (enforced, vitals) = (Fence(fence), Vitals { epoch: Epoch(1), ..Vitals::default() });
+    let said = Heartbeat {
+        starts: 1,
+        beat: fence,
+        enforced,
+        reaped: REAPED,
+        outdated_since,
+        vitals,
+        ..Heartbeat::default()
+    };
+    ClusterReply::Alive(said).into()
+}
+
+fn three_owners() -> Table {
+    table(1, settled(&[1, 2, 3]))
+}
+
+/// Node 1 with an old value of another node, one of its own, both as siblings, and a recent one.
+fn stage_with(planted: Planted) -> Stage {
+    let mut stage =
+        Stage::opened(SimDisk::default(), &three_owners(), Options { planted, ..options("node1") });
+    for (key, node) in [("old", 2), ("own", 1), ("both", 1), ("both", 2), ("recent", 60)] {
+        store(&mut stage, key, &value_of_node(node, None), Fence(0));
+    }
+    stage
+}
+
+/// The nodes that wrote the siblings of each key.
+fn writers(stage: &Stage) -> [Vec<u32>; 4] {
+    ["old", "own", "both", "recent"].map(|key| {
+        let held = stage.node.engine().outline(SHARD, key.as_bytes()).unwrap_or_default();
+        assert_eq!(held.context().entries().len(), held.siblings().len(), "{key} covers a dropped sibling");
+        held.siblings().iter().map(|sibling| sibling.dot.actor.node.0).collect()
+    })
+}
+
+/// Plays node 2 in comparisons. It has none of node 1's keys, but has listed `offered` before it reaped them.
+fn compare_with_empty(stage: &mut Stage, offered: &[&'static str]) {
+    compare(stage, offered, Fence(5));
+}
+
+/// The same, if node 2 has last reaped in the shard behind this fence.
+fn compare(stage: &mut Stage, offered: &[&'static str], reaped: Fence) {
+    for _ in 0..10 {
+        stage.now_us += 10_000;
+        stage.tell(Input::Tick);
+        for (id, message) in stage.asked(2) {
+            let reply = match message {
+                PeerRequest::Compare { .. } => {
+                    CompareReply::Differ { compared: 1, apart: vec![], places: vec![(place(), vec![0; 256])] }
+                }
+                PeerRequest::List { listed, .. } => {
+                    let is_listed =
+                        |key: &&str| listed.iter().any(|one| one.key == XxHash3_64::oneshot(key.as_bytes()));
+                    let offered = offered.iter().copied().filter(is_listed).map(Key::from).collect();
+                    CompareReply::Listing {
+                        done: 256,
+                        reaped,
+                        offered,
+                        wanted: listed.iter().map(|one| one.key).collect(),
+                    }
+                }
+                PeerRequest::Fetch { .. } => {
+                    CompareReply::Objects { taken: 256, lacking: 0, fence: Fence(5), entries: vec![] }
+                }
+                _ => continue,
+            };
+            stage.answer(2, id, reply.into());
+        }
+        stage.sync();
+    }
+}
+
+fn read(stage: &mut Stage, fence: u32) -> Option<PeerReply> {
+    let (time_left, fence) = (TimeLeft { ttl_ms: 2000, sent_us: stage.now_us }, Fence(fence));
+    let key = Key::from("old");
+    request(
+        stage,
+        PeerRequest::Read {
+            time_left,
+            place: place(),
+            key,
+            digest: None,
+            kept: false,
+            fence,
+            enforced: fence,
+        },
+    )
+}
+
+#[test]
+fn a_member_that_returns_drops_only_the_siblings_that_may_have_been_reaped() {
+    for offered in [&[][..], &["old", "both"]] {
+        let mut stage = stage_with(Planted::NONE);
+        stage.answer(2, NO_ROW, enforcing(5, None));
+        compare_with_empty(&mut stage, offered);
+        let stage = Stage::on(stage.disk, &three_owners());
+        assert_eq!(writers(&stage), [vec![], vec![1], vec![1], vec![60]]);
+    }
+}
+
+#[test]
+fn nothing_is_dropped_for_an_owner_that_has_reaped_nothing_of_the_shard_since() {
+    let mut stage = stage_with(Planted::NONE);
+    stage.answer(2, NO_ROW, enforcing(5, None));
+    compare(&mut stage, &[], Fence(0));
+    assert!(!stage.node.env.replica.withholds(SHARD));
+    assert_eq!(writers(&stage), [vec![2], vec![1], vec![1, 2], vec![60]]);
+}
+
+/// The simulator needs a write that only its coordinator has, and that is old when the coordinator returns.
+#[cfg(feature = "planted-bugs")]
+#[test]
+fn a_member_that_drops_its_own_writes_is_caught() {
+    let mut stage = stage_with(Planted::one(Mutant::ReturnWithoutOwn));
+    stage.answer(2, NO_ROW, enforcing(5, None));
+    compare_with_empty(&mut stage, &[]);
+    assert_eq!(writers(&stage), [vec![], vec![], vec![], vec![60]]);
+}
+
+#[test]
+fn an_old_value_is_served_to_no_peer_before_during_or_after_the_return() {
+    let mut stage = stage_with(Planted::NONE);
+    assert_eq!(read(&mut stage, 5), Some(Refusal::Overloaded.into()), "it has not heard of the fence");
+    let compare = PeerRequest::Compare { places: vec![(place(), 0)], enforced: Fence(5) };
+    let apart = CompareReply::Differ { compared: 1, apart: vec![0], places: vec![] };
+    assert_eq!(request(&mut stage, compare), Some(apart.into()));
+    stage.answer(2, NO_ROW, enforcing(5, None));
+    stage.sync();
+    let mut stage = Stage::on(stage.disk, &three_owners());
+    assert_eq!(read(&mut stage, 5), Some(Refusal::Unreadable.into()), "a restart forgets nothing");
+    compare_with_empty(&mut stage, &[]);
+    let mut stage = Stage::on(stage.disk, &three_owners());
+    assert_eq!(read(&mut stage, 5), Some(ReadReply::Absent { vouched: false }.into()), "node 3 may have it");
+    assert_eq!(read(&mut stage, 0), Some(Refusal::Fenced.into()), "that coordinator has missed the round");
+}
+
+/// Whether node 1 serves a shard again by itself, if its other owners have missed the rounds since these fences.
+fn serves_alone(second: Option<u32>, third: Option<u32>) -> bool {
+    let mut stage = Stage::with(&three_owners());
+    stage.answer(2, NO_ROW, enforcing(3, None));
+    store(&mut stage, "old", &value_of_node(2, None), Fence(3));
+    stage.answer(2, NO_ROW, enforcing(5, second.map(Fence)));
+    stage.answer(3, NO_ROW, enforcing(5, third.map(Fence)));
+    stage.tell(Input::Tick);
+    !stage.node.env.replica.withholds(SHARD)
+}
+
+#[test]
+fn of_owners_that_were_all_excluded_the_latest_goes_first() {
+    assert!(serves_alone(Some(2), Some(3)));
+    assert!(!serves_alone(Some(2), Some(4)));
+    assert!(!serves_alone(Some(2), None));
+}
+
+/// An owner that has joined since the last round would otherwise send objects that the others refuse.
+#[test]
+fn a_node_that_joins_takes_the_fence_from_any_heartbeat_however_high() {
+    let mut stage = Stage::with(&three_owners());
+    for (said, taken) in [(500_000_000, 500_000_000), (500_000_001, 500_000_001), (u32::MAX, 500_000_001)] {
+        stage.answer(2, NO_ROW, enforcing(said, None));
+        assert_eq!(stage.node.env.replica.fence(), Fence(taken), "one bad number would use them all up");
+    }
+    assert!(!stage.node.env.replica.withholds(SHARD), "it has nothing to compare");
+}
+
+/// Whether a fallback still has a hint after it has heard that it missed a round.
+fn keeps_hint(planted: Planted) -> bool {
+    let options = Options { planted, ..options("node1") };
+    let mut stage = Stage::opened(SimDisk::default(), &table(1, settled(&[2, 3, 4])), options);
+    let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
+    let records = Records::one(place(), None, b"old", &value_of_node(2, None));
+    request(&mut stage, PeerRequest::Store { time_left, fence: Fence(0), owed_to: Some(NodeId(3)), records });
+    assert!(stage.node.hints_kept() > 0);
+    stage.answer(2, NO_ROW, enforcing(5, None));
+    stage.node.hints_kept() > 0
+}
+
+#[test]
+fn a_member_that_returns_drops_its_hints() {
+    assert!(!keeps_hint(Planted::NONE));
+}
+
+/// The excluded member must be the fallback of a key that is deleted and reaped while it is away.
+#[cfg(feature = "planted-bugs")]
+#[test]
+fn a_member_that_returns_with_its_hints_is_caught() {
+    assert!(keeps_hint(Planted::one(Mutant::ReturnWithHints)));
+}
+
+/// The read must reach the member before the first heartbeat does.
+#[cfg(feature = "planted-bugs")]
+#[test]
+fn a_member_that_serves_a_read_from_behind_a_missed_fence_is_caught() {
+    let reply = read(&mut stage_with(Planted::one(Mutant::ReadAcrossFence)), 5);
+    assert!(matches!(reply, Some(PeerReply::Read(ReadReply::Held(_)))), "{reply:?}");
+}

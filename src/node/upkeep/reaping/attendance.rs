@@ -1,0 +1,55 @@
+//! Decides which members take part in reaping, and which are excluded. No messages here.
+
+use crate::node::env::Env;
+use crate::node::io::Lane;
+use crate::ring::{MemberState, Slot};
+use crate::types::{NodeId, Room, Shard};
+
+/// The members that cannot take part, in id order.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct Attendance {
+    /// Reaping goes on without these.
+    pub(super) excluded: Vec<NodeId>,
+    /// Reaping waits for these: they are unreachable but not excluded, or have a full disk.
+    pub(super) awaited: Vec<NodeId>,
+}
+
+impl Attendance {
+    pub(super) fn take(env: &Env) -> Self {
+        let members = || env.table().into_iter().flat_map(|table| table.present());
+        let unfit: Vec<NodeId> = members().map(|(node, _)| node).filter(|&node| !is_fit(node, env)).collect();
+        let (excluded, awaited): (Vec<_>, Vec<_>) =
+            unfit.iter().copied().partition(|&node| env.excludes(node));
+        // Any two rounds must share a member. New members must not outvote those that have the data.
+        let has_majority = |counts: fn(MemberState) -> bool| {
+            let counted = || members().filter(|(_, member)| counts(member.state));
+            2 * counted().filter(|(node, _)| excluded.contains(node)).count() < counted().count()
+        };
+        let is_settled = |state| !matches!(state, MemberState::Joining | MemberState::Waiting);
+        if excluded.is_empty() || (has_majority(|_| true) && has_majority(is_settled)) {
+            Self { excluded, awaited }
+        } else {
+            Self { excluded: Vec::new(), awaited: unfit }
+        }
+    }
+
+    /// Whether a round that excludes exactly these members can go on.
+    pub(super) fn allows(&self, excluded: &[NodeId]) -> bool {
+        self.awaited.is_empty() && self.excluded == excluded
+    }
+
+    /// Whether a shard's keys can be reaped. Most of its owners must take part, so that no single clock decides.
+    pub(super) fn covers(&self, shard: Shard, env: &Env) -> bool {
+        let slots = env.base.view.slots_of(shard);
+        let excluded = slots.iter().map(Slot::holder).filter(|owner| self.excluded.contains(owner));
+        self.awaited.is_empty() && 2 * excluded.count() < slots.len()
+    }
+}
+
+/// Whether a member replies, and can make a fence durable.
+fn is_fit(node: NodeId, env: &Env) -> bool {
+    if node == env.me() {
+        return env.replica.room() != Room::Full;
+    }
+    env.peers.is_well(node, Lane::Bulk) && env.peers.heartbeat(node).vitals.room != Room::Full
+}

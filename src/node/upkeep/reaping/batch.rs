@@ -1,0 +1,177 @@
+//! The candidates of one step of the scan, on their way to being reaped.
+//!
+//! ```text
+//! agreeing --every owner that takes part has replied; keys that differ drop out--> agreed
+//! agreed --a round that began afterwards, with the same members in the same tenures--> fenced --> reaped
+//! ```
+//! A batch that fails is dropped, and a later pass of the scan finds its keys again.
+
+use super::scan::{Candidates, Found, Position};
+use crate::limits::REAP_STEP_MS_MAX;
+use crate::mutant::Mutant;
+use crate::node::env::Env;
+use crate::node::io::Lane;
+use crate::node::pending::{Event, Owner, RowId, Task, Wait};
+use crate::types::{Epoch, Fence, NodeId, Shard, Stamp};
+use crate::wire::peer::{FinishedRound, PeerReply, PeerRequest, Place, ReapReply, Tenure};
+use std::collections::BTreeSet;
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Batch {
+    pub(super) from: Position,
+    pub(super) bytes: usize,
+    pub(super) phase: Phase,
+    /// The table and the excluded members under which it was begun.
+    pub(super) epoch: Epoch,
+    pub(super) excluded: Vec<NodeId>,
+    /// Unchanged while agreeing, because replies name keys by their index.
+    candidates: Candidates,
+    highest: Stamp,
+    /// This node, and the other owners that have replied.
+    confirmed: Vec<(NodeId, Tenure)>,
+}
+
+#[derive(Debug)]
+pub(super) enum Phase {
+    /// `differing` has indexes into all candidates.
+    Agreeing {
+        row: RowId,
+        awaited: Vec<NodeId>,
+        differing: BTreeSet<usize>,
+    },
+    /// `after` is the fence that this node had promised by then.
+    Agreed {
+        after: Fence,
+    },
+    Fenced(Fence),
+}
+
+impl Batch {
+    /// Asks the other owners whether they hold the same objects.
+    pub(super) fn begin(found: Found, excluded: Vec<NodeId>, env: &mut Env) -> Self {
+        let Found { candidates, from, bytes, highest } = found;
+        let (epoch, phase) = (env.base.view.epoch(), Phase::Agreed { after: env.replica.promised_fence() });
+        let confirmed = vec![(env.me(), env.replica.tenure())];
+        let mut batch = Self { from, bytes, phase, epoch, excluded, candidates, highest, confirmed };
+        let owners = batch.other_owners(env);
+        if owners.is_empty() || env.is_planted(Mutant::ReapUnequal) {
+            batch.agree(env);
+            return batch;
+        }
+        let row = env.base.pending.begin(Owner::Upkeep(Task::Reap));
+        env.base.pending.wait(row, Wait::until(env.now().after_ms(REAP_STEP_MS_MAX)));
+        for &owner in &owners {
+            let places = batch.candidates_of(owner, env);
+            env.base.send(owner, Lane::Bulk, row, PeerRequest::Agree(places));
+        }
+        batch.phase = Phase::Agreeing { row, awaited: owners, differing: BTreeSet::new() };
+        batch
+    }
+
+    /// Handles an event of its row.
+    pub(super) fn on(&mut self, event: Event, env: &mut Env) {
+        match event {
+            Event::Reply(from, PeerReply::Reap(ReapReply::Agreed { tenure, differ })) => {
+                self.on_agreed((from, tenure), &differ, env);
+            }
+            Event::Lost(peer, _) if self.excluded.contains(&peer) => {}
+            Event::Reply(..) | Event::Lost(..) | Event::Due => self.abandon(env),
+            Event::Durable | Event::Loaded(_) | Event::TableChanged => {}
+        }
+    }
+
+    /// Takes the outcome of a round, if that began after the agreement.
+    pub(super) fn on_round(&mut self, round: &FinishedRound, stray: &BTreeSet<Shard>, env: &Env) {
+        let Phase::Agreed { after } = self.phase else { return };
+        if round.fence <= after && !env.is_planted(Mutant::ReapBehindEarlierFence) {
+            return;
+        }
+        // An owner that is in another tenure may have lost what it confirmed.
+        let is_kept = self.confirmed.iter().all(|owner| round.members.contains(owner))
+            || env.is_planted(Mutant::ReapAfterRestart);
+        let holds = is_kept && (round.epoch, &round.excluded) == (self.epoch, &self.excluded);
+        self.candidates.retain(|(place, _)| holds && !stray.contains(&place.shard()));
+        self.phase = Phase::Fenced(round.fence);
+    }
+
+    /// Reaps here, and tells the other owners to. Returns the number of keys.
+    pub(super) fn reap(self, fence: Fence, env: &mut Env) -> usize {
+        for owner in self.other_owners(env) {
+            if env.peers.is_up(owner, Lane::Bulk) {
+                let places = self.candidates_of(owner, env);
+                env.base.notify(owner, Lane::Bulk, PeerRequest::Reap { fence, places });
+            }
+        }
+        env.replica.reap_candidates(fence, &self.candidates, &mut env.base)
+    }
+
+    /// Drops all candidates.
+    pub(super) fn abandon(&mut self, env: &mut Env) {
+        self.row().into_iter().for_each(|row| env.base.pending.end(row));
+        self.candidates.clear();
+    }
+
+    pub(super) fn row(&self) -> Option<RowId> {
+        match self.phase {
+            Phase::Agreeing { row, .. } => Some(row),
+            Phase::Agreed { .. } | Phase::Fenced(_) => None,
+        }
+    }
+
+    pub(super) fn keys(&self) -> usize {
+        self.candidates.iter().map(|(_, candidates)| candidates.len()).sum()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.candidates.is_empty()
+    }
+
+    fn on_agreed(&mut self, owner: (NodeId, Tenure), differ: &[u16], env: &mut Env) {
+        let Phase::Agreeing { row, awaited, differing } = &mut self.phase else { return };
+        let Some(at) = awaited.iter().position(|&node| node == owner.0) else { return };
+        awaited.remove(at);
+        self.confirmed.push(owner);
+        let places = self.candidates.iter().flat_map(|(place, all)| all.iter().map(move |_| *place));
+        let sent = places.enumerate().filter(|&(_, place)| takes_part(owner.0, place, env));
+        let sent: Vec<usize> = sent.map(|(index, _)| index).collect();
+        differing.extend(differ.iter().filter_map(|&index| sent.get(usize::from(index))));
+        if awaited.is_empty() {
+            env.base.pending.end(*row);
+            let mut indexes = 0..;
+            self.candidates.retain_mut(|(_, candidates)| {
+                candidates.retain(|_| indexes.next().is_some_and(|index| !differing.contains(&index)));
+                !candidates.is_empty()
+            });
+            self.agree(env);
+        }
+    }
+
+    fn agree(&mut self, env: &mut Env) {
+        env.replica.raise_reaped(self.highest);
+        let fence = env.replica.promised_fence().next();
+        env.replica.note_reaping(&self.candidates, fence);
+        self.phase = match env.is_planted(Mutant::ReapWithoutFence) {
+            true => Phase::Fenced(Fence(0)),
+            false => Phase::Agreed { after: env.replica.promised_fence() },
+        };
+    }
+
+    fn other_owners(&self, env: &Env) -> Vec<NodeId> {
+        let owns_some = |node| self.candidates.iter().any(|&(place, _)| takes_part(node, place, env));
+        env.base
+            .view
+            .other_members()
+            .filter(|&node| !self.excluded.contains(&node) && owns_some(node))
+            .collect()
+    }
+
+    fn candidates_of(&self, owner: NodeId, env: &Env) -> Candidates {
+        self.candidates.iter().filter(|&&(place, _)| takes_part(owner, place, env)).cloned().collect()
+    }
+}
+
+fn takes_part(node: NodeId, place: Place, env: &Env) -> bool {
+    let is_skipped = env.is_planted(Mutant::ReapWhileMoving) && env.base.view.is_arriving(place.sector, node);
+    env.base.view.is_owner(node, place.shard()) && !is_skipped
+}

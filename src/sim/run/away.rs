@@ -1,0 +1,117 @@
+//! Tests reaping without a member after the fault phase, in some seeds. One member goes away with values and hints.
+//! The values are deleted, and short-lived keys pass through. The others must take every write, and end up holding
+//! neither those keys nor hints. Then the member returns, and no deleted value may come back.
+
+use super::{HEAL_US, Run};
+use crate::client::{Answer, Call, Item};
+use crate::engine::{Kind, Outline};
+use crate::sim::process::ProcId;
+use crate::sim::rng::Rng;
+use crate::sim::weather::send_away;
+use crate::types::Key;
+use bytes::Bytes;
+
+/// One in this many seeds runs this phase.
+const ONE_IN: u64 = 4;
+/// Keys that are deleted while the member is away, and short-lived keys written meanwhile.
+const OLD_KEYS: usize = 12;
+const BRIEF_KEYS: usize = 40;
+const BRIEF_TTL_MS: u64 = 200;
+/// The time by which all nodes have noticed a failure.
+const NOTICE_US: u64 = 4_000_000;
+/// The absence. The others must have reaped by its end.
+const AWAY_US: u64 = 50_000_000;
+/// Attempts at one call. A client may still try the absent node first.
+const TRIES: usize = 4;
+
+impl Run {
+    pub(super) fn reap_while_away(&mut self) {
+        // A separate random stream, so that other seeds' runs are unchanged.
+        let mut rng = Rng::new(self.settings.seed.rotate_left(3));
+        let members = self.manager_table().into_iter().flat_map(|table| table.present());
+        let members: Vec<ProcId> = members.filter_map(|(node, _)| self.world.proc_of(node)).collect();
+        let (Some(&away), Some(&other)) = (rng.pick(&members), rng.pick(&members)) else { return };
+        if !rng.once_in(ONE_IN) || self.shape.n < 3 || !self.broken.is_empty() {
+            return;
+        }
+        self.world.note(|| format!("{away:?} will be away, with hints for {other:?}"));
+        self.world.crash(other, false);
+        self.pass(NOTICE_US);
+        (0..OLD_KEYS).for_each(|at| self.must_write(&put(format!("old{at}"), None)));
+        self.pass(NOTICE_US);
+        send_away(&mut self.world, &mut rng, away, AWAY_US);
+        let back_us = self.world.now_us + AWAY_US;
+        if other != away {
+            self.start(other);
+        }
+        self.pass(NOTICE_US);
+        for at in 0..OLD_KEYS {
+            self.must_write(&Call::Delete { item: Item::new("", format!("old{at}")), context: None });
+        }
+        for at in 0..BRIEF_KEYS {
+            self.must_write(&put(format!("brief{at}"), Some(BRIEF_TTL_MS)));
+            self.pass(rng.below(300_000));
+        }
+        self.await_held(back_us, "keys or hints pile up while a member is away", |run| {
+            let others = || run.world.nodes().filter(|&(proc, _)| proc != away);
+            others().all(|(proc, node)| node.hints_kept() == 0 && run.held_at(proc, "brief").is_empty())
+        });
+
+        self.pass(back_us.saturating_sub(self.world.now_us));
+        self.world.blocked.clear();
+        // It is still down if it was its own hints' target.
+        self.start(away);
+        for at in 0..OLD_KEYS {
+            let get = Call::Get { item: Item { strict: true, ..Item::new("", format!("old{at}")) } };
+            if let Some(Ok(Answer::Found { .. })) =
+                self.drivers.first().map(|one| one.proc).and_then(|client| self.ask(client, get, HEAL_US))
+            {
+                self.broken.push(format!("old{at} is read again when a member returns"));
+            }
+        }
+        self.await_held(back_us + HEAL_US, "deleted keys stay after a member has returned", |run| {
+            members.iter().all(|&proc| run.held_at(proc, "old").is_empty())
+        });
+        let has_value =
+            |held: &Outline| held.siblings().iter().any(|one| matches!(one.content.kind, Kind::Value(_)));
+        for (key, _) in self.held_at(other, "old").into_iter().filter(|(_, held)| has_value(held)) {
+            self.broken.push(format!("{key:?} is back after a member has returned"));
+        }
+        self.converge();
+        self.converge_strong(false);
+    }
+
+    /// Makes a write that must succeed.
+    fn must_write(&mut self, call: &Call) {
+        let Some(client) = self.drivers.first().map(|driver| driver.proc) else { return };
+        if !(0..TRIES).any(|_| matches!(self.ask(client, call.clone(), HEAL_US), Some(Ok(_)))) {
+            self.broken.push(format!("{call:?} is refused while one member is away"));
+        }
+    }
+
+    /// Waits for a condition that is too costly to check after every event.
+    fn await_held(&mut self, until_us: u64, what: &str, holds: impl Fn(&Self) -> bool) {
+        while !holds(self) {
+            if self.world.now_us > until_us {
+                return self.broken.push(what.to_owned());
+            }
+            self.pass(500_000);
+        }
+    }
+
+    /// The keys with this prefix that a node stores, hints included.
+    fn held_at(&self, proc: ProcId, prefix: &str) -> Vec<(Key, Outline)> {
+        let engines = self.world.nodes().filter(|entry| entry.0 == proc).map(|(_, node)| node.engine());
+        let held =
+            engines.flat_map(|engine| engine.places(Default::default()).flat_map(|at| engine.walk(at, None)));
+        // A hint's name begins with a node's id.
+        let is_meant = |key: &Key| {
+            [0, 4].iter().any(|&at| key.get(at..).is_some_and(|key| key.starts_with(prefix.as_bytes())))
+        };
+        held.filter(|(key, _)| is_meant(key)).collect()
+    }
+}
+
+fn put(key: String, ttl_ms: Option<u64>) -> Call {
+    Call::Put { item: Item { ttl_ms, ..Item::new("", key) }, value: Bytes::from_static(b"v"), context: None }
+}
