@@ -1,23 +1,27 @@
 #!/usr/bin/env bash
-# Keys that live for a second pass through a strong keyspace on four nodes. Shows whether memory and disk stay flat.
+# Keys that live for a second pass through a keyspace. Shows whether memory, index and log stay flat.
 #
-#   bench/short-lived.sh [--seconds 600] [--rate 5000] [--every 20] [--away] [-- NODE OPTIONS]
+#   bench/short-lived.sh [--eventual] [--nodes 4] [--away] [--seconds 600] [--rate 5000] [--every 20] [-- NODE OPTIONS]
 #
-# No key is written twice. With --away one node is killed after two seconds of load, and is not evicted.
-# Memory, keys and disk of the running nodes are summed each second. A row has the lowest and highest sums of --every
-# seconds, since compaction makes a sawtooth. The last rows have those of each quarter of the run.
+# The keyspace is strong unless --eventual is given. No key is written twice. With --away one node is killed after two
+# seconds of load, and is not evicted. Resident memory, keys in the index and the log's bytes on disk are summed over
+# the running nodes each second. A row has the lowest and highest sums of --every seconds, since compaction makes a
+# sawtooth. The verdict splits the second half of the run into five parts: it is "flat" if their means are within 5 %
+# of each other, and the load has reached 95 % of its rate. Otherwise the script exits with 1.
 # Several runs can share a machine. Needs a release build and python3.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . bench/common.sh
 
-seconds=600 rate=5000 every=20 running=4
+seconds=600 rate=5000 every=20 nodes=4 away=0 kind=(--strong)
 while [ $# -gt 0 ]; do
   case "$1" in
     --seconds) seconds=$(number --seconds "${2-}"); shift ;;
     --rate) rate=$(number --rate "${2-}"); shift ;;
     --every) every=$(number --every "${2-}"); shift ;;
-    --away) running=3 ;;
+    --nodes) nodes=$(number --nodes "${2-}"); shift ;;
+    --eventual) kind=() ;;
+    --away) away=1 ;;
     --) shift; break ;;
     *) usage ;;
   esac
@@ -25,24 +29,25 @@ while [ $# -gt 0 ]; do
 done
 
 start_manager manager --rep 3
-for node in 1 2 3 4; do start_node "$node" "$@"; done
-await_nodes 4
-"$bin/gtstore" keyspace create brief --strong >/dev/null
-await_nodes 4
+for node in $(seq "$nodes"); do start_node "$node" "$@"; done
+await_nodes "$nodes"
+"$bin/gtstore" keyspace create brief "${kind[@]}" >/dev/null
+await_nodes "$nodes"
 
 "$bin/gtstore-load" -k brief --ratio 0 --ttl-ms 1000 --distribution sequential --keys 1000000000000 \
   --rate "$rate" --duration "$seconds" --conns 12 --pipeline 128 -o json >"$dir/load" 2>"$dir/load.log" &
 loading=$!
 started+=("$loading")
-if [ "$running" = 3 ]; then
+if [ "$away" = 1 ]; then
   sleep 2
-  { kill -9 "${started[4]}" && wait "${started[4]}"; } 2>/dev/null || true
-  unset 'started[4]'
+  { kill -9 "${started[nodes]}" && wait "${started[nodes]}"; } 2>/dev/null || true
+  unset 'started[nodes]'
 fi
 
-python3 -u - "$dir" "$running" "$every" "$loading" <<'P'
-import contextlib, http.client, json, os, re, sys, time
-dir, running, every, loading = sys.argv[1], int(sys.argv[2]), float(sys.argv[3]), sys.argv[4]
+python3 -u - "$dir" "$((nodes - away))" "$nodes" "$every" "$rate" "$loading" <<'P'
+import contextlib, http.client, json, os, re, statistics, sys, time
+dir, (running, nodes), (every, rate), loading = sys.argv[1], map(int, sys.argv[2:4]), map(float, sys.argv[4:6]), sys.argv[6]
+FIGURES = ["memory, MiB", "index, keys", "log, MiB"]
 
 def sample(node):
     server = http.client.HTTPConnection(re.search(r"HTTP at http://(.*)/", open(f"{dir}/{node}.out").read())[1])
@@ -51,15 +56,15 @@ def sample(node):
     disk = 0
     for file in os.scandir(f"{dir}/{node}"):
         with contextlib.suppress(FileNotFoundError):
-            disk += file.stat().st_blocks * 512
+            disk += file.stat().st_blocks * 512 * file.name.startswith(("log-", "index-"))
     return (int(metrics["process_resident_memory_bytes"]) / 2**20, int(metrics["gtstore_keys"]), disk / 2**20,
-            int(metrics["gtstore_strong_reaped_total"]))
+            sum(int(value) for name, value in metrics.items() if re.fullmatch("gtstore.*_reaped_total", name)))
 
 def row(label, samples):
     *gauges, reaped = zip(*samples)
-    print(f"{label:>10}", *(f"{min(one):.0f} - {max(one):.0f}".rjust(20) for one in gauges), f"{reaped[-1]:>20}")
+    print(f"{label:>12}", *(f"{min(one):.0f} - {max(one):.0f}".rjust(20) for one in gauges), f"{reaped[-1]:>20}")
 
-print(f"{'seconds':>10}", *(head.rjust(20) for head in ["resident MiB", "copies of keys", "disk MiB", "keys reaped"]))
+print(f"{'seconds':>12}", *(head.rjust(20) for head in FIGURES + ["keys reaped"]))
 began, samples, shown, due = time.monotonic(), [], 0, every
 while os.path.exists(f"/proc/{loading}") and not os.path.getsize(f"{dir}/load"):
     time.sleep(1 - (time.monotonic() - began) % 1)
@@ -67,11 +72,22 @@ while os.path.exists(f"/proc/{loading}") and not os.path.getsize(f"{dir}/load"):
     if (elapsed := time.monotonic() - began) >= due:
         row(round(elapsed), samples[shown:])
         shown, due = len(samples), due + every
-for at in range(4 if len(samples) >= 4 else 0):
-    row(f"quarter {at + 1}", samples[len(samples) * at // 4:len(samples) * (at + 1) // 4])
 if not os.path.getsize(f"{dir}/load"):
     sys.exit(open(f"{dir}/load.log").read())
 load = json.load(open(f"{dir}/load"))
-print(f"{running} of 4 nodes: {load['operations']} keys, {load['ops_per_second']:.0f} a second,",
+print(f"{running} of {nodes} nodes: {load['operations']} keys, {load['ops_per_second']:.0f} a second,",
       f"{load['error_count']} errors {load['errors'] or ''}")
+
+half = samples[len(samples) // 2:]
+if len(half) < 5:
+    sys.exit("the run is too short for a verdict")
+print("means of the second half, in five parts:")
+faults = [] if load["ops_per_second"] >= 0.95 * rate else ["the load fell short of its rate"]
+for name, figures in zip(FIGURES, zip(*half)):
+    means = [statistics.mean(figures[len(half) * at // 5:len(half) * (at + 1) // 5]) for at in range(5)]
+    spread = 100 * (max(means) / max(min(means), 1) - 1)
+    print(f"{name:>12}", *(f"{mean:>10.0f}" for mean in means), f"  within {spread:.1f} %")
+    faults += [f"{name.split(',')[0]} varies by {spread:.1f} %"] * (spread > 5)
+print("verdict:", "NOT flat: " + "; ".join(faults) if faults else "flat")
+sys.exit(bool(faults))
 P
