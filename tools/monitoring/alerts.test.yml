@@ -399,3 +399,19 @@ tests:
         expr: *firing
         exp_samples: [{labels: '{alertname="GTStoreHintsDropped",gtstore_cluster="a"}', value: 1}]
       - {eval_time: 17m, expr: *firing, exp_samples: []}
+
+  - name: reaping waits for a member; a backlog alone is no alert
+    interval: 1m
+    input_series:
+      - *a1
+      - *b1
+      - {series: 'gtstore_reap_backlog_keys{job="kv",instance="a1"}', values: '0 0 100+100x24 0x5'}
+      - {series: 'gtstore_reap_awaited_members{job="kv",instance="a1"}', values: '0 0 1x24 0x5'}
+      - {series: 'gtstore_reap_backlog_keys{job="kv",instance="b1"}', values: '100x40'}
+      - {series: 'gtstore_reap_awaited_members{job="kv",instance="b1"}', values: '0x40'}
+    promql_expr_test:
+      - {eval_time: 21m, expr: *firing, exp_samples: []}
+      - eval_time: 22m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreReapingWaits",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 27m, expr: *firing, exp_samples: []}

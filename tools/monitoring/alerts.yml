@@ -237,3 +237,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} had no room for writes that node {{ $labels.owed_to }} misses"
           description: "Comparing copies brings them once that node is back."
+      - alert: GTStoreReapingWaits
+        expr: |
+          sum by (gtstore_cluster) (
+            gtstore_reap_backlog_keys * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 0
+          and max by (gtstore_cluster) (
+            gtstore_reap_awaited_members * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanize }} deleted or expired keys cannot be reaped, and pile up"
+          description: "'gtstore health' names the members that reaping waits for."
