@@ -212,10 +212,13 @@ fn transactions_mostly_answer_and_are_seldom_excused() {
 /// Searches all seeds, from the one that caught the bug last. Most changes leave that seed's run alone.
 fn caught(mutant: Mutant, kind: Kind, last_seed: u64) {
     let broken = first_broken((last_seed..MUTANT_SEEDS).chain(0..last_seed), kind, Planted::one(mutant));
-    assert!(broken.is_some(), "{mutant:?} was planted and nothing noticed in {MUTANT_SEEDS} seeds");
+    let Some(Report { seed, .. }) = broken else {
+        panic!("{mutant:?} was planted and nothing noticed in {MUTANT_SEEDS} seeds");
+    };
+    println!("caught: {mutant:?}, {seed};");
 }
 
-/// One test for each planted bug. `gtstore-sim --mutants --seeds 0..2000` finds new seeds when these tests get slow.
+/// One test for each planted bug. When they get slow, `--show-output` prints the seeds to enter below.
 macro_rules! planted {
     ($kind:ident; $($test:ident: $mutant:ident, $seed:literal;)*) => {$(
         #[test]
