@@ -12,6 +12,8 @@ use std::ops::Range;
 const NOTES_MAX: usize = 20;
 /// As milliseconds these times lie between 1970 and 1973, as seconds after 2001. Seconds are meant.
 const LIKELY_SECONDS: Range<u64> = 1_000_000_000..100_000_000_000;
+/// As seconds these times lie after the year 33000, as milliseconds between 2001 and 2286. Milliseconds are meant.
+const LIKELY_MS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
 
 /// The fields and columns that give a lifetime. The first that a record has counts.
 pub(super) const LIFETIME_FIELDS: [(&str, Unit); 5] = [
@@ -92,9 +94,11 @@ impl Lifetime {
             return Ok(None);
         }
         let wrong = |what: &str| format!("\"{name}\" is not {what}");
-        // The cast saturates, and turns what is negative into 0.
-        let scaled =
-            |ms: f64| text.parse::<f64>().ok().filter(|n| n.is_finite()).map(|n| (n * ms).round() as u64);
+        // The cast saturates, and turns what is negative into 0. A positive span must not round to "no lifetime".
+        let scaled = |ms: f64| {
+            let number = text.parse::<f64>().ok().filter(|number| number.is_finite())?;
+            Some(((number * ms).round() as u64).max(u64::from(number > 0.0)))
+        };
         let (ms, what, lifetime): (_, _, fn(u64) -> Self) = match unit {
             Unit::UnixMs => {
                 return match text.parse() {
@@ -104,6 +108,9 @@ impl Lifetime {
                     Ok(ms) => Ok(Some(Lifetime::Until(WallMs(ms)))),
                     Err(_) => Err(wrong("a time in milliseconds since 1970")),
                 };
+            }
+            Unit::UnixSeconds if text.parse::<u64>().is_ok_and(|time| LIKELY_MS.contains(&time)) => {
+                return Err(wrong("in seconds, but seems to be in milliseconds: divide it by 1000"));
             }
             Unit::UnixSeconds => {
                 (scaled(1000.0), "a time in seconds since 1970", |ms| Lifetime::Until(WallMs(ms)))

@@ -12,14 +12,19 @@ pub(super) fn read(text: &str, sink: &mut Sink<'_>) -> io::Result<()> {
         if line.is_empty() || line.starts_with(['#', ';']) {
             continue;
         }
-        if let Some((section, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        if let Some((section, rest)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+            if !rest.is_empty() && !rest.trim_start().starts_with(['#', ';']) {
+                return Err(refusal_at(number, "text follows the name of a section"));
+            }
             if section.len() > KEY_BYTES_MAX {
                 return Err(refusal_at(number, "the section's name is longer than a key may be"));
             }
             prefix = format!("{}.", section.trim());
             continue;
         }
-        let Some((name, value)) = line.split_once('=').or_else(|| line.split_once(": ")) else {
+        // The first separator counts, since a value may contain the other.
+        let splits = [line.split_once('='), line.split_once(": ")];
+        let Some((name, value)) = splits.into_iter().flatten().min_by_key(|(name, _)| name.len()) else {
             return Err(refusal_at(
                 number,
                 "expected NAME = VALUE or [SECTION]; --format names another language",

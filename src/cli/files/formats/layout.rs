@@ -111,7 +111,7 @@ fn separator_of(sample: &Sample<'_>, choices: &Choices) -> Option<u8> {
     if tsv::has_tabs(sample) {
         return Some(b'\t');
     }
-    // The separator that splits most rows alike. Of two such, the first: keys seldom contain one.
+    // The separator that splits most rows alike. In a tie the earliest in the row: keys seldom contain one.
     let score = |(separator, rows): &(u8, Vec<Row>)| {
         let rows = &rows[title_rows(rows)..];
         let (_, alike) = usual_width(rows)?;
@@ -177,7 +177,8 @@ fn title_rows(rows: &[Row]) -> usize {
     let single = rows.iter().take(TITLE_ROWS_MAX).take_while(|row| filled_cells(row) <= 1).count();
     // Keys with empty values are single cells too, so a title has a table below it.
     let last = rows[..single].iter().rposition(ends_title).filter(|_| single < rows.len());
-    last.map_or_else(|| rows.iter().take_while(|row| is_empty(&row.cells)).count(), |last| last + 1)
+    let title = last.map_or(0, |last| last + 1);
+    title + rows[title..].iter().take_while(|row| is_empty(&row.cells)).count()
 }
 
 fn filled_cells(row: &Row) -> usize {
@@ -197,7 +198,8 @@ fn named_header(rows: &[Row], choices: &Choices) -> Option<usize> {
         None => has_any(row, &KEY_NAMES) && has_any(row, &VALUE_NAMES),
     };
     let at = rows.iter().take(TITLE_ROWS_MAX).position(is_header)?;
-    let is_title = |row: &Row| filled_cells(row) < filled_cells(&rows[at]) || row.cells[0].starts_with(b"#");
+    let is_comment = |row: &Row| row.cells.first().is_some_and(|cell| cell.starts_with(b"#"));
+    let is_title = |row: &Row| filled_cells(row) < filled_cells(&rows[at]) || is_comment(row);
     let is_set_off = rows[..at].last().is_some_and(|above| is_empty(&above.cells));
     (is_set_off || rows[..at].iter().all(is_title)).then_some(at)
 }
@@ -215,7 +217,7 @@ fn is_header_like(first: &Row, below: &[Row]) -> bool {
     let below: Vec<&Row> = below.iter().filter(|row| !is_empty(&row.cells)).collect();
     let has_no_words =
         |column: usize| below.iter().all(|row| row.cells.get(column).is_some_and(|cell| !is_word(cell)));
-    let is_usual = KEY_NAMES.iter().any(|name| position(&first.cells[..1], name).is_some());
+    let is_usual = KEY_NAMES.iter().any(|name| position(&first.cells, name) == Some(0));
     first.cells.iter().all(|cell| is_word(cell))
         && (is_usual && !below.is_empty() || below.len() > 1 && (0..first.cells.len()).any(has_no_words))
 }

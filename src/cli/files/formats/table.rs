@@ -100,7 +100,13 @@ impl Table {
         let mut rows = Rows::new(self.dialect, input.line_end);
         while let Some((line, cells)) = rows.next_row(input)? {
             let is_data = |cells: &Vec<Vec<u8>>| !is_empty(cells) && self.header.as_ref() != Some(cells);
-            if line >= self.first_line && cells.as_ref().map_or(true, is_data) {
+            if line < self.first_line {
+                if cells.is_ok_and(|cells| cells.iter().filter(|cell| !cell.is_empty()).count() > 1) {
+                    sink.note(
+                        "a row of several cells was skipped as a title; --no-header may take it for data",
+                    );
+                }
+            } else if cells.as_ref().map_or(true, is_data) {
                 let parsed = cells.and_then(|cells| self.record(&cells, sink));
                 sink.at_line(line, parsed)?;
             }

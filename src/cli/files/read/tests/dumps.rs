@@ -72,6 +72,7 @@ fn settings_are_told_apart_by_their_content() {
     let yaml = "---\nv: 1.10\ndb:\n  text: |\n    a, b\nlist:\n- 1\n- {a: '2', b: ~}\n";
     piped(yaml).is("v=1.10|db.text=a, b\n|list=[1,{\"a\":\"2\",\"b\":null}]").says("YAML");
     named("a.properties", "! c\na\\ b : x\\\n  y\nc \\u00eb\\ud83d\\ude00\n").is("a b=xy|c=ë😀");
+    named("a.ini", "[a] ; b\nurl: /?c=d\ne = f: g\n").is("a.url=/?c=d|a.e=f: g");
     named("prod.env.gz", "A = 1\n").is("A=1").says(".env");
 }
 
@@ -79,6 +80,7 @@ fn settings_are_told_apart_by_their_content() {
 fn a_wrong_line_of_settings_refuses_the_file() {
     piped("A=1\nB=\"open\n").is_refused("line 2: a quote is not closed");
     named("a.ini", "[a]\nb=1\nwhat\n").is_refused("line 3");
+    named("a.ini", "[a]\nb=1\n[c] d=2\n").is_refused("line 3: text follows");
     named("a.toml", "a = 1\nb = what\n").is_refused("line 2: not TOML");
     piped("a: &x [1]\nb: *x\n").is_refused("line 2: the YAML has an alias");
     piped("a: 1\n---\nb: 2\n").is_refused("second document");

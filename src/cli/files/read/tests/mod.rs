@@ -182,6 +182,7 @@ fn a_wrong_line_of_json_fails_alone_and_with_its_reason() {
         (r#"{"key":"k","value_base64":"!"}"#, "not base64"),
         (r#"{"key":"k","value":"v","expires_ms":-1}"#, "milliseconds since 1970"),
         (r#"{"key":"k","value":"v","expires_ms":1900000000}"#, "seems to be in seconds"),
+        (r#"{"key":"k","value":"v","expireat":1900000000000}"#, "seems to be in milliseconds"),
         (r#"{"key":"k","value":"v","ttl":"1h"}"#, "number of seconds"),
     ] {
         let told = piped(format!("{line}\n{{\"key\":\"a\",\"value\":\"1\"}}\n"));

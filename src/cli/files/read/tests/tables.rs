@@ -32,6 +32,16 @@ fn a_table_is_read_as_spreadsheets_and_people_save_it() {
 }
 
 #[test]
+fn any_number_of_empty_lines_may_precede_a_table() {
+    piped("\n".repeat(30) + "a,1\nb,2\n").is("a=1|b=2");
+}
+
+#[test]
+fn a_title_that_may_be_data_is_not_skipped_in_silence() {
+    piped("a,1\n\nkey,value\nb,2\n").is("b=2").says("skipped as a title");
+}
+
+#[test]
 fn quotes_are_those_of_a_spreadsheet_only_where_it_needed_them() {
     piped("a\t\"He said \"\"hi\"\"\"\r\nb\t\"two\r\nlines\"\r\n").is("a=He said \"hi\"|b=two\r\nlines");
     piped("a\t\"two\nlines\"\n").is("a=two\nlines");
