@@ -1,5 +1,5 @@
 //! What Tab offers, at the prompt and in bash, zsh and fish. It all comes from the table of commands: the values of an
-//! option are those that the help shows behind it.
+//! option are those that the help shows after it.
 
 use super::ask::ask_table;
 use super::commands::{self, GLOBAL_OPTIONS, KEYSPACE, Opt, Spec};

@@ -56,7 +56,7 @@ fn prints_prose(command: &Command) -> bool {
     )
 }
 
-/// Whether the exit code is the command's result, and its output only tells of it.
+/// Whether the exit code is the command's result, and its output only describes it.
 fn prints_messages(command: &Command) -> bool {
     if let Command::Cluster(action) = command {
         return !matches!(

@@ -34,7 +34,7 @@ impl Write for Stdout {
     }
 }
 
-/// A writer for messages, which never fails. The first loss is told on standard error, unless the reader has gone.
+/// A writer for messages, which never fails. The first loss is reported on standard error, unless the reader has gone.
 pub(crate) struct Messages<'a>(pub(crate) &'a mut dyn Write);
 
 impl Write for Messages<'_> {

@@ -222,7 +222,7 @@ impl<'a> Run<'a> {
                 print_json(out, line)
             }
             Format::Plain => writeln!(out, "{stored}\t{failed}\t{there}\t{expired}"),
-            // The refusal says it all.
+            // Nothing was read, so only the error is printed.
             Format::Table if !has_ended && stored + there + expired + failed == 0 => Ok(()),
             Format::Table => {
                 let (also, rate) = (

@@ -109,7 +109,7 @@ impl<'a> Target<'a> {
         match self {
             // The reader closed the pipe.
             Target::Straight { .. } if error.kind() == io::ErrorKind::BrokenPipe => error.into(),
-            // Its errors name it.
+            // Errors of standard output already name it.
             Target::Straight { name, .. } if name == STDOUT => error.into(),
             Target::Straight { name, .. } => cannot_write(Path::new(&name), &error),
             Target::Beside { ref path, .. } => {

@@ -1,4 +1,4 @@
-//! Decides what a file is. `--format` comes first, then the content; the name only tips what the content leaves open.
+//! Decides what a file is. `--format` comes first, then the content; the name only breaks ties.
 
 use super::foreign;
 use crate::cli::files::formats::input::Sample;

@@ -20,7 +20,7 @@ use crate::cli::options::{Charset, Choices, FileFormat};
 use source::Source;
 use std::io;
 
-/// Is told what is found in a file, in the order of these methods. An error ends the reading.
+/// Receives what is found in a file, in the order of these methods. An error ends the reading.
 pub(super) trait Listener {
     /// What the file is taken for, in a line.
     fn recognised(&mut self, description: String) -> io::Result<()>;

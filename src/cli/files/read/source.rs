@@ -63,7 +63,8 @@ impl Origin {
 }
 
 impl Source {
-    /// Adds to the head until it is full, the input ends, or a stream has had its time and has a line.
+    /// Adds to the head until it is full, the input ends, or `IMPORT_HEAD_WAIT_MS` have passed for a stream
+    /// that has sent a line.
     pub(super) fn read_head(&mut self) -> io::Result<()> {
         let mut deadline: Option<Instant> = None;
         while self.may_grow()

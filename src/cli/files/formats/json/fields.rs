@@ -90,7 +90,7 @@ impl Fields {
             let Some(text) = find(members, field.0)?.map(scan::stored_form).transpose()?.flatten() else {
                 continue;
             };
-            // Redis answers so for a key that is about to expire, or has.
+            // The TTL command of Redis gives 0 for a key that is about to expire, and -2 for one that has.
             if self.writer == Writer::RedisDump && matches!(text.as_slice(), b"0" | b"-2") {
                 return Ok(Some(Lifetime::Until(WallMs(0))));
             }

@@ -160,7 +160,7 @@ pub(super) fn elements(text: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 fn compact(text: &[u8]) -> Vec<u8> {
-    // With a depth of its own the extent never ends.
+    // The extent only tracks strings here. It starts too deep for the brackets of the text to close it.
     let mut extent = Extent { depth: text.len() + 1, ..Extent::default() };
     let is_kept = |byte: &u8| {
         extent.end(&[*byte]);
