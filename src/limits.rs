@@ -256,7 +256,7 @@ const _: () = assert!(REAP_LOOK_KEYS <= REAPED_AT_ONCE);
 /// Keys that the scan may examine at full speed for each that it finds. It speeds up until one key in this many is
 /// due where it looks, which is one in twice as many overall.
 pub const REAP_LOOKS_PER_FIND: usize = 16;
-/// Most of those looks that can be saved up, to cross shards in which nothing is due.
+/// Most key lookups that the scan can save up, to cross shards in which nothing is due.
 pub const REAP_LOOKS_SAVED_MAX: usize = 64 * REAP_LOOK_KEYS;
 /// Pause after a full scan that found no keys to reap, in milliseconds.
 pub const REAP_REST_MS: u64 = 5000;
@@ -266,7 +266,7 @@ pub const REAP_BATCH_BYTES_MAX: usize = 256 << 10;
 pub const REAP_AGREEING_MAX: usize = 16;
 /// Most batches that a node holds until a round has fenced them. Every step of the scan looks at all of them.
 pub const REAP_BATCHES_MAX: usize = 1024;
-/// Most bytes of those batches: a quarter of a million short keys for each node and round.
+/// Most bytes of all batches that wait for a round: a quarter of a million short keys for each node and round.
 pub const REAP_HELD_BYTES_MAX: usize = 32 << 20;
 /// Bounds on the pause between two fence rounds, in milliseconds. A round costs every member four synced files.
 pub const REAP_ROUND_PAUSE_MS: (u64, u64) = (250, 2000);

@@ -90,7 +90,7 @@ impl Chooser {
     pub fn next(&mut self, chance: &mut Chance, keys: u64) -> u64 {
         match self.spread {
             Spread::Uniform => chance.below(keys),
-            // Ranks are scattered by a hash, as in YCSB, so many map to one key. They cover only the initial
+            // Ranks are scattered by a hash, as in YCSB, so several map to one key. They cover only the initial
             // keys, or every insert would move them all.
             Spread::Zipfian => scaled(mixed(self.ranks.next(chance)), self.initial),
             Spread::Latest => {

@@ -112,7 +112,12 @@ fn program() -> Program {
     options.optflag("", "no-transactions", "give no run transactions");
     options.optflag("", "crash", "crash one storage engine, at every operation of its disk");
     options.optflag("", "staleness", "measure how soon reads see a write (default seeds 0..40)");
-    options.optopt("", "scale", "what clusters of so many nodes cost, and changes of them", "NODES,...");
+    options.optopt(
+        "",
+        "scale",
+        "measure clusters of these sizes, at rest and while they change",
+        "NODES,...",
+    );
     options.optopt("", "ops", "calls that clients make in each run (default 1000)", "COUNT");
     options.optopt("", "threads", "runs side by side (default: one per core)", "COUNT");
     options.optopt("", "mutant", "plant a bug, in a build with --features planted-bugs", "NAME");

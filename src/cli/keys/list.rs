@@ -51,7 +51,7 @@ fn print(out: &mut dyn Write, format: Format, key: &[u8]) -> io::Result<()> {
 /// Passes the keys that begin with `prefix` to `take`, some at a time.
 ///
 /// # Errors
-/// That of `take`; or keys may be missing, which is told after all others were passed.
+/// The error of `take`. If keys may be missing, that is reported after all others were passed.
 pub(super) fn walk(
     store: &mut Store,
     prefix: &[u8],

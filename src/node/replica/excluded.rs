@@ -77,7 +77,7 @@ impl Replica {
         }
     }
 
-    /// At the start, and of a shard that is new here, only the enforced fence bounds what was reaped.
+    /// Bounds what was reaped in new shards, and in all shards at the start, by the enforced fence.
     pub(super) fn follow_ownership(&mut self, view: &View) {
         self.reaped_behind.retain(|&shard, _| view.owns(shard));
         for shard in view.owned().filter(|shard| !shard.0.is_strong()) {

@@ -16,7 +16,7 @@ pub fn program() -> Program {
         )
         .optopt("c", "conns", "connections (50)", "C")
         .optopt("p", "pipeline", "requests in flight on each connection (1)", "P")
-        .optopt("", "ops", "stop after so many operations", "N")
+        .optopt("", "ops", "stop after N operations", "N")
         .optopt("", "duration", "stop after so long (10)", "SECONDS");
     what_is_asked(&mut options);
     how_it_is_asked(&mut options);

@@ -12,7 +12,11 @@ pub(super) fn read(text: &str, sink: &mut Sink<'_>) -> io::Result<()> {
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        let assignment = line.strip_prefix("export ").unwrap_or(line).split_once('=');
+        let assignment = line
+            .strip_prefix("export")
+            .filter(|rest| rest.starts_with([' ', '\t']))
+            .unwrap_or(line)
+            .split_once('=');
         let (name, rest) = assignment.ok_or_else(|| refusal_at(number, "expected NAME=value"))?;
         let value = match rest.trim_start().split_at_checked(1) {
             Some((quote @ ("\"" | "'"), inside)) => {

@@ -29,7 +29,7 @@ fn flatten(prefix: &str, table: &DeTable<'_>, sink: &mut Sink<'_>) -> io::Result
     for (name, value) in table {
         let key = format!("{prefix}{}", name.get_ref());
         match value.get_ref() {
-            DeValue::Table(inner) => flatten(&format!("{key}."), inner, sink)?,
+            DeValue::Table(inner) if !inner.is_empty() => flatten(&format!("{key}."), inner, sink)?,
             DeValue::String(text) => sink.push(Ok(Record::new(key, text.as_bytes())))?,
             DeValue::Datetime(time) => sink.push(Ok(Record::new(key, time.to_string())))?,
             DeValue::Float(number) => sink.push(Ok(Record::new(key, number.as_str())))?,

@@ -45,7 +45,9 @@ impl Document<'_> {
         if prefix.len() > KEY_BYTES_MAX {
             return Err(refusal_at(self.line, "the name of a mapping is longer than a key may be"));
         }
+        let mut is_empty = true;
         while let Some(name) = self.next_name()? {
+            is_empty = false;
             let (key, line) = (format!("{prefix}{name}"), self.line);
             match self.next_event()? {
                 Event::MappingStart(..) => self.flatten(&format!("{key}."), sink)?,
@@ -56,7 +58,10 @@ impl Document<'_> {
                 first => sink.at_line(line, Ok(Record::new(key, self.json(first)?)))?,
             }
         }
-        Ok(())
+        match prefix.strip_suffix('.').filter(|_| is_empty) {
+            Some(key) => sink.at_line(self.line, Ok(Record::new(key, "{}"))),
+            None => Ok(()),
+        }
     }
 
     /// The JSON text of the node that begins with an event.
@@ -90,6 +95,9 @@ impl Document<'_> {
     /// The next name of a mapping; `None` at its end.
     fn next_name(&mut self) -> io::Result<Option<String>> {
         match self.next_event()? {
+            Event::Scalar(name, TScalarStyle::Plain, ..) if name == "<<" => {
+                Err(self.unsupported("a merge key"))
+            }
             Event::Scalar(name, ..) => Ok(Some(name)),
             Event::MappingEnd => Ok(None),
             _ => Err(self.unsupported("a name that is not text")),
@@ -101,6 +109,12 @@ impl Document<'_> {
             refusal_at(error.marker().line() as u64, format!("not YAML: {}", error.info()))
         })?;
         self.line = marker.line() as u64;
+        // Other tags, such as `!!binary`, say that the text is not the value.
+        if let Event::Scalar(.., Some(tag)) = &event
+            && !matches!(tag.suffix.as_str(), "str" | "int" | "float" | "bool")
+        {
+            return Err(self.unsupported("a tag"));
+        }
         self.depth += usize::from(matches!(event, Event::MappingStart(..) | Event::SequenceStart(..)));
         self.depth =
             self.depth.saturating_sub(matches!(event, Event::MappingEnd | Event::SequenceEnd).into());

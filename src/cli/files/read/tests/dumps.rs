@@ -82,6 +82,10 @@ fn a_wrong_line_of_settings_refuses_the_file() {
     named("a.ini", "[a]\nb=1\nwhat\n").is_refused("line 3");
     named("a.ini", "[a]\nb=1\n[c] d=2\n").is_refused("line 3: text follows");
     named("a.toml", "a = 1\nb = what\n").is_refused("line 2: not TOML");
+    named("a.yaml", "a: {}\nb: !!str 1\n").is("a={}|b=1");
+    named("a.toml", "a = {}\n").is("a={}");
+    named("a.yaml", "a: !!binary MQ==\n").is_refused("the YAML has a tag");
+    named("a.yaml", "a:\n  <<: {b: 1}\n").is_refused("the YAML has a merge key");
     piped("a: &x [1]\nb: *x\n").is_refused("line 2: the YAML has an alias");
     piped("a: 1\n---\nb: 2\n").is_refused("second document");
 }
