@@ -1,7 +1,7 @@
 //! Anti-entropy: owners compare their copies in the background, and exchange what differs.
 //!
-//! This file runs one [`exchange`] at a time, and yields to clients between its steps unless a copy is known to lack
-//! writes; [`serve`] is the peer's side. The next exchange comes from the first of these that has one:
+//! This file runs one [`exchange`] at a time, and yields to clients between its steps unless that would hold up
+//! reaping; [`serve`] is the peer's side. The next exchange comes from the first of these that has one:
 //!
 //! 1. [`repair`]: an operator asked for it
 //! 2. [`rebuild`]: this node's shards are damaged, outdated or in doubt
@@ -286,15 +286,19 @@ impl AntiEntropy {
             || !self.returned.is_empty()
     }
 
-    /// Whether a copy is known to differ, and can be repaired now. Its dead keys stay until then, and clients would
-    /// add them faster than an exchange that yields gets on.
+    /// Whether a copy that can be repaired now keeps a whole shard's dead keys from going. Clients would add them faster
+    /// than an exchange that yields gets on. An eventual copy must be incomplete for that, a strong one only differ.
     fn holds_reaping_up(&self, env: &Env) -> bool {
-        let is_mending =
-            |purpose| matches!(purpose, Purpose::Rebuild | Purpose::Gaps | Purpose::Returned { .. });
-        self.running_for(is_mending).is_some()
+        let is_mending = |purpose| matches!(purpose, Purpose::Gaps | Purpose::Returned { .. });
+        let has_gaps = |peer| can_compare(peer, env) && self.gaps.of(peer).next().is_some();
+        let differs = || {
+            self.running_for(is_mending).is_some()
+                || self.returned.ready(env).is_some()
+                || env.peers.all().any(has_gaps)
+        };
+        self.running_for(|purpose| purpose == Purpose::Rebuild).is_some()
             || !env.replica.trust.unreaped.is_empty()
-            || self.returned.ready(env).is_some()
-            || env.peers.all().any(|peer| can_compare(peer, env) && self.gaps.of(peer).next().is_some())
+            || (env.base.view.has_strong() && differs())
     }
 
     fn is_repairing(&self) -> bool {
