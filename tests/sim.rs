@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test says what failed by panicking")]
 
 use gtstore::mutant::{Mutant, Planted};
-use gtstore::sim::overload::overload;
+use gtstore::sim::overload::{Yield, overload};
 use gtstore::sim::scale::{ScaleSettings, measure};
 use gtstore::sim::{LeftOut, Report, Settings, StrongReport, TransactionReport, run};
 use std::sync::Mutex;
@@ -167,7 +167,13 @@ fn thirty_nodes_settle_after_every_change_and_are_told_of_what_changed_alone() {
 
 #[test]
 fn a_cluster_that_is_asked_for_three_times_its_peak_does_most_of_that_in_time() {
-    let (peak, over) = overload(1, Planted::NONE).unwrap();
+    // One run's goodput varies between two thirds of the peak and nearly all of it.
+    let runs: Vec<(Yield, Yield)> = (1..=7).map(|seed| overload(seed, Planted::NONE).unwrap()).collect();
+    let mean = |load: fn(&(Yield, Yield)) -> Yield| {
+        let mean = |of: fn(Yield) -> u64| runs.iter().map(load).map(of).sum::<u64>() / runs.len() as u64;
+        Yield { asked: mean(|it| it.asked), done: mean(|it| it.done), median_ms: mean(|it| it.median_ms) }
+    };
+    let (peak, over) = (mean(|run| run.0), mean(|run| run.1));
     let (_, unchecked) = overload(1, Planted::one(Mutant::AdmitAll)).unwrap();
     let told = format!("{peak:?}, {over:?}; without admission {unchecked:?}");
     assert!(peak.done > 100 && over.asked > 5 * peak.done / 2, "{told}");
