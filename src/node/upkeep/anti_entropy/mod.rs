@@ -286,8 +286,8 @@ impl AntiEntropy {
             || !self.returned.is_empty()
     }
 
-    /// Whether a copy that can be repaired now keeps a whole shard's dead keys from going. Clients would add them faster
-    /// than an exchange that yields gets on. An eventual copy must be incomplete for that, a strong one only differ.
+    /// Whether a copy that can be repaired now keeps a whole shard's dead keys from going. Clients would add them
+    /// faster than a yielding exchange gets on. An eventual copy must be incomplete for that, a strong one only differ.
     fn holds_reaping_up(&self, env: &Env) -> bool {
         let is_mending = |purpose| matches!(purpose, Purpose::Gaps | Purpose::Returned { .. });
         let has_gaps = |peer| can_compare(peer, env) && self.gaps.of(peer).next().is_some();
