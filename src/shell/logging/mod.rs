@@ -12,6 +12,7 @@ use env_logger::{Builder, Env, Target, WriteStyle};
 use log::{LevelFilter, Log, Metadata, Record};
 use queue::Queue;
 use repeats::{Repeats, Summary};
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
@@ -26,6 +27,7 @@ struct Logger {
     repeats: Mutex<Repeats>,
     stderr: Queue,
     stdout: Queue,
+    announced: Mutex<BTreeSet<String>>,
 }
 
 /// Starts logging, from level info unless `RUST_LOG` says otherwise.
@@ -38,7 +40,8 @@ pub(super) fn start() -> Result<(), String> {
         .parse_env(Env::default().default_filter_or("info"))
         .target(Target::Pipe(Box::new(stderr.clone())))
         .build();
-    let logger = LOGGER.get_or_init(|| Logger { formatter, repeats: Mutex::default(), stderr, stdout });
+    let (repeats, announced) = Default::default();
+    let logger = LOGGER.get_or_init(|| Logger { formatter, repeats, stderr, stdout, announced });
     log::set_logger(logger).map_err(|error| format!("cannot start logging: {error}"))?;
     log::set_max_level(logger.formatter.filter());
     // A panic aborts the process, and the last lines may explain it.
@@ -50,10 +53,14 @@ pub(super) fn start() -> Result<(), String> {
     Ok(())
 }
 
-/// Prints a status line on standard output.
+/// Prints a status line on standard output, once. Scripts read addresses from these lines, and a node that restarts
+/// within its process keeps its addresses.
 pub(super) fn announce(line: &dyn Display) {
-    if let Some(logger) = LOGGER.get() {
-        logger.stdout.push(format!("{line}\n").as_bytes());
+    let line = format!("{line}\n");
+    if let Some(logger) = LOGGER.get()
+        && logger.announced.lock().unwrap_or_else(PoisonError::into_inner).insert(line.clone())
+    {
+        logger.stdout.push(line.as_bytes());
     }
 }
 
