@@ -20,11 +20,12 @@ pub(super) fn warning(options: &StoreOptions, is_temporary: bool) -> Option<Stri
     Some(if is_temporary {
         format!(
             "This cluster is temporary: leaving deletes the keys in {names}.\n\
-             'export FILE' saves a keyspace; 'gtstore dev --data-dir DIR' keeps its data."
+             'export FILE -k NAME' saves a keyspace; 'dev --data-dir DIR' keeps all data."
         )
     } else {
         format!(
-            "Leaving deletes the keys in {names}, which are in memory only.\n'export FILE' saves a keyspace."
+            "Leaving deletes the keys in {names}, which are in memory only.\n\
+             'export FILE -k NAME' saves a keyspace."
         )
     })
 }
