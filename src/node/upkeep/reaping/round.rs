@@ -75,7 +75,7 @@ impl Round {
     pub(super) fn on(&mut self, event: Event, env: &mut Env) -> Outcome {
         match event {
             Event::Reply(from, PeerReply::Reap(ReapReply::FenceRaised(reply))) => {
-                self.take_reply(from, reply)
+                self.take_reply(from, reply);
             }
             Event::Durable => self.take_own_reply(env),
             Event::Lost(peer, _) if self.request.excluded.contains(&peer) => return Outcome::Running,
