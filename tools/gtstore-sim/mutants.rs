@@ -87,6 +87,7 @@ impl Hunt {
             | Mutant::ReadAcrossFence
             | Mutant::DropUndrained
             | Mutant::TrustStoredNames
+            | Mutant::CoverRefusal
             | Mutant::YieldAnyLock => Hunt::Scenario,
             Mutant::AdmitAll => Hunt::Overload,
             Mutant::KeepLeftovers => Hunt::None,
