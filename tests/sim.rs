@@ -216,6 +216,7 @@ fn transactions_mostly_answer_and_are_seldom_excused() {
 }
 
 /// Searches all seeds, from the one that caught the bug last. Most changes leave that seed's run alone.
+#[allow(clippy::print_stdout, reason = "the seed is for the table below")]
 fn caught(mutant: Mutant, kind: Kind, last_seed: u64) {
     let broken = first_broken((last_seed..MUTANT_SEEDS).chain(0..last_seed), kind, Planted::one(mutant));
     let Some(Report { seed, .. }) = broken else {
