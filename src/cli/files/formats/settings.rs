@@ -30,6 +30,7 @@ fn shape_of(line: &[u8]) -> Shape {
     let (name, rest) = line.split_at(line.iter().take_while(is_name).count());
     match (name, rest) {
         ([], [b'[', .., b']']) => Shape::Section,
+        ([], [b'[', ..]) if has_comment_after_section(rest) => Shape::Section,
         (b"---", []) | ([_, ..], [b':'] | [b':', b' ', ..]) => Shape::Mapping,
         ([_, ..], [b'=', ..]) if name.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'_') => {
             Shape::Variable
@@ -37,6 +38,11 @@ fn shape_of(line: &[u8]) -> Shape {
         ([_, ..], [b'=', ..]) => Shape::Assignment,
         (_, _) => Shape::Other,
     }
+}
+
+fn has_comment_after_section(line: &[u8]) -> bool {
+    let after = line.splitn(2, |&byte| byte == b']').nth(1);
+    matches!(after, Some(after @ [b' ', ..]) if matches!(after.trim_ascii(), [b';' | b'#', ..]))
 }
 
 /// The lines that are neither comments nor indented.
