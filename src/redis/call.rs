@@ -1,0 +1,125 @@
+//! One command with its arguments: found in the table, and asked what it needs before it is run.
+
+use super::commands::{self, View};
+use super::reply::Reply;
+use super::table::{self, Class, Flags, Keys, Spec};
+use crate::limits::REDIS_REPLY_BYTES_MAX;
+use bytes::Bytes;
+
+/// Bytes of a client's words that an error quotes, as in Redis.
+const QUOTED_BYTES_MAX: usize = 128;
+
+/// A known command with a valid number of arguments.
+#[derive(Clone, Debug)]
+pub struct Call {
+    /// Its row of the table.
+    pub spec: &'static Spec,
+    /// All its words, the command's name first.
+    pub args: Vec<Bytes>,
+}
+
+/// What a command does with its keys.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Access {
+    /// It changes nothing.
+    Read,
+    /// Neither its reply nor its changes depend on what the keys hold, so it may run on an empty view.
+    Overwrite,
+    /// It must read and change its keys in one atomic step.
+    Update,
+}
+
+impl Call {
+    /// Finds the command that the first word names, or the first two.
+    ///
+    /// # Errors
+    /// Redis' reply to an unknown command or a wrong number of arguments. It also dooms an open MULTI.
+    pub fn parse(args: Vec<Bytes>) -> Result<Self, Reply> {
+        let name = args.first().map_or(&[][..], |name| name);
+        let mut spec = table::find(name).ok_or_else(|| unknown(name, args.get(1..).unwrap_or_default()))?;
+        if let Some(word) = args.get(1).filter(|_| !spec.subcommands.is_empty()) {
+            spec = spec.subcommand(word).ok_or_else(|| {
+                let (word, name) = (quote(word, QUOTED_BYTES_MAX), spec.name.to_uppercase());
+                Reply::error(format!("ERR unknown subcommand '{word}'. Try {name} HELP."))
+            })?;
+        }
+        let words = usize::from(spec.arity.unsigned_abs());
+        match args.len() == words || (spec.arity < 0 && args.len() > words) {
+            true => Ok(Self { spec, args }),
+            false => Err(Reply::wrong_arity(spec.name)),
+        }
+    }
+
+    /// The keys that it names, in order and with repetitions. A malformed command may name none.
+    pub fn keys(&self) -> impl Iterator<Item = &Bytes> + Clone {
+        let words = self.args.len();
+        let counted = |at: usize| {
+            let count = self.args.get(at).and_then(|count| commands::integer(count).ok());
+            at + 1..(at + 1).saturating_add(count.and_then(|count| count.try_into().ok()).unwrap_or(0))
+        };
+        let (target, range, step) = match self.spec.keys {
+            Keys::None => (None, 0..0, 1),
+            Keys::Range { first, last, step } => {
+                let end =
+                    if last < 0 { words + 1 - usize::from(last.unsigned_abs()) } else { last as usize + 1 };
+                (None, first.into()..end, step.into())
+            }
+            Keys::Counted { at } => (None, counted(at.into()), 1),
+            Keys::TargetAndCounted => (self.args.get(1), counted(2), 1),
+            Keys::CountedPairs => (None, 2..counted(1).len().saturating_mul(2).saturating_add(2), 2),
+        };
+        target.into_iter().chain(self.args.get(range).unwrap_or_default().iter().step_by(step))
+    }
+
+    /// What it does with its keys.
+    #[must_use]
+    pub fn access(&self) -> Access {
+        match self.spec.name {
+            _ if !self.spec.flags.has(Flags::WRITE) => Access::Read,
+            "mset" | "setex" | "psetex" => Access::Overwrite,
+            "set" if commands::strings::is_plain_set(&self.args) => Access::Overwrite,
+            _ => Access::Update,
+        }
+    }
+
+    /// For a blocking pop, how long it waits for an element, in milliseconds; `u64::MAX` is for ever.
+    ///
+    /// [`Call::run`] never waits. Outside MULTI the caller runs it again while the reply is [`Reply::Nil`] or
+    /// [`Reply::NilArray`], and answers [`Reply::NilArray`] when the time is over.
+    #[must_use]
+    pub fn timeout_ms(&self) -> Option<u64> {
+        let seconds = match self.spec.keys {
+            _ if !self.spec.flags.has(Flags::BLOCKING) => None,
+            Keys::Counted { .. } => self.args.get(1),
+            Keys::None | Keys::Range { .. } | Keys::TargetAndCounted | Keys::CountedPairs => self.args.last(),
+        };
+        commands::timeout_ms(seconds?).ok()
+    }
+
+    /// Runs a command of [`Class::Keys`] on a view that has its [`Call::keys`]. After an error the view is unchanged.
+    pub fn run(&self, view: &mut View) -> Reply {
+        let Class::Keys(handler) = self.spec.class else {
+            return Reply::error(format!("ERR '{}' is not a command on keys", self.spec.name));
+        };
+        match handler(view, &self.args) {
+            Ok(reply) if !self.spec.flags.has(Flags::WRITE) && reply.weight() > REDIS_REPLY_BYTES_MAX => {
+                commands::reply_too_large()
+            }
+            Ok(reply) | Err(reply) => reply,
+        }
+    }
+}
+
+fn unknown(name: &[u8], args: &[Bytes]) -> Reply {
+    let mut quoted = String::new();
+    for arg in args {
+        let Some(room @ 1..) = QUOTED_BYTES_MAX.checked_sub(quoted.len()) else { break };
+        quoted += &format!("'{}' ", quote(arg, room));
+    }
+    let name = quote(name, QUOTED_BYTES_MAX);
+    Reply::error(format!("ERR unknown command '{name}', with args beginning with: {quoted}"))
+}
+
+fn quote(word: &[u8], bytes_max: usize) -> String {
+    String::from_utf8_lossy(word.get(..bytes_max).unwrap_or(word)).into_owned()
+}

@@ -1,0 +1,114 @@
+//! A reply to a Redis command, before the protocol is chosen. Each variant says how RESP2 and RESP3 write it.
+
+use bytes::Bytes;
+use std::borrow::Cow;
+
+/// What a command answers.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Reply {
+    /// `+OK`: one line.
+    Status(&'static str),
+    /// `-ERR ...`: one line that begins with the error's word. Made by [`Reply::error`].
+    Error(Cow<'static, str>),
+    /// `:1`.
+    Integer(i64),
+    /// `$3 abc`.
+    Bulk(Bytes),
+    /// Text for people, such as INFO's: a bulk string in RESP2, `=... txt:` in RESP3.
+    Text(String),
+    /// The digits of [`double_text`]: a bulk string in RESP2, `,1.5` in RESP3.
+    Double(f64),
+    /// No value: `$-1` in RESP2, `_` in RESP3.
+    Nil,
+    /// No array: `*-1` in RESP2, `_` in RESP3.
+    NilArray,
+    /// `*2 ...`.
+    Array(Vec<Reply>),
+    /// An array in RESP2, `~2 ...` in RESP3.
+    Set(Vec<Reply>),
+    /// A flat array in RESP2, `%2 ...` in RESP3.
+    Map(Vec<(Reply, Reply)>),
+    /// A flat array in RESP2, an array of arrays of two in RESP3.
+    Pairs(Vec<(Reply, Reply)>),
+}
+
+impl Reply {
+    /// `+OK`.
+    pub const OK: Self = Self::Status("OK");
+    /// For options that a command does not have, or that exclude each other.
+    pub const SYNTAX: Self = Self::fixed_error("ERR syntax error");
+    /// For an argument or a value that is no 64-bit integer.
+    pub const NOT_AN_INTEGER: Self = Self::fixed_error("ERR value is not an integer or out of range");
+    /// For a command on a key of another kind.
+    pub const WRONG_TYPE: Self =
+        Self::fixed_error("WRONGTYPE Operation against a key holding the wrong kind of value");
+
+    /// An error that may quote a client's bytes. Line ends become spaces, since they would end the reply.
+    #[must_use]
+    pub fn error(text: impl Into<String>) -> Self {
+        Self::Error(text.into().replace(['\r', '\n'], " ").into())
+    }
+
+    /// An error whose text is one line.
+    #[must_use]
+    pub const fn fixed_error(text: &'static str) -> Self {
+        Self::Error(Cow::Borrowed(text))
+    }
+
+    /// The error for a command, named in lower case, with too few or too many arguments.
+    #[must_use]
+    pub fn wrong_arity(name: &str) -> Self {
+        Self::error(format!("ERR wrong number of arguments for '{name}' command"))
+    }
+
+    /// A bulk string.
+    #[must_use]
+    pub fn bulk(bytes: impl Into<Bytes>) -> Self {
+        Self::Bulk(bytes.into())
+    }
+
+    /// A length or a count.
+    #[must_use]
+    pub fn count(count: usize) -> Self {
+        Self::Integer(i64::try_from(count).unwrap_or(i64::MAX))
+    }
+
+    /// An array of bulk strings.
+    #[must_use]
+    pub fn bulks(items: impl IntoIterator<Item = Bytes>) -> Self {
+        Self::Array(items.into_iter().map(Self::Bulk).collect())
+    }
+
+    /// Bytes that the reply takes in memory if it shares none. It takes fewer on the wire.
+    #[must_use]
+    pub fn weight(&self) -> usize {
+        let content = match self {
+            Self::Integer(_) | Self::Double(_) | Self::Nil | Self::NilArray => 0,
+            Self::Status(text) => text.len(),
+            Self::Error(text) => text.len(),
+            Self::Text(text) => text.len(),
+            Self::Bulk(bytes) => bytes.len(),
+            Self::Array(items) | Self::Set(items) => items.iter().map(Self::weight).sum(),
+            Self::Map(pairs) | Self::Pairs(pairs) => pairs.iter().map(|(a, b)| a.weight() + b.weight()).sum(),
+        };
+        size_of::<Self>() + content
+    }
+}
+
+impl From<bool> for Reply {
+    fn from(is_so: bool) -> Self {
+        Self::Integer(is_so.into())
+    }
+}
+
+impl From<Option<Bytes>> for Reply {
+    fn from(value: Option<Bytes>) -> Self {
+        value.map_or(Self::Nil, Self::Bulk)
+    }
+}
+
+/// A score as Redis prints it: the fewest digits that read back the same, with an exponent if it is far from 1.
+#[must_use]
+pub fn double_text(number: f64) -> String {
+    number.to_string()
+}

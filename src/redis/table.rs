@@ -1,0 +1,449 @@
+//! The table of all Redis commands: name, arity, flags, where the keys are, and what carries each out.
+
+use super::commands::{
+    Handler, algebra, bits, expiry, hashes, keys, lists, ranges, scripts, sets, sorted, strings,
+};
+use std::sync::LazyLock;
+
+/// One command, as COMMAND INFO describes it.
+#[derive(Debug)]
+pub struct Spec {
+    /// In lower case. A subcommand's is like `client|setname`.
+    pub name: &'static str,
+    /// The number of words, the name included. If negative, the least number.
+    pub arity: i8,
+    /// What it may do.
+    pub flags: Flags,
+    /// Which words are keys.
+    pub keys: Keys,
+    /// What carries it out.
+    pub class: Class,
+    /// If there are any, the second word must name one.
+    pub subcommands: &'static [Spec],
+}
+
+/// What carries out a command.
+#[derive(Clone, Copy, Debug)]
+pub enum Class {
+    /// A function of the named keys alone.
+    Keys(Handler),
+    /// The cluster, for a whole database.
+    Database(Database),
+    /// The connection's session.
+    Session,
+}
+
+/// The commands on a whole database.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Database {
+    /// DBSIZE.
+    Size,
+    /// FLUSHALL.
+    FlushAll,
+    /// FLUSHDB.
+    Flush,
+    /// KEYS.
+    Keys,
+    /// RANDOMKEY.
+    RandomKey,
+    /// SCAN.
+    Scan,
+    /// WAIT.
+    Wait,
+}
+
+/// Which words of a command are keys. Its name is word 0.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Keys {
+    /// It has no keys.
+    None,
+    /// Keys at fixed places.
+    Range {
+        /// The first key.
+        first: u8,
+        /// The last key. If negative it counts from the end, where -1 is the last word.
+        last: i8,
+        /// The distance between two keys.
+        step: u8,
+    },
+    /// Keys that follow their count.
+    Counted {
+        /// The count.
+        at: u8,
+    },
+    /// A key, a count, and that many keys.
+    TargetAndCounted,
+    /// A count, and that many keys with a value each.
+    CountedPairs,
+}
+
+/// A set of properties of a command.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Flags(u8);
+
+impl Flags {
+    /// It touches no data.
+    pub const NONE: Self = Self(0);
+    /// It may change data.
+    pub const WRITE: Self = Self(1);
+    /// It reads data and changes none.
+    pub const READONLY: Self = Self(2);
+    /// It may wait for an element.
+    pub const BLOCKING: Self = Self(4);
+
+    /// Whether `flag` is in the set.
+    #[must_use]
+    pub fn has(self, flag: Self) -> bool {
+        self.0 & flag.0 != 0
+    }
+}
+
+impl Spec {
+    /// The subcommand that a word names, in any case.
+    #[must_use]
+    pub fn subcommand(&self, word: &[u8]) -> Option<&'static Self> {
+        let own_word = |spec: &Self| spec.name.as_bytes().get(self.name.len() + 1..).unwrap_or_default();
+        self.subcommands.iter().find(|spec| own_word(spec).eq_ignore_ascii_case(word))
+    }
+}
+
+/// Every command with its group, as Redis' documentation names it. Subcommands are in their command's row.
+pub fn all() -> impl Iterator<Item = (&'static str, &'static Spec)> {
+    GROUPS.iter().flat_map(|&(group, specs)| specs.iter().map(move |spec| (group, spec)))
+}
+
+/// The command that a word names, in any case.
+#[must_use]
+pub fn find(name: &[u8]) -> Option<&'static Spec> {
+    static BY_NAME: LazyLock<Vec<(u128, &Spec)>> = LazyLock::new(|| {
+        let mut specs: Vec<_> =
+            all().filter_map(|(_, spec)| Some((packed(spec.name.as_bytes())?, spec))).collect();
+        specs.sort_by_key(|&(name, _)| name);
+        specs
+    });
+    let at = BY_NAME.binary_search_by_key(&packed(name)?, |&(name, _)| name).ok()?;
+    BY_NAME.get(at).map(|&(_, spec)| spec).filter(|spec| spec.name.len() == name.len())
+}
+
+/// A name in lower case as one number, which compares faster. No command's name has more than 16 letters.
+fn packed(name: &[u8]) -> Option<u128> {
+    let mut letters = [0; 16];
+    letters.get_mut(..name.len())?.copy_from_slice(name);
+    letters.make_ascii_lowercase();
+    Some(u128::from_le_bytes(letters))
+}
+
+const fn session(name: &'static str, arity: i8) -> Spec {
+    Spec { name, arity, flags: Flags::NONE, keys: Keys::None, class: Class::Session, subcommands: &[] }
+}
+
+const fn container(name: &'static str, subcommands: &'static [Spec]) -> Spec {
+    Spec { subcommands, ..session(name, -2) }
+}
+
+const fn database(name: &'static str, arity: i8, flags: Flags, command: Database) -> Spec {
+    Spec { flags, class: Class::Database(command), ..session(name, arity) }
+}
+
+const fn read(name: &'static str, arity: i8, keys: Keys, handler: Handler) -> Spec {
+    Spec { flags: Flags::READONLY, keys, class: Class::Keys(handler), ..session(name, arity) }
+}
+
+const fn write(name: &'static str, arity: i8, keys: Keys, handler: Handler) -> Spec {
+    Spec { flags: Flags::WRITE, ..read(name, arity, keys, handler) }
+}
+
+const fn blocking(name: &'static str, arity: i8, keys: Keys, handler: Handler) -> Spec {
+    Spec { flags: Flags(Flags::WRITE.0 | Flags::BLOCKING.0), ..read(name, arity, keys, handler) }
+}
+
+const fn range(first: u8, last: i8, step: u8) -> Keys {
+    Keys::Range { first, last, step }
+}
+
+const fn counted(at: u8) -> Keys {
+    Keys::Counted { at }
+}
+
+const ONE: Keys = range(1, 1, 1);
+const TWO: Keys = range(1, 2, 1);
+const ALL: Keys = range(1, -1, 1);
+const PAIRS: Keys = range(1, -1, 2);
+const AFTER_SUBCOMMAND: Keys = range(2, 2, 1);
+
+const GROUPS: &[(&str, &[Spec])] = &[
+    ("string", STRINGS),
+    ("bitmap", BITS),
+    ("generic", GENERIC),
+    ("hash", HASHES),
+    ("list", LISTS),
+    ("set", SETS),
+    ("sorted-set", SORTED_SETS),
+    ("scripting", SCRIPTING),
+    ("transactions", TRANSACTIONS),
+    ("connection", CONNECTION),
+    ("server", SERVER),
+    ("cluster", CLUSTER),
+];
+
+const STRINGS: &[Spec] = &[
+    write("append", 3, ONE, strings::append),
+    write("decr", 2, ONE, strings::decr),
+    write("decrby", 3, ONE, strings::decrby),
+    write("delex", -2, ONE, strings::delex),
+    write("delifeq", 3, ONE, strings::delifeq),
+    read("digest", 2, ONE, strings::digest),
+    read("get", 2, ONE, strings::get),
+    write("getdel", 2, ONE, strings::getdel),
+    write("getex", -2, ONE, strings::getex),
+    read("getrange", 4, ONE, strings::getrange),
+    write("getset", 3, ONE, strings::getset),
+    write("incr", 2, ONE, strings::incr),
+    write("incrby", 3, ONE, strings::incrby),
+    write("incrbyfloat", 3, ONE, strings::incrbyfloat),
+    read("mget", -2, ALL, strings::mget),
+    write("mset", -3, PAIRS, strings::mset),
+    write("msetex", -4, Keys::CountedPairs, strings::msetex),
+    write("msetnx", -3, PAIRS, strings::msetnx),
+    write("psetex", 4, ONE, strings::psetex),
+    write("set", -3, ONE, strings::set),
+    write("setex", 4, ONE, strings::setex),
+    write("setnx", 3, ONE, strings::setnx),
+    write("setrange", 4, ONE, strings::setrange),
+    read("strlen", 2, ONE, strings::strlen),
+    read("substr", 4, ONE, strings::getrange),
+];
+
+const BITS: &[Spec] = &[
+    read("bitcount", -2, ONE, bits::bitcount),
+    write("bitop", -4, range(2, -1, 1), bits::bitop),
+    read("bitpos", -3, ONE, bits::bitpos),
+    read("getbit", 3, ONE, bits::getbit),
+    write("setbit", 4, ONE, bits::setbit),
+];
+
+const GENERIC: &[Spec] = &[
+    write("copy", -3, TWO, keys::copy),
+    write("del", -2, ALL, keys::del),
+    read("exists", -2, ALL, keys::exists),
+    write("rename", 3, TWO, keys::rename),
+    write("renamenx", 3, TWO, keys::renamenx),
+    read("touch", -2, ALL, keys::exists),
+    read("type", 2, ONE, keys::kind),
+    write("unlink", -2, ALL, keys::del),
+    write("expire", -3, ONE, expiry::expire),
+    write("expireat", -3, ONE, expiry::expireat),
+    read("expiretime", 2, ONE, expiry::expiretime),
+    write("persist", 2, ONE, expiry::persist),
+    write("pexpire", -3, ONE, expiry::pexpire),
+    write("pexpireat", -3, ONE, expiry::pexpireat),
+    read("pexpiretime", 2, ONE, expiry::pexpiretime),
+    read("pttl", 2, ONE, expiry::pttl),
+    read("ttl", 2, ONE, expiry::ttl),
+    container("object", OBJECT),
+    database("keys", 2, Flags::READONLY, Database::Keys),
+    database("randomkey", 1, Flags::READONLY, Database::RandomKey),
+    database("scan", -2, Flags::READONLY, Database::Scan),
+    database("wait", 3, Flags::NONE, Database::Wait),
+];
+
+const OBJECT: &[Spec] = &[
+    read("object|encoding", 3, AFTER_SUBCOMMAND, keys::object_encoding),
+    read("object|freq", 3, AFTER_SUBCOMMAND, keys::object_freq),
+    read("object|help", 2, Keys::None, keys::object_help),
+    read("object|idletime", 3, AFTER_SUBCOMMAND, keys::object_idletime),
+    read("object|refcount", 3, AFTER_SUBCOMMAND, keys::object_refcount),
+];
+
+const HASHES: &[Spec] = &[
+    write("hdel", -3, ONE, hashes::hdel),
+    read("hexists", 3, ONE, hashes::hexists),
+    read("hget", 3, ONE, hashes::hget),
+    read("hgetall", 2, ONE, hashes::hgetall),
+    write("hincrby", 4, ONE, hashes::hincrby),
+    write("hincrbyfloat", 4, ONE, hashes::hincrbyfloat),
+    read("hkeys", 2, ONE, hashes::hkeys),
+    read("hlen", 2, ONE, hashes::hlen),
+    read("hmget", -3, ONE, hashes::hmget),
+    write("hmset", -4, ONE, hashes::hmset),
+    read("hrandfield", -2, ONE, hashes::hrandfield),
+    read("hscan", -3, ONE, hashes::hscan),
+    write("hset", -4, ONE, hashes::hset),
+    write("hsetnx", 4, ONE, hashes::hsetnx),
+    read("hstrlen", 3, ONE, hashes::hstrlen),
+    read("hvals", 2, ONE, hashes::hvals),
+];
+
+const LISTS: &[Spec] = &[
+    blocking("blmove", 6, TWO, lists::blmove),
+    blocking("blmpop", -5, counted(2), lists::blmpop),
+    blocking("blpop", -3, range(1, -2, 1), lists::blpop),
+    blocking("brpop", -3, range(1, -2, 1), lists::brpop),
+    blocking("brpoplpush", 4, TWO, lists::brpoplpush),
+    read("lindex", 3, ONE, lists::lindex),
+    write("linsert", 5, ONE, lists::linsert),
+    read("llen", 2, ONE, lists::llen),
+    write("lmove", 5, TWO, lists::lmove),
+    write("lmpop", -4, counted(1), lists::lmpop),
+    write("lpop", -2, ONE, lists::lpop),
+    read("lpos", -3, ONE, lists::lpos),
+    write("lpush", -3, ONE, lists::lpush),
+    write("lpushx", -3, ONE, lists::lpushx),
+    read("lrange", 4, ONE, lists::lrange),
+    write("lrem", 4, ONE, lists::lrem),
+    write("lset", 4, ONE, lists::lset),
+    write("ltrim", 4, ONE, lists::ltrim),
+    write("rpop", -2, ONE, lists::rpop),
+    write("rpoplpush", 3, TWO, lists::rpoplpush),
+    write("rpush", -3, ONE, lists::rpush),
+    write("rpushx", -3, ONE, lists::rpushx),
+];
+
+const SETS: &[Spec] = &[
+    write("sadd", -3, ONE, sets::sadd),
+    read("scard", 2, ONE, sets::scard),
+    read("sdiff", -2, ALL, sets::sdiff),
+    write("sdiffstore", -3, ALL, sets::sdiffstore),
+    read("sinter", -2, ALL, sets::sinter),
+    read("sintercard", -3, counted(1), sets::sintercard),
+    write("sinterstore", -3, ALL, sets::sinterstore),
+    read("sismember", 3, ONE, sets::sismember),
+    read("smembers", 2, ONE, sets::smembers),
+    read("smismember", -3, ONE, sets::smismember),
+    write("smove", 4, TWO, sets::smove),
+    write("spop", -2, ONE, sets::spop),
+    read("srandmember", -2, ONE, sets::srandmember),
+    write("srem", -3, ONE, sets::srem),
+    read("sscan", -3, ONE, sets::sscan),
+    read("sunion", -2, ALL, sets::sunion),
+    write("sunionstore", -3, ALL, sets::sunionstore),
+];
+
+const SORTED_SETS: &[Spec] = &[
+    blocking("bzmpop", -5, counted(2), sorted::bzmpop),
+    blocking("bzpopmax", -3, range(1, -2, 1), sorted::bzpopmax),
+    blocking("bzpopmin", -3, range(1, -2, 1), sorted::bzpopmin),
+    write("zadd", -4, ONE, sorted::zadd),
+    read("zcard", 2, ONE, sorted::zcard),
+    write("zincrby", 4, ONE, sorted::zincrby),
+    write("zmpop", -4, counted(1), sorted::zmpop),
+    read("zmscore", -3, ONE, sorted::zmscore),
+    write("zpopmax", -2, ONE, sorted::zpopmax),
+    write("zpopmin", -2, ONE, sorted::zpopmin),
+    read("zrandmember", -2, ONE, sorted::zrandmember),
+    read("zrank", -3, ONE, sorted::zrank),
+    write("zrem", -3, ONE, sorted::zrem),
+    read("zrevrank", -3, ONE, sorted::zrevrank),
+    read("zscan", -3, ONE, sorted::zscan),
+    read("zscore", 3, ONE, sorted::zscore),
+    read("zcount", 4, ONE, ranges::zcount),
+    read("zlexcount", 4, ONE, ranges::zlexcount),
+    read("zrange", -4, ONE, ranges::zrange),
+    read("zrangebylex", -4, ONE, ranges::zrangebylex),
+    read("zrangebyscore", -4, ONE, ranges::zrangebyscore),
+    write("zrangestore", -5, TWO, ranges::zrangestore),
+    write("zremrangebylex", 4, ONE, ranges::zremrangebylex),
+    write("zremrangebyrank", 4, ONE, ranges::zremrangebyrank),
+    write("zremrangebyscore", 4, ONE, ranges::zremrangebyscore),
+    read("zrevrange", -4, ONE, ranges::zrevrange),
+    read("zrevrangebylex", -4, ONE, ranges::zrevrangebylex),
+    read("zrevrangebyscore", -4, ONE, ranges::zrevrangebyscore),
+    read("zdiff", -3, counted(1), algebra::zdiff),
+    write("zdiffstore", -4, Keys::TargetAndCounted, algebra::zdiffstore),
+    read("zinter", -3, counted(1), algebra::zinter),
+    read("zintercard", -3, counted(1), algebra::zintercard),
+    write("zinterstore", -4, Keys::TargetAndCounted, algebra::zinterstore),
+    read("zunion", -3, counted(1), algebra::zunion),
+    write("zunionstore", -4, Keys::TargetAndCounted, algebra::zunionstore),
+];
+
+const SCRIPTING: &[Spec] = &[
+    write("eval", -3, counted(2), scripts::eval),
+    write("evalsha", -3, counted(2), scripts::evalsha),
+    container("function", &[session("function|flush", -2)]),
+    container(
+        "script",
+        &[session("script|exists", -3), session("script|flush", -2), session("script|load", 3)],
+    ),
+];
+
+const TRANSACTIONS: &[Spec] = &[
+    session("discard", 1),
+    session("exec", 1),
+    session("multi", 1),
+    session("unwatch", 1),
+    Spec { keys: ALL, ..session("watch", -2) },
+];
+
+const CONNECTION: &[Spec] = &[
+    session("auth", -2),
+    session("echo", 2),
+    session("hello", -1),
+    session("ping", -1),
+    session("quit", -1),
+    session("reset", 1),
+    session("select", 2),
+    container("client", CLIENT),
+];
+
+const CLIENT: &[Spec] = &[
+    session("client|getname", 2),
+    session("client|id", 2),
+    session("client|info", 2),
+    session("client|kill", -3),
+    session("client|list", -2),
+    session("client|no-evict", 3),
+    session("client|no-touch", 3),
+    session("client|pause", -3),
+    session("client|reply", 3),
+    session("client|setinfo", 4),
+    session("client|setname", 3),
+    session("client|unpause", 2),
+];
+
+const SERVER: &[Spec] = &[
+    session("debug", -2),
+    session("info", -1),
+    session("monitor", 1),
+    session("time", 1),
+    Spec { arity: -1, ..container("command", COMMAND) },
+    container(
+        "config",
+        &[session("config|get", -3), session("config|resetstat", 2), session("config|set", -4)],
+    ),
+    container("memory", &[read("memory|usage", -3, AFTER_SUBCOMMAND, keys::memory_usage)]),
+    container("module", &[session("module|list", 2)]),
+    container(
+        "slowlog",
+        &[session("slowlog|get", -2), session("slowlog|len", 2), session("slowlog|reset", 2)],
+    ),
+    database("dbsize", 1, Flags::READONLY, Database::Size),
+    database("flushall", -1, Flags::WRITE, Database::FlushAll),
+    database("flushdb", -1, Flags::WRITE, Database::Flush),
+];
+
+const COMMAND: &[Spec] = &[
+    session("command|count", 2),
+    session("command|docs", -2),
+    session("command|getkeys", -3),
+    session("command|info", -2),
+    session("command|list", -2),
+];
+
+const CLUSTER: &[Spec] = &[
+    session("asking", 1),
+    session("readonly", 1),
+    session("readwrite", 1),
+    container("cluster", CLUSTER_SUBCOMMANDS),
+];
+
+const CLUSTER_SUBCOMMANDS: &[Spec] = &[
+    session("cluster|countkeysinslot", 3),
+    session("cluster|getkeysinslot", 4),
+    session("cluster|info", 2),
+    session("cluster|keyslot", 3),
+    session("cluster|myid", 2),
+    session("cluster|nodes", 2),
+    session("cluster|shards", 2),
+    session("cluster|slots", 2),
+];
