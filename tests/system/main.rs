@@ -23,3 +23,4 @@ mod load;
 mod loopback;
 mod network;
 mod processes;
+mod redis;

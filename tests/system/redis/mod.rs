@@ -1,0 +1,3 @@
+//! The Redis protocol, spoken to real processes.
+
+mod client;
