@@ -670,3 +670,12 @@ pub const FOLLOWER_VOTES_MAX: usize = 256;
 pub const CLOSURE_RUNS_MAX: u32 = 64;
 /// The longest pause before a closure is run again, in milliseconds: initial and maximum. It doubles.
 pub const CLOSURE_PAUSE_MS: (u64, u64) = (2, 100);
+
+/// Largest reply of a Redis command, in bytes of memory. It holds the longest list, a million empty elements.
+pub const REDIS_REPLY_BYTES_MAX: usize = 64 << 20;
+/// Most members that SRANDMEMBER and the like draw with repetition. A short request would otherwise fill the memory.
+pub const REDIS_PICKS_MAX: usize = 100_000;
+/// Longest lock script in bytes, comments included: five times the longest known one. Each EVAL reads all of it.
+pub const REDIS_SCRIPT_BYTES_MAX: usize = 4096;
+/// Most spellings of lock scripts that a node remembers for EVALSHA. A client sends a forgotten one again.
+pub const REDIS_SCRIPTS_MAX: usize = 256;

@@ -110,5 +110,14 @@ impl From<Option<Bytes>> for Reply {
 /// A score as Redis prints it: the fewest digits that read back the same, with an exponent if it is far from 1.
 #[must_use]
 pub fn double_text(number: f64) -> String {
-    number.to_string()
+    let size = number.abs();
+    if size <= (1_u64 << 62) as f64 && number.fract() == 0.0 && number != 0.0 {
+        (number as i64).to_string()
+    } else if !number.is_finite() || number == 0.0 || (1e-6..1e18).contains(&size) {
+        number.to_string()
+    } else if size > 1.0 {
+        format!("{number:e}").replace('e', "e+")
+    } else {
+        format!("{number:e}")
+    }
 }

@@ -208,7 +208,7 @@ const STRINGS: &[Spec] = &[
     write("psetex", 4, ONE, strings::psetex),
     write("set", -3, ONE, strings::set),
     write("setex", 4, ONE, strings::setex),
-    write("setnx", 3, ONE, strings::setnx),
+    write("setnx", 3, ONE, strings::msetnx),
     write("setrange", 4, ONE, strings::setrange),
     read("strlen", 2, ONE, strings::strlen),
     read("substr", 4, ONE, strings::getrange),
@@ -302,11 +302,11 @@ const LISTS: &[Spec] = &[
 const SETS: &[Spec] = &[
     write("sadd", -3, ONE, sets::sadd),
     read("scard", 2, ONE, sets::scard),
-    read("sdiff", -2, ALL, sets::sdiff),
-    write("sdiffstore", -3, ALL, sets::sdiffstore),
-    read("sinter", -2, ALL, sets::sinter),
-    read("sintercard", -3, counted(1), sets::sintercard),
-    write("sinterstore", -3, ALL, sets::sinterstore),
+    read("sdiff", -2, ALL, algebra::sdiff),
+    write("sdiffstore", -3, ALL, algebra::sdiffstore),
+    read("sinter", -2, ALL, algebra::sinter),
+    read("sintercard", -3, counted(1), algebra::sintercard),
+    write("sinterstore", -3, ALL, algebra::sinterstore),
     read("sismember", 3, ONE, sets::sismember),
     read("smembers", 2, ONE, sets::smembers),
     read("smismember", -3, ONE, sets::smismember),
@@ -315,8 +315,8 @@ const SETS: &[Spec] = &[
     read("srandmember", -2, ONE, sets::srandmember),
     write("srem", -3, ONE, sets::srem),
     read("sscan", -3, ONE, sets::sscan),
-    read("sunion", -2, ALL, sets::sunion),
-    write("sunionstore", -3, ALL, sets::sunionstore),
+    read("sunion", -2, ALL, algebra::sunion),
+    write("sunionstore", -3, ALL, algebra::sunionstore),
 ];
 
 const SORTED_SETS: &[Spec] = &[

@@ -2,10 +2,13 @@
 //!
 //! A collection is decoded by the first command that needs it, and encoded once by [`View::take_changes`].
 
-use super::entries::Entries;
+use super::entries::{self, Entries};
 use crate::redis::reply::Reply;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
+use twox_hash::XxHash3_64;
+
+const DAMAGED: Reply = Reply::fixed_error("ERR the key's stored value is damaged; DEL removes it");
 
 /// What a key holds. The numbers are stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -91,6 +94,11 @@ impl Item {
         Self { kind: Kind::String, expiry_ms, content: Content::Encoded(bytes) }
     }
 
+    /// None if there are no entries, since an empty collection is a missing key.
+    fn collection(kind: Kind, entries: Entries) -> Option<Self> {
+        (!entries.is_empty()).then_some(Self { kind, expiry_ms: None, content: Content::Decoded(entries) })
+    }
+
     /// The length of the stored value.
     pub(super) fn bytes(&self) -> usize {
         match &self.content {
@@ -123,7 +131,8 @@ impl View {
             expiry_ms,
             content: Content::Encoded(bytes),
         });
-        *self.slot(&key) = Slot { key: key.clone(), item, is_changed: false };
+        let slot = self.slot(&key);
+        (slot.item, slot.is_changed) = (item, false);
     }
 
     /// The keys that commands have written since the last call, in order, each with its value or none if deleted.
@@ -138,5 +147,186 @@ impl View {
     #[must_use]
     pub fn writes(&self) -> u64 {
         self.writes
+    }
+}
+
+/// For the commands. Each method that can fail does so before it changes anything.
+impl View {
+    /// Replaces a key's value and expiry, or deletes it. A value that has expired deletes it too.
+    pub(super) fn put(&mut self, key: &Bytes, item: Option<Item>) {
+        // That deletion is a change even in a view that was not told of the key, as for a plain SET.
+        if item.is_some() || self.item(key).is_some() {
+            let item = item.filter(|item| !self.is_past(item.expiry_ms));
+            self.writes += 1;
+            let slot = self.slot(key);
+            (slot.item, slot.is_changed) = (item, true);
+        }
+    }
+
+    /// Deletes a key, and returns what it held.
+    pub(super) fn take(&mut self, key: &Bytes) -> Option<Item> {
+        self.item(key)?;
+        self.writes += 1;
+        let slot = self.slot(key);
+        slot.is_changed = true;
+        slot.item.take()
+    }
+
+    /// Changes the expiry of a key, if it exists.
+    pub(super) fn expire(&mut self, key: &Bytes, expiry_ms: Option<u64>) {
+        let item = self.take(key).map(|item| Item { expiry_ms, ..item });
+        self.put(key, item);
+    }
+
+    pub(super) fn put_string(
+        &mut self,
+        key: &Bytes,
+        value: Bytes,
+        expiry_ms: Option<u64>,
+    ) -> Result<(), Reply> {
+        self.check_size(value.len())?;
+        self.put(key, Some(Item::string(value, expiry_ms)));
+        Ok(())
+    }
+
+    /// Writes `part` at `offset` of a string, which is padded with zeros. Returns its new length.
+    pub(super) fn patch_string(&mut self, key: &Bytes, offset: usize, part: &[u8]) -> Result<usize, Reply> {
+        let end = offset.saturating_add(part.len());
+        let length = self.string(key)?.map_or(0, Bytes::len).max(end);
+        self.check_size(length)?;
+        // Only the first of many patches copies the value.
+        let (mut value, expiry_ms) = match self.take(key) {
+            Some(Item { content: Content::Encoded(bytes), expiry_ms, .. }) => {
+                (BytesMut::from(bytes), expiry_ms)
+            }
+            Some(Item { content: Content::Decoded(_), .. }) | None => (BytesMut::new(), None),
+        };
+        value.resize(length, 0);
+        value[offset..end].copy_from_slice(part);
+        self.put(key, Some(Item::string(value.freeze(), expiry_ms)));
+        Ok(length)
+    }
+
+    /// The entries of a collection; none if the key is missing.
+    pub(super) fn entries(&mut self, key: &[u8], kind: Kind) -> Result<&Entries, Reply> {
+        let found = self.find(key).ok().and_then(|at| self.slots[at].item.as_mut());
+        let Some(item) = found else { return Ok(&entries::NONE) };
+        if item.kind != kind {
+            return Err(Reply::WRONG_TYPE);
+        }
+        if let Content::Encoded(bytes) = &item.content {
+            item.content = Content::Decoded(Entries::decode(bytes.clone()).ok_or(DAMAGED)?);
+        }
+        Ok(self.decoded(key))
+    }
+
+    /// Changes a collection by `growth` bytes. It is made if it is missing, and deleted if it ends up empty.
+    pub(super) fn edit<T>(
+        &mut self,
+        key: &Bytes,
+        kind: Kind,
+        growth: isize,
+        change: impl FnOnce(&mut Entries) -> T,
+    ) -> Result<T, Reply> {
+        let bytes = self.entries(key, kind)?.bytes();
+        if growth > 0 {
+            self.check_size(bytes.saturating_add_signed(growth))?;
+        }
+        let (mut entries, expiry_ms) = match self.take(key) {
+            Some(Item { content: Content::Decoded(entries), expiry_ms, .. }) => (entries, expiry_ms),
+            Some(Item { content: Content::Encoded(_), .. }) | None => (Entries::new(), None),
+        };
+        let result = change(&mut entries);
+        self.put(key, Item::collection(kind, entries).map(|item| Item { expiry_ms, ..item }));
+        Ok(result)
+    }
+
+    /// Removes the entries at distinct positions of a sorted collection, and adds others in their order.
+    pub(super) fn replace(
+        &mut self,
+        key: &Bytes,
+        kind: Kind,
+        removed: Vec<usize>,
+        added: Vec<Bytes>,
+    ) -> Result<(), Reply> {
+        let entries = self.entries(key, kind)?;
+        if removed.is_empty() && added.is_empty() {
+            return Ok(());
+        }
+        let growth = entries::cost(&added) - entries::cost(removed.iter().map(|&at| entries.get(at)));
+        self.edit(key, kind, growth, |entries| {
+            entries.remove_all(removed);
+            entries.insert_sorted(added);
+        })
+    }
+
+    /// Replaces a key by a sorted collection of distinct entries. Answers their number.
+    pub(super) fn store(&mut self, key: &Bytes, kind: Kind, added: Vec<Bytes>) -> Result<Reply, Reply> {
+        let (mut entries, count) = (Entries::new(), added.len());
+        self.check_size(entries.bytes().saturating_add_signed(entries::cost(&added)))?;
+        entries.insert_sorted(added);
+        self.put(key, Item::collection(kind, entries));
+        Ok(Reply::count(count))
+    }
+
+    /// A random number below `bound`, which is not 0.
+    pub(super) fn random_below(&mut self, bound: usize) -> usize {
+        self.random = self.random.wrapping_add(1);
+        (XxHash3_64::oneshot(&self.random.to_le_bytes()) % bound as u64) as usize
+    }
+
+    pub(super) fn now_ms(&self) -> u64 {
+        self.now_ms
+    }
+
+    pub(super) fn item(&self, key: &[u8]) -> Option<&Item> {
+        self.slots[self.find(key).ok()?].item.as_ref()
+    }
+
+    pub(super) fn expiry_ms(&self, key: &[u8]) -> Option<u64> {
+        self.item(key)?.expiry_ms
+    }
+
+    pub(super) fn string(&self, key: &[u8]) -> Result<Option<&Bytes>, Reply> {
+        match self.item(key) {
+            None => Ok(None),
+            Some(Item { kind: Kind::String, content: Content::Encoded(bytes), .. }) => Ok(Some(bytes)),
+            Some(_) => Err(Reply::WRONG_TYPE),
+        }
+    }
+
+    /// What [`View::entries`] has returned for a key. Several of these can be borrowed at once.
+    pub(super) fn decoded(&self, key: &[u8]) -> &Entries {
+        match self.item(key).map(|item| &item.content) {
+            Some(Content::Decoded(entries)) => entries,
+            Some(Content::Encoded(_)) | None => &entries::NONE,
+        }
+    }
+
+    pub(super) fn check_size(&self, bytes: usize) -> Result<(), Reply> {
+        match bytes <= self.value_bytes_max {
+            true => Ok(()),
+            false => Err(Reply::error(format!(
+                "ERR value exceeds maximum allowed size: a key holds at most {} bytes, and this one would have \
+                 {bytes}; split it over several keys",
+                self.value_bytes_max
+            ))),
+        }
+    }
+
+    fn is_past(&self, expiry_ms: Option<u64>) -> bool {
+        expiry_ms.is_some_and(|expiry_ms| expiry_ms <= self.now_ms)
+    }
+
+    fn find(&self, key: &[u8]) -> Result<usize, usize> {
+        self.slots.binary_search_by(|slot| slot.key[..].cmp(key))
+    }
+
+    fn slot(&mut self, key: &Bytes) -> &mut Slot {
+        let at = self.find(key).unwrap_or_else(|at| {
+            self.slots.insert(at, Slot { key: key.clone(), item: None, is_changed: false });
+            at
+        });
+        &mut self.slots[at]
     }
 }

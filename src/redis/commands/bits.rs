@@ -1,0 +1,143 @@
+//! Commands on the bits of a string. Bit 0 is the highest bit of the first byte.
+
+use super::numbers::integer;
+use super::view::{Item, View};
+use super::words::{Outcome, Span, check_sources, one_of};
+use crate::redis::reply::Reply;
+use bytes::Bytes;
+use std::ops::Range;
+
+/// The byte of a bit, and its mask there.
+fn locate(word: &[u8]) -> Result<(usize, u8), Reply> {
+    let offset = integer(word).ok().and_then(|offset| u32::try_from(offset).ok());
+    let offset = offset.ok_or(Reply::fixed_error("ERR bit offset is not an integer or out of range"))?;
+    Ok((offset as usize / 8, 0x80 >> (offset % 8)))
+}
+
+pub(in crate::redis) fn getbit(view: &mut View, args: &[Bytes]) -> Outcome {
+    let (at, mask) = locate(&args[2])?;
+    Ok(view.string(&args[1])?.and_then(|value| value.get(at)).is_some_and(|byte| byte & mask != 0).into())
+}
+
+pub(in crate::redis) fn setbit(view: &mut View, args: &[Bytes]) -> Outcome {
+    let (at, mask) = locate(&args[2])?;
+    let bit = one_of(&args[3], &[("0", 0), ("1", mask)]);
+    let bit = bit.map_err(|_| Reply::fixed_error("ERR bit is not an integer or out of range"))?;
+    let held = view.string(&args[1])?.and_then(|value| value.get(at)).copied();
+    let old = held.unwrap_or(0);
+    if held.is_none() || old & mask != bit {
+        view.patch_string(&args[1], at, &[old & !mask | bit])?;
+    }
+    Ok((old & mask != 0).into())
+}
+
+/// The bits in one unit of a range: BYTE, unless the word says BIT.
+fn unit_bits(word: Option<&Bytes>) -> Result<usize, Reply> {
+    word.map_or(Ok(8), |word| one_of(word, &[("byte", 8), ("bit", 1)]))
+}
+
+fn bits_of(span: Span, unit_bits: usize, value: &[u8]) -> Range<usize> {
+    let units = span.of_string(value.len() * 8 / unit_bits);
+    units.start * unit_bits..units.end * unit_bits
+}
+
+/// The bytes that hold a range of bits, each with its position and the mask of its bits in the range.
+fn masked(value: &[u8], bits: Range<usize>) -> impl Iterator<Item = (usize, u8, u8)> {
+    (bits.start / 8..bits.end.div_ceil(8)).map(move |at| {
+        let (before, after) = (bits.start.saturating_sub(at * 8), (at * 8 + 8).saturating_sub(bits.end));
+        (at, value[at], 0xff >> before & 0xff << after)
+    })
+}
+
+pub(in crate::redis) fn bitcount(view: &mut View, args: &[Bytes]) -> Outcome {
+    let (span, unit_bits) = match &args[2..] {
+        [] => (Span(0, -1), 8),
+        [first, last] | [first, last, _] => (Span::parse(first, last)?, unit_bits(args.get(4))?),
+        _ => return Err(Reply::SYNTAX),
+    };
+    let Some(value) = view.string(&args[1])?.filter(|_| !span.is_backwards()) else {
+        return Ok(Reply::Integer(0));
+    };
+    let ones =
+        masked(value, bits_of(span, unit_bits, value)).map(|(_, byte, mask)| (byte & mask).count_ones());
+    Ok(Reply::Integer(ones.map(i64::from).sum()))
+}
+
+pub(in crate::redis) fn bitpos(view: &mut View, args: &[Bytes]) -> Outcome {
+    let flip = match integer(&args[2])? {
+        0 => 0xff,
+        1 => 0,
+        _ => return Err(Reply::fixed_error("ERR The bit argument must be 1 or 0.")),
+    };
+    if args.len() > 6 {
+        return Err(Reply::SYNTAX);
+    }
+    let first = args.get(3).map_or(Ok(0), |word| integer(word))?;
+    let unit_bits = unit_bits(args.get(5))?;
+    let last = args.get(4).map(|word| integer(word)).transpose()?;
+    let Some(value) = view.string(&args[1])? else {
+        return Ok(Reply::Integer(if flip == 0 { -1 } else { 0 }));
+    };
+    let bits = bits_of(Span(first, last.unwrap_or(-1)), unit_bits, value);
+    // Without a last position, a string is followed by zeros.
+    let padding = (flip != 0 && last.is_none() && !bits.is_empty()).then_some(bits.end);
+    let found = masked(value, bits).find_map(|(at, byte, mask)| {
+        let wanted = (byte ^ flip) & mask;
+        (wanted != 0).then(|| at * 8 + wanted.leading_zeros() as usize)
+    });
+    Ok(found.or(padding).map_or(Reply::Integer(-1), Reply::count))
+}
+
+/// The bits that are set in one byte of BITOP's sources.
+#[derive(Clone, Copy)]
+struct Column {
+    first: u8,
+    /// In all, in at least one, in an odd number, and in several of the sources after the first.
+    all: u8,
+    any: u8,
+    odd: u8,
+    several: u8,
+}
+
+/// The least number of sources of an operation, and its result.
+type Operation = (usize, fn(Column) -> u8);
+
+const OPERATIONS: &[(&str, Operation)] = &[
+    ("and", (1, |column| column.first & column.all)),
+    ("or", (1, |column| column.first | column.any)),
+    ("xor", (1, |column| column.first ^ column.odd)),
+    ("not", (1, |column| !column.first)),
+    ("diff", (2, |column| column.first & !column.any)),
+    ("diff1", (2, |column| !column.first & column.any)),
+    ("andor", (2, |column| column.first & column.any)),
+    ("one", (1, |column| (column.first ^ column.any) & !column.several)),
+];
+
+pub(in crate::redis) fn bitop(view: &mut View, args: &[Bytes]) -> Outcome {
+    let (sources_min, result) = one_of(&args[1], OPERATIONS)?;
+    let (name, keys) = (String::from_utf8_lossy(&args[1]).to_uppercase(), &args[3..]);
+    if name == "NOT" && keys.len() > 1 {
+        return Err(Reply::fixed_error("ERR BITOP NOT must be called with a single source key."));
+    }
+    if keys.len() < sources_min {
+        return Err(Reply::error(format!("ERR BITOP {name} must be called with at least two source keys.")));
+    }
+    check_sources(keys)?;
+    let sources = keys.iter().map(|key| Ok(view.string(key)?.map_or(&[][..], |value| value)));
+    let sources = sources.collect::<Result<Vec<_>, Reply>>()?;
+    let length = sources.iter().map(|source| source.len()).max().unwrap_or(0);
+    let column = |at: usize| {
+        let mut bytes = sources.iter().map(|source| source.get(at).copied().unwrap_or(0));
+        let start = Column { first: bytes.next().unwrap_or(0), all: 0xff, any: 0, odd: 0, several: 0 };
+        bytes.fold(start, |Column { first, all, any, odd, several }, byte| Column {
+            first,
+            all: all & byte,
+            any: any | byte,
+            odd: odd ^ byte,
+            several: several | any & byte,
+        })
+    };
+    let value: Bytes = (0..length).map(column).map(result).collect();
+    view.put(&args[2], (length > 0).then(|| Item::string(value, None)));
+    Ok(Reply::count(length))
+}

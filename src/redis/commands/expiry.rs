@@ -1,0 +1,118 @@
+//! EXPIRE, TTL and their relatives, and the four ways to give a key's end.
+
+use super::numbers::integer;
+use super::view::View;
+use super::words::{Outcome, is, name};
+use crate::redis::reply::Reply;
+use bytes::Bytes;
+
+/// What a number that gives a key's end counts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Unit {
+    ms: i64,
+    is_from_now: bool,
+}
+
+impl Unit {
+    pub(super) const EX: Self = Self { ms: 1000, is_from_now: true };
+    pub(super) const PX: Self = Self { ms: 1, is_from_now: true };
+    pub(super) const EXAT: Self = Self { ms: 1000, is_from_now: false };
+    pub(super) const PXAT: Self = Self { ms: 1, is_from_now: false };
+
+    /// The end that the option of a command like SET gives. It must be positive.
+    pub(super) fn positive_end_ms(self, view: &View, args: &[Bytes], word: &[u8]) -> Result<u64, Reply> {
+        let number = integer(word)?;
+        let end_ms = self.end_ms(view, number).filter(|_| number > 0);
+        end_ms.map(i64::unsigned_abs).ok_or_else(|| invalid(args))
+    }
+
+    /// Milliseconds since 1970, unless they overflow.
+    fn end_ms(self, view: &View, number: i64) -> Option<i64> {
+        number.checked_mul(self.ms)?.checked_add_unsigned(self.origin_ms(view))
+    }
+
+    fn origin_ms(self, view: &View) -> u64 {
+        if self.is_from_now { view.now_ms() } else { 0 }
+    }
+}
+
+fn invalid(args: &[Bytes]) -> Reply {
+    Reply::error(format!("ERR invalid expire time in '{}' command", name(args)))
+}
+
+pub(in crate::redis) fn expire(view: &mut View, args: &[Bytes]) -> Outcome {
+    set(view, args, Unit::EX)
+}
+
+pub(in crate::redis) fn pexpire(view: &mut View, args: &[Bytes]) -> Outcome {
+    set(view, args, Unit::PX)
+}
+
+pub(in crate::redis) fn expireat(view: &mut View, args: &[Bytes]) -> Outcome {
+    set(view, args, Unit::EXAT)
+}
+
+pub(in crate::redis) fn pexpireat(view: &mut View, args: &[Bytes]) -> Outcome {
+    set(view, args, Unit::PXAT)
+}
+
+fn set(view: &mut View, args: &[Bytes], unit: Unit) -> Outcome {
+    const OPTIONS: [&str; 4] = ["nx", "xx", "gt", "lt"];
+    if let Some(word) = args[3..].iter().find(|word| !OPTIONS.iter().any(|option| is(word, option))) {
+        return Err(Reply::error(format!("ERR Unsupported option {:.128}", String::from_utf8_lossy(word))));
+    }
+    let [nx, xx, gt, lt] = OPTIONS.map(|option| args[3..].iter().any(|word| is(word, option)));
+    if nx && (xx || gt || lt) {
+        return Err(Reply::fixed_error(
+            "ERR NX and XX, GT or LT options at the same time are not compatible",
+        ));
+    }
+    if gt && lt {
+        return Err(Reply::fixed_error("ERR GT and LT options at the same time are not compatible"));
+    }
+    let end_ms = unit.end_ms(view, integer(&args[2])?).ok_or_else(|| invalid(args))?.max(0).unsigned_abs();
+    let is_allowed = view.item(&args[1]).is_some_and(|item| match item.expiry_ms {
+        None => !xx && !gt,
+        Some(held_ms) => !nx && (!gt || end_ms > held_ms) && (!lt || end_ms < held_ms),
+    });
+    if is_allowed {
+        view.expire(&args[1], Some(end_ms));
+    }
+    Ok(is_allowed.into())
+}
+
+pub(in crate::redis) fn persist(view: &mut View, args: &[Bytes]) -> Outcome {
+    let had_expiry = view.expiry_ms(&args[1]).is_some();
+    if had_expiry {
+        view.expire(&args[1], None);
+    }
+    Ok(had_expiry.into())
+}
+
+pub(in crate::redis) fn ttl(view: &mut View, args: &[Bytes]) -> Outcome {
+    Ok(tell(view, &args[1], Unit::EX))
+}
+
+pub(in crate::redis) fn pttl(view: &mut View, args: &[Bytes]) -> Outcome {
+    Ok(tell(view, &args[1], Unit::PX))
+}
+
+pub(in crate::redis) fn expiretime(view: &mut View, args: &[Bytes]) -> Outcome {
+    Ok(tell(view, &args[1], Unit::EXAT))
+}
+
+pub(in crate::redis) fn pexpiretime(view: &mut View, args: &[Bytes]) -> Outcome {
+    Ok(tell(view, &args[1], Unit::PXAT))
+}
+
+fn tell(view: &View, key: &[u8], unit: Unit) -> Reply {
+    Reply::Integer(match view.item(key).map(|item| item.expiry_ms) {
+        None => -2,
+        Some(None) => -1,
+        Some(Some(end_ms)) => {
+            let unit_ms = unit.ms.unsigned_abs();
+            let rounded = (end_ms - unit.origin_ms(view)).saturating_add(unit_ms / 2) / unit_ms;
+            rounded.try_into().unwrap_or(i64::MAX)
+        }
+    })
+}

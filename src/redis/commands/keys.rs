@@ -1,0 +1,101 @@
+//! Commands on keys of any kind: DEL, EXISTS, TYPE, RENAME, COPY, OBJECT and MEMORY USAGE.
+
+use super::numbers::integer;
+use super::view::{Item, Kind, View};
+use super::words::{NO_SUCH_KEY, Outcome, is};
+use crate::redis::reply::Reply;
+use bytes::Bytes;
+
+pub(in crate::redis) fn del(view: &mut View, args: &[Bytes]) -> Outcome {
+    Ok(Reply::count(args[1..].iter().filter_map(|key| view.take(key)).count()))
+}
+
+pub(in crate::redis) fn exists(view: &mut View, args: &[Bytes]) -> Outcome {
+    Ok(Reply::count(args[1..].iter().filter_map(|key| view.item(key)).count()))
+}
+
+pub(in crate::redis) fn kind(view: &mut View, args: &[Bytes]) -> Outcome {
+    Ok(Reply::Status(view.item(&args[1]).map_or("none", |item| item.kind.name())))
+}
+
+pub(in crate::redis) fn rename(view: &mut View, args: &[Bytes]) -> Outcome {
+    view.item(&args[1]).ok_or(NO_SUCH_KEY)?;
+    if args[1] != args[2] {
+        let item = view.take(&args[1]);
+        view.put(&args[2], item);
+    }
+    Ok(Reply::OK)
+}
+
+pub(in crate::redis) fn renamenx(view: &mut View, args: &[Bytes]) -> Outcome {
+    view.item(&args[1]).ok_or(NO_SUCH_KEY)?;
+    let is_free = view.item(&args[2]).is_none();
+    if is_free {
+        rename(view, args)?;
+    }
+    Ok(is_free.into())
+}
+
+pub(in crate::redis) fn copy(view: &mut View, args: &[Bytes]) -> Outcome {
+    match args[3..].iter().position(|word| !is(word, "replace")).map(|at| &args[3 + at..]) {
+        Some([word, _, ..]) if is(word, "db") => {
+            return Err(Reply::fixed_error("ERR Copying to another database is not allowed in cluster mode"));
+        }
+        Some(_) => return Err(Reply::SYNTAX),
+        None if args[1] == args[2] => {
+            return Err(Reply::fixed_error("ERR source and destination objects are the same"));
+        }
+        None => {}
+    }
+    let may_write = args.len() > 3 || view.item(&args[2]).is_none();
+    let Some(item) = view.item(&args[1]).filter(|_| may_write).cloned() else { return Ok(false.into()) };
+    view.put(&args[2], Some(item));
+    Ok(true.into())
+}
+
+/// Answers the name that Redis has for the most similar encoding.
+pub(in crate::redis) fn object_encoding(view: &mut View, args: &[Bytes]) -> Outcome {
+    const EMBEDDED_BYTES_MAX: usize = 44;
+    let Some(item) = view.item(&args[2]) else { return Ok(Reply::Nil) };
+    Ok(Reply::bulk(match item.kind {
+        Kind::String if view.string(&args[2])?.is_some_and(|value| integer(value).is_ok()) => "int",
+        Kind::String if item.bytes() <= EMBEDDED_BYTES_MAX => "embstr",
+        Kind::String => "raw",
+        Kind::Hash | Kind::List | Kind::Set | Kind::SortedSet => "listpack",
+    }))
+}
+
+pub(in crate::redis) fn object_freq(view: &mut View, args: &[Bytes]) -> Outcome {
+    const UNTRACKED: &str = "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note \
+        that when switching between policies at runtime LRU and LFU data will take some time to adjust.";
+    view.item(&args[2]).map_or(Ok(Reply::Nil), |_| Err(Reply::fixed_error(UNTRACKED)))
+}
+
+pub(in crate::redis) fn object_idletime(view: &mut View, args: &[Bytes]) -> Outcome {
+    Ok(view.item(&args[2]).map_or(Reply::Nil, |_| Reply::Integer(0)))
+}
+
+pub(in crate::redis) fn object_refcount(view: &mut View, args: &[Bytes]) -> Outcome {
+    Ok(view.item(&args[2]).map_or(Reply::Nil, |_| Reply::Integer(1)))
+}
+
+pub(in crate::redis) fn object_help(_: &mut View, _: &[Bytes]) -> Outcome {
+    let lines = [
+        "OBJECT <subcommand> <key>. Subcommands are:",
+        "ENCODING <key>: the name of Redis' most similar encoding.",
+        "FREQ <key>: an error, since accesses are not counted.",
+        "IDLETIME <key>: always 0.",
+        "REFCOUNT <key>: always 1.",
+    ];
+    Ok(Reply::Array(lines.map(Reply::Status).into()))
+}
+
+/// Answers the bytes of the key and of its stored value.
+pub(in crate::redis) fn memory_usage(view: &mut View, args: &[Bytes]) -> Outcome {
+    for option in args[3..].chunks(2) {
+        if !matches!(option, [word, samples] if is(word, "samples") && integer(samples)? >= 0) {
+            return Err(Reply::SYNTAX);
+        }
+    }
+    Ok(view.item(&args[2]).map(Item::bytes).map_or(Reply::Nil, |bytes| Reply::count(args[2].len() + bytes)))
+}

@@ -1,0 +1,32 @@
+//! What each Redis command on keys means: a function from its words and a [`View`] to a reply.
+//!
+//! A handler is called only with the number of words that its row of the table allows, so it indexes up to that
+//! number. It checks all that can fail before it changes the view, and in Redis' order, which decides the error.
+
+pub(super) mod algebra;
+pub(super) mod bits;
+mod entries;
+pub(super) mod expiry;
+pub mod glob;
+pub(super) mod hashes;
+pub(super) mod keys;
+pub(super) mod lists;
+mod numbers;
+mod picks;
+pub(super) mod ranges;
+pub mod scan;
+pub(super) mod scripts;
+pub(super) mod sets;
+pub(super) mod sorted;
+pub(super) mod strings;
+mod view;
+mod words;
+
+pub use numbers::integer;
+pub use scripts::Scripts;
+pub use view::{Kind, Stored, View};
+pub use words::reply_too_large;
+pub(super) use words::timeout_ms;
+
+/// Carries out one command. Its words begin with its name, and `Err` is its error reply.
+pub type Handler = fn(&mut View, &[bytes::Bytes]) -> words::Outcome;

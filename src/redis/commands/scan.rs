@@ -1,0 +1,98 @@
+//! The arguments and the reply of SCAN, and all of HSCAN, SSCAN and ZSCAN.
+//!
+//! A collection fits one value, so one call returns all of it, as Redis does for a small one.
+
+use super::entries::Entries;
+use super::glob;
+use super::numbers::integer;
+use super::view::{Kind, View};
+use super::words::{Outcome, is};
+use crate::redis::reply::Reply;
+use bytes::Bytes;
+
+/// The arguments of a scan.
+#[derive(Clone, Debug)]
+pub struct Scan {
+    /// Where it goes on; 0 is the start.
+    pub cursor: u64,
+    /// MATCH.
+    pub pattern: Option<Bytes>,
+    /// COUNT: how much to look at, at least 1.
+    pub count: usize,
+    /// TYPE, of a scan of keys.
+    pub kind: Option<Bytes>,
+    /// NOVALUES, of a scan of a hash.
+    is_names_only: bool,
+}
+
+impl Scan {
+    /// Reads a cursor and its options, for a scan of keys or else of a collection.
+    ///
+    /// # Errors
+    /// Redis' reply to them.
+    pub fn parse(words: &[Bytes], is_of_keys: bool) -> Result<Self, Reply> {
+        let (cursor, options) = words.split_first().ok_or(Reply::SYNTAX)?;
+        let cursor = parse_cursor(cursor)?;
+        let mut scan = Self { cursor, pattern: None, count: 10, kind: None, is_names_only: false };
+        let mut options = options.iter();
+        while let Some(option) = options.next() {
+            if is(option, "novalues") {
+                scan.is_names_only = true;
+                continue;
+            }
+            match options.next() {
+                Some(pattern) if is(option, "match") => scan.pattern = Some(pattern.clone()),
+                Some(kind) if is(option, "type") && is_of_keys => scan.kind = Some(kind.clone()),
+                Some(count) if is(option, "count") => {
+                    scan.count =
+                        integer(count)?.try_into().ok().filter(|&count| count > 0).ok_or(Reply::SYNTAX)?;
+                }
+                _ => return Err(Reply::SYNTAX),
+            }
+        }
+        if scan.is_names_only && is_of_keys { Err(ONLY_HASHES) } else { Ok(scan) }
+    }
+
+    /// The reply with the next cursor, which is 0 at the end.
+    #[must_use]
+    pub fn reply(cursor: u64, items: Vec<Reply>) -> Reply {
+        Reply::Array(vec![Reply::bulk(cursor.to_string()), Reply::Array(items)])
+    }
+
+    /// Whether MATCH and TYPE let a key through.
+    #[must_use]
+    pub fn admits(&self, name: &[u8], kind: Kind) -> bool {
+        self.kind.as_ref().is_none_or(|wanted| is(wanted, kind.name()))
+            && self.pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, name))
+    }
+}
+
+const ONLY_HASHES: Reply = Reply::fixed_error("ERR NOVALUES option can only be used in HSCAN");
+
+fn parse_cursor(word: &[u8]) -> Result<u64, Reply> {
+    str::from_utf8(word)
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .ok_or(Reply::fixed_error("ERR invalid cursor"))
+}
+
+/// Answers `key cursor [options]`. `pair` gives an entry's name, and its value if it has one.
+pub(super) fn collection(
+    view: &mut View,
+    args: &[Bytes],
+    kind: Kind,
+    pair: fn(&Entries, usize) -> (Bytes, Option<Bytes>),
+) -> Outcome {
+    parse_cursor(&args[2])?;
+    let entries = view.entries(&args[1], kind)?;
+    if entries.is_empty() {
+        return Ok(Scan::reply(0, Vec::new()));
+    }
+    let scan = Scan::parse(&args[2..], false)?;
+    if scan.is_names_only && kind != Kind::Hash {
+        return Err(ONLY_HASHES);
+    }
+    let pairs = (0..entries.len()).map(|at| pair(entries, at)).filter(|(name, _)| scan.admits(name, kind));
+    let items = pairs.flat_map(|(name, value)| [Some(name), value.filter(|_| !scan.is_names_only)]);
+    Ok(Scan::reply(0, items.flatten().map(Reply::Bulk).collect()))
+}

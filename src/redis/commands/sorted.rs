@@ -1,0 +1,264 @@
+//! Commands on the members of a sorted set. Its ranges are in `ranges`, and its unions and the like in `algebra`.
+//!
+//! An entry is a score and a member, so a position is a rank. Members are found by one pass over all entries.
+
+use super::entries::Entries;
+use super::numbers::{NOT_A_FLOAT, float, pop_count};
+use super::view::{Kind, View};
+use super::words::{Outcome, is, multi_pop, timeout_ms, wrong_arity};
+use super::{picks, scan};
+use crate::redis::reply::{Reply, double_text};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+const SIGN: u64 = 1 << 63;
+
+/// A score's bits, flipped so that they sort as the numbers do, and the member. Minus zero is stored as zero.
+pub(super) fn entry(score: f64, member: &[u8]) -> Bytes {
+    let bits = (score + 0.0).to_bits();
+    let ordered = if bits & SIGN == 0 { bits | SIGN } else { !bits };
+    [&ordered.to_be_bytes(), member].concat().into()
+}
+
+/// The score of an entry, or 0 if it is damaged.
+pub(super) fn score(entry: &[u8]) -> f64 {
+    let ordered = entry.first_chunk().map_or(SIGN, |&bytes| u64::from_be_bytes(bytes));
+    Some(f64::from_bits(if ordered & SIGN == 0 { !ordered } else { ordered ^ SIGN }))
+        .filter(|score| !score.is_nan())
+        .unwrap_or(0.0)
+}
+
+pub(super) fn member(entry: &[u8]) -> &[u8] {
+    entry.get(size_of::<f64>()..).unwrap_or_default()
+}
+
+/// The member and the score of an entry.
+pub(super) fn pair(entry: Bytes) -> (Reply, Reply) {
+    (Reply::Bulk(entry.slice_ref(member(&entry))), Reply::Double(score(&entry)))
+}
+
+/// The members of entries, with or without their scores.
+pub(super) fn listing(entries: impl IntoIterator<Item = Bytes>, has_scores: bool) -> Reply {
+    let pairs = entries.into_iter().map(pair);
+    if has_scores {
+        Reply::Pairs(pairs.collect())
+    } else {
+        Reply::Array(pairs.map(|(member, _)| member).collect())
+    }
+}
+
+/// Each of some members with its rank, if it has one.
+fn ranks<'a>(
+    set: &Entries,
+    members: impl IntoIterator<Item = &'a Bytes>,
+) -> BTreeMap<&'a [u8], Option<usize>> {
+    let mut ranks: BTreeMap<_, _> = members.into_iter().map(|member| (&member[..], None)).collect();
+    let mut missing = ranks.len();
+    for (at, entry) in set.iter().enumerate() {
+        if let Some(rank @ None) = ranks.get_mut(member(entry)) {
+            *rank = Some(at);
+            missing -= 1;
+            if missing == 0 {
+                break;
+            }
+        }
+    }
+    ranks
+}
+
+fn rank_of(set: &Entries, wanted: &[u8]) -> Option<usize> {
+    set.iter().position(|entry| member(entry) == wanted)
+}
+
+pub(in crate::redis) fn zadd(view: &mut View, args: &[Bytes]) -> Outcome {
+    add(view, args, false)
+}
+
+pub(in crate::redis) fn zincrby(view: &mut View, args: &[Bytes]) -> Outcome {
+    add(view, args, true)
+}
+
+fn add(view: &mut View, args: &[Bytes], is_increment: bool) -> Outcome {
+    const OPTIONS: [&str; 6] = ["nx", "xx", "gt", "lt", "ch", "incr"];
+    let option_count =
+        args[2..].iter().take_while(|word| OPTIONS.iter().any(|option| is(word, option))).count();
+    let (options, pairs) = args[2..].split_at(option_count);
+    let [nx, xx, gt, lt, ch, incr] = OPTIONS.map(|option| options.iter().any(|word| is(word, option)));
+    let incr = incr || is_increment;
+    let (pairs @ [_, ..], []) = pairs.as_chunks::<2>() else { return Err(Reply::SYNTAX) };
+    if nx && xx {
+        return Err(Reply::fixed_error("ERR XX and NX options at the same time are not compatible"));
+    }
+    if u8::from(nx) + u8::from(gt) + u8::from(lt) > 1 {
+        return Err(Reply::fixed_error("ERR GT, LT, and/or NX options at the same time are not compatible"));
+    }
+    if incr && pairs.len() > 1 {
+        return Err(Reply::fixed_error("ERR INCR option supports a single increment-element pair"));
+    }
+    let given: Vec<_> =
+        pairs.iter().map(|[score, _]| float(score)).collect::<Option<_>>().ok_or(NOT_A_FLOAT)?;
+    let set = view.entries(&args[1], Kind::SortedSet)?;
+    let ranks = ranks(set, pairs.iter().map(|[_, member]| member));
+    let (mut written, mut count, mut last) = (BTreeMap::<&[u8], f64>::new(), 0, Reply::Nil);
+    for ([_, member], given) in pairs.iter().zip(given) {
+        let member = &member[..];
+        let held = written.get(member).copied().or_else(|| ranks[member].map(|at| score(set.get(at))));
+        if if held.is_some() { nx } else { xx } {
+            continue;
+        }
+        let new = held.filter(|_| incr).map_or(given, |held| held + given);
+        if new.is_nan() {
+            return Err(Reply::fixed_error("ERR resulting score is not a number (NaN)"));
+        }
+        if held.is_some_and(|held| gt && new <= held || lt && new >= held) {
+            continue;
+        }
+        last = Reply::Double(new);
+        if held != Some(new) {
+            written.insert(member, new);
+            count += usize::from(ch || held.is_none());
+        }
+    }
+    let removed = written.keys().filter_map(|member| ranks[member]).collect();
+    let added = written.into_iter().map(|(member, score)| entry(score, member)).collect();
+    view.replace(&args[1], Kind::SortedSet, removed, added)?;
+    Ok(if incr { last } else { Reply::count(count) })
+}
+
+pub(in crate::redis) fn zrem(view: &mut View, args: &[Bytes]) -> Outcome {
+    let set = view.entries(&args[1], Kind::SortedSet)?;
+    let removed: Vec<_> = ranks(set, &args[2..]).into_values().flatten().collect();
+    let count = removed.len();
+    view.replace(&args[1], Kind::SortedSet, removed, Vec::new())?;
+    Ok(Reply::count(count))
+}
+
+pub(in crate::redis) fn zcard(view: &mut View, args: &[Bytes]) -> Outcome {
+    Ok(Reply::count(view.entries(&args[1], Kind::SortedSet)?.len()))
+}
+
+fn score_at(set: &Entries, rank: Option<usize>) -> Reply {
+    rank.map_or(Reply::Nil, |at| Reply::Double(score(set.get(at))))
+}
+
+pub(in crate::redis) fn zscore(view: &mut View, args: &[Bytes]) -> Outcome {
+    let set = view.entries(&args[1], Kind::SortedSet)?;
+    Ok(score_at(set, rank_of(set, &args[2])))
+}
+
+pub(in crate::redis) fn zmscore(view: &mut View, args: &[Bytes]) -> Outcome {
+    let set = view.entries(&args[1], Kind::SortedSet)?;
+    let ranks = ranks(set, &args[2..]);
+    Ok(Reply::Array(args[2..].iter().map(|member| score_at(set, ranks[&member[..]])).collect()))
+}
+
+/// The end of a sorted set from which ranks count or members are popped.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum End {
+    Min,
+    Max,
+}
+
+const ENDS: &[(&str, End)] = &[("min", End::Min), ("max", End::Max)];
+
+impl End {
+    /// Turns a rank from this end into a position, and back.
+    pub(super) fn flip(self, set: &Entries, rank: usize) -> usize {
+        if self == Self::Min { rank } else { set.len() - 1 - rank }
+    }
+}
+
+fn rank(view: &mut View, args: &[Bytes], end: End) -> Outcome {
+    let has_score = match &args[3..] {
+        [] => false,
+        [word] if is(word, "withscore") => true,
+        [_] => return Err(Reply::SYNTAX),
+        _ => return Err(wrong_arity(args)),
+    };
+    let set = view.entries(&args[1], Kind::SortedSet)?;
+    Ok(match (rank_of(set, &args[2]), has_score) {
+        (None, false) => Reply::Nil,
+        (None, true) => Reply::NilArray,
+        (Some(at), false) => Reply::count(end.flip(set, at)),
+        (Some(at), true) => Reply::Array(vec![Reply::count(end.flip(set, at)), score_at(set, Some(at))]),
+    })
+}
+
+pub(in crate::redis) fn zrank(view: &mut View, args: &[Bytes]) -> Outcome {
+    rank(view, args, End::Min)
+}
+
+pub(in crate::redis) fn zrevrank(view: &mut View, args: &[Bytes]) -> Outcome {
+    rank(view, args, End::Max)
+}
+
+/// Removes up to `count` members, and returns them with their scores in the order in which they leave.
+fn take(view: &mut View, key: &Bytes, end: End, count: usize) -> Result<Vec<(Reply, Reply)>, Reply> {
+    let set = view.entries(key, Kind::SortedSet)?;
+    let removed: Vec<_> = (0..count.min(set.len())).map(|rank| end.flip(set, rank)).collect();
+    let taken = removed.iter().map(|&at| pair(set.share(at))).collect();
+    view.replace(key, Kind::SortedSet, removed, Vec::new())?;
+    Ok(taken)
+}
+
+fn flat(pairs: Vec<(Reply, Reply)>) -> impl Iterator<Item = Reply> {
+    pairs.into_iter().flat_map(<[Reply; 2]>::from)
+}
+
+fn pop(view: &mut View, args: &[Bytes], end: End) -> Outcome {
+    match &args[2..] {
+        [] => Ok(Reply::Array(flat(take(view, &args[1], end, 1)?).collect())),
+        [count] => take(view, &args[1], end, pop_count(count)?).map(Reply::Pairs),
+        _ => Err(Reply::SYNTAX),
+    }
+}
+
+pub(in crate::redis) fn zpopmin(view: &mut View, args: &[Bytes]) -> Outcome {
+    pop(view, args, End::Min)
+}
+
+pub(in crate::redis) fn zpopmax(view: &mut View, args: &[Bytes]) -> Outcome {
+    pop(view, args, End::Max)
+}
+
+fn pop_first(view: &mut View, args: &[Bytes], end: End) -> Outcome {
+    let last = args.len() - 1;
+    timeout_ms(&args[last])?;
+    let Some(key) = args[1..last].iter().find(|key| view.item(key).is_some()) else {
+        return Ok(Reply::NilArray);
+    };
+    Ok(Reply::Array([Reply::Bulk(key.clone())].into_iter().chain(flat(take(view, key, end, 1)?)).collect()))
+}
+
+pub(in crate::redis) fn bzpopmin(view: &mut View, args: &[Bytes]) -> Outcome {
+    pop_first(view, args, End::Min)
+}
+
+pub(in crate::redis) fn bzpopmax(view: &mut View, args: &[Bytes]) -> Outcome {
+    pop_first(view, args, End::Max)
+}
+
+pub(in crate::redis) fn zmpop(view: &mut View, args: &[Bytes]) -> Outcome {
+    let (keys, end, count) = multi_pop(&args[1..], ENDS)?;
+    let Some(key) = keys.iter().find(|key| view.item(key).is_some()) else { return Ok(Reply::NilArray) };
+    let pairs =
+        take(view, key, end, count)?.into_iter().map(|(member, score)| Reply::Array(vec![member, score]));
+    Ok(Reply::Array(vec![Reply::Bulk(key.clone()), Reply::Array(pairs.collect())]))
+}
+
+pub(in crate::redis) fn bzmpop(view: &mut View, args: &[Bytes]) -> Outcome {
+    multi_pop(&args[2..], ENDS)?;
+    timeout_ms(&args[1])?;
+    zmpop(view, &args[1..])
+}
+
+pub(in crate::redis) fn zrandmember(view: &mut View, args: &[Bytes]) -> Outcome {
+    picks::random(view, args, Kind::SortedSet, Some("withscores"), |set, at| pair(set.share(at)))
+}
+
+pub(in crate::redis) fn zscan(view: &mut View, args: &[Bytes]) -> Outcome {
+    scan::collection(view, args, Kind::SortedSet, |set, at| {
+        let entry = set.share(at);
+        (entry.slice_ref(member(&entry)), Some(double_text(score(&entry)).into()))
+    })
+}
