@@ -123,3 +123,6 @@ fn unknown(name: &[u8], args: &[Bytes]) -> Reply {
 fn quote(word: &[u8], bytes_max: usize) -> String {
     String::from_utf8_lossy(word.get(..bytes_max).unwrap_or(word)).into_owned()
 }
+
+#[cfg(test)]
+mod tests;

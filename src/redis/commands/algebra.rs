@@ -103,10 +103,16 @@ impl<'a> Query<'a> {
             order.sort_by_key(|&index| view.decoded(&self.keys[index]).len());
         }
         let mut sources = order.into_iter().map(|index| self.source(view, index));
-        let mut result: BTreeMap<_, _> = sources.next().into_iter().flatten().collect();
+        let mut result: BTreeMap<_, _> = sources
+            .next()
+            .into_iter()
+            .flatten()
+            .map(|(member, score)| (member, zero_if_nan(score)))
+            .collect();
         for source in sources {
             match self.operation {
                 Operation::Union => source.for_each(|(member, score)| {
+                    let score = zero_if_nan(score);
                     result
                         .entry(member)
                         .and_modify(|held| *held = self.combine(*held, score))
@@ -125,13 +131,13 @@ impl<'a> Query<'a> {
         Ok(result)
     }
 
-    /// The members of one key with their weighted scores.
+    /// The members of one key with their weighted scores. Zero times infinity gives NaN.
     fn source<'v>(&self, view: &'v View, index: usize) -> impl Iterator<Item = (&'v [u8], f64)> + use<'v> {
         let (key, weight) = (&self.keys[index], self.weights.get(index).copied().unwrap_or(1.0));
         let (entries, is_set) = (view.decoded(key), is_set(view, key));
         let is_counted = is_set || self.aggregate == Aggregate::Count;
         entries.iter().map(move |entry| {
-            let score = if is_counted { weight } else { zero_if_nan(sorted::score(entry) * weight) };
+            let score = if is_counted { weight } else { sorted::score(entry) * weight };
             (if is_set { entry } else { sorted::member(entry) }, score)
         })
     }

@@ -187,10 +187,10 @@ pub(in crate::redis) fn lpos(view: &mut View, args: &[Bytes]) -> Outcome {
                     .ok_or(Reply::fixed_error(ZERO_RANK))?;
             }
             [word, number] if is(word, "count") => {
-                count = Some(at_least(0, number, "ERR COUNT can't be negative")?)
+                count = Some(at_least(0, number, "ERR COUNT can't be negative")?);
             }
             [word, number] if is(word, "maxlen") => {
-                compared = at_least(0, number, "ERR MAXLEN can't be negative")?
+                compared = at_least(0, number, "ERR MAXLEN can't be negative")?;
             }
             _ => return Err(Reply::SYNTAX),
         }

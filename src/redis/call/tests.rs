@@ -1,0 +1,255 @@
+//! What a comparison with Redis cannot show: the stored format, the bounds, time, chance, and damaged input.
+
+use super::Call;
+use crate::limits::{REDIS_PICKS_MAX, REDIS_SCRIPTS_MAX, VALUE_BYTES_MAX};
+use crate::redis::commands::{Kind, Scripts, Stored, View, glob};
+use crate::redis::reply::{Reply, double_text};
+use crate::redis::table::{self, Class, Flags};
+use crate::sim::Rng;
+use bytes::Bytes;
+use std::collections::BTreeSet;
+
+const NOW_MS: u64 = 1_000_000;
+const RELEASE: &str =
+    "if redis.call('get',KEYS[1]) == ARGV[1] then return redis.call('del',KEYS[1]) else return 0 end";
+
+fn words(words: &[&str]) -> Vec<Bytes> {
+    words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
+}
+
+fn call(line: &str) -> Call {
+    Call::parse(words(&line.split(' ').collect::<Vec<_>>())).unwrap()
+}
+
+fn run(view: &mut View, line: &str) -> Reply {
+    call(line).run(view)
+}
+
+/// A view after these commands, with no changes left to take.
+fn view_after(value_bytes_max: usize, lines: &[&str]) -> View {
+    let mut view = View::new(NOW_MS, 1, value_bytes_max);
+    lines.iter().for_each(|line| assert!(!is_error(&run(&mut view, line), ""), "{line}"));
+    view.take_changes().for_each(drop);
+    view
+}
+
+fn is_error(reply: &Reply, part: &str) -> bool {
+    matches!(reply, Reply::Error(text) if text.contains(part))
+}
+
+fn stored_by(line: &str) -> Stored {
+    let mut view = view_after(VALUE_BYTES_MAX, &[]);
+    run(&mut view, line);
+    view.take_changes().next().unwrap().1.unwrap()
+}
+
+fn members(reply: Reply) -> Vec<Bytes> {
+    let (Reply::Array(items) | Reply::Set(items)) = reply else { panic!("{reply:?}") };
+    items
+        .into_iter()
+        .map(|item| if let Reply::Bulk(bytes) = item { bytes } else { panic!("{item:?}") })
+        .collect()
+}
+
+#[test]
+fn the_stored_format_stays() {
+    let long = "x".repeat(200);
+    for (line, kind, bytes) in [
+        ("RPUSH k b  a", 2, &b"\x01\x01b\x00\x01a"[..]),
+        ("SADD k b a", 3, b"\x01\x01a\x01b"),
+        ("HSET k name ann id 7", 1, b"\x01\x04\x02id7\x08\x04nameann"),
+        ("ZADD k 1 a -2 b", 4, b"\x01\x09\x3f\xff\xff\xff\xff\xff\xff\xffb\x09\xbf\xf0\0\0\0\0\0\0a"),
+        (&format!("RPUSH k {long}"), 2, &[b"\x01\xc8\x01", long.as_bytes()].concat()),
+    ] {
+        let stored = stored_by(line);
+        assert_eq!((Some(stored.kind), &stored.bytes[..]), (Kind::of(kind), bytes), "{line}");
+    }
+}
+
+#[test]
+fn a_command_that_would_pass_the_bound_changes_nothing() {
+    const BOUND: usize = 24;
+    let full = [
+        "SET s 123456789012345678901234",
+        "HSET h a 1 b 1234567890123456",
+        "RPUSH l 12345678901 1234567890",
+        "SADD t 12345678901 1234567890",
+        "ZADD z 1 abc 2 de",
+        "RPUSH l2 a",
+        "SADD t2 a",
+    ];
+    for line in [
+        "APPEND s x",
+        "SETRANGE s 9223372036854775807 x",
+        "SETRANGE new 24 x",
+        "SETBIT s 4294967295 1",
+        "MSET new a s 1234567890123456789012345",
+        "HSET h a 2 c 3",
+        "HINCRBY h a 9",
+        "LPUSH l a",
+        "LSET l 0 123456789012",
+        "LINSERT l BEFORE 1234567890 a",
+        "LMOVE l2 l LEFT LEFT",
+        "SADD t a",
+        "SMOVE t2 t a",
+        "SUNIONSTORE t2 t t2",
+        "ZADD z 5 abc 6 f",
+        "ZUNIONSTORE new 2 z t2",
+    ] {
+        let mut view = view_after(BOUND, &full);
+        assert!(is_error(&run(&mut view, line), "a key holds at most 24 bytes"), "{line}");
+        assert_eq!(view.take_changes().count(), 0, "{line}");
+    }
+    for line in
+        ["HSET h a 2", "LMOVE l l LEFT RIGHT", "LSET l 0 abcdefghijk", "ZADD z 5 abc", "SETRANGE s 23 x"]
+    {
+        let mut view = view_after(BOUND, &full);
+        run(&mut view, line);
+        assert_eq!(view.take_changes().next().unwrap().1.unwrap().bytes.len(), BOUND, "{line}");
+    }
+}
+
+#[test]
+fn a_short_command_cannot_ask_for_an_endless_reply() {
+    let mut view = view_after(VALUE_BYTES_MAX, &["SADD t a", &format!("HSET h f {}", "x".repeat(1 << 19))]);
+    assert_eq!(members(run(&mut view, &format!("SRANDMEMBER t -{REDIS_PICKS_MAX}"))).len(), REDIS_PICKS_MAX);
+    assert_eq!(members(run(&mut view, "SRANDMEMBER t 9223372036854775807")).len(), 1);
+    assert!(is_error(&run(&mut view, "SRANDMEMBER t -9223372036854775807"), "out of range"));
+    assert!(is_error(&run(&mut view, "HRANDFIELD h -1000 WITHVALUES"), "the reply would exceed"));
+    assert!(is_error(&run(&mut view, &format!("HMGET h{}", " f".repeat(1000))), "the reply would exceed"));
+    assert!(is_error(&run(&mut view, &format!("SUNION{}", " t".repeat(1000))), "too many keys"));
+}
+
+#[test]
+fn a_key_ends_at_its_millisecond() {
+    let stored = stored_by("SET k v PX 1500");
+    assert_eq!(stored.expiry_ms, Some(NOW_MS + 1500));
+    for (later_ms, ttl, pttl) in [(0, 2, 1500), (1, 1, 1499), (1499, 0, 1), (1500, -2, -2)] {
+        let mut view = View::new(NOW_MS + later_ms, 1, VALUE_BYTES_MAX);
+        view.load("k".into(), Some(stored.clone()));
+        assert_eq!([run(&mut view, "TTL k"), run(&mut view, "PTTL k")], [ttl, pttl].map(Reply::Integer));
+    }
+}
+
+#[test]
+fn a_plain_set_into_the_past_deletes_a_key_that_it_was_not_shown() {
+    let mut view = view_after(VALUE_BYTES_MAX, &[]);
+    assert_eq!(run(&mut view, "SET k v PXAT 1"), Reply::OK);
+    assert_eq!(view.take_changes().collect::<Vec<_>>(), [("k".into(), None)]);
+}
+
+#[test]
+fn random_choices_are_distinct_members_and_reach_all() {
+    let mut view = view_after(VALUE_BYTES_MAX, &["SADD t a b c d e"]);
+    let pairs: BTreeSet<_> = (0..200).map(|_| members(run(&mut view, "SRANDMEMBER t 2"))).collect();
+    assert!(pairs.len() == 10 && pairs.iter().all(|pair| pair[0] != pair[1]), "{pairs:?}");
+    let mut all = members(run(&mut view, "SPOP t 3"));
+    all.extend(members(run(&mut view, "SMEMBERS t")));
+    all.sort();
+    assert_eq!(all, ["a", "b", "c", "d", "e"]);
+}
+
+#[test]
+fn floats_are_added_in_decimal() {
+    for (held, by, sum) in [
+        ("0.1", "0.2", "0.3"),
+        ("1000.1", "0.1", "1000.2"),
+        ("9007199254740993", "1", "9007199254740994"),
+        ("5.0e3", "-2e-2", "4999.98"),
+        ("-.5", "0.25", "-0.25"),
+        ("10", "-10", "0"),
+        ("1e22", "1e22", "20000000000000000000000"),
+    ] {
+        let mut view = view_after(VALUE_BYTES_MAX, &[&format!("SET k {held}")]);
+        assert_eq!(run(&mut view, &format!("INCRBYFLOAT k {by}")), Reply::bulk(sum));
+    }
+    let scores = [3.0, -0.1, 1e18, 1e19, 1.5e-7, f64::NEG_INFINITY].map(double_text);
+    assert_eq!(scores, ["3", "-0.1", "1000000000000000000", "1e+19", "1.5e-7", "-inf"]);
+}
+
+#[test]
+fn a_pattern_of_many_stars_takes_no_exponential_time() {
+    assert!(!glob::matches(("a*".repeat(100) + "b").as_bytes(), &[b'a'; 1000]));
+}
+
+#[test]
+fn a_blocking_pop_tells_its_timeout() {
+    let lines = ["BLPOP a b 1.5", "BZMPOP 0.0001 1 a MIN", "BLMOVE a b LEFT LEFT 0", "BLPOP a x", "LPOP a 1"];
+    assert_eq!(lines.map(|line| call(line).timeout_ms()), [Some(1500), Some(1), Some(u64::MAX), None, None]);
+}
+
+#[test]
+fn a_key_is_deleted_only_with_its_value() {
+    let mut view = view_after(VALUE_BYTES_MAX, &["SET k mine"]);
+    let replies = ["DELIFEQ k other", "DELIFEQ k mine", "EXISTS k"].map(|line| run(&mut view, line));
+    assert_eq!(replies, [0, 1, 0].map(Reply::Integer));
+}
+
+#[test]
+fn a_script_is_recognised_in_any_layout_but_not_with_another_meaning() {
+    let eval = |script: &str| {
+        let mut view = view_after(VALUE_BYTES_MAX, &["SET k mine"]);
+        Call::parse(words(&["EVAL", script, "1", "k", "mine"])).unwrap().run(&mut view)
+    };
+    let laid_out =
+        RELEASE.replace("'get',", "\"GET\" , ").replace(" then ", "\n\tthen -- it's ours\r\n") + ";";
+    assert_eq!(eval(&laid_out), Reply::Integer(1));
+    for other in [
+        RELEASE.replace("==", "~="),
+        RELEASE.replace("KEYS", "keys"),
+        RELEASE.replace("return 0", "return0"),
+        format!("--[[ ]] do return 7 end\n{RELEASE}"),
+        format!("{RELEASE} '"),
+    ] {
+        assert!(is_error(&eval(&other), "runs no Lua"), "{other}");
+    }
+}
+
+#[test]
+fn a_node_remembers_a_bounded_number_of_scripts() {
+    let mut scripts = Scripts::default();
+    let mut load = |number| scripts.command(&words(&["SCRIPT", "LOAD", &format!("{RELEASE} -- {number}")]));
+    let hashes = members(Reply::Array((0..=REDIS_SCRIPTS_MAX).map(&mut load).collect()));
+    let is_known = |hash: &&Bytes| {
+        let mut args = ["EVALSHA".into(), (*hash).clone(), "0".into()];
+        scripts.prepare(&mut args);
+        args[0] == "eval"
+    };
+    assert_eq!(hashes.iter().filter(is_known).count(), REDIS_SCRIPTS_MAX);
+}
+
+#[test]
+fn no_words_and_no_stored_bytes_cause_a_panic_or_a_change_that_is_not_declared() {
+    const WORDS: &str = "h l t z s h l t z s 0 1 1 2 -1 9223372036854775807 -9223372036854775808 -9223372036854775807 \
+        inf a (1 [a - + left min count limit rank weights withscores byscore rev match bit and px nx  after";
+    let words_of_all: Vec<_> = WORDS.split(' ').collect();
+    let lines = ["HSET h a 1 bb 22", "RPUSH l a 1 a", "SADD t a 1", "ZADD z 1 a inf b", "SET s 1"];
+    let stored = lines.map(|line| (call(line).args[1].clone(), stored_by(line)));
+    let mut rng = Rng::new(1);
+    for (_, spec) in table::all().filter(|(_, spec)| matches!(spec.class, Class::Keys(_))) {
+        for _ in 0..400 {
+            let mut view = View::new(NOW_MS, rng.any(), 64);
+            for (key, stored) in &stored {
+                let mut bytes = stored.bytes.to_vec();
+                let at = rng.below(bytes.len() as u64) as usize;
+                match rng.below(6) {
+                    0 => bytes.truncate(at),
+                    1 => bytes[at] = rng.any() as u8,
+                    2 => bytes[at] = rng.below(4) as u8,
+                    _ => {}
+                }
+                let kind = Kind::of(rng.below(20) as u8).unwrap_or(stored.kind);
+                view.load(key.clone(), Some(Stored { kind, bytes: bytes.into(), expiry_ms: None }));
+            }
+            let extra = if spec.arity < 0 { rng.below(4) } else { 0 };
+            let args =
+                (1..u64::from(spec.arity.unsigned_abs()) + extra).map(|_| *rng.pick(&words_of_all).unwrap());
+            let call = Call::parse(words(&[spec.name].into_iter().chain(args).collect::<Vec<_>>())).unwrap();
+            let may_write = !is_error(&call.run(&mut view), "") && spec.flags.has(Flags::WRITE);
+            for (key, stored) in view.take_changes() {
+                assert!(may_write && call.keys().any(|named| *named == key), "{:?}", call.args);
+                assert!(stored.is_none_or(|stored| stored.bytes.len() <= 64), "{:?}", call.args);
+            }
+        }
+    }
+}
