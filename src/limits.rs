@@ -673,6 +673,9 @@ pub const CLOSURE_PAUSE_MS: (u64, u64) = (2, 100);
 
 /// Largest reply of a Redis command, in bytes of memory. It holds the longest list, a million empty elements.
 pub const REDIS_REPLY_BYTES_MAX: usize = 64 << 20;
+/// Bytes of new values after which the commands of one MULTI may write no more. So much could not be committed, and
+/// each short COPY would take more memory.
+pub const REDIS_CHANGED_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
 /// Most members that SRANDMEMBER and the like draw with repetition. A short request would otherwise fill the memory.
 pub const REDIS_PICKS_MAX: usize = 100_000;
 /// Longest lock script in bytes, comments included: five times the longest known one. Each EVAL reads all of it.

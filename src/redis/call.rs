@@ -3,7 +3,7 @@
 use super::commands::{self, View};
 use super::reply::Reply;
 use super::table::{self, Class, Flags, Keys, Spec};
-use crate::limits::REDIS_REPLY_BYTES_MAX;
+use crate::limits::{REDIS_CHANGED_BYTES_MAX, REDIS_REPLY_BYTES_MAX};
 use bytes::Bytes;
 
 /// Bytes of a client's words that an error quotes, as in Redis.
@@ -101,10 +101,12 @@ impl Call {
         let Class::Keys(handler) = self.spec.class else {
             return Reply::error(format!("ERR '{}' is not a command on keys", self.spec.name));
         };
+        let writes = self.spec.flags.has(Flags::WRITE);
+        if writes && view.changed_bytes() > REDIS_CHANGED_BYTES_MAX {
+            return Reply::fixed_error("ERR the transaction has written too much; split it into several");
+        }
         match handler(view, &self.args) {
-            Ok(reply) if !self.spec.flags.has(Flags::WRITE) && reply.weight() > REDIS_REPLY_BYTES_MAX => {
-                commands::reply_too_large()
-            }
+            Ok(reply) if !writes && reply.weight() > REDIS_REPLY_BYTES_MAX => commands::reply_too_large(),
             Ok(reply) | Err(reply) => reply,
         }
     }

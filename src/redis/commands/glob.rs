@@ -1,6 +1,6 @@
 //! The patterns of KEYS and MATCH: `*`, `?`, `[a-c]`, `[^a]`, and `\` before a letter that stands for itself.
 
-/// Whether all of `text` matches. Only the last star is ever retried, so the time is at most the product of the lengths.
+/// Whether all of `text` matches. Only the last star is retried, so the time is at most the product of the lengths.
 #[must_use]
 pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
     // What follows the last star, and the text from which that was last tried.

@@ -54,6 +54,11 @@ fn ranks<'a>(
 ) -> BTreeMap<&'a [u8], Option<usize>> {
     let mut ranks: BTreeMap<_, _> = members.into_iter().map(|member| (&member[..], None)).collect();
     let mut missing = ranks.len();
+    // The usual case, in which a comparison for equality is several times faster.
+    if let Some(mut only) = ranks.first_entry().filter(|_| missing == 1) {
+        only.insert(rank_of(set, only.key()));
+        return ranks;
+    }
     for (at, entry) in set.iter().enumerate() {
         if let Some(rank @ None) = ranks.get_mut(member(entry)) {
             *rank = Some(at);

@@ -63,7 +63,8 @@ pub struct View {
     now_ms: u64,
     random: u64,
     value_bytes_max: usize,
-    writes: u64,
+    /// The bytes of the values that have changed.
+    changed_bytes: usize,
     /// Ordered by key.
     slots: SmallVec<[Slot; 1]>,
 }
@@ -87,6 +88,12 @@ pub(super) struct Item {
 enum Content {
     Encoded(Bytes),
     Decoded(Entries),
+}
+
+impl Slot {
+    fn changed_bytes(&self) -> usize {
+        self.item.as_ref().filter(|_| self.is_changed).map_or(0, Item::bytes)
+    }
 }
 
 impl Item {
@@ -120,7 +127,7 @@ impl View {
     /// An empty view at `now_ms` since 1970. `seed` decides what SPOP and the like choose.
     #[must_use]
     pub fn new(now_ms: u64, seed: u64, value_bytes_max: usize) -> Self {
-        Self { now_ms, random: seed, value_bytes_max, writes: 0, slots: SmallVec::new() }
+        Self { now_ms, random: seed, value_bytes_max, changed_bytes: 0, slots: SmallVec::new() }
     }
 
     /// Says what a key holds. A value that has expired counts as missing.
@@ -131,22 +138,21 @@ impl View {
             expiry_ms,
             content: Content::Encoded(bytes),
         });
-        let slot = self.slot(&key);
-        (slot.item, slot.is_changed) = (item, false);
+        self.swap(&key, item, false);
     }
 
     /// The keys that commands have written since the last call, in order, each with its value or none if deleted.
     pub fn take_changes(&mut self) -> impl Iterator<Item = (Bytes, Option<Stored>)> {
         self.slots.iter_mut().filter_map(|slot| {
+            self.changed_bytes -= slot.changed_bytes();
             let is_changed = std::mem::take(&mut slot.is_changed);
             is_changed.then(|| (slot.key.clone(), slot.item.as_ref().map(Item::stored)))
         })
     }
 
-    /// A number that grows with every command that writes a key.
-    #[must_use]
-    pub fn writes(&self) -> u64 {
-        self.writes
+    /// The bytes of the values that [`View::take_changes`] would return.
+    pub(in crate::redis) fn changed_bytes(&self) -> usize {
+        self.changed_bytes
     }
 }
 
@@ -156,20 +162,14 @@ impl View {
     pub(super) fn put(&mut self, key: &Bytes, item: Option<Item>) {
         // That deletion is a change even in a view that was not told of the key, as for a plain SET.
         if item.is_some() || self.item(key).is_some() {
-            let item = item.filter(|item| !self.is_past(item.expiry_ms));
-            self.writes += 1;
-            let slot = self.slot(key);
-            (slot.item, slot.is_changed) = (item, true);
+            self.swap(key, item.filter(|item| !self.is_past(item.expiry_ms)), true);
         }
     }
 
     /// Deletes a key, and returns what it held.
     pub(super) fn take(&mut self, key: &Bytes) -> Option<Item> {
         self.item(key)?;
-        self.writes += 1;
-        let slot = self.slot(key);
-        slot.is_changed = true;
-        slot.item.take()
+        self.swap(key, None, true)
     }
 
     /// Changes the expiry of a key, if it exists.
@@ -322,11 +322,17 @@ impl View {
         self.slots.binary_search_by(|slot| slot.key[..].cmp(key))
     }
 
-    fn slot(&mut self, key: &Bytes) -> &mut Slot {
+    /// The one place where a key gets another item. Returns the old one.
+    fn swap(&mut self, key: &Bytes, item: Option<Item>, is_changed: bool) -> Option<Item> {
         let at = self.find(key).unwrap_or_else(|at| {
             self.slots.insert(at, Slot { key: key.clone(), item: None, is_changed: false });
             at
         });
-        &mut self.slots[at]
+        let slot = &mut self.slots[at];
+        self.changed_bytes -= slot.changed_bytes();
+        let old = std::mem::replace(&mut slot.item, item);
+        slot.is_changed = is_changed;
+        self.changed_bytes += slot.changed_bytes();
+        old
     }
 }
