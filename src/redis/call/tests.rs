@@ -121,6 +121,16 @@ fn a_short_command_cannot_ask_for_an_endless_reply() {
 }
 
 #[test]
+fn short_commands_cannot_fill_a_view_without_end() {
+    let mut view = view_after(VALUE_BYTES_MAX, &["SETRANGE big 1000000 x"]);
+    let refused =
+        ["SETBIT a 0 1", "COPY big a REPLACE", "APPEND a x", "COPY big b", "COPY big c", "COPY big d"]
+            .map(|line| is_error(&run(&mut view, line), "written too much"));
+    assert_eq!(refused, [false, false, false, false, false, true]);
+    assert_eq!((view.take_changes().count(), view.changed_bytes()), (3, 0));
+}
+
+#[test]
 fn a_key_ends_at_its_millisecond() {
     let stored = stored_by("SET k v PX 1500");
     assert_eq!(stored.expiry_ms, Some(NOW_MS + 1500));
@@ -251,5 +261,14 @@ fn no_words_and_no_stored_bytes_cause_a_panic_or_a_change_that_is_not_declared()
                 assert!(stored.is_none_or(|stored| stored.bytes.len() <= 64), "{:?}", call.args);
             }
         }
+    }
+}
+
+#[test]
+fn the_manual_lists_every_command_on_data() {
+    let page = include_str!("../../../docs/redis.md");
+    let listed: BTreeSet<_> = page.split(|letter: char| !letter.is_ascii_uppercase()).collect();
+    for (_, spec) in table::all().filter(|(_, spec)| !matches!(spec.class, Class::Session)) {
+        assert!(listed.contains(&spec.name.to_uppercase()[..]), "docs/redis.md lacks {}", spec.name);
     }
 }
