@@ -94,6 +94,9 @@ pub mod node;
 pub mod quorum;
 #[cfg(feature = "programs")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
+pub mod redis;
+#[cfg(feature = "programs")]
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod register;
 #[cfg(feature = "programs")]
 pub(crate) mod report;

@@ -682,3 +682,36 @@ pub const REDIS_PICKS_MAX: usize = 100_000;
 pub const REDIS_SCRIPT_BYTES_MAX: usize = 4096;
 /// Most spellings of lock scripts that a node remembers for EVALSHA. A client sends a forgotten one again.
 pub const REDIS_SCRIPTS_MAX: usize = 256;
+
+/// Most keys of a Redis MULTI. Clients wrap whole pipelines in one. All its steps begin in one turn of the loop.
+pub const REDIS_TRANSACTION_KEYS_MAX: usize = 10_000;
+const _: () = assert!(REDIS_TRANSACTION_KEYS_MAX < PENDING_ROWS_MAX);
+/// How long a request for a Redis command is repeated, in milliseconds. It covers a change of leader and ends before
+/// clients give up, which many do after five seconds.
+pub const REDIS_RETRY_MS: u64 = 4000;
+const _: () = assert!(REDIS_RETRY_MS + (REQUEST_TTL_MS as u64) < RECEIPT_MS);
+/// The pause before such a request is repeated, in milliseconds: initial and maximum. It doubles.
+pub const REDIS_PAUSE_MS: (u64, u64) = (2, 64);
+/// Most Redis commands for one key that travel to its leader together.
+pub const REDIS_BATCH_CALLS_MAX: usize = 1024;
+/// Bytes of arguments, or of replies, at which the remaining commands are left to the next batch.
+pub const REDIS_BATCH_BYTES: usize = 256 << 10;
+/// Most bytes of the encoded replies to one batch. They must fit a message between nodes.
+pub const REDIS_BATCH_REPLY_BYTES_MAX: usize = 8 << 20;
+const _: () = assert!(REDIS_BATCH_REPLY_BYTES_MAX + VALUE_BYTES_MAX < PEER_BODY_BYTES_MAX);
+/// Most bytes of replies that a key keeps for retries. They are written with each change of the key.
+pub const REDIS_RECEIPT_BYTES_MAX: usize = 16 << 10;
+/// Bytes of replies to keep at which the remaining writes are left to the next batch, so that four nodes' replies fit.
+pub const REDIS_RECEIPT_BYTES: usize = REDIS_RECEIPT_BYTES_MAX / 4 - 64;
+/// Values that a command across keys reads at once, and the most bytes that it holds of them.
+pub const REDIS_GATHERED_MAX: (usize, usize) = (64, 64 << 20);
+/// Requests for single keys that one Redis command has in flight, as FLUSHDB does.
+pub const REDIS_FAN_OUT_MAX: usize = 1000;
+/// How far the cluster's time may go back without WATCH missing a key that came and went, in milliseconds.
+pub const REDIS_WATCH_SLACK_MS: u64 = 2000;
+/// Most keys that a scan asks of one node: a megabyte at most.
+pub const SCAN_KEYS_MAX: u16 = 1000;
+/// Keys and tombstones that a node walks for one page of a scan, or for an estimate: about half a millisecond.
+pub const SCAN_LOOKED_MAX: usize = 4096;
+/// Pages that one SCAN fetches before it answers with fewer keys than were asked for.
+pub const SCAN_PAGES_MAX: usize = 8;

@@ -251,6 +251,16 @@ pub enum Mutant {
     DropUndrained,
     /// A started node answers from its copy alone before it could hear that the keyspace was deleted.
     TrustStoredNames,
+    /// A batch of Redis commands runs although its key has changed since WATCH, or since it was read.
+    IgnoreGuard,
+    /// WATCH of an absent key misses a value that came and went.
+    WatchOnlyValues,
+    /// Keys are listed from fewer than a majority of their owners.
+    ListOneCopy,
+    /// A key that only some owners list is taken to exist.
+    TrustListing,
+    /// A locked key is listed by its old value, although the lock may hold a committed write.
+    ListThroughLocks,
 }
 
 impl Mutant {
@@ -378,6 +388,11 @@ impl Mutant {
         ("resolve-twice", Mutant::ResolveTwice),
         ("drop-undrained", Mutant::DropUndrained),
         ("trust-stored-names", Mutant::TrustStoredNames),
+        ("ignore-guard", Mutant::IgnoreGuard),
+        ("watch-only-values", Mutant::WatchOnlyValues),
+        ("list-one-copy", Mutant::ListOneCopy),
+        ("trust-listing", Mutant::TrustListing),
+        ("list-through-locks", Mutant::ListThroughLocks),
     ];
 }
 

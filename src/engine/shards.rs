@@ -18,6 +18,11 @@ impl Engine {
         self.index.names(shard, after)
     }
 
+    /// The keys of a shard whose [tag](crate::ring::tag_of) is at least `tag`, each with its tag and its outline.
+    pub fn walk_from(&self, shard: Shard, tag: u32) -> impl Iterator<Item = (u32, &[u8], Outline)> {
+        self.index.walk_from(shard, tag)
+    }
+
     /// The number of keys in a shard, including tombstones.
     #[must_use]
     pub fn count(&self, shard: Shard) -> u64 {

@@ -119,6 +119,7 @@ fn status_of_reason(reason: Reason) -> (u16, &'static str) {
         Reason::HELD => (409, "held"),
         Reason::TRANSACTION_TOO_LARGE => (413, "transaction_too_large"),
         Reason::RESERVED_KEY => (400, "reserved_key"),
+        Reason::WRONG_KIND => (409, "wrong_kind"),
         Reason::NOT_STRONG | Reason::BAD_COMMAND => (400, "bad_request"),
         Reason::WRONG_CLOCK => (503, "wrong_clock"),
         Reason::NotServing { .. } => (503, "not_serving"),

@@ -154,6 +154,7 @@ pub(super) fn refusal(status: Status) -> Option<(u16, &'static str, &'static str
             (409, "not_a_number", "the value is not a decimal 64-bit integer; nothing was changed")
         }
         Status::Overflow => (409, "overflow", "the sum does not fit in 64 bits; nothing was changed"),
+        Status::WrongKind => (409, "wrong_kind", "the key holds a Redis collection; nothing was changed"),
         Status::TooLarge => {
             (413, "value_too_large", "the value would be over the limit; nothing was changed")
         }

@@ -6,7 +6,7 @@
 use super::io::Output;
 use super::{Asker, Manager, TOO_LATE};
 use crate::limits::WISHES_MAX;
-use crate::ring::{Edit, KeyspaceSettings, Table};
+use crate::ring::{Durability, Edit, KeyspaceSettings, Table};
 use crate::types::{ConnId, Epoch, Instant, KeyspaceId, Now, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest};
 
@@ -19,6 +19,8 @@ pub(super) enum KeyspaceWish {
     Create(Asker, String, KeyspaceSettings),
     Edit(Asker, KeyspaceId, Edit),
     EndDraining(KeyspaceId),
+    /// A node needs it for a Redis database.
+    Provide(String, Durability),
 }
 
 /// A granted request whose reply waits until the nodes know about it.
@@ -43,7 +45,7 @@ impl KeyspaceWish {
     pub(super) fn asker(&self) -> Option<Asker> {
         match self {
             Self::Create(asker, ..) | Self::Edit(asker, ..) => Some(*asker),
-            Self::EndDraining(_) => None,
+            Self::EndDraining(_) | Self::Provide(..) => None,
         }
     }
 }
@@ -79,6 +81,18 @@ impl Manager {
         refusal
     }
 
+    /// A member needs the keyspace of a Redis database. Of several that ask at once, the first decides the durability.
+    pub(super) fn note_wanted(&mut self, now: Instant, conn: ConnId, name: String, durability: Durability) {
+        let is_queued = |wish: &KeyspaceWish| matches!(wish, KeyspaceWish::Provide(same, _) if *same == name);
+        if self.members.on_connection(conn).is_some()
+            && self.table.keyspace(&name).is_none()
+            && self.refuses_wishes(now).is_none()
+            && !self.wishes.keyspaces.iter().any(is_queued)
+        {
+            self.wishes.keyspaces.push(KeyspaceWish::Provide(name, durability));
+        }
+    }
+
     /// Makes the queued changes in the next table.
     pub(super) fn grant_keyspaces(&mut self, now: Now, next: &mut Table, tell: &mut Vec<Output>) {
         for wish in std::mem::take(&mut self.wishes.keyspaces) {
@@ -89,6 +103,10 @@ impl Manager {
                         id.0
                     );
                     next.end_draining(id);
+                    continue;
+                }
+                KeyspaceWish::Provide(name, durability) => {
+                    provide(next, &name, durability);
                     continue;
                 }
                 KeyspaceWish::Create(asker, ..) | KeyspaceWish::Edit(asker, ..)
@@ -151,6 +169,13 @@ impl Manager {
                 self.wishes.keyspaces.push(KeyspaceWish::EndDraining(id));
             }
         }
+    }
+}
+
+fn provide(table: &mut Table, name: &str, durability: Durability) {
+    match table.create_keyspace(name, KeyspaceSettings::strong(table.n, durability)) {
+        Ok(id) => log::info!("keyspace {}, {name:?}, is created for a Redis database", id.0),
+        Err(error) => log::warn!("the keyspace of a Redis database cannot be created: {error}"),
     }
 }
 

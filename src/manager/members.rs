@@ -145,6 +145,9 @@ impl Manager {
             NodeToManager::Drained { epoch, keyspaces } => {
                 self.note_drained(now.mono, conn, epoch, &keyspaces);
             }
+            NodeToManager::WantKeyspace { name, durability } => {
+                self.note_wanted(now.mono, conn, name, durability);
+            }
             NodeToManager::HandedOver => self.note_handed_over(conn),
             NodeToManager::Table(bytes) => self.adopt(now, bytes, out),
         }

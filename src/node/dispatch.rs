@@ -15,6 +15,8 @@ use crate::ring::Durability;
 use crate::types::NodeId;
 use crate::wire::SelfReport;
 use crate::wire::client::{ClientReply, ClientRequest, Reason};
+use crate::wire::local::LocalRequest;
+use crate::wire::manager::NodeToManager;
 use crate::wire::peer::{ClusterReply, PeerReply, PeerRequest, ReapReply, Refusal, TimeLeft};
 
 impl Node {
@@ -29,6 +31,7 @@ impl Node {
             Input::Opened { conn, sent_us } => env.traffic.freshness.opened(conn, now, sent_us),
             Input::Requests(frames) => self.on_requests(&frames),
             Input::Client { conn, request, message } => self.on_client(Asker { conn, request }, message),
+            Input::Local(request) => self.on_local(request),
             Input::Peer { conn, from, request, message } => {
                 let asker = Asker { conn, request };
                 if let Err(refusal) = self.on_peer(asker, from, message) {
@@ -92,6 +95,17 @@ impl Node {
         self.env.base.out.push(Output::Reply { conn: asker.conn, request: asker.request, message });
     }
 
+    fn on_local(&mut self, request: LocalRequest) {
+        match request {
+            LocalRequest::Data(requests) => self.on_local_requests(&requests),
+            LocalRequest::Scan(id, scan) => self.requests.begin_scan(id, scan, &mut self.env),
+            LocalRequest::Keyspace(name, durability) if self.is_manager_up => {
+                self.tell_manager(NodeToManager::WantKeyspace { name, durability });
+            }
+            LocalRequest::Keyspace(..) => {}
+        }
+    }
+
     fn on_peer(&mut self, asker: Asker, from: NodeId, message: PeerRequest) -> Result<(), Refusal> {
         let now = self.env.now();
         let Env { base, replica, peers, traffic } = &mut self.env;
@@ -136,6 +150,10 @@ impl Node {
                 steps
                     .iter()
                     .for_each(|step| self.requests.strong.begin_step(Some(asker.conn), step, &mut self.env));
+            }
+            PeerRequest::Scan { epoch, scan } => {
+                let (page, doubted) = self.requests.lister.list(epoch, scan, &self.env)?;
+                self.env.base.reply(asker, PeerReply::Scanned { page, doubted });
             }
             PeerRequest::ConfirmArrival(places) => replica.confirm_arrival(asker, &places, base)?,
             PeerRequest::AskTime(asked) => {
@@ -338,6 +356,7 @@ fn is_request_traffic(input: &Input) -> bool {
     matches!(
         input,
         Input::Requests(_)
+            | Input::Local(LocalRequest::Data(_))
             | Input::Client { message: ClientRequest::Data { .. }, .. }
             | Input::Peer {
                 message: Request::Forward { .. }

@@ -38,6 +38,7 @@ impl Faults {
             Input::Opened { .. }
             | Input::Requests(_)
             | Input::Client { .. }
+            | Input::Local(_)
             | Input::LinkUp { .. }
             | Input::LinkDown { .. }
             | Input::ManagerUp
@@ -73,6 +74,7 @@ impl Faults {
                 answers.to.is_empty()
             }
             Output::Reply { .. }
+            | Output::Page { .. }
             | Output::Reject { .. }
             | Output::Connect { .. }
             | Output::Disconnect { .. }

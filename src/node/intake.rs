@@ -9,10 +9,11 @@ use super::io::Output;
 use super::replica::WriteName;
 use super::requests::{Checked, ReplyTo};
 use crate::engine::{Loaded, Prefetch};
-use crate::limits::PREFETCHED_KEYS;
-use crate::types::{ConnId, Instant};
+use crate::limits::{PREFETCHED_KEYS, REQUEST_TTL_MS};
+use crate::types::{ConnId, Instant, RequestId};
 use crate::wire::client::{DataReply, DataRequest, Reason, RequestRef};
 use crate::wire::frame::Frame;
+use crate::wire::local;
 use crate::wire::peer::TimeLeft;
 
 /// Valid requests that are about to be begun.
@@ -26,27 +27,26 @@ impl Node {
             for (id, body) in frame.messages() {
                 match RequestRef::read(body) {
                     _ if rejected == Some(conn) => {}
-                    Ok((time_left, request)) if request.transaction().is_some() => {
-                        let (to, deadline) = self.admit(Asker { conn, request: id }, time_left);
-                        self.begin_group(&mut group);
-                        self.requests.begin_transaction(to, &request, deadline, &mut self.env);
-                    }
                     Ok((time_left, request)) => {
-                        let (to, deadline) = self.admit(Asker { conn, request: id }, time_left);
-                        match deadline.and_then(|deadline| Checked::new(&request, deadline, &self.env)) {
-                            Ok(checked) => group.push((to, request, checked)),
-                            Err(reason) => to.send(DataReply::refused(reason), &mut self.env),
-                        }
+                        let admitted = self.admit(Asker { conn, request: id }, time_left);
+                        self.take_in(admitted, request, &mut group);
                     }
                     Err(error) => {
                         rejected = Some(conn);
                         self.env.base.out.push(Output::Reject { conn, error });
                     }
                 }
-                if group.len() == PREFETCHED_KEYS {
-                    self.begin_group(&mut group);
-                }
             }
+        }
+        self.begin_group(&mut group);
+    }
+
+    /// Serves the reads and writes that the Redis port has collected. They have not waited in a socket.
+    pub(super) fn on_local_requests(&mut self, requests: &[(RequestId, DataRequest)]) {
+        let (mut group, now) = (Group::with_capacity(PREFETCHED_KEYS.min(requests.len())), self.env.now());
+        for (id, request) in requests {
+            let to = ReplyTo::Client { asker: Asker { conn: local::CONN, request: *id }, asked_at: now };
+            self.take_in((to, Ok(now.after_ms(REQUEST_TTL_MS.into()))), request.borrowed(), &mut group);
         }
         self.begin_group(&mut group);
     }
@@ -71,6 +71,27 @@ impl Node {
             false => arrival.deadline.ok_or(Reason::Expired),
         };
         (ReplyTo::Client { asker, asked_at: now }, deadline)
+    }
+
+    /// Checks a request and adds it to the group, which is begun when it is full.
+    #[inline(always)]
+    fn take_in<'a>(
+        &mut self,
+        (to, deadline): (ReplyTo, Result<Instant, Reason>),
+        request: RequestRef<'a>,
+        group: &mut Group<'a>,
+    ) {
+        if request.transaction().is_some() {
+            self.begin_group(group);
+            return self.requests.begin_transaction(to, &request, deadline, &mut self.env);
+        }
+        match deadline.and_then(|deadline| Checked::new(&request, deadline, &self.env)) {
+            Ok(checked) => group.push((to, request, checked)),
+            Err(reason) => to.send(DataReply::refused(reason), &mut self.env),
+        }
+        if group.len() == PREFETCHED_KEYS {
+            self.begin_group(group);
+        }
     }
 
     fn begin_group(&mut self, group: &mut Group<'_>) {

@@ -4,11 +4,12 @@ use crate::engine::{DiskEvent, DiskRequest, ReadDone, ReadRequest};
 use crate::types::{ConnId, Dot, Key, NodeId, RequestId, Shard};
 use crate::version::VersionVector;
 use crate::wire::Message;
-use crate::wire::client::{ClientReply, ClientRequest};
+use crate::wire::client::{ClientReply, ClientRequest, Reason};
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
+use crate::wire::local::LocalRequest;
 use crate::wire::manager::{ManagerToNode, NodeToManager};
-use crate::wire::peer::{FORWARDED, PeerReply, PeerRequest};
+use crate::wire::peer::{FORWARDED, KeyPage, PeerReply, PeerRequest};
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -33,6 +34,8 @@ pub enum Input {
         /// The request.
         message: ClientRequest,
     },
+    /// A request of the Redis port in this process.
+    Local(LocalRequest),
     /// A peer's request, on a link that the peer dialed.
     Peer {
         /// The link.
@@ -102,6 +105,13 @@ pub enum Output {
     },
     /// Reply to all reads or writes of a batch.
     Answers(Answers),
+    /// Reply to a [`LocalRequest::Scan`].
+    Page {
+        /// The request's id.
+        request: RequestId,
+        /// The keys, or why they cannot be listed now.
+        page: Result<KeyPage, Reason>,
+    },
     /// Close the connection of a client whose request is malformed.
     Reject {
         /// Its connection.

@@ -232,6 +232,7 @@ impl Node {
             let Env { base, peers, .. } = &mut self.env;
             peers.linked().for_each(|peer| peers.push_revisions(peer, base));
             self.requests.strong.forget_deleted(&mut self.env);
+            self.requests.lister.forget_deleted(&self.env);
         }
         self.route_to_all(|| Event::TableChanged);
     }

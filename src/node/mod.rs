@@ -52,7 +52,7 @@ use crate::limits::{OWED_BYTES_MAX, TABLE_CHECK_MS};
 use crate::machine::Machine;
 use crate::mutant::Mutant;
 use crate::ring::{Durability, Table};
-use crate::types::{Epoch, Fence, Health, Instant, NodeId, Now, Shard};
+use crate::types::{Epoch, Fence, Health, Instant, KeyspaceId, NodeId, Now, Shard, WallMs};
 use crate::wire::hello;
 use base::Base;
 use drain::Drain;
@@ -140,6 +140,18 @@ impl Node {
     #[must_use]
     pub fn table(&self) -> Option<&Arc<Table>> {
         self.env.table()
+    }
+
+    /// An upper bound on the cluster's time as of the last input, if that is known.
+    #[must_use]
+    pub fn cluster_time(&self) -> Option<WallMs> {
+        self.env.cluster_time().map(|time| time.latest)
+    }
+
+    /// The number of keys in a keyspace and of those with a lifetime, estimated from a sample of this node's copies.
+    #[must_use]
+    pub fn estimate_keys(&self, keyspace: KeyspaceId) -> (u64, u64) {
+        requests::estimate_keys(keyspace, &self.env)
     }
 
     /// How many client requests the next turn of the loop may read. None while many bytes are in flight to other

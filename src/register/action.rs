@@ -1,9 +1,24 @@
 //! What each command does to a register's value, version and lifetime. Retries are not its concern.
 
 use super::{Operation, Register, Rules};
+use crate::redis::batch::{self, Held, Replies};
+use crate::redis::commands::{Kind, Stored};
 use crate::types::{Stamp, WallMs};
 use crate::wire::client::{Action, Condition, Effect, Status};
 use bytes::{Bytes, BytesMut};
+
+/// The result of an operation.
+pub(super) enum Applied {
+    Effect(Effect),
+    Replies(Replies),
+}
+
+/// The result of an action that has succeeded.
+pub(super) enum Acted {
+    /// See [`Effect::number`].
+    Number(i64),
+    Replies(Replies),
+}
 
 impl Operation {
     /// Whether it stores a value regardless of the present one.
@@ -16,26 +31,33 @@ impl Operation {
     /// Whether it may start a lifetime.
     #[must_use]
     pub fn sets_lifetime(&self) -> bool {
-        self.ttl_ms.is_some() || matches!(self.command.action, Action::Expire(_))
+        self.ttl_ms.is_some() || self.command.action.sets_lifetime()
     }
 }
 
 impl Register {
     /// Takes an operation's action if its condition holds. A new value gets `stamp` as its version.
-    pub(super) fn apply(&mut self, operation: &Operation, stamp: Stamp, rules: &Rules) -> Effect {
+    pub(super) fn apply(&mut self, operation: &Operation, stamp: Stamp, rules: &Rules) -> Applied {
         let done = match self.meets(&operation.command.condition) {
             true => self.act(&operation.command.action, operation.ttl_ms, stamp, rules),
             false => Err(Status::Unmet),
         };
-        Effect {
-            status: done.err().unwrap_or(Status::Applied),
-            version: self.version,
-            number: done.unwrap_or(0),
-        }
+        let (status, number) = match done {
+            Ok(Acted::Replies(replies)) => return Applied::Replies(replies),
+            Ok(Acted::Number(number)) => (Status::Applied, number),
+            Err(status) => (status, 0),
+        };
+        Applied::Effect(Effect { status, version: self.version, number })
     }
 
     pub(super) fn delete(&mut self) {
-        (self.value, self.expiry, self.version) = (None, None, 0);
+        self.last_version = self.last_version.max(self.version);
+        (self.value, self.kind, self.expiry, self.version) = (None, Kind::String, None, 0);
+    }
+
+    /// Its value, unless that is a Redis collection.
+    pub(super) fn string(&self) -> Result<Option<&Bytes>, Status> {
+        if self.kind == Kind::String { Ok(self.value.as_ref()) } else { Err(Status::WrongKind) }
     }
 
     fn meets(&self, condition: &Condition) -> bool {
@@ -44,18 +66,17 @@ impl Register {
             Condition::Absent => self.value.is_none(),
             Condition::Exists => self.value.is_some(),
             Condition::Version(version) => self.version == *version,
-            Condition::Value(value) => self.value.as_ref() == Some(value),
+            Condition::Value(value) => self.string() == Ok(Some(value)),
         }
     }
 
-    /// Returns the effect's number.
     pub(super) fn act(
         &mut self,
         action: &Action,
         ttl_ms: Option<u64>,
         stamp: Stamp,
         rules: &Rules,
-    ) -> Result<i64, Status> {
+    ) -> Result<Acted, Status> {
         let now = rules.time.latest.0;
         let after = |ttl_ms: u64| WallMs(now.saturating_add(ttl_ms));
         let fresh = ttl_ms.map(after);
@@ -63,19 +84,19 @@ impl Register {
         match *action {
             Action::Put(ref value) => self.store(value.clone(), fresh, stamp, rules)?,
             Action::Add(by) => {
-                let held = self.value.as_deref().map_or(Some(0), integer).ok_or(Status::NotANumber)?;
+                let held = self.string()?.map_or(Some(0), |held| integer(held)).ok_or(Status::NotANumber)?;
                 let sum = held.checked_add(by).ok_or(Status::Overflow)?;
-                return self.store(sum.to_string().into(), kept, stamp, rules).map(|()| sum);
+                return self.store(sum.to_string().into(), kept, stamp, rules).map(|()| Acted::Number(sum));
             }
             Action::Append(ref suffix) => {
-                let length = self.value.as_ref().map_or(0, Bytes::len) + suffix.len();
+                let length = self.string()?.map_or(0, Bytes::len) + suffix.len();
                 if length > rules.value_bytes_max {
                     return Err(Status::TooLarge);
                 }
                 // Only the first of many appends copies the value.
                 let mut value = self.value.take().map(BytesMut::from).unwrap_or_default();
                 value.extend_from_slice(suffix);
-                return self.store(value.freeze(), kept, stamp, rules).map(|()| length as i64);
+                return self.store(value.freeze(), kept, stamp, rules).map(|()| Acted::Number(length as i64));
             }
             Action::Expire(_) | Action::Persist | Action::Ttl if self.value.is_none() => {
                 return Err(Status::Missing);
@@ -86,10 +107,47 @@ impl Register {
             Action::Ttl => {
                 let left_ms =
                     |expiry: WallMs| i64::try_from(expiry.0.saturating_sub(now)).unwrap_or(i64::MAX);
-                return Ok(self.expiry.map_or(-1, left_ms));
+                return Ok(Acted::Number(self.expiry.map_or(-1, left_ms)));
+            }
+            Action::Redis { ref batch, writes, .. } => {
+                return self.run_batch(batch, writes, stamp, rules).map(Acted::Replies);
             }
         }
-        Ok(0)
+        Ok(Acted::Number(0))
+    }
+
+    /// Any change by Redis commands makes a new version, also one of the lifetime alone.
+    fn run_batch(
+        &mut self,
+        batch: &Bytes,
+        writes: bool,
+        stamp: Stamp,
+        rules: &Rules,
+    ) -> Result<Replies, Status> {
+        let (kind, expiry_ms) = (self.kind, self.expiry.map(|expiry| expiry.0));
+        let stored = self.value.clone().map(|bytes| Stored { kind, bytes, expiry_ms });
+        let held = Held { stored, version: self.version.max(self.last_version) };
+        let setting = batch::Setting {
+            now: rules.time.latest,
+            value_bytes_max: rules.value_bytes_max,
+            writes,
+            planted: rules.planted,
+        };
+        let (replies, change) = batch::run(batch, held, setting)?;
+        match change.filter(|_| writes) {
+            Some(Some(Stored { kind, bytes, expiry_ms })) => {
+                // Earlier times are marks in the envelope.
+                let expiry = expiry_ms.map(|at| WallMs(at.max(WallMs::DELETED.0 + 1)));
+                self.store(bytes, expiry, stamp, rules)?;
+                self.kind = kind;
+            }
+            Some(None) => {
+                self.version = stamp.0;
+                self.delete();
+            }
+            None => {}
+        }
+        Ok(replies)
     }
 
     fn store(
@@ -103,6 +161,7 @@ impl Register {
             return Err(Status::TooLarge);
         }
         (self.value, self.expiry, self.version) = (Some(value), expiry, stamp.0);
+        (self.kind, self.last_version) = (Kind::String, 0);
         Ok(())
     }
 }

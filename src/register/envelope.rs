@@ -6,7 +6,11 @@
 //! expiry   the value's end; WallMs::DELETED for a tombstone
 //! value    | version u64 | last command u64 | horizon u64 | receipt ... | the client's value |
 //! receipt  | client u64 | seq u64 | stamp u64 | 0 for a put, or 1 | status u8 | version u64 | number i64 |
+//!                                              '- or 2 | length u32 | the replies to Redis commands |
 //! ```
+//! A tombstone has the version of its last value. The kind of a Redis collection is one byte behind the receipts, and
+//! counts as part of them.
+//!
 //! A register with a part in transactions has a mark in the place of that count, and a longer value. If a transaction
 //! still needs it, it is *pinned*. Its expiry is then only inside, where compaction does not act on it.
 //!
@@ -16,8 +20,9 @@
 //! So log, index, cache, compaction, moves and anti-entropy need no second kind of entry, and the index alone shows
 //! a register's age, its value's length, and whether it is dead.
 
-use super::{Receipt, Register};
-use crate::limits::{RECEIPTS_MAX, STORED_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
+use super::{Kept, Receipt, Register};
+use crate::limits::{RECEIPTS_MAX, REDIS_RECEIPT_BYTES_MAX, STORED_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
+use crate::redis::commands::Kind;
 use crate::types::{Stamp, WallMs};
 use crate::version::{Content, Object, Sibling};
 use crate::wire::client::{Command, Effect, Status};
@@ -36,29 +41,47 @@ const COUNT: u64 = 0xffff;
 const PINNED: u64 = Envelope::PINNED;
 const UNPINNED: u64 = COUNT - 1;
 
-const _: () = assert!(RECEIPTS_MAX * RECEIPT_BYTES_MAX < UNPINNED as usize);
+/// All receipts, the replies in them, and the kind.
+const RECEIPTS_BYTES_MAX: usize = RECEIPTS_MAX * RECEIPT_BYTES_MAX + REDIS_RECEIPT_BYTES_MAX + 1;
+
+const _: () = assert!(RECEIPTS_BYTES_MAX < UNPINNED as usize);
 // A lock has less than its transaction's request, and a few fixed fields.
-const _: () = assert!(
-    RECEIPTS_MAX * RECEIPT_BYTES_MAX + VALUE_BYTES_MAX + Command::BYTES_MAX + 1024 <= STORED_VALUE_BYTES_MAX
-);
+const _: () =
+    assert!(RECEIPTS_BYTES_MAX + VALUE_BYTES_MAX + Command::BYTES_MAX + 1024 <= STORED_VALUE_BYTES_MAX);
 
 impl Receipt {
     fn bytes(&self) -> usize {
-        if self.effect == put_at(self.stamp) { RECEIPT_BYTES_MIN } else { RECEIPT_BYTES_MAX }
+        match &self.kept {
+            Kept::Effect(effect) if *effect == put_at(self.stamp) => RECEIPT_BYTES_MIN,
+            Kept::Effect(_) => RECEIPT_BYTES_MAX,
+            Kept::Replies(replies) => RECEIPT_BYTES_MIN + 4 + replies.len(),
+        }
     }
 
     fn write(&self, out: &mut Writer) {
         [self.client, self.seq, self.stamp.0].into_iter().for_each(|number| out.u64(number));
-        <Option<Effect> as Field>::write(
-            &Some(self.effect).filter(|&effect| effect != put_at(self.stamp)),
-            out,
-        );
+        match &self.kept {
+            Kept::Effect(effect) if *effect == put_at(self.stamp) => out.u8(0),
+            Kept::Effect(effect) => {
+                out.u8(1);
+                effect.write(out);
+            }
+            Kept::Replies(replies) => {
+                out.u8(2);
+                out.bytes(replies);
+            }
+        }
     }
 
     fn read(reader: &mut Reader) -> Result<Self, DecodeError> {
         let (client, seq, stamp) = (reader.u64()?, reader.u64()?, Stamp(reader.u64()?));
-        let effect = <Option<Effect> as Field>::read(reader, "receipt")?.unwrap_or(put_at(stamp));
-        Ok(Self { client, seq, stamp, effect })
+        let kept = match reader.u8()? {
+            0 => Kept::Effect(put_at(stamp)),
+            1 => Kept::Effect(Effect::read(reader, "receipt")?),
+            2 => Kept::Replies(reader.bytes("receipt", REDIS_RECEIPT_BYTES_MAX)?),
+            _ => return Err(DecodeError::Invalid("receipt")),
+        };
+        Ok(Self { client, seq, stamp, kept })
     }
 }
 
@@ -73,15 +96,19 @@ impl Register {
     pub fn seal(&self) -> Envelope {
         let value = self.value.as_deref().unwrap_or_default();
         let hold_bytes = if self.hold.is_some() { HOLD_BYTES_USUAL } else { 0 };
-        let mut out = Writer::with_capacity(
-            HEAD_BYTES + self.receipts.len() * RECEIPT_BYTES_MAX + hold_bytes + value.len(),
-        );
-        [self.version, self.changed.0, self.horizon.0].into_iter().for_each(|number| out.u64(number));
+        let has_kind = self.kind != Kind::String;
+        let receipt_bytes = self.receipts.iter().map(Receipt::bytes).sum::<usize>() + usize::from(has_kind);
+        let mut out = Writer::with_capacity(HEAD_BYTES + receipt_bytes + hold_bytes + value.len());
+        let version = self.version.max(self.last_version);
+        [version, self.changed.0, self.horizon.0].into_iter().for_each(|number| out.u64(number));
         if self.hold.is_some() {
-            out.u16(self.receipts.iter().map(Receipt::bytes).sum::<usize>() as u16);
+            out.u16(receipt_bytes as u16);
         }
         self.receipts.iter().for_each(|receipt| receipt.write(&mut out));
-        let mut count = (out.len() - HEAD_BYTES) as u64;
+        if has_kind {
+            out.u8(self.kind as u8);
+        }
+        let mut count = receipt_bytes as u64;
         if let Some(hold) = &self.hold {
             Field::<NoneIsZero>::write(&self.expiry, &mut out);
             hold.write(&mut out);
@@ -122,9 +149,13 @@ impl Register {
         let rest_bytes = reader.left().checked_sub(receipt_bytes).ok_or(DecodeError::Truncated)?;
         // With room for the next one.
         let mut receipts = Vec::with_capacity(receipt_bytes / RECEIPT_BYTES_MIN + 1);
-        while reader.left() > rest_bytes {
+        while reader.left() >= rest_bytes + RECEIPT_BYTES_MIN {
             receipts.push(Receipt::read(&mut reader)?);
         }
+        let kind = match reader.left() > rest_bytes {
+            true => Kind::of(reader.u8()?).ok_or(DecodeError::Invalid("kind"))?,
+            false => Kind::String,
+        };
         let (expiry, hold) = match has_hold {
             true => {
                 (Field::<NoneIsZero>::read(&mut reader, "expiry")?, Some(Field::read(&mut reader, "hold")?))
@@ -132,7 +163,8 @@ impl Register {
             false => (sibling.expiry.filter(|_| !is_deleted), None),
         };
         let value = (!is_deleted).then(|| bytes.slice(bytes.len() - reader.left()..));
-        Ok(Self { value, expiry, version, changed, horizon, receipts, hold })
+        let (version, last_version) = if is_deleted { (0, version) } else { (version, 0) };
+        Ok(Self { value, kind, expiry, version, last_version, changed, horizon, receipts, hold })
     }
 }
 

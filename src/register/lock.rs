@@ -1,6 +1,6 @@
 //! The steps of a transaction on one of its keys: try its part, lock, and unlock with or without its writes.
 
-use super::action::integer;
+use super::action::{Acted, integer};
 use super::hold::{Hold, Holder, Lock};
 use super::{Register, Rules};
 use crate::limits::VALUE_BYTES_MAX;
@@ -20,7 +20,8 @@ impl Register {
     /// Whether it has a lifetime, or gets one when its lock is committed.
     #[must_use]
     pub fn needs_time(&self) -> bool {
-        let sets_lifetime = |op: &PartOp| op.ttl_ms.is_some() || matches!(op.action, Some(Action::Expire(_)));
+        let sets_lifetime =
+            |op: &PartOp| op.ttl_ms.is_some() || op.action.as_ref().is_some_and(Action::sets_lifetime);
         self.expiry.is_some()
             || self
                 .lock()
@@ -84,12 +85,10 @@ impl Register {
 
     fn try_part(&self, part: &Part, stamp: Stamp, rules: &Rules) -> StepReply {
         let branch = |ops: &[PartOp]| {
-            let (value, expiry, version) = (self.value.clone(), self.expiry, self.version);
-            Register { value, expiry, version, ..Register::default() }.run_ops(
-                ops,
-                Branch::NEW_VERSION,
-                rules,
-            )
+            let Register { ref value, kind, expiry, version, last_version, .. } = *self;
+            let mut copy =
+                Register { value: value.clone(), kind, expiry, version, last_version, ..Register::default() };
+            copy.run_ops(ops, Branch::NEW_VERSION, rules)
         };
         StepReply::Tried(Trial {
             stamp,
@@ -105,10 +104,11 @@ impl Register {
             Test::Exists(exists) => self.value.is_some() == exists,
             Test::Version { relation, version } => relation.holds(Some(self.version.cmp(&version))),
             Test::Value { relation, ref value } => {
-                relation.holds(self.value.as_ref().map(|held| held.cmp(value)))
+                relation.holds(self.string().ok().flatten().map(|held| held.cmp(value)))
             }
             Test::Number { relation, number } => {
-                relation.holds(self.value.as_deref().map_or(Some(0), integer).map(|held| held.cmp(&number)))
+                let held = self.string().ok().and_then(|held| held.map_or(Some(0), |held| integer(held)));
+                relation.holds(held.map(|held| held.cmp(&number)))
             }
         }
     }
@@ -120,8 +120,12 @@ impl Register {
             let existed = self.value.is_some();
             let (number, value) =
                 match op.action.as_ref().map(|action| self.act(action, op.ttl_ms, version, rules)) {
+                    None if self.string().is_err() => {
+                        return Branch { results, failure: Some(Status::WrongKind) };
+                    }
                     None => (0, self.value.clone()),
-                    Some(Ok(number)) => (number, None),
+                    Some(Ok(Acted::Number(number))) => (number, None),
+                    Some(Ok(Acted::Replies(replies))) => (0, Some(replies.all)),
                     Some(Err(Status::Missing)) => (0, None),
                     Some(Err(status)) => return Branch { results, failure: Some(status) },
                 };

@@ -3,7 +3,7 @@
 //! | file | owns |
 //! |---|---|
 //! | this one | applying a command exactly once |
-//! | `action` | what each command does to the value |
+//! | `action` | what each command does to the value. `redis::batch` runs those of Redis |
 //! | `hold`, `lock`, `record` | the steps of transactions: on a key, and on the registers that decide and list them |
 //! | `envelope` | a register as the engine stores it |
 //! | `majority` | which sets of owners decide |
@@ -24,10 +24,12 @@ pub use envelope::{last_change, value_bytes};
 pub use hold::{Holder, Lock, is_reserved};
 pub use majority::{Majority, Owners};
 
-use crate::limits::{RECEIPT_MS, RECEIPTS_MAX, STRONG_STAMP_AHEAD_MS};
+use crate::limits::{RECEIPT_MS, RECEIPTS_MAX, REDIS_RECEIPT_BYTES_MAX, STRONG_STAMP_AHEAD_MS};
 use crate::mutant::{Mutant, Planted};
+use crate::redis::commands::Kind;
 use crate::types::{OpId, Stamp, WallMs};
 use crate::wire::client::{Command, Effect, Status};
+use action::Applied;
 use bytes::Bytes;
 use hold::Hold;
 use twox_hash::XxHash3_64;
@@ -37,10 +39,14 @@ use twox_hash::XxHash3_64;
 pub struct Register {
     /// None if the key is deleted, or was never written.
     pub value: Option<Bytes>,
+    /// How the value's bytes are read. Only Redis commands make anything but a string.
+    pub kind: Kind,
     /// When the value ends, in the cluster's time.
     pub expiry: Option<WallMs>,
     /// The stamp of the command that made the value; 0 without a value.
     pub version: u64,
+    /// Without a value: an upper bound on the version of the last one, for WATCH. Otherwise 0.
+    last_version: u64,
     /// The stamp of the last command. It is above the stamps of all clients whose commands were run.
     changed: Stamp,
     /// The highest stamp of a receipt that was dropped.
@@ -50,13 +56,21 @@ pub struct Register {
 }
 
 /// The result of one client's latest command, kept to answer a retry.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 struct Receipt {
     /// A hash of the client's id.
     client: u64,
     seq: u64,
     stamp: Stamp,
-    effect: Effect,
+    kept: Kept,
+}
+
+/// What a retry is told.
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Kept {
+    Effect(Effect),
+    /// The encoded replies to Redis commands. They are empty if they were too long to keep.
+    Replies(Bytes),
 }
 
 /// A client's command, equal in all attempts.
@@ -93,12 +107,19 @@ pub struct Rules {
 }
 
 /// What became of an operation.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Ran {
     /// It ran now, and the register has changed.
     Now(Effect),
     /// It needs no change: it ran before, or only reads.
     Before(Effect),
+    /// It is a batch of Redis commands.
+    Replied {
+        /// Their encoded replies.
+        replies: Bytes,
+        /// It ran now, and the register has changed.
+        is_new: bool,
+    },
     /// Its stamp is too old to tell whether it ran before, or lies in the future. This stamp would do.
     WrongClock(Stamp),
     /// Its client has gone on to a later operation.
@@ -109,7 +130,7 @@ impl Register {
     /// A key without a value, whose receipts up to `horizon` are gone.
     #[must_use]
     pub fn absent(horizon: Stamp) -> Self {
-        Self { changed: horizon, horizon, ..Self::default() }
+        Self { last_version: horizon.0, changed: horizon, horizon, ..Self::default() }
     }
 
     /// Ends the value if its time is over and it is not locked. Returns whether it did.
@@ -126,12 +147,15 @@ impl Register {
     pub fn run(&mut self, operation: &Operation, rules: &Rules) -> Ran {
         let planted = rules.planted;
         if operation.command.is_read() {
-            return Ran::Before(self.apply(operation, self.changed, rules));
+            return match self.apply(operation, self.changed, rules) {
+                Applied::Effect(effect) => Ran::Before(effect),
+                Applied::Replies(replies) => Ran::Replied { replies: replies.all, is_new: false },
+            };
         }
         let (client, seq) = (XxHash3_64::oneshot(&operation.id.client.0.to_le_bytes()), operation.id.seq);
         let known = self.receipts.iter().position(|receipt| receipt.client == client);
-        match known.map(|at| self.receipts[at]).filter(|_| !planted.is(Mutant::NoReceipts)) {
-            Some(receipt) if receipt.seq == seq => return Ran::Before(receipt.effect),
+        match known.map(|at| &self.receipts[at]).filter(|_| !planted.is(Mutant::NoReceipts)) {
+            Some(receipt) if receipt.seq == seq => return receipt.kept.repeat(),
             Some(receipt) if receipt.seq > seq => return Ran::Superseded,
             Some(_) | None => {}
         }
@@ -140,18 +164,30 @@ impl Register {
         }
         let asked = if planted.is(Mutant::ReceiptBelowStamp) { Stamp(0) } else { operation.stamp };
         let stamp = self.next_stamp(asked, rules);
-        let effect = if self.lock().is_some() { Effect::HELD } else { self.apply(operation, stamp, rules) };
-        // A refusal needs its receipt, too: a delayed attempt may come when the condition holds.
-        if effect.status != Status::Applied && planted.is(Mutant::NoReceiptWhenUnmet) {
-            return Ran::Before(effect);
-        }
+        let applied = match self.lock() {
+            Some(_) => Applied::Effect(Effect::HELD),
+            None => self.apply(operation, stamp, rules),
+        };
+        let (ran, kept) = match applied {
+            // A refusal needs its receipt, too: a delayed attempt may come when the condition holds.
+            Applied::Effect(effect)
+                if effect.status != Status::Applied && planted.is(Mutant::NoReceiptWhenUnmet) =>
+            {
+                return Ran::Before(effect);
+            }
+            Applied::Effect(effect) => (Ran::Now(effect), Kept::Effect(effect)),
+            Applied::Replies(replies) => {
+                self.make_room_for(replies.kept.len(), client);
+                (Ran::Replied { replies: replies.all, is_new: true }, Kept::Replies(replies.kept))
+            }
+        };
         self.changed = stamp;
-        let receipt = Receipt { client, seq, stamp, effect };
+        let receipt = Receipt { client, seq, stamp, kept };
         match known {
             Some(at) => self.receipts[at] = receipt,
             None => self.receipts.push(receipt),
         }
-        Ran::Now(effect)
+        ran
     }
 
     /// Drops the receipts that are too old or too many.
@@ -173,9 +209,42 @@ impl Register {
         (stamp >= self.horizon || rules.planted.is(Mutant::NoHorizon)) && stamp.wall().0 <= ceiling
     }
 
+    /// Empties the replies in other clients' receipts, oldest first, until this many more bytes of them fit.
+    fn make_room_for(&mut self, bytes: usize, client: u64) {
+        let is_other = |receipt: &Receipt| receipt.client != client && receipt.kept.reply_bytes() > 0;
+        let others = self.receipts.iter().filter(|receipt| is_other(receipt));
+        let mut total = bytes + others.map(|receipt| receipt.kept.reply_bytes()).sum::<usize>();
+        while total > REDIS_RECEIPT_BYTES_MAX
+            && let Some(oldest) = self.receipts.iter_mut().filter(|it| is_other(it)).min_by_key(|it| it.stamp)
+        {
+            total -= std::mem::replace(&mut oldest.kept, Kept::Replies(Bytes::new())).reply_bytes();
+        }
+    }
+
     /// A stamp that it [takes](Self::takes).
     fn acceptable_stamp(&self, rules: &Rules) -> Stamp {
         last_change(self.horizon).next().max(Stamp::at(rules.time.latest))
+    }
+}
+
+impl Kept {
+    fn repeat(&self) -> Ran {
+        match self {
+            Kept::Effect(effect) => Ran::Before(*effect),
+            Kept::Replies(replies) => Ran::Replied { replies: replies.clone(), is_new: false },
+        }
+    }
+
+    fn reply_bytes(&self) -> usize {
+        if let Kept::Replies(replies) = self { replies.len() } else { 0 }
+    }
+}
+
+impl Ran {
+    /// Whether the register has changed.
+    #[must_use]
+    pub fn is_new(&self) -> bool {
+        matches!(self, Ran::Now(_) | Ran::Replied { is_new: true, .. })
     }
 }
 

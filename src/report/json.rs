@@ -48,6 +48,7 @@ pub(crate) fn json_effect(
         Status::NotANumber => ("not_a_number", None),
         Status::Overflow => ("overflow", None),
         Status::TooLarge => ("value_too_large", None),
+        Status::WrongKind => ("wrong_kind", None),
     };
     let mut line = object([("result", result.into())]);
     json_bytes(&mut line, "key", key);
@@ -59,7 +60,7 @@ pub(crate) fn json_effect(
 /// The word for an action that was applied, and the field that holds its [number](Effect::number).
 pub(super) fn applied(action: &Action, number: i64) -> (&'static str, Option<(&'static str, Value)>) {
     match action {
-        Action::Put(_) => ("stored", None),
+        Action::Put(_) | Action::Redis { .. } => ("stored", None),
         Action::Delete => ("deleted", None),
         Action::Add(_) => ("stored", Some(("value", number.to_string().into()))),
         Action::Append(_) => ("stored", Some(("bytes", number.into()))),

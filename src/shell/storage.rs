@@ -349,7 +349,7 @@ impl Process {
                 self.inputs.extend(self.readers.submit(request.clone()).map(Input::Read));
             }
             Output::Left => announce(&format_args!("{NAME}: has left the cluster: safe to stop")),
-            Output::Reaped { .. } => {}
+            Output::Reaped { .. } | Output::Page { .. } => {}
             Output::IdentityChanged => self.introduce(),
             Output::Stopped => self.end = Some(End::Stopped),
             Output::Taken(first) => {

@@ -4,14 +4,14 @@
 //! table whenever it changes. Frames carry request id 0.
 
 use super::codec::{DecodeError, Reader, Writer};
-use super::field::{Clipped, Field, List, Optional, Shared};
+use super::field::{Clipped, Field, List, Max, Optional, Shared};
 use super::layout::{messages, structs};
 use super::vitals::Vitals;
 use crate::limits::{
-    ADDR_BYTES_MAX, KEYSPACES_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX, TEXT_BYTES_MAX,
-    ZONE_BYTES_MAX,
+    ADDR_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX,
+    TEXT_BYTES_MAX, ZONE_BYTES_MAX,
 };
-use crate::ring::Changes;
+use crate::ring::{Changes, Durability};
 use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, Instant, KeyspaceId, NodeId, SectorId, WallMs};
 use bytes::Bytes;
 
@@ -53,6 +53,13 @@ pub enum NodeToManager {
         epoch: Epoch,
         /// The keyspaces.
         keyspaces: Vec<KeyspaceId>,
+    },
+    /// Create this strong keyspace for a Redis database, unless one has its name. Repeated while a command waits for it.
+    WantKeyspace {
+        /// Its name.
+        name: String,
+        /// Its durability.
+        durability: Durability,
     },
     /// The node's table, in reply to `OfferTable`.
     Table(Bytes),
@@ -164,6 +171,7 @@ messages! {
         0x8a => AskTime(asked),
         0x8b => Space(space),
         0x8c => Drained { epoch, keyspaces: List<KEYSPACES_MAX> },
+        0x8d => WantKeyspace { name: Max<KEYSPACE_NAME_BYTES_MAX>, durability },
     }
     ManagerToNode {
         0x91 => Joined { node, cluster_id },

@@ -20,6 +20,7 @@ pub(crate) mod field;
 pub mod frame;
 pub mod hello;
 pub(crate) mod layout;
+pub mod local;
 pub mod manager;
 mod object;
 pub mod peer;

@@ -4,6 +4,7 @@ mod encoding;
 mod proposal;
 mod reaping;
 mod records;
+mod scan;
 mod step;
 
 pub(super) use encoding::TABLE_KINDS;
@@ -18,6 +19,7 @@ pub use reaping::{
     FenceReply, FenceRequest, FenceStep, FenceVerdict, FinishedRound, ReapCandidate, RoundId, Tenure,
 };
 pub use records::{Body, Question, Questions, Record, Records};
+pub use scan::{KeyPage, ListedKey, Position, Scan};
 pub(crate) use step::Runs;
 pub use step::{
     Address, Branch, Commit, End, Part, PartOp, Prepared, Run, Step, StepId, StepReply, StepRequest, Trial,
@@ -214,6 +216,13 @@ pub enum PeerRequest {
         /// Their keys.
         keys: Vec<Key>,
     },
+    /// List the keys of the receiver's copies, for the Redis port.
+    Scan {
+        /// The sender's table. A receiver with another one refuses.
+        epoch: Epoch,
+        /// Which keys.
+        scan: Scan,
+    },
     /// Exchange the known heartbeats.
     Gossip {
         /// The latest known heartbeat of each node.
@@ -271,6 +280,13 @@ pub enum PeerReply {
     Voted(Vec<Vote>),
     /// The replies to steps of transactions, of any earlier messages.
     Stepped(Vec<(StepId, StepReply)>),
+    /// The reply to a scan.
+    Scanned {
+        /// The keys of the sender's copies.
+        page: KeyPage,
+        /// The sectors in which it may lack keys, ascending.
+        doubted: Vec<SectorId>,
+    },
     /// The reply to a read.
     Read(ReadReply),
     /// A reply in anti-entropy.

@@ -153,6 +153,7 @@ family!(PeerRequest {
     Propose,
     Tend,
     Steps,
+    Scan,
     ConfirmArrival,
     AskTime,
     Probe,
@@ -171,7 +172,7 @@ family!(PeerRequest {
     Gossip
 });
 family!(
-    PeerReply { Forwarded, Stored, Confirmed, Voted, Stepped, Refused },
+    PeerReply { Forwarded, Stored, Confirmed, Voted, Stepped, Scanned, Refused },
     Read(ReadReply: Same, Held, Absent),
     Compare(CompareReply: Differ, Listing, Objects),
     Reap(ReapReply: Agreed, FenceRaised),
@@ -188,7 +189,8 @@ family!(NodeToManager {
     Table,
     AskTime,
     Space,
-    Drained
+    Drained,
+    WantKeyspace
 });
 family!(ManagerToNode { Joined, Rejected, Contested, Taken, CannotLeave, Table, Changes, OfferTable, Time });
 

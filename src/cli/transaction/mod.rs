@@ -203,7 +203,7 @@ fn print_text(
 /// What an operation has found or done, for people.
 fn outcome(op: &Op, result: &OpResult) -> String {
     match op.action {
-        Some(Action::Put(_)) => "stored".to_owned(),
+        Some(Action::Put(_) | Action::Redis { .. }) => "stored".to_owned(),
         Some(Action::Add(_)) => result.number.to_string(),
         Some(Action::Append(_)) => format!("{} bytes", result.number),
         _ if !result.existed => "(not found)".to_owned(),
@@ -225,9 +225,7 @@ fn plain_rows(transaction: &Transaction, results: &Results, is_prepared: bool) -
             None => escaped(result.value.as_deref().unwrap_or_default()),
             Some(Action::Add(_) | Action::Append(_)) => result.number.to_string(),
             Some(Action::Ttl) if result.existed => result.number.to_string(),
-            Some(Action::Put(_) | Action::Delete | Action::Expire(_) | Action::Persist | Action::Ttl) => {
-                String::new()
-            }
+            Some(_) => String::new(),
         };
         let found = if result.existed { "found" } else { "missing" };
         let key = escaped(&op.key);

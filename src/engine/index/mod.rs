@@ -272,6 +272,16 @@ impl Index {
         self.entries(shard, after).map(|entry| entry.key())
     }
 
+    /// The keys of a shard from a tag on, in shelf order.
+    pub(super) fn walk_from(&self, shard: Shard, tag: u32) -> impl Iterator<Item = (u32, &[u8], Outline)> {
+        let handles =
+            self.shelf(shard).into_iter().flat_map(move |shelf| shelf.after(tag, |_| Ordering::Greater));
+        handles.map(|(tag, handle)| {
+            let entry = Entry::new(self.arena.get(handle));
+            (tag, entry.key(), entry.outline(&self.actors))
+        })
+    }
+
     fn entries(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = Entry<'_>> {
         let arena = &self.arena;
         let handles = self.shelf(shard).into_iter().flat_map(move |shelf| {

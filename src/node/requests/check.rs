@@ -178,7 +178,8 @@ pub(super) fn check_key(key: &[u8], profile: Profile) -> Result<(), Reason> {
 fn check_sizes(request: &RequestRef<'_>, profile: Profile) -> Result<(), Reason> {
     check_key(request.key, profile)?;
     if let Some(WriteRef { value: Some(value), .. }) = request.write
-        && value.len() > if request.is_command() { Command::BYTES_MAX } else { profile.value_bytes_max() }
+        && value.len()
+            > if request.is_command() { Command::bytes_max(value) } else { profile.value_bytes_max() }
     {
         return Err(Reason::ValueTooLarge { max: profile.value_bytes_max() as u32 });
     }

@@ -6,6 +6,7 @@
 //!             |  --a strong keyspace--> strong, at the shard's leader
 //!             '--this node does not hold the key, or cannot serve it--> forward --> begin, on an owner
 //! a transaction --> transaction --steps--> strong, at the leader of each key and of its record
+//! a page of keys for the Redis port --> scan --> the copies of all nodes
 //! ```
 //! A draft collects the requests of one turn that have the same owners. It is no row yet and gets no events, so the
 //! node [seals](Requests::seal) all drafts before anything else happens.
@@ -18,6 +19,7 @@ mod confirm;
 mod forward;
 mod read;
 mod request;
+mod scan;
 mod strong;
 mod trace;
 mod transaction;
@@ -25,21 +27,24 @@ mod write;
 
 pub use check::Checked;
 pub use request::ReplyTo;
+pub use scan::estimate_keys;
 
 use super::disk_wait::DiskWait;
 use super::env::Env;
+use super::io::Output;
 use super::pending::{Event, Owner, RowId};
 use super::replica::WriteName;
 use crate::engine::Loaded;
 use crate::limits::{PENDING_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::mutant::Mutant;
-use crate::types::{Instant, NodeId};
+use crate::types::{Instant, NodeId, RequestId};
 use crate::wire::client::{DataReply, DataRequest, Reason, RequestRef, WriteRef};
-use crate::wire::peer::{StepId, StepReply};
+use crate::wire::peer::{Scan, StepId, StepReply};
 use confirm::{Added, Confirm};
 use forward::Forward;
 use read::Read;
 use request::{NotBegun, Request, Step};
+use scan::{Gather, Lister};
 use std::collections::BTreeMap;
 use strong::Strong;
 use transaction::Transactions;
@@ -54,6 +59,7 @@ pub struct Requests {
     reads: confirm::Drafts,
     pub strong: Strong,
     transactions: Transactions,
+    pub lister: Lister,
     /// Requests that begin once their values have come from the disk.
     deferred: BTreeMap<RowId, Deferred>,
     /// Bytes of keys and values in forwarded and deferred requests.
@@ -67,6 +73,7 @@ enum Row {
     Write(Box<Write>),
     Confirm(Box<Confirm>),
     Read(Box<Read>),
+    Scan(Box<Gather>),
 }
 
 #[derive(Debug)]
@@ -83,6 +90,7 @@ impl Row {
             Row::Write(write) => &mut **write,
             Row::Confirm(confirm) => &mut **confirm,
             Row::Read(read) => &mut **read,
+            Row::Scan(gather) => &mut **gather,
         }
     }
 }
@@ -166,6 +174,18 @@ impl Requests {
         });
         if let Err(reason) = begun {
             to.send(DataReply::refused(reason), env);
+        }
+    }
+
+    /// Begins to gather a page of keys.
+    pub fn begin_scan(&mut self, request: RequestId, scan: Scan, env: &mut Env) {
+        let gather = match self.is_full(env) {
+            true => Err(Reason::Overloaded),
+            false => Gather::new(request, scan, &mut self.lister, env),
+        };
+        match gather {
+            Ok(gather) => self.start(Row::Scan(Box::new(gather)), env),
+            Err(reason) => env.base.out.push(Output::Page { request, page: Err(reason) }),
         }
     }
 
@@ -357,7 +377,7 @@ impl Requests {
             Row::Confirm(batch) => {
                 batch.split.drain(..).for_each(|read| self.start(Row::Read(Box::new(read)), env));
             }
-            Row::Read(_) => {}
+            Row::Read(_) | Row::Scan(_) => {}
         }
         let request = row.request();
         let id = request.id();

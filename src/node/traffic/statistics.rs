@@ -5,7 +5,7 @@
 use crate::histogram::Histogram;
 use crate::limits::{FIGURE_STEP_MS, FIGURE_STEPS_MAX};
 use crate::types::WallMs;
-use crate::wire::client::{DataResult, Effect, FigureStep, Figures, TransactionReply, Work};
+use crate::wire::client::{DataResult, Effect, FigureStep, Figures, TransactionReply, Version, Work};
 use std::collections::VecDeque;
 
 /// See the module.
@@ -56,6 +56,9 @@ impl Served {
             DataResult::Stored { .. } => Served::Write,
             DataResult::Found { values, .. } if Effect::among(values).is_some() => Served::Write,
             DataResult::Found { values, .. } if TransactionReply::is_of_write(values) => Served::Write,
+            DataResult::Found { values, .. } if values.iter().any(Version::answers_redis_write) => {
+                Served::Write
+            }
             DataResult::Found { .. } | DataResult::Missing { .. } => Served::Read,
             DataResult::Refused(reason) => Served::Refused { is_cluster_fault: reason.is_cluster_fault() },
         }

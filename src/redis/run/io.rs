@@ -1,8 +1,8 @@
 //! What sessions ask of the [`Runner`](super::Runner), and what it gives back.
 
+use crate::redis::batch::Mark;
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
-use crate::redis::script::Mark;
 use crate::ring::{Durability, Table};
 use crate::types::{ClientId, ConnId, Now, WallMs};
 use bytes::Bytes;
@@ -13,8 +13,8 @@ pub const DATABASES: u8 = 16;
 
 /// The names of their keyspaces.
 const NAMES: [&str; DATABASES as usize] = [
-    "redis-0", "redis-1", "redis-2", "redis-3", "redis-4", "redis-5", "redis-6", "redis-7", "redis-8", "redis-9",
-    "redis-10", "redis-11", "redis-12", "redis-13", "redis-14", "redis-15",
+    "redis-0", "redis-1", "redis-2", "redis-3", "redis-4", "redis-5", "redis-6", "redis-7", "redis-8",
+    "redis-9", "redis-10", "redis-11", "redis-12", "redis-13", "redis-14", "redis-15",
 ];
 
 /// The runner's configuration.

@@ -63,7 +63,7 @@ impl World {
                 self.notice_reaping(proc);
                 self.seen.note_reaped(self.now_us, (at.0, key), context, left);
             }
-            Output::IdentityChanged => {}
+            Output::IdentityChanged | Output::Page { .. } => {}
             Output::Left => self.let_go(proc),
             Output::Stopped => self.stopped(proc),
             Output::Taken(_) => self.turned_away(proc),

@@ -257,6 +257,7 @@ impl World {
             | PeerRequest::Propose(_)
             | PeerRequest::Tend { .. }
             | PeerRequest::Steps(_)
+            | PeerRequest::Scan { .. }
             | PeerRequest::ConfirmArrival(_)
             | PeerRequest::AskTime(_) => {}
         }

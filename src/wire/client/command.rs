@@ -7,13 +7,14 @@
 //! |---|---|
 //! | a [`Command`] | a put with quorum 255, whose value is the encoded command. Eventual keyspaces refuse that quorum |
 //! | its [`Effect`] | "found", with one value without a dot: the encoded effect |
+//! | the replies to Redis commands | "found", with values without a dot: the pieces of the encoded replies |
 //! | a key's version | the stamp of a context whose only actor is node 0 |
 //! | the cluster's time, for a client with a wrong clock | a dot in the trace of the refusal |
 //!
 //! So a command is routed, forwarded and retried like any write.
 
 use super::{DataReply, DataResult, Provenance, Reason, TraceRole, TraceStep, Version};
-use crate::limits::VALUE_BYTES_MAX;
+use crate::limits::{CARRIED_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::types::{Actor, Dot, Stamp};
 use crate::version::Context;
 use crate::wire::codec::{DecodeError, Reader, Writer};
@@ -21,6 +22,12 @@ use crate::wire::field::{Field, Max};
 use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
 use std::fmt;
+
+/// Enough for most commands and effects, so that their buffer need not grow.
+const ENCODED_BYTES_USUAL: usize = 96;
+/// The stamps of the values that carry the replies to [`Action::Redis`], if it reads and if it writes.
+const READ_REPLIES: Stamp = Stamp(2);
+const WRITE_REPLIES: Stamp = Stamp(3);
 
 /// An atomic operation on one key of a strong keyspace.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -66,6 +73,16 @@ pub enum Action {
     Persist,
     /// Reads the remaining lifetime, and changes nothing.
     Ttl,
+    /// Runs Redis commands. Only the Redis port of a node sends it.
+    #[doc(hidden)]
+    Redis {
+        /// An encoded `redis::batch::Batch`.
+        batch: Bytes,
+        /// It may change the key.
+        writes: bool,
+        /// It may need room on the disk.
+        grows: bool,
+    },
 }
 
 /// The result of a [`Command`].
@@ -97,6 +114,8 @@ pub enum Status {
     Overflow,
     /// The value would be over the limit.
     TooLarge,
+    /// The key holds a Redis hash, list, set or sorted set.
+    WrongKind,
 }
 
 structs! {
@@ -116,8 +135,11 @@ enums! {
         4 => Expire(ttl_ms),
         5 => Persist,
         6 => Ttl,
+        7 => Redis { batch: Max<CARRIED_BYTES_MAX>, writes, grows },
     }
-    Status, "status" { 0 => Applied, 1 => Unmet, 2 => Missing, 3 => NotANumber, 4 => Overflow, 5 => TooLarge }
+    Status, "status" {
+        0 => Applied, 1 => Unmet, 2 => Missing, 3 => NotANumber, 4 => Overflow, 5 => TooLarge, 6 => WrongKind,
+    }
 }
 
 impl Command {
@@ -142,7 +164,12 @@ impl Command {
 
     /// Whether it never changes its key.
     pub(crate) fn is_read(&self) -> bool {
-        self.action == Action::Ttl
+        self.action.is_read()
+    }
+
+    /// The cap on a command that is encoded like this. Redis commands bring their key and options beside the value.
+    pub(crate) fn bytes_max(encoded: &[u8]) -> usize {
+        if encoded.starts_with(&[0, 7]) { CARRIED_BYTES_MAX } else { Self::BYTES_MAX }
     }
 
     pub(crate) fn decode(value: Bytes) -> Result<Self, DecodeError> {
@@ -153,7 +180,20 @@ impl Command {
 impl Action {
     /// Whether it needs room on the disk.
     pub(crate) fn adds_value(&self) -> bool {
-        matches!(self, Action::Put(_) | Action::Add(_) | Action::Append(_))
+        matches!(
+            self,
+            Action::Put(_) | Action::Add(_) | Action::Append(_) | Action::Redis { grows: true, .. }
+        )
+    }
+
+    /// Whether it never changes its key.
+    pub(crate) fn is_read(&self) -> bool {
+        matches!(self, Action::Ttl | Action::Redis { writes: false, .. })
+    }
+
+    /// Whether it may start a lifetime by itself.
+    pub(crate) fn sets_lifetime(&self) -> bool {
+        matches!(self, Action::Expire(_) | Action::Redis { grows: true, .. })
     }
 }
 
@@ -173,6 +213,37 @@ impl Effect {
     pub fn among(values: &[Version]) -> Option<Self> {
         let carrier = values.first().filter(|carrier| (carrier.dot, carrier.stamp) == Default::default())?;
         decode(carrier.value.clone()).ok()
+    }
+}
+
+impl DataResult {
+    /// The result that carries the encoded replies to an [`Action::Redis`]. They may be longer than one value.
+    pub(crate) fn of_replies(mut replies: Bytes, writes: bool) -> Self {
+        let stamp = if writes { WRITE_REPLIES } else { READ_REPLIES };
+        let carrier = |value| Version { dot: Dot::default(), stamp, expiry: None, value };
+        let mut values = Vec::with_capacity(1);
+        while replies.len() > CARRIED_BYTES_MAX {
+            values.push(carrier(replies.split_to(CARRIED_BYTES_MAX)));
+        }
+        values.push(carrier(replies));
+        DataResult::Found { values, context: Context::default() }
+    }
+
+    /// The replies that it [carries](Self::of_replies), if it does.
+    pub(crate) fn replies(&self) -> Option<Bytes> {
+        let DataResult::Found { values, .. } = self else { return None };
+        let first = values.first().filter(|first| first.dot == Dot::default())?;
+        matches!(first.stamp, READ_REPLIES | WRITE_REPLIES).then(|| match values.len() {
+            1 => first.value.clone(),
+            _ => values.iter().map(|piece| &piece.value[..]).collect::<Vec<_>>().concat().into(),
+        })
+    }
+}
+
+impl Version {
+    /// Whether it carries the replies to Redis commands that may have written.
+    pub(crate) fn answers_redis_write(&self) -> bool {
+        (self.dot, self.stamp) == (Dot::default(), WRITE_REPLIES)
     }
 }
 
@@ -219,6 +290,7 @@ impl fmt::Display for Status {
             Status::Missing => "the key does not exist",
             Status::NotANumber => "the value is not a decimal 64-bit integer",
             Status::Overflow => "the sum does not fit in a signed 64-bit integer",
+            Status::WrongKind => "the key holds a Redis hash, list, set or sorted set",
             Status::TooLarge => {
                 return write!(f, "the value would be over the limit of {VALUE_BYTES_MAX} bytes");
             }
@@ -227,7 +299,7 @@ impl fmt::Display for Status {
 }
 
 pub(super) fn encode(value: &impl Field) -> Bytes {
-    let mut out = Writer::default();
+    let mut out = Writer::with_capacity(ENCODED_BYTES_USUAL);
     value.write(&mut out);
     out.into_bytes()
 }

@@ -127,6 +127,8 @@ impl Reason {
     pub const TRANSACTION_TOO_LARGE: Self = Self::ValueTooLarge { max: 0 };
     /// In a strong keyspace: the key has the prefix of transactions' records.
     pub const RESERVED_KEY: Self = Self::KeyTooLong { max: 0 };
+    /// In a strong keyspace: the key holds a Redis collection, which only Redis commands can read.
+    pub const WRONG_KIND: Self = Self::BadQuorum { n: u8::MAX - 1 };
 
     /// Whether a write that was refused for this reason may have been applied.
     #[must_use]
@@ -206,6 +208,9 @@ impl fmt::Display for Reason {
             ),
             Reason::RESERVED_KEY => {
                 f.write_str("keys that begin with the bytes ff fe 00 74 78 are reserved in strong keyspaces")
+            }
+            Reason::WRONG_KIND => {
+                f.write_str("the key holds a Redis hash, list, set or sorted set; read it through the Redis port")
             }
             Reason::NOT_STRONG => f.write_str(
                 "this needs a strong keyspace, and the keyspace is eventual; make one with \

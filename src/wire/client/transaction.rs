@@ -9,8 +9,8 @@ mod builder;
 use super::command::{decode, encode};
 use super::{Action, DataReply, DataResult, Provenance, Reason, Status, TraceStep, Version};
 use crate::limits::{
-    KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, PREPARED_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX,
-    VALUE_BYTES_MAX,
+    KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, PREPARED_MAX, REDIS_TRANSACTION_KEYS_MAX, TRANSACTION_KEYS_MAX,
+    TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
 };
 use crate::types::{Actor, Dot, Incarnation, Key, KeyspaceId, NodeId, Stamp};
 use crate::version::Context;
@@ -224,13 +224,15 @@ pub struct InDoubt {
 
 type Name = Max<KEYSPACE_NAME_BYTES_MAX>;
 type Ops = List<TRANSACTION_OPS_MAX>;
+/// Only Redis commands may be this many. The coordinator checks that.
+type WideOps = List<REDIS_TRANSACTION_KEYS_MAX>;
 
 structs! {
-    Transaction { compare: Ops, then: Ops, otherwise: Ops }
+    Transaction { compare: Ops, then: WideOps, otherwise: Ops }
     Comparison { keyspace: Name, key: Max<KEY_BYTES_MAX>, test }
     Op { keyspace: Name, key: Max<KEY_BYTES_MAX>, action, ttl_ms: NoneIsZero }
     OpResult { existed, version, number, value: Optional<Max<VALUE_BYTES_MAX>> }
-    Results { id, succeeded, version, ops: Ops }
+    Results { id, succeeded, version, ops: WideOps }
     InDoubt {
         id, age_ms, node, voters: List<{ InDoubt::VOTERS_MAX }>, key_count,
         keys: List<TRANSACTION_KEYS_MAX, (Name, Max<KEY_BYTES_MAX>)>,

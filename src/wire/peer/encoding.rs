@@ -7,7 +7,7 @@ use super::{
 };
 use crate::limits::{
     BATCH_REQUESTS_MAX, COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX, KEY_BYTES_MAX,
-    KEYSPACES_MAX, LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX, REAPED_AT_ONCE,
+    KEYSPACES_MAX, LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX, REAPED_AT_ONCE, SECTORS_MAX,
 };
 use crate::types::Lived;
 use crate::wire::codec::{DecodeError, Reader, Writer};
@@ -54,6 +54,7 @@ messages! {
         0x59 => Steps(steps: List<BATCH_REQUESTS_MAX>),
         0x5a => Reap { fence, places: Candidates },
         0x5b => RoundFinished(round),
+        0x5d => Scan { epoch, scan },
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),
@@ -62,6 +63,7 @@ messages! {
         0x79 => Refused(refusal),
         0x7a => Voted(votes: List<BATCH_REQUESTS_MAX>),
         0x7c => Stepped(replies: List<BATCH_REQUESTS_MAX>),
+        0x7e => Scanned { page, doubted: List<SECTORS_MAX> },
         ..Read(ReadReply),
         ..Compare(CompareReply),
         ..Reap(ReapReply),

@@ -2,7 +2,7 @@
 //! (`docs/transaction-protocol.md`). Every step may be repeated, and may arrive late.
 
 use crate::limits::{
-    CARRIED_BYTES_MAX, KEY_BYTES_MAX, PREPARED_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX,
+    CARRIED_BYTES_MAX, KEY_BYTES_MAX, PREPARED_MAX, REDIS_TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX,
 };
 use crate::types::{Key, KeyspaceId, NodeId, RequestId, Stamp, WallMs};
 use crate::wire::client::{Action, InDoubt, OpResult, Reason, Status, Test, TransactionId};
@@ -254,7 +254,7 @@ impl PartOp {
     /// Whether it may change its key.
     #[must_use]
     pub fn writes(&self) -> bool {
-        !matches!(self.action, None | Some(Action::Ttl))
+        self.action.as_ref().is_some_and(|action| !action.is_read())
     }
 }
 
@@ -270,7 +270,9 @@ impl Part {
         let compared =
             self.tests.iter().map(|test| if let Test::Value { value, .. } = test { value.len() } else { 0 });
         let written = self.then.iter().chain(&self.otherwise).map(|op| match &op.action {
-            Some(Action::Put(value) | Action::Append(value)) => value.len(),
+            Some(Action::Put(value) | Action::Append(value) | Action::Redis { batch: value, .. }) => {
+                value.len()
+            }
             Some(_) | None => 0,
         });
         compared.chain(written).map(|bytes| bytes + ITEM_BYTES).sum()
@@ -334,7 +336,7 @@ structs! {
     Part { tests: Ops, then: Ops, otherwise: Ops }
     PartOp { action, ttl_ms: NoneIsZero }
     Commit { version, succeeded }
-    Verdict { run, commit, keys: List<TRANSACTION_KEYS_MAX>, reply: Max<CARRIED_BYTES_MAX>, prepared }
+    Verdict { run, commit, keys: List<REDIS_TRANSACTION_KEYS_MAX>, reply: Max<CARRIED_BYTES_MAX>, prepared }
     Prepared { is_committed, at, digest, voters: List<{ InDoubt::VOTERS_MAX }> }
     Trial { stamp, version, holds, then, otherwise }
     Branch { results: Ops, failure }

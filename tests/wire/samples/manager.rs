@@ -28,6 +28,7 @@ pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
         ("", NodeToManager::Streamed(streamed)),
         ("", NodeToManager::HandedOver),
         ("", NodeToManager::Drained { epoch: Epoch(9), keyspaces: vec![KeyspaceId(0x2001)] }),
+        ("", NodeToManager::WantKeyspace { name: "redis-0".to_owned(), durability: Durability::Os }),
         ("", NodeToManager::Leave),
         ("", NodeToManager::Here { rival: Incarnation(84) }),
         ("", NodeToManager::WantTable),

@@ -3,6 +3,7 @@
 use super::*;
 use gtstore::types::{Ballot, Instant, Term};
 use gtstore::wire::peer::{Accepted, Envelope, Motion, Proposal, Report, Vote};
+use gtstore::wire::peer::{KeyPage, ListedKey, Position, Scan};
 
 fn relics() -> Vec<(Place, Vec<ReapCandidate>)> {
     let relic = ReapCandidate { key: key(), digest: 52, context: object().context().clone(), stays: true };
@@ -129,6 +130,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("", PeerRequest::Tend { shard: place().shard(), stale: vec![key()] }),
         ("", PeerRequest::Steps(steps::requests())),
         ("", PeerRequest::ConfirmArrival(vec![place()])),
+        ("", PeerRequest::Scan { epoch: Epoch(94), scan: scan() }),
         ("", PeerRequest::AskTime(Instant(90))),
         ("", PeerRequest::FetchTable),
         ("", PeerRequest::PushTable(Bytes::from_static(b"a table"))),
@@ -137,12 +139,22 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
     ]
 }
 
+fn scan() -> Scan {
+    let from = Position { sector: SectorId(95), tag: 96 };
+    Scan { keyspace: KeyspaceId(0x2001), from, count: 97, with_expired: true }
+}
+
+fn page() -> KeyPage {
+    KeyPage { keys: vec![ListedKey { key: key(), is_sure: true }], next: Some(scan().from) }
+}
+
 pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
     vec![
         ("found", PeerReply::Forwarded(found())),
         ("all", PeerReply::STORED),
         ("", PeerReply::Voted(votes())),
         ("", PeerReply::Stepped(steps::replies())),
+        ("", PeerReply::Scanned { page: page(), doubted: vec![SectorId(98)] }),
         ("", PeerReply::Cluster(ClusterReply::Time { asked: Instant(90), wall: WallMs(91) })),
         (
             "exceptions",

@@ -5,6 +5,7 @@ use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::requests::check::Checked;
 use crate::node::requests::request::{NotBegun, ReplyTo};
+use crate::redis::commands::Kind;
 use crate::register::{Holder, Operation, Ran, Register, Rules};
 use crate::ring::Slot;
 use crate::types::{Actor, Dot, Instant, Key, NodeId, Room, Shard, Stamp};
@@ -54,7 +55,7 @@ pub(in crate::node::requests) struct Call {
 /// The answer that a call gets if its round is carried.
 #[derive(Debug)]
 pub(super) enum Outcome {
-    Read(Option<Version>),
+    Read(Result<Option<Version>, Reason>),
     Ran(Ran),
     /// A prepared transaction holds the key. It is named if it still does.
     Held(Option<TransactionId>),
@@ -126,21 +127,22 @@ impl Call {
         }
         let Some(operation) = &self.operation else { return Some((Outcome::Read(shown(register)), false)) };
         let ran = register.run(operation, rules);
-        self.may_be_applied |= matches!(ran, Ran::Now(_) | Ran::Before(_))
+        self.may_be_applied |= matches!(ran, Ran::Now(_) | Ran::Before(_) | Ran::Replied { .. })
             && !operation.command.is_read()
             && !rules.planted.is(Mutant::FailAfterProposal);
+        let is_changed = ran.is_new();
         let outcome = match ran {
             Ran::Now(Effect::HELD) | Ran::Before(Effect::HELD) => Outcome::Held(
                 register.lock().filter(|_| holder == Holder::Prepared).map(|lock| lock.run.transaction),
             ),
             _ => Outcome::Ran(ran),
         };
-        Some((outcome, matches!(ran, Ran::Now(_))))
+        Some((outcome, is_changed))
     }
 
     pub(super) fn answer(&self, outcome: Outcome, key_mark: u32, mut by: Provenance, env: &mut Env) {
         env.traffic.quorum_answered(env.base.now, self.started);
-        if let Outcome::Ran(Ran::Now(_)) = outcome {
+        if matches!(&outcome, Outcome::Ran(ran) if ran.is_new()) {
             let counts = &mut env.traffic.strong;
             *(if self.is_delayed { &mut counts.writes_delayed } else { &mut counts.writes_direct }) += 1;
         }
@@ -154,6 +156,7 @@ impl Call {
                 }
                 _ => DataResult::Refused(Reason::CHANGED),
             },
+            Outcome::Ran(Ran::Replied { replies, .. }) => DataResult::of_replies(replies, !self.is_read()),
             Outcome::Ran(Ran::WrongClock(time)) if !self.may_be_applied => {
                 return self.to.send(DataReply::wrong_clock(by, time), env);
             }
@@ -229,15 +232,19 @@ pub(super) fn check_room(shard: Shard, env: &Env) -> Result<(), Reason> {
     if fit.count() > holders().count() / 2 { Ok(()) } else { Err(Reason::DiskFull { node }) }
 }
 
-fn shown(register: &Register) -> Option<Version> {
+fn shown(register: &Register) -> Result<Option<Version>, Reason> {
+    if register.kind != Kind::String {
+        return Err(Reason::WRONG_KIND);
+    }
     let (dot, stamp) = (Dot { actor: Actor::default(), seq: register.version }, Stamp(register.version));
-    Some(Version { dot, stamp, expiry: register.expiry, value: register.value.clone()? })
+    Ok(register.value.clone().map(|value| Version { dot, stamp, expiry: register.expiry, value }))
 }
 
-fn found(version: Option<Version>, key_mark: u32) -> DataResult {
-    let context = Context::of_version(version.as_ref().map_or(0, |version| version.stamp.0), key_mark);
+fn found(version: Result<Option<Version>, Reason>, key_mark: u32) -> DataResult {
+    let context = |version| Context::of_version(version, key_mark);
     match version {
-        Some(version) => DataResult::Found { values: vec![version], context },
-        None => DataResult::Missing { context },
+        Ok(Some(version)) => DataResult::Found { context: context(version.stamp.0), values: vec![version] },
+        Ok(None) => DataResult::Missing { context: context(0) },
+        Err(reason) => DataResult::Refused(reason),
     }
 }

@@ -1,14 +1,21 @@
 //! Splits a transaction into one part for each key, and joins the trials of those parts into its results. No messages.
 
-use crate::limits::{TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
+use crate::limits::{TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX};
 use crate::node::requests::check::check_key;
 use crate::register::is_reserved;
 use crate::ring::{Durability, Table};
 use crate::types::{Key, Stamp};
-use crate::wire::client::{Op, Reason, Results, Transaction, TransactionId, TransactionReply};
+use crate::wire::client::{
+    Action, Op, OpResult, Reason, Results, Transaction, TransactionId, TransactionReply,
+};
+use crate::wire::field::Field;
 use crate::wire::peer::{Address, Branch, Commit, Part, PartOp, Trial};
 use bytes::Bytes;
+use smallvec::SmallVec;
 use std::sync::Arc;
+
+/// An encoded result without the bytes of its value. A reply has spare room for [`TRANSACTION_OPS_MAX`] of these.
+const RESULT_BYTES: usize = <OpResult as Field>::BYTES_MIN + 4;
 
 /// See the module.
 #[derive(Debug)]
@@ -19,18 +26,25 @@ pub(super) struct Plan {
     /// The record lives in this key's shard, so that it needs no other owners: the first key of the safest keyspace.
     pub(super) home: Option<Address>,
     /// The position of the key of each operation of the two branches.
-    then: Vec<u8>,
-    otherwise: Vec<u8>,
+    then: Vec<u16>,
+    otherwise: Vec<u16>,
 }
 
 impl Plan {
-    pub(super) fn new(transaction: Transaction, table: &Table) -> Result<Self, Reason> {
+    /// One that `commits_at_once` may have more keys if it is a Redis MULTI: one batch of commands for each key.
+    pub(super) fn new(
+        transaction: Transaction,
+        commits_at_once: bool,
+        table: &Table,
+    ) -> Result<Self, Reason> {
         let used = transaction.keys().map(|(keyspace, key)| address(keyspace, key, table));
         let used = used.collect::<Result<Vec<Address>, Reason>>()?;
         let mut keys = used.clone();
         keys.sort_unstable();
         keys.dedup();
-        if keys.len() > TRANSACTION_KEYS_MAX {
+        let batches = transaction.then.iter().filter(|op| matches!(op.action, Some(Action::Redis { .. })));
+        let is_large = keys.len() > TRANSACTION_KEYS_MAX || transaction.then.len() > TRANSACTION_OPS_MAX;
+        if is_large && !(commits_at_once && batches.count() == used.len() && keys.len() == used.len()) {
             return Err(Reason::TRANSACTION_TOO_LARGE);
         }
         let safety = |address: &&Address| {
@@ -46,7 +60,7 @@ impl Plan {
         let mut split = |ops: Vec<Op>, branch: fn(&mut Part) -> &mut Vec<PartOp>| {
             let place = |(Op { action, ttl_ms, .. }, at): (Op, usize)| {
                 branch(&mut parts[at]).push(PartOp { action, ttl_ms });
-                at as u8
+                at as u16
             };
             ops.into_iter().zip(&mut positions).map(place).collect()
         };
@@ -64,8 +78,9 @@ impl Plan {
         let succeeded = trials.iter().all(|trial| trial.holds);
         let version = trials.iter().map(|trial| trial.stamp).fold(Stamp(0), Stamp::max).next();
         let positions = if succeeded { &self.then } else { &self.otherwise };
-        let (mut taken, mut ops, mut read_bytes) =
-            ([0_u16; TRANSACTION_KEYS_MAX], Vec::with_capacity(positions.len()), 0);
+        let mut taken = SmallVec::<[u16; TRANSACTION_KEYS_MAX]>::from_elem(0, trials.len());
+        let mut ops = Vec::with_capacity(positions.len());
+        let mut read_bytes = positions.len().saturating_sub(TRANSACTION_OPS_MAX) * RESULT_BYTES;
         for (op, at) in (0..).zip(positions.iter().copied().map(usize::from)) {
             let branch = if succeeded { &trials[at].then } else { &trials[at].otherwise };
             let mut result = match (branch.results.get(usize::from(taken[at])), branch.failure) {

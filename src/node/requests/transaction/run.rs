@@ -135,7 +135,7 @@ impl Runner {
             }
         };
         let table = env.serving_table()?;
-        let plan = Plan::new(transaction, table)?;
+        let plan = Plan::new(transaction, matches!(kind, Kind::Reads | Kind::Writes), table)?;
         if plan.home.is_none() && !is_read {
             return Err(Reason::EmptyKey);
         }

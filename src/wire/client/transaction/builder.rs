@@ -140,7 +140,7 @@ impl Op {
 
     /// Whether it never changes its key.
     pub(crate) fn is_read(&self) -> bool {
-        matches!(self.action, None | Some(Action::Ttl))
+        self.action.as_ref().is_none_or(Action::is_read)
     }
 }
 

@@ -1,0 +1,284 @@
+//! A batch: Redis commands for one key, as they travel to its leader and run there (`docs/redis-protocol.md`).
+//!
+//! ```text
+//! batch | time u64 | seed u64 | guard | order | for calls, until the end: count u32 | word ... |
+//! ```
+//! The node that was asked makes a batch, and the key's register calls [`run`]. Equal batches on equal keys have equal
+//! results, so a transaction can try one and apply it later. Any client can send one, so no bytes may cause a panic.
+
+mod replies;
+
+pub use replies::{Replies, decode_replies};
+
+use super::call::{Access, Call};
+use super::commands::{Kind, Stored, View};
+use crate::limits::{CARRIED_BYTES_MAX, REDIS_WATCH_SLACK_MS, VALUE_BYTES_MAX};
+use crate::mutant::{Mutant, Planted};
+use crate::types::{Stamp, WallMs};
+use crate::wire::client::{Action, Status};
+use crate::wire::codec::{DecodeError, Reader, Writer};
+use crate::wire::field::{Field, List, Max, NoneIsZero};
+use crate::wire::layout::{enums, structs};
+use bytes::Bytes;
+use replies::Collector;
+
+/// The words of one command.
+type Words = List<CARRIED_BYTES_MAX, Max<CARRIED_BYTES_MAX>>;
+
+/// A batch without its commands or its value, at most.
+const HEAD_BYTES: usize = 56;
+
+/// What every batch begins with.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Head {
+    /// The time at which its commands run; none for the leader's.
+    pub time: Option<WallMs>,
+    /// Decides what SPOP and the like choose.
+    pub seed: u64,
+    /// It is refused as [`Status::Unmet`] if the key has changed since this mark.
+    pub guard: Option<Mark>,
+}
+
+/// The state of a key, by which a later change is noticed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Mark {
+    /// It has a value.
+    Value {
+        /// The value's version.
+        version: u64,
+        /// Its expiry, which other protocols change without a new version.
+        expiry_ms: Option<u64>,
+    },
+    /// It has none, and every later value will have a version above this one.
+    Absent(u64),
+}
+
+/// A key in its register.
+#[derive(Clone, Debug)]
+pub struct Held {
+    /// Its value.
+    pub stored: Option<Stored>,
+    /// The value's version. Without a value, an upper bound on that of the last one.
+    pub version: u64,
+}
+
+/// The reply to [`Head::look`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Seen {
+    /// For a guard.
+    pub mark: Mark,
+    /// The key's value. Its bytes are empty unless they were asked for.
+    pub stored: Option<Stored>,
+}
+
+/// What a batch depends on beside its key.
+#[derive(Clone, Copy, Debug)]
+pub struct Setting {
+    /// An upper bound on the cluster's time.
+    pub now: WallMs,
+    /// The cluster's limit on values.
+    pub value_bytes_max: usize,
+    /// The batch was sent as a write, and so gets a receipt.
+    pub writes: bool,
+    /// A planted bug, for the simulator.
+    pub planted: Planted,
+}
+
+/// What a batch does to its key: nothing, or a new value, or a delete.
+pub type Change = Option<Option<Stored>>;
+
+/// What a batch asks.
+#[derive(Debug)]
+enum Order {
+    /// Commands of any clients. The first is run, and as many more as have room for their replies.
+    Some,
+    /// The commands of one MULTI.
+    All,
+    Look {
+        with_value: bool,
+    },
+    Store(Change),
+}
+
+structs! {
+    Head { time: NoneIsZero, seed, guard }
+    Seen { mark, stored }
+    Stored { kind, bytes: Max<VALUE_BYTES_MAX>, expiry_ms }
+}
+
+enums! {
+    Mark, "mark" { 0 => Value { version, expiry_ms }, 1 => Absent(version) }
+    Order, "order" { 0 => Some, 1 => All, 2 => Look { with_value }, 3 => Store(change) }
+    Kind, "kind" { 0 => String, 1 => Hash, 2 => List, 3 => Set, 4 => SortedSet }
+}
+
+impl Head {
+    /// Runs commands of any clients in order. Those that get no reply were not run, or only read.
+    pub fn run_some<'a>(self, calls: impl Iterator<Item = &'a Call> + Clone) -> Action {
+        self.with_calls(&Order::Some, calls)
+    }
+
+    /// Runs all these commands in one step.
+    #[must_use]
+    pub fn run_all(self, calls: &[Call]) -> Action {
+        self.with_calls(&Order::All, calls.iter())
+    }
+
+    /// Reads the key as a [`Seen`].
+    #[must_use]
+    pub fn look(self, with_value: bool) -> Action {
+        Action::Redis {
+            batch: self.begin(&Order::Look { with_value }, 0).into_bytes(),
+            writes: false,
+            grows: false,
+        }
+    }
+
+    /// Makes a change. Without one it only tests its guard.
+    #[must_use]
+    pub fn store(self, change: Change) -> Action {
+        let bytes = change.iter().flatten().map(|stored| stored.bytes.len()).next();
+        let (writes, grows) = (change.is_some(), bytes.is_some());
+        Action::Redis {
+            batch: self.begin(&Order::Store(change), bytes.unwrap_or(0)).into_bytes(),
+            writes,
+            grows,
+        }
+    }
+
+    fn with_calls<'a>(self, order: &Order, calls: impl Iterator<Item = &'a Call> + Clone) -> Action {
+        let mut out = self.begin(order, calls.clone().map(call_bytes).sum());
+        let (mut writes, mut grows) = (false, false);
+        for call in calls {
+            Field::<Words>::write(&call.args, &mut out);
+            if call.access() != Access::Read {
+                (writes, grows) = (true, grows || !matches!(call.spec.name, "del" | "unlink" | "getdel"));
+            }
+        }
+        Action::Redis { batch: out.into_bytes(), writes, grows }
+    }
+
+    fn begin(self, order: &Order, more_bytes: usize) -> Writer {
+        let mut out = Writer::with_capacity(HEAD_BYTES + more_bytes);
+        self.write(&mut out);
+        order.write(&mut out);
+        out
+    }
+}
+
+impl Seen {
+    /// Reads the reply to [`Head::look`].
+    #[must_use]
+    pub fn decode(reply: Bytes) -> Option<Self> {
+        Self::read(&mut Reader::new(reply), "key").ok()
+    }
+}
+
+impl Held {
+    /// An absent key's mark lies above the versions of keys that will soon be reaped, which raises its bound.
+    fn mark(&self, now: WallMs) -> Mark {
+        match &self.stored {
+            Some(stored) => Mark::Value { version: self.version, expiry_ms: stored.expiry_ms },
+            None => Mark::Absent(
+                self.version.max(Stamp::at(WallMs(now.0.saturating_sub(REDIS_WATCH_SLACK_MS))).0),
+            ),
+        }
+    }
+
+    fn is_unchanged_since(&self, mark: Mark, planted: Planted) -> bool {
+        match (mark, &self.stored) {
+            (Mark::Value { version, expiry_ms }, Some(stored)) => {
+                (version, expiry_ms) == (self.version, stored.expiry_ms)
+            }
+            (Mark::Absent(version), None) => self.version <= version || planted.is(Mutant::WatchOnlyValues),
+            (Mark::Value { .. }, None) | (Mark::Absent(_), Some(_)) => false,
+        }
+    }
+}
+
+/// The bytes that a command takes in a batch.
+#[must_use]
+pub fn call_bytes(call: &Call) -> usize {
+    4 + call.args.iter().map(|word| 4 + word.len()).sum::<usize>()
+}
+
+/// Runs a batch on its key.
+///
+/// # Errors
+/// [`Status::Unmet`] if its guard does not hold or it is malformed.
+pub fn run(batch: &Bytes, held: Held, setting: Setting) -> Result<(Replies, Change), Status> {
+    let mut reader = Reader::new(batch.clone());
+    let (head, order) = <(Head, Order) as Field>::read(&mut reader, "batch").map_err(|_| Status::Unmet)?;
+    let planted = setting.planted;
+    if head.guard.is_some_and(|mark| !held.is_unchanged_since(mark, planted))
+        && !planted.is(Mutant::IgnoreGuard)
+    {
+        return Err(Status::Unmet);
+    }
+    match order {
+        Order::Some | Order::All => {
+            let collector = Collector::new(matches!(order, Order::All), setting.writes);
+            run_calls(reader, collector, held.stored, head, setting).map_err(|_| Status::Unmet)
+        }
+        Order::Look { with_value } => {
+            let shown =
+                |stored: Stored| if with_value { stored } else { Stored { bytes: Bytes::new(), ..stored } };
+            let mut out = Writer::default();
+            Seen { mark: held.mark(setting.now), stored: held.stored.map(shown) }.write(&mut out);
+            Ok((Replies { all: out.into_bytes(), kept: Bytes::new() }, None))
+        }
+        Order::Store(change) => Ok((Replies::default(), change)),
+    }
+}
+
+fn run_calls(
+    mut reader: Reader,
+    mut collector: Collector,
+    mut stored: Option<Stored>,
+    head: Head,
+    setting: Setting,
+) -> Result<(Replies, Change), DecodeError> {
+    let now = head.time.unwrap_or(setting.now);
+    let (mut view, mut key) = (View::new(now.0, head.seed, setting.value_bytes_max), None);
+    let reprieve = Reprieve::grant(&mut stored, now);
+    while reader.left() > 0 {
+        let call = Call::parse(Field::<Words>::read(&mut reader, "words")?);
+        let call = call.map_err(|_| DecodeError::Invalid("command"))?;
+        let is_read = call.access() == Access::Read;
+        if !collector.has_room(is_read) {
+            break;
+        }
+        if key.is_none() {
+            key = call.keys().next().cloned();
+            view.load(key.clone().ok_or(DecodeError::Invalid("key"))?, stored.take());
+        }
+        collector.add(&call.run(&mut view), is_read);
+    }
+    let change = view.take_changes().find(|(changed, _)| Some(changed) == key.as_ref());
+    Ok((collector.finish(), change.map(|(_, stored)| reprieve.revoke(stored))))
+}
+
+/// Keeps a value alive in a view although its expiry is not above the view's time.
+///
+/// That time is an upper bound, and only the key's register ends a value, by the lower one.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Reprieve(Option<(u64, u64)>);
+
+impl Reprieve {
+    /// Moves the value's expiry behind `now` if it is not there.
+    pub fn grant(stored: &mut Option<Stored>, now: WallMs) -> Self {
+        let due = stored.as_mut().and_then(|stored| stored.expiry_ms.as_mut()).filter(|at| **at <= now.0);
+        Self(due.map(|at| (std::mem::replace(at, now.0.saturating_add(1)), *at)))
+    }
+
+    /// Gives a changed value its true expiry back, unless it has got another. A busy key would never end otherwise.
+    #[must_use]
+    pub fn revoke(self, mut stored: Option<Stored>) -> Option<Stored> {
+        if let (Some((true_ms, moved_ms)), Some(stored)) = (self.0, &mut stored)
+            && stored.expiry_ms == Some(moved_ms)
+        {
+            stored.expiry_ms = Some(true_ms);
+        }
+        stored
+    }
+}

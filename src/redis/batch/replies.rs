@@ -1,0 +1,213 @@
+//! The replies to a batch, as bytes: all of them for the node that asked, and those that a retry needs for a receipt.
+//!
+//! Each is a tag, a number of seven bits a byte, and its bytes or its items. Receipts are written with every change of
+//! their key, so a count or an OK takes two bytes.
+
+use crate::limits::{
+    REDIS_BATCH_BYTES, REDIS_BATCH_REPLY_BYTES_MAX, REDIS_RECEIPT_BYTES, REDIS_RECEIPT_BYTES_MAX,
+};
+use crate::redis::commands::reply_too_large;
+use crate::redis::reply::Reply;
+use bytes::{Buf, Bytes};
+
+/// In a receipt, in the place of a read's reply.
+const AGAIN: u8 = 0;
+const STATUS: u8 = 1;
+const ERROR: u8 = 2;
+const INTEGER: u8 = 3;
+const BULK: u8 = 4;
+const TEXT: u8 = 5;
+const DOUBLE: u8 = 6;
+const NIL: u8 = 7;
+const NIL_ARRAY: u8 = 8;
+const ARRAY: u8 = 9;
+const SET: u8 = 10;
+const MAP: u8 = 11;
+const PAIRS: u8 = 12;
+
+/// The statuses of commands on keys. Their positions are stored.
+const STATUSES: [&str; 7] = ["OK", "none", "string", "hash", "list", "set", "zset"];
+/// More levels of arrays than any reply has.
+const DEPTH_MAX: u8 = 8;
+
+/// The encoded replies to a batch.
+#[derive(Clone, Debug, Default)]
+pub struct Replies {
+    /// For the first attempt.
+    pub all: Bytes,
+    /// For a retry. They are empty if they would be too long.
+    pub kept: Bytes,
+}
+
+/// Encodes the replies of a batch one by one, and says when it has enough.
+#[derive(Debug)]
+pub(super) struct Collector {
+    is_atomic: bool,
+    writes: bool,
+    all: Vec<u8>,
+    /// Once a read among writes has made them differ from `all`.
+    kept: Option<Vec<u8>>,
+}
+
+impl Collector {
+    pub(super) fn new(is_atomic: bool, writes: bool) -> Self {
+        Self { is_atomic, writes, all: Vec::new(), kept: None }
+    }
+
+    /// Whether another command is to be run.
+    pub(super) fn has_room(&self, is_read: bool) -> bool {
+        let kept = self.kept.as_ref().unwrap_or(&self.all);
+        self.is_atomic
+            || (self.all.len() < REDIS_BATCH_BYTES && (is_read || kept.len() < REDIS_RECEIPT_BYTES))
+    }
+
+    pub(super) fn add(&mut self, reply: &Reply, is_read: bool) {
+        let start = self.all.len();
+        encode(reply, &mut self.all);
+        if self.all.len() > REDIS_BATCH_REPLY_BYTES_MAX {
+            self.all.truncate(start);
+            encode(&reply_too_large(), &mut self.all);
+        }
+        let (before, added) = self.all.split_at(start);
+        if is_read && self.writes && !self.is_atomic {
+            self.kept.get_or_insert_with(|| before.to_vec()).extend([AGAIN, 0]);
+        } else if let Some(kept) = &mut self.kept {
+            kept.extend_from_slice(added);
+        }
+    }
+
+    pub(super) fn finish(self) -> Replies {
+        let all = Bytes::from(self.all);
+        let kept = Some(self.kept.map_or_else(|| all.clone(), Bytes::from));
+        Replies { all, kept: kept.filter(|kept| kept.len() <= REDIS_RECEIPT_BYTES_MAX).unwrap_or_default() }
+    }
+}
+
+/// The replies to the first commands of a batch. A read that has none is to be sent again.
+pub fn decode_replies(mut encoded: Bytes) -> impl Iterator<Item = Option<Reply>> {
+    std::iter::from_fn(move || {
+        if *encoded.first()? == AGAIN {
+            return encoded.try_get_u16().ok().map(|_| None);
+        }
+        let reply = decode(&mut encoded, DEPTH_MAX);
+        Some(Some(reply.unwrap_or(Reply::fixed_error("ERR outcome unknown: a node's reply cannot be read"))))
+    })
+}
+
+fn encode(reply: &Reply, out: &mut Vec<u8>) {
+    let mut bytes = |tag, bytes: &[u8]| {
+        head(tag, bytes.len() as u64, out);
+        out.extend_from_slice(bytes);
+    };
+    match reply {
+        Reply::Status(text) => match STATUSES.iter().position(|known| known == text) {
+            Some(at) => head(STATUS, at as u64, out),
+            None => bytes(BULK, text.as_bytes()),
+        },
+        Reply::Error(text) => bytes(ERROR, text.as_bytes()),
+        Reply::Bulk(value) => bytes(BULK, value),
+        Reply::Text(text) => bytes(TEXT, text.as_bytes()),
+        // The sign goes into the lowest bit, so that -1 is short.
+        Reply::Integer(number) => head(INTEGER, (number << 1 ^ number >> 63).cast_unsigned(), out),
+        Reply::Double(number) => head(DOUBLE, number.to_bits().swap_bytes(), out),
+        Reply::Nil => head(NIL, 0, out),
+        Reply::NilArray => head(NIL_ARRAY, 0, out),
+        Reply::Array(items) | Reply::Set(items) => {
+            head(if matches!(reply, Reply::Set(_)) { SET } else { ARRAY }, items.len() as u64, out);
+            items.iter().for_each(|item| encode(item, out));
+        }
+        Reply::Map(pairs) | Reply::Pairs(pairs) => {
+            head(if matches!(reply, Reply::Map(_)) { MAP } else { PAIRS }, pairs.len() as u64, out);
+            pairs.iter().flat_map(|(name, value)| [name, value]).for_each(|item| encode(item, out));
+        }
+    }
+}
+
+fn head(tag: u8, mut number: u64, out: &mut Vec<u8>) {
+    out.push(tag);
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
+fn decode(rest: &mut Bytes, depth: u8) -> Option<Reply> {
+    let (tag, number, depth) = (rest.try_get_u8().ok()?, take_number(rest)?, depth.checked_sub(1)?);
+    let length = usize::try_from(number).ok().filter(|&length| length <= rest.len());
+    let text = |bytes: Bytes| String::from_utf8_lossy(&bytes).into_owned();
+    Some(match tag {
+        STATUS => Reply::Status(STATUSES.get(usize::try_from(number).ok()?)?),
+        ERROR => Reply::error(text(rest.split_to(length?))),
+        BULK => Reply::Bulk(rest.split_to(length?)),
+        TEXT => Reply::Text(text(rest.split_to(length?))),
+        INTEGER => Reply::Integer((number >> 1).cast_signed() ^ -(number & 1).cast_signed()),
+        DOUBLE => Reply::Double(f64::from_bits(number.swap_bytes())),
+        NIL => Reply::Nil,
+        NIL_ARRAY => Reply::NilArray,
+        ARRAY | SET => {
+            let items = (0..length?).map(|_| decode(rest, depth)).collect::<Option<_>>()?;
+            if tag == SET { Reply::Set(items) } else { Reply::Array(items) }
+        }
+        MAP | PAIRS => {
+            let pairs =
+                (0..length?).map(|_| decode(rest, depth).zip(decode(rest, depth))).collect::<Option<_>>()?;
+            if tag == MAP { Reply::Map(pairs) } else { Reply::Pairs(pairs) }
+        }
+        _ => return None,
+    })
+}
+
+fn take_number(rest: &mut Bytes) -> Option<u64> {
+    let mut number = 0;
+    for shift in (0..64).step_by(7) {
+        let byte = rest.try_get_u8().ok()?;
+        number |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(number);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn collected(is_atomic: bool, replies: &[(Reply, bool)]) -> Replies {
+        let mut collector = Collector::new(is_atomic, true);
+        replies.iter().for_each(|(reply, is_read)| collector.add(reply, *is_read));
+        collector.finish()
+    }
+
+    #[test]
+    fn every_kind_of_reply_arrives_as_it_was_and_no_part_of_one_does() {
+        let pair = || vec![(Reply::bulk("a"), Reply::Double(-1.5))];
+        let numbers = [0, -1, 64, i64::MIN, i64::MAX].map(Reply::Integer);
+        let others = [Reply::OK, Reply::SYNTAX, Reply::Text("x".into()), Reply::Nil, Reply::NilArray];
+        let nested = [
+            Reply::Set(numbers.into()),
+            Reply::Array(others.into()),
+            Reply::Map(pair()),
+            Reply::Pairs(pair()),
+        ];
+        let reply = Reply::Array(nested.into());
+        let all = collected(true, &[(reply.clone(), true)]).all;
+        assert_eq!(decode_replies(all.clone()).collect::<Vec<_>>(), [Some(reply)]);
+        assert!((0..all.len()).all(|length| decode(&mut all.slice(..length), DEPTH_MAX).is_none()));
+    }
+
+    #[test]
+    fn a_receipt_keeps_the_replies_of_reads_only_for_a_multi() {
+        let replies = [(Reply::OK, false), (Reply::bulk("value"), true), (Reply::Integer(1), false)];
+        let kept = |is_atomic| decode_replies(collected(is_atomic, &replies).kept).collect::<Vec<_>>();
+        assert_eq!(kept(false), [Some(Reply::OK), None, Some(Reply::Integer(1))]);
+        assert_eq!(kept(true)[1], Some(Reply::bulk("value")));
+    }
+
+    #[test]
+    fn a_receipt_keeps_nothing_rather_than_a_part() {
+        let replies = [(Reply::OK, false), (Reply::bulk(vec![0; REDIS_RECEIPT_BYTES_MAX]), false)];
+        assert!(collected(false, &replies).kept.is_empty());
+    }
+}

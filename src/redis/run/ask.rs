@@ -1,0 +1,172 @@
+//! One request to the local node, before it has an id, and its answer.
+
+use super::io::Database;
+use crate::limits::{KEY_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
+use crate::redis::batch::Seen;
+use crate::types::Key;
+use crate::version::{Content, Context};
+use crate::wire::client::{
+    Action, Command, Condition, DataResult, Effect, Op, Reason, Status, Transaction, TransactionCall,
+    TransactionReply,
+};
+use crate::wire::peer::{KeyPage, Position};
+use bytes::Bytes;
+
+/// Stands for Redis' empty key, which the store does not have. It is not text in UTF-8.
+const EMPTY_KEY: &[u8] = b"\xff\xfe\0empty";
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Ask {
+    pub(super) database: Database,
+    /// As it is stored; empty for a transaction or a scan.
+    pub(super) key: Key,
+    pub(super) what: What,
+}
+
+#[derive(Debug)]
+pub(super) enum What {
+    Get {
+        is_of_one_copy: bool,
+    },
+    Put {
+        content: Content,
+        context: Option<Box<Context>>,
+        ttl_ms: Option<u64>,
+    },
+    /// An encoded command or transaction, and the other databases that it names.
+    Command {
+        encoded: Bytes,
+        writes: bool,
+        others: Vec<Database>,
+    },
+    Scan {
+        from: Position,
+        count: u16,
+        with_expired: bool,
+    },
+}
+
+/// The answer to an [`Ask`] that was not refused.
+#[derive(Debug)]
+pub(super) enum Answer {
+    Data(DataResult),
+    Page(KeyPage),
+}
+
+/// What became of a batch, or of the batches of a transaction.
+#[derive(Debug)]
+pub(super) enum Ran {
+    /// The encoded replies of each.
+    Replies(Vec<Bytes>),
+    /// A guard does not hold, so nothing was changed.
+    Unmet,
+    /// Nothing was changed, because the replies do not fit a transaction.
+    TooManyReplies,
+}
+
+impl Ask {
+    pub(super) fn new(database: &Database, key: &Key, what: What) -> Self {
+        Self { database: database.clone(), key: stored_name(key), what }
+    }
+
+    /// A put or a delete that depends on nothing.
+    pub(super) fn overwrite(database: &Database, key: &Key, content: Content) -> Self {
+        Self::new(database, key, What::Put { content, context: None, ttl_ms: None })
+    }
+
+    pub(super) fn batch(database: &Database, key: &Key, action: Action) -> Self {
+        let (writes, encoded) = (!action.is_read(), Command::new(Condition::Always, action).encoded());
+        Self::new(database, key, What::Command { encoded, writes, others: Vec::new() })
+    }
+
+    /// Runs batches for distinct keys in one atomic step. There is at least one.
+    pub(super) fn atomic<'a>(
+        mut batches: impl ExactSizeIterator<Item = (&'a Database, &'a Key, Action)>,
+    ) -> Result<Self, Reason> {
+        if batches.len() > REDIS_TRANSACTION_KEYS_MAX {
+            return Err(Reason::TRANSACTION_TOO_LARGE);
+        }
+        let first = batches.next().ok_or(Reason::EmptyKey)?;
+        if batches.len() == 0 {
+            return Ok(Self::batch(first.0, first.1, first.2));
+        }
+        let (database, mut others, mut transaction, mut bytes) = (first.0, Vec::new(), Transaction::new(), 0);
+        for (of, key, action) in std::iter::once(first).chain(batches) {
+            if key.len() > KEY_BYTES_MAX {
+                return Err(Reason::KeyTooLong { max: KEY_BYTES_MAX as u32 });
+            }
+            bytes += if let Action::Redis { batch, .. } = &action { batch.len() } else { 0 };
+            if bytes > VALUE_BYTES_MAX {
+                return Err(Reason::TRANSACTION_TOO_LARGE);
+            }
+            if of != database && !others.contains(of) {
+                others.push(of.clone());
+            }
+            let (keyspace, key) = (of.keyspace().to_owned(), stored_name(key));
+            transaction.then.push(Op { keyspace, key, action: Some(action), ttl_ms: None });
+        }
+        let call = TransactionCall::Run(transaction);
+        let (encoded, writes) = (call.encoded(), !call.is_read());
+        if encoded.len() > VALUE_BYTES_MAX {
+            return Err(Reason::TRANSACTION_TOO_LARGE);
+        }
+        Ok(Self {
+            database: database.clone(),
+            key: Key::new(),
+            what: What::Command { encoded, writes, others },
+        })
+    }
+
+    pub(super) fn writes(&self) -> bool {
+        matches!(self.what, What::Put { .. } | What::Command { writes: true, .. })
+    }
+}
+
+impl Answer {
+    /// Reads the answer to [`Ask::batch`] or [`Ask::atomic`].
+    pub(super) fn ran(self) -> Result<Ran, Reason> {
+        let Answer::Data(result) = self else { return Err(Reason::BAD_COMMAND) };
+        if let Some(replies) = result.replies() {
+            return Ok(Ran::Replies(vec![replies]));
+        }
+        let DataResult::Found { values, .. } = &result else { return Err(Reason::BAD_COMMAND) };
+        match (TransactionReply::among(values), Effect::among(values).map(|effect| effect.status)) {
+            (Some(TransactionReply::Applied(results)), _) => {
+                Ok(Ran::Replies(results.ops.into_iter().map(|op| op.value.unwrap_or_default()).collect()))
+            }
+            (Some(TransactionReply::Rejected { status: Status::Unmet, .. }), _)
+            | (_, Some(Status::Unmet)) => Ok(Ran::Unmet),
+            (Some(TransactionReply::ResultsTooLarge), _) => Ok(Ran::TooManyReplies),
+            (Some(TransactionReply::Blocked(_)), _) => Err(Reason::HELD),
+            _ => Err(Reason::BAD_COMMAND),
+        }
+    }
+
+    /// Reads the answer to a look at one key; none if its guard does not hold.
+    pub(super) fn seen(self) -> Result<Option<Seen>, Reason> {
+        match self.ran()? {
+            Ran::Replies(mut replies) => {
+                replies.pop().and_then(Seen::decode).map(Some).ok_or(Reason::BAD_COMMAND)
+            }
+            Ran::Unmet => Ok(None),
+            Ran::TooManyReplies => Err(Reason::BAD_COMMAND),
+        }
+    }
+
+    /// The bytes of the values in it.
+    pub(super) fn bytes(&self) -> usize {
+        let Answer::Data(DataResult::Found { values, .. }) = self else { return 0 };
+        values.iter().map(|version| version.value.len()).sum()
+    }
+}
+
+/// The name under which a client's key is stored.
+pub(super) fn stored_name(key: &Key) -> Key {
+    if key.is_empty() { Key::from_static(EMPTY_KEY) } else { key.clone() }
+}
+
+/// The client's name for a stored key.
+pub(super) fn client_name(key: Key) -> Key {
+    if key == EMPTY_KEY { Key::new() } else { key }
+}

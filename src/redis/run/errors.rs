@@ -1,0 +1,75 @@
+//! The error replies for what the cluster refuses.
+//!
+//! Clients act on an error's first word. They repeat a command after `TRYAGAIN` or `CLUSTERDOWN`, so those words are
+//! only for commands that have certainly had no effect.
+
+use crate::limits::{REDIS_TRANSACTION_KEYS_MAX, VALUE_BYTES_MAX};
+use crate::redis::reply::Reply;
+use crate::wire::client::Reason;
+
+/// For a write that a retry has found applied, while its reply was too long to be kept.
+pub(super) const REPLY_LOST: Reply = Reply::fixed_error(
+    "ERR outcome unknown: the reply was lost with a node; the command may have been applied; read the key before \
+     repeating it",
+);
+/// For an answer that this node's request cannot have.
+pub(super) const UNEXPECTED: Reply =
+    Reply::fixed_error("ERR outcome unknown: a node gave an unexpected answer; upgrade all servers");
+pub(super) const NO_TIME: Reply = Reply::fixed_error(
+    "TRYAGAIN the cluster's time is not known, because too few clocks answer and agree; nothing was changed; see \
+     `gtstore health`",
+);
+pub(super) const CONTENDED: Reply = Reply::fixed_error(
+    "TRYAGAIN the keys were changed by other clients during every attempt; nothing was changed",
+);
+
+/// The reply for a refusal.
+pub(super) fn refusal(reason: Reason) -> Reply {
+    let word = match reason {
+        Reason::WRONG_KIND => return Reply::WRONG_TYPE,
+        Reason::TRANSACTION_TOO_LARGE => {
+            return Reply::error(format!(
+                "ERR too large for one atomic step, which has at most {REDIS_TRANSACTION_KEYS_MAX} keys and \
+                 {VALUE_BYTES_MAX} bytes of commands or new values; nothing was changed; split it, or use a pipeline \
+                 without MULTI"
+            ));
+        }
+        Reason::UnknownKeyspace => {
+            return Reply::fixed_error(
+                "ERR the database's keyspace does not exist. A numbered one is created at its first use, which needs \
+                 the manager; see `gtstore health` and `gtstore keyspace list`",
+            );
+        }
+        Reason::Unconfirmed => "ERR outcome unknown:",
+        Reason::CONTENDED | Reason::HELD | Reason::WRONG_CLOCK => "TRYAGAIN",
+        Reason::Overloaded | Reason::Expired | Reason::Stopping => "TRYAGAIN",
+        Reason::NotServing { .. } | Reason::NoQuorum | Reason::NotOwner(_) | Reason::Unreadable { .. } => {
+            "CLUSTERDOWN"
+        }
+        Reason::DiskFull { .. } | Reason::HintsFull => "OOM",
+        Reason::EmptyKey
+        | Reason::KeyTooLong { .. }
+        | Reason::ValueTooLarge { .. }
+        | Reason::TooManySiblings { .. }
+        | Reason::ForeignContext
+        | Reason::HistoryFull { .. }
+        | Reason::BadQuorum { .. }
+        | Reason::NotOnDataPath => "ERR",
+    };
+    Reply::error(format!("{word} {reason}"))
+}
+
+/// The reply for a command that writes key by key, and was refused on the way.
+pub(super) fn partly_done(reason: Reason) -> Reply {
+    Reply::error(format!(
+        "ERR outcome unknown: the command may have changed some of its keys; for another, {reason}"
+    ))
+}
+
+/// The reply for a command that an eventual keyspace cannot carry out.
+pub(super) fn needs_strong(name: &str) -> Reply {
+    Reply::error(format!(
+        "ERR '{name}' needs a strong keyspace, and the selected one is eventual; SELECT a numbered database, or a \
+         keyspace made with `gtstore keyspace create NAME --strong`"
+    ))
+}

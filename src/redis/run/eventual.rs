@@ -1,0 +1,96 @@
+//! The task for a command in an eventual keyspace: it gets the keys, runs here, and puts what has changed.
+//!
+//! Nothing is atomic, so a write that depends on an old value is refused. Of concurrent values a read sees the latest,
+//! and a write replaces all.
+
+use super::ask::{Answer, Ask, What};
+use super::errors::{needs_strong, partly_done, refusal};
+use super::io::Database;
+use super::task::{Answers, Next, Scene, Task};
+use crate::redis::call::{Access, Call};
+use crate::redis::commands::{Kind, Stored};
+use crate::redis::reply::Reply;
+use crate::ring::Conflict;
+use crate::types::Key;
+use crate::version::Content;
+use crate::wire::client::DataResult;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Eventual {
+    database: Database,
+    call: Call,
+    is_stale: bool,
+    stage: Stage,
+}
+
+#[derive(Debug)]
+enum Stage {
+    New,
+    Reading(BTreeSet<Key>),
+    Writing { reply: Reply, keys: usize },
+}
+
+impl Task for Eventual {
+    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+        match std::mem::replace(&mut self.stage, Stage::New) {
+            Stage::New => self.read(scene),
+            Stage::Reading(keys) => Ok(self.run(keys.into_iter().zip(answers.map_err(refusal)?), scene)),
+            Stage::Writing { reply, keys } => {
+                answers.map(|_| Next::Done(reply)).map_err(if keys > 1 { partly_done } else { refusal })
+            }
+        }
+    }
+}
+
+impl Eventual {
+    pub(super) fn new(database: Database, call: Call, is_stale: bool) -> Self {
+        Self { database, call, is_stale, stage: Stage::New }
+    }
+
+    fn read(&mut self, scene: &Scene<'_>) -> Result<Next, Reply> {
+        let access = self.call.access();
+        let needs_values = match access {
+            Access::Read => true,
+            // Only a write with their context replaces siblings.
+            Access::Overwrite => {
+                scene.settings(&self.database).is_some_and(|it| it.conflict == Conflict::Siblings)
+            }
+            Access::Update if matches!(self.call.spec.name, "del" | "unlink") => true,
+            Access::Update => return Err(needs_strong(self.call.spec.name)),
+        };
+        let keys: BTreeSet<Key> = self.call.keys().filter(|_| needs_values).cloned().collect();
+        let is_of_one_copy = self.is_stale && access == Access::Read;
+        let asks =
+            keys.iter().map(|key| Ask::new(&self.database, key, What::Get { is_of_one_copy })).collect();
+        self.stage = Stage::Reading(keys);
+        Ok(Next::Fetch(asks))
+    }
+
+    fn run(&mut self, found: impl Iterator<Item = (Key, Answer)>, scene: &Scene<'_>) -> Next {
+        let now = scene.local.now.wall;
+        let (mut view, mut contexts) = (scene.view(now), BTreeMap::new());
+        for (key, answer) in found {
+            let Answer::Data(DataResult::Found { values, context }) = answer else { continue };
+            let latest = values.into_iter().max_by_key(|version| (version.stamp, version.dot));
+            let stored = latest.map(|it| Stored {
+                kind: Kind::String,
+                bytes: it.value,
+                expiry_ms: it.expiry.map(|at| at.0),
+            });
+            view.load(key.clone(), stored);
+            contexts.insert(key, Box::new(context));
+        }
+        let reply = self.call.run(&mut view);
+        let put = |(key, stored): (Key, Option<Stored>)| {
+            let ttl_ms =
+                stored.as_ref().and_then(|stored| stored.expiry_ms).map(|at| at.saturating_sub(now.0).max(1));
+            let content = stored.map_or(Content::Tombstone, |stored| Content::Value(stored.bytes));
+            Ask::new(&self.database, &key, What::Put { content, context: contexts.remove(&key), ttl_ms })
+        };
+        let asks: Vec<Ask> = view.take_changes().map(put).collect();
+        self.stage = Stage::Writing { reply, keys: asks.len() };
+        Next::Ask(asks)
+    }
+}

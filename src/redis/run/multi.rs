@@ -1,0 +1,160 @@
+//! The task for commands that can be split by key: each key's leader runs its batch, and a transaction joins them.
+//!
+//! Nothing is read first, so there are no conflicts but those with WATCH. One key needs no transaction. MGET, MSET, DEL
+//! and EXISTS are split into one command for each key; if they are too large for a transaction, those run separately.
+
+use super::across::Across;
+use super::ask::{Ask, Ran};
+use super::errors::{REPLY_LOST, needs_strong, partly_done, refusal};
+use super::eventual::Eventual;
+use super::task::{Answers, Next, Scene, Task};
+use super::work::{Name, Work, only_key};
+use crate::limits::VALUE_BYTES_MAX;
+use crate::redis::batch::{Head, Mark, decode_replies};
+use crate::redis::call::Call;
+use crate::redis::reply::Reply;
+use crate::types::Key;
+use crate::wire::client::Reason;
+use std::collections::BTreeMap;
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Multi {
+    work: Work,
+    stage: Stage,
+}
+
+#[derive(Debug)]
+enum Stage {
+    New,
+    /// The batches are in flight. Each command has a route: the batch of each of its pieces.
+    Sent {
+        routes: Vec<Vec<usize>>,
+        is_atomic: bool,
+    },
+}
+
+/// What is done with one key.
+#[derive(Debug)]
+struct Part {
+    name: Name,
+    guard: Option<Mark>,
+    calls: Vec<Call>,
+}
+
+impl Task for Multi {
+    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+        let Stage::Sent { routes, is_atomic } = &self.stage else { return self.begin(scene) };
+        let failed =
+            |reason| if *is_atomic || !self.work.writes() { refusal(reason) } else { partly_done(reason) };
+        let mut batches = Vec::new();
+        for answer in answers.map_err(failed)? {
+            match answer.ran().map_err(failed)? {
+                Ran::Replies(replies) => batches.extend(replies.into_iter().map(decode_replies)),
+                Ran::Unmet => return Ok(Next::Done(Reply::NilArray)),
+                Ran::TooManyReplies => return Ok(self.read_first()),
+            }
+        }
+        let mut replies = Vec::with_capacity(routes.len());
+        for ((_, call), route) in self.work.calls.iter().zip(routes) {
+            let pieces = route.iter().map(|&at| batches.get_mut(at)?.next()?);
+            let joined = pieces.collect::<Option<Vec<_>>>().ok_or(REPLY_LOST)?.into_iter().reduce(join);
+            replies.push(joined.unwrap_or_else(|| call.run(&mut scene.view(scene.time()))));
+        }
+        Ok(Next::Done(self.work.reply(replies.into_iter())))
+    }
+}
+
+impl Multi {
+    pub(super) fn new(work: Work) -> Self {
+        Self { work, stage: Stage::New }
+    }
+
+    fn begin(&mut self, scene: &Scene<'_>) -> Result<Next, Reply> {
+        if self.work.calls.iter().any(|(database, _)| scene.local.is_eventual(database)) {
+            let (database, call) =
+                self.work.calls.pop().filter(|_| !self.work.is_exec).ok_or_else(|| needs_strong("multi"))?;
+            return Ok(Next::Become(Box::new(Eventual::new(database, call, false))));
+        }
+        let Some((parts, routes)) = self.split(scene) else { return Ok(self.read_first()) };
+        // All keys go by one time, and a commit must do what its trial did.
+        let time = (parts.len() > 1).then(|| scene.time());
+        if time.is_some()
+            && let Some(pause) = self.work.await_time(scene)?
+        {
+            return Ok(pause);
+        }
+        let batches = || {
+            parts.iter().enumerate().map(|(at, Part { name, guard, calls })| {
+                let head = Head { time, seed: scene.seed.wrapping_add(at as u64), guard: *guard };
+                (&name.0, &name.1, head.run_all(calls))
+            })
+        };
+        let separate =
+            || batches().map(|(database, key, action)| Ask::batch(database, key, action)).collect();
+        let (next, is_atomic) = match Ask::atomic(batches()) {
+            _ if parts.is_empty() => (Next::Ask(Vec::new()), true),
+            Ok(ask) => (Next::Ask(vec![ask]), true),
+            Err(Reason::TRANSACTION_TOO_LARGE) if !self.work.is_exec => (Next::Fetch(separate()), false),
+            Err(reason) => return Err(refusal(reason)),
+        };
+        self.stage = Stage::Sent { routes, is_atomic };
+        Ok(next)
+    }
+
+    /// The part of each key and the route of each command; none if a command combines keys.
+    fn split(&self, scene: &Scene<'_>) -> Option<(Vec<Part>, Vec<Vec<usize>>)> {
+        let guarded = |(name, mark)| Part { name, guard: Some(mark), calls: Vec::new() };
+        let mut parts: Vec<Part> = self.work.guards().into_iter().map(guarded).collect();
+        let mut places: BTreeMap<Name, usize> = parts.iter().map(|part| part.name.clone()).zip(0..).collect();
+        let value_bytes_max =
+            scene.local.table.map_or(VALUE_BYTES_MAX, |table| table.profile.value_bytes_max());
+        let mut routes = Vec::with_capacity(self.work.calls.len());
+        for (database, call) in &self.work.calls {
+            let route = pieces(call, value_bytes_max)?.into_iter().map(|(key, piece)| {
+                let at = *places.entry((database.clone(), key)).or_insert_with_key(|name| {
+                    parts.push(Part { name: name.clone(), guard: None, calls: Vec::new() });
+                    parts.len() - 1
+                });
+                parts[at].calls.push(piece);
+                at
+            });
+            routes.push(route.collect());
+        }
+        Some((parts, routes))
+    }
+
+    fn read_first(&mut self) -> Next {
+        Next::Become(Box::new(Across::new(std::mem::take(&mut self.work))))
+    }
+}
+
+/// A command as commands on one key each; none if it cannot be split. An MSET that will fail must do so as a whole.
+fn pieces(call: &Call, value_bytes_max: usize) -> Option<Vec<(Key, Call)>> {
+    if let Some(key) = only_key(call) {
+        return Some(vec![(key.clone(), call.clone())]);
+    }
+    let (name, rest) = call.args.split_first()?;
+    let width = match call.spec.name {
+        _ if call.keys().next().is_none() => return Some(Vec::new()),
+        "mget" | "del" | "unlink" | "exists" | "touch" => 1,
+        "mset" if rest.len() % 2 == 0 && rest.iter().all(|word| word.len() <= value_bytes_max) => 2,
+        _ => return None,
+    };
+    let piece =
+        |words: &[Key]| Call { spec: call.spec, args: [name].into_iter().chain(words).cloned().collect() };
+    Some(rest.chunks(width).map(|words| (words[0].clone(), piece(words))).collect())
+}
+
+/// Joins the replies to two pieces of a command.
+fn join(first: Reply, second: Reply) -> Reply {
+    match (first, second) {
+        (Reply::Integer(first), Reply::Integer(second)) => Reply::Integer(first.saturating_add(second)),
+        (Reply::Array(mut first), Reply::Array(second)) => {
+            first.extend(second);
+            Reply::Array(first)
+        }
+        (error @ Reply::Error(_), _) => error,
+        (_, second) => second,
+    }
+}

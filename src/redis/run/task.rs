@@ -1,0 +1,77 @@
+//! What all jobs with more than one request have in common. A task names its next requests, and is given their answers.
+//! It knows nothing of ids or repeats.
+
+use super::ask::{Answer, Ask};
+use super::io::{Database, Local, Watched};
+use crate::limits::VALUE_BYTES_MAX;
+use crate::redis::commands::View;
+use crate::redis::reply::Reply;
+use crate::ring::KeyspaceSettings;
+use crate::types::{Key, WallMs};
+use crate::wire::client::Reason;
+
+/// The answers in the order of their requests, or why one has none. Any of the requests may have been applied.
+pub(super) type Answers = Result<Vec<Answer>, Reason>;
+
+/// See the module.
+pub(super) trait Task: std::fmt::Debug {
+    /// Takes the next step. There are no answers at the start, after a pause and after a wait in a lane. `Err` is the
+    /// job's error reply.
+    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply>;
+}
+
+/// How a task goes on.
+#[derive(Debug)]
+pub(super) enum Next {
+    /// Requests whose answers are small.
+    Ask(Vec<Ask>),
+    /// Requests whose answers have values. Fewer of them are in flight at once.
+    Fetch(Vec<Ask>),
+    /// Wait for this key's lane, and hold it until the end.
+    Queue(Database, Key),
+    /// Wait for this many milliseconds.
+    Pause(u64),
+    /// Another task takes its place.
+    Become(Box<dyn Task>),
+    Done(Reply),
+    /// A WATCH is done.
+    Watched(Vec<Watched>),
+}
+
+/// What a step may look at.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Scene<'a> {
+    pub(super) local: Local<'a>,
+    /// A new random number.
+    pub(super) seed: u64,
+    /// The time since the task began, or got its lane.
+    pub(super) age_ms: u64,
+}
+
+impl Scene<'_> {
+    /// The cluster's time, or else this node's. No lifetime may start at the latter.
+    pub(super) fn time(&self) -> WallMs {
+        self.local.time.unwrap_or(self.local.now.wall)
+    }
+
+    /// An empty view at this time.
+    pub(super) fn view(&self, time: WallMs) -> View {
+        let value_bytes_max =
+            self.local.table.map_or(VALUE_BYTES_MAX, |table| table.profile.value_bytes_max());
+        View::new(time.0, self.seed, value_bytes_max)
+    }
+
+    /// The settings of a database whose keyspace exists.
+    pub(super) fn settings(&self, database: &Database) -> Option<KeyspaceSettings> {
+        Some(self.local.table?.keyspace(database.keyspace())?.1.settings)
+    }
+}
+
+impl Local<'_> {
+    /// Whether a database's keyspace exists, and is not strong.
+    pub(super) fn is_eventual(&self, database: &Database) -> bool {
+        self.table
+            .and_then(|table| table.keyspace(database.keyspace()))
+            .is_some_and(|(id, _)| !id.is_strong())
+    }
+}

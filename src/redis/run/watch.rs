@@ -1,0 +1,64 @@
+//! The tasks for WATCH, which reads the marks that guard a later EXEC, and for WAIT.
+
+use super::ask::Ask;
+use super::errors::{UNEXPECTED, needs_strong, refusal};
+use super::io::{Database, Watched};
+use super::task::{Answers, Next, Scene, Task};
+use crate::redis::batch::Head;
+use crate::redis::call::Call;
+use crate::redis::commands::integer;
+use crate::redis::reply::Reply;
+use crate::types::Key;
+
+/// WATCH.
+#[derive(Debug)]
+pub(super) struct Watch {
+    database: Database,
+    keys: Vec<Key>,
+    is_sent: bool,
+}
+
+/// WAIT. A write is acknowledged only once W copies have it, so there is nothing to wait for.
+#[derive(Debug)]
+pub(super) struct Wait {
+    pub(super) database: Database,
+    pub(super) call: Call,
+}
+
+impl Watch {
+    pub(super) fn new(database: Database, keys: Vec<Key>) -> Self {
+        Self { database, keys, is_sent: false }
+    }
+}
+
+impl Task for Watch {
+    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+        if scene.local.is_eventual(&self.database) {
+            return Err(needs_strong("watch"));
+        }
+        if !std::mem::replace(&mut self.is_sent, true) {
+            let look = |key| Ask::batch(&self.database, key, Head::default().look(false));
+            return Ok(Next::Ask(self.keys.iter().map(look).collect()));
+        }
+        let watched = self.keys.iter().zip(answers.map_err(refusal)?).map(|(key, answer)| {
+            let mark = answer.seen().map_err(refusal)?.ok_or(UNEXPECTED)?.mark;
+            // The session keeps it, so it must not pin the receive buffer.
+            Ok(Watched { database: self.database.clone(), key: Key::copy_from_slice(key), mark })
+        });
+        watched.collect::<Result<_, _>>().map(Next::Watched)
+    }
+}
+
+impl Task for Wait {
+    fn step(&mut self, _: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+        integer(&self.call.args[1])?;
+        match integer(&self.call.args[2]) {
+            Ok(0..) => {}
+            Ok(_) => return Err(Reply::fixed_error("ERR timeout is negative")),
+            Err(_) => return Err(Reply::fixed_error("ERR timeout is not an integer or out of range")),
+        }
+        let majority = || scene.local.table.map_or(1, |table| table.n / 2 + 1);
+        let copies = scene.settings(&self.database).map_or_else(majority, |settings| settings.w);
+        Ok(Next::Done(Reply::Integer(i64::from(copies) - 1)))
+    }
+}

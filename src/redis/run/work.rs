@@ -1,0 +1,71 @@
+//! Commands that must take effect together: those of a MULTI, or one that names several keys.
+
+use super::errors::NO_TIME;
+use super::io::{Database, Watched};
+use super::task::{Next, Scene};
+use crate::limits::{REDIS_PAUSE_MS, REDIS_REPLY_BYTES_MAX, REDIS_RETRY_MS};
+use crate::redis::batch::Mark;
+use crate::redis::call::{Access, Call};
+use crate::redis::commands::reply_too_large;
+use crate::redis::reply::Reply;
+use crate::types::Key;
+use std::collections::BTreeMap;
+
+/// A key in its database.
+pub(super) type Name = (Database, Key);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Work {
+    pub(super) calls: Vec<(Database, Call)>,
+    pub(super) watched: Vec<Watched>,
+    /// The client awaits an array of replies, and not that of its only command.
+    pub(super) is_exec: bool,
+}
+
+impl Work {
+    /// The work of one command.
+    pub(super) fn of(database: Database, call: Call) -> Self {
+        Self { calls: vec![(database, call)], ..Self::default() }
+    }
+
+    /// The watched keys. Of several marks of one key the first counts.
+    pub(super) fn guards(&self) -> BTreeMap<Name, Mark> {
+        let mut guards = BTreeMap::new();
+        for Watched { database, key, mark } in &self.watched {
+            guards.entry((database.clone(), key.clone())).or_insert(*mark);
+        }
+        guards
+    }
+
+    pub(super) fn writes(&self) -> bool {
+        self.calls.iter().any(|(_, call)| call.access() != Access::Read)
+    }
+
+    /// A pause if it may start a lifetime, and the cluster's time is not known.
+    pub(super) fn await_time(&self, scene: &Scene<'_>) -> Result<Option<Next>, Reply> {
+        match scene.local.time.is_none() && self.writes() {
+            true if scene.age_ms >= REDIS_RETRY_MS => Err(NO_TIME),
+            is_awaited => Ok(is_awaited.then_some(Next::Pause(REDIS_PAUSE_MS.1))),
+        }
+    }
+
+    /// The client's reply, from those of the commands. Those beyond the cap on its size become errors.
+    pub(super) fn reply(&self, replies: impl Iterator<Item = Reply>) -> Reply {
+        let mut room = REDIS_REPLY_BYTES_MAX;
+        let mut capped = replies.map(|reply| match room.checked_sub(reply.weight()) {
+            Some(left) => {
+                room = left;
+                reply
+            }
+            None => reply_too_large(),
+        });
+        if self.is_exec { Reply::Array(capped.collect()) } else { capped.next().unwrap_or(Reply::Nil) }
+    }
+}
+
+/// The key of a command that names exactly one, however often.
+pub(super) fn only_key(call: &Call) -> Option<&Key> {
+    let mut keys = call.keys();
+    keys.next().filter(|&first| keys.all(|key| key == first))
+}
