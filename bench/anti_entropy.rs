@@ -119,6 +119,7 @@ fn open(id: usize) -> (Node, (SimDisk, LogWriter)) {
     let options = Options {
         addr: format!("node{id}"),
         client_addr: None,
+        redis_addr: None,
         zone: String::new(),
         weight: 100,
         manual: false,

@@ -185,6 +185,7 @@ impl Cluster {
         let options = |id: usize| Options {
             addr: format!("node{id}"),
             client_addr: None,
+            redis_addr: None,
             zone: String::new(),
             weight: 100,
             manual: false,

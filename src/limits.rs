@@ -220,6 +220,37 @@ pub const HTTP_VALUE_BYTES_MAX: usize = 8 << 20;
 /// Bytes of unsent events at which a stream is closed because its client has stopped reading.
 pub const HTTP_STREAM_BYTES_MAX: usize = 256 << 10;
 
+/// Most bytes of one Redis request, and of the commands of one MULTI. It is well above the largest value, so that one
+/// that is too large gets an error and keeps its connection.
+pub const REDIS_REQUEST_BYTES_MAX: usize = 8 << 20;
+/// Most arguments of a Redis request. Each takes 32 bytes of memory besides its own.
+pub const REDIS_ARGUMENTS_MAX: usize = 1 << 18;
+/// Longest inline command in bytes, as in Redis.
+pub const REDIS_INLINE_BYTES_MAX: usize = 64 << 10;
+/// Most bytes of the requests of all Redis clients together. Above it, a client whose large share grows is closed.
+pub const REDIS_HELD_BYTES_MAX: usize = 256 << 20;
+/// Bytes of unsent replies at which a Redis client's requests wait. Far above [`REPLY_BYTES_HIGH`], because many
+/// clients write a whole pipeline before they read, and would never finish.
+pub const REDIS_UNSENT_BYTES_MAX: usize = 64 << 20;
+/// Keys that one Redis connection may have in flight: at first, and at most.
+pub const REDIS_WINDOW_KEYS: (usize, usize) = (16, 256);
+/// Keys in flight for all Redis connections at which each gets one command at a time. The rest waits in the sockets.
+pub const REDIS_KEYS_IN_FLIGHT_MAX: usize = 2048;
+/// A Redis command with more keys does not overlap others of its connection. Comparing their slots would cost more.
+pub const REDIS_OVERLAPPING_KEYS_MAX: usize = 32;
+/// Most commands without keys in one MULTI, such as PING or INFO. They all run in one turn of the loop.
+pub const REDIS_OWN_COMMANDS_MAX: usize = 256;
+/// The pause between two attempts of a blocking pop, in milliseconds: initial and maximum. It doubles.
+pub const REDIS_POP_PAUSE_MS: (u64, u64) = (5, 100);
+/// Most keys of a sector that are looked through for those of one hash slot: a few milliseconds of the loop.
+pub const SLOT_LOOKED_MAX: u64 = 1 << 15;
+/// Longest name of a Redis client or of its library, in bytes.
+pub const REDIS_NAME_BYTES_MAX: usize = 256;
+/// Most entries that the slow log can be set to keep.
+pub const REDIS_SLOWLOG_ENTRIES_MAX: usize = 4096;
+/// How long an ending Redis connection is still read from, so that the client receives the last reply.
+pub const REDIS_LINGER: Duration = Duration::from_secs(2);
+
 /// Longest wait of a client's request in its socket before it is refused, in milliseconds; half the request's
 /// timeout if that is less. It is below [`CLIENT_HOP_MS`], after which clients leave a silent server. It still
 /// covers thousands of requests of tens of microseconds each, because a refused request is soon retried.

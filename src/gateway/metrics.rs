@@ -10,6 +10,7 @@ use super::{Answered, Gateway, Next};
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::histogram::{Histogram, end_us};
 use crate::node::{DiskFigures, NodeMetrics, StrongCounts};
+use crate::redis::session;
 use crate::report::quorum::{unserved, without_majority, without_quorum};
 use crate::report::readiness::{Facts, Verdict};
 use crate::types::{ClusterId, NodeId, Room, WallMs};
@@ -41,12 +42,15 @@ fn collect(facts: Facts, verdict: Verdict) -> Answered {
             let mut text = Text::default();
             text.gateway(gateway);
             gateway.node_metrics.iter().for_each(|node| text.node(node, &gateway.events.troubles));
+            gateway.redis_metrics.iter().for_each(|redis| text.redis(redis));
             text.identity(&facts.status, gateway.options.holds_keys);
             text.status(&facts.status);
             text.readiness(&facts, &verdict);
             for outcome in outcomes {
                 match outcome {
-                    Ok(Answer::Told(ClientReply::Process(process))) => text.process(&process),
+                    Ok(Answer::Told(ClientReply::Process(process))) => {
+                        text.process(&process, gateway.redis_metrics.as_ref())
+                    }
                     Ok(Answer::Told(ClientReply::Figures(figures))) => text.figures(&figures),
                     Ok(Answer::Told(ClientReply::Hints(hints))) => text.hints(&facts.status, &hints),
                     Ok(Answer::Told(ClientReply::Transfers(copies))) => text.transfers(&copies),
@@ -141,7 +145,27 @@ impl Text {
         self.one("gtstore_damage_found_total", "counter", help, troubles.damage_found.count);
     }
 
-    fn process(&mut self, process: &ProcessFigures) {
+    fn redis(&mut self, redis: &session::Metrics) {
+        let calls = redis.commands.iter().map(|(name, counts)| (name, counts.calls));
+        self.by(
+            "gtstore_redis_commands_total",
+            "counter",
+            "Redis commands that were answered.",
+            "command",
+            calls,
+        );
+        let help = "Replies to Redis clients that were errors, callers' mistakes included.";
+        self.one("gtstore_redis_errors_total", "counter", help, redis.errors);
+        let help = "Redis connections that were closed for a malformed, too large or too slow request.";
+        self.one("gtstore_redis_protocol_errors_total", "counter", help, redis.protocol_errors);
+        let help = "Bytes of Redis requests that are arriving, queued or in flight.";
+        self.one("gtstore_redis_request_bytes", "gauge", help, redis.held_bytes);
+        let name = "gtstore_redis_command_seconds";
+        self.head(name, "histogram", "Time from the start of a Redis command on data to its reply.");
+        self.histogram(name, "", &redis.times);
+    }
+
+    fn process(&mut self, process: &ProcessFigures, redis: Option<&session::Metrics>) {
         let help = "Time of the loop's turns, from being woken to having sent everything.";
         self.head("gtstore_loop_turn_seconds", "histogram", help);
         self.histogram("gtstore_loop_turn_seconds", "", &process.turns);
@@ -156,6 +180,8 @@ impl Text {
         );
         self.histogram("gtstore_sync_seconds", "", &process.syncs);
         let connections = [("native", process.native_connections), ("http", process.http_connections)];
+        let connections =
+            connections.into_iter().chain(redis.map(|redis| ("redis", redis.connections as u64)));
         let help = "Connections that others have opened.";
         self.by("gtstore_connections", "gauge", help, "protocol", connections);
         let help = "Bytes that came on all connections.";

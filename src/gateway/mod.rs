@@ -73,6 +73,7 @@ use crate::client::{self, Call, CallId, Client, Intent, Outcome, Routing, Target
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BYTES_MAX, REQUEST_TTL_MS};
 use crate::machine::Machine;
 use crate::node::{NodeMetrics, is_late};
+use crate::redis::session;
 use crate::report::readiness::Readiness;
 use crate::report::tally::Tally;
 use crate::types::{ClientId, ConnId, Instant, Now, RequestId};
@@ -130,6 +131,8 @@ pub struct Gateway {
     responses: BTreeMap<u16, u64>,
     /// The local node's part of `/metrics`; `None` at the manager.
     node_metrics: Option<NodeMetrics>,
+    /// The part of its Redis port, if it has one.
+    redis_metrics: Option<session::Metrics>,
     /// Log lines that the process has lost, for `/metrics`.
     log_lines_dropped: u64,
     /// Whether a storage node has ever been seen.
@@ -252,6 +255,7 @@ impl Gateway {
             readiness: Readiness::default(),
             responses: BTreeMap::new(),
             node_metrics: None,
+            redis_metrics: None,
             log_lines_dropped: 0,
             has_nodes: options.holds_keys,
             free_bytes: HTTP_BYTES_MAX,
@@ -261,8 +265,8 @@ impl Gateway {
     }
 
     /// Sets the node's part of `/metrics`. A node's shell calls this when it is asked for the process's figures.
-    pub fn set_node_metrics(&mut self, metrics: NodeMetrics) {
-        self.node_metrics = Some(metrics);
+    pub fn set_node_metrics(&mut self, metrics: NodeMetrics, redis: Option<session::Metrics>) {
+        (self.node_metrics, self.redis_metrics) = (Some(metrics), redis);
     }
 
     /// Sets the number of lost log lines that `/metrics` reports.

@@ -189,6 +189,9 @@ impl Node {
                 base.reply(asker, ClusterReply::Heard { node, ms_ago: peers.heard_ms_ago(node, now) });
             }
             PeerRequest::Gossip { rumors } => self.on_gossip(asker, &rumors),
+            PeerRequest::AskRedisAddr => {
+                base.reply(asker, ClusterReply::RedisAddr(base.options.redis_addr.clone()))
+            }
             PeerRequest::FetchTable => self.send_table(asker, None),
             PeerRequest::FetchChanges { since } => self.send_table(asker, Some(since)),
             PeerRequest::PushTable(bytes) => self.on_table(&bytes),
@@ -228,6 +231,7 @@ impl Node {
                 self.env.peers.note_round_trip(from, asked, self.env.base.now.mono);
                 self.env.peers.clocks.note(from, asked, wall, self.env.base.now.mono);
             }
+            ClusterReply::RedisAddr(addr) => self.env.peers.note_redis_addr(from, addr),
             ClusterReply::Table(bytes) => self.on_table(&bytes),
             ClusterReply::Changes(changes) => self.on_peer_changes(from, &changes),
         }

@@ -52,7 +52,7 @@ use crate::limits::{OWED_BYTES_MAX, TABLE_CHECK_MS};
 use crate::machine::Machine;
 use crate::mutant::Mutant;
 use crate::ring::{Durability, Table};
-use crate::types::{Epoch, Fence, Health, Instant, KeyspaceId, NodeId, Now, Shard, WallMs};
+use crate::types::{Epoch, Fence, Health, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
 use crate::wire::hello;
 use base::Base;
 use drain::Drain;
@@ -152,6 +152,12 @@ impl Node {
     #[must_use]
     pub fn estimate_keys(&self, keyspace: KeyspaceId) -> (u64, u64) {
         requests::estimate_keys(keyspace, &self.env)
+    }
+
+    /// The keys of a hash slot in this node's copy; `None` if its sector has too many to look through.
+    #[must_use]
+    pub fn keys_in_slot(&self, keyspace: KeyspaceId, slot: u16) -> Option<Vec<Key>> {
+        requests::keys_in_slot(keyspace, slot, &self.env)
     }
 
     /// How many client requests the next turn of the loop may read. None while many bytes are in flight to other

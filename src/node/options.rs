@@ -9,6 +9,8 @@ pub struct Options {
     pub addr: String,
     /// Where clients reach it, if not at `addr`.
     pub client_addr: Option<String>,
+    /// Where Redis clients reach it, if it has a Redis port.
+    pub redis_addr: Option<String>,
     /// Failure domain; empty if none was given.
     pub zone: String,
     /// Share of the data relative to other members; 100 by default.

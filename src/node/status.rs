@@ -2,6 +2,7 @@
 
 use super::env::Env;
 use super::io::Lane;
+use super::peers::RedisPort;
 use super::replica::Owed;
 use super::view::Shared;
 use super::{DiskFigures, Node, StrongCounts};
@@ -61,6 +62,21 @@ impl Node {
     pub fn metrics(&self) -> NodeMetrics {
         let (disk, refused) = (self.env.replica.disk_figures(), self.env.traffic.admission.refused_total());
         NodeMetrics { strong: self.strong_counts(), disk, refused }
+    }
+
+    /// The owner that should lead a strong shard, as far as this node knows.
+    #[must_use]
+    pub fn leader_of(&self, shard: Shard) -> Option<NodeId> {
+        self.env.leader_of(shard)
+    }
+
+    /// Where Redis clients reach a peer, if it is well and has a Redis port.
+    #[must_use]
+    pub fn redis_addr_of(&self, peer: NodeId) -> Option<&str> {
+        match self.env.peers.redis_port(peer) {
+            RedisPort::At(addr) => self.env.peers.is_well(peer, Lane::Foreground).then_some(addr),
+            RedisPort::Unknown | RedisPort::Off => None,
+        }
     }
 
     /// The state of reaping in the eventual shards that this node leads.

@@ -215,6 +215,7 @@ pub(super) fn options(addr: &str) -> Options {
     Options {
         addr: addr.to_owned(),
         client_addr: None,
+        redis_addr: None,
         zone: String::new(),
         weight: 100,
         manual: false,

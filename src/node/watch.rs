@@ -11,7 +11,7 @@ use super::Node;
 use super::base::Asker;
 use super::env::Env;
 use super::io::{Lane, Output};
-use super::peers::Next;
+use super::peers::{Next, RedisPort};
 use crate::engine::FileName;
 use crate::limits::{CLOCK_ASK_MS, CLOCK_WATCH_MS, STALL_MS};
 use crate::types::{Epoch, Health, Lived, NodeId};
@@ -165,6 +165,9 @@ impl Node {
             env.introduce(peer);
         } else if env.peers.has_link(peer, Lane::Foreground) {
             env.base.notify(peer, Lane::Foreground, PeerRequest::Probe { epoch: env.base.view.epoch() });
+            if env.base.options.redis_addr.is_some() && env.peers.redis_port(peer) == &RedisPort::Unknown {
+                env.base.notify(peer, Lane::Foreground, PeerRequest::AskRedisAddr);
+            }
         }
     }
 

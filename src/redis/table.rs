@@ -388,6 +388,7 @@ const CONNECTION: &[Spec] = &[
 
 const CLIENT: &[Spec] = &[
     session("client|getname", 2),
+    session("client|help", 2),
     session("client|id", 2),
     session("client|info", 2),
     session("client|kill", -3),
@@ -409,13 +410,23 @@ const SERVER: &[Spec] = &[
     Spec { arity: -1, ..container("command", COMMAND) },
     container(
         "config",
-        &[session("config|get", -3), session("config|resetstat", 2), session("config|set", -4)],
+        &[
+            session("config|get", -3),
+            session("config|help", 2),
+            session("config|resetstat", 2),
+            session("config|set", -4),
+        ],
     ),
     container("memory", &[read("memory|usage", -3, AFTER_SUBCOMMAND, keys::memory_usage)]),
-    container("module", &[session("module|list", 2)]),
+    container("module", &[session("module|help", 2), session("module|list", 2)]),
     container(
         "slowlog",
-        &[session("slowlog|get", -2), session("slowlog|len", 2), session("slowlog|reset", 2)],
+        &[
+            session("slowlog|get", -2),
+            session("slowlog|help", 2),
+            session("slowlog|len", 2),
+            session("slowlog|reset", 2),
+        ],
     ),
     database("dbsize", 1, Flags::READONLY, Database::Size),
     database("flushall", -1, Flags::WRITE, Database::FlushAll),
@@ -426,6 +437,7 @@ const COMMAND: &[Spec] = &[
     session("command|count", 2),
     session("command|docs", -2),
     session("command|getkeys", -3),
+    session("command|help", 2),
     session("command|info", -2),
     session("command|list", -2),
 ];
@@ -440,6 +452,7 @@ const CLUSTER: &[Spec] = &[
 const CLUSTER_SUBCOMMANDS: &[Spec] = &[
     session("cluster|countkeysinslot", 3),
     session("cluster|getkeysinslot", 4),
+    session("cluster|help", 2),
     session("cluster|info", 2),
     session("cluster|keyslot", 3),
     session("cluster|myid", 2),

@@ -55,7 +55,13 @@ pub fn tag_beside(key: &[u8]) -> [u8; 2] {
 /// a sector is a run of neighbouring hash slots.
 #[must_use]
 pub fn sector_of(key: &[u8], sectors: usize) -> SectorId {
-    let sector = usize::from(hash_slot(key)) * sectors / usize::from(HASH_SLOTS);
+    sector_of_slot(hash_slot(key), sectors)
+}
+
+/// The sector of `sectors` that a hash slot belongs to.
+#[must_use]
+pub fn sector_of_slot(slot: u16, sectors: usize) -> SectorId {
+    let sector = usize::from(slot) * sectors / usize::from(HASH_SLOTS);
     SectorId(u16::try_from(sector).unwrap_or(0))
 }
 

@@ -48,7 +48,9 @@ impl ClientConns {
                 Some(Input::Closed { server, why })
             }
             // Nobody dials a client.
-            NetEvent::Opened { .. } | NetEvent::Asked { .. } | NetEvent::Woken => None,
+            NetEvent::Opened { .. } | NetEvent::Asked { .. } | NetEvent::Redis { .. } | NetEvent::Woken => {
+                None
+            }
         }
     }
 

@@ -257,7 +257,7 @@ impl Process {
                 None
             }
             // Wakeups come from the disk and signals, which are handled separately.
-            NetEvent::Woken => None,
+            NetEvent::Redis { .. } | NetEvent::Woken => None,
         }
     }
 

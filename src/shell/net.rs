@@ -8,7 +8,7 @@
 //! Readiness is edge-triggered. A socket that was not read until empty (its budget ran out, or its replies are backed
 //! up) stays on a ready list until it is. The poll does not block while that list has entries.
 //!
-//! Clients, native or HTTP, bring new work; all other connections carry work in flight. So clients are read last and
+//! Clients of any protocol bring new work; all other connections carry work in flight. So clients are read last and
 //! share one budget per turn. Excess requests wait in their sockets, where they cost nothing and their age can be
 //! measured. Between nodes they would delay work that is nearly done.
 
@@ -21,6 +21,7 @@ mod names;
 mod opening;
 mod places;
 mod reading;
+mod redis;
 mod room;
 mod slots;
 mod socket;
@@ -31,7 +32,8 @@ mod web_state;
 mod writing;
 
 pub use address::check_addr;
-pub use event::{NetEvent, Traffic};
+pub use event::{NetEvent, RedisEvent, Traffic};
+pub use redis::Flow;
 
 use super::log_limit::LogLimit;
 use crate::limits::{CLIENT_REQUESTS_PER_TURN, HELLO_TIMEOUT, HTTP_CONNECTIONS_MAX, OPEN_FILES_RESERVE};
@@ -81,7 +83,7 @@ pub struct Net {
     races: Vec<Race>,
     /// Connections ever opened: the generation in their ids.
     serial: u64,
-    /// Limits and counts of accepted native connections.
+    /// Limits and counts of accepted connections, native and Redis.
     places: Places,
     room: Room,
     /// Number of HTTP connections, which are limited separately.
@@ -109,6 +111,8 @@ pub struct Net {
     /// Handshake deadlines. All have the same timeout, so the earliest is first.
     openings: VecDeque<(Instant, ConnId)>,
     hello_timeout: Duration,
+    /// When to close Redis connections that have sent their last reply, the earliest first.
+    lingering: VecDeque<(Instant, ConnId)>,
     /// Events raised outside a poll, returned by the next one.
     pending: Vec<NetEvent>,
     scratch: Box<[u8]>,
@@ -150,6 +154,7 @@ impl Net {
             closing: Vec::new(),
             openings: VecDeque::new(),
             hello_timeout: HELLO_TIMEOUT,
+            lingering: VecDeque::new(),
             pending: Vec::new(),
             scratch: vec![0; SCRATCH_BYTES].into_boxed_slice(),
             warnings: LogLimit::default(),
@@ -200,6 +205,14 @@ impl Net {
     /// The address is in use or not local.
     pub fn listen_http(&mut self, addr: SocketAddr) -> io::Result<SocketAddr> {
         self.listen_for(addr, Speaks::Http)
+    }
+
+    /// Listens for Redis clients; port 0 lets the kernel choose. Returns the address bound.
+    ///
+    /// # Errors
+    /// The address is in use or not local.
+    pub fn listen_redis(&mut self, addr: SocketAddr) -> io::Result<SocketAddr> {
+        self.listen_for(addr, Speaks::Redis)
     }
 
     fn listen_for(&mut self, addr: SocketAddr, speaks: Speaks) -> io::Result<SocketAddr> {
@@ -278,7 +291,7 @@ impl Net {
     #[must_use]
     pub fn traffic(&self) -> Traffic {
         Traffic {
-            native_connections: self.places.accepted,
+            native_connections: self.places.accepted - self.places.redis,
             http_connections: self.webs,
             received_bytes: self.received_bytes,
             sent_bytes: self.sent_bytes,
@@ -339,6 +352,7 @@ impl Net {
         self.expire_openings(events);
         self.sweep_webs(events);
         self.sweep_arriving();
+        self.end_lingering();
         Ok(())
     }
 
@@ -362,6 +376,7 @@ impl Net {
         opening
             .into_iter()
             .chain(accept)
+            .chain(self.lingering.front().map(|(due, _)| *due))
             .chain(self.races.iter().filter_map(Race::due))
             .chain(self.web_due())
             .chain(self.room.due())

@@ -8,6 +8,7 @@ mod disk;
 mod first;
 mod inspect;
 mod links;
+mod redis;
 mod relays;
 mod settings;
 
@@ -28,12 +29,14 @@ use crate::wire::client::{ClientReply, ClientRequest, DATA_REQUEST, ProcessFigur
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Role};
+use crate::wire::local;
 use crate::wire::manager::ManagerToNode;
 use crate::wire::pack::PACK;
 use crate::wire::peer::{PeerReply, PeerRequest};
 use ahash::AHashMap;
 use first::{Taken, look_for_first};
 use links::{Line, Links, own_id};
+use redis::Redis;
 use relays::Relays;
 use settings::Settings;
 use std::collections::VecDeque;
@@ -70,11 +73,12 @@ fn run(mut settings: Settings) -> Result<(), String> {
     loop {
         let process = Process::start(&settings, taken.take())?;
         let (listen, http) = (process.bound, process.web.as_ref().map(Web::bound));
+        let redis = process.redis.as_ref().map(|redis| redis.bound);
         match process.run()? {
             End::Stopped => return Ok(()),
             End::Taken(by) => taken = Some(by),
         }
-        settings.stay_at(listen, http);
+        settings.stay_at(listen, http, redis);
     }
 }
 
@@ -103,6 +107,7 @@ struct Process {
     /// Connections that we dial.
     links: Links,
     relays: Relays,
+    redis: Option<Redis>,
     /// The HTTP gateway, which owns all other connections.
     web: Option<Web>,
     /// Inputs not yet passed to the node, other than those from sockets.
@@ -135,6 +140,8 @@ impl Process {
             compat: settings.http.compat.clone(),
             id,
         })?;
+        let redis =
+            Redis::start(&settings.redis, &mut net, bound.port(), &settings.advertised_to_clients(bound))?;
         let dir = settings.data_dir(bound);
         let mut files = if taken.is_some() { open_again(&dir)? } else { Files::open(&dir)? };
         let first = match taken {
@@ -144,7 +151,7 @@ impl Process {
         if let Some(first) = first {
             put_by(&mut files, &first)?;
         }
-        let options = settings.node_options(bound, &files)?;
+        let options = settings.node_options(bound, redis.as_ref().map(|redis| redis.addr.clone()), &files)?;
         files.keep_reserve(settings.disk.quota_bytes, options.disk_reserve_bytes);
         let node = Node::open(&mut files, options)?;
         let readers = Readers::start(&files, &net.waker())
@@ -164,6 +171,7 @@ impl Process {
             askers: AHashMap::new(),
             links,
             relays: Relays::default(),
+            redis,
             web,
             inputs: VecDeque::new(),
             outputs: Vec::new(),
@@ -214,6 +222,9 @@ impl Process {
                 web.tick(&mut self.server.net, turn.now);
             }
             self.tell_node(turn.now)?;
+            if let Some(redis) = &mut self.redis {
+                redis.flush(&mut self.server.net);
+            }
             if self.node.is_stopping() {
                 self.server.end_soon(turn.now.mono);
             }
@@ -250,14 +261,15 @@ impl Process {
 
     fn deadline(&self) -> Option<Instant> {
         let web = self.web.as_ref().and_then(Web::deadline);
-        self.node.deadline().into_iter().chain(self.links.due()).chain(web).min()
+        let redis = self.redis.as_ref().and_then(Redis::deadline);
+        self.node.deadline().into_iter().chain(self.links.due()).chain(web).chain(redis).min()
     }
 
     /// Passes all queued inputs to the node, then ends its turn. Deadlines are checked only after the inputs, so that a
     /// process that was paused does not time out replies that are waiting in its sockets.
     fn tell_node(&mut self, now: Now) -> Result<(), String> {
         loop {
-            self.take_questions();
+            self.take_questions(now);
             while let Some(input) = self.inputs.pop_front() {
                 self.handle(now, input)?;
             }
@@ -269,15 +281,18 @@ impl Process {
             self.handle(now, Input::TurnEnd { is_calm })?;
             // Executing outputs may have closed a link or completed a write or read inline. Those inputs belong to this
             // turn.
-            self.take_questions();
+            self.take_questions(now);
             if self.inputs.is_empty() {
                 return Ok(());
             }
         }
     }
 
-    /// Queues the gateway's requests as client requests.
-    fn take_questions(&mut self) {
+    /// Queues the requests of the Redis port, and those of the gateway as client requests.
+    fn take_questions(&mut self, now: Now) {
+        while let Some(request) = self.redis.as_mut().and_then(|redis| redis.advance(now, &self.node)) {
+            self.inputs.push_back(Input::Local(request));
+        }
         let questions = self.web.iter_mut().flat_map(Web::questions);
         let input = |(request, message)| Input::Client { conn: gateway::OWN, request, message };
         self.inputs.extend(questions.map(input));
@@ -288,7 +303,10 @@ impl Process {
         if let Input::Client { conn, request, message: ClientRequest::Process } = input {
             // `/metrics` begins with this request. The client protocol has no place for these counts.
             if let Some(web) = self.web.as_mut().filter(|_| conn == gateway::OWN) {
-                web.set_node_metrics(self.node.metrics());
+                web.set_node_metrics(
+                    self.node.metrics(),
+                    self.redis.as_ref().map(|redis| redis.sessions.metrics()),
+                );
             }
             let (manager, manager_trouble) = self.links.manager();
             let figures = ProcessFigures { manager, manager_trouble, ..self.server.figures() };
@@ -312,8 +330,11 @@ impl Process {
         Ok(())
     }
 
-    /// Replies to a client or to the in-process gateway.
+    /// Replies to a client, or to the gateway or the Redis port in this process.
     fn reply(&mut self, now: Now, conn: ConnId, request: RequestId, message: &ClientReply) {
+        if let (local::CONN, Some(redis), ClientReply::Data(reply)) = (conn, &mut self.redis, message) {
+            return redis.runner.on_reply(request, reply);
+        }
         let net = &mut self.server.net;
         match &mut self.web {
             Some(web) if conn == gateway::OWN => web.told(net, now, request, message.clone()),
@@ -349,7 +370,10 @@ impl Process {
                 self.inputs.extend(self.readers.submit(request.clone()).map(Input::Read));
             }
             Output::Left => announce(&format_args!("{NAME}: has left the cluster: safe to stop")),
-            Output::Reaped { .. } | Output::Page { .. } => {}
+            Output::Page { request, page } => {
+                self.redis.iter_mut().for_each(|redis| redis.runner.on_page(*request, page.clone()));
+            }
+            Output::Reaped { .. } => {}
             Output::IdentityChanged => self.introduce(),
             Output::Stopped => self.end = Some(End::Stopped),
             Output::Taken(first) => {
@@ -363,7 +387,7 @@ impl Process {
 
     fn answer(&mut self, now: Now, answers: &Answers) -> Result<(), String> {
         for answer in &answers.to {
-            if answer.conn == gateway::OWN {
+            if answer.conn == gateway::OWN || answer.conn == local::CONN {
                 self.carry_out(now, &answers.decoded(answer))?;
             } else {
                 let [by, result] = answers.body(answer);
@@ -416,17 +440,24 @@ impl Process {
                 self.links.lost(conn, now.mono, &why)
             }
             NetEvent::Closed { conn, .. } if self.askers.remove(&conn).is_some() => None,
+            NetEvent::Redis { conn, event } => {
+                self.redis.as_mut()?.hear(now, conn, event);
+                None
+            }
             // The disk and the signals are checked in every turn.
             NetEvent::Woken => None,
             event @ (NetEvent::Connected { .. }
             | NetEvent::Welcomed { .. }
             | NetEvent::Closed { .. }
-            | NetEvent::Asked { .. }) => self.web_hears(now, event),
+            | NetEvent::Asked { .. }) => self.others_hear(now, event),
         }
     }
 
-    /// Passes on an event for an unknown connection: the gateway's, or one closed earlier in this turn.
-    fn web_hears(&mut self, now: Now, event: NetEvent) -> Option<Input> {
+    /// Passes on an event for a connection of the gateway or of a Redis client, or one closed earlier in this turn.
+    fn others_hear(&mut self, now: Now, event: NetEvent) -> Option<Input> {
+        if let (Some(redis), NetEvent::Closed { conn, .. }) = (&mut self.redis, &event) {
+            redis.sessions.close(*conn);
+        }
         if let Some(web) = &mut self.web {
             web.hear(&mut self.server.net, now, event);
         }
@@ -454,7 +485,7 @@ impl Process {
         let input = match (self.links.line(conn), self.askers.get(&conn)) {
             (Some(line), _) => answer(line, frame),
             (None, Some(asker)) => question(conn, *asker, frame),
-            (None, None) => return self.web_hears(now, NetEvent::Frame { conn, frame }),
+            (None, None) => return self.others_hear(now, NetEvent::Frame { conn, frame }),
         };
         match input {
             Ok(input) => Some(input),

@@ -11,6 +11,7 @@ use super::random;
 use crate::gateway::{Compat, Gateway, Hosts, Input, Options, Origins, Output, Role};
 use crate::machine::Machine;
 use crate::node::NodeMetrics;
+use crate::redis::session;
 use crate::ring::{Keyspace, KeyspaceSettings};
 use crate::types::{ClientId, Instant, Now, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest};
@@ -213,8 +214,8 @@ impl Web {
     }
 
     /// Passes on the node's part of `/metrics`.
-    pub(super) fn set_node_metrics(&mut self, metrics: NodeMetrics) {
-        self.gateway.set_node_metrics(metrics);
+    pub(super) fn set_node_metrics(&mut self, metrics: NodeMetrics, redis: Option<session::Metrics>) {
+        self.gateway.set_node_metrics(metrics, redis);
     }
 
     /// Drains the requests for the local node or manager, to be sent as [`OWN`](crate::gateway::OWN).

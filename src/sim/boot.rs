@@ -43,6 +43,7 @@ pub(super) fn open_node(
     let options = node::Options {
         addr: process.name.clone(),
         client_addr: None,
+        redis_addr: None,
         zone: process.zone.clone(),
         weight: 100,
         manual: false,

@@ -228,6 +228,8 @@ pub enum PeerRequest {
         /// The latest known heartbeat of each node.
         rumors: Vec<(NodeId, Heartbeat)>,
     },
+    /// Asks where the receiver answers the Redis protocol. Only a node that answers it asks.
+    AskRedisAddr,
 }
 
 /// The role in which a node receives transferred objects.
@@ -391,6 +393,8 @@ pub enum ClusterReply {
         /// The sender's wall clock.
         wall: WallMs,
     },
+    /// Where Redis clients reach the sender; `None` if it has no Redis port.
+    RedisAddr(Option<String>),
     /// The table asked for.
     Table(Bytes),
     /// The changes asked for.

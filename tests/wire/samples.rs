@@ -162,6 +162,7 @@ family!(PeerRequest {
     FetchChanges,
     PushChanges,
     AskAfter,
+    AskRedisAddr,
     Compare,
     List,
     Fetch,
@@ -176,7 +177,7 @@ family!(
     Read(ReadReply: Same, Held, Absent),
     Compare(CompareReply: Differ, Listing, Objects),
     Reap(ReapReply: Agreed, FenceRaised),
-    Cluster(ClusterReply: Introduced, Alive, Heard, Gossip, Table, Changes, Time)
+    Cluster(ClusterReply: Introduced, Alive, Heard, Gossip, Table, Changes, Time, RedisAddr)
 );
 family!(NodeToManager {
     Join,

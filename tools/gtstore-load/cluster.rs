@@ -142,6 +142,7 @@ fn ask_on(net: &mut Net, conn: ConnId) -> Result<Cluster, String> {
                 NetEvent::Opened { .. }
                 | NetEvent::Connected { .. }
                 | NetEvent::Asked { .. }
+                | NetEvent::Redis { .. }
                 | NetEvent::Woken => {}
             }
         }

@@ -172,14 +172,15 @@ Options
   --words sharded      another vocabulary for the prompt; see 'gtstore help shell'
 
 The manager listens on port 7400 and the nodes from 7401 on. Each server's page and HTTP API are
-1000 above its port. If a port is taken, it says by what, and the system chooses another.
+1000 above its port. The nodes answer Redis clients from port 7379 on. If a port is taken, the
+system chooses another.
 
 A node that does not start, or whose directory is gone, is reported; the others serve what has
 enough copies on them. 'restart node-N' tries again, by the directory's name. Nothing is started
 in the directories of nodes that have left or were given up.
 
--o json prints one line when ready: manager, page, data_dir, nodes[id, addr, pid, http], failed
-(directories whose node did not start), missing (members that are not here), former (directories
-of nodes that have left or were given up).
+-o json prints one line when ready: manager, page, data_dir, nodes[id, addr, pid, http, redis],
+failed (directories whose node did not start), missing (members that are not here), former
+(directories of nodes that have left or were given up).
 ",
 );

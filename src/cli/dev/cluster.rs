@@ -2,7 +2,7 @@
 
 use super::found::{Former, Found};
 use super::ports::{self, ANY_PORT, Taken, preferred};
-use super::process::{Process, ask_to_stop, listening_addr, page_addr, page_url, ready_node};
+use super::process::{Process, ask_to_stop, listening_addr, page_addr, page_url, ready_node, redis_addr};
 use super::watch::Watch;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::interrupt;
@@ -31,6 +31,8 @@ pub(super) struct Server {
     pub(super) addr: String,
     /// URL of its web page; empty until the first start.
     pub(super) page: String,
+    /// Where a node answers the Redis protocol, once it has started.
+    pub(super) redis: Option<String>,
 }
 
 /// The manager and the nodes of a dev cluster.
@@ -102,7 +104,7 @@ impl DevCluster {
         let executable =
             std::env::current_exe().map_err(|error| failed("cannot tell what program this is", error))?;
         let process = Process::new(&executable, &dir, MANAGER, "gtstore-manager", args);
-        let manager = Server { process, id: 0, addr: String::new(), page: String::new() };
+        let manager = Server::new(process);
         let stopping = Arc::new(AtomicBool::new(false));
         let cache = options.cache_bytes.iter().flat_map(|size| ["--cache-bytes".to_owned(), size.clone()]);
         let node_args = cache
@@ -218,7 +220,7 @@ impl DevCluster {
         ];
         args.extend(self.node_args.iter().cloned());
         let process = Process::new(&self.executable, &self.dir, &name, "gtstore-storage", args);
-        self.nodes.push(Server { process, id: 0, addr: String::new(), page: String::new() });
+        self.nodes.push(Server::new(process));
         let at = self.nodes.len() - 1;
         let listen = self.listen(MANAGER_PORT.saturating_add(number));
         self.nodes[at].start(&listen, &mut self.watch, &self.stopping)?;
@@ -279,6 +281,10 @@ impl DevCluster {
 }
 
 impl Server {
+    fn new(process: Process) -> Self {
+        Self { process, id: 0, addr: String::new(), page: String::new(), redis: None }
+    }
+
     /// Waits until the node has joined, and returns its id. Ctrl-C ends the wait, and the node goes on trying.
     fn wait_joined(&mut self, stopping: &AtomicBool) -> Result<u32, Failure> {
         self.process.wait_for(ready_node, || stopping.load(Ordering::Relaxed) || interrupt::is_raised())
@@ -293,34 +299,37 @@ impl Server {
         }
     }
 
-    /// Starts the server and waits until it listens. It keeps its HTTP port, so an open page reconnects. If a
-    /// port is taken, or the previous process still locks the directory, it is retried once on ports chosen by
-    /// the OS.
+    /// Starts the server and waits until it listens. It keeps its HTTP and Redis ports, so that their clients
+    /// reconnect. If a port is taken, or the previous process still locks the directory, it is retried once on ports
+    /// chosen by the OS.
     fn start(&mut self, listen: &str, watch: &mut Watch, stopping: &AtomicBool) -> Result<(), Failure> {
-        let page = RefCell::default();
+        let (page, redis) = (RefCell::default(), RefCell::default());
         let hear = |line: &str| {
             page_url(line).into_iter().for_each(|url| drop(page.replace(url)));
+            redis_addr(line).into_iter().for_each(|addr| drop(redis.replace(Some(addr))));
             listening_addr(line)
         };
         // Ctrl-C at the prompt does not end this short wait, which learns the addresses.
         let is_stopping = || stopping.load(Ordering::Relaxed);
-        watch.began(self.process.start(listen, page_addr(&self.page))?);
+        let kept = [("--http", page_addr(&self.page)), ("--redis", self.redis.as_deref())];
+        let kept: Vec<_> = kept.into_iter().filter_map(|(option, addr)| Some([option, addr?])).collect();
+        watch.began(self.process.start(listen, &kept)?);
         self.addr = match self.process.wait_for(hear, is_stopping) {
             Err(failure) if may_pass(&failure) && !is_stopping() => {
                 std::thread::sleep(LET_GO);
-                watch.began(self.process.start(ANY_PORT, None)?);
+                watch.began(self.process.start(ANY_PORT, &[])?);
                 self.process.wait_for(hear, is_stopping)?
             }
             result => result?,
         };
-        self.page = page.into_inner();
+        (self.page, self.redis) = (page.into_inner(), redis.into_inner());
         Ok(())
     }
 }
 
 /// Whether the server's last log lines suggest that an immediate retry may succeed.
 fn may_pass(failure: &Failure) -> bool {
-    ["cannot listen on", "cannot listen for HTTP", "in use by another process"]
+    ["cannot listen on", "cannot listen for", "in use by another process"]
         .iter()
         .any(|said| failure.text.contains(said))
 }

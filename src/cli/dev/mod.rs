@@ -295,7 +295,8 @@ fn json_ready(cluster: &mut DevCluster, status: &ClusterStatus) -> serde_json::M
     let node = |server: &mut Server| -> Value {
         let pid = server.process.pid().map_or(Value::Null, Into::into);
         let http = process::page_addr(&server.page).into();
-        object([("id", server.id.into()), ("addr", server.addr.clone().into()), ("pid", pid), ("http", http)])
+        let (addr, redis) = (server.addr.clone().into(), server.redis.clone().into());
+        object([("id", server.id.into()), ("addr", addr), ("pid", pid), ("http", http), ("redis", redis)])
             .into()
     };
     let nodes: Vec<Value> = cluster.nodes.iter_mut().filter(|server| server.id != 0).map(node).collect();
@@ -319,6 +320,10 @@ fn print_ready(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResult {
     writeln!(out)?;
     print_processes(out, cluster)?;
     writeln!(out, "\nIn a browser: {}", cluster.manager.page)?;
+    let redis = cluster.nodes.iter().filter(|server| server.id != 0).find_map(|server| server.redis.as_ref());
+    if let Some((addr, (_, port))) = redis.and_then(|addr| Some((addr, addr.rsplit_once(':')?))) {
+        writeln!(out, "For Redis clients: {addr} (redis-cli -p {port})")?;
+    }
     if cluster.temporary {
         writeln!(
             out,

@@ -54,8 +54,8 @@ impl Process {
     }
 
     /// Runs this executable under the server's name, in its own process group so that Ctrl-C does not reach it.
-    /// It listens on `listen`, and for HTTP on `http` or a port of its choice.
-    pub(super) fn start(&mut self, listen: &str, http: Option<&str>) -> Result<u32, Failure> {
+    /// It listens on `listen`, and on the addresses of `others`, each behind its option.
+    pub(super) fn start(&mut self, listen: &str, others: &[[&str; 2]]) -> Result<u32, Failure> {
         let failed = |error: std::io::Error| {
             Failure::new(Exit::Error, format!("cannot start {}: {error}", self.program))
         };
@@ -65,7 +65,7 @@ impl Process {
             .arg0(self.program)
             .args(&self.args)
             .args(["--listen", listen])
-            .args(http.into_iter().flat_map(|http| ["--http", http]))
+            .args(others.as_flattened())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(log.try_clone().map_err(failed)?)
@@ -236,6 +236,11 @@ pub(super) fn page_url(line: &str) -> Option<String> {
     line.split_once(": HTTP at ").map(|(_, url)| url.trim().to_owned())
 }
 
+/// The address in `...: Redis protocol at HOST:PORT`.
+pub(super) fn redis_addr(line: &str) -> Option<String> {
+    line.split_once(": Redis protocol at ").map(|(_, addr)| addr.trim().to_owned())
+}
+
 /// The node in `gtstore-storage: node 3 of cluster ... ready on HOST:PORT`.
 pub(super) fn ready_node(line: &str) -> Option<u32> {
     let (_, rest) = line.split_once(": node ")?;
@@ -274,7 +279,7 @@ mod tests {
             // A rebuild unlinks the old executable.
             let _ = std::fs::remove_file(&program);
             std::os::unix::fs::symlink("/bin/sh", &program).unwrap();
-            process.start("127.0.0.1:0", None).unwrap();
+            process.start("127.0.0.1:0", &[]).unwrap();
             let said = process.wait_for(|line| Some(line.to_owned()), || false);
             assert_eq!(said.unwrap(), "it runs");
             process.wait_stopped();

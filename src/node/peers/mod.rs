@@ -73,6 +73,16 @@ struct Peer {
     restored: Option<Incarnation>,
     /// The foreground link is open, but no introduction has been accepted on it yet.
     is_unmet: bool,
+    redis_port: RedisPort,
+}
+
+/// What a peer has said of its Redis port since the foreground link was opened. A restart may change it.
+#[derive(PartialEq, Eq, Debug)]
+pub enum RedisPort {
+    Unknown,
+    Off,
+    /// Redis clients reach it at this `HOST:PORT`.
+    At(String),
 }
 
 impl Peer {
@@ -89,6 +99,7 @@ impl Peer {
             life: None,
             restored: None,
             is_unmet: false,
+            redis_port: RedisPort::Unknown,
         }
     }
 
@@ -153,7 +164,7 @@ impl Peers {
             Lane::Foreground => {
                 // A new link is used only after the introductions.
                 (peer.foreground_up, peer.is_unmet, peer.life) = (false, up, None);
-                peer.passed_over = None;
+                (peer.passed_over, peer.redis_port) = (None, RedisPort::Unknown);
                 if !up {
                     peer.liveness.lose(now);
                 }
@@ -351,6 +362,17 @@ impl Peers {
     /// A peer's latest known heartbeat.
     pub fn heartbeat(&self, node: NodeId) -> Heartbeat {
         self.peers.get(&node).map(|peer| peer.heartbeat).unwrap_or_default()
+    }
+
+    /// Records where a peer answers the Redis protocol, if anywhere.
+    pub fn note_redis_addr(&mut self, node: NodeId, addr: Option<String>) {
+        if let Some(peer) = self.peers.get_mut(&node) {
+            peer.redis_port = addr.map_or(RedisPort::Off, RedisPort::At);
+        }
+    }
+
+    pub fn redis_port(&self, node: NodeId) -> &RedisPort {
+        self.peers.get(&node).map_or(&RedisPort::Unknown, |peer| &peer.redis_port)
     }
 
     /// Peers whose foreground link is open, in id order.

@@ -27,7 +27,7 @@ mod write;
 
 pub use check::Checked;
 pub use request::ReplyTo;
-pub use scan::estimate_keys;
+pub use scan::{estimate_keys, keys_in_slot};
 
 use super::disk_wait::DiskWait;
 use super::env::Env;

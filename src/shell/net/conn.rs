@@ -4,10 +4,12 @@
 //! dialed     Connecting -> AwaitsWelcome -> Asking
 //! accepted   AwaitsHello -> (Held) ------> Serving
 //! web        Web, until closed: see `web`
+//! redis      Redis, until closed: see `redis`
 //! either     ... -> Closing: one last write, then the slot is free
 //! ```
 //! It moves bytes and splits them into frames, which [`Net`](super::Net) interprets.
 
+use super::redis::{Flow, Redis};
 use super::web_state::Web;
 use crate::limits::{
     CLIENT_BODY_BYTES_MAX, CLIENT_BYTES_PER_TURN, FRAME_BYTES_FREE, HELLO_BODY_BYTES_MAX,
@@ -93,6 +95,8 @@ pub(super) enum Phase {
     Serving { role: Role },
     /// Accepted: speaks HTTP.
     Web(Box<Web>),
+    /// Accepted: speaks the Redis protocol.
+    Redis(Redis),
     /// About to close. Raises no more events.
     Closing,
 }
@@ -343,6 +347,7 @@ impl Conn {
             Phase::AwaitsHello | Phase::AwaitsWelcome { .. } | Phase::Asking { .. } => true,
             Phase::Serving { .. } => self.queued() <= REPLY_BYTES_HIGH,
             Phase::Web(web) => web.may_read(self.queued()),
+            Phase::Redis(redis) => redis.may_read(),
             Phase::Connecting { .. } | Phase::Held { .. } | Phase::Closing => false,
         }
     }
@@ -367,14 +372,14 @@ impl Conn {
         matches!(self.phase, Phase::Serving { .. })
     }
 
-    /// Whether this connection serves a client of the native protocol.
+    /// Whether this connection serves a client of the native or the Redis protocol.
     pub(super) fn serves_client(&self) -> bool {
-        matches!(self.phase, Phase::Serving { role: Role::Client(_) })
+        matches!(self.phase, Phase::Serving { role: Role::Client(_) } | Phase::Redis(_))
     }
 
-    /// Whether this is a client, native or HTTP. Clients bring new work, which can wait.
+    /// Whether this is a client, of any protocol. Clients bring new work, which can wait.
     pub(super) fn is_client(&self) -> bool {
-        matches!(self.phase, Phase::Serving { role: Role::Client(_) } | Phase::Web(_))
+        matches!(self.phase, Phase::Serving { role: Role::Client(_) } | Phase::Web(_) | Phase::Redis(_))
     }
 
     /// Whether the socket is connected and may be written.
@@ -394,7 +399,11 @@ impl Conn {
             | Phase::AwaitsWelcome { .. }
             | Phase::AwaitsHello
             | Phase::Held { .. } => true,
-            Phase::Asking { .. } | Phase::Serving { .. } | Phase::Web(_) | Phase::Closing => false,
+            Phase::Asking { .. }
+            | Phase::Serving { .. }
+            | Phase::Web(_)
+            | Phase::Redis(_)
+            | Phase::Closing => false,
         }
     }
 
@@ -406,6 +415,7 @@ impl Conn {
             | Phase::Asking { .. }
             | Phase::Serving { .. }
             | Phase::Web(_) => true,
+            Phase::Redis(ref redis) => redis.flow != Flow::Ends,
             Phase::AwaitsHello | Phase::Held { .. } | Phase::Closing => false,
         }
     }
@@ -419,6 +429,7 @@ impl Conn {
             | Phase::AwaitsHello
             | Phase::Held { .. }
             | Phase::Web(_)
+            | Phase::Redis(_)
             | Phase::Closing => HELLO_BODY_BYTES_MAX,
         }
     }

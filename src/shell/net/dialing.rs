@@ -160,6 +160,7 @@ impl Net {
                 | NetEvent::Opened { .. }
                 | NetEvent::Frame { .. }
                 | NetEvent::Asked { .. }
+                | NetEvent::Redis { .. }
                 | NetEvent::Woken => {}
             }
         }

@@ -4,6 +4,8 @@ use crate::gateway::http::{Fault, Request};
 use crate::types::ConnId;
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Welcome};
+use bytes::BytesMut;
+use std::net::SocketAddr;
 
 /// An event on the sockets.
 #[derive(Debug)]
@@ -42,6 +44,13 @@ pub enum NetEvent {
         /// The request, or why it was rejected.
         request: Result<Request, Fault>,
     },
+    /// Something happened on a Redis client's connection.
+    Redis {
+        /// The connection.
+        conn: ConnId,
+        /// What happened.
+        event: RedisEvent,
+    },
     /// An opened or dialed connection has closed, or a dial has failed. This is its last event.
     Closed {
         /// The connection.
@@ -51,6 +60,24 @@ pub enum NetEvent {
     },
     /// Another thread woke the loop, or a watched source is readable.
     Woken,
+}
+
+/// An event on a Redis client's connection. If it breaks, its last event is [`NetEvent::Closed`].
+#[derive(Debug)]
+pub enum RedisEvent {
+    /// It was accepted.
+    Accepted {
+        /// The client's address.
+        peer: SocketAddr,
+        /// The address that the client has reached.
+        local: SocketAddr,
+    },
+    /// Bytes have arrived.
+    Bytes(BytesMut),
+    /// The client sends no more, but may still read.
+    Ended,
+    /// The client has caught up with a backlog of replies.
+    Drained,
 }
 
 impl NetEvent {
@@ -68,6 +95,7 @@ impl NetEvent {
             | NetEvent::Welcomed { conn, .. }
             | NetEvent::Frame { conn, .. }
             | NetEvent::Asked { conn, .. }
+            | NetEvent::Redis { conn, .. }
             | NetEvent::Closed { conn, .. } => Some(*conn),
             NetEvent::Woken => None,
         }

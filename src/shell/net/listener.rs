@@ -29,6 +29,7 @@ pub(super) struct Listener {
 pub(super) enum Speaks {
     Frames,
     Http,
+    Redis,
 }
 
 impl Listener {
@@ -77,6 +78,7 @@ impl Net {
             match (accept(socket), speaks) {
                 (Accepted::Connection(socket, peer), Speaks::Frames) => self.take_in(socket, peer),
                 (Accepted::Connection(socket, peer), Speaks::Http) => self.take_in_web(socket, peer),
+                (Accepted::Connection(socket, peer), Speaks::Redis) => self.take_in_redis(socket, peer),
                 (Accepted::Lost, _) => {}
                 (Accepted::Nothing, _) => return None,
                 (Accepted::Failed(error), _) => {

@@ -33,6 +33,7 @@ impl Net {
                 | Phase::AwaitsHello
                 | Phase::Serving { .. }
                 | Phase::Web(_)
+                | Phase::Redis(_)
                 | Phase::Closing => None,
             })
             .collect();
@@ -69,6 +70,7 @@ impl Net {
                 | Phase::Held { .. }
                 | Phase::Serving { .. }
                 | Phase::Web(_)
+                | Phase::Redis(_)
                 | Phase::Closing,
                 Opening::Hello(_) | Opening::Welcome(_) | Opening::Refused(_),
             ) => self.reject_and_tell(conn, &"an opening that does not belong here", events),

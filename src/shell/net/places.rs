@@ -19,6 +19,8 @@ pub(super) struct Places {
     /// Connections past their handshake, by kind.
     clients: usize,
     nodes: usize,
+    /// Connections of Redis clients. They share the clients' quota.
+    pub(super) redis: usize,
     pub(super) clients_max: usize,
     /// Connections reserved for nodes. Nodes may also use the clients' quota.
     pub(super) nodes_max: usize,
@@ -27,7 +29,7 @@ pub(super) struct Places {
 impl Places {
     pub(super) fn new() -> Self {
         let (clients_max, nodes_max) = (CONNECTIONS_MAX, NODE_CONNECTIONS_MAX);
-        Self { accepted: 0, clients: 0, nodes: 0, clients_max, nodes_max }
+        Self { accepted: 0, clients: 0, nodes: 0, redis: 0, clients_max, nodes_max }
     }
 
     /// Fits the quotas to `files` descriptors, of which HTTP may use `webs_max`. Returns whether the clients' quota was
@@ -45,12 +47,17 @@ impl Places {
         self.accepted >= self.clients_max + self.nodes_max + REFUSED_AT_ONCE
     }
 
+    /// Whether the quota admits another Redis client. Those leave a sixteenth of it, so that the command line gets in.
+    pub(super) fn admits_redis(&self) -> bool {
+        self.clients + self.redis < self.clients_max - self.clients_max / 16 && !self.are_all_taken()
+    }
+
     /// Checks that the quota admits another connection of this role.
     pub(super) fn check(&self, role: Role) -> Result<(), Refused> {
         let (taken, most) = match role {
-            Role::Client(_) => (self.clients, self.clients_max),
+            Role::Client(_) => (self.clients + self.redis, self.clients_max),
             Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => {
-                (self.clients + self.nodes, self.clients_max + self.nodes_max)
+                (self.clients + self.redis + self.nodes, self.clients_max + self.nodes_max)
             }
         };
         if taken < most {

@@ -41,6 +41,9 @@ impl Net {
                 self.take_web_turn(conn, budget, events);
                 return self.weigh_web(conn);
             }
+            if let Phase::Redis(_) = found.phase {
+                return self.take_redis_turn(conn, budget, events);
+            }
             match found.read(&mut self.scratch, budget) {
                 Step::Frame(frame) => match found.phase {
                     Phase::Asking { .. } | Phase::Serving { .. } => {
@@ -50,7 +53,11 @@ impl Net {
                     Phase::AwaitsHello | Phase::AwaitsWelcome { .. } => {
                         self.take_opening(conn, frame, events);
                     }
-                    Phase::Connecting { .. } | Phase::Held { .. } | Phase::Web(_) | Phase::Closing => return,
+                    Phase::Connecting { .. }
+                    | Phase::Held { .. }
+                    | Phase::Web(_)
+                    | Phase::Redis(_)
+                    | Phase::Closing => return,
                 },
                 Step::Large if self.admit(conn) => {}
                 Step::Large | Step::Idle => return,

@@ -77,6 +77,7 @@ impl Net {
             | Phase::AwaitsHello
             | Phase::Held { .. }
             | Phase::Serving { .. }
+            | Phase::Redis(_)
             | Phase::Closing => self.places.accepted -= usize::from(!gone.is_dialed),
         }
         Some(gone)
@@ -86,6 +87,7 @@ impl Net {
     pub(super) fn leave(&mut self, peer: SocketAddr, phase: &Phase) {
         match phase {
             Phase::Serving { role } => self.places.leave(*role),
+            Phase::Redis(_) => self.places.redis -= 1,
             Phase::Connecting { .. } | Phase::AwaitsWelcome { .. } => self.names.note_silence(peer),
             Phase::Asking { .. }
             | Phase::AwaitsHello

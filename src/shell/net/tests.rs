@@ -75,6 +75,7 @@ impl Side {
                 | NetEvent::Frame { .. }
                 | NetEvent::Closed { .. }
                 | NetEvent::Asked { .. }
+                | NetEvent::Redis { .. }
                 | NetEvent::Woken => None,
             })
             .collect()
@@ -90,6 +91,7 @@ impl Side {
                 | NetEvent::Welcomed { .. }
                 | NetEvent::Closed { .. }
                 | NetEvent::Asked { .. }
+                | NetEvent::Redis { .. }
                 | NetEvent::Woken => None,
             })
             .collect()
@@ -105,6 +107,7 @@ impl Side {
                 | NetEvent::Welcomed { .. }
                 | NetEvent::Frame { .. }
                 | NetEvent::Asked { .. }
+                | NetEvent::Redis { .. }
                 | NetEvent::Woken => None,
             })
             .collect()

@@ -75,6 +75,7 @@ impl Net {
         }
         self.weigh_unread(conn, written);
         self.web_written(conn, written);
+        self.redis_written(conn);
     }
 
     /// Asks the poll for writability just while something is left to write.

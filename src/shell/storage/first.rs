@@ -93,6 +93,7 @@ fn ask(addr: &str) -> Option<Welcome> {
                 NetEvent::Opened { .. }
                 | NetEvent::Frame { .. }
                 | NetEvent::Asked { .. }
+                | NetEvent::Redis { .. }
                 | NetEvent::Woken => {}
             }
         }

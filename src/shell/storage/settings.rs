@@ -3,6 +3,7 @@
 use super::NAME;
 use super::disk::DiskOptions;
 use super::inspect::Inspection;
+use super::redis;
 use crate::limits::{
     COMPARE_EVERY_MS, GARBAGE_SEGMENTS, HINT_BYTES_MAX, LEFTOVERS_EVERY_MS, REAP_AFTER_MS,
     SCRUB_BYTES_PER_SECOND, ZONE_BYTES_MAX,
@@ -39,6 +40,7 @@ pub(super) struct Settings {
     node: node::Options,
     pub(super) disk: DiskOptions,
     pub(super) http: web::Settings,
+    pub(super) redis: redis::Settings,
 }
 
 impl Settings {
@@ -66,6 +68,7 @@ impl Settings {
                 segment_bytes: size_of(matches, "segment-bytes")?,
             },
             http: web::Settings::from_matches(matches)?,
+            redis: redis::Settings::from_matches(matches)?,
         };
         settings.validate()
     }
@@ -92,9 +95,15 @@ impl Settings {
     }
 
     /// Pins the bound addresses, so that an in-process restart reuses them.
-    pub(super) fn stay_at(&mut self, listen: SocketAddr, http: Option<SocketAddr>) {
+    pub(super) fn stay_at(
+        &mut self,
+        listen: SocketAddr,
+        http: Option<SocketAddr>,
+        redis: Option<SocketAddr>,
+    ) {
         self.listen = listen;
         http.into_iter().for_each(|http| self.http.stay_at(http));
+        redis.into_iter().for_each(|redis| self.redis.stay_at(redis));
     }
 
     /// The advertised address, by default the bound one.
@@ -107,8 +116,13 @@ impl Settings {
         self.node.client_addr.clone().unwrap_or_else(|| self.advertised(bound))
     }
 
-    /// The node's options for one start, once its port is bound and its directory is open.
-    pub(super) fn node_options(&self, bound: SocketAddr, files: &Files) -> Result<node::Options, String> {
+    /// The node's options for one start, once its ports are bound and its directory is open.
+    pub(super) fn node_options(
+        &self,
+        bound: SocketAddr,
+        redis_addr: Option<String>,
+        files: &Files,
+    ) -> Result<node::Options, String> {
         let total =
             files.total_bytes().map_err(|error| format!("cannot see the size of the disk: {error}"))?;
         let (disk_reserve_bytes, segment_bytes) = self.disk.sizes(total);
@@ -116,6 +130,7 @@ impl Settings {
         log::info!("the cache holds up to {cache}, and the disk's reserve is {reserve}");
         Ok(node::Options {
             addr: self.advertised(bound),
+            redis_addr,
             disk_reserve_bytes,
             segment_bytes,
             garbage_bytes: segment_bytes * GARBAGE_SEGMENTS,
@@ -151,6 +166,7 @@ fn parse_node_options(matches: &Matches) -> Result<node::Options, String> {
         planted: Planted::default(),
         // `Settings::node_options` fills in these.
         addr: String::new(),
+        redis_addr: None,
         disk_reserve_bytes: 0,
         segment_bytes: 0,
         garbage_bytes: 0,
@@ -270,6 +286,7 @@ fn program() -> Program {
         );
     web::add_options(&mut options);
     web::add_role_option(&mut options);
+    redis::add_options(&mut options);
     Program {
         name: NAME,
         summary: "stores keys as one node of a GTStore cluster.",
@@ -316,6 +333,9 @@ mod tests {
             (&["--listen", "0.0.0.0:7401", "--advertise", "n1:0"], "--advertise"),
             (&["--advertise", "2001:db8::7"], "without a port"),
             (&["--advertise-clients", "0.0.0.0:1"], "--advertise-clients"),
+            (&["--redis", "7379"], "--redis"),
+            (&["--advertise-redis", "0.0.0.0:1"], "--advertise-redis"),
+            (&["--redis-durability", "memory"], "--redis-durability"),
             (&["--cache-bytes", "x"], "--cache-bytes"),
             (&["--disk-reserve-bytes", "1.5G"], "--disk-reserve-bytes"),
             (&["--disk-quota-bytes", "100"], "--disk-quota-bytes"),

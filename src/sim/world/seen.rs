@@ -246,6 +246,7 @@ impl World {
             | PeerRequest::Read { .. }
             | PeerRequest::Probe { .. }
             | PeerRequest::AskAfter { .. }
+            | PeerRequest::AskRedisAddr
             | PeerRequest::Gossip { .. }
             | PeerRequest::Compare { .. }
             | PeerRequest::List { .. }

@@ -6,12 +6,13 @@ use super::{
     Place, Questions, ReadReply, ReapCandidate, ReapReply, Records, Refusal, TransferRole,
 };
 use crate::limits::{
-    BATCH_REQUESTS_MAX, COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX, KEY_BYTES_MAX,
-    KEYSPACES_MAX, LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX, REAPED_AT_ONCE, SECTORS_MAX,
+    ADDR_BYTES_MAX, BATCH_REQUESTS_MAX, COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX,
+    KEY_BYTES_MAX, KEYSPACES_MAX, LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX,
+    REAPED_AT_ONCE, SECTORS_MAX,
 };
 use crate::types::Lived;
 use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::field::{Field, List, Max, NoneIsZero, Plain, Shared};
+use crate::wire::field::{Field, List, Max, NoneIsZero, Optional, Plain, Shared};
 use crate::wire::layout::{enums, messages, structs};
 
 /// The kinds of message that carry tables.
@@ -54,6 +55,7 @@ messages! {
         0x59 => Steps(steps: List<BATCH_REQUESTS_MAX>),
         0x5a => Reap { fence, places: Candidates },
         0x5b => RoundFinished(round),
+        0x5c => AskRedisAddr,
         0x5d => Scan { epoch, scan },
     }
     PeerReply {
@@ -95,6 +97,7 @@ messages! {
         0x75 as CHANGES => Changes(changes),
         0x76 => Introduced(introduction),
         0x7b => Time { asked, wall },
+        0x7d => RedisAddr(addr: Optional<Max<ADDR_BYTES_MAX>>),
     }
 }
 

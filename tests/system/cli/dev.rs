@@ -149,3 +149,13 @@ fn dev_tells_the_http_addresses_of_its_nodes_and_passes_host_names_on() {
         }
     }
 }
+
+#[test]
+fn dev_tells_the_redis_addresses_of_its_nodes() {
+    let dev = Dev::start_with(&["--nodes", "1"]);
+    let (mut stream, mut answer) =
+        (TcpStream::connect(dev.nodes()[0]["redis"].as_str().unwrap()).unwrap(), [0; 7]);
+    stream.write_all(b"PING\r\n").unwrap();
+    stream.read_exact(&mut answer).unwrap();
+    assert_eq!(text(&answer), "+PONG\r\n");
+}

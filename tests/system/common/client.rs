@@ -84,6 +84,7 @@ impl Client {
             | NetEvent::Connected { .. }
             | NetEvent::Welcomed { .. }
             | NetEvent::Asked { .. }
+            | NetEvent::Redis { .. }
             | NetEvent::Woken => {}
         }
     }

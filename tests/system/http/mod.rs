@@ -25,7 +25,7 @@ fn addr_of(server: &mut Server) -> String {
     server.process().said.after("HTTP at http://").trim_end_matches('/').to_owned()
 }
 
-fn http(server: &mut Server) -> Http {
+pub fn http(server: &mut Server) -> Http {
     Http::to(&addr_of(server))
 }
 

@@ -1,3 +1,4 @@
 //! The Redis protocol, spoken to real processes.
 
 mod client;
+mod connections;

@@ -38,6 +38,7 @@ impl Load {
             NetEvent::Opened { .. }
             | NetEvent::Connected { .. }
             | NetEvent::Asked { .. }
+            | NetEvent::Redis { .. }
             | NetEvent::Woken => {}
         }
     }

@@ -1,10 +1,11 @@
 //! Lists and counts the keys of this node's own copies, from the index alone and a bounded number at a time.
 
 use crate::engine::{Kind, Outline};
-use crate::limits::{SCAN_KEYS_MAX, SCAN_LOOKED_MAX};
+use crate::limits::{SCAN_KEYS_MAX, SCAN_LOOKED_MAX, SLOT_LOOKED_MAX};
 use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::register::{is_pinned, is_reserved};
+use crate::ring::{hash_slot, sector_of_slot};
 use crate::shard_map::ShardMap;
 use crate::types::{Epoch, Key, KeyspaceId, SectorId, Shard, WallMs};
 use crate::wire::peer::{KeyPage, ListedKey, Position, Refusal, Scan};
@@ -106,6 +107,18 @@ pub fn estimate_keys(keyspace: KeyspaceId, env: &Env) -> (u64, u64) {
     let sectors = env.table().map_or(0, |table| table.sectors.len() as u64);
     let scale = |count: u64| count * stored / looked.max(1) * sectors / shards.len().max(1) as u64;
     (scale(keys), scale(expiring))
+}
+
+/// The keys of a hash slot in this node's copy; `None` if its sector has too many to look through in one turn.
+pub fn keys_in_slot(keyspace: KeyspaceId, slot: u16, env: &Env) -> Option<Vec<Key>> {
+    let (engine, now) = (&env.replica.engine, time_of(keyspace, env));
+    let shard = (keyspace, sector_of_slot(slot, env.table()?.sectors.len()));
+    let keys = engine.walk_from(shard, 0).filter(|(_, key, outline)| {
+        hash_slot(key) == slot
+            && matches!(state_of(keyspace, key, outline, now, env), State::Live | State::Unsure)
+    });
+    (engine.count(shard) <= SLOT_LOOKED_MAX)
+        .then(|| keys.map(|(_, key, _)| Key::copy_from_slice(key)).collect())
 }
 
 /// This node's shards of one keyspace, from one on.

@@ -8,7 +8,7 @@
 
 mod lister;
 
-pub use lister::{Lister, estimate_keys};
+pub use lister::{Lister, estimate_keys, keys_in_slot};
 
 use super::request::{Request, Step};
 use crate::limits::FORWARD_HOP_MS;

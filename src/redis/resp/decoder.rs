@@ -1,0 +1,218 @@
+//! Splits received bytes into requests.
+//!
+//! It resumes where it stopped, so a request that arrives byte by byte costs linear time. It allocates only for bytes
+//! that have arrived, never for a length that is announced. The arguments of an array share the receive buffer.
+
+use super::inline;
+use crate::limits::{FRAME_BYTES_FREE, REDIS_ARGUMENTS_MAX, REDIS_INLINE_BYTES_MAX, REDIS_REQUEST_BYTES_MAX};
+use bytes::{Buf, Bytes, BytesMut};
+use std::fmt;
+use std::ops::Range;
+
+/// Bytes within which the line with a count or a length must end. A valid one has at most 23.
+const NUMBER_LINE_BYTES_MAX: usize = 64;
+/// Arguments for which room is kept between requests.
+const SPANS_KEPT_MAX: usize = 64;
+/// How a TLS handshake begins.
+const TLS: [u8; 2] = [0x16, 0x03];
+
+/// Why a connection cannot go on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Fault {
+    /// The count of an array is not a number, or is over the cap.
+    Count,
+    /// The line with that count does not end.
+    CountLine,
+    /// The length of an argument is not a number, or is negative.
+    Length,
+    /// The line with that length does not end.
+    LengthLine,
+    /// The request is over its cap.
+    TooLarge,
+    /// An argument begins with this byte and not with `$`.
+    NotBulk(u8),
+    /// An argument is not followed by CRLF, so its length is wrong.
+    Unterminated,
+    /// An inline command does not end.
+    InlineLine,
+    /// An inline command has an open quote, or text right behind a closing one.
+    Quotes,
+    /// The client speaks HTTP. Any web page can make a browser send a body of its choice here.
+    Http,
+    /// The client speaks TLS.
+    Tls,
+    /// The request has not arrived in time.
+    TooSlow,
+    /// The requests of all clients together are over their cap.
+    NoRoom,
+}
+
+/// Buffers received bytes and splits them into requests.
+#[derive(Debug, Default)]
+pub struct Decoder {
+    /// Begins with the first byte of the next request.
+    buffer: BytesMut,
+    /// Bytes of that request that were examined.
+    at: usize,
+    /// Arguments of an array that are still to come.
+    missing: usize,
+    /// Where its other arguments are in `buffer`.
+    spans: Vec<Range<usize>>,
+}
+
+impl Decoder {
+    /// Appends received bytes.
+    pub fn extend(&mut self, bytes: BytesMut) {
+        if self.buffer.is_empty() {
+            self.buffer = bytes;
+        } else {
+            self.buffer.extend_from_slice(&bytes);
+        }
+    }
+
+    /// Bytes of memory that are in use for requests not yet returned.
+    #[must_use]
+    pub fn held(&self) -> usize {
+        self.buffer.len() + size_of_val(&self.spans[..])
+    }
+
+    /// The arguments of the next request, at least one; `None` if more bytes are needed.
+    ///
+    /// # Errors
+    /// After any error the stream has no request boundaries left; close the connection.
+    pub fn next_request(&mut self) -> Result<Option<Vec<Bytes>>, Fault> {
+        loop {
+            let request = match self.buffer.first() {
+                None => {
+                    // An idle connection must not keep the memory of a large request.
+                    self.buffer = BytesMut::new();
+                    None
+                }
+                Some(b'*') => self.array()?,
+                Some(_) => self.inline()?,
+            };
+            // Redis ignores empty lines and empty arrays.
+            if request.as_ref().is_none_or(|args| !args.is_empty()) {
+                return Ok(request);
+            }
+        }
+    }
+
+    fn array(&mut self) -> Result<Option<Vec<Bytes>>, Fault> {
+        if self.at == 0 {
+            let Some((count, end)) = self.number_line(Fault::Count, Fault::CountLine)? else {
+                return Ok(None);
+            };
+            self.missing = usize::try_from(count).unwrap_or(0);
+            if self.missing > REDIS_ARGUMENTS_MAX {
+                return Err(Fault::Count);
+            }
+            self.at = end;
+        }
+        while self.missing > 0 {
+            let Some(span) = self.argument()? else { return Ok(None) };
+            (self.at, self.missing) = (span.end + 2, self.missing - 1);
+            self.spans.push(span);
+        }
+        let request = self.buffer.split_to(std::mem::take(&mut self.at)).freeze();
+        if request.len() > FRAME_BYTES_FREE {
+            // The few bytes behind a large request must not keep its memory alive.
+            self.buffer = self.buffer[..].into();
+        }
+        let args = self.spans.drain(..).map(|span| request.slice(span)).collect();
+        self.spans.shrink_to(SPANS_KEPT_MAX);
+        Ok(Some(args))
+    }
+
+    /// Where the bytes of the argument at `self.at` are, if all have arrived.
+    fn argument(&self) -> Result<Option<Range<usize>>, Fault> {
+        match self.buffer.get(self.at) {
+            None => return Ok(None),
+            Some(b'$') => {}
+            Some(&other) => return Err(Fault::NotBulk(other)),
+        }
+        let Some((length, start)) = self.number_line(Fault::Length, Fault::LengthLine)? else {
+            return Ok(None);
+        };
+        let end = start.saturating_add(usize::try_from(length).map_err(|_| Fault::Length)?);
+        if end > REDIS_REQUEST_BYTES_MAX {
+            return Err(Fault::TooLarge);
+        }
+        match self.buffer.get(end..end + 2) {
+            None => Ok(None),
+            Some(b"\r\n") => Ok(Some(start..end)),
+            Some(_) => Err(Fault::Unterminated),
+        }
+    }
+
+    /// The number behind the type byte at `self.at`, and where the next line begins.
+    fn number_line(&self, invalid: Fault, endless: Fault) -> Result<Option<(i64, usize)>, Fault> {
+        let rest = self.buffer.get(self.at + 1..).unwrap_or_default();
+        let Some(end) = rest.iter().take(NUMBER_LINE_BYTES_MAX).position(|&byte| byte == b'\n') else {
+            return if rest.len() < NUMBER_LINE_BYTES_MAX { Ok(None) } else { Err(endless) };
+        };
+        let number = rest.get(..end).and_then(|line| number(line.strip_suffix(b"\r")?));
+        Ok(Some((number.ok_or(invalid)?, self.at + end + 2)))
+    }
+
+    fn inline(&mut self) -> Result<Option<Vec<Bytes>>, Fault> {
+        if self.buffer.starts_with(&TLS) {
+            return Err(Fault::Tls);
+        }
+        let mut unseen = self.buffer.iter().take(REDIS_INLINE_BYTES_MAX).skip(self.at);
+        let Some(end) = unseen.position(|&byte| byte == b'\n').map(|found| self.at + found) else {
+            self.at = self.buffer.len();
+            return if self.at < REDIS_INLINE_BYTES_MAX { Ok(None) } else { Err(Fault::InlineLine) };
+        };
+        let line = self.buffer.get(..end).unwrap_or_default();
+        if inline::is_http(line) {
+            return Err(Fault::Http);
+        }
+        let args = inline::split(line).ok_or(Fault::Quotes)?;
+        self.buffer.advance(end + 1);
+        self.at = 0;
+        Ok(Some(args))
+    }
+}
+
+/// A decimal number without a plus sign or leading zeros.
+fn number(text: &[u8]) -> Option<i64> {
+    let (sign, digits) = text.strip_prefix(b"-").map_or((1, text), |digits| (-1, digits));
+    if digits.is_empty() || (digits.starts_with(b"0") && text.len() > 1) {
+        return None;
+    }
+    digits.iter().try_fold(0_i64, |sum, &digit| {
+        sum.checked_mul(10)?
+            .checked_add(sign * i64::from(digit.checked_sub(b'0').filter(|&value| value < 10)?))
+    })
+}
+
+/// The text of the error reply. Clients match the texts that Redis has.
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let what = match self {
+            Fault::Count => "invalid multibulk length",
+            Fault::CountLine => "too big mbulk count string",
+            Fault::Length => "invalid bulk length",
+            Fault::LengthLine => "too big bulk count string",
+            Fault::TooLarge => {
+                let mib = REDIS_REQUEST_BYTES_MAX >> 20;
+                return write!(
+                    f,
+                    "ERR Protocol error: invalid bulk length (a request has at most {mib} MiB)"
+                );
+            }
+            Fault::NotBulk(byte) => {
+                return write!(f, "ERR Protocol error: expected '$', got '{}'", byte.escape_ascii());
+            }
+            Fault::Unterminated => "expected CRLF after a bulk string",
+            Fault::InlineLine => "too big inline request",
+            Fault::Quotes => "unbalanced quotes in request",
+            Fault::Http => "this port speaks the Redis protocol; HTTP is at the node's --http address",
+            Fault::Tls => "this port does not speak TLS",
+            Fault::TooSlow => "the request did not arrive in time",
+            Fault::NoRoom => return f.write_str("OOM the requests of all clients fill the memory for them"),
+        };
+        write!(f, "ERR Protocol error: {what}")
+    }
+}

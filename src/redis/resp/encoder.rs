@@ -1,0 +1,97 @@
+//! Writes replies in RESP2 or RESP3.
+
+use crate::redis::reply::{Reply, double_text};
+use crate::wire::codec::Writer;
+
+/// The version of the protocol that a connection has chosen with HELLO.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Protocol {
+    /// RESP2.
+    #[default]
+    Two = 2,
+    /// RESP3.
+    Three = 3,
+}
+
+/// Appends a reply. Large values are shared, not copied.
+pub fn encode(reply: &Reply, protocol: Protocol, out: &mut Writer) {
+    use Protocol::{Three, Two};
+    match (reply, protocol) {
+        (Reply::Status(text), _) => line(b'+', text.as_bytes(), out),
+        (Reply::Error(text), _) => line(b'-', text.as_bytes(), out),
+        (Reply::Integer(number), _) => {
+            out.raw(if *number < 0 { b":-" } else { b":" });
+            digits(number.unsigned_abs(), out);
+        }
+        (Reply::Bulk(bytes), _) => {
+            header(b'$', bytes.len(), out);
+            out.shared(bytes);
+            out.raw(b"\r\n");
+        }
+        (Reply::Text(text), Two) => blob(b'$', "", text, out),
+        (Reply::Text(text), Three) => blob(b'=', "txt:", text, out),
+        (Reply::Double(number), Two) => blob(b'$', "", &double_text(*number), out),
+        (Reply::Double(number), Three) => line(b',', double_text(*number).as_bytes(), out),
+        (Reply::Nil, Two) => out.raw(b"$-1\r\n"),
+        (Reply::NilArray, Two) => out.raw(b"*-1\r\n"),
+        (Reply::Nil | Reply::NilArray, Three) => out.raw(b"_\r\n"),
+        (Reply::Array(items), _) | (Reply::Set(items), Two) => sequence(b'*', items, protocol, out),
+        (Reply::Set(items), Three) => sequence(b'~', items, protocol, out),
+        (Reply::Map(pairs) | Reply::Pairs(pairs), Two) => {
+            header(b'*', 2 * pairs.len(), out);
+            each_pair(b"", pairs, protocol, out);
+        }
+        (Reply::Map(pairs), Three) => {
+            header(b'%', pairs.len(), out);
+            each_pair(b"", pairs, protocol, out);
+        }
+        (Reply::Pairs(pairs), Three) => {
+            header(b'*', pairs.len(), out);
+            each_pair(b"*2\r\n", pairs, protocol, out);
+        }
+    }
+}
+
+fn sequence(kind: u8, items: &[Reply], protocol: Protocol, out: &mut Writer) {
+    header(kind, items.len(), out);
+    items.iter().for_each(|item| encode(item, protocol, out));
+}
+
+fn each_pair(before: &[u8], pairs: &[(Reply, Reply)], protocol: Protocol, out: &mut Writer) {
+    for (first, second) in pairs {
+        out.raw(before);
+        encode(first, protocol, out);
+        encode(second, protocol, out);
+    }
+}
+
+fn line(kind: u8, text: &[u8], out: &mut Writer) {
+    out.u8(kind);
+    out.raw(text);
+    out.raw(b"\r\n");
+}
+
+fn blob(kind: u8, format: &str, text: &str, out: &mut Writer) {
+    header(kind, format.len() + text.len(), out);
+    out.raw(format.as_bytes());
+    out.raw(text.as_bytes());
+    out.raw(b"\r\n");
+}
+
+fn header(kind: u8, count: usize, out: &mut Writer) {
+    out.u8(kind);
+    digits(count as u64, out);
+}
+
+/// A number and the end of its line. `write!` would cost as much as the rest of a short reply.
+fn digits(mut number: u64, out: &mut Writer) {
+    let (mut text, mut first) = (*b"00000000000000000000\r\n", 20);
+    loop {
+        first -= 1;
+        text[first] += (number % 10) as u8;
+        number /= 10;
+        if number == 0 {
+            return out.raw(&text[first..]);
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! The Redis protocol as bytes: requests in, replies out.
+//!
+//! Source: the Redis serialization protocol specification. A request is a flat array of strings, so the decoder does
+//! not recurse, and nested input is an error.
+
+mod decoder;
+mod encoder;
+mod inline;
+#[cfg(test)]
+mod tests;
+
+pub use decoder::{Decoder, Fault};
+pub use encoder::{Protocol, encode};

@@ -1,0 +1,173 @@
+//! What the sessions do, for people and monitors: counters, the slow log, and MONITOR's lines.
+
+use super::pipeline::Reach;
+use crate::histogram::Histogram;
+use crate::redis::call::Call;
+use crate::redis::reply::Reply;
+use crate::redis::run::Database;
+use crate::types::{ConnId, Instant, Now, WallMs};
+use bytes::Bytes;
+use core::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt::Write as _;
+
+/// Words of a command that MONITOR shows, and bytes of a word that it and the slow log show.
+const SHOWN_WORDS_MAX: usize = 128;
+const SHOWN_BYTES_MAX: usize = 1024;
+const SECOND_US: u64 = 1_000_000;
+
+/// A node's figures of the Redis protocol, since its start or CONFIG RESETSTAT.
+#[derive(Clone, Debug, Default)]
+pub struct Metrics {
+    /// Connections that are open.
+    pub connections: usize,
+    /// Bytes of their requests that are in memory.
+    pub held_bytes: usize,
+    /// Connections that were accepted.
+    pub accepted: u64,
+    /// The commands that were answered, by name.
+    pub commands: BTreeMap<&'static str, Counts>,
+    /// Replies that were errors, those to unknown commands included.
+    pub errors: u64,
+    /// Connections that were closed for a request that was malformed, too large or too slow.
+    pub protocol_errors: u64,
+    /// How long the cluster took for jobs.
+    pub times: Histogram,
+}
+
+/// The figures of one command.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counts {
+    /// Its calls.
+    pub calls: u64,
+    /// Those that were answered with an error.
+    pub failed: u64,
+    /// Time from their start to their reply, in microseconds.
+    pub sum_us: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Activity {
+    pub(super) metrics: Metrics,
+    pub(super) slow: SlowLog,
+    /// The sessions in MONITOR, and this turn's lines for them.
+    pub(super) monitors: BTreeSet<ConnId>,
+    pub(super) lines: String,
+    /// The latest second with a command, its commands, and those of the second before it.
+    rate: (u64, u64, u64),
+}
+
+/// The latest slow commands.
+#[derive(Debug)]
+pub(super) struct SlowLog {
+    /// As SLOWLOG GET gives them, the newest first.
+    pub(super) entries: VecDeque<Reply>,
+    pub(super) entries_max: usize,
+    /// In microseconds. If it is negative, nothing is logged.
+    pub(super) slower_than_us: i64,
+    next_id: i64,
+}
+
+impl Default for SlowLog {
+    /// Redis' defaults.
+    fn default() -> Self {
+        Self { entries: VecDeque::new(), entries_max: 128, slower_than_us: 10_000, next_id: 0 }
+    }
+}
+
+impl Activity {
+    /// A command starts.
+    pub(super) fn begin(&mut self, now: Now, (database, peer): (&Database, SocketAddr), call: &Call) {
+        let second = now.mono.0 / SECOND_US;
+        if second != self.rate.0 {
+            self.rate = (second, 0, self.per_second(now.mono));
+        }
+        self.rate.1 += 1;
+        if self.monitors.is_empty() {
+            return;
+        }
+        let (seconds, ms) = (now.wall.0 / 1000, now.wall.0 % 1000);
+        let _ = write!(self.lines, "+{seconds}.{ms:03}000 [{} {peer}]", label(database));
+        // These may carry a password.
+        let shown = if matches!(call.spec.name, "auth" | "hello") { 1 } else { SHOWN_WORDS_MAX };
+        for word in call.args.iter().take(shown) {
+            // Redis leaves single quotes as they are.
+            let _ = write!(self.lines, " \"{}\"", clip(word).escape_ascii().to_string().replace("\\'", "'"));
+        }
+        if call.args.len() > shown {
+            let _ = write!(self.lines, " \"{}\"", more(call.args.len() - shown));
+        }
+        self.lines.push_str("\r\n");
+    }
+
+    /// A command is answered.
+    pub(super) fn count(&mut self, name: &'static str, took_us: u64, reply: &Reply) {
+        let counts = self.metrics.commands.entry(name).or_default();
+        counts.calls += 1;
+        counts.failed += u64::from(matches!(reply, Reply::Error(_)));
+        counts.sum_us += took_us;
+    }
+
+    /// A job is finished. The slow log has only its name and its key, because its arguments have gone to the cluster.
+    pub(super) fn time(
+        &mut self,
+        wall: WallMs,
+        took_us: u64,
+        ((name, words), reach): ((&'static str, usize), &Reach),
+        (peer, client): (SocketAddr, &str),
+    ) {
+        self.metrics.times.note(took_us);
+        let slow = &mut self.slow;
+        if !u64::try_from(slow.slower_than_us).is_ok_and(|least| took_us >= least) {
+            return;
+        }
+        let mut shown: Vec<Bytes> = name.split('|').map(|word| word.to_uppercase().into()).collect();
+        if let Reach::Key(_, key) = reach {
+            shown.push(clip(key).into());
+        }
+        if words > shown.len() {
+            shown.push(more(words - shown.len()).into());
+        }
+        let number = |number: u64| Reply::Integer(number.try_into().unwrap_or(i64::MAX));
+        slow.entries.push_front(Reply::Array(vec![
+            Reply::Integer(slow.next_id),
+            number(wall.0 / 1000),
+            number(took_us),
+            Reply::bulks(shown),
+            Reply::bulk(peer.to_string()),
+            Reply::bulk(client.to_owned()),
+        ]));
+        slow.next_id += 1;
+        slow.entries.truncate(slow.entries_max);
+    }
+
+    /// The commands of the last whole second.
+    pub(super) fn per_second(&self, now: Instant) -> u64 {
+        match (now.0 / SECOND_US).saturating_sub(self.rate.0) {
+            0 => self.rate.2,
+            1 => self.rate.1,
+            _ => 0,
+        }
+    }
+}
+
+/// A database as SELECT names it.
+pub(super) fn label(database: &Database) -> String {
+    match database {
+        Database::Numbered(number) => number.to_string(),
+        Database::Named(name) => name.to_string(),
+    }
+}
+
+fn clip(word: &[u8]) -> Vec<u8> {
+    match word.split_at_checked(SHOWN_BYTES_MAX) {
+        Some((shown, rest @ [_, ..])) => {
+            [shown, format!("... ({} more bytes)", rest.len()).as_bytes()].concat()
+        }
+        Some(_) | None => word.to_vec(),
+    }
+}
+
+fn more(words: usize) -> String {
+    format!("... ({words} more arguments)")
+}

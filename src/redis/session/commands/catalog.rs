@@ -1,0 +1,113 @@
+//! COMMAND and the HELP subcommands: the table of commands, as clients read it. Cluster clients find keys by it.
+
+use super::words::{is, map};
+use crate::redis::call::Call;
+use crate::redis::commands::glob;
+use crate::redis::reply::Reply;
+use crate::redis::table::{self, Flags, Keys, Spec};
+use bytes::Bytes;
+
+pub(super) fn run(sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
+    // More names than there are commands would only repeat themselves, in a reply of any size.
+    let named = || args.iter().take(2 * table::all().count()).map(|name| find(name));
+    Ok(match (sub, args) {
+        ("count", _) => Reply::count(table::all().count()),
+        ("" | "info", []) => Reply::Array(table::all().map(|(_, spec)| info(spec)).collect()),
+        ("info", _) => {
+            Reply::Array(named().map(|found| found.map_or(Reply::Nil, |row| info(row.1))).collect())
+        }
+        ("docs", []) => Reply::Map(table::all().map(docs).collect()),
+        ("docs", _) => Reply::Map(named().flatten().map(docs).collect()),
+        ("list", []) => list(|_| true),
+        ("list", [by, filter, value]) if is(by, "filterby") && is(filter, "pattern") => {
+            let pattern = value.to_ascii_lowercase();
+            list(|spec| glob::matches(&pattern, spec.name.as_bytes()))
+        }
+        ("list", [by, filter, value]) if is(by, "filterby") && is(filter, "aclcat") => {
+            list(|spec| category(spec).is_some_and(|name| is(value, &name[1..])))
+        }
+        ("list", [by, filter, _]) if is(by, "filterby") && is(filter, "module") => list(|_| false),
+        ("getkeys", [name, ..]) => keys(name, args)?,
+        _ => return Err(Reply::SYNTAX),
+    })
+}
+
+/// `CLIENT HELP` and the like.
+pub(super) fn help(container: &str) -> Reply {
+    let subcommands = table::find(container.as_bytes()).map_or(&[][..], |spec| spec.subcommands);
+    let head = format!("{} <subcommand> [<arg> ...]. Subcommands are:", container.to_uppercase());
+    let names = subcommands.iter().filter_map(|spec| Some(spec.name.split_once('|')?.1.to_uppercase()));
+    Reply::bulks([head].into_iter().chain(names).map(Bytes::from))
+}
+
+/// A command or a subcommand, with its group.
+fn find(name: &[u8]) -> Option<(&'static str, &'static Spec)> {
+    with_subcommands().find(|(_, spec)| is(name, spec.name))
+}
+
+fn with_subcommands() -> impl Iterator<Item = (&'static str, &'static Spec)> {
+    table::all()
+        .flat_map(|(group, spec)| [spec].into_iter().chain(spec.subcommands).map(move |spec| (group, spec)))
+}
+
+fn list(is_meant: impl Fn(&Spec) -> bool) -> Reply {
+    Reply::bulks(with_subcommands().filter(|(_, spec)| is_meant(spec)).map(|(_, spec)| spec.name.into()))
+}
+
+fn keys(name: &[u8], args: &[Bytes]) -> Result<Reply, Reply> {
+    table::find(name).ok_or(Reply::fixed_error("ERR Invalid command specified"))?;
+    let call = Call::parse(args.to_vec())
+        .map_err(|_| Reply::fixed_error("ERR Invalid number of arguments specified for command"))?;
+    match call.spec.keys {
+        Keys::None => Err(Reply::fixed_error("ERR The command has no key arguments")),
+        Keys::Range { .. } | Keys::Counted { .. } | Keys::TargetAndCounted | Keys::CountedPairs => {
+            Ok(Reply::bulks(call.keys().cloned()))
+        }
+    }
+}
+
+fn category(spec: &Spec) -> Option<&'static str> {
+    [(Flags::WRITE, "@write"), (Flags::READONLY, "@read")]
+        .iter()
+        .find(|row| spec.flags.has(row.0))
+        .map(|row| row.1)
+}
+
+/// Name, arity, flags, first key, last key, step, categories, tips, key specifications and subcommands.
+fn info(spec: &Spec) -> Reply {
+    let (places, is_movable): ([i64; 3], _) = match spec.keys {
+        Keys::None => ([0; 3], false),
+        Keys::Range { first, last, step } => ([first.into(), last.into(), step.into()], false),
+        Keys::TargetAndCounted => ([1; 3], true),
+        Keys::Counted { .. } | Keys::CountedPairs => ([0; 3], true),
+    };
+    let flags = [
+        ("write", spec.flags.has(Flags::WRITE)),
+        ("readonly", spec.flags.has(Flags::READONLY)),
+        ("blocking", spec.flags.has(Flags::BLOCKING)),
+        ("movablekeys", is_movable),
+    ];
+    let flags = flags.iter().filter(|flag| flag.1).map(|flag| Reply::Status(flag.0));
+    let mut fields =
+        vec![Reply::bulk(spec.name), Reply::Integer(spec.arity.into()), Reply::Set(flags.collect())];
+    fields.extend(places.map(Reply::Integer));
+    fields.extend([
+        Reply::Set(category(spec).into_iter().map(Reply::Status).collect()),
+        Reply::Set(Vec::new()),
+        Reply::Set(Vec::new()),
+        Reply::Array(spec.subcommands.iter().map(info).collect()),
+    ]);
+    Reply::Array(fields)
+}
+
+fn docs((group, spec): (&'static str, &'static Spec)) -> (Reply, Reply) {
+    let summary = format!("See https://redis.io/commands/{}", spec.name.replace('|', "-"));
+    let mut fields = vec![("summary", Reply::bulk(summary)), ("group", Reply::bulk(group))];
+    if !spec.subcommands.is_empty() {
+        fields.push((
+            "subcommands",
+            Reply::Map(spec.subcommands.iter().map(|sub| docs((group, sub))).collect()),
+        ));
+    }
+    (Reply::bulk(spec.name), map(fields))
+}

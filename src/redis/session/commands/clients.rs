@@ -1,0 +1,183 @@
+//! CLIENT and its subcommands. They concern the connections of this node alone.
+
+use super::words::{is, label, number, quote};
+use crate::redis::commands::integer;
+use crate::redis::reply::Reply;
+use crate::redis::session::activity;
+use crate::redis::session::multi::Multi;
+use crate::redis::session::state::{Context, Pause, Replies, Session, Stage};
+use bytes::Bytes;
+use std::collections::BTreeSet;
+
+pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
+    let session = &mut *cx.session;
+    match (sub, args) {
+        ("id", _) => return Ok(number(session.id)),
+        ("getname", _) if session.choices.name.is_empty() => return Ok(Reply::Nil),
+        ("getname", _) => return Ok(Reply::bulk(session.choices.name.clone())),
+        ("info", _) => return Ok(Reply::Text(line(cx, cx.session))),
+        ("list", _) => return list(cx, args),
+        ("kill", [addr]) => {
+            if kill(cx, |session| *addr == session.peer.to_string()) == 0 {
+                return Err(Reply::fixed_error("ERR No such client"));
+            }
+        }
+        ("kill", _) => {
+            let filter = Filter::parse(args, session.id)?;
+            return Ok(Reply::count(kill(cx, |session| filter.admits(session))));
+        }
+        ("setname", [name]) => session.choices.name = label(name, "Client names")?,
+        ("setinfo", [field, text]) if is(field, "lib-name") => session.library[0] = label(text, "lib-name")?,
+        ("setinfo", [field, text]) if is(field, "lib-ver") => session.library[1] = label(text, "lib-ver")?,
+        ("setinfo", [field, _]) => {
+            return Err(Reply::error(format!("ERR Unrecognized option '{}'", quote(field))));
+        }
+        // No client is evicted for its memory, and no key for its age.
+        ("no-evict" | "no-touch", [mode]) if is(mode, "on") || is(mode, "off") => {}
+        ("reply", [mode]) if is(mode, "on") => session.choices.replies = Replies::On,
+        ("reply", [mode]) if is(mode, "off") => session.choices.replies = Replies::Off,
+        ("reply", [mode]) if is(mode, "skip") && session.choices.replies == Replies::Off => {}
+        ("reply", [mode]) if is(mode, "skip") => session.choices.replies = Replies::Skip(2),
+        ("pause", [ms]) => pause(cx, ms, b"all")?,
+        ("pause", [ms, mode]) => pause(cx, ms, mode)?,
+        ("unpause", _) => {
+            cx.shared.pause = Pause::default();
+            cx.others.values_mut().for_each(|other| cx.shared.wake(other));
+        }
+        _ => return Err(Reply::SYNTAX),
+    }
+    Ok(Reply::OK)
+}
+
+fn pause(cx: &mut Context<'_>, ms: &[u8], mode: &[u8]) -> Result<(), Reply> {
+    if !is(mode, "all") && !is(mode, "write") {
+        return Err(Reply::fixed_error("ERR CLIENT PAUSE mode must be WRITE or ALL"));
+    }
+    let ms = integer(ms).map_err(|_| Reply::fixed_error("ERR timeout is not an integer or out of range"))?;
+    let until =
+        cx.now.mono.after_ms(ms.try_into().map_err(|_| Reply::fixed_error("ERR timeout is negative"))?);
+    let pause = &mut cx.shared.pause;
+    pause.writes = pause.writes.max(until);
+    if is(mode, "all") {
+        pause.all = pause.all.max(until);
+    }
+    Ok(())
+}
+
+/// `CLIENT LIST [TYPE type | ID id...]`.
+fn list(cx: &Context<'_>, args: &[Bytes]) -> Result<Reply, Reply> {
+    let ids: Option<BTreeSet<i64>> = match args {
+        [] => None,
+        [option, kind] if is(option, "type") => (!is_normal(kind)?).then(BTreeSet::new),
+        [option, ids @ ..] if is(option, "id") && !ids.is_empty() => {
+            let ids: Result<_, _> = ids.iter().map(|id| integer(id)).collect();
+            Some(ids.map_err(|_| Reply::fixed_error("ERR Invalid client ID"))?)
+        }
+        _ => return Err(Reply::SYNTAX),
+    };
+    let all = cx.others.values().map(Box::as_ref).chain([&*cx.session]);
+    let is_meant =
+        |session: &&Session| ids.as_ref().is_none_or(|ids| ids.contains(&session.id.cast_signed()));
+    let mut sessions: Vec<_> = all.filter(|session| session.stage == Stage::Open).filter(is_meant).collect();
+    sessions.sort_by_key(|session| session.id);
+    Ok(Reply::Text(sessions.into_iter().map(|session| line(cx, session)).collect()))
+}
+
+/// A session's line in CLIENT LIST. Some clients fail without the fields that are always 0 here.
+fn line(cx: &Context<'_>, session: &Session) -> String {
+    let Session { id, peer, local, choices, library: [library, version], latest: (command, at), .. } =
+        session;
+    let [age, idle] = [session.opened, *at].map(|since| cx.now.mono.micros_since(since) / 1_000_000);
+    let flags = [
+        ('O', cx.shared.activity.monitors.contains(&session.conn)),
+        ('x', session.multi.is_some()),
+        ('b', session.pop.is_some()),
+        ('r', choices.reads_stale),
+    ];
+    let flags: String = flags.iter().filter(|flag| flag.1).map(|flag| flag.0).collect();
+    let flags = if flags.is_empty() { "N" } else { &flags };
+    let multi = match &session.multi {
+        Some(Multi::Queues(queue)) => (queue.calls.len() + queue.own.len()).cast_signed(),
+        Some(Multi::Doomed) => 0,
+        None => -1,
+    };
+    format!(
+        "id={id} addr={peer} laddr={local} fd=0 name={} age={age} idle={idle} flags={flags} db={} sub=0 psub=0 \
+         ssub=0 multi={multi} qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} obl=0 oll=0 omem=0 tot-mem={} events=r \
+         cmd={command} user=default redir=-1 resp={} lib-name={library} lib-ver={version}\n",
+        choices.name,
+        activity::label(&choices.database),
+        session.decoder.held(),
+        session.multi.as_ref().map_or(0, Multi::bytes),
+        session.held(),
+        choices.protocol as u8,
+    )
+}
+
+/// Closes the sessions that are meant, and returns their number. The caller's own still gets its reply.
+fn kill(cx: &mut Context<'_>, is_meant: impl Fn(&Session) -> bool) -> usize {
+    let mut count = 0;
+    for other in cx.others.values_mut().filter(|other| other.stage == Stage::Open && is_meant(other)) {
+        other.stage = Stage::Killed;
+        cx.shared.wake(other);
+        count += 1;
+    }
+    if is_meant(cx.session) {
+        cx.session.stage = Stage::Ended;
+        count += 1;
+    }
+    count
+}
+
+/// The conditions of CLIENT KILL, all of which must hold.
+#[derive(Default)]
+struct Filter {
+    id: Option<u64>,
+    peer: Option<Bytes>,
+    local: Option<Bytes>,
+    /// It names a type of client that does not exist here.
+    is_empty: bool,
+    spared: Option<u64>,
+}
+
+impl Filter {
+    fn parse(args: &[Bytes], own_id: u64) -> Result<Self, Reply> {
+        let mut filter = Self { spared: Some(own_id), ..Self::default() };
+        for pair in args.chunks(2) {
+            match pair {
+                [option, id] if is(option, "id") => {
+                    let id = integer(id).ok().and_then(|id| u64::try_from(id).ok()).filter(|&id| id > 0);
+                    filter.id = Some(id.ok_or(Reply::fixed_error("ERR client-id should be greater than 0"))?);
+                }
+                [option, addr] if is(option, "addr") => filter.peer = Some(addr.clone()),
+                [option, addr] if is(option, "laddr") => filter.local = Some(addr.clone()),
+                [option, kind] if is(option, "type") => filter.is_empty = !is_normal(kind)?,
+                [option, user] if is(option, "user") && user == "default" => {}
+                [option, user] if is(option, "user") => {
+                    return Err(Reply::error(format!("ERR No such user '{}'", quote(user))));
+                }
+                [option, skips] if is(option, "skipme") && (is(skips, "yes") || is(skips, "no")) => {
+                    filter.spared = is(skips, "yes").then_some(own_id);
+                }
+                _ => return Err(Reply::SYNTAX),
+            }
+        }
+        Ok(filter)
+    }
+
+    fn admits(&self, session: &Session) -> bool {
+        !self.is_empty
+            && self.spared != Some(session.id)
+            && self.id.is_none_or(|id| id == session.id)
+            && self.peer.as_ref().is_none_or(|addr| *addr == session.peer.to_string())
+            && self.local.as_ref().is_none_or(|addr| *addr == session.local.to_string())
+    }
+}
+
+/// Whether a type of client is the one that exists here.
+fn is_normal(kind: &[u8]) -> Result<bool, Reply> {
+    match ["normal", "master", "replica", "slave", "pubsub"].iter().position(|name| is(kind, name)) {
+        Some(at) => Ok(at == 0),
+        None => Err(Reply::error(format!("ERR Unknown client type '{}'", quote(kind)))),
+    }
+}

@@ -1,0 +1,105 @@
+//! CONFIG and SLOWLOG. Only the slow log's settings can be changed. The others are there because tools read them.
+
+use super::words::{is, quote};
+use crate::limits::{REDIS_REQUEST_BYTES_MAX, REDIS_SLOWLOG_ENTRIES_MAX};
+use crate::redis::commands::{glob, integer};
+use crate::redis::reply::Reply;
+use crate::redis::run::DATABASES;
+use crate::redis::session::activity::Metrics;
+use crate::redis::session::state::{Context, Shared};
+use crate::ring::Durability;
+use bytes::Bytes;
+
+const SLOWER_THAN: &str = "slowlog-log-slower-than";
+const ENTRIES_MAX: &str = "slowlog-max-len";
+
+pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
+    match sub {
+        "get" => {
+            let patterns: Vec<_> = args.iter().map(|pattern| pattern.to_ascii_lowercase()).collect();
+            let is_meant =
+                |name: &str| patterns.iter().any(|pattern| glob::matches(pattern, name.as_bytes()));
+            let meant = settings(cx.shared).into_iter().filter(|(name, _)| is_meant(name));
+            return Ok(Reply::Map(
+                meant.map(|(name, value)| (Reply::bulk(name), Reply::bulk(value))).collect(),
+            ));
+        }
+        "set" => set(cx.shared, args)?,
+        _ => cx.shared.activity.metrics = Metrics::default(),
+    }
+    Ok(Reply::OK)
+}
+
+fn settings(shared: &Shared) -> [(&'static str, String); 14] {
+    let (options, slow) = (&shared.options, &shared.activity.slow);
+    [
+        ("appendfsync", if options.durability == Durability::Sync { "always" } else { "no" }.to_owned()),
+        ("appendonly", "yes".to_owned()),
+        ("bind", options.bound.ip().to_string()),
+        ("cluster-require-full-coverage", "no".to_owned()),
+        ("databases", DATABASES.to_string()),
+        ("maxmemory", "0".to_owned()),
+        ("maxmemory-policy", "noeviction".to_owned()),
+        ("notify-keyspace-events", String::new()),
+        ("port", options.bound.port().to_string()),
+        ("proto-max-bulk-len", REDIS_REQUEST_BYTES_MAX.to_string()),
+        ("save", String::new()),
+        (SLOWER_THAN, slow.slower_than_us.to_string()),
+        (ENTRIES_MAX, slow.entries_max.to_string()),
+        ("timeout", "0".to_owned()),
+    ]
+}
+
+/// Sets all or nothing. A fixed setting may be set to the value that it has.
+fn set(shared: &mut Shared, args: &[Bytes]) -> Result<(), Reply> {
+    let (settings, slow) = (settings(shared), &mut shared.activity.slow);
+    let (mut slower_than_us, mut entries_max) = (slow.slower_than_us, slow.entries_max);
+    for pair in args.chunks(2) {
+        let [name, value] = pair else { return Err(Reply::SYNTAX) };
+        let Some((name, now)) = settings.iter().find(|setting| is(name, setting.0)) else {
+            let name = quote(name);
+            return Err(Reply::error(format!(
+                "ERR Unknown option or number of arguments for CONFIG SET - '{name}'"
+            )));
+        };
+        let failed = |why: &str| {
+            Reply::error(format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}"))
+        };
+        let number = || integer(value).map_err(|_| failed("argument couldn't be parsed into an integer"));
+        match *name {
+            SLOWER_THAN => slower_than_us = number()?,
+            ENTRIES_MAX => {
+                let count =
+                    usize::try_from(number()?).ok().filter(|&count| count <= REDIS_SLOWLOG_ENTRIES_MAX);
+                entries_max = count.ok_or_else(|| {
+                    failed(&format!("argument must be between 0 and {REDIS_SLOWLOG_ENTRIES_MAX} inclusive"))
+                })?;
+            }
+            _ if is(value, now) => {}
+            _ => return Err(failed("can't set immutable config")),
+        }
+    }
+    (slow.slower_than_us, slow.entries_max) = (slower_than_us, entries_max);
+    slow.entries.truncate(entries_max);
+    Ok(())
+}
+
+pub(super) fn slowlog(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
+    let entries = &mut cx.shared.activity.slow.entries;
+    let count = match (sub, args) {
+        ("len", _) => return Ok(Reply::count(entries.len())),
+        ("reset", _) => {
+            entries.clear();
+            return Ok(Reply::OK);
+        }
+        (_, []) => 10,
+        (_, [count]) => match integer(count) {
+            Ok(count @ -1..) => usize::try_from(count).unwrap_or(usize::MAX),
+            Ok(_) | Err(_) => {
+                return Err(Reply::fixed_error("ERR count should be greater than or equal to -1"));
+            }
+        },
+        _ => return Err(Reply::SYNTAX),
+    };
+    Ok(Reply::Array(entries.iter().take(count).cloned().collect()))
+}

@@ -1,0 +1,105 @@
+//! INFO. Clients send it when they connect, so it asks no other node.
+
+use super::words::{REDIS_VERSION, is};
+use crate::redis::reply::Reply;
+use crate::redis::run::{DATABASES, Database};
+use crate::redis::session::activity::Counts;
+use crate::redis::session::state::Context;
+use bytes::Bytes;
+
+type Lines = Vec<String>;
+
+/// Each section's title, whether it is shown by default, and its lines.
+type Section = (&'static str, bool, fn(&Context<'_>) -> Lines);
+
+const SECTIONS: [Section; 10] = [
+    ("Server", true, server),
+    ("Clients", true, clients),
+    ("Memory", true, memory),
+    ("Persistence", true, |_| fixed(&["loading:0", "aof_enabled:1", "rdb_bgsave_in_progress:0"])),
+    ("Stats", true, stats),
+    ("Replication", true, |_| fixed(&["role:master", "connected_slaves:0"])),
+    ("CPU", true, |cx| vec![format!("used_cpu_user:{:.6}", cx.host.cpu_us() as f64 / 1e6)]),
+    ("Commandstats", false, commands),
+    // Cluster clients insist on this. The others go by `redis_mode`, and would keep to database 0 if that said so.
+    ("Cluster", true, |_| fixed(&["cluster_enabled:1"])),
+    ("Keyspace", true, keyspace),
+];
+
+/// `INFO [section...]`.
+pub(super) fn info(cx: &Context<'_>, args: &[Bytes]) -> Reply {
+    let has = |name: &str| args.iter().any(|word| is(word, name));
+    let (wants_all, wants_usual) = (has("all") || has("everything"), args.is_empty() || has("default"));
+    let meant =
+        SECTIONS.iter().filter(|(title, is_usual, _)| wants_all || (wants_usual && *is_usual) || has(title));
+    let sections = meant.map(|(title, _, lines)| {
+        lines(cx).iter().fold(format!("# {title}\r\n"), |text, line| text + line + "\r\n")
+    });
+    Reply::Text(sections.collect::<Vec<_>>().join("\r\n"))
+}
+
+fn fixed(lines: &[&str]) -> Lines {
+    lines.iter().map(|&line| line.to_owned()).collect()
+}
+
+fn server(cx: &Context<'_>) -> Lines {
+    let (options, seconds) = (&cx.shared.options, cx.now.mono.micros_since(cx.shared.started) / 1_000_000);
+    vec![
+        format!("redis_version:{REDIS_VERSION}"),
+        format!("gtstore_version:{}", env!("CARGO_PKG_VERSION")),
+        format!("gtstore_node:{}", cx.host.id()),
+        "redis_mode:standalone".to_owned(),
+        format!("arch_bits:{}", usize::BITS),
+        format!("process_id:{}", options.pid),
+        format!("run_id:{:040x}", options.run_id),
+        format!("tcp_port:{}", options.bound.port()),
+        format!("server_time_usec:{}000", cx.now.wall.0),
+        format!("uptime_in_seconds:{seconds}"),
+        format!("uptime_in_days:{}", seconds / 86_400),
+    ]
+}
+
+fn clients(cx: &Context<'_>) -> Lines {
+    let blocked = cx.others.values().filter(|session| session.pop.is_some()).count();
+    vec![format!("connected_clients:{}", cx.others.len() + 1), format!("blocked_clients:{blocked}")]
+}
+
+fn memory(cx: &Context<'_>) -> Lines {
+    let bytes = cx.host.resident_bytes();
+    vec![
+        format!("used_memory:{bytes}"),
+        format!("used_memory_human:{:.2}M", bytes as f64 / f64::from(1 << 20)),
+        format!("used_memory_rss:{bytes}"),
+        "maxmemory:0".to_owned(),
+        "maxmemory_policy:noeviction".to_owned(),
+    ]
+}
+
+fn stats(cx: &Context<'_>) -> Lines {
+    let activity = &cx.shared.activity;
+    let commands: u64 = activity.metrics.commands.values().map(|counts| counts.calls).sum();
+    vec![
+        format!("total_connections_received:{}", activity.metrics.accepted),
+        format!("total_commands_processed:{commands}"),
+        format!("instantaneous_ops_per_sec:{}", activity.per_second(cx.now.mono)),
+        "evicted_keys:0".to_owned(),
+        format!("total_error_replies:{}", activity.metrics.errors),
+    ]
+}
+
+fn commands(cx: &Context<'_>) -> Lines {
+    let line = |(name, &Counts { calls, failed, sum_us }): (&&str, &Counts)| {
+        let each = sum_us as f64 / calls as f64;
+        format!("cmdstat_{name}:calls={calls},usec={sum_us},usec_per_call={each:.2},failed_calls={failed}")
+    };
+    cx.shared.activity.metrics.commands.iter().map(line).collect()
+}
+
+fn keyspace(cx: &Context<'_>) -> Lines {
+    let line = |number| {
+        let (id, _) = cx.host.table()?.keyspace(Database::Numbered(number).keyspace())?;
+        let (keys, expires) = cx.host.estimate_keys(id);
+        (keys > 0).then(|| format!("db{number}:keys={keys},expires={expires},avg_ttl=0"))
+    };
+    (0..DATABASES).filter_map(line).collect()
+}

@@ -1,0 +1,47 @@
+//! What sessions are told about their node, and what they can ask of it.
+
+use crate::ring::{Durability, Table};
+use crate::types::{Key, KeyspaceId, NodeId, Shard};
+use core::net::SocketAddr;
+
+/// The sessions' configuration.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Where the port is bound.
+    pub bound: SocketAddr,
+    /// Where clients reach it, `HOST:PORT`.
+    pub addr: String,
+    /// Of the numbered databases that this node creates.
+    pub durability: Durability,
+    /// The operating system's id of the process.
+    pub pid: u32,
+    /// Random, and new with each start.
+    pub run_id: u128,
+}
+
+/// The local node and its process. Every answer is from local knowledge, and takes bounded time.
+pub trait Host {
+    /// The node's id; 0 before it has joined.
+    fn id(&self) -> NodeId;
+
+    /// Its table, once it has joined.
+    fn table(&self) -> Option<&Table>;
+
+    /// The owner that should lead a shard, if any is well.
+    fn leader(&self, shard: Shard) -> Option<NodeId>;
+
+    /// Where Redis clients reach a peer, if it is well and has a Redis port.
+    fn redis_addr(&self, peer: NodeId) -> Option<&str>;
+
+    /// About how many keys a keyspace has in the cluster, and how many of them expire.
+    fn estimate_keys(&self, keyspace: KeyspaceId) -> (u64, u64);
+
+    /// The keys of a hash slot in this node's copy; `None` if its sector has too many to look through.
+    fn keys_in_slot(&self, keyspace: KeyspaceId, slot: u16) -> Option<Vec<Key>>;
+
+    /// Processor time of the process, in microseconds.
+    fn cpu_us(&self) -> u64;
+
+    /// Resident memory of the process.
+    fn resident_bytes(&self) -> u64;
+}

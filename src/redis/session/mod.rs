@@ -1,0 +1,225 @@
+//! The sessions of a node's Redis clients: bytes in, jobs for the cluster, replies out in the order of their requests.
+//!
+//! ```text
+//! bytes -> Decoder -> Call --on keys or a database--> Job ... Done --> Pipeline --> replies
+//!                          '--any other, or inside MULTI--> answered here ------------^
+//! ```
+//! A session that cannot start its next request stops decoding, and soon its socket is no longer read. So a client that
+//! asks faster than the cluster answers, or never reads, takes bounded memory.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `state` | one connection's session, and what all sessions share |
+//! | `serve` | when a request may start, and what becomes of it |
+//! | `pipeline` | jobs in flight: which may overlap, and the order of their replies |
+//! | `multi` | MULTI's queue |
+//! | `commands` | the commands that need no cluster |
+//! | `activity` | counters, the slow log, MONITOR's lines |
+//! | `host` | what sessions ask of their node |
+
+mod activity;
+mod commands;
+mod host;
+mod multi;
+mod pipeline;
+mod serve;
+mod state;
+
+pub use activity::{Counts, Metrics};
+pub use host::{Host, Options};
+
+use super::resp::Fault;
+use super::run::{Done, Job, Ticket};
+use crate::limits::{FRAME_BYTES_FREE, REDIS_HELD_BYTES_MAX};
+use crate::types::{ConnId, Instant, Now};
+use crate::wire::codec::Writer;
+use bytes::BytesMut;
+use core::net::SocketAddr;
+use state::{Context, Session, Shared, Stage};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What a session wants of its connection, once its replies are queued.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Wish {
+    /// More bytes.
+    Read,
+    /// No bytes for now.
+    Wait,
+    /// Close it after the replies. The session is gone.
+    End,
+    /// Close it at once. The session is gone.
+    Close,
+}
+
+/// All sessions of a node.
+///
+/// In each turn the caller reports what happened, calls [`run`](Self::run) and hands on the jobs until nothing is left
+/// to do, and ends with [`flush`](Self::flush).
+#[derive(Debug)]
+pub struct Sessions {
+    sessions: BTreeMap<ConnId, Box<Session>>,
+    shared: Shared,
+    /// The sessions that have run in this turn.
+    touched: Vec<ConnId>,
+    /// Each session's [`Session::wake_at`].
+    timers: BTreeSet<(Instant, ConnId)>,
+    /// The sum of their [`Session::counted_bytes`].
+    held_bytes: usize,
+}
+
+impl Sessions {
+    /// No sessions yet.
+    #[must_use]
+    pub fn new(options: Options, now: Instant) -> Self {
+        let (sessions, touched, timers) = Default::default();
+        Self { sessions, shared: Shared::new(options, now), touched, timers, held_bytes: 0 }
+    }
+
+    /// A client at `peer` has connected to `local`.
+    pub fn open(&mut self, now: Instant, conn: ConnId, peer: SocketAddr, local: SocketAddr) {
+        self.shared.last_id += 1;
+        self.shared.activity.metrics.accepted += 1;
+        self.sessions.insert(conn, Box::new(Session::new(now, (conn, self.shared.last_id), peer, local)));
+    }
+
+    /// Bytes have arrived.
+    pub fn receive(&mut self, conn: ConnId, bytes: BytesMut) {
+        self.update(conn, |session| session.decoder.extend(bytes));
+    }
+
+    /// A client sends no more. The requests that have arrived are still served.
+    pub fn end_input(&mut self, conn: ConnId) {
+        self.update(conn, |session| session.has_hung_up = true);
+    }
+
+    /// A client has caught up with its replies.
+    pub fn drained(&mut self, conn: ConnId) {
+        self.update(conn, |session| session.is_backed_up = false);
+    }
+
+    /// A job is finished. Its session may be gone.
+    pub fn finish(&mut self, done: Done) {
+        self.update(done.ticket.conn, |session| {
+            session.watched.extend(done.watched);
+            session.pipeline.finish(done.ticket.number, done.reply);
+        });
+    }
+
+    /// A connection has closed. Requests that have not been started are dropped.
+    pub fn close(&mut self, conn: ConnId) {
+        let Some(session) = self.sessions.remove(&conn) else { return };
+        self.held_bytes -= session.counted_bytes;
+        self.shared.keys_in_flight -= session.pipeline.keys();
+        self.shared.activity.monitors.remove(&conn);
+        if let Some(at) = session.wake_at {
+            self.timers.remove(&(at, conn));
+        }
+    }
+
+    /// Lets each session go as far as it can. Returns the jobs that they have started.
+    pub fn run(&mut self, now: Now, host: &dyn Host) -> impl Iterator<Item = (Ticket, Job)> {
+        while let Some(&(_, conn)) = self.timers.first().filter(|timer| timer.0 <= now.mono) {
+            self.timers.pop_first();
+            self.update(conn, |session| session.wake_at = None);
+        }
+        while let Some(conn) = self.shared.runnable.pop_front() {
+            // It is taken out, so that its commands can look at the others.
+            let Some(mut session) = self.sessions.remove(&conn) else { continue };
+            self.serve(now, host, &mut session);
+            self.sessions.insert(conn, session);
+        }
+        self.shared.jobs.drain(..)
+    }
+
+    /// Ends the turn. `send` takes a connection's replies, and returns whether the client is far behind with reading.
+    /// That session then starts nothing until it has [`drained`](Self::drained).
+    pub fn flush(&mut self, mut send: impl FnMut(ConnId, &mut Writer, Wish) -> bool) {
+        self.feed_monitors();
+        let mut touched = std::mem::take(&mut self.touched);
+        for conn in touched.drain(..) {
+            let Some(session) = self.sessions.get_mut(&conn) else { continue };
+            let wish = match session.stage {
+                // A little is read ahead, so that a client that hangs up is noticed.
+                Stage::Open if session.is_waiting() && session.decoder.held() > FRAME_BYTES_FREE => {
+                    Wish::Wait
+                }
+                Stage::Open => Wish::Read,
+                Stage::Ended => Wish::End,
+                Stage::Killed => Wish::Close,
+            };
+            if session.has_used_turn() {
+                self.shared.wake(session);
+            }
+            (session.is_touched, session.turn_requests) = (false, 0);
+            session.is_backed_up = send(conn, &mut session.out, wish);
+            if session.stage != Stage::Open {
+                self.close(conn);
+            }
+        }
+        self.touched = touched;
+    }
+
+    /// When [`run`](Self::run) next has work, if nothing else happens.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Instant> {
+        if self.shared.runnable.is_empty() {
+            self.timers.first().map(|timer| timer.0)
+        } else {
+            Some(Instant(0))
+        }
+    }
+
+    /// The figures for `/metrics`.
+    #[must_use]
+    pub fn metrics(&self) -> Metrics {
+        Metrics {
+            connections: self.sessions.len(),
+            held_bytes: self.held_bytes,
+            ..self.shared.activity.metrics.clone()
+        }
+    }
+
+    fn update(&mut self, conn: ConnId, change: impl FnOnce(&mut Session)) {
+        if let Some(session) = self.sessions.get_mut(&conn) {
+            change(session);
+            self.shared.wake(session);
+        }
+    }
+
+    /// Runs one session, and books its memory and its timer.
+    fn serve(&mut self, now: Now, host: &dyn Host, session: &mut Session) {
+        session.is_runnable = false;
+        let is_crowded = self.held_bytes > REDIS_HELD_BYTES_MAX;
+        let mut cx = Context { now, host, session, others: &mut self.sessions, shared: &mut self.shared };
+        let wake_at = serve::serve(&mut cx);
+        let held = cx.session.held();
+        if is_crowded && held > cx.session.counted_bytes.max(4 * FRAME_BYTES_FREE) {
+            serve::refuse(&mut cx, Fault::NoRoom);
+        }
+        self.held_bytes = self.held_bytes + held - std::mem::replace(&mut session.counted_bytes, held);
+        // A later timer is not moved. It wakes the session early, which then asks again.
+        if let Some(at) = wake_at.filter(|&at| session.wake_at.is_none_or(|set| at < set)) {
+            if let Some(set) = session.wake_at.replace(at) {
+                self.timers.remove(&(set, session.conn));
+            }
+            self.timers.insert((at, session.conn));
+        }
+        session.touch(&mut self.touched);
+    }
+
+    /// Gives the turn's lines to the sessions in MONITOR. One that cannot keep up is closed.
+    fn feed_monitors(&mut self) {
+        if self.shared.activity.lines.is_empty() {
+            return;
+        }
+        let lines = std::mem::take(&mut self.shared.activity.lines).into();
+        for conn in &self.shared.activity.monitors {
+            let Some(session) = self.sessions.get_mut(conn) else { continue };
+            match session.is_backed_up {
+                true => session.stage = Stage::Killed,
+                false => session.out.shared(&lines),
+            }
+            session.touch(&mut self.touched);
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The commands between MULTI and EXEC.
+
+use crate::limits::{REDIS_OWN_COMMANDS_MAX, REDIS_REQUEST_BYTES_MAX};
+use crate::redis::call::Call;
+use crate::redis::reply::Reply;
+use crate::redis::run::Database;
+use crate::redis::table::{Class, Database as Whole};
+use bytes::Bytes;
+
+/// An open MULTI.
+#[derive(Debug)]
+pub(super) enum Multi {
+    Queues(Queue),
+    /// A command was refused, so EXEC will be.
+    Doomed,
+}
+
+#[derive(Debug)]
+pub(super) struct Queue {
+    /// The database of the next command. A queued SELECT changes it.
+    pub(super) database: Database,
+    /// The commands on keys, which are one transaction.
+    pub(super) calls: Vec<(Database, Call)>,
+    /// The other commands, each with its place among all. The session runs them after the transaction.
+    pub(super) own: Vec<(usize, Call)>,
+    pub(super) bytes: usize,
+}
+
+impl Multi {
+    pub(super) fn new(database: Database) -> Self {
+        Self::Queues(Queue { database, calls: Vec::new(), own: Vec::new(), bytes: 0 })
+    }
+
+    /// Queues a command that takes this much memory, and returns the reply to it.
+    pub(super) fn queue(&mut self, mut call: Call, bytes: usize) -> Reply {
+        let is_on_keys = match call.spec.class {
+            Class::Keys(_) => true,
+            Class::Database(Whole::Wait) => false,
+            Class::Session if !matches!(call.spec.name, "monitor" | "client|reply") => false,
+            Class::Database(
+                Whole::Size | Whole::FlushAll | Whole::Flush | Whole::Keys | Whole::RandomKey | Whole::Scan,
+            )
+            | Class::Session => return self.doom("ERR Command not allowed inside a transaction"),
+        };
+        if let Self::Queues(queue) = self {
+            queue.bytes += bytes + size_of::<(Database, Call)>();
+            if queue.bytes > REDIS_REQUEST_BYTES_MAX || queue.own.len() >= REDIS_OWN_COMMANDS_MAX {
+                return self.doom("ERR the transaction is too large; split it into several");
+            }
+            // A slice would keep the whole receive buffer alive.
+            call.args.iter_mut().for_each(|arg| *arg = Bytes::copy_from_slice(arg));
+            match is_on_keys {
+                true => queue.calls.push((queue.database.clone(), call)),
+                false => queue.own.push((queue.calls.len() + queue.own.len(), call)),
+            }
+        }
+        Reply::Status("QUEUED")
+    }
+
+    /// Memory of the queue.
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Self::Queues(queue) => queue.bytes,
+            Self::Doomed => 0,
+        }
+    }
+
+    fn doom(&mut self, why: &'static str) -> Reply {
+        *self = Self::Doomed;
+        Reply::fixed_error(why)
+    }
+}

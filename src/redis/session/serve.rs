@@ -1,0 +1,265 @@
+//! Serves one session: writes the replies that are due, and starts requests until one has to wait.
+//!
+//! A command that the session answers itself waits until no job is in flight. So its reply needs no queue, and a job's
+//! protocol and database cannot change under it.
+
+use super::commands;
+use super::multi::{Multi, Queue};
+use super::pipeline::{Flight, Reach};
+use super::state::{Context, Pop, Request, Stage, Then, weight};
+use crate::limits::{
+    FRAME_TIMEOUT, REDIS_KEYS_IN_FLIGHT_MAX, REDIS_POP_PAUSE_MS, REDIS_REPLY_BYTES_MAX,
+    REDIS_REQUEST_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX,
+};
+use crate::redis::call::Call;
+use crate::redis::commands::reply_too_large;
+use crate::redis::reply::Reply;
+use crate::redis::resp::{Decoder, Fault, encode};
+use crate::redis::run::{Job, Ticket};
+use crate::redis::table::{Class, Flags};
+use crate::types::Instant;
+use bytes::Bytes;
+
+/// A request that cannot start yet, and when to try again. Without a time, an event will wake its session.
+type Held = (Request, Option<Instant>);
+
+/// Goes as far as it can. Returns when the session must run again, even if nothing happens.
+pub(super) fn serve(cx: &mut Context<'_>) -> Option<Instant> {
+    while let Some((flight, reply)) = cx.session.pipeline.pop() {
+        cx.shared.keys_in_flight -= flight.reach.keys();
+        land(cx, flight, reply);
+    }
+    if let Some(pop) = cx.session.pop.take().filter(|_| cx.session.stage == Stage::Open) {
+        let at = pop.retry_at.max(cx.shared.pause.writes);
+        if cx.session.has_hung_up {
+            // An element must not be taken for a client that is gone.
+            cx.session.stage = Stage::Ended;
+        } else if cx.now.mono < at {
+            cx.session.pop = Some(pop);
+            return Some(at);
+        } else {
+            try_pop(cx, pop);
+        }
+    }
+    while cx.session.stage == Stage::Open {
+        let Some(request) = cx.session.next.take().or_else(|| decode(cx)) else {
+            if cx.session.has_hung_up && cx.session.pipeline.is_empty() {
+                cx.session.stage = Stage::Ended;
+            }
+            return cx.session.arriving_since.map(|since| since.after(FRAME_TIMEOUT));
+        };
+        if let Err((request, wake_at)) = start(cx, request) {
+            cx.session.next = Some(request);
+            return wake_at;
+        }
+        cx.session.turn_requests += 1;
+    }
+    None
+}
+
+/// Drops all that a session has not started. It ends with an error, after the replies to its jobs in flight.
+pub(super) fn refuse(cx: &mut Context<'_>, fault: Fault) {
+    cx.session.next = Some(Request::Fault(fault));
+    (cx.session.decoder, cx.session.multi) = (Decoder::default(), None);
+    cx.shared.wake(cx.session);
+}
+
+/// The next request, if it has arrived.
+fn decode(cx: &mut Context<'_>) -> Option<Request> {
+    let (session, now) = (&mut *cx.session, cx.now.mono);
+    let since = session.arriving_since.take().unwrap_or(now);
+    match session.decoder.next_request() {
+        Ok(Some(mut args)) => {
+            cx.shared.scripts.prepare(&mut args);
+            Some(Call::parse(args).map_or_else(Request::Invalid, Request::Call))
+        }
+        Ok(None) if session.decoder.held() == 0 => None,
+        Ok(None) if now >= since.after(FRAME_TIMEOUT) => Some(Request::Fault(Fault::TooSlow)),
+        Ok(None) => {
+            session.arriving_since = Some(since);
+            None
+        }
+        Err(fault) => Some(Request::Fault(fault)),
+    }
+}
+
+fn start(cx: &mut Context<'_>, request: Request) -> Result<(), Held> {
+    let is_idle = cx.session.pipeline.is_empty();
+    match request {
+        request if cx.session.is_backed_up || cx.session.has_used_turn() => return Err((request, None)),
+        Request::Call(call) => return start_call(cx, call),
+        request if !is_idle => return Err((request, None)),
+        Request::Invalid(reply) => {
+            if let Some(multi) = &mut cx.session.multi {
+                *multi = Multi::Doomed;
+            }
+            answer(cx, &reply);
+        }
+        Request::Fault(fault) => {
+            cx.shared.activity.metrics.protocol_errors += 1;
+            log::debug!("the Redis connection of {} is closed: {fault}", cx.session.peer);
+            answer(cx, &Reply::error(fault.to_string()));
+            cx.session.stage = Stage::Ended;
+        }
+    }
+    Ok(())
+}
+
+fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
+    let (now, name) = (cx.now.mono, call.spec.name);
+    let writes = call.spec.flags.has(Flags::WRITE) && cx.session.multi.is_none();
+    let paused_until = if writes || name == "exec" { cx.shared.pause.writes } else { cx.shared.pause.all };
+    if now < paused_until && name != "client|unpause" {
+        return Err((Request::Call(call), Some(paused_until)));
+    }
+    let is_job = cx.session.multi.is_none() && !matches!(call.spec.class, Class::Session);
+    let timeout_ms = call.timeout_ms();
+    let reach = if is_job && timeout_ms.is_none() { Reach::of(&call) } else { Reach::All };
+    // Each session may have one job, so that none waits for the jobs of others.
+    let (pipeline, has_room) = (&cx.session.pipeline, cx.shared.keys_in_flight < REDIS_KEYS_IN_FLIGHT_MAX);
+    if !(pipeline.is_empty() || (has_room && pipeline.admits(&reach))) {
+        return Err((Request::Call(call), None));
+    }
+    cx.session.latest = (name, now);
+    cx.shared.activity.begin(cx.now, (&cx.session.choices.database, cx.session.peer), &call);
+    match timeout_ms {
+        _ if !is_job => start_own(cx, call),
+        Some(ms) => try_pop(cx, Pop { call, until: now.after_ms(ms), retry_at: now, pause_ms: 0 }),
+        None => {
+            let (database, about) = (cx.session.choices.database.clone(), about(&call));
+            let is_stale = cx.session.choices.reads_stale;
+            let job = if is_stale { Job::Stale(database, call) } else { Job::Call(database, call) };
+            submit(cx, job, (reach, about), Then::Answer);
+        }
+    }
+    Ok(())
+}
+
+/// Starts a command of the session, or one inside MULTI. No job is in flight.
+fn start_own(cx: &mut Context<'_>, call: Call) {
+    let name = call.spec.name;
+    let reply = match (name, &mut cx.session.multi) {
+        ("exec", _) => match exec(cx, &call) {
+            Some(reply) => reply,
+            None => return,
+        },
+        ("watch", None) => match watch(cx, &call) {
+            Some(reply) => reply,
+            None => return,
+        },
+        ("watch", Some(_)) => Reply::fixed_error("ERR WATCH inside MULTI is not allowed"),
+        ("multi", Some(_)) => Reply::fixed_error("ERR MULTI calls can not be nested"),
+        ("multi", multi @ None) => {
+            *multi = Some(Multi::new(cx.session.choices.database.clone()));
+            Reply::OK
+        }
+        ("discard", None) => Reply::fixed_error("ERR DISCARD without MULTI"),
+        ("discard", multi @ Some(_)) => {
+            *multi = None;
+            cx.session.unwatch();
+            Reply::OK
+        }
+        ("quit" | "reset", _) | (_, None) => commands::run(cx, &call),
+        (_, Some(multi)) => {
+            if let ("select", Multi::Queues(queue), [_, word]) = (name, &mut *multi, &call.args[..])
+                && let Ok(database) = commands::database(cx.host, word)
+            {
+                queue.database = database;
+            }
+            let bytes = weight(&call.args);
+            multi.queue(call, bytes)
+        }
+    };
+    cx.shared.activity.count(name, 0, &reply);
+    answer(cx, &reply);
+}
+
+/// Returns the reply, unless it has started a job.
+fn watch(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
+    let (session, bytes) = (&mut *cx.session, weight(&call.args));
+    let count = session.watched.len() + call.args.len() - 1;
+    if count > REDIS_TRANSACTION_KEYS_MAX || session.watched_bytes + bytes > REDIS_REQUEST_BYTES_MAX {
+        return Some(Reply::fixed_error("ERR too many keys are watched"));
+    }
+    session.watched_bytes += bytes;
+    // A slice would keep the whole receive buffer alive.
+    let keys = call.keys().map(|key| Bytes::copy_from_slice(key)).collect();
+    let job = Job::Watch(session.choices.database.clone(), keys);
+    submit(cx, job, (Reach::All, about(call)), Then::Answer);
+    None
+}
+
+/// Returns the reply, unless it has started a job.
+fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
+    let Some(multi) = cx.session.multi.take() else {
+        return Some(Reply::fixed_error("ERR EXEC without MULTI"));
+    };
+    let watched = cx.session.unwatch();
+    let Multi::Queues(Queue { calls, own, bytes, .. }) = multi else {
+        return Some(Reply::fixed_error("EXECABORT Transaction discarded because of previous errors."));
+    };
+    if calls.is_empty() && watched.is_empty() {
+        return Some(add_own_replies(cx, Vec::new(), own));
+    }
+    submit(cx, Job::Exec(calls, watched), (Reach::All, (about(call).0, bytes)), Then::Exec(own));
+    None
+}
+
+/// Runs the session's own commands of a transaction, and puts their replies among those of the others.
+fn add_own_replies(cx: &mut Context<'_>, replies: Vec<Reply>, own: Vec<(usize, Call)>) -> Reply {
+    let (mut all, mut replies, mut bytes) = (Vec::new(), replies.into_iter(), 0);
+    for (place, call) in own {
+        all.extend(replies.by_ref().take(place.saturating_sub(all.len())));
+        let reply = if bytes > REDIS_REPLY_BYTES_MAX { reply_too_large() } else { commands::run(cx, &call) };
+        bytes += reply.weight();
+        all.push(reply);
+    }
+    all.extend(replies);
+    Reply::Array(all)
+}
+
+fn try_pop(cx: &mut Context<'_>, pop: Pop) {
+    let job = Job::Call(cx.session.choices.database.clone(), pop.call.clone());
+    submit(cx, job, (Reach::All, about(&pop.call)), Then::Pop(Box::new(pop)));
+}
+
+/// A command's name and number of words, and its memory.
+type About = ((&'static str, usize), usize);
+
+fn about(call: &Call) -> About {
+    ((call.spec.name, call.args.len()), weight(&call.args))
+}
+
+fn submit(cx: &mut Context<'_>, job: Job, (reach, (command, bytes)): (Reach, About), then: Then) {
+    cx.shared.keys_in_flight += reach.keys();
+    let number = cx.session.pipeline.push(Flight { reach, bytes, command, started: cx.now.mono, then });
+    cx.shared.jobs.push((Ticket { conn: cx.session.conn, number }, job));
+}
+
+/// Handles the reply to the oldest job.
+fn land(cx: &mut Context<'_>, flight: Flight<Then>, reply: Reply) {
+    let (Flight { reach, command, started, then, .. }, now) = (flight, cx.now.mono);
+    let reply = match (then, reply) {
+        (Then::Exec(own), Reply::Array(replies)) => add_own_replies(cx, replies, own),
+        (Then::Pop(pop), Reply::Nil | Reply::NilArray) if now < pop.until => {
+            let pause_ms = (2 * pop.pause_ms).clamp(REDIS_POP_PAUSE_MS.0, REDIS_POP_PAUSE_MS.1);
+            cx.session.pop = Some(Pop { retry_at: now.after_ms(pause_ms).min(pop.until), pause_ms, ..*pop });
+            return;
+        }
+        (Then::Pop(_), Reply::Nil | Reply::NilArray) => Reply::NilArray,
+        (Then::Answer | Then::Exec(_) | Then::Pop(_), reply) => reply,
+    };
+    let (session, took_us) = (&*cx.session, now.micros_since(started));
+    cx.shared.activity.count(command.0, took_us, &reply);
+    cx.shared.activity.time(cx.now.wall, took_us, (command, &reach), (session.peer, &session.choices.name));
+    let before = session.out.len();
+    answer(cx, &reply);
+    cx.session.pipeline.note_reply(cx.session.out.len() - before);
+}
+
+fn answer(cx: &mut Context<'_>, reply: &Reply) {
+    cx.shared.activity.metrics.errors += u64::from(matches!(reply, Reply::Error(_)));
+    if cx.session.choices.replies.take() {
+        encode(reply, cx.session.choices.protocol, &mut cx.session.out);
+    }
+}

@@ -1,0 +1,257 @@
+//! The state of one session, and the state that all sessions of a node share.
+
+use super::activity::Activity;
+use super::host::{Host, Options};
+use super::multi::Multi;
+use super::pipeline::Pipeline;
+use crate::limits::{READ_BYTES_PER_TURN, REQUESTS_PER_CONNECTION_PER_TURN};
+use crate::redis::call::Call;
+use crate::redis::commands::Scripts;
+use crate::redis::reply::Reply;
+use crate::redis::resp::{Decoder, Fault, Protocol};
+use crate::redis::run::{Database, Job, Ticket, Watched};
+use crate::types::{ConnId, Instant, Now};
+use crate::wire::codec::Writer;
+use bytes::Bytes;
+use core::net::SocketAddr;
+use std::collections::{BTreeMap, VecDeque};
+
+/// Everything that serving a session may use.
+pub(super) struct Context<'a> {
+    pub(super) now: Now,
+    pub(super) host: &'a dyn Host,
+    pub(super) session: &'a mut Session,
+    pub(super) others: &'a mut BTreeMap<ConnId, Box<Session>>,
+    pub(super) shared: &'a mut Shared,
+}
+
+/// What all sessions share.
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) options: Options,
+    pub(super) started: Instant,
+    /// The latest CLIENT ID.
+    pub(super) last_id: u64,
+    pub(super) scripts: Scripts,
+    pub(super) activity: Activity,
+    pub(super) pause: Pause,
+    /// The sum of the sessions' [`Pipeline::keys`].
+    pub(super) keys_in_flight: usize,
+    /// The sessions that may be able to go on.
+    pub(super) runnable: VecDeque<ConnId>,
+    /// Jobs that the caller has not taken yet.
+    pub(super) jobs: Vec<(Ticket, Job)>,
+}
+
+/// Until when CLIENT PAUSE holds commands back.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Pause {
+    pub(super) writes: Instant,
+    pub(super) all: Instant,
+}
+
+/// One client's connection.
+#[derive(Debug)]
+pub(super) struct Session {
+    pub(super) conn: ConnId,
+    /// Its CLIENT ID.
+    pub(super) id: u64,
+    pub(super) peer: SocketAddr,
+    pub(super) local: SocketAddr,
+    pub(super) opened: Instant,
+    /// The name of its latest command, and when that started.
+    pub(super) latest: (&'static str, Instant),
+    pub(super) stage: Stage,
+    pub(super) choices: Choices,
+    /// What CLIENT SETINFO has given as the library's name and version.
+    pub(super) library: [String; 2],
+    pub(super) multi: Option<Multi>,
+    pub(super) watched: Vec<Watched>,
+    /// Memory of the keys that were given to WATCH.
+    pub(super) watched_bytes: usize,
+
+    pub(super) decoder: Decoder,
+    /// Since when the rest of a request is awaited.
+    pub(super) arriving_since: Option<Instant>,
+    /// What comes before the decoder's bytes, and cannot start yet.
+    pub(super) next: Option<Request>,
+    /// A blocking pop between two attempts. It comes before `next`.
+    pub(super) pop: Option<Pop>,
+    pub(super) pipeline: Pipeline<Then>,
+    /// The replies of this turn.
+    pub(super) out: Writer,
+
+    /// The client sends no more.
+    pub(super) has_hung_up: bool,
+    /// The client is far behind with reading.
+    pub(super) is_backed_up: bool,
+    /// It is in [`Shared::runnable`].
+    pub(super) is_runnable: bool,
+    /// It is on the list for the next flush.
+    pub(super) is_touched: bool,
+    pub(super) turn_requests: usize,
+    pub(super) wake_at: Option<Instant>,
+    /// What it [`held`](Self::held) when it last ran.
+    pub(super) counted_bytes: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Stage {
+    Open,
+    /// Its last reply is written.
+    Ended,
+    /// It is closed without regard to its replies.
+    Killed,
+}
+
+/// What a client has chosen, and RESET undoes.
+#[derive(Debug, Default)]
+pub(super) struct Choices {
+    pub(super) protocol: Protocol,
+    pub(super) database: Database,
+    pub(super) name: String,
+    pub(super) replies: Replies,
+    /// It has said READONLY.
+    pub(super) reads_stale: bool,
+}
+
+/// The mode of CLIENT REPLY.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum Replies {
+    #[default]
+    On,
+    Off,
+    /// This many replies are left out: that to CLIENT REPLY SKIP, and the next.
+    Skip(u8),
+}
+
+/// The next thing that a session has to do.
+#[derive(Debug)]
+pub(super) enum Request {
+    Call(Call),
+    /// An unknown command, or a wrong number of arguments.
+    Invalid(Reply),
+    /// The last request, which gets this error.
+    Fault(Fault),
+}
+
+/// What becomes of a job's reply.
+#[derive(Debug)]
+pub(super) enum Then {
+    /// It is sent.
+    Answer,
+    /// It is joined by the replies to these commands, each at its place.
+    Exec(Vec<(usize, Call)>),
+    /// If it has no element, the pop is repeated.
+    Pop(Box<Pop>),
+}
+
+/// A blocking pop. It is repeated, since an element may be pushed through any node.
+#[derive(Debug)]
+pub(super) struct Pop {
+    pub(super) call: Call,
+    pub(super) until: Instant,
+    pub(super) retry_at: Instant,
+    pub(super) pause_ms: u64,
+}
+
+impl Shared {
+    pub(super) fn new(options: Options, now: Instant) -> Self {
+        let (last_id, scripts, activity, pause, keys_in_flight, runnable, jobs) = Default::default();
+        Self { options, started: now, last_id, scripts, activity, pause, keys_in_flight, runnable, jobs }
+    }
+
+    /// Has a session run soon.
+    pub(super) fn wake(&mut self, session: &mut Session) {
+        if !std::mem::replace(&mut session.is_runnable, true) {
+            self.runnable.push_back(session.conn);
+        }
+    }
+}
+
+impl Session {
+    pub(super) fn new(now: Instant, (conn, id): (ConnId, u64), peer: SocketAddr, local: SocketAddr) -> Self {
+        Self {
+            conn,
+            id,
+            peer,
+            local,
+            opened: now,
+            latest: ("NULL", now),
+            stage: Stage::Open,
+            choices: Choices::default(),
+            library: Default::default(),
+            multi: None,
+            watched: Vec::new(),
+            watched_bytes: 0,
+            decoder: Decoder::default(),
+            arriving_since: None,
+            next: None,
+            pop: None,
+            pipeline: Pipeline::default(),
+            out: Writer::default(),
+            has_hung_up: false,
+            is_backed_up: false,
+            is_runnable: false,
+            is_touched: false,
+            turn_requests: 0,
+            wake_at: None,
+            counted_bytes: 0,
+        }
+    }
+
+    /// Puts it on the list for the next flush.
+    pub(super) fn touch(&mut self, touched: &mut Vec<ConnId>) {
+        if !std::mem::replace(&mut self.is_touched, true) {
+            touched.push(self.conn);
+        }
+    }
+
+    /// Ends all watches, and returns them.
+    pub(super) fn unwatch(&mut self) -> Vec<Watched> {
+        self.watched_bytes = 0;
+        std::mem::take(&mut self.watched)
+    }
+
+    /// Leaves its further requests to the next turn.
+    pub(super) fn end_turn(&mut self) {
+        self.turn_requests = REQUESTS_PER_CONNECTION_PER_TURN;
+    }
+
+    /// Whether it has a request that must wait.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.next.is_some() || self.pop.is_some()
+    }
+
+    /// Whether it has had its share of this turn.
+    pub(super) fn has_used_turn(&self) -> bool {
+        self.turn_requests >= REQUESTS_PER_CONNECTION_PER_TURN || self.out.len() >= READ_BYTES_PER_TURN
+    }
+
+    /// Bytes of its requests that are in memory.
+    pub(super) fn held(&self) -> usize {
+        let next = match &self.next {
+            Some(Request::Call(call)) => weight(&call.args),
+            Some(Request::Invalid(_) | Request::Fault(_)) | None => 0,
+        };
+        let queued = self.multi.as_ref().map_or(0, Multi::bytes);
+        let pop = self.pop.as_ref().map_or(0, |pop| weight(&pop.call.args));
+        self.decoder.held() + next + pop + self.pipeline.bytes() + queued + self.watched_bytes
+    }
+}
+
+impl Replies {
+    /// Whether the next reply is sent.
+    pub(super) fn take(&mut self) -> bool {
+        let is_sent = *self == Self::On;
+        if let Self::Skip(left) = *self {
+            *self = if left > 1 { Self::Skip(left - 1) } else { Self::On };
+        }
+        is_sent
+    }
+}
+
+/// Bytes that arguments take in memory.
+pub(super) fn weight(args: &[Bytes]) -> usize {
+    size_of_val(args) + args.iter().map(Bytes::len).sum::<usize>()
+}

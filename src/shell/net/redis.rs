@@ -1,0 +1,154 @@
+//! Connections of Redis clients: bytes in, bytes out. The caller decodes them, and says when it wants more.
+//!
+//! ```text
+//! Reads <-> Waits       the caller has requests that it cannot start yet
+//!       --> Ends        the last reply is queued; further input is discarded
+//! ```
+//! An ending connection lingers. If it closed while the client was still sending, the resulting TCP reset could discard
+//! the last reply, which often says why the connection ends.
+
+use super::conn::{Budget, Conn, Phase};
+use super::event::RedisEvent;
+use super::{Net, NetEvent, lookup};
+use crate::limits::{REDIS_LINGER, REDIS_UNSENT_BYTES_MAX};
+use crate::types::ConnId;
+use crate::wire::codec::Writer;
+use mio::net::TcpStream;
+use std::io::{ErrorKind, Read, Write};
+use std::net::{Shutdown, SocketAddr};
+use std::time::Instant;
+
+/// What a client beyond the quota is sent.
+const TOO_MANY: &[u8] = b"-ERR max number of clients reached\r\n";
+
+/// What to do with a Redis client's further bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Flow {
+    /// Pass them on.
+    Reads,
+    /// Leave them in the socket.
+    Waits,
+    /// Discard them, and close the connection once its replies are sent. It raises no more events.
+    Ends,
+}
+
+/// The state of a Redis client's connection.
+#[derive(Debug)]
+pub(super) struct Redis {
+    pub(super) flow: Flow,
+    /// The client has closed its side, and may still be reading.
+    has_ended: bool,
+    /// The caller awaits [`RedisEvent::Drained`].
+    is_backed_up: bool,
+}
+
+impl Redis {
+    pub(super) fn may_read(&self) -> bool {
+        self.flow != Flow::Waits && !self.has_ended
+    }
+}
+
+impl Net {
+    /// Queues replies for the next [`flush`](Self::flush), and leaves `replies` empty. Returns whether the client is so
+    /// far behind that the caller must await [`RedisEvent::Drained`] before it starts more of its requests.
+    pub fn send_redis(&mut self, conn: ConnId, replies: &mut Writer, flow: Flow) -> bool {
+        let Some(found) = lookup(&mut self.conns, conn) else {
+            replies.clear();
+            return false;
+        };
+        let must_write = !replies.is_empty() || flow == Flow::Ends;
+        found.writer.append(replies);
+        replies.clear();
+        let queued = found.queued();
+        let Phase::Redis(redis) = &mut found.phase else { return false };
+        redis.flow = flow;
+        redis.is_backed_up |= queued > REDIS_UNSENT_BYTES_MAX;
+        let is_backed_up = redis.is_backed_up;
+        if found.readable && found.may_read() {
+            self.mark_ready(conn);
+        }
+        if must_write {
+            self.mark_dirty(conn);
+        }
+        is_backed_up
+    }
+
+    pub(super) fn take_in_redis(&mut self, mut socket: TcpStream, peer: SocketAddr) {
+        if !self.places.admits_redis() {
+            // The socket is closed whether or not it takes this.
+            let _ = socket.write(TOO_MANY);
+            return self.warnings.warn_closed(peer, &"the limit of clients' connections is reached");
+        }
+        let redis = Redis { flow: Flow::Reads, has_ended: false, is_backed_up: false };
+        let local = socket.local_addr();
+        match local.and_then(|local| Ok((local, self.add(Conn::new(socket, peer, Phase::Redis(redis)))?))) {
+            Ok((local, conn)) => {
+                self.places.accepted += 1;
+                self.places.redis += 1;
+                self.pending.push(NetEvent::Redis { conn, event: RedisEvent::Accepted { peer, local } });
+            }
+            Err(error) => self.warnings.warn_closed(peer, &error),
+        }
+    }
+
+    /// Reads once. The caller may not want more.
+    pub(super) fn take_redis_turn(&mut self, conn: ConnId, budget: &mut Budget, events: &mut Vec<NetEvent>) {
+        let Some(found) = lookup(&mut self.conns, conn).filter(|found| found.readable) else { return };
+        let Phase::Redis(redis) = &mut found.phase else { return };
+        let room = self.scratch.len().min(budget.bytes);
+        let space = self.scratch.get_mut(..room).unwrap_or_default();
+        let event = match found.socket.read(space) {
+            Ok(0) => {
+                (redis.has_ended, found.readable) = (true, false);
+                RedisEvent::Ended
+            }
+            Ok(count) => {
+                budget.bytes -= count;
+                budget.frames = budget.frames.saturating_sub(1);
+                // A short read means the socket is empty, and new data raises a new event (epoll(7)).
+                found.readable = count == room || found.is_ending;
+                RedisEvent::Bytes(space.get(..count).unwrap_or_default().into())
+            }
+            Err(error) if error.kind() == ErrorKind::WouldBlock => return found.readable = false,
+            Err(error) if error.kind() == ErrorKind::Interrupted => return self.mark_ready(conn),
+            Err(error) => return self.lose(conn, error.to_string(), events),
+        };
+        if redis.flow != Flow::Ends {
+            events.push(NetEvent::Redis { conn, event });
+        } else if redis.has_ended {
+            return self.redis_written(conn);
+        }
+        if found.readable {
+            self.mark_ready(conn);
+        }
+    }
+
+    /// Follows a write: tells the caller that a backlog has drained, or half-closes the socket after the last reply.
+    pub(super) fn redis_written(&mut self, conn: ConnId) {
+        let Some(found) = lookup(&mut self.conns, conn) else { return };
+        let queued = found.queued();
+        let Phase::Redis(redis) = &mut found.phase else { return };
+        match redis.flow {
+            Flow::Ends if queued > 0 => {}
+            Flow::Ends if redis.has_ended => drop(self.remove(conn)),
+            Flow::Ends => {
+                // The next read detects a broken connection.
+                let _ = found.socket.shutdown(Shutdown::Write);
+                self.lingering.push_back((Instant::now() + REDIS_LINGER, conn));
+            }
+            Flow::Reads | Flow::Waits => {
+                if redis.is_backed_up && queued <= REDIS_UNSENT_BYTES_MAX / 2 {
+                    redis.is_backed_up = false;
+                    self.pending.push(NetEvent::Redis { conn, event: RedisEvent::Drained });
+                }
+            }
+        }
+    }
+
+    /// Closes the ending connections whose clients have not closed them in time.
+    pub(super) fn end_lingering(&mut self) {
+        while let Some((_, conn)) = self.lingering.pop_front_if(|(due, _)| *due <= Instant::now()) {
+            self.remove(conn);
+        }
+    }
+}

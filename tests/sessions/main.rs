@@ -1,0 +1,143 @@
+//! The sessions of Redis clients, without sockets, clocks or a cluster.
+
+#![allow(clippy::unwrap_used, reason = "a test's helpers fail the test")]
+
+mod damage;
+mod stage;
+
+use gtstore::limits::{FRAME_TIMEOUT, REDIS_WINDOW_KEYS};
+use gtstore::redis::run::Job;
+use gtstore::redis::session::Wish;
+use gtstore::types::ConnId;
+use stage::{ONE, Stage, TWO};
+
+#[test]
+fn replies_keep_the_order_of_requests_whatever_finishes_first() {
+    let mut stage = Stage::new();
+    stage.send(ONE, "INCRBY a 1\nINCRBY b 2\nPING\nINCRBY c 3\n");
+    stage.finish(1);
+    assert_eq!((stage.heard(ONE), stage.jobs.len()), (String::new(), 1));
+    stage.finish(0);
+    assert_eq!(stage.ask(ONE, "NO"), ":1 :2 +PONG :3 -ERR unknown command 'NO', with args beginning with:");
+}
+
+#[test]
+fn only_commands_whose_order_is_kept_or_not_promised_overlap() {
+    for (pipeline, overlapping) in [
+        ("SET a 1;SET b 1;GET a;MGET c d", 4),
+        ("SET {a}x 1;SET {a}y 1", 1),
+        ("SET a 1;MGET b a", 1),
+        ("MSET a 1 b 1;GET b", 1),
+        ("SET a 1;DBSIZE", 1),
+        ("FLUSHDB;SET a 1", 1),
+        ("SET a 1;SELECT 1;SET b 1", 1),
+        ("MULTI;SET a 1;EXEC;GET b", 1),
+        ("BLPOP a 0;GET b", 1),
+    ] {
+        let mut stage = Stage::new();
+        stage.send(ONE, pipeline.replace(';', "\n") + "\n");
+        assert_eq!(stage.jobs.len(), overlapping, "{pipeline}");
+    }
+}
+
+#[test]
+fn a_client_is_not_served_faster_than_the_cluster_answers_and_it_reads() {
+    let mut stage = Stage::new();
+    stage.send(ONE, "GET k\n".repeat(20_000));
+    assert_eq!((stage.jobs.len(), stage.wish(ONE)), (REDIS_WINDOW_KEYS.0, Wish::Wait));
+    stage.is_backed_up = true;
+    stage.ask(ONE, "");
+    assert_eq!((stage.jobs.len(), stage.wish(ONE)), (0, Wish::Wait));
+    stage.is_backed_up = false;
+    stage.sessions.drained(ONE);
+    stage.turns();
+    assert!(stage.jobs.len() > REDIS_WINDOW_KEYS.0);
+}
+
+#[test]
+fn a_request_that_trickles_in_is_refused_in_time_and_an_idle_client_stays() {
+    let mut stage = Stage::new();
+    stage.ask(TWO, "PING");
+    stage.send(ONE, "*1\r\n$100\r\n");
+    for _ in 0..FRAME_TIMEOUT.as_secs() {
+        assert_eq!(stage.wish(ONE), Wish::Read);
+        stage.send(ONE, "x");
+        stage.pass_ms(1000);
+    }
+    assert_eq!(stage.heard(ONE), "-ERR Protocol error: the request did not arrive in time");
+    assert_eq!((stage.wish(ONE), stage.wish(TWO), stage.sessions.deadline()), (Wish::End, Wish::Read, None));
+}
+
+#[test]
+fn the_requests_of_all_clients_have_a_cap_that_small_ones_do_not_meet() {
+    let mut stage = Stage::new();
+    let begun = [&b"*1\r\n$8000000\r\n"[..], &vec![0; 7 << 20]].concat();
+    let refused = (3..60).map(ConnId).filter(|&conn| {
+        stage.open(conn);
+        stage.send(conn, &begun);
+        stage.heard(conn).starts_with("-OOM")
+    });
+    assert_eq!(refused.count(), 20);
+    assert_eq!(stage.ask(ONE, "SET k v"), "+OK");
+}
+
+#[test]
+fn a_transaction_runs_all_of_its_commands_or_none() {
+    let mut stage = Stage::new();
+    let queued = "+OK +QUEUED +QUEUED +QUEUED -ERR MULTI calls can not be nested +QUEUED";
+    assert_eq!(stage.ask(ONE, "MULTI;PING;INCR a;ECHO x;MULTI;INCR a"), queued);
+    assert_eq!(stage.ask(ONE, "EXEC;EXEC"), "*4 +PONG :1 $1 x :2 -ERR EXEC without MULTI");
+    for wrong in ["GET", "NO", "FLUSHALL"] {
+        let replies = stage.ask(ONE, &format!("MULTI;INCR a;{wrong};INCR a;EXEC"));
+        assert!(replies.ends_with("+QUEUED -EXECABORT Transaction discarded because of previous errors."));
+    }
+    assert_eq!(stage.ask(ONE, "MULTI;INCR a;DISCARD;MULTI;EXEC;GET a"), "+OK +QUEUED +OK +OK *0 $1 2");
+    stage.send(ONE, "MULTI\nGET a\nSELECT 3\nGET a\nEXEC\n");
+    let Job::Exec(calls, _) = &stage.jobs[0].1 else { panic!("no transaction") };
+    assert_eq!([calls[0].0.keyspace(), calls[1].0.keyspace()], ["redis-0", "redis-3"]);
+}
+
+#[test]
+fn a_blocking_pop_takes_nothing_for_a_client_that_has_hung_up() {
+    let mut stage = Stage::new();
+    assert_eq!(stage.ask(ONE, "BLPOP jobs 0"), "");
+    stage.sessions.end_input(ONE);
+    stage.ask(TWO, "LPUSH jobs a");
+    stage.pass_ms(1000);
+    assert_eq!((stage.wish(ONE), stage.ask(TWO, "LLEN jobs")), (Wish::End, ":1".to_owned()));
+}
+
+#[test]
+fn a_connection_keeps_its_choices_until_reset() {
+    let mut stage = Stage::new();
+    assert!(stage.ask(ONE, "HELLO 3 AUTH ann x;GET k").ends_with("disabled. $-1"));
+    assert!(stage.ask(ONE, "HELLO 3 SETNAME ann;SELECT default;GET k").ends_with("*0 +OK _"));
+    assert!(stage.ask(TWO, "CLIENT LIST ID 1").contains("name=ann age=0 idle=0 flags=N db=default"));
+    assert_eq!(stage.ask(ONE, "CLIENT REPLY SKIP;INCR a;INCR a;CLIENT REPLY OFF;INCR a"), ":2");
+    assert_eq!(stage.ask(ONE, "RESET;CLIENT GETNAME;SELECT 16"), "+RESET $-1 -ERR DB index is out of range");
+    assert_eq!((stage.ask(ONE, "QUIT;INCR a"), stage.wish(ONE)), ("+OK".to_owned(), Wish::End));
+}
+
+#[test]
+fn one_client_can_watch_pause_and_close_another() {
+    let mut stage = Stage::new();
+    assert_eq!(stage.ask(TWO, "CONFIG SET slowlog-log-slower-than 0;MONITOR"), "+OK +OK");
+    stage.ask(ONE, "AUTH secret;SET k \"a\\n\"");
+    let from = "+1099511627.776000 [0 192.0.2.9:5]";
+    let lines = format!(r#"{from} "AUTH" "... (1 more arguments)" {from} "SET" "k" "a\n""#);
+    assert_eq!(stage.heard(TWO), lines);
+    assert!(stage.ask(TWO, "RESET;SLOWLOG GET").contains("*3 $3 SET $1 k $22 ... (1 more arguments)"));
+    stage.ask(TWO, "CLIENT PAUSE 100 WRITE");
+    assert_eq!(stage.ask(ONE, "EXISTS k;DEL k"), ":1");
+    stage.pass_ms(100);
+    assert_eq!(stage.ask(ONE, ""), ":1");
+    assert_eq!((stage.ask(TWO, "CLIENT KILL ID 1"), stage.wish(ONE)), (":1".to_owned(), Wish::Close));
+}
+
+#[test]
+fn a_cluster_client_is_sent_only_where_it_can_connect() {
+    let id = |node| format!("0000000{node}{:032x}", 7);
+    let own = format!("{} a:7379@0 myself,master - 0 0 1 connected 0-8191 12288-16383", id(1));
+    let other = format!("{} 2001:db8::2:7379@0 master - 0 0 1 connected 8192-12287", id(2));
+    assert!(Stage::new().ask(ONE, "CLUSTER NODES").ends_with(&format!(" {own}\n{other}")));
+}

@@ -1,0 +1,160 @@
+//! Sessions in front of a cluster that is a map, and finishes its jobs when and in the order in which a test says.
+
+use bytes::Bytes;
+use gtstore::limits::VALUE_BYTES_MAX;
+use gtstore::redis::call::Call;
+use gtstore::redis::commands::{Stored, View};
+use gtstore::redis::reply::Reply;
+use gtstore::redis::run::{Done, Job, Ticket};
+use gtstore::redis::session::{Host, Options, Sessions, Wish};
+use gtstore::ring::{Durability, Member, MemberState, Slot, Table};
+use gtstore::types::{ClusterId, ConnId, DiskUuid, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
+use std::collections::BTreeMap;
+
+pub const ONE: ConnId = ConnId(1);
+pub const TWO: ConnId = ConnId(2);
+const BOUND: &str = "192.0.2.1:7379";
+
+/// Node 1 of three, which lead a sector each and one more. Node 3 is on another machine, with its port on loopback.
+struct Nodes(Table);
+
+impl Nodes {
+    fn new() -> Self {
+        let mut table = Table::new(ClusterId(7), 1, 4);
+        for (id, addr) in [(1, "a:7401"), (2, "b:7401"), (3, "c:7401")] {
+            let (addr, zone, state) = (addr.to_owned(), String::new(), MemberState::Normal);
+            table
+                .members
+                .insert(NodeId(id), Member { addr, disk_uuid: DiskUuid(1), zone, weight: 100, state });
+        }
+        for (sector, id) in table.sectors.iter_mut().zip([1, 3, 2, 1]) {
+            sector.slots = vec![Slot::Settled(NodeId(id))];
+        }
+        Self(table)
+    }
+}
+
+impl Host for Nodes {
+    fn id(&self) -> NodeId {
+        NodeId(1)
+    }
+    fn table(&self) -> Option<&Table> {
+        Some(&self.0)
+    }
+    fn leader(&self, shard: Shard) -> Option<NodeId> {
+        self.0.sector(shard.1).holders(1).next()
+    }
+    fn redis_addr(&self, peer: NodeId) -> Option<&str> {
+        Some(if peer == NodeId(2) { "[2001:db8::2]:7379" } else { "127.0.0.1:7379" })
+    }
+    fn estimate_keys(&self, _: KeyspaceId) -> (u64, u64) {
+        (0, 0)
+    }
+    fn keys_in_slot(&self, _: KeyspaceId, _: u16) -> Option<Vec<Key>> {
+        None
+    }
+    fn cpu_us(&self) -> u64 {
+        0
+    }
+    fn resident_bytes(&self) -> u64 {
+        0
+    }
+}
+
+pub struct Stage {
+    pub sessions: Sessions,
+    nodes: Nodes,
+    now: Now,
+    keys: BTreeMap<Bytes, Stored>,
+    /// Jobs that are not finished, in the order of their start.
+    pub jobs: Vec<(Ticket, Job)>,
+    /// What each connection was sent, and its latest wish.
+    pub sent: BTreeMap<ConnId, (Vec<u8>, Wish)>,
+    pub is_backed_up: bool,
+}
+
+impl Stage {
+    pub fn new() -> Self {
+        let (bound, now) = (BOUND.parse().unwrap(), Now { mono: Instant(1), wall: WallMs(1 << 40) });
+        let options =
+            Options { bound, addr: "a:7379".to_owned(), durability: Durability::Os, pid: 1, run_id: 1 };
+        let (sessions, (keys, jobs, sent)) = (Sessions::new(options, now.mono), Default::default());
+        let mut stage = Self { sessions, nodes: Nodes::new(), now, keys, jobs, sent, is_backed_up: false };
+        [ONE, TWO].into_iter().for_each(|conn| stage.open(conn));
+        stage
+    }
+
+    pub fn open(&mut self, conn: ConnId) {
+        let local = BOUND.parse().unwrap();
+        self.sessions.open(self.now.mono, conn, "192.0.2.9:5".parse().unwrap(), local);
+    }
+
+    /// Turns, until the sessions wait for something.
+    pub fn turns(&mut self) {
+        while self.sessions.deadline().is_some_and(|due| due <= self.now.mono) {
+            self.jobs.extend(self.sessions.run(self.now, &self.nodes));
+            self.sessions.flush(|conn, out, wish| {
+                let sent = self.sent.entry(conn).or_insert((Vec::new(), wish));
+                out.take(|bytes| sent.0.extend(bytes));
+                sent.1 = wish;
+                self.is_backed_up
+            });
+        }
+    }
+
+    pub fn send(&mut self, conn: ConnId, bytes: impl AsRef<[u8]>) {
+        self.sessions.receive(conn, bytes.as_ref().into());
+        self.turns();
+    }
+
+    pub fn pass_ms(&mut self, ms: u64) {
+        self.now = Now { mono: self.now.mono.after_ms(ms), wall: WallMs(self.now.wall.0 + ms) };
+        self.turns();
+    }
+
+    pub fn finish(&mut self, at: usize) {
+        let (ticket, job) = self.jobs.remove(at);
+        let reply = match job {
+            Job::Call(_, call) | Job::Stale(_, call) => self.run(&call),
+            Job::Watch(..) => Reply::OK,
+            Job::Exec(calls, _) => Reply::Array(calls.iter().map(|(_, call)| self.run(call)).collect()),
+        };
+        self.sessions.finish(Done { ticket, reply, watched: Vec::new() });
+        self.turns();
+    }
+
+    fn run(&mut self, call: &Call) -> Reply {
+        let mut view = View::new(self.now.wall.0, self.now.mono.0, VALUE_BYTES_MAX / 256);
+        for key in call.keys() {
+            let is_alive = |stored: &&Stored| stored.expiry_ms.is_none_or(|at| at > self.now.wall.0);
+            view.load(key.clone(), self.keys.get(key).filter(is_alive).cloned());
+        }
+        let reply = call.run(&mut view);
+        for (key, stored) in view.take_changes() {
+            match stored {
+                Some(stored) => self.keys.insert(key, stored),
+                None => self.keys.remove(&key),
+            };
+        }
+        reply
+    }
+
+    /// What a connection was sent since the last look, with spaces for line ends.
+    pub fn heard(&mut self, conn: ConnId) -> String {
+        let bytes = self.sent.get_mut(&conn).map(|sent| std::mem::take(&mut sent.0)).unwrap_or_default();
+        String::from_utf8_lossy(&bytes).replace("\r\n", " ").trim_end().to_owned()
+    }
+
+    /// The replies to commands that are separated by `;`.
+    pub fn ask(&mut self, conn: ConnId, commands: &str) -> String {
+        self.send(conn, commands.replace(';', "\n") + "\n");
+        while !self.jobs.is_empty() {
+            self.finish(0);
+        }
+        self.heard(conn)
+    }
+
+    pub fn wish(&self, conn: ConnId) -> Wish {
+        self.sent[&conn].1
+    }
+}
