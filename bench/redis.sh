@@ -1,0 +1,112 @@
+#!/usr/bin/env bash
+# The servers' processor time per command of redis-benchmark: three nodes, beside Redis with two replicas where WAIT 1
+# follows each pipeline of writes, and GET beside a strong get by the native protocol. The stores take turns; the table
+# has the medians. Needs redis-server, redis-cli, redis-benchmark and rustc.
+#
+#   bench/redis.sh [--requests N] [--rounds N] [--tests set,get,...] [--pipelines 1,16] [--cluster]
+#
+# The 48 connections are spread over the nodes, so two thirds of the commands are forwarded. With --cluster they go
+# straight to the leaders. LPUSH and HSET have one key, which holds at most 1 MiB, so they get at most 12,000 requests.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+# shellcheck source=bench/common.sh
+. bench/common.sh
+requests=192000 rounds=3 tests=set,get,incr,mset,lpush,hset pipelines=1,16 routing=forwarder
+conns=48 keys=10000 value_bytes=16
+while [ $# -gt 0 ]; do
+  case $1 in
+    --requests) requests=$(number "$1" "${2-}"); shift ;;
+    --rounds) rounds=$(number "$1" "${2-}"); shift ;;
+    --tests) tests=${2-}; shift ;;
+    --pipelines) pipelines=${2-}; shift ;;
+    --cluster) routing=direct ;;
+    *) usage ;;
+  esac
+  shift
+done
+[[ $tests, =~ ^((set|get|incr|mset|lpush|hset),)+$ && $pipelines, =~ ^([1-9][0-9]*,)+$ ]] || usage
+rustc --edition 2024 -O -o "$dir/redis_wait" bench/redis_wait.rs
+
+start_manager manager --http off
+for node in node-{1,2,3}; do start_node "$node" --http off; done
+await_nodes 3
+ours=("${started[@]}")
+mapfile -t ports < <(sed -n 's/.*Redis protocol at .*://p' "$dir"/node-?.out)
+
+primary=''
+for name in redis-{1,2,3}; do
+  port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
+  mkdir "$dir/$name"
+  redis-server --bind 127.0.0.1 --port "$port" --dir "$dir/$name" --save '' --repl-diskless-sync-delay 0 \
+    ${primary:+--replicaof 127.0.0.1 "$primary"} >"$dir/$name.log" &
+  started+=($!)
+  primary=${primary:-$port}
+done
+theirs=("${started[@]:4}")
+until [ "$(redis-cli -p "$primary" info replication 2>/dev/null | grep -c state=online)" = 2 ]; do sleep 0.1; done
+
+# Processor time of processes so far, in nanoseconds. The ticks of cpu_us are too coarse for the short runs.
+cpu_ns() { for pid in "$@"; do cat "/proc/$pid"/task/*/schedstat; done | awk '{ sum += $1 } END { printf "%.0f", sum }'; }
+
+# benchmark PORT CONNECTIONS REQUESTS ARGS
+benchmark() {
+  redis-benchmark -p "$1" -c "$2" -n "$3" -t "$test" -P "$pipeline" -r "$keys" -d "$value_bytes" -q "${@:4}" \
+    >"$dir/benchmark-$1" 2>&1 || { tail -n 3 "$dir/benchmark-$1" >&2; return 1; }
+}
+
+run_gtstore() {
+  if [ "$routing" = direct ]; then benchmark "${ports[0]}" "$conns" "$count" --cluster; return; fi
+  local pids=()
+  for port in "${ports[@]}"; do benchmark "$port" $((conns / 3)) $((count / 3)) & pids+=($!); done
+  for pid in "${pids[@]}"; do wait "$pid"; done
+}
+
+run_redis() {
+  if [ "$test" = get ]; then benchmark "$primary" "$conns" "$count"; return; fi
+  "$dir/redis_wait" "$primary" "$test" "$conns" "$pipeline" "$count" "$keys" "$value_bytes"
+}
+
+run_native() {
+  "$bin/gtstore-load" -k redis-0 --ratio 1 --keys "$keys" --value-bytes "$value_bytes" -c "$conns" -p "$pipeline" \
+    --ops "$count" --routing "$routing" "$@" >"$dir/load" 2>&1 || { tail "$dir/load" >&2; return 1; }
+}
+
+# measure NAME PIDS: appends microseconds per command, and commands per second, to the file NAME.
+measure() {
+  local cpu began
+  cpu=$(cpu_ns "${@:2}") began=$(date +%s%N)
+  "run_$1"
+  awk -v cpu=$(($(cpu_ns "${@:2}") - cpu)) -v ns=$(($(date +%s%N) - began)) -v count="$count" \
+    'BEGIN { print cpu / count / 1000, count / ns * 1e9 }' >>"$dir/$1"
+}
+
+# median NAME COLUMN
+median() { cut -d' ' -f"$2" "$dir/$1" | sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
+
+# Every key is there, and every shard has a leader, before anything is measured.
+test=set pipeline=16 count=$((keys * 6))
+run_gtstore && run_redis && run_native --fill
+
+redis-server --version | cut -d' ' -f1-3
+printf '%-6s %8s %11s %9s %6s %10s %6s %10s %9s\n' test pipeline 'GTStore us' 'Redis us' ratio 'native us' ratio GTStore/s Redis/s
+for pipeline in ${pipelines//,/ }; do
+  for test in ${tests//,/ }; do
+    case $test in
+      mset) count=$((requests / 10)) ;;
+      lpush | hset) count=$((requests < 12000 ? requests : 12000)) ;;
+      *) count=$requests ;;
+    esac
+    for name in gtstore redis native; do : >"$dir/$name"; done
+    for _ in $(seq "$rounds"); do
+      for port in "${ports[0]}" "$primary"; do redis-cli -p "$port" del mylist myhash >/dev/null; done
+      measure gtstore "${ours[@]}"
+      measure redis "${theirs[@]}"
+      [ "$test" != get ] || measure native "${ours[@]}"
+    done
+    awk -v test="$test" -v pipeline="$pipeline" -v ours="$(median gtstore 1)" -v redis="$(median redis 1)" \
+      -v native="$(median native 1)" -v rate="$(median gtstore 2)" -v redis_rate="$(median redis 2)" 'BEGIN {
+        beside = native ? sprintf("%10.1f %6.2f", native, ours / native) : sprintf("%10s %6s", "-", "-")
+        printf "%-6s %8d %11.1f %9.1f %6.2f %s %10d %9d\n", test, pipeline, ours, redis, ours / redis, beside, rate, redis_rate
+      }'
+  done
+done
