@@ -707,6 +707,12 @@ pub const REDIS_REPLY_BYTES_MAX: usize = 64 << 20;
 /// Bytes of new values after which the commands of one MULTI may write no more. So much could not be committed, and
 /// each short COPY would take more memory.
 pub const REDIS_CHANGED_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
+/// Work after which further Redis commands for a key are left to the next batch, in steps of about a nanosecond.
+pub const REDIS_BATCH_STEPS: usize = 4_000_000;
+/// Most work of one Redis command or MULTI, in those steps. Peers take a node for dead that is busy much longer.
+pub const REDIS_STEPS_MAX: usize = 250_000_000;
+/// Longest pattern of KEYS, MATCH and the like, in bytes. A match may take this many steps for each byte of a name.
+pub const REDIS_PATTERN_BYTES_MAX: usize = KEY_BYTES_MAX;
 /// Most members that SRANDMEMBER and the like draw with repetition. A short request would otherwise fill the memory.
 pub const REDIS_PICKS_MAX: usize = 100_000;
 /// Longest lock script in bytes, comments included: five times the longest known one. Each EVAL reads all of it.

@@ -105,10 +105,10 @@ impl Call {
         if writes && view.changed_bytes() > REDIS_CHANGED_BYTES_MAX {
             return Reply::fixed_error("ERR the transaction has written too much; split it into several");
         }
-        match handler(view, &self.args) {
-            Ok(reply) if !writes && reply.weight() > REDIS_REPLY_BYTES_MAX => commands::reply_too_large(),
-            Ok(reply) | Err(reply) => reply,
-        }
+        let (Ok(reply) | Err(reply)) = view.work().reserve(0).and_then(|()| handler(view, &self.args));
+        let weight = reply.weight();
+        view.work().charge(weight);
+        if !writes && weight > REDIS_REPLY_BYTES_MAX { commands::reply_too_large() } else { reply }
     }
 }
 

@@ -245,7 +245,7 @@ fn run_calls(
         let call = Call::parse(Field::<Words>::read(&mut reader, "words")?);
         let call = call.map_err(|_| DecodeError::Invalid("command"))?;
         let is_read = call.access() == Access::Read;
-        if !collector.has_room(is_read) {
+        if !collector.has_room(is_read, view.work().steps()) {
             break;
         }
         if key.is_none() {

@@ -4,7 +4,8 @@
 //! their key, so a count or an OK takes two bytes.
 
 use crate::limits::{
-    REDIS_BATCH_BYTES, REDIS_BATCH_REPLY_BYTES_MAX, REDIS_RECEIPT_BYTES, REDIS_RECEIPT_BYTES_MAX,
+    REDIS_BATCH_BYTES, REDIS_BATCH_REPLY_BYTES_MAX, REDIS_BATCH_STEPS, REDIS_RECEIPT_BYTES,
+    REDIS_RECEIPT_BYTES_MAX,
 };
 use crate::redis::commands::reply_too_large;
 use crate::redis::reply::Reply;
@@ -54,11 +55,13 @@ impl Collector {
         Self { is_atomic, writes, all: Vec::new(), kept: None }
     }
 
-    /// Whether another command is to be run.
-    pub(super) fn has_room(&self, is_read: bool) -> bool {
+    /// Whether another command is to be run, after those that have taken `steps` of work.
+    pub(super) fn has_room(&self, is_read: bool, steps: usize) -> bool {
         let kept = self.kept.as_ref().unwrap_or(&self.all);
         self.is_atomic
-            || (self.all.len() < REDIS_BATCH_BYTES && (is_read || kept.len() < REDIS_RECEIPT_BYTES))
+            || (self.all.len() < REDIS_BATCH_BYTES
+                && steps < REDIS_BATCH_STEPS
+                && (is_read || kept.len() < REDIS_RECEIPT_BYTES))
     }
 
     pub(super) fn add(&mut self, reply: &Reply, is_read: bool) {

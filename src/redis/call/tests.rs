@@ -7,7 +7,7 @@ use crate::redis::reply::{Reply, double_text};
 use crate::redis::table::{self, Class, Flags};
 use crate::sim::Rng;
 use bytes::Bytes;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const NOW_MS: u64 = 1_000_000;
 const RELEASE: &str =
@@ -115,9 +115,51 @@ fn a_short_command_cannot_ask_for_an_endless_reply() {
     assert_eq!(members(run(&mut view, &format!("SRANDMEMBER t -{REDIS_PICKS_MAX}"))).len(), REDIS_PICKS_MAX);
     assert_eq!(members(run(&mut view, "SRANDMEMBER t 9223372036854775807")).len(), 1);
     assert!(is_error(&run(&mut view, "SRANDMEMBER t -9223372036854775807"), "out of range"));
-    assert!(is_error(&run(&mut view, "HRANDFIELD h -1000 WITHVALUES"), "the reply would exceed"));
-    assert!(is_error(&run(&mut view, &format!("HMGET h{}", " f".repeat(1000))), "the reply would exceed"));
-    assert!(is_error(&run(&mut view, &format!("SUNION{}", " t".repeat(1000))), "too many keys"));
+    assert!(is_error(&run(&mut view, "HRANDFIELD h -200 WITHVALUES"), "too large"));
+    assert!(is_error(&run(&mut view, &format!("HMGET h{}", " f".repeat(200))), "too large"));
+}
+
+#[test]
+fn short_commands_cannot_keep_the_loop_busy() {
+    let set = (0..2000).fold("SADD t".to_owned(), |line, member| format!("{line} {member}"));
+    let lines = [&set, "SETRANGE s 1000000 x", &format!("SADD long {}", "a".repeat(1_000_000))];
+    for line in [
+        format!("SUNION{}", " t".repeat(1000)),
+        format!("BITOP OR new{}", " s".repeat(1000)),
+        format!("SSCAN long 0 MATCH *{}b", "a".repeat(1000)),
+    ] {
+        assert!(
+            is_error(&run(&mut view_after(VALUE_BYTES_MAX, &lines), &line), "too much work"),
+            "{line:.20}"
+        );
+    }
+    let mut view = view_after(VALUE_BYTES_MAX, &lines);
+    assert!(is_error(&run(&mut view, &format!("SSCAN t 0 MATCH {}", "a".repeat(1025))), "too long"));
+    let served = (0..1000).take_while(|_| !is_error(&run(&mut view, "GET s"), "too much work")).count();
+    assert!((200..=250).contains(&served), "{served}");
+}
+
+#[test]
+fn many_commands_on_a_sorted_set_find_its_members_without_a_scan_each() {
+    let (mut view, mut scores, mut rng) = (view_after(VALUE_BYTES_MAX, &[]), BTreeMap::new(), Rng::new(1));
+    for step in 0..4000 {
+        let members: Vec<_> = (0..if step % 100 == 0 { 200 } else { 1 }).map(|_| rng.below(3000)).collect();
+        let (score, mut line) =
+            (rng.below(50) as f64, if step % 7 == 0 { "ZREM z" } else { "ZADD z" }.to_owned());
+        for member in members {
+            line += &if step % 7 == 0 { format!(" {member}") } else { format!(" {score} {member}") };
+            scores.insert(member, if step % 7 == 0 { Reply::Nil } else { Reply::Double(score) });
+        }
+        run(&mut view, &line);
+    }
+    for (member, score) in &scores {
+        assert_eq!(run(&mut view, &format!("ZSCORE z {member}")), *score);
+    }
+    assert_eq!(
+        run(&mut view, "ZCARD z"),
+        Reply::count(scores.values().filter(|score| **score != Reply::Nil).count())
+    );
+    assert!(view.work().steps() < 5_000_000, "{:?}", view.work());
 }
 
 #[test]

@@ -1,10 +1,11 @@
 //! Unions, intersections and differences of sets and of sorted sets. A set's members count with a score of 1.
 
+use super::entries::member;
 use super::numbers::{at_least, float, integer};
 use super::sorted;
 use super::view::{Kind, View};
-use super::words::{Outcome, check_sources, is, name, one_of, reply_too_large};
-use crate::limits::REDIS_REPLY_BYTES_MAX;
+use super::words::{Outcome, is, name, one_of};
+use super::work::SORTED_ENTRY;
 use crate::redis::reply::Reply;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -51,9 +52,10 @@ struct Query<'a> {
 impl<'a> Query<'a> {
     /// Decodes the keys, which must be sets or of `kind`.
     fn open(view: &mut View, operation: Operation, keys: &'a [Bytes], kind: Kind) -> Result<Self, Reply> {
-        check_sources(keys)?;
         for key in keys {
-            view.entries(key, if is_set(view, key) { Kind::Set } else { kind })?;
+            let entries = view.entries(key, if is_set(view, key) { Kind::Set } else { kind })?;
+            let steps = entries.len() * SORTED_ENTRY + entries.bytes();
+            view.work().reserve(steps)?;
         }
         let (weights, aggregate) = (Vec::new(), Aggregate::Sum);
         Ok(Self { operation, keys, weights, aggregate, has_scores: false, limit: usize::MAX })
@@ -97,7 +99,7 @@ impl<'a> Query<'a> {
     }
 
     /// The members of the result with their scores.
-    fn run<'v>(&self, view: &'v View) -> Result<BTreeMap<&'v [u8], f64>, Reply> {
+    fn run<'v>(&self, view: &'v View) -> BTreeMap<&'v [u8], f64> {
         let mut order: Vec<_> = (0..self.keys.len()).collect();
         if self.operation != Operation::Difference {
             order.sort_by_key(|&index| view.decoded(&self.keys[index]).len());
@@ -124,11 +126,8 @@ impl<'a> Query<'a> {
                 }
                 Operation::Difference => source.for_each(|(member, _)| _ = result.remove(member)),
             }
-            if result.len() * size_of::<Reply>() > REDIS_REPLY_BYTES_MAX {
-                return Err(reply_too_large());
-            }
         }
-        Ok(result)
+        result
     }
 
     /// The members of one key with their weighted scores. Zero times infinity gives NaN.
@@ -138,7 +137,7 @@ impl<'a> Query<'a> {
         let is_counted = is_set || self.aggregate == Aggregate::Count;
         entries.iter().map(move |entry| {
             let score = if is_counted { weight } else { sorted::score(entry) * weight };
-            (if is_set { entry } else { sorted::member(entry) }, score)
+            (if is_set { entry } else { member(entry) }, score)
         })
     }
 
@@ -166,7 +165,7 @@ fn parse_limit(word: &[u8]) -> Result<usize, Reply> {
 fn of_sets(view: &mut View, args: &[Bytes], operation: Operation, used: Use) -> Outcome {
     let keys = &args[if used == Use::Store { 2 } else { 1 }..];
     let members =
-        Query::open(view, operation, keys, Kind::Set)?.run(view)?.into_keys().map(Bytes::copy_from_slice);
+        Query::open(view, operation, keys, Kind::Set)?.run(view).into_keys().map(Bytes::copy_from_slice);
     if used == Use::Store {
         let members = members.collect();
         return view.store(&args[1], Kind::Set, members);
@@ -176,7 +175,7 @@ fn of_sets(view: &mut View, args: &[Bytes], operation: Operation, used: Use) -> 
 
 fn of_sorted_sets(view: &mut View, args: &[Bytes], operation: Operation, used: Use) -> Outcome {
     let query = Query::parse(view, args, operation, used)?;
-    let result = query.run(view)?;
+    let result = query.run(view);
     if used == Use::Count {
         return Ok(Reply::count(result.len().min(query.limit)));
     }
@@ -197,7 +196,7 @@ pub(in crate::redis) fn sintercard(view: &mut View, args: &[Bytes]) -> Outcome {
         [word, limit] if is(word, "limit") => parse_limit(limit),
         _ => Err(Reply::SYNTAX),
     })?;
-    Ok(Reply::count(Query::open(view, Operation::Intersection, keys, Kind::Set)?.run(view)?.len().min(limit)))
+    Ok(Reply::count(Query::open(view, Operation::Intersection, keys, Kind::Set)?.run(view).len().min(limit)))
 }
 
 pub(in crate::redis) fn sunion(view: &mut View, args: &[Bytes]) -> Outcome {

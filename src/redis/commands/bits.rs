@@ -2,7 +2,7 @@
 
 use super::numbers::integer;
 use super::view::{Item, View};
-use super::words::{Outcome, Span, check_sources, one_of};
+use super::words::{Outcome, Span, one_of};
 use crate::redis::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
@@ -58,6 +58,7 @@ pub(in crate::redis) fn bitcount(view: &mut View, args: &[Bytes]) -> Outcome {
     let Some(value) = view.string(&args[1])?.filter(|_| !span.is_backwards()) else {
         return Ok(Reply::Integer(0));
     };
+    view.work().charge(value.len());
     let ones =
         masked(value, bits_of(span, unit_bits, value)).map(|(_, byte, mask)| (byte & mask).count_ones());
     Ok(Reply::Integer(ones.map(i64::from).sum()))
@@ -79,6 +80,7 @@ pub(in crate::redis) fn bitpos(view: &mut View, args: &[Bytes]) -> Outcome {
         return Ok(Reply::Integer(if flip == 0 { -1 } else { 0 }));
     };
     let bits = bits_of(Span(first, last.unwrap_or(-1)), unit_bits, value);
+    view.work().charge(value.len());
     // Without a last position, a string is followed by zeros.
     let padding = (flip != 0 && last.is_none() && !bits.is_empty()).then_some(bits.end);
     let found = masked(value, bits).find_map(|(at, byte, mask)| {
@@ -122,10 +124,10 @@ pub(in crate::redis) fn bitop(view: &mut View, args: &[Bytes]) -> Outcome {
     if keys.len() < sources_min {
         return Err(Reply::error(format!("ERR BITOP {name} must be called with at least two source keys.")));
     }
-    check_sources(keys)?;
     let sources = keys.iter().map(|key| Ok(view.string(key)?.map_or(&[][..], |value| value)));
     let sources = sources.collect::<Result<Vec<_>, Reply>>()?;
     let length = sources.iter().map(|source| source.len()).max().unwrap_or(0);
+    view.work().reserve(length.saturating_mul(2 * sources.len()))?;
     let column = |at: usize| {
         let mut bytes = sources.iter().map(|source| source.get(at).copied().unwrap_or(0));
         let start = Column { first: bytes.next().unwrap_or(0), all: 0xff, any: 0, odd: 0, several: 0 };

@@ -9,13 +9,14 @@
 //! ```
 //! Decoding only notes where the entries are, and encoding copies unchanged runs of them in one piece.
 
+use super::work::{SCANNED_ENTRY, SORTED_ENTRY};
 use bytes::Bytes;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 const FORMAT: u8 = 1;
 /// Up to this many entries are inserted or removed one by one. For more, one pass over all is cheaper.
-const FEW: usize = 16;
+const FEW: usize = 64;
 
 /// The entries of a missing key.
 pub(super) static NONE: Entries = Entries::new();
@@ -27,6 +28,16 @@ pub(super) struct Entries {
     places: VecDeque<Place>,
     /// The length of its encoding.
     bytes: usize,
+    members: Members,
+}
+
+/// How a member of a sorted set is found, whose entries are in the order of their scores.
+#[derive(Clone, Debug)]
+enum Members {
+    /// By a scan, as this many have been.
+    Scanned(usize),
+    /// In an index, once the scans have cost as much as building it.
+    Indexed(BTreeMap<Bytes, Place>),
 }
 
 /// The bytes of all entries that a collection has had since it was decoded.
@@ -58,11 +69,27 @@ impl Pool {
             Place::Added(index) => &self.added[index as usize],
         }
     }
+
+    fn share(&self, place: Place) -> Bytes {
+        match place {
+            Place::Stored { .. } => self.stored.slice_ref(self.get(place)),
+            Place::Added(index) => self.added[index as usize].clone(),
+        }
+    }
+
+    fn share_member(&self, place: Place) -> Bytes {
+        self.share(place).slice_ref(member(self.get(place)))
+    }
 }
 
 impl Entries {
     pub(super) const fn new() -> Self {
-        Self { pool: Pool { stored: Bytes::new(), added: Vec::new() }, places: VecDeque::new(), bytes: 1 }
+        Self {
+            pool: Pool { stored: Bytes::new(), added: Vec::new() },
+            places: VecDeque::new(),
+            bytes: 1,
+            members: Members::Scanned(0),
+        }
     }
 
     /// None if the bytes are no collection.
@@ -80,12 +107,21 @@ impl Entries {
             });
             rest = after;
         }
-        Some(Self { bytes: stored.len(), pool: Pool { stored, added: Vec::new() }, places: places.into() })
+        Some(Self {
+            bytes: stored.len(),
+            pool: Pool { stored, added: Vec::new() },
+            places: places.into(),
+            members: Members::Scanned(0),
+        })
     }
 
     pub(super) fn insert(&mut self, at: usize, entry: Bytes) {
         self.bytes += prefixed_bytes(entry.len());
-        self.places.insert(at, self.pool.add(entry));
+        let place = self.pool.add(entry);
+        self.places.insert(at, place);
+        if let Members::Indexed(index) = &mut self.members {
+            index.insert(self.pool.share_member(place), place);
+        }
     }
 
     /// Adds entries to sorted ones.
@@ -101,9 +137,8 @@ impl Entries {
     }
 
     pub(super) fn remove(&mut self, range: Range<usize>) {
-        for place in self.places.drain(range) {
-            self.bytes -= prefixed_bytes(self.pool.get(place).len());
-        }
+        range.clone().for_each(|at| self.forget(at));
+        self.places.drain(range);
     }
 
     /// Removes the entries at distinct positions.
@@ -112,9 +147,35 @@ impl Entries {
         if positions.len() <= FEW {
             return positions.into_iter().rev().for_each(|at| self.remove(at..at + 1));
         }
-        self.bytes -= cost(positions.iter().map(|&at| self.get(at))).unsigned_abs();
+        positions.iter().for_each(|&at| self.forget(at));
         let (mut positions, mut at) = (positions.into_iter().peekable(), 0..);
         self.places.retain(|_| at.next().and_then(|at| positions.next_if_eq(&at)).is_none());
+    }
+
+    /// Prepares for this many calls of [`Entries::rank`]. Returns the steps that this and they take.
+    pub(super) fn expect_lookups(&mut self, lookups: usize) -> usize {
+        let Members::Scanned(scans) = &mut self.members else { return 0 };
+        *scans += lookups;
+        if *scans * SCANNED_ENTRY <= SORTED_ENTRY {
+            return self.len() * lookups * SCANNED_ENTRY;
+        }
+        self.members = Members::Indexed(
+            self.places.iter().map(|&place| (self.pool.share_member(place), place)).collect(),
+        );
+        self.len() * SORTED_ENTRY
+    }
+
+    /// The steps that it takes to insert or remove this many entries.
+    pub(super) fn steps_to_change(&self, count: usize) -> usize {
+        self.len() * SCANNED_ENTRY * count.min(FEW) / FEW
+    }
+
+    /// The position of a sorted set's member.
+    pub(super) fn rank(&self, wanted: &[u8]) -> Option<usize> {
+        match &self.members {
+            Members::Scanned(_) => self.iter().position(|entry| member(entry) == wanted),
+            Members::Indexed(index) => self.position(self.pool.get(*index.get(wanted)?)),
+        }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -136,10 +197,7 @@ impl Entries {
 
     /// An entry that outlives the collection. It is not copied.
     pub(super) fn share(&self, at: usize) -> Bytes {
-        match self.places[at] {
-            Place::Stored { .. } => self.pool.stored.slice_ref(self.get(at)),
-            Place::Added(index) => self.pool.added[index as usize].clone(),
-        }
+        self.pool.share(self.places[at])
     }
 
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &[u8]> + ExactSizeIterator {
@@ -176,6 +234,20 @@ impl Entries {
         out.extend_from_slice(&self.pool.stored[run]);
         out.into()
     }
+
+    /// Accounts for an entry that is about to be removed.
+    fn forget(&mut self, at: usize) {
+        let entry = self.pool.get(self.places[at]);
+        self.bytes -= prefixed_bytes(entry.len());
+        if let Members::Indexed(index) = &mut self.members {
+            index.remove(member(entry));
+        }
+    }
+}
+
+/// The member in an entry of a sorted set.
+pub(super) fn member(entry: &[u8]) -> &[u8] {
+    entry.get(size_of::<f64>()..).unwrap_or_default()
 }
 
 /// The bytes that these entries take in a collection.

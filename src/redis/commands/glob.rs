@@ -1,5 +1,19 @@
 //! The patterns of KEYS and MATCH: `*`, `?`, `[a-c]`, `[^a]`, and `\` before a letter that stands for itself.
 
+use crate::limits::REDIS_PATTERN_BYTES_MAX;
+use crate::redis::reply::Reply;
+
+/// Passes a client's pattern if it may be given to [`matches`](fn@matches).
+///
+/// # Errors
+/// It is longer than [`REDIS_PATTERN_BYTES_MAX`].
+pub fn checked<P: AsRef<[u8]>>(pattern: P) -> Result<P, Reply> {
+    match pattern.as_ref().len() <= REDIS_PATTERN_BYTES_MAX {
+        true => Ok(pattern),
+        false => Err(Reply::error(format!("ERR pattern too long: at most {REDIS_PATTERN_BYTES_MAX} bytes"))),
+    }
+}
+
 /// Whether all of `text` matches. Only the last star is retried, so the time is at most the product of the lengths.
 #[must_use]
 pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {

@@ -49,6 +49,7 @@ pub(in crate::redis) fn copy(view: &mut View, args: &[Bytes]) -> Outcome {
     }
     let may_write = args.len() > 3 || view.item(&args[2]).is_none();
     let Some(item) = view.item(&args[1]).filter(|_| may_write).cloned() else { return Ok(false.into()) };
+    view.work().charge(item.bytes());
     view.put(&args[2], Some(item));
     Ok(true.into())
 }

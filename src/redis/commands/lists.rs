@@ -195,7 +195,7 @@ pub(in crate::redis) fn lpos(view: &mut View, args: &[Bytes]) -> Outcome {
             _ => return Err(Reply::SYNTAX),
         }
     }
-    let list = view.entries(&args[1], Kind::List)?;
+    let list = view.scanned(&args[1], Kind::List)?;
     let matches = End::of(rank).walk(list).take(all_if_zero(compared)).filter(|&at| list.get(at) == args[2]);
     let mut found = matches.skip(rank.unsigned_abs() as usize - 1).map(Reply::count);
     Ok(match count {
@@ -222,7 +222,7 @@ pub(in crate::redis) fn lset(view: &mut View, args: &[Bytes]) -> Outcome {
 
 pub(in crate::redis) fn linsert(view: &mut View, args: &[Bytes]) -> Outcome {
     let offset = one_of(&args[2], &[("before", 0), ("after", 1)])?;
-    let list = view.entries(&args[1], Kind::List)?;
+    let list = view.scanned(&args[1], Kind::List)?;
     let Some(pivot) = list.iter().position(|element| element == args[3]) else {
         return Ok(Reply::Integer(if list.is_empty() { 0 } else { -1 }));
     };
@@ -234,7 +234,7 @@ pub(in crate::redis) fn linsert(view: &mut View, args: &[Bytes]) -> Outcome {
 
 pub(in crate::redis) fn lrem(view: &mut View, args: &[Bytes]) -> Outcome {
     let count = signed_count(&args[2])?;
-    let list = view.entries(&args[1], Kind::List)?;
+    let list = view.scanned(&args[1], Kind::List)?;
     let matches = End::of(count).walk(list).filter(|&at| list.get(at) == args[3]);
     let removed: Vec<_> = matches.take(all_if_zero(count.unsigned_abs() as usize)).collect();
     let count = removed.len();

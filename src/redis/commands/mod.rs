@@ -21,6 +21,7 @@ pub(super) mod sorted;
 pub(super) mod strings;
 mod view;
 mod words;
+mod work;
 
 pub use numbers::integer;
 pub use scripts::Scripts;

@@ -1,8 +1,8 @@
 //! Commands on a range of a sorted set: by rank, by score, or by member where all scores are equal.
 
-use super::entries::Entries;
+use super::entries::{Entries, member};
 use super::numbers::{float, integer};
-use super::sorted::{End, listing, member, score};
+use super::sorted::{End, listing, score};
 use super::view::{Kind, View};
 use super::words::{Outcome, Span, is};
 use crate::redis::reply::Reply;

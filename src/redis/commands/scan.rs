@@ -41,7 +41,7 @@ impl Scan {
                 continue;
             }
             match options.next() {
-                Some(pattern) if is(option, "match") => scan.pattern = Some(pattern.clone()),
+                Some(pattern) if is(option, "match") => scan.pattern = Some(glob::checked(pattern)?.clone()),
                 Some(kind) if is(option, "type") && is_of_keys => scan.kind = Some(kind.clone()),
                 Some(count) if is(option, "count") => {
                     scan.count =
@@ -84,14 +84,15 @@ pub(super) fn collection(
     pair: fn(&Entries, usize) -> (Bytes, Option<Bytes>),
 ) -> Outcome {
     parse_cursor(&args[2])?;
-    let entries = view.entries(&args[1], kind)?;
-    if entries.is_empty() {
+    if view.scanned(&args[1], kind)?.is_empty() {
         return Ok(Scan::reply(0, Vec::new()));
     }
     let scan = Scan::parse(&args[2..], false)?;
     if scan.is_names_only && kind != Kind::Hash {
         return Err(ONLY_HASHES);
     }
+    let entries = view.decoded(&args[1]);
+    view.work().reserve(entries.bytes() * scan.pattern.as_ref().map_or(1, Bytes::len))?;
     let pairs = (0..entries.len()).map(|at| pair(entries, at)).filter(|(name, _)| scan.admits(name, kind));
     let items = pairs.flat_map(|(name, value)| [Some(name), value.filter(|_| !scan.is_names_only)]);
     Ok(Scan::reply(0, items.flatten().map(Reply::Bulk).collect()))

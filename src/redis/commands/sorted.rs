@@ -1,15 +1,15 @@
 //! Commands on the members of a sorted set. Its ranges are in `ranges`, and its unions and the like in `algebra`.
 //!
-//! An entry is a score and a member, so a position is a rank. Members are found by one pass over all entries.
+//! An entry is a score and a member, so a position is a rank.
 
-use super::entries::Entries;
+use super::entries::{Entries, member};
 use super::numbers::{NOT_A_FLOAT, float, pop_count};
 use super::view::{Kind, View};
 use super::words::{Outcome, is, multi_pop, timeout_ms, wrong_arity};
 use super::{picks, scan};
 use crate::redis::reply::{Reply, double_text};
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const SIGN: u64 = 1 << 63;
 
@@ -28,10 +28,6 @@ pub(super) fn score(entry: &[u8]) -> f64 {
         .unwrap_or(0.0)
 }
 
-pub(super) fn member(entry: &[u8]) -> &[u8] {
-    entry.get(size_of::<f64>()..).unwrap_or_default()
-}
-
 /// The member and the score of an entry.
 pub(super) fn pair(entry: Bytes) -> (Reply, Reply) {
     (Reply::Bulk(entry.slice_ref(member(&entry))), Reply::Double(score(&entry)))
@@ -45,34 +41,6 @@ pub(super) fn listing(entries: impl IntoIterator<Item = Bytes>, has_scores: bool
     } else {
         Reply::Array(pairs.map(|(member, _)| member).collect())
     }
-}
-
-/// Each of some members with its rank, if it has one.
-fn ranks<'a>(
-    set: &Entries,
-    members: impl IntoIterator<Item = &'a Bytes>,
-) -> BTreeMap<&'a [u8], Option<usize>> {
-    let mut ranks: BTreeMap<_, _> = members.into_iter().map(|member| (&member[..], None)).collect();
-    let mut missing = ranks.len();
-    // The usual case, in which a comparison for equality is several times faster.
-    if let Some(mut only) = ranks.first_entry().filter(|_| missing == 1) {
-        only.insert(rank_of(set, only.key()));
-        return ranks;
-    }
-    for (at, entry) in set.iter().enumerate() {
-        if let Some(rank @ None) = ranks.get_mut(member(entry)) {
-            *rank = Some(at);
-            missing -= 1;
-            if missing == 0 {
-                break;
-            }
-        }
-    }
-    ranks
-}
-
-fn rank_of(set: &Entries, wanted: &[u8]) -> Option<usize> {
-    set.iter().position(|entry| member(entry) == wanted)
 }
 
 pub(in crate::redis) fn zadd(view: &mut View, args: &[Bytes]) -> Outcome {
@@ -102,12 +70,13 @@ fn add(view: &mut View, args: &[Bytes], is_increment: bool) -> Outcome {
     }
     let given: Vec<_> =
         pairs.iter().map(|[score, _]| float(score)).collect::<Option<_>>().ok_or(NOT_A_FLOAT)?;
-    let set = view.entries(&args[1], Kind::SortedSet)?;
-    let ranks = ranks(set, pairs.iter().map(|[_, member]| member));
+    let set = view.searched(&args[1], pairs.len())?;
+    let mut removed = Vec::new();
     let (mut written, mut count, mut last) = (BTreeMap::<&[u8], f64>::new(), 0, Reply::Nil);
     for ([_, member], given) in pairs.iter().zip(given) {
         let member = &member[..];
-        let held = written.get(member).copied().or_else(|| ranks[member].map(|at| score(set.get(at))));
+        let rank = set.rank(member).filter(|_| !written.contains_key(member));
+        let held = written.get(member).copied().or(rank.map(|at| score(set.get(at))));
         if if held.is_some() { nx } else { xx } {
             continue;
         }
@@ -121,20 +90,20 @@ fn add(view: &mut View, args: &[Bytes], is_increment: bool) -> Outcome {
         last = Reply::Double(new);
         if held != Some(new) {
             written.insert(member, new);
+            removed.extend(rank);
             count += usize::from(ch || held.is_none());
         }
     }
-    let removed = written.keys().filter_map(|member| ranks[member]).collect();
     let added = written.into_iter().map(|(member, score)| entry(score, member)).collect();
     view.replace(&args[1], Kind::SortedSet, removed, added)?;
     Ok(if incr { last } else { Reply::count(count) })
 }
 
 pub(in crate::redis) fn zrem(view: &mut View, args: &[Bytes]) -> Outcome {
-    let set = view.entries(&args[1], Kind::SortedSet)?;
-    let removed: Vec<_> = ranks(set, &args[2..]).into_values().flatten().collect();
+    let set = view.searched(&args[1], args.len() - 2)?;
+    let removed: BTreeSet<_> = args[2..].iter().filter_map(|member| set.rank(member)).collect();
     let count = removed.len();
-    view.replace(&args[1], Kind::SortedSet, removed, Vec::new())?;
+    view.replace(&args[1], Kind::SortedSet, removed.into_iter().collect(), Vec::new())?;
     Ok(Reply::count(count))
 }
 
@@ -147,14 +116,13 @@ fn score_at(set: &Entries, rank: Option<usize>) -> Reply {
 }
 
 pub(in crate::redis) fn zscore(view: &mut View, args: &[Bytes]) -> Outcome {
-    let set = view.entries(&args[1], Kind::SortedSet)?;
-    Ok(score_at(set, rank_of(set, &args[2])))
+    let set = view.searched(&args[1], 1)?;
+    Ok(score_at(set, set.rank(&args[2])))
 }
 
 pub(in crate::redis) fn zmscore(view: &mut View, args: &[Bytes]) -> Outcome {
-    let set = view.entries(&args[1], Kind::SortedSet)?;
-    let ranks = ranks(set, &args[2..]);
-    Ok(Reply::Array(args[2..].iter().map(|member| score_at(set, ranks[&member[..]])).collect()))
+    let set = view.searched(&args[1], args.len() - 2)?;
+    Ok(Reply::Array(args[2..].iter().map(|member| score_at(set, set.rank(member))).collect()))
 }
 
 /// The end of a sorted set from which ranks count or members are popped.
@@ -180,8 +148,8 @@ fn rank(view: &mut View, args: &[Bytes], end: End) -> Outcome {
         [_] => return Err(Reply::SYNTAX),
         _ => return Err(wrong_arity(args)),
     };
-    let set = view.entries(&args[1], Kind::SortedSet)?;
-    Ok(match (rank_of(set, &args[2]), has_score) {
+    let set = view.searched(&args[1], 1)?;
+    Ok(match (set.rank(&args[2]), has_score) {
         (None, false) => Reply::Nil,
         (None, true) => Reply::NilArray,
         (Some(at), false) => Reply::count(end.flip(set, at)),

@@ -23,18 +23,19 @@ const COMPARISONS: &[(&str, Comparison)] = &[
 ];
 
 impl Comparison {
-    fn holds(self, value: Option<&Bytes>, given: &[u8]) -> Result<bool, Reply> {
+    fn holds(self, view: &View, value: Option<&Bytes>, given: &[u8]) -> Result<bool, Reply> {
         let is_equal = match value {
             None => false,
             Some(value) if !self.is_of_digest => value == given,
-            Some(value) if given.len() == 16 => is(given, &digest_of(value)),
+            Some(value) if given.len() == 16 => is(given, &digest_of(view, value)),
             Some(_) => return Err(Reply::fixed_error("ERR must be exactly 16 hexadecimal characters")),
         };
         Ok(is_equal == self.wants_equal)
     }
 }
 
-fn digest_of(value: &[u8]) -> String {
+fn digest_of(view: &View, value: &[u8]) -> String {
+    view.work().charge(value.len());
     format!("{:016x}", XxHash3_64::oneshot(value))
 }
 
@@ -132,7 +133,7 @@ impl<'a> Options<'a> {
             None => Ok(true),
             Some((Condition::Missing, _)) => Ok(view.item(key).is_none()),
             Some((Condition::Exists, _)) => Ok(view.item(key).is_some()),
-            Some((Condition::Compare(test), given)) => test.holds(view.string(key)?, given),
+            Some((Condition::Compare(test), given)) => test.holds(view, view.string(key)?, given),
         }
     }
 }
@@ -301,7 +302,7 @@ pub(in crate::redis) fn incrbyfloat(view: &mut View, args: &[Bytes]) -> Outcome 
 }
 
 pub(in crate::redis) fn digest(view: &mut View, args: &[Bytes]) -> Outcome {
-    Ok(view.string(&args[1])?.map(|value| digest_of(value).into()).into())
+    Ok(view.string(&args[1])?.map(|value| digest_of(view, value).into()).into())
 }
 
 pub(in crate::redis) fn delifeq(view: &mut View, args: &[Bytes]) -> Outcome {
@@ -318,7 +319,7 @@ pub(in crate::redis) fn delex(view: &mut View, args: &[Bytes]) -> Outcome {
             None => false,
             value => one_of(word, COMPARISONS)
                 .map_err(|_| Reply::fixed_error(NO_CONDITION))?
-                .holds(value, given)?,
+                .holds(view, value, given)?,
         },
         _ => return Err(wrong_arity(args)),
     };

@@ -3,6 +3,7 @@
 //! A collection is decoded by the first command that needs it, and encoded once by [`View::take_changes`].
 
 use super::entries::{self, Entries};
+use super::work::{self, Work};
 use crate::redis::reply::Reply;
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
@@ -65,6 +66,7 @@ pub struct View {
     value_bytes_max: usize,
     /// The bytes of the values that have changed.
     changed_bytes: usize,
+    work: Work,
     /// Ordered by key.
     slots: SmallVec<[Slot; 1]>,
 }
@@ -127,7 +129,14 @@ impl View {
     /// An empty view at `now_ms` since 1970. `seed` decides what SPOP and the like choose.
     #[must_use]
     pub fn new(now_ms: u64, seed: u64, value_bytes_max: usize) -> Self {
-        Self { now_ms, random: seed, value_bytes_max, changed_bytes: 0, slots: SmallVec::new() }
+        Self {
+            now_ms,
+            random: seed,
+            value_bytes_max,
+            changed_bytes: 0,
+            work: Work::default(),
+            slots: SmallVec::new(),
+        }
     }
 
     /// Says what a key holds. A value that has expired counts as missing.
@@ -148,6 +157,12 @@ impl View {
             let is_changed = std::mem::take(&mut slot.is_changed);
             is_changed.then(|| (slot.key.clone(), slot.item.as_ref().map(Item::stored)))
         })
+    }
+
+    /// The work that commands have done on it.
+    #[must_use]
+    pub fn work(&self) -> &Work {
+        &self.work
     }
 
     /// The bytes of the values that [`View::take_changes`] would return.
@@ -215,7 +230,26 @@ impl View {
             return Err(Reply::WRONG_TYPE);
         }
         if let Content::Encoded(bytes) = &item.content {
+            self.work.charge(bytes.len());
             item.content = Content::Decoded(Entries::decode(bytes.clone()).ok_or(DAMAGED)?);
+        }
+        Ok(self.decoded(key))
+    }
+
+    /// The entries of a collection, for a command that looks at each.
+    pub(super) fn scanned(&mut self, key: &[u8], kind: Kind) -> Result<&Entries, Reply> {
+        let length = self.entries(key, kind)?.len();
+        self.work.charge(length * work::SCANNED_ENTRY);
+        Ok(self.decoded(key))
+    }
+
+    /// The entries of a sorted set, for a command that looks for `lookups` members.
+    pub(super) fn searched(&mut self, key: &[u8], lookups: usize) -> Result<&Entries, Reply> {
+        self.entries(key, Kind::SortedSet)?;
+        if let Ok(at) = self.find(key)
+            && let Some(Item { content: Content::Decoded(entries), .. }) = &mut self.slots[at].item
+        {
+            self.work.charge(entries.expect_lookups(lookups));
         }
         Ok(self.decoded(key))
     }
@@ -254,6 +288,8 @@ impl View {
             return Ok(());
         }
         let growth = entries::cost(&added) - entries::cost(removed.iter().map(|&at| entries.get(at)));
+        let steps = entries.steps_to_change(removed.len() + added.len());
+        self.work.charge(steps);
         self.edit(key, kind, growth, |entries| {
             entries.remove_all(removed);
             entries.insert_sorted(added);
@@ -264,6 +300,7 @@ impl View {
     pub(super) fn store(&mut self, key: &Bytes, kind: Kind, added: Vec<Bytes>) -> Result<Reply, Reply> {
         let (mut entries, count) = (Entries::new(), added.len());
         self.check_size(entries.bytes().saturating_add_signed(entries::cost(&added)))?;
+        self.work.charge(count * work::SORTED_ENTRY);
         entries.insert_sorted(added);
         self.put(key, Item::collection(kind, entries));
         Ok(Reply::count(count))

@@ -1,7 +1,6 @@
 //! Arguments and errors that commands of several kinds have in common.
 
 use super::numbers::{at_least, float, integer};
-use crate::limits::{REDIS_REPLY_BYTES_MAX, TRANSACTION_KEYS_MAX};
 use crate::redis::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
@@ -11,23 +10,10 @@ pub type Outcome = Result<Reply, Reply>;
 
 pub(super) const NO_SUCH_KEY: Reply = Reply::fixed_error("ERR no such key");
 
-/// The error for a reply above [`REDIS_REPLY_BYTES_MAX`].
+/// The error for a reply above one of the caps on replies.
 #[must_use]
 pub fn reply_too_large() -> Reply {
-    Reply::error(format!(
-        "ERR the reply would exceed {} MiB; ask for less at once",
-        REDIS_REPLY_BYTES_MAX >> 20
-    ))
-}
-
-/// Bounds the work of a command that reads all of each source, even if it names one key many times.
-pub(super) fn check_sources(keys: &[Bytes]) -> Result<(), Reply> {
-    match keys.len() <= TRANSACTION_KEYS_MAX {
-        true => Ok(()),
-        false => {
-            Err(Reply::error(format!("ERR too many keys: at most {TRANSACTION_KEYS_MAX} can be combined")))
-        }
-    }
+    Reply::fixed_error("ERR the reply would be too large; ask for less at once")
 }
 
 /// Whether a word is this option, in any case.

@@ -89,7 +89,7 @@ impl Listing {
             |word: &Bytes| word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async");
         let (database, goal) = match (command, words.get(1..).unwrap_or_default()) {
             (Whole::Scan, words) => (database, Goal::Scan(Scan::parse(words, true)?)),
-            (Whole::Keys, [pattern]) => (database, Goal::Keys(pattern.clone())),
+            (Whole::Keys, [pattern]) => (database, Goal::Keys(glob::checked(pattern)?.clone())),
             (Whole::Size, _) => (database, Goal::Size),
             (Whole::RandomKey, _) => (database, Goal::Random(false)),
             (Whole::Flush, words @ ([] | [_])) if words.iter().all(is_mode) => (database, Goal::Flush(false)),

@@ -20,7 +20,7 @@ pub(super) fn run(sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
         ("docs", _) => Reply::Map(named().flatten().map(docs).collect()),
         ("list", []) => list(|_| true),
         ("list", [by, filter, value]) if is(by, "filterby") && is(filter, "pattern") => {
-            let pattern = value.to_ascii_lowercase();
+            let pattern = glob::checked(value)?.to_ascii_lowercase();
             list(|spec| glob::matches(&pattern, spec.name.as_bytes()))
         }
         ("list", [by, filter, value]) if is(by, "filterby") && is(filter, "aclcat") => {

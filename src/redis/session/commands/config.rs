@@ -16,6 +16,7 @@ const ENTRIES_MAX: &str = "slowlog-max-len";
 pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
     match sub {
         "get" => {
+            glob::checked(args.concat())?;
             let patterns: Vec<_> = args.iter().map(|pattern| pattern.to_ascii_lowercase()).collect();
             let is_meant =
                 |name: &str| patterns.iter().any(|pattern| glob::matches(pattern, name.as_bytes()));
