@@ -27,8 +27,12 @@ pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Rep
             return Ok(Reply::count(kill(cx, |session| filter.admits(session))));
         }
         ("setname", [name]) => session.choices.name = label(name, "Client names")?,
-        ("setinfo", [field, text]) if is(field, "lib-name") => session.library[0] = label(text, "lib-name")?,
-        ("setinfo", [field, text]) if is(field, "lib-ver") => session.library[1] = label(text, "lib-ver")?,
+        ("setinfo", [field, text]) if is(field, "lib-name") => {
+            session.library[0] = label(text, &quote(field))?
+        }
+        ("setinfo", [field, text]) if is(field, "lib-ver") => {
+            session.library[1] = label(text, &quote(field))?
+        }
         ("setinfo", [field, _]) => {
             return Err(Reply::error(format!("ERR Unrecognized option '{}'", quote(field))));
         }

@@ -55,8 +55,8 @@ fn settings(shared: &Shared) -> [(&'static str, String); 14] {
 fn set(shared: &mut Shared, args: &[Bytes]) -> Result<(), Reply> {
     let (settings, slow) = (settings(shared), &mut shared.activity.slow);
     let (mut slower_than_us, mut entries_max) = (slow.slower_than_us, slow.entries_max);
-    for pair in args.chunks(2) {
-        let [name, value] = pair else { return Err(Reply::SYNTAX) };
+    let (pairs, []) = args.as_chunks() else { return Err(Reply::SYNTAX) };
+    for [name, value] in pairs {
         let Some((name, now)) = settings.iter().find(|setting| is(name, setting.0)) else {
             let name = quote(name);
             return Err(Reply::error(format!(
@@ -94,13 +94,12 @@ pub(super) fn slowlog(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result
             return Ok(Reply::OK);
         }
         (_, []) => 10,
-        (_, [count]) => match integer(count) {
+        (_, [count, ..]) => match integer(count) {
             Ok(count @ -1..) => usize::try_from(count).unwrap_or(usize::MAX),
             Ok(_) | Err(_) => {
                 return Err(Reply::fixed_error("ERR count should be greater than or equal to -1"));
             }
         },
-        _ => return Err(Reply::SYNTAX),
     };
     Ok(Reply::Array(entries.iter().take(count).cloned().collect()))
 }

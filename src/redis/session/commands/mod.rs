@@ -13,7 +13,7 @@ pub(super) use connection::database;
 use super::state::{Context, Stage};
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
-use words::is;
+use words::{is, too_many_words};
 
 /// Runs a command of the session. MULTI, EXEC, DISCARD and WATCH are not among them.
 pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
@@ -46,6 +46,7 @@ pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
         ("module|list", _) => Ok(Reply::Array(Vec::new())),
         ("function|flush", []) => Ok(Reply::OK),
         ("function|flush", [mode]) if is(mode, "sync") || is(mode, "async") => Ok(Reply::OK),
+        ("function|flush" | "slowlog|get", [_, _, ..]) => Err(too_many_words(name)),
         ("function|flush", _) => {
             Err(Reply::fixed_error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"))
         }

@@ -19,6 +19,15 @@ pub(super) fn quote(word: &[u8]) -> String {
     String::from_utf8_lossy(word.get(..QUOTED_BYTES_MAX).unwrap_or(word)).into_owned()
 }
 
+/// The error for a subcommand with too many words. `name` is as in the table.
+pub(super) fn too_many_words(name: &str) -> Reply {
+    let name = name.to_uppercase();
+    let (command, sub) = name.split_once('|').unwrap_or_default();
+    Reply::error(format!(
+        "ERR unknown subcommand or wrong number of arguments for '{sub}'. Try {command} HELP."
+    ))
+}
+
 pub(super) fn number(number: impl TryInto<i64>) -> Reply {
     Reply::Integer(number.try_into().unwrap_or(i64::MAX))
 }
