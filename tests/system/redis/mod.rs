@@ -2,4 +2,5 @@
 
 mod client;
 mod connections;
+mod differential;
 mod stock;
