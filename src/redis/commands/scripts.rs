@@ -176,12 +176,12 @@ impl Lock<'_> {
     }
 
     /// Sets each key to the token for the lifetime. If that fails, it does so for the first key.
-    fn set(&mut self, keys: &[Bytes]) -> Outcome {
-        for key in keys {
+    fn set_all(&mut self) -> Outcome {
+        for key in self.keys {
             let words = ["set".into(), key.clone(), self.token.clone(), "px".into(), self.lifetime()?];
             strings::set(self.view, &words)?;
         }
-        Ok(Reply::count(keys.len()))
+        Ok(Reply::count(self.keys.len()))
     }
 }
 
@@ -209,7 +209,12 @@ fn renew_if_positive(lock: &mut Lock<'_>) -> Outcome {
 }
 
 fn renew_or_acquire(lock: &mut Lock<'_>) -> Outcome {
-    if lock.view.item(lock.key).is_some() { renew(lock) } else { lock.set(&lock.keys[..1]) }
+    if lock.is_held(lock.key)? {
+        return renew(lock);
+    }
+    let words =
+        ["set".into(), lock.key.clone(), lock.token.clone(), "px".into(), lock.lifetime()?, "nx".into()];
+    Ok((strings::set(lock.view, &words)? == Reply::OK).into())
 }
 
 /// Sets the lifetime, or adds to it if the third argument is 0, unless the result is below `ms_min`.
@@ -225,11 +230,7 @@ fn extend(lock: &mut Lock<'_>, ms_min: i64) -> Outcome {
 }
 
 fn acquire_all(lock: &mut Lock<'_>) -> Outcome {
-    if lock.keys.iter().any(|key| lock.view.item(key).is_some()) {
-        Ok(false.into())
-    } else {
-        lock.set(lock.keys)
-    }
+    if lock.keys.iter().any(|key| lock.view.item(key).is_some()) { Ok(false.into()) } else { lock.set_all() }
 }
 
 fn renew_all(lock: &mut Lock<'_>) -> Outcome {
@@ -238,11 +239,53 @@ fn renew_all(lock: &mut Lock<'_>) -> Outcome {
             return Ok(false.into());
         }
     }
-    lock.set(lock.keys)
+    lock.set_all()
 }
 
 fn release_all(lock: &mut Lock<'_>) -> Outcome {
     let held = lock.keys.iter().map(|key| Ok(lock.is_held(key)?.then_some(key)));
     let held = held.collect::<Result<Vec<_>, Reply>>()?;
     Ok(Reply::count(held.into_iter().flatten().filter_map(|key| lock.view.take(key)).count()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The reply and the key's expiry after a script, for a missing key, the caller's lock, and another's.
+    fn outcomes(script: Script, values: &[&'static str]) -> [(i64, Option<u64>); 3] {
+        let (keys, values) =
+            ([Bytes::from("k")], values.iter().map(|&value| value.into()).collect::<Vec<_>>());
+        [None, Some("mine"), Some("other")].map(|holder| {
+            let (mut view, key, token) = (View::new(0, 0, 64), &keys[0], &"mine".into());
+            holder.into_iter().for_each(|holder| view.put_string(key, holder.into(), Some(100)).unwrap());
+            match script(&mut Lock { view: &mut view, key, keys: &keys, token, values: &values }) {
+                Ok(Reply::Integer(reply)) => (reply, view.expiry_ms(key)),
+                other => panic!("{other:?}"),
+            }
+        })
+    }
+
+    #[test]
+    fn a_script_changes_only_a_free_lock_or_that_of_its_token() {
+        let untouched = (0, None);
+        let cases: [(Script, &[&str], _, _); 12] = [
+            (release, &[], untouched, None),
+            (release_all, &[], untouched, None),
+            (release_or_tell_missing, &[], (-1, None), None),
+            (renew, &["7"], untouched, Some(7)),
+            (renew, &["0"], untouched, None),
+            (renew_all, &["7"], untouched, Some(7)),
+            (renew_seconds, &["7"], untouched, Some(7000)),
+            (renew_if_positive, &["0"], untouched, Some(100)),
+            (renew_or_acquire, &["7"], (1, Some(7)), Some(7)),
+            (|lock| extend(lock, 1), &["7", "0"], untouched, Some(107)),
+            (|lock| extend(lock, 1), &["7", "1"], untouched, Some(7)),
+            (|lock| extend(lock, 1), &["-100", "0"], untouched, Some(100)),
+        ];
+        for (at, (script, values, free, own_expiry)) in cases.into_iter().enumerate() {
+            assert_eq!(outcomes(script, values), [free, (1, own_expiry), (0, Some(100))], "case {at}");
+        }
+        assert_eq!(outcomes(acquire_all, &["7"]), [(1, Some(7)), (0, Some(100)), (0, Some(100))]);
+    }
 }

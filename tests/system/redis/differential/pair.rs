@@ -76,7 +76,7 @@ impl Pair {
         tally.note(format!("{}: {words:?} {:.200}", self.label, theirs.to_string()));
         match (&theirs, &ours) {
             (Value::Status(text), _) if text == "QUEUED" && theirs == ours => {
-                self.queued.push(words.to_vec())
+                self.queued.push(words.to_vec());
             }
             (Value::Array(each), Value::Array(own)) if name == "exec" && each.len() == own.len() => {
                 tally.compare(words, &Value::Nil, &Value::Nil);
