@@ -3,15 +3,16 @@
 # follows each pipeline of writes, and GET beside a strong get by the native protocol. The stores take turns; the table
 # has the medians. Needs redis-server, redis-cli, redis-benchmark and rustc.
 #
-#   bench/redis.sh [--requests N] [--rounds N] [--tests set,get,...] [--pipelines 1,16] [--cluster]
+#   bench/redis.sh [--requests N] [--rounds N] [--tests set,get,...] [--pipelines 1,16] [--cluster] [--order all|slot]
 #
+# --order is the nodes' --redis-order.
 # The 48 connections are spread over the nodes, so two thirds of the commands are forwarded. With --cluster they go
 # straight to the leaders. LPUSH and HSET have one key, which holds at most 1 MiB, so they get at most 12,000 requests.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
-requests=192000 rounds=3 tests=set,get,incr,mset,lpush,hset pipelines=1,16 routing=forwarder
+requests=192000 rounds=3 tests=set,get,incr,mset,lpush,hset pipelines=1,16 routing=forwarder order=all
 conns=48 keys=10000 value_bytes=16
 while [ $# -gt 0 ]; do
   case $1 in
@@ -19,16 +20,17 @@ while [ $# -gt 0 ]; do
     --rounds) rounds=$(number "$1" "${2-}"); shift ;;
     --tests) tests=${2-}; shift ;;
     --pipelines) pipelines=${2-}; shift ;;
+    --order) order=${2-}; shift ;;
     --cluster) routing=direct ;;
     *) usage ;;
   esac
   shift
 done
-[[ $tests, =~ ^((set|get|incr|mset|lpush|hset),)+$ && $pipelines, =~ ^([1-9][0-9]*,)+$ ]] || usage
+[[ $order =~ ^(all|slot)$ && $tests, =~ ^((set|get|incr|mset|lpush|hset),)+$ && $pipelines, =~ ^([1-9][0-9]*,)+$ ]] || usage
 rustc --edition 2024 -O -o "$dir/redis_wait" bench/redis_wait.rs
 
 start_manager manager --http off
-for node in node-{1,2,3}; do start_node "$node" --http off; done
+for node in node-{1,2,3}; do start_node "$node" --http off --redis-order "$order"; done
 await_nodes 3
 ours=("${started[@]}")
 mapfile -t ports < <(sed -n 's/.*Redis protocol at .*://p' "$dir"/node-?.out)

@@ -238,8 +238,12 @@ pub const REDIS_WINDOW_KEYS: (usize, usize) = (16, 256);
 pub const REDIS_KEYS_IN_FLIGHT_MAX: usize = 2048;
 /// A Redis command with more keys does not overlap others of its connection. Comparing their slots would cost more.
 pub const REDIS_OVERLAPPING_KEYS_MAX: usize = 32;
-/// Most commands without keys in one MULTI, such as PING or INFO. They all run in one turn of the loop.
-pub const REDIS_OWN_COMMANDS_MAX: usize = 256;
+/// Fewest commands of a pipeline that run as one transaction. That takes about three round trips.
+pub const REDIS_BUNDLE_CALLS_MIN: usize = 4;
+/// Most memory of those commands. They must stay well within the cap of a transaction.
+pub const REDIS_BUNDLE_BYTES_MAX: usize = VALUE_BYTES_MAX / 4;
+/// Bytes that are read ahead from a Redis client that does not read its replies yet: two million short commands.
+pub const REDIS_READ_AHEAD_BYTES_MAX: usize = 64 << 20;
 /// The pause between two attempts of a blocking pop, in milliseconds: initial and maximum. It doubles.
 pub const REDIS_POP_PAUSE_MS: (u64, u64) = (5, 100);
 /// Most keys of a sector that are looked through for those of one hash slot: a few milliseconds of the loop.

@@ -1,7 +1,7 @@
 //! Damaged requests, through the decoder, the sessions and the commands. `GTSTORE_DAMAGED` says how many.
 
 use crate::stage::Stage;
-use gtstore::redis::session::Wish;
+use gtstore::redis::session::{Order, Wish};
 use gtstore::redis::table;
 use gtstore::sim::Rng;
 use gtstore::types::ConnId;
@@ -72,7 +72,8 @@ fn damaged_requests_break_nothing() {
     let specs: Vec<_> = table::all().map(|(_, spec)| spec).collect();
     let words: Vec<_> = WORDS.split(' ').collect();
     for seed in 0..count / 1000 {
-        let (mut rng, mut stage) = (Rng::new(seed), Stage::new());
+        let (mut rng, mut stage) =
+            (Rng::new(seed), Stage::with([Order::All, Order::Slot][seed as usize % 2]));
         let (mut conns, mut last, mut damaged) = ([ConnId(1), ConnId(2)], 2, 0);
         while damaged < 1000 {
             let conn = &mut conns[rng.below(2) as usize];
@@ -81,6 +82,9 @@ fn damaged_requests_break_nothing() {
             if rng.once_in(2) {
                 damage(&mut rng, &mut bytes, &words);
                 damaged += 1;
+            }
+            for _ in 0..if rng.once_in(10) { 8 } else { 0 } {
+                bytes.splice(..0, request(&mut rng, &specs, &words));
             }
             let (first, second) = bytes.split_at(rng.below(bytes.len() as u64 + 1) as usize);
             [first, second].into_iter().for_each(|piece| stage.send(*conn, piece));
@@ -104,6 +108,8 @@ fn damaged_requests_break_nothing() {
             }
         }
         conns.into_iter().for_each(|conn| stage.sessions.close(conn));
+        stage.open(OPERATOR);
+        stage.ask(OPERATOR, "CLIENT UNPAUSE;CLIENT KILL TYPE normal SKIPME no");
         let left = stage.sessions.metrics();
         assert_eq!(
             (left.connections, left.held_bytes, stage.sessions.deadline()),

@@ -7,13 +7,13 @@ mod stage;
 
 use gtstore::limits::{FRAME_TIMEOUT, REDIS_WINDOW_KEYS};
 use gtstore::redis::run::Job;
-use gtstore::redis::session::Wish;
+use gtstore::redis::session::{Order, Wish};
 use gtstore::types::ConnId;
 use stage::{ONE, Stage, TWO};
 
 #[test]
 fn replies_keep_the_order_of_requests_whatever_finishes_first() {
-    let mut stage = Stage::new();
+    let mut stage = Stage::with(Order::Slot);
     stage.send(ONE, "INCRBY a 1\nINCRBY b 2\nPING\nINCRBY c 3\n");
     stage.finish(1);
     assert_eq!((stage.heard(ONE), stage.jobs.len()), (String::new(), 1));
@@ -34,10 +34,37 @@ fn only_commands_whose_order_is_kept_or_not_promised_overlap() {
         ("MULTI;SET a 1;EXEC;GET b", 1),
         ("BLPOP a 0;GET b", 1),
     ] {
-        let mut stage = Stage::new();
+        let mut stage = Stage::with(Order::Slot);
         stage.send(ONE, pipeline.replace(';', "\n") + "\n");
         assert_eq!(stage.jobs.len(), overlapping, "{pipeline}");
     }
+}
+
+#[test]
+fn by_default_a_command_on_another_key_waits_or_joins_a_transaction() {
+    let mut stage = Stage::new();
+    stage.send(ONE, "SET data 1\nGET data\nDEL lock\n");
+    assert_eq!((stage.jobs.len(), stage.ask(ONE, "")), (2, "+OK $1 1 :0".to_owned()));
+    let pipeline = "INCR a\nINCR b\nINCR a\nINCR c\nPING\n";
+    stage.send(ONE, pipeline);
+    assert!(matches!(&stage.jobs[..], [(_, Job::Exec(calls, _))] if calls.len() == 4));
+    assert_eq!(stage.ask(ONE, ""), ":1 :1 :2 :1 +PONG");
+    stage.send(ONE, pipeline);
+    stage.fail("ERR too large");
+    assert!(matches!(stage.jobs[..], [(_, Job::Call(..))]));
+    assert_eq!(stage.ask(ONE, ""), ":3 :2 :4 :2 +PONG");
+    stage.send(ONE, pipeline);
+    stage.fail("ERR outcome unknown");
+    assert_eq!(stage.ask(ONE, ""), "-ERR outcome unknown ".repeat(4) + "+PONG");
+}
+
+#[test]
+fn commands_that_have_arrived_run_although_their_client_is_gone() {
+    let mut stage = Stage::new();
+    stage.send(ONE, "INCR n\n".repeat(200));
+    stage.sessions.close(ONE);
+    stage.ask(TWO, "");
+    assert_eq!((stage.ask(TWO, "GET n"), stage.sessions.metrics().connections), ("$3 200".to_owned(), 1));
 }
 
 #[test]
@@ -47,7 +74,7 @@ fn a_client_is_not_served_faster_than_the_cluster_answers_and_it_reads() {
     assert_eq!((stage.jobs.len(), stage.wish(ONE)), (REDIS_WINDOW_KEYS.0, Wish::Wait));
     stage.is_backed_up = true;
     stage.ask(ONE, "");
-    assert_eq!((stage.jobs.len(), stage.wish(ONE)), (0, Wish::Wait));
+    assert_eq!((stage.jobs.len(), stage.wish(ONE)), (0, Wish::Read), "it may write all before it reads");
     stage.is_backed_up = false;
     stage.sessions.drained(ONE);
     stage.turns();

@@ -6,7 +6,7 @@ use gtstore::redis::call::Call;
 use gtstore::redis::commands::{Stored, View};
 use gtstore::redis::reply::Reply;
 use gtstore::redis::run::{Done, Job, Ticket};
-use gtstore::redis::session::{Host, Options, Sessions, Wish};
+use gtstore::redis::session::{Host, Options, Order, Sessions, Wish};
 use gtstore::ring::{Durability, Member, MemberState, Slot, Table};
 use gtstore::types::{ClusterId, ConnId, DiskUuid, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
 use std::collections::BTreeMap;
@@ -75,9 +75,19 @@ pub struct Stage {
 
 impl Stage {
     pub fn new() -> Self {
+        Self::with(Order::All)
+    }
+
+    pub fn with(order: Order) -> Self {
         let (bound, now) = (BOUND.parse().unwrap(), Now { mono: Instant(1), wall: WallMs(1 << 40) });
-        let options =
-            Options { bound, addr: "a:7379".to_owned(), durability: Durability::Os, pid: 1, run_id: 1 };
+        let options = Options {
+            bound,
+            addr: "a:7379".to_owned(),
+            durability: Durability::Os,
+            order,
+            pid: 1,
+            run_id: 1,
+        };
         let (sessions, (keys, jobs, sent)) = (Sessions::new(options, now.mono), Default::default());
         let mut stage = Self { sessions, nodes: Nodes::new(), now, keys, jobs, sent, is_backed_up: false };
         [ONE, TWO].into_iter().for_each(|conn| stage.open(conn));
@@ -109,6 +119,12 @@ impl Stage {
 
     pub fn pass_ms(&mut self, ms: u64) {
         self.now = Now { mono: self.now.mono.after_ms(ms), wall: WallMs(self.now.wall.0 + ms) };
+        self.turns();
+    }
+
+    pub fn fail(&mut self, text: &'static str) {
+        let (ticket, _) = self.jobs.remove(0);
+        self.sessions.finish(Done { ticket, reply: Reply::fixed_error(text), watched: Vec::new() });
         self.turns();
     }
 

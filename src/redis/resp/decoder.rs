@@ -115,7 +115,7 @@ impl Decoder {
             self.spans.push(span);
         }
         let request = self.buffer.split_to(std::mem::take(&mut self.at)).freeze();
-        if request.len() > FRAME_BYTES_FREE {
+        if request.len() > FRAME_BYTES_FREE.max(self.buffer.len()) {
             // The few bytes behind a large request must not keep its memory alive.
             self.buffer = self.buffer[..].into();
         }

@@ -13,10 +13,21 @@ pub struct Options {
     pub addr: String,
     /// Of the numbered databases that this node creates.
     pub durability: Durability,
+    /// Which commands of a connection take effect in their order.
+    pub order: Order,
     /// The operating system's id of the process.
     pub pid: u32,
     /// Random, and new with each start.
     pub run_id: u128,
+}
+
+/// Which commands of one connection take effect in the order in which they were sent.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Order {
+    /// All, as in Redis.
+    All,
+    /// Those whose keys share a hash slot. The others overlap, which is faster.
+    Slot,
 }
 
 /// The local node and its process. Every answer is from local knowledge, and takes bounded time.

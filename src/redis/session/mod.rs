@@ -10,7 +10,8 @@
 //! | file | owns |
 //! |---|---|
 //! | `state` | one connection's session, and what all sessions share |
-//! | `serve` | when a request may start, and what becomes of it |
+//! | `backlog` | requests that wait, and their bundling into transactions |
+//! | `serve`, `answer` | when a request may start; what becomes of its reply |
 //! | `pipeline` | jobs in flight: which may overlap, and the order of their replies |
 //! | `multi` | MULTI's queue |
 //! | `commands` | the commands that need no cluster |
@@ -18,6 +19,8 @@
 //! | `host` | what sessions ask of their node |
 
 mod activity;
+mod answer;
+mod backlog;
 mod commands;
 mod host;
 mod multi;
@@ -26,7 +29,7 @@ mod serve;
 mod state;
 
 pub use activity::{Counts, Metrics};
-pub use host::{Host, Options};
+pub use host::{Host, Options, Order};
 
 use super::resp::Fault;
 use super::run::{Done, Job, Ticket};
@@ -45,9 +48,9 @@ pub enum Wish {
     Read,
     /// No bytes for now.
     Wait,
-    /// Close it after the replies. The session is gone.
+    /// Close it after the replies.
     End,
-    /// Close it at once. The session is gone.
+    /// Close it at once.
     Close,
 }
 
@@ -97,7 +100,7 @@ impl Sessions {
         self.update(conn, |session| session.is_backed_up = false);
     }
 
-    /// A job is finished. Its session may be gone.
+    /// A job is finished.
     pub fn finish(&mut self, done: Done) {
         self.update(done.ticket.conn, |session| {
             session.watched.extend(done.watched);
@@ -105,15 +108,15 @@ impl Sessions {
         });
     }
 
-    /// A connection has closed. Requests that have not been started are dropped.
+    /// A connection has closed. As in Redis, the requests that have arrived still run, unless the client had stopped
+    /// reading.
     pub fn close(&mut self, conn: ConnId) {
-        let Some(session) = self.sessions.remove(&conn) else { return };
-        self.held_bytes -= session.counted_bytes;
-        self.shared.keys_in_flight -= session.pipeline.keys();
-        self.shared.activity.monitors.remove(&conn);
-        if let Some(at) = session.wake_at {
-            self.timers.remove(&(at, conn));
-        }
+        self.update(conn, |session| {
+            if std::mem::take(&mut session.is_backed_up) {
+                session.drop_requests();
+            }
+            session.has_hung_up = true;
+        });
     }
 
     /// Lets each session go as far as it can. Returns the jobs that they have started.
@@ -139,21 +142,20 @@ impl Sessions {
         for conn in touched.drain(..) {
             let Some(session) = self.sessions.get_mut(&conn) else { continue };
             let wish = match session.stage {
-                // A little is read ahead, so that a client that hangs up is noticed.
-                Stage::Open if session.is_waiting() && session.decoder.held() > FRAME_BYTES_FREE => {
-                    Wish::Wait
-                }
-                Stage::Open => Wish::Read,
+                Stage::Open if session.wants_bytes() => Wish::Read,
+                Stage::Open => Wish::Wait,
                 Stage::Ended => Wish::End,
                 Stage::Killed => Wish::Close,
             };
-            if session.has_used_turn() {
+            let has_more = session.has_used_turn();
+            (session.is_touched, session.turn_requests) = (false, 0);
+            let is_backed_up = send(conn, &mut session.out, wish);
+            if std::mem::replace(&mut session.is_backed_up, is_backed_up) != is_backed_up || has_more {
                 self.shared.wake(session);
             }
-            (session.is_touched, session.turn_requests) = (false, 0);
-            session.is_backed_up = send(conn, &mut session.out, wish);
-            if session.stage != Stage::Open {
-                self.close(conn);
+            // Until then its jobs count against the caps.
+            if session.stage != Stage::Open && session.pipeline.is_empty() {
+                self.remove(conn);
             }
         }
         self.touched = touched;
@@ -183,6 +185,16 @@ impl Sessions {
         if let Some(session) = self.sessions.get_mut(&conn) {
             change(session);
             self.shared.wake(session);
+        }
+    }
+
+    /// Removes a session that has no job in flight.
+    fn remove(&mut self, conn: ConnId) {
+        let Some(session) = self.sessions.remove(&conn) else { return };
+        self.held_bytes -= session.counted_bytes;
+        self.shared.activity.monitors.remove(&conn);
+        if let Some(at) = session.wake_at {
+            self.timers.remove(&(at, conn));
         }
     }
 

@@ -1,6 +1,6 @@
 //! The commands between MULTI and EXEC.
 
-use crate::limits::{REDIS_OWN_COMMANDS_MAX, REDIS_REQUEST_BYTES_MAX};
+use crate::limits::{REDIS_REQUEST_BYTES_MAX, REQUESTS_PER_CONNECTION_PER_TURN};
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
 use crate::redis::run::Database;
@@ -24,11 +24,13 @@ pub(super) struct Queue {
     /// The other commands, each with its place among all. The session runs them after the transaction.
     pub(super) own: Vec<(usize, Call)>,
     pub(super) bytes: usize,
+    /// The sum of the [`cost`] of `own`.
+    own_cost: usize,
 }
 
 impl Multi {
     pub(super) fn new(database: Database) -> Self {
-        Self::Queues(Queue { database, calls: Vec::new(), own: Vec::new(), bytes: 0 })
+        Self::Queues(Queue { database, calls: Vec::new(), own: Vec::new(), bytes: 0, own_cost: 0 })
     }
 
     /// Queues a command that takes this much memory, and returns the reply to it.
@@ -44,7 +46,9 @@ impl Multi {
         };
         if let Self::Queues(queue) = self {
             queue.bytes += bytes + size_of::<(Database, Call)>();
-            if queue.bytes > REDIS_REQUEST_BYTES_MAX || queue.own.len() >= REDIS_OWN_COMMANDS_MAX {
+            // They all run in one turn.
+            queue.own_cost += if is_on_keys { 0 } else { cost(call.spec.name) };
+            if queue.bytes > REDIS_REQUEST_BYTES_MAX || queue.own_cost > REQUESTS_PER_CONNECTION_PER_TURN {
                 return self.doom("ERR the transaction is too large; split it into several");
             }
             // A slice would keep the whole receive buffer alive.
@@ -69,4 +73,10 @@ impl Multi {
         *self = Self::Doomed;
         Reply::fixed_error(why)
     }
+}
+
+/// As how many requests of a turn a command of the session counts. Some walk the table, a sector or all sessions.
+pub(super) fn cost(name: &str) -> usize {
+    let walks = matches!(name, "info" | "client|list" | "client|kill") || name.starts_with("cluster|");
+    if walks { REQUESTS_PER_CONNECTION_PER_TURN / 8 } else { 1 }
 }

@@ -1,8 +1,9 @@
 //! One session's jobs in flight: which may overlap, and the order of their replies.
 //!
-//! Commands take effect in their order if their keys share a hash slot, as in Redis Cluster. The runner keeps the order
-//! of commands that name one and the same key, so those overlap too. Any other job runs alone.
+//! The runner keeps the order of commands that name one and the same key, so those may always overlap. With
+//! [`Order::Slot`] so may commands whose keys share no hash slot. Any other job runs alone.
 
+use super::host::Order;
 use crate::limits::{REDIS_OVERLAPPING_KEYS_MAX, REDIS_WINDOW_KEYS, REPLY_BYTES_HIGH};
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
@@ -19,15 +20,15 @@ pub(super) enum Reach {
     Key(u16, Bytes),
     /// The slots of several keys.
     Slots(Vec<u16>),
-    /// Anything.
-    All,
+    /// Anything. It counts as this many keys.
+    All(usize),
 }
 
 /// A job whose reply has not been written.
 #[derive(Debug)]
 pub(super) struct Flight<T> {
     pub(super) reach: Reach,
-    /// Memory of its request.
+    /// Memory of its request and its reply.
     pub(super) bytes: usize,
     /// The command's name, and its number of words.
     pub(super) command: (&'static str, usize),
@@ -49,6 +50,9 @@ pub(super) struct Pipeline<T> {
 }
 
 impl Reach {
+    /// Of a job that runs alone, and whose size is not known.
+    pub(super) const ALL: Self = Self::All(REDIS_OVERLAPPING_KEYS_MAX);
+
     pub(super) fn of(call: &Call) -> Self {
         let mut keys = call.keys();
         match (call.spec.class, keys.next(), keys.take(REDIS_OVERLAPPING_KEYS_MAX).count()) {
@@ -56,7 +60,7 @@ impl Reach {
             (Class::Keys(_), Some(_), ..REDIS_OVERLAPPING_KEYS_MAX) => {
                 Self::Slots(call.keys().map(|key| hash_slot(key)).collect())
             }
-            (Class::Keys(_) | Class::Database(_) | Class::Session, ..) => Self::All,
+            (Class::Keys(_) | Class::Database(_) | Class::Session, ..) => Self::ALL,
         }
     }
 
@@ -64,20 +68,24 @@ impl Reach {
         match self {
             Self::Key(slot, _) => Some(std::slice::from_ref(slot)),
             Self::Slots(slots) => Some(slots),
-            Self::All => None,
+            Self::All(_) => None,
         }
     }
 
     /// What it counts for in a window.
     pub(super) fn keys(&self) -> usize {
-        self.slots().map_or(REDIS_OVERLAPPING_KEYS_MAX, <[u16]>::len)
+        match self {
+            Self::Key(..) => 1,
+            Self::Slots(slots) => slots.len(),
+            Self::All(keys) => *keys,
+        }
     }
 
-    fn may_overlap(&self, other: &Self) -> bool {
+    fn may_overlap(&self, other: &Self, order: Order) -> bool {
         if let (Self::Key(slot, key), Self::Key(other_slot, other_key)) = (self, other) {
-            return slot != other_slot || key == other_key;
+            return if slot == other_slot { key == other_key } else { order == Order::Slot };
         }
-        let both = self.slots().zip(other.slots());
+        let both = self.slots().zip(other.slots()).filter(|_| order == Order::Slot);
         both.is_some_and(|(ours, theirs)| !ours.iter().any(|slot| theirs.contains(slot)))
     }
 }
@@ -100,7 +108,10 @@ impl<T> Pipeline<T> {
     /// Keeps a job's reply until those before it are there.
     pub(super) fn finish(&mut self, number: u64, reply: Reply) {
         let at = number.checked_sub(self.first).and_then(|at| usize::try_from(at).ok());
-        if let Some((_, place)) = at.and_then(|at| self.flights.get_mut(at)) {
+        if let Some((flight, place)) = at.and_then(|at| self.flights.get_mut(at)) {
+            let bytes = reply.weight();
+            flight.bytes += bytes;
+            self.bytes += bytes;
             *place = Some(reply);
         }
     }
@@ -120,25 +131,25 @@ impl<T> Pipeline<T> {
     }
 
     /// Whether a job may join those in flight.
-    pub(super) fn admits(&self, reach: &Reach) -> bool {
+    pub(super) fn admits(&self, reach: &Reach, order: Order) -> bool {
         // A job that reaches everything stays in the way until its reply is written, since that may change the session.
         let is_clear = |(flight, reply): &(Flight<T>, Option<Reply>)| {
-            flight.reach.may_overlap(reach) || (reply.is_some() && flight.reach.slots().is_some())
+            flight.reach.may_overlap(reach, order) || (reply.is_some() && flight.reach.slots().is_some())
         };
         let has_room = self.keys < self.window && self.bytes < REPLY_BYTES_HIGH;
         reach.slots().is_some() && has_room && self.flights.iter().all(is_clear)
+    }
+
+    /// Keys that may be in flight.
+    pub(super) fn window(&self) -> usize {
+        self.window
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.flights.is_empty()
     }
 
-    /// The keys that its jobs count for.
-    pub(super) fn keys(&self) -> usize {
-        self.keys
-    }
-
-    /// Memory of their requests.
+    /// Memory of their requests and replies.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

@@ -3,19 +3,20 @@
 //! A command that the session answers itself waits until no job is in flight. So its reply needs no queue, and a job's
 //! protocol and database cannot change under it.
 
+use super::answer::{add_own_replies, answer, land};
+use super::backlog::{Request, weight};
 use super::commands;
+use super::host::Order;
 use super::multi::{Multi, Queue};
 use super::pipeline::{Flight, Reach};
-use super::state::{Context, Pop, Request, Stage, Then, weight};
+use super::state::{Context, Pop, Replies, Stage, Then};
 use crate::limits::{
-    FRAME_TIMEOUT, REDIS_KEYS_IN_FLIGHT_MAX, REDIS_POP_PAUSE_MS, REDIS_REPLY_BYTES_MAX,
-    REDIS_REQUEST_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX,
+    FRAME_TIMEOUT, REDIS_KEYS_IN_FLIGHT_MAX, REDIS_REQUEST_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX,
 };
 use crate::redis::call::Call;
-use crate::redis::commands::reply_too_large;
 use crate::redis::reply::Reply;
-use crate::redis::resp::{Decoder, Fault, encode};
-use crate::redis::run::{Job, Ticket};
+use crate::redis::resp::Fault;
+use crate::redis::run::{Database, Job, Ticket};
 use crate::redis::table::{Class, Flags};
 use crate::types::Instant;
 use bytes::Bytes;
@@ -42,14 +43,15 @@ pub(super) fn serve(cx: &mut Context<'_>) -> Option<Instant> {
         }
     }
     while cx.session.stage == Stage::Open {
-        let Some(request) = cx.session.next.take().or_else(|| decode(cx)) else {
+        start_bundle(cx);
+        let Some(request) = cx.session.next.pop_front().or_else(|| decode(cx)) else {
             if cx.session.has_hung_up && cx.session.pipeline.is_empty() {
                 cx.session.stage = Stage::Ended;
             }
             return cx.session.arriving_since.map(|since| since.after(FRAME_TIMEOUT));
         };
         if let Err((request, wake_at)) = start(cx, request) {
-            cx.session.next = Some(request);
+            cx.session.next.push_front(request);
             return wake_at;
         }
         cx.session.turn_requests += 1;
@@ -59,8 +61,8 @@ pub(super) fn serve(cx: &mut Context<'_>) -> Option<Instant> {
 
 /// Drops all that a session has not started. It ends with an error, after the replies to its jobs in flight.
 pub(super) fn refuse(cx: &mut Context<'_>, fault: Fault) {
-    cx.session.next = Some(Request::Fault(fault));
-    (cx.session.decoder, cx.session.multi) = (Decoder::default(), None);
+    cx.session.drop_requests();
+    cx.session.next.push_back(Request::Fault(fault));
     cx.shared.wake(cx.session);
 }
 
@@ -81,6 +83,44 @@ fn decode(cx: &mut Context<'_>) -> Option<Request> {
         }
         Err(fault) => Some(Request::Fault(fault)),
     }
+}
+
+/// Starts the next commands as one transaction, if they are worth it.
+fn start_bundle(cx: &mut Context<'_>) {
+    let (session, shared) = (&*cx.session, &*cx.shared);
+    let is_idle = session.pipeline.is_empty() && !session.is_backed_up && !session.has_used_turn();
+    let is_plain =
+        session.multi.is_none() && session.choices.replies == Replies::On && !session.choices.reads_stale;
+    let is_wanted = shared.options.order == Order::All && session.unbundled == 0;
+    if !(is_idle && is_plain && is_wanted) || cx.now.mono < shared.pause.writes {
+        return;
+    }
+    let calls_max =
+        session.pipeline.window().min(REDIS_KEYS_IN_FLIGHT_MAX.saturating_sub(shared.keys_in_flight));
+    while cx.session.next.may_grow(calls_max)
+        && let Some(request) = decode(cx)
+    {
+        cx.session.next.push_back(request);
+    }
+    let is_strong = match &cx.session.choices.database {
+        Database::Numbered(_) => true,
+        Database::Named(name) => {
+            cx.host.table().and_then(|table| table.keyspace(name)).is_some_and(|(id, _)| id.is_strong())
+        }
+    };
+    let Some(calls) = is_strong.then(|| cx.session.next.take_bundle(calls_max)).flatten() else { return };
+    calls.iter().for_each(|call| begin(cx, call));
+    cx.session.turn_requests += calls.len();
+    let database = &cx.session.choices.database;
+    let job = Job::Exec(calls.iter().map(|call| (database.clone(), call.clone())).collect(), Vec::new());
+    let about = (("pipeline", calls.len() + 1), calls.iter().map(|call| weight(&call.args)).sum());
+    submit(cx, job, (Reach::All(calls.len()), about), Then::Bundle(calls));
+}
+
+/// Notes that a command starts.
+fn begin(cx: &mut Context<'_>, call: &Call) {
+    cx.session.latest = (call.spec.name, cx.now.mono);
+    cx.shared.activity.begin(cx.now, (&cx.session.choices.database, cx.session.peer), call);
 }
 
 fn start(cx: &mut Context<'_>, request: Request) -> Result<(), Held> {
@@ -114,14 +154,16 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     }
     let is_job = cx.session.multi.is_none() && !matches!(call.spec.class, Class::Session);
     let timeout_ms = call.timeout_ms();
-    let reach = if is_job && timeout_ms.is_none() { Reach::of(&call) } else { Reach::All };
+    let reach = if is_job && timeout_ms.is_none() { Reach::of(&call) } else { Reach::ALL };
     // Each session may have one job, so that none waits for the jobs of others.
     let (pipeline, has_room) = (&cx.session.pipeline, cx.shared.keys_in_flight < REDIS_KEYS_IN_FLIGHT_MAX);
-    if !(pipeline.is_empty() || (has_room && pipeline.admits(&reach))) {
+    if !(pipeline.is_empty() || (has_room && pipeline.admits(&reach, cx.shared.options.order))) {
         return Err((Request::Call(call), None));
     }
-    cx.session.latest = (name, now);
-    cx.shared.activity.begin(cx.now, (&cx.session.choices.database, cx.session.peer), &call);
+    match cx.session.unbundled.checked_sub(1) {
+        Some(left) => cx.session.unbundled = left,
+        None => begin(cx, &call),
+    }
     match timeout_ms {
         _ if !is_job => start_own(cx, call),
         Some(ms) => try_pop(cx, Pop { call, until: now.after_ms(ms), retry_at: now, pause_ms: 0 }),
@@ -185,7 +227,7 @@ fn watch(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
     // A slice would keep the whole receive buffer alive.
     let keys = call.keys().map(|key| Bytes::copy_from_slice(key)).collect();
     let job = Job::Watch(session.choices.database.clone(), keys);
-    submit(cx, job, (Reach::All, about(call)), Then::Answer);
+    submit(cx, job, (Reach::ALL, about(call)), Then::Answer);
     None
 }
 
@@ -201,26 +243,13 @@ fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
     if calls.is_empty() && watched.is_empty() {
         return Some(add_own_replies(cx, Vec::new(), own));
     }
-    submit(cx, Job::Exec(calls, watched), (Reach::All, (about(call).0, bytes)), Then::Exec(own));
+    submit(cx, Job::Exec(calls, watched), (Reach::ALL, (about(call).0, bytes)), Then::Exec(own));
     None
-}
-
-/// Runs the session's own commands of a transaction, and puts their replies among those of the others.
-fn add_own_replies(cx: &mut Context<'_>, replies: Vec<Reply>, own: Vec<(usize, Call)>) -> Reply {
-    let (mut all, mut replies, mut bytes) = (Vec::new(), replies.into_iter(), 0);
-    for (place, call) in own {
-        all.extend(replies.by_ref().take(place.saturating_sub(all.len())));
-        let reply = if bytes > REDIS_REPLY_BYTES_MAX { reply_too_large() } else { commands::run(cx, &call) };
-        bytes += reply.weight();
-        all.push(reply);
-    }
-    all.extend(replies);
-    Reply::Array(all)
 }
 
 fn try_pop(cx: &mut Context<'_>, pop: Pop) {
     let job = Job::Call(cx.session.choices.database.clone(), pop.call.clone());
-    submit(cx, job, (Reach::All, about(&pop.call)), Then::Pop(Box::new(pop)));
+    submit(cx, job, (Reach::ALL, about(&pop.call)), Then::Pop(Box::new(pop)));
 }
 
 /// A command's name and number of words, and its memory.
@@ -234,32 +263,4 @@ fn submit(cx: &mut Context<'_>, job: Job, (reach, (command, bytes)): (Reach, Abo
     cx.shared.keys_in_flight += reach.keys();
     let number = cx.session.pipeline.push(Flight { reach, bytes, command, started: cx.now.mono, then });
     cx.shared.jobs.push((Ticket { conn: cx.session.conn, number }, job));
-}
-
-/// Handles the reply to the oldest job.
-fn land(cx: &mut Context<'_>, flight: Flight<Then>, reply: Reply) {
-    let (Flight { reach, command, started, then, .. }, now) = (flight, cx.now.mono);
-    let reply = match (then, reply) {
-        (Then::Exec(own), Reply::Array(replies)) => add_own_replies(cx, replies, own),
-        (Then::Pop(pop), Reply::Nil | Reply::NilArray) if now < pop.until => {
-            let pause_ms = (2 * pop.pause_ms).clamp(REDIS_POP_PAUSE_MS.0, REDIS_POP_PAUSE_MS.1);
-            cx.session.pop = Some(Pop { retry_at: now.after_ms(pause_ms).min(pop.until), pause_ms, ..*pop });
-            return;
-        }
-        (Then::Pop(_), Reply::Nil | Reply::NilArray) => Reply::NilArray,
-        (Then::Answer | Then::Exec(_) | Then::Pop(_), reply) => reply,
-    };
-    let (session, took_us) = (&*cx.session, now.micros_since(started));
-    cx.shared.activity.count(command.0, took_us, &reply);
-    cx.shared.activity.time(cx.now.wall, took_us, (command, &reach), (session.peer, &session.choices.name));
-    let before = session.out.len();
-    answer(cx, &reply);
-    cx.session.pipeline.note_reply(cx.session.out.len() - before);
-}
-
-fn answer(cx: &mut Context<'_>, reply: &Reply) {
-    cx.shared.activity.metrics.errors += u64::from(matches!(reply, Reply::Error(_)));
-    if cx.session.choices.replies.take() {
-        encode(reply, cx.session.choices.protocol, &mut cx.session.out);
-    }
 }

@@ -1,18 +1,19 @@
 //! The state of one session, and the state that all sessions of a node share.
 
 use super::activity::Activity;
+use super::backlog::{Backlog, weight};
 use super::host::{Host, Options};
 use super::multi::Multi;
 use super::pipeline::Pipeline;
-use crate::limits::{READ_BYTES_PER_TURN, REQUESTS_PER_CONNECTION_PER_TURN};
+use crate::limits::{
+    FRAME_BYTES_FREE, READ_BYTES_PER_TURN, REDIS_READ_AHEAD_BYTES_MAX, REQUESTS_PER_CONNECTION_PER_TURN,
+};
 use crate::redis::call::Call;
 use crate::redis::commands::Scripts;
-use crate::redis::reply::Reply;
-use crate::redis::resp::{Decoder, Fault, Protocol};
+use crate::redis::resp::{Decoder, Protocol};
 use crate::redis::run::{Database, Job, Ticket, Watched};
 use crate::types::{ConnId, Instant, Now};
 use crate::wire::codec::Writer;
-use bytes::Bytes;
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -35,7 +36,9 @@ pub(super) struct Shared {
     pub(super) scripts: Scripts,
     pub(super) activity: Activity,
     pub(super) pause: Pause,
-    /// The sum of the sessions' [`Pipeline::keys`].
+    /// INFO's lines about large databases, and until when they are used.
+    pub(super) key_counts: (Instant, Vec<String>),
+    /// The keys that the jobs of all sessions count for.
     pub(super) keys_in_flight: usize,
     /// The sessions that may be able to go on.
     pub(super) runnable: VecDeque<ConnId>,
@@ -73,8 +76,10 @@ pub(super) struct Session {
     pub(super) decoder: Decoder,
     /// Since when the rest of a request is awaited.
     pub(super) arriving_since: Option<Instant>,
-    /// What comes before the decoder's bytes, and cannot start yet.
-    pub(super) next: Option<Request>,
+    /// Requests that are decoded and have not started.
+    pub(super) next: Backlog,
+    /// How many of them come from a bundle that was refused, and must run one by one.
+    pub(super) unbundled: usize,
     /// A blocking pop between two attempts. It comes before `next`.
     pub(super) pop: Option<Pop>,
     pub(super) pipeline: Pipeline<Then>,
@@ -125,16 +130,6 @@ pub(super) enum Replies {
     Skip(u8),
 }
 
-/// The next thing that a session has to do.
-#[derive(Debug)]
-pub(super) enum Request {
-    Call(Call),
-    /// An unknown command, or a wrong number of arguments.
-    Invalid(Reply),
-    /// The last request, which gets this error.
-    Fault(Fault),
-}
-
 /// What becomes of a job's reply.
 #[derive(Debug)]
 pub(super) enum Then {
@@ -142,6 +137,8 @@ pub(super) enum Then {
     Answer,
     /// It is joined by the replies to these commands, each at its place.
     Exec(Vec<(usize, Call)>),
+    /// It is split into the replies to these commands.
+    Bundle(Vec<Call>),
     /// If it has no element, the pop is repeated.
     Pop(Box<Pop>),
 }
@@ -158,7 +155,19 @@ pub(super) struct Pop {
 impl Shared {
     pub(super) fn new(options: Options, now: Instant) -> Self {
         let (last_id, scripts, activity, pause, keys_in_flight, runnable, jobs) = Default::default();
-        Self { options, started: now, last_id, scripts, activity, pause, keys_in_flight, runnable, jobs }
+        let key_counts = Default::default();
+        Self {
+            options,
+            started: now,
+            key_counts,
+            last_id,
+            scripts,
+            activity,
+            pause,
+            keys_in_flight,
+            runnable,
+            jobs,
+        }
     }
 
     /// Has a session run soon.
@@ -186,7 +195,8 @@ impl Session {
             watched_bytes: 0,
             decoder: Decoder::default(),
             arriving_since: None,
-            next: None,
+            next: Backlog::default(),
+            unbundled: 0,
             pop: None,
             pipeline: Pipeline::default(),
             out: Writer::default(),
@@ -213,14 +223,19 @@ impl Session {
         std::mem::take(&mut self.watched)
     }
 
-    /// Leaves its further requests to the next turn.
-    pub(super) fn end_turn(&mut self) {
-        self.turn_requests = REQUESTS_PER_CONNECTION_PER_TURN;
+    /// Whether more of its bytes should be read.
+    pub(super) fn wants_bytes(&self) -> bool {
+        // One that waits for its client, or for another, reads far ahead. The client may write all before it reads, and
+        // the end of its input must be seen.
+        match self.is_backed_up || self.pop.is_some() {
+            true => self.decoder.held() <= REDIS_READ_AHEAD_BYTES_MAX,
+            false => self.next.is_empty() || self.decoder.held() <= FRAME_BYTES_FREE,
+        }
     }
 
-    /// Whether it has a request that must wait.
-    pub(super) fn is_waiting(&self) -> bool {
-        self.next.is_some() || self.pop.is_some()
+    /// Drops the requests that have not started.
+    pub(super) fn drop_requests(&mut self) {
+        (self.decoder, self.next, self.multi) = Default::default();
     }
 
     /// Whether it has had its share of this turn.
@@ -230,13 +245,9 @@ impl Session {
 
     /// Bytes of its requests that are in memory.
     pub(super) fn held(&self) -> usize {
-        let next = match &self.next {
-            Some(Request::Call(call)) => weight(&call.args),
-            Some(Request::Invalid(_) | Request::Fault(_)) | None => 0,
-        };
         let queued = self.multi.as_ref().map_or(0, Multi::bytes);
         let pop = self.pop.as_ref().map_or(0, |pop| weight(&pop.call.args));
-        self.decoder.held() + next + pop + self.pipeline.bytes() + queued + self.watched_bytes
+        self.decoder.held() + self.next.bytes() + pop + self.pipeline.bytes() + queued + self.watched_bytes
     }
 }
 
@@ -249,9 +260,4 @@ impl Replies {
         }
         is_sent
     }
-}
-
-/// Bytes that arguments take in memory.
-pub(super) fn weight(args: &[Bytes]) -> usize {
-    size_of_val(args) + args.iter().map(Bytes::len).sum::<usize>()
 }

@@ -3,7 +3,7 @@
 use super::NAME;
 use crate::node::Node;
 use crate::redis::run::{self, Local, Runner};
-use crate::redis::session::{self, Host, Sessions, Wish};
+use crate::redis::session::{self, Host, Order, Sessions, Wish};
 use crate::ring::{Durability, Table};
 use crate::shell::args::{listen_addr, reachable_addr};
 use crate::shell::logging::announce;
@@ -27,6 +27,7 @@ pub(super) struct Settings {
     at: At,
     advertise: Option<String>,
     durability: Durability,
+    order: Order,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -58,6 +59,13 @@ pub(super) fn add_options(options: &mut getopts::Options) {
             "redis-durability",
             "durability of the numbered Redis databases that are first used through this node (os)",
             "os|sync",
+        )
+        .optopt(
+            "",
+            "redis-order",
+            "which commands of a Redis connection take effect in their order: all, or for faster pipelines only those \
+             whose keys share a hash slot (all)",
+            "all|slot",
         );
 }
 
@@ -74,8 +82,14 @@ impl Settings {
             Some("sync") => Durability::Sync,
             Some(other) => return Err(format!("--redis-durability is os or sync, not {other:?}")),
         };
+        let order = match matches.opt_str("redis-order").as_deref() {
+            None | Some("all") => Order::All,
+            Some("slot") => Order::Slot,
+            Some(other) => return Err(format!("--redis-order is all or slot, not {other:?}")),
+        };
         Ok(Self {
             at,
+            order,
             advertise: advertise.map_err(|error| format!("--advertise-redis: {error}"))?,
             durability,
         })
@@ -123,8 +137,9 @@ impl Redis {
             false => bound.to_string(),
         });
         let chance = || random::id().map_err(|error| format!("no random numbers: {error}"));
-        let (durability, pid) = (settings.durability, std::process::id());
-        let options = session::Options { bound, addr: addr.clone(), durability, pid, run_id: chance()? };
+        let (durability, order, pid) = (settings.durability, settings.order, std::process::id());
+        let options =
+            session::Options { bound, addr: addr.clone(), durability, order, pid, run_id: chance()? };
         let runner = Runner::new(run::Options { id: ClientId(chance()?), durability });
         announce(&format_args!("{NAME}: Redis protocol at {bound}"));
         Ok(Some(Self { sessions: Sessions::new(options, clock::mono()), runner, bound, addr }))

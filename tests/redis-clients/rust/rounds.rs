@@ -8,14 +8,18 @@ fn main() -> RedisResult<()> {
     let url = format!("redis://127.0.0.1:{}", std::env::args().nth(1).unwrap_or_default());
     let mut two = Client::open(url.clone())?.get_connection()?;
     let mut three = Client::open(format!("{url}/1?protocol=resp3"))?.get_connection()?;
-    let mut cluster = ClusterClient::new([url])?.get_connection()?;
+    let seed = ClusterClient::new([url])?;
+    let mut cluster = seed.get_connection()?;
     for round in std::io::stdin().lines() {
         let round = round?;
         plain(&mut two, &format!("rust:{round}"))?;
         plain(&mut three, &format!("rust:{round}"))?;
-        // It learns of a dead node by failing.
-        let mut attempts = (0..5).map(|attempt| clustered(&mut cluster, &format!("rust-cluster:{round}:{attempt}")));
-        assert!(attempts.any(|outcome| outcome.inspect_err(|error| eprintln!("{error}")).is_ok()));
+        for attempt in 0.. {
+            let Err(error) = clustered(&mut cluster, &format!("rust-cluster:{round}")) else { break };
+            assert!(attempt < 4, "{error}");
+            // It asks for the slots again only after MOVED, so the application has to.
+            cluster = seed.get_connection()?;
+        }
         println!("done {round}");
     }
     Ok(())

@@ -7,10 +7,13 @@ use crate::redis::session::activity::Counts;
 use crate::redis::session::state::Context;
 use bytes::Bytes;
 
+/// With more keys, their counts are kept for a second. Thousands of clients may connect at once.
+const FRESH_KEYS_MAX: u64 = 1000;
+
 type Lines = Vec<String>;
 
 /// Each section's title, whether it is shown by default, and its lines.
-type Section = (&'static str, bool, fn(&Context<'_>) -> Lines);
+type Section = (&'static str, bool, fn(&mut Context<'_>) -> Lines);
 
 const SECTIONS: [Section; 10] = [
     ("Server", true, server),
@@ -27,7 +30,7 @@ const SECTIONS: [Section; 10] = [
 ];
 
 /// `INFO [section...]`.
-pub(super) fn info(cx: &Context<'_>, args: &[Bytes]) -> Reply {
+pub(super) fn info(cx: &mut Context<'_>, args: &[Bytes]) -> Reply {
     let has = |name: &str| args.iter().any(|word| is(word, name));
     let (wants_all, wants_usual) = (has("all") || has("everything"), args.is_empty() || has("default"));
     let meant =
@@ -42,7 +45,7 @@ fn fixed(lines: &[&str]) -> Lines {
     lines.iter().map(|&line| line.to_owned()).collect()
 }
 
-fn server(cx: &Context<'_>) -> Lines {
+fn server(cx: &mut Context<'_>) -> Lines {
     let (options, seconds) = (&cx.shared.options, cx.now.mono.micros_since(cx.shared.started) / 1_000_000);
     vec![
         format!("redis_version:{REDIS_VERSION}"),
@@ -59,12 +62,12 @@ fn server(cx: &Context<'_>) -> Lines {
     ]
 }
 
-fn clients(cx: &Context<'_>) -> Lines {
+fn clients(cx: &mut Context<'_>) -> Lines {
     let blocked = cx.others.values().filter(|session| session.pop.is_some()).count();
     vec![format!("connected_clients:{}", cx.others.len() + 1), format!("blocked_clients:{blocked}")]
 }
 
-fn memory(cx: &Context<'_>) -> Lines {
+fn memory(cx: &mut Context<'_>) -> Lines {
     let bytes = cx.host.resident_bytes();
     vec![
         format!("used_memory:{bytes}"),
@@ -75,7 +78,7 @@ fn memory(cx: &Context<'_>) -> Lines {
     ]
 }
 
-fn stats(cx: &Context<'_>) -> Lines {
+fn stats(cx: &mut Context<'_>) -> Lines {
     let activity = &cx.shared.activity;
     let commands: u64 = activity.metrics.commands.values().map(|counts| counts.calls).sum();
     vec![
@@ -87,7 +90,7 @@ fn stats(cx: &Context<'_>) -> Lines {
     ]
 }
 
-fn commands(cx: &Context<'_>) -> Lines {
+fn commands(cx: &mut Context<'_>) -> Lines {
     let line = |(name, &Counts { calls, failed, sum_us }): (&&str, &Counts)| {
         let each = sum_us as f64 / calls as f64;
         format!("cmdstat_{name}:calls={calls},usec={sum_us},usec_per_call={each:.2},failed_calls={failed}")
@@ -95,11 +98,20 @@ fn commands(cx: &Context<'_>) -> Lines {
     cx.shared.activity.metrics.commands.iter().map(line).collect()
 }
 
-fn keyspace(cx: &Context<'_>) -> Lines {
+fn keyspace(cx: &mut Context<'_>) -> Lines {
+    if cx.now.mono < cx.shared.key_counts.0 {
+        return cx.shared.key_counts.1.clone();
+    }
+    let mut sum = 0;
     let line = |number| {
         let (id, _) = cx.host.table()?.keyspace(Database::Numbered(number).keyspace())?;
         let (keys, expires) = cx.host.estimate_keys(id);
+        sum += keys;
         (keys > 0).then(|| format!("db{number}:keys={keys},expires={expires},avg_ttl=0"))
     };
-    (0..DATABASES).filter_map(line).collect()
+    let lines: Lines = (0..DATABASES).filter_map(line).collect();
+    if sum > FRESH_KEYS_MAX {
+        cx.shared.key_counts = (cx.now.mono.after_ms(1000), lines.clone());
+    }
+    lines
 }

@@ -10,6 +10,7 @@ mod words;
 
 pub(super) use connection::database;
 
+use super::multi::cost;
 use super::state::{Context, Stage};
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
@@ -19,10 +20,7 @@ use words::{is, too_many_words};
 pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
     let name = call.spec.name;
     let args = call.args.get(if name.contains('|') { 2 } else { 1 }..).unwrap_or_default();
-    if matches!(name, "info" | "client|list" | "client|kill") || name.starts_with("cluster|") {
-        // These walk the table or all sessions, so a pipeline of them must not hold the loop up.
-        cx.session.end_turn();
-    }
+    cx.session.turn_requests += cost(name) - 1;
     let outcome = match (name, args) {
         ("ping", []) => Ok(Reply::Status("PONG")),
         ("ping" | "echo", [text]) => Ok(Reply::Bulk(text.clone())),
