@@ -3,7 +3,8 @@
 # follows each pipeline of writes, and GET beside a strong get by the native protocol. The stores take turns; the table
 # has the medians. Needs redis-server, redis-cli, redis-benchmark and rustc.
 #
-#   bench/redis.sh [--requests N] [--rounds N] [--tests set,get,...] [--pipelines 1,16] [--cluster] [--order all|slot]
+#   bench/redis.sh [--requests N] [--keys N] [--rounds N] [--tests set,get,...] [--pipelines 1,16]
+#                  [--cluster] [--order all|slot]
 #
 # --order is the nodes' --redis-order.
 # The 48 connections are spread over the nodes, so two thirds of the commands are forwarded. With --cluster they go
@@ -13,10 +14,11 @@ cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 requests=192000 rounds=3 tests=set,get,incr,mset,lpush,hset pipelines=1,16 routing=forwarder order=all
-conns=48 keys=10000 value_bytes=16
+conns=48 keys=100000 value_bytes=16
 while [ $# -gt 0 ]; do
   case $1 in
     --requests) requests=$(number "$1" "${2-}"); shift ;;
+    --keys) keys=$(number "$1" "${2-}"); shift ;;
     --rounds) rounds=$(number "$1" "${2-}"); shift ;;
     --tests) tests=${2-}; shift ;;
     --pipelines) pipelines=${2-}; shift ;;
@@ -53,7 +55,7 @@ cpu_ns() { for pid in "$@"; do cat "/proc/$pid"/task/*/schedstat; done | awk '{ 
 # benchmark PORT CONNECTIONS REQUESTS ARGS
 benchmark() {
   redis-benchmark -p "$1" -c "$2" -n "$3" -t "$test" -P "$pipeline" -r "$keys" -d "$value_bytes" -q "${@:4}" \
-    >"$dir/benchmark-$1" 2>&1 || { tail -n 3 "$dir/benchmark-$1" >&2; return 1; }
+    >"$dir/benchmark-$1" 2>&1 || { tr '\r' '\n' <"$dir/benchmark-$1" | tail -n 2 >&2; return 1; }
 }
 
 run_gtstore() {
@@ -85,9 +87,11 @@ measure() {
 # median NAME COLUMN
 median() { cut -d' ' -f"$2" "$dir/$1" | sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
 
-# Every key is there, and every shard has a leader, before anything is measured.
-test=set pipeline=16 count=$((keys * 6))
-run_gtstore && run_redis && run_native --fill
+# Nearly every key is there, and every shard has a leader, before anything is measured.
+test=set pipeline=16 count=$((keys * 5))
+run_gtstore
+run_redis
+run_native --fill
 
 redis-server --version | cut -d' ' -f1-3
 printf '%-6s %8s %11s %9s %6s %10s %6s %10s %9s\n' test pipeline 'GTStore us' 'Redis us' ratio 'native us' ratio GTStore/s Redis/s

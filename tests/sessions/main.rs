@@ -5,7 +5,7 @@
 mod damage;
 mod stage;
 
-use gtstore::limits::{FRAME_TIMEOUT, REDIS_WINDOW_KEYS};
+use gtstore::limits::{FRAME_TIMEOUT, REDIS_CORK_MS, REDIS_WINDOW_KEYS};
 use gtstore::redis::run::Job;
 use gtstore::redis::session::{Order, Wish};
 use gtstore::types::ConnId;
@@ -45,14 +45,19 @@ fn by_default_a_command_on_another_key_waits_or_joins_a_transaction() {
     let mut stage = Stage::new();
     stage.send(ONE, "SET data 1\nGET data\nDEL lock\n");
     assert_eq!((stage.jobs.len(), stage.ask(ONE, "")), (2, "+OK $1 1 :0".to_owned()));
-    let pipeline = "INCR a\nINCR b\nINCR a\nINCR c\nPING\n";
+    stage.send(ONE, "INCR a\nINCR b\nINCR c\nINCR d\n");
+    stage.finish(0);
+    assert_eq!((stage.jobs.len(), stage.heard(ONE)), (1, String::new()), "few writes go one by one");
+    stage.pass_ms(REDIS_CORK_MS);
+    assert_eq!((stage.heard(ONE), stage.ask(ONE, "")), (":1".to_owned(), ":1 :1 :1".to_owned()));
+    let pipeline = "EXISTS a\nEXISTS x\nEXISTS a\nEXISTS c\nPING\n";
     stage.send(ONE, pipeline);
     assert!(matches!(&stage.jobs[..], [(_, Job::Exec(calls, _))] if calls.len() == 4));
-    assert_eq!(stage.ask(ONE, ""), ":1 :1 :2 :1 +PONG");
+    assert_eq!(stage.ask(ONE, ""), ":1 :0 :1 :1 +PONG");
     stage.send(ONE, pipeline);
     stage.fail("ERR too large");
     assert!(matches!(stage.jobs[..], [(_, Job::Call(..))]));
-    assert_eq!(stage.ask(ONE, ""), ":3 :2 :4 :2 +PONG");
+    assert_eq!(stage.ask(ONE, ""), ":1 :0 :1 :1 +PONG");
     stage.send(ONE, pipeline);
     stage.fail("ERR outcome unknown");
     assert_eq!(stage.ask(ONE, ""), "-ERR outcome unknown ".repeat(4) + "+PONG");

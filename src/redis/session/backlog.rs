@@ -35,6 +35,10 @@ impl Request {
         }
     }
 
+    fn writes(&self) -> bool {
+        matches!(self, Self::Call(call) if call.spec.flags.has(Flags::WRITE))
+    }
+
     /// Its key, if it may be bundled. One with several keys could make the whole transaction optimistic.
     fn bundled_key(&self) -> Option<&Bytes> {
         let Self::Call(call) = self else { return None };
@@ -61,15 +65,15 @@ impl Backlog {
 
     /// Takes the first requests, at most `calls_max`, if they are worth a transaction.
     pub(super) fn take_bundle(&mut self, calls_max: usize) -> Option<Vec<Call>> {
-        let mut room = REDIS_BUNDLE_BYTES_MAX;
+        let (mut room, mut writes) = (REDIS_BUNDLE_BYTES_MAX, false);
         let mut keys = self.requests.iter().take(calls_max).map_while(|request| {
             room = room.checked_sub(request.bytes())?;
-            request.bundled_key()
+            request.bundled_key().inspect(|_| writes |= request.writes())
         });
         let first = keys.next()?;
         let (count, are_one) =
             keys.fold((1, true), |(count, are_one), key| (count + 1, are_one && key == first));
-        if count < REDIS_BUNDLE_CALLS_MIN || are_one {
+        if are_one || count < if writes { REDIS_BUNDLE_CALLS_MIN.1 } else { REDIS_BUNDLE_CALLS_MIN.0 } {
             return None;
         }
         let call = |_| if let Some(Request::Call(call)) = self.pop_front() { Some(call) } else { None };

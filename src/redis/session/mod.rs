@@ -149,7 +149,9 @@ impl Sessions {
             };
             let has_more = session.has_used_turn();
             (session.is_touched, session.turn_requests) = (false, 0);
-            let is_backed_up = send(conn, &mut session.out, wish);
+            let replies =
+                if session.corked_until.is_some() { &mut Writer::default() } else { &mut session.out };
+            let is_backed_up = send(conn, replies, wish);
             if std::mem::replace(&mut session.is_backed_up, is_backed_up) != is_backed_up || has_more {
                 self.shared.wake(session);
             }
@@ -203,7 +205,7 @@ impl Sessions {
         session.is_runnable = false;
         let is_crowded = self.held_bytes > REDIS_HELD_BYTES_MAX;
         let mut cx = Context { now, host, session, others: &mut self.sessions, shared: &mut self.shared };
-        let wake_at = serve::serve(&mut cx);
+        let wake_at = serve::serve(&mut cx).into_iter().chain(cx.session.cork(now.mono)).min();
         let held = cx.session.held();
         if is_crowded && held > cx.session.counted_bytes.max(4 * FRAME_BYTES_FREE) {
             serve::refuse(&mut cx, Fault::NoRoom);

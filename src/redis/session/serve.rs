@@ -11,7 +11,8 @@ use super::multi::{Multi, Queue};
 use super::pipeline::{Flight, Reach};
 use super::state::{Context, Pop, Replies, Stage, Then};
 use crate::limits::{
-    FRAME_TIMEOUT, REDIS_KEYS_IN_FLIGHT_MAX, REDIS_REQUEST_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX,
+    FRAME_TIMEOUT, REDIS_BUNDLED_KEYS_MAX, REDIS_KEYS_IN_FLIGHT_MAX, REDIS_REQUEST_BYTES_MAX,
+    REDIS_TRANSACTION_KEYS_MAX,
 };
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
@@ -96,7 +97,7 @@ fn start_bundle(cx: &mut Context<'_>) {
         return;
     }
     let calls_max =
-        session.pipeline.window().min(REDIS_KEYS_IN_FLIGHT_MAX.saturating_sub(shared.keys_in_flight));
+        session.pipeline.window().min(REDIS_BUNDLED_KEYS_MAX.saturating_sub(shared.keys_in_flight));
     while cx.session.next.may_grow(calls_max)
         && let Some(request) = decode(cx)
     {

@@ -6,7 +6,8 @@ use super::host::{Host, Options};
 use super::multi::Multi;
 use super::pipeline::Pipeline;
 use crate::limits::{
-    FRAME_BYTES_FREE, READ_BYTES_PER_TURN, REDIS_READ_AHEAD_BYTES_MAX, REQUESTS_PER_CONNECTION_PER_TURN,
+    FRAME_BYTES_FREE, READ_BYTES_PER_TURN, REDIS_CORK_MS, REDIS_READ_AHEAD_BYTES_MAX,
+    REQUESTS_PER_CONNECTION_PER_TURN,
 };
 use crate::redis::call::Call;
 use crate::redis::commands::Scripts;
@@ -83,8 +84,10 @@ pub(super) struct Session {
     /// A blocking pop between two attempts. It comes before `next`.
     pub(super) pop: Option<Pop>,
     pub(super) pipeline: Pipeline<Then>,
-    /// The replies of this turn.
+    /// The replies that the connection has not taken yet.
     pub(super) out: Writer,
+    /// Until when they may wait for the rest of their pipeline.
+    pub(super) corked_until: Option<Instant>,
 
     /// The client sends no more.
     pub(super) has_hung_up: bool,
@@ -200,6 +203,7 @@ impl Session {
             pop: None,
             pipeline: Pipeline::default(),
             out: Writer::default(),
+            corked_until: None,
             has_hung_up: false,
             is_backed_up: false,
             is_runnable: false,
@@ -215,6 +219,16 @@ impl Session {
         if !std::mem::replace(&mut self.is_touched, true) {
             touched.push(self.conn);
         }
+    }
+
+    /// Decides whether its replies wait for more, and returns until when.
+    pub(super) fn cork(&mut self, now: Instant) -> Option<Instant> {
+        let has_more = !self.pipeline.is_empty() && (self.corked_until.is_some() || !self.next.is_empty());
+        let may_wait =
+            has_more && self.stage == Stage::Open && (1..FRAME_BYTES_FREE).contains(&self.out.len());
+        let until = self.corked_until.unwrap_or(now.after_ms(REDIS_CORK_MS));
+        self.corked_until = (may_wait && now < until).then_some(until);
+        self.corked_until
     }
 
     /// Ends all watches, and returns them.

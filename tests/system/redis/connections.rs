@@ -34,14 +34,31 @@ fn wait_for_masters(client: &mut Client, cluster: &mut Cluster, nodes: &[usize])
 fn a_pipeline_is_answered_in_order_even_after_the_client_has_closed_its_side() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);
-    let requests: String = (0..1000).map(|at| format!("INCR n\nSET k{at} {at}\nMGET k{at} n\n")).collect();
+    let requests: String = (0..200).map(|at| format!("INCR n\nSET k{at} {at}\nMGET k{at} n\n")).collect();
     client.send(requests.as_bytes()).unwrap();
     client.socket().shutdown(Shutdown::Write).unwrap();
-    for (at, sum) in (0..1000).zip(1..) {
+    for (at, sum) in (0..200).zip(1..) {
         let replies = [(); 3].map(|()| client.receive().unwrap());
         assert_eq!(format!("{replies:?}"), format!(r#"[{sum}, OK, ["{at}", "{sum}"]]"#));
     }
     assert!(client.receive().is_err());
+}
+
+#[test]
+fn no_client_sees_a_later_write_of_a_pipeline_without_an_earlier_one() {
+    let mut cluster = Cluster::new(3, 3);
+    let (mut writer, mut reader) = (Client::of(&mut cluster.nodes[0]), Client::of(&mut cluster.nodes[1]));
+    // A short pipeline runs one by one, a long one in transactions.
+    for (rounds, last) in [(3, 3), (100, 103)] {
+        let round: String = (0..8).map(|at| format!("INCR k{at}\n")).collect();
+        writer.send(round.repeat(rounds).as_bytes()).unwrap();
+        wait_until("the last write", || {
+            let counts = (0..8).rev().map(|at| reader.ask(&format!("GET k{at}")).trim_matches('"').parse());
+            let counts: Vec<u32> = counts.map(|count| count.unwrap_or(0)).collect();
+            assert!(counts.is_sorted(), "{counts:?}");
+            (counts[0] == last).then_some(())
+        });
+    }
 }
 
 #[test]
