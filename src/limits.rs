@@ -750,8 +750,13 @@ const _: () = assert!(REDIS_BATCH_REPLY_BYTES_MAX + VALUE_BYTES_MAX < PEER_BODY_
 pub const REDIS_RECEIPT_BYTES_MAX: usize = 16 << 10;
 /// Bytes of replies to keep at which the remaining writes are left to the next batch, so that four nodes' replies fit.
 pub const REDIS_RECEIPT_BYTES: usize = REDIS_RECEIPT_BYTES_MAX / 4 - 64;
-/// Values that a command across keys reads at once, and the most bytes that it holds of them.
-pub const REDIS_GATHERED_MAX: (usize, usize) = (64, 64 << 20);
+/// Most bytes of replies that the leaders hold for one transaction, which can use a sixteenth. Each key gets an equal
+/// share, so the rest allows for keys of different sizes.
+pub const REDIS_TRIAL_BYTES_MAX: usize = 16 * VALUE_BYTES_MAX;
+/// Values that one Redis command reads at once.
+pub const REDIS_FETCHES_MAX: usize = 64;
+/// Most bytes of values that a command combines. Decoded, a collection may take twelve times its bytes.
+pub const REDIS_COMBINED_BYTES_MAX: usize = 16 * VALUE_BYTES_MAX;
 /// Requests for single keys that one Redis command has in flight, as FLUSHDB does.
 pub const REDIS_FAN_OUT_MAX: usize = 1000;
 /// How far the cluster's time may go back without WATCH missing a key that came and went, in milliseconds.

@@ -259,6 +259,8 @@ pub enum Mutant {
     ListOneCopy,
     /// A key that only some owners list is taken to exist.
     TrustListing,
+    /// A tombstone hides its key from a listing, although it may be on a minority.
+    TrustTombstones,
     /// A locked key is listed by its old value, although the lock may hold a committed write.
     ListThroughLocks,
 }
@@ -392,6 +394,7 @@ impl Mutant {
         ("watch-only-values", Mutant::WatchOnlyValues),
         ("list-one-copy", Mutant::ListOneCopy),
         ("trust-listing", Mutant::TrustListing),
+        ("trust-tombstones", Mutant::TrustTombstones),
         ("list-through-locks", Mutant::ListThroughLocks),
     ];
 }

@@ -151,9 +151,9 @@ impl Node {
                     .iter()
                     .for_each(|step| self.requests.strong.begin_step(Some(asker.conn), step, &mut self.env));
             }
-            PeerRequest::Scan { epoch, scan } => {
-                let (page, doubted) = self.requests.lister.list(epoch, scan, &self.env)?;
-                self.env.base.reply(asker, PeerReply::Scanned { page, doubted });
+            PeerRequest::Scan { epoch, scan, with_dead } => {
+                let page = self.requests.lister.list(epoch, scan, with_dead, &self.env)?;
+                self.env.base.reply(asker, PeerReply::Scanned(page));
             }
             PeerRequest::ConfirmArrival(places) => replica.confirm_arrival(asker, &places, base)?,
             PeerRequest::AskTime(asked) => {

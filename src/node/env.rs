@@ -9,7 +9,7 @@ use super::traffic::Traffic;
 use crate::mutant::Mutant;
 use crate::register::ClusterTime;
 use crate::ring::{Slot, Table};
-use crate::types::{Health, Instant, NodeId, Room, SectorId, Shard, WallMs};
+use crate::types::{Health, Instant, NodeId, Now, Room, SectorId, Shard, WallMs};
 use crate::wire::client::Reason;
 use crate::wire::peer::PeerRequest;
 use std::sync::Arc;
@@ -123,10 +123,15 @@ impl Env {
 
     /// The time by which strong keys expire, if it is known. A node without peers goes by its own clock.
     pub fn cluster_time(&self) -> Option<ClusterTime> {
+        self.cluster_time_at(self.base.now)
+    }
+
+    /// The cluster's time when this node's clocks show `now`.
+    pub fn cluster_time_at(&self, now: Now) -> Option<ClusterTime> {
         if self.peers.all().next().is_none() || self.is_planted(Mutant::ExpireByOwnClock) {
-            return Some(ClusterTime { earliest: self.base.now.wall, latest: self.base.now.wall });
+            return Some(ClusterTime { earliest: now.wall, latest: now.wall });
         }
-        self.peers.clocks.time(self.base.now)
+        self.peers.clocks.time(now)
     }
 
     /// The cluster's time, or else this node's. For ages, on which no promise rests.

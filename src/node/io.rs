@@ -7,9 +7,9 @@ use crate::wire::Message;
 use crate::wire::client::{ClientReply, ClientRequest, Reason};
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
-use crate::wire::local::LocalRequest;
+use crate::wire::local::{KeyPage, LocalRequest};
 use crate::wire::manager::{ManagerToNode, NodeToManager};
-use crate::wire::peer::{FORWARDED, KeyPage, PeerReply, PeerRequest};
+use crate::wire::peer::{FORWARDED, PeerReply, PeerRequest};
 use bytes::Bytes;
 use std::ops::Range;
 

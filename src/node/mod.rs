@@ -142,10 +142,10 @@ impl Node {
         self.env.table()
     }
 
-    /// An upper bound on the cluster's time as of the last input, if that is known.
+    /// An upper bound on the cluster's time when this node's clocks show `now`, if that is known.
     #[must_use]
-    pub fn cluster_time(&self) -> Option<WallMs> {
-        self.env.cluster_time().map(|time| time.latest)
+    pub fn cluster_time(&self, now: Now) -> Option<WallMs> {
+        self.env.cluster_time_at(now).map(|time| time.latest)
     }
 
     /// The number of keys in a keyspace and of those with a lifetime, estimated from a sample of this node's copies.

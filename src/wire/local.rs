@@ -1,9 +1,9 @@
 //! What the Redis port asks of the node in its own process. These requests are never encoded.
 
 use super::client::DataRequest;
-use super::peer::Scan;
+use super::peer::{Position, Scan};
 use crate::ring::Durability;
-use crate::types::{ConnId, RequestId};
+use crate::types::{ConnId, Key, RequestId};
 
 /// The pseudo-connection on which the node answers their reads and writes. No real one has this id.
 pub const CONN: ConnId = ConnId(u64::MAX - 1);
@@ -17,4 +17,22 @@ pub enum LocalRequest {
     Scan(RequestId, Scan),
     /// Have the manager create this strong keyspace. The only reply is a table that has it.
     Keyspace(String, Durability),
+}
+
+/// The reply to a scan: all keys from a position up to another. An empty page need not be the last.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct KeyPage {
+    /// In order.
+    pub keys: Vec<ListedKey>,
+    /// Where the next page begins; none behind the last.
+    pub next: Option<Position>,
+}
+
+/// A key that has a value, or may have one.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ListedKey {
+    /// The key.
+    pub key: Key,
+    /// Otherwise only a read can tell: a transaction has locked it, or its copies differ.
+    pub is_sure: bool,
 }

@@ -54,7 +54,7 @@ pub enum NodeToManager {
         /// The keyspaces.
         keyspaces: Vec<KeyspaceId>,
     },
-    /// Create this strong keyspace for a Redis database, unless one has its name. Repeated while a command waits for it.
+    /// Create this strong keyspace for a Redis database, unless one has its name. Repeated while commands wait.
     WantKeyspace {
         /// Its name.
         name: String,

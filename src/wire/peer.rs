@@ -19,7 +19,7 @@ pub use reaping::{
     FenceReply, FenceRequest, FenceStep, FenceVerdict, FinishedRound, ReapCandidate, RoundId, Tenure,
 };
 pub use records::{Body, Question, Questions, Record, Records};
-pub use scan::{KeyPage, ListedKey, Position, Scan};
+pub use scan::{CopyPage, KeyCopy, Position, Scan};
 pub(crate) use step::Runs;
 pub use step::{
     Address, Branch, Commit, End, Part, PartOp, Prepared, Run, Step, StepId, StepReply, StepRequest, Trial,
@@ -222,6 +222,8 @@ pub enum PeerRequest {
         epoch: Epoch,
         /// Which keys.
         scan: Scan,
+        /// List deleted and expired keys, too.
+        with_dead: bool,
     },
     /// Exchange the known heartbeats.
     Gossip {
@@ -283,12 +285,7 @@ pub enum PeerReply {
     /// The replies to steps of transactions, of any earlier messages.
     Stepped(Vec<(StepId, StepReply)>),
     /// The reply to a scan.
-    Scanned {
-        /// The keys of the sender's copies.
-        page: KeyPage,
-        /// The sectors in which it may lack keys, ascending.
-        doubted: Vec<SectorId>,
-    },
+    Scanned(CopyPage),
     /// The reply to a read.
     Read(ReadReply),
     /// A reply in anti-entropy.

@@ -179,12 +179,9 @@ impl Requests {
 
     /// Begins to gather a page of keys.
     pub fn begin_scan(&mut self, request: RequestId, scan: Scan, env: &mut Env) {
-        let gather = match self.is_full(env) {
-            true => Err(Reason::Overloaded),
-            false => Gather::new(request, scan, &mut self.lister, env),
-        };
-        match gather {
-            Ok(gather) => self.start(Row::Scan(Box::new(gather)), env),
+        let epoch = env.serving_table().map(|table| table.epoch);
+        match if self.is_full(env) { Err(Reason::Overloaded) } else { epoch } {
+            Ok(epoch) => self.start(Row::Scan(Box::new(Gather::new(request, scan, epoch))), env),
             Err(reason) => env.base.out.push(Output::Page { request, page: Err(reason) }),
         }
     }
@@ -377,7 +374,8 @@ impl Requests {
             Row::Confirm(batch) => {
                 batch.split.drain(..).for_each(|read| self.start(Row::Read(Box::new(read)), env));
             }
-            Row::Read(_) | Row::Scan(_) => {}
+            Row::Scan(gather) => step = gather.list_own(&mut self.lister, step, env),
+            Row::Read(_) => {}
         }
         let request = row.request();
         let id = request.id();

@@ -7,17 +7,20 @@
 //! results, so a transaction can try one and apply it later. Any client can send one, so no bytes may cause a panic.
 
 mod replies;
+#[cfg(test)]
+mod tests;
 
 pub use replies::{Replies, decode_replies};
 
 use super::call::{Access, Call};
 use super::commands::{Kind, Stored, View};
+use super::reply::Reply;
 use crate::limits::{CARRIED_BYTES_MAX, REDIS_WATCH_SLACK_MS, VALUE_BYTES_MAX};
 use crate::mutant::{Mutant, Planted};
 use crate::types::{Stamp, WallMs};
 use crate::wire::client::{Action, Status};
-use crate::wire::codec::{DecodeError, Reader, Writer};
-use crate::wire::field::{Field, List, Max, NoneIsZero};
+use crate::wire::codec::{Reader, Writer};
+use crate::wire::field::{Field, List, Max, NoneIsZero, Optional};
 use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
 use replies::Collector;
@@ -27,6 +30,41 @@ type Words = List<CARRIED_BYTES_MAX, Max<CARRIED_BYTES_MAX>>;
 
 /// A batch without its commands or its value, at most.
 const HEAD_BYTES: usize = 56;
+
+/// The writes that a disk without room still takes, so that its data can be consumed. Scripts only handle locks.
+const SHRINKING: [&str; 31] = [
+    "del",
+    "unlink",
+    "getdel",
+    "delex",
+    "delifeq",
+    "expire",
+    "pexpire",
+    "expireat",
+    "pexpireat",
+    "eval",
+    "evalsha",
+    "hdel",
+    "lpop",
+    "rpop",
+    "blpop",
+    "brpop",
+    "lmpop",
+    "blmpop",
+    "lrem",
+    "ltrim",
+    "spop",
+    "srem",
+    "zrem",
+    "zpopmin",
+    "zpopmax",
+    "bzpopmin",
+    "bzpopmax",
+    "zmpop",
+    "zremrangebyrank",
+    "zremrangebyscore",
+    "zremrangebylex",
+];
 
 /// What every batch begins with.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -92,8 +130,10 @@ pub type Change = Option<Option<Stored>>;
 enum Order {
     /// Commands of any clients. The first is run, and as many more as have room for their replies.
     Some,
-    /// The commands of one MULTI.
-    All,
+    /// The commands of one MULTI, which has this many keys.
+    All(u16),
+    /// One command. It is refused if it fails, or if its reply is not this string.
+    Insist(Option<Bytes>),
     Look {
         with_value: bool,
     },
@@ -108,7 +148,13 @@ structs! {
 
 enums! {
     Mark, "mark" { 0 => Value { version, expiry_ms }, 1 => Absent(version) }
-    Order, "order" { 0 => Some, 1 => All, 2 => Look { with_value }, 3 => Store(change) }
+    Order, "order" {
+        0 => Some,
+        1 => All(keys),
+        2 => Insist(reply: Optional<Max<VALUE_BYTES_MAX>>),
+        3 => Look { with_value },
+        4 => Store(change),
+    }
     Kind, "kind" { 0 => String, 1 => Hash, 2 => List, 3 => Set, 4 => SortedSet }
 }
 
@@ -118,10 +164,17 @@ impl Head {
         self.with_calls(&Order::Some, calls)
     }
 
-    /// Runs all these commands in one step.
+    /// Runs all these commands in one step, as one of a transaction's `keys`. With several, it is refused as
+    /// [`Status::TooLarge`] if its replies exceed its share.
     #[must_use]
-    pub fn run_all(self, calls: &[Call]) -> Action {
-        self.with_calls(&Order::All, calls.iter())
+    pub fn run_all(self, calls: &[Call], keys: usize) -> Action {
+        self.with_calls(&Order::All(keys.try_into().unwrap_or(u16::MAX)), calls.iter())
+    }
+
+    /// Runs a command. It is refused as [`Status::Unmet`] if that fails, or answers anything but a given string.
+    #[must_use]
+    pub fn insist(self, call: &Call, reply: Option<Bytes>) -> Action {
+        self.with_calls(&Order::Insist(reply), std::iter::once(call))
     }
 
     /// Reads the key as a [`Seen`].
@@ -152,7 +205,7 @@ impl Head {
         for call in calls {
             Field::<Words>::write(&call.args, &mut out);
             if call.access() != Access::Read {
-                (writes, grows) = (true, grows || !matches!(call.spec.name, "del" | "unlink" | "getdel"));
+                (writes, grows) = (true, grows || !SHRINKING.contains(&call.spec.name));
             }
         }
         Action::Redis { batch: out.into_bytes(), writes, grows }
@@ -205,7 +258,7 @@ pub fn call_bytes(call: &Call) -> usize {
 /// Runs a batch on its key.
 ///
 /// # Errors
-/// [`Status::Unmet`] if its guard does not hold or it is malformed.
+/// [`Status::Unmet`] if its guard does not hold or it is malformed, and as its order says.
 pub fn run(batch: &Bytes, held: Held, setting: Setting) -> Result<(Replies, Change), Status> {
     let mut reader = Reader::new(batch.clone());
     let (head, order) = <(Head, Order) as Field>::read(&mut reader, "batch").map_err(|_| Status::Unmet)?;
@@ -216,9 +269,8 @@ pub fn run(batch: &Bytes, held: Held, setting: Setting) -> Result<(Replies, Chan
         return Err(Status::Unmet);
     }
     match order {
-        Order::Some | Order::All => {
-            let collector = Collector::new(matches!(order, Order::All), setting.writes);
-            run_calls(reader, collector, held.stored, head, setting).map_err(|_| Status::Unmet)
+        Order::Some | Order::All(_) | Order::Insist(_) => {
+            run_calls(reader, &order, held.stored, head, setting)
         }
         Order::Look { with_value } => {
             let shown =
@@ -233,26 +285,36 @@ pub fn run(batch: &Bytes, held: Held, setting: Setting) -> Result<(Replies, Chan
 
 fn run_calls(
     mut reader: Reader,
-    mut collector: Collector,
+    order: &Order,
     mut stored: Option<Stored>,
     head: Head,
     setting: Setting,
-) -> Result<(Replies, Change), DecodeError> {
+) -> Result<(Replies, Change), Status> {
+    let keys = if let Order::All(keys) = *order { usize::from(keys) } else { 1 };
+    let mut collector = Collector::new(!matches!(order, Order::Some), setting.writes, keys);
     let now = head.time.unwrap_or(setting.now);
     let (mut view, mut key) = (View::new(now.0, head.seed, setting.value_bytes_max), None);
     let reprieve = Reprieve::grant(&mut stored, now);
     while reader.left() > 0 {
-        let call = Call::parse(Field::<Words>::read(&mut reader, "words")?);
-        let call = call.map_err(|_| DecodeError::Invalid("command"))?;
+        let words = Field::<Words>::read(&mut reader, "words").map_err(|_| Status::Unmet)?;
+        let call = Call::parse(words).map_err(|_| Status::Unmet)?;
         let is_read = call.access() == Access::Read;
         if !collector.has_room(is_read, view.work().steps()) {
             break;
         }
         if key.is_none() {
             key = call.keys().next().cloned();
-            view.load(key.clone().ok_or(DecodeError::Invalid("key"))?, stored.take());
+            view.load(key.clone().ok_or(Status::Unmet)?, stored.take());
         }
-        collector.add(&call.run(&mut view), is_read);
+        let reply = call.run(&mut view);
+        if let Order::Insist(wanted) = order
+            && wanted.clone().map_or(matches!(reply, Reply::Error(_)), |wanted| reply != Reply::Bulk(wanted))
+        {
+            return Err(Status::Unmet);
+        }
+        if !collector.add(&reply, is_read) && keys > 1 {
+            return Err(Status::TooLarge);
+        }
     }
     let change = view.take_changes().find(|(changed, _)| Some(changed) == key.as_ref());
     Ok((collector.finish(), change.map(|(_, stored)| reprieve.revoke(stored))))

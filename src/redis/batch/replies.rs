@@ -5,9 +5,8 @@
 
 use crate::limits::{
     REDIS_BATCH_BYTES, REDIS_BATCH_REPLY_BYTES_MAX, REDIS_BATCH_STEPS, REDIS_RECEIPT_BYTES,
-    REDIS_RECEIPT_BYTES_MAX,
+    REDIS_RECEIPT_BYTES_MAX, REDIS_TRIAL_BYTES_MAX,
 };
-use crate::redis::commands::reply_too_large;
 use crate::redis::reply::Reply;
 use bytes::{Buf, Bytes};
 
@@ -28,6 +27,9 @@ const PAIRS: u8 = 12;
 
 /// The statuses of commands on keys. Their positions are stored.
 const STATUSES: [&str; 7] = ["OK", "none", "string", "hash", "list", "set", "zset"];
+const TOO_LARGE: Reply =
+    Reply::fixed_error("ERR the replies for one key would exceed 8 MiB; ask for less at a time");
+const _: () = assert!(REDIS_BATCH_REPLY_BYTES_MAX == 8 << 20);
 /// More levels of arrays than any reply has.
 const DEPTH_MAX: u8 = 8;
 
@@ -45,14 +47,17 @@ pub struct Replies {
 pub(super) struct Collector {
     is_atomic: bool,
     writes: bool,
+    bytes_max: usize,
     all: Vec<u8>,
     /// Once a read among writes has made them differ from `all`.
     kept: Option<Vec<u8>>,
 }
 
 impl Collector {
-    pub(super) fn new(is_atomic: bool, writes: bool) -> Self {
-        Self { is_atomic, writes, all: Vec::new(), kept: None }
+    /// For a batch of a transaction with this many keys, or with 1 for one that is alone.
+    pub(super) fn new(is_atomic: bool, writes: bool, keys: usize) -> Self {
+        let bytes_max = REDIS_BATCH_REPLY_BYTES_MAX.min(REDIS_TRIAL_BYTES_MAX / keys.max(1));
+        Self { is_atomic, writes, bytes_max, all: Vec::new(), kept: None }
     }
 
     /// Whether another command is to be run, after those that have taken `steps` of work.
@@ -64,12 +69,13 @@ impl Collector {
                 && (is_read || kept.len() < REDIS_RECEIPT_BYTES))
     }
 
-    pub(super) fn add(&mut self, reply: &Reply, is_read: bool) {
+    /// Returns whether the reply fits. If not, an error takes its place.
+    pub(super) fn add(&mut self, reply: &Reply, is_read: bool) -> bool {
         let start = self.all.len();
-        encode(reply, &mut self.all);
-        if self.all.len() > REDIS_BATCH_REPLY_BYTES_MAX {
+        let fits = encode(reply, &mut self.all, self.bytes_max);
+        if !fits {
             self.all.truncate(start);
-            encode(&reply_too_large(), &mut self.all);
+            encode(&TOO_LARGE, &mut self.all, usize::MAX);
         }
         let (before, added) = self.all.split_at(start);
         if is_read && self.writes && !self.is_atomic {
@@ -77,6 +83,7 @@ impl Collector {
         } else if let Some(kept) = &mut self.kept {
             kept.extend_from_slice(added);
         }
+        fits
     }
 
     pub(super) fn finish(self) -> Replies {
@@ -97,33 +104,40 @@ pub fn decode_replies(mut encoded: Bytes) -> impl Iterator<Item = Option<Reply>>
     })
 }
 
-fn encode(reply: &Reply, out: &mut Vec<u8>) {
-    let mut bytes = |tag, bytes: &[u8]| {
+/// Returns false, and stops, if a string would take `out` beyond `bytes_max`.
+fn encode(reply: &Reply, out: &mut Vec<u8>, bytes_max: usize) -> bool {
+    let string = |tag, bytes: &[u8], out: &mut Vec<u8>| {
         head(tag, bytes.len() as u64, out);
-        out.extend_from_slice(bytes);
+        let fits = out.len() + bytes.len() <= bytes_max;
+        out.extend_from_slice(if fits { bytes } else { &[] });
+        fits
     };
-    match reply {
+    let (tag, number) = match reply {
         Reply::Status(text) => match STATUSES.iter().position(|known| known == text) {
-            Some(at) => head(STATUS, at as u64, out),
-            None => bytes(BULK, text.as_bytes()),
+            Some(at) => (STATUS, at as u64),
+            None => return string(BULK, text.as_bytes(), out),
         },
-        Reply::Error(text) => bytes(ERROR, text.as_bytes()),
-        Reply::Bulk(value) => bytes(BULK, value),
-        Reply::Text(text) => bytes(TEXT, text.as_bytes()),
+        Reply::Error(text) => return string(ERROR, text.as_bytes(), out),
+        Reply::Bulk(value) => return string(BULK, value, out),
+        Reply::Text(text) => return string(TEXT, text.as_bytes(), out),
         // The sign goes into the lowest bit, so that -1 is short.
-        Reply::Integer(number) => head(INTEGER, (number << 1 ^ number >> 63).cast_unsigned(), out),
-        Reply::Double(number) => head(DOUBLE, number.to_bits().swap_bytes(), out),
-        Reply::Nil => head(NIL, 0, out),
-        Reply::NilArray => head(NIL_ARRAY, 0, out),
+        Reply::Integer(number) => (INTEGER, ((number << 1) ^ (number >> 63)).cast_unsigned()),
+        Reply::Double(number) => (DOUBLE, number.to_bits().swap_bytes()),
+        Reply::Nil => (NIL, 0),
+        Reply::NilArray => (NIL_ARRAY, 0),
         Reply::Array(items) | Reply::Set(items) => {
             head(if matches!(reply, Reply::Set(_)) { SET } else { ARRAY }, items.len() as u64, out);
-            items.iter().for_each(|item| encode(item, out));
+            return items.iter().all(|item| encode(item, out, bytes_max)) && out.len() <= bytes_max;
         }
         Reply::Map(pairs) | Reply::Pairs(pairs) => {
             head(if matches!(reply, Reply::Map(_)) { MAP } else { PAIRS }, pairs.len() as u64, out);
-            pairs.iter().flat_map(|(name, value)| [name, value]).for_each(|item| encode(item, out));
+            return pairs
+                .iter()
+                .all(|(name, value)| encode(name, out, bytes_max) && encode(value, out, bytes_max));
         }
-    }
+    };
+    head(tag, number, out);
+    true
 }
 
 fn head(tag: u8, mut number: u64, out: &mut Vec<u8>) {
@@ -178,8 +192,8 @@ mod tests {
     use super::*;
 
     fn collected(is_atomic: bool, replies: &[(Reply, bool)]) -> Replies {
-        let mut collector = Collector::new(is_atomic, true);
-        replies.iter().for_each(|(reply, is_read)| collector.add(reply, *is_read));
+        let mut collector = Collector::new(is_atomic, true, 1);
+        assert!(replies.iter().all(|(reply, is_read)| collector.add(reply, *is_read)));
         collector.finish()
     }
 

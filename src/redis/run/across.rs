@@ -5,14 +5,14 @@
 //!                                             ^------- pause <--a key has changed--'
 //! ```
 //! The reads need not be simultaneous: the commit holds only if no key has changed since its read. The lane keeps this
-//! node's own commands from causing conflicts on the key that is most often hot, such as a queue's.
+//! node's own commands from causing conflicts on the key that is most often hot.
 
 use super::ask::{Answer, Ask, Ran};
 use super::errors::{CONTENDED, UNEXPECTED, refusal};
 use super::io::Database;
 use super::task::{Answers, Next, Scene, Task};
 use super::work::{Name, Work};
-use crate::limits::{REDIS_PAUSE_MS, REDIS_RETRY_MS, REDIS_TRANSACTION_KEYS_MAX};
+use crate::limits::{REDIS_COMBINED_BYTES_MAX, REDIS_PAUSE_MS, REDIS_RETRY_MS, REDIS_TRANSACTION_KEYS_MAX};
 use crate::redis::batch::{Change, Head, Mark, Reprieve};
 use crate::redis::commands::View;
 use crate::redis::reply::Reply;
@@ -69,8 +69,8 @@ impl Task for Across {
             Stage::Reading => self.run(answers, scene),
             Stage::Committing(reply) => match answers.pop().ok_or(UNEXPECTED)?.ran().map_err(refusal)? {
                 Ran::Replies(_) => Ok(Next::Done(reply)),
-                Ran::Unmet if scene.age_ms >= REDIS_RETRY_MS => Err(CONTENDED),
-                Ran::Unmet => {
+                Ran::Unmet(_) if scene.age_ms >= REDIS_RETRY_MS => Err(CONTENDED),
+                Ran::Unmet(_) => {
                     self.conflicts += 1;
                     Ok(Next::Pause(scene.seed % u64::from(self.conflicts).min(4 * REDIS_PAUSE_MS.0)))
                 }
@@ -105,6 +105,9 @@ impl Across {
     fn run(&mut self, answers: Vec<Answer>, scene: &Scene<'_>) -> Result<Next, Reply> {
         if let Some(pause) = self.work.await_time(scene)? {
             return Ok(pause);
+        }
+        if answers.iter().map(Answer::bytes).sum::<usize>() > REDIS_COMBINED_BYTES_MAX {
+            return Err(refusal(Reason::TRANSACTION_TOO_LARGE));
         }
         let mut views: BTreeMap<&Database, View> = BTreeMap::new();
         let mut outcomes = BTreeMap::new();

@@ -9,7 +9,8 @@ use crate::wire::client::{
     Action, Command, Condition, DataResult, Effect, Op, Reason, Status, Transaction, TransactionCall,
     TransactionReply,
 };
-use crate::wire::peer::{KeyPage, Position};
+use crate::wire::local::KeyPage;
+use crate::wire::peer::Position;
 use bytes::Bytes;
 
 /// Stands for Redis' empty key, which the store does not have. It is not text in UTF-8.
@@ -59,8 +60,8 @@ pub(super) enum Answer {
 pub(super) enum Ran {
     /// The encoded replies of each.
     Replies(Vec<Bytes>),
-    /// A guard does not hold, so nothing was changed.
-    Unmet,
+    /// Nothing was changed, because the batch at this place was refused.
+    Unmet(u16),
     /// Nothing was changed, because the replies do not fit a transaction.
     TooManyReplies,
 }
@@ -135,9 +136,11 @@ impl Answer {
             (Some(TransactionReply::Applied(results)), _) => {
                 Ok(Ran::Replies(results.ops.into_iter().map(|op| op.value.unwrap_or_default()).collect()))
             }
-            (Some(TransactionReply::Rejected { status: Status::Unmet, .. }), _)
-            | (_, Some(Status::Unmet)) => Ok(Ran::Unmet),
-            (Some(TransactionReply::ResultsTooLarge), _) => Ok(Ran::TooManyReplies),
+            (Some(TransactionReply::Rejected { status: Status::Unmet, op, .. }), _) => Ok(Ran::Unmet(op)),
+            (None, Some(Status::Unmet)) => Ok(Ran::Unmet(0)),
+            (Some(TransactionReply::ResultsTooLarge | TransactionReply::Rejected { .. }), _) => {
+                Ok(Ran::TooManyReplies)
+            }
             (Some(TransactionReply::Blocked(_)), _) => Err(Reason::HELD),
             _ => Err(Reason::BAD_COMMAND),
         }
@@ -149,7 +152,7 @@ impl Answer {
             Ran::Replies(mut replies) => {
                 replies.pop().and_then(Seen::decode).map(Some).ok_or(Reason::BAD_COMMAND)
             }
-            Ran::Unmet => Ok(None),
+            Ran::Unmet(_) => Ok(None),
             Ran::TooManyReplies => Err(Reason::BAD_COMMAND),
         }
     }

@@ -30,8 +30,8 @@ pub(super) fn refusal(reason: Reason) -> Reply {
         Reason::TRANSACTION_TOO_LARGE => {
             return Reply::error(format!(
                 "ERR too large for one atomic step, which has at most {REDIS_TRANSACTION_KEYS_MAX} keys and \
-                 {VALUE_BYTES_MAX} bytes of commands or new values; nothing was changed; split it, or use a pipeline \
-                 without MULTI"
+                 {VALUE_BYTES_MAX} bytes of commands or new values, counting each key twice and 70 bytes more; nothing \
+                 was changed; split it, or use a pipeline without MULTI"
             ));
         }
         Reason::UnknownKeyspace => {

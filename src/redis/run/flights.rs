@@ -42,6 +42,7 @@ pub(super) struct Flights {
     /// Flights that have ended without an answer, for the caller to take.
     pub(super) failed: Vec<(Owner, Reason)>,
     writes: u64,
+    sends: u32,
     clock: HybridClock,
 }
 
@@ -49,6 +50,8 @@ pub(super) struct Flights {
 struct Flight {
     ask: Ask,
     owner: Owner,
+    /// Its id while it is at the node: the number of that send, and its place here.
+    id: Option<RequestId>,
     /// When it was first due to be sent.
     started: Option<Instant>,
     /// The sequence number and the stamp of a write that has been sent.
@@ -62,25 +65,25 @@ struct Flight {
 
 impl Flights {
     pub(super) fn new(options: Options) -> Self {
-        let (flights, unsent, refused, paused, others, failed, writes, clock) = Default::default();
-        Self { options, flights, unsent, refused, paused, others, failed, writes, clock }
+        let (flights, unsent, refused, paused, others, failed, writes, sends, clock) = Default::default();
+        Self { options, flights, unsent, refused, paused, others, failed, writes, sends, clock }
     }
 
     pub(super) fn start(&mut self, ask: Ask, owner: Owner) {
-        let (started, name, corrected, is_strong, may_be_applied, pauses) = Default::default();
-        let flight = Flight { ask, owner, started, name, corrected, is_strong, may_be_applied, pauses };
+        let (id, started, name, corrected, is_strong, may_be_applied, pauses) = Default::default();
+        let flight = Flight { ask, owner, id, started, name, corrected, is_strong, may_be_applied, pauses };
         self.unsent.push(self.flights.insert(flight));
     }
 
     /// Ends a flight that was answered.
     pub(super) fn finish(&mut self, id: RequestId) -> Option<Owner> {
-        self.flights.try_remove(usize::try_from(id.0).ok()?).map(|flight| flight.owner)
+        self.take_place(id).map(|at| self.flights.remove(at).owner)
     }
 
     /// Takes a refusal, which may come with the stamp to use.
     pub(super) fn refuse(&mut self, id: RequestId, reason: Reason, time: Option<Stamp>) {
-        let at = usize::try_from(id.0).unwrap_or(usize::MAX);
-        let Some(flight) = self.flights.get_mut(at) else { return };
+        let Some(at) = self.take_place(id) else { return };
+        let flight = &mut self.flights[at];
         flight.may_be_applied |= reason == Reason::Unconfirmed && flight.ask.writes();
         if time.is_some() && !flight.may_be_applied {
             (flight.name, flight.corrected) = (None, time);
@@ -121,6 +124,12 @@ impl Flights {
         self.paused.first().map(|&(until, _)| until)
     }
 
+    /// The place of the flight that awaits this reply. A second reply finds none.
+    fn take_place(&mut self, id: RequestId) -> Option<usize> {
+        let at = (id.0 & u64::from(u32::MAX)) as usize;
+        self.flights.get_mut(at)?.id.take_if(|awaited| *awaited == id).map(|_| at)
+    }
+
     /// The keyspace of a flight, if all that it names exist. A numbered database that does not is asked for.
     fn find_keyspace(&mut self, at: usize, table: Option<&Table>) -> Result<KeyspaceId, Reason> {
         let table = table.ok_or(Reason::NotServing { members: 0, needed: 1 })?;
@@ -146,8 +155,9 @@ impl Flights {
         keyspace: KeyspaceId,
         local: &Local<'_>,
     ) -> Option<(RequestId, DataRequest)> {
-        let (flight, id) = (&mut self.flights[at], RequestId(at as u64));
-        flight.is_strong = keyspace.is_strong();
+        self.sends = self.sends.wrapping_add(1);
+        let (flight, id) = (&mut self.flights[at], RequestId(u64::from(self.sends) << 32 | at as u64));
+        (flight.id, flight.is_strong) = (Some(id), keyspace.is_strong());
         let Ask { database, key, what } = &flight.ask;
         let terms = |quorum| Terms {
             keyspace: database.keyspace().to_owned(),
@@ -214,7 +224,14 @@ impl Flight {
             _ if self.may_be_applied && !self.is_strong => false,
             Reason::Stopping => false,
             // Another node may not have the table with a new keyspace yet.
-            Reason::UnknownKeyspace => matches!(self.ask.database, Database::Numbered(_)),
+            Reason::UnknownKeyspace => {
+                let others =
+                    if let What::Command { others, .. } = &self.ask.what { &others[..] } else { &[] };
+                others
+                    .iter()
+                    .chain([&self.ask.database])
+                    .any(|database| matches!(database, Database::Numbered(_)))
+            }
             Reason::WRONG_CLOCK => !self.may_be_applied,
             _ => matches!(reason.retry(), Retry::Soon | Retry::WithTime),
         }

@@ -18,7 +18,8 @@ use crate::redis::table::Database as Whole;
 use crate::types::{Key, SectorId};
 use crate::version::Content;
 use crate::wire::client::DataResult;
-use crate::wire::peer::{KeyPage, Position};
+use crate::wire::local::KeyPage;
+use crate::wire::peer::Position;
 use bytes::Bytes;
 
 /// RANDOMKEY chooses among this many keys that follow a random position.

@@ -13,6 +13,7 @@
 //! | `work` | commands that must take effect together |
 //! | `multi` | MULTI, MSET and the like: a batch for each key, in one transaction |
 //! | `across` | commands that combine keys: read, run here, and commit if nothing has changed |
+//! | `pop`, `shift` | blocking pops; LMOVE |
 //! | `watch` | WATCH and WAIT |
 //! | `listing` | SCAN, KEYS, DBSIZE, RANDOMKEY and FLUSHDB |
 //! | `eventual` | commands in eventual keyspaces |
@@ -29,6 +30,8 @@ mod io;
 mod lanes;
 mod listing;
 mod multi;
+mod pop;
+mod shift;
 mod task;
 mod watch;
 mod work;
@@ -38,17 +41,18 @@ pub use io::{DATABASES, Database, Done, Job, Local, Options, Ticket, Watched};
 use super::call::Call;
 use super::reply::Reply;
 use super::table::{Class, Database as Whole};
-use crate::limits::{REDIS_FAN_OUT_MAX, REDIS_GATHERED_MAX};
+use crate::limits::{REDIS_FAN_OUT_MAX, REDIS_FETCHES_MAX, REDIS_REPLY_BYTES_MAX};
 use crate::types::{Instant, RequestId};
 use crate::wire::client::{DataReply, DataResult, Reason};
-use crate::wire::local::LocalRequest;
-use crate::wire::peer::KeyPage;
+use crate::wire::local::{KeyPage, LocalRequest};
 use ask::{Answer, Ask};
 use eventual::Eventual;
 use flights::{Flights, Owner};
 use lanes::{Lanes, Turn, Waiter};
 use listing::Listing;
 use multi::Multi;
+use pop::Pop;
+use shift::Shift;
 use slab::Slab;
 use std::collections::{BTreeSet, VecDeque};
 use task::{Next, Scene, Task};
@@ -178,7 +182,8 @@ impl Runner {
     }
 
     fn submit_call(&mut self, ticket: Ticket, database: Database, call: Call, is_stale: bool) {
-        if let Some(key) = only_key(&call).cloned() {
+        let is_pop = Pop::takes(&call);
+        if let Some(key) = only_key(&call).filter(|_| !is_pop).cloned() {
             return self.lanes.push(database, &key, Waiter::Call { ticket, call, is_stale });
         }
         let task: Result<Box<dyn Task>, Reply> = match call.spec.class {
@@ -186,6 +191,8 @@ impl Runner {
             Class::Database(whole) => {
                 Listing::new(database, whole, &call.args).map(|task| Box::new(task) as _)
             }
+            Class::Keys(_) if is_pop => Ok(Box::new(Pop::new(database, call))),
+            Class::Keys(_) if Shift::takes(&call) => Ok(Box::new(Shift::new(database, call))),
             Class::Keys(_) | Class::Session => Ok(Box::new(Multi::new(Work::of(database, call)))),
         };
         match task {
@@ -210,7 +217,7 @@ impl Runner {
                 self.spawn(ticket, Box::new(task), Some(lane));
             }
             Turn::Alone(Waiter::Task(id)) => {
-                (self.tasks[id].lane, self.tasks[id].started) = (Some(lane), None);
+                self.tasks[id].lane = Some(lane);
                 self.ready.push_back(id);
             }
         }
@@ -224,7 +231,12 @@ impl Runner {
         let answers = running.failure.take().map_or(Ok(answers), Err);
         match running.task.step(answers, &Scene { local: *local, seed, age_ms }) {
             Ok(Next::Ask(asks)) => self.ask(id, asks, REDIS_FAN_OUT_MAX),
-            Ok(Next::Fetch(asks)) => self.ask(id, asks, REDIS_GATHERED_MAX.0),
+            Ok(Next::Fetch(asks)) => self.ask(id, asks, REDIS_FETCHES_MAX),
+            Ok(Next::Join(database, key, call)) => {
+                let ticket = self.remove(id);
+                self.lanes.push(database, &key, Waiter::Call { ticket, call, is_stale: false });
+            }
+            Ok(Next::Queue(..)) if running.lane.is_some() => self.ready.push_front(id),
             Ok(Next::Queue(database, key)) => self.lanes.push(database, &key, Waiter::Task(id)),
             Ok(Next::Pause(ms)) => drop(self.paused.insert((now.after_ms(ms), id))),
             Ok(Next::Become(task)) => {
@@ -260,7 +272,7 @@ impl Runner {
         running.in_flight -= 1;
         running.bytes += answer.as_ref().map_or(0, Answer::bytes);
         match answer {
-            Ok(_) if running.bytes > REDIS_GATHERED_MAX.1 => {
+            Ok(_) if running.bytes > REDIS_REPLY_BYTES_MAX => {
                 running.failure = Some(Reason::TRANSACTION_TOO_LARGE)
             }
             Ok(answer) => running.answers[place] = Some(answer),
@@ -270,9 +282,14 @@ impl Runner {
     }
 
     fn end(&mut self, id: usize, reply: Reply, watched: Vec<Watched>) {
+        let ticket = self.remove(id);
+        self.done.push(Done { ticket, reply, watched });
+    }
+
+    fn remove(&mut self, id: usize) -> Ticket {
         let Running { ticket, lane, .. } = self.tasks.remove(id);
         lane.into_iter().for_each(|lane| self.lanes.release(lane));
-        self.done.push(Done { ticket, reply, watched });
+        ticket
     }
 
     /// The next number of SplitMix64 (Steele, Lea and Flood, 2014).

@@ -9,7 +9,6 @@ use super::errors::{REPLY_LOST, needs_strong, partly_done, refusal};
 use super::eventual::Eventual;
 use super::task::{Answers, Next, Scene, Task};
 use super::work::{Name, Work, only_key};
-use crate::limits::VALUE_BYTES_MAX;
 use crate::redis::batch::{Head, Mark, decode_replies};
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
@@ -44,15 +43,17 @@ struct Part {
 
 impl Task for Multi {
     fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
-        let Stage::Sent { routes, is_atomic } = &self.stage else { return self.begin(scene) };
-        let failed =
-            |reason| if *is_atomic || !self.work.writes() { refusal(reason) } else { partly_done(reason) };
+        let Stage::Sent { routes, is_atomic } = &self.stage else {
+            return answers.map_err(refusal).and_then(|_| self.begin(true, scene));
+        };
+        let failed = if *is_atomic || !self.work.writes() { refusal } else { partly_done };
         let mut batches = Vec::new();
         for answer in answers.map_err(failed)? {
             match answer.ran().map_err(failed)? {
                 Ran::Replies(replies) => batches.extend(replies.into_iter().map(decode_replies)),
-                Ran::Unmet => return Ok(Next::Done(Reply::NilArray)),
-                Ran::TooManyReplies => return Ok(self.read_first()),
+                Ran::Unmet(_) => return Ok(Next::Done(Reply::NilArray)),
+                Ran::TooManyReplies if self.work.is_exec => return Ok(self.read_first()),
+                Ran::TooManyReplies => return self.begin(false, scene),
             }
         }
         let mut replies = Vec::with_capacity(routes.len());
@@ -70,33 +71,34 @@ impl Multi {
         Self { work, stage: Stage::New }
     }
 
-    fn begin(&mut self, scene: &Scene<'_>) -> Result<Next, Reply> {
+    /// Sends the batches, in one transaction or else separately.
+    fn begin(&mut self, is_atomic: bool, scene: &Scene<'_>) -> Result<Next, Reply> {
         if self.work.calls.iter().any(|(database, _)| scene.local.is_eventual(database)) {
-            let (database, call) =
-                self.work.calls.pop().filter(|_| !self.work.is_exec).ok_or_else(|| needs_strong("multi"))?;
+            let only = self.work.calls.pop().filter(|_| !self.work.is_exec);
+            let (database, call) = only.ok_or_else(|| needs_strong("multi"))?;
             return Ok(Next::Become(Box::new(Eventual::new(database, call, false))));
         }
         let Some((parts, routes)) = self.split(scene) else { return Ok(self.read_first()) };
+        let together = if is_atomic { parts.len() } else { 1 };
         // All keys go by one time, and a commit must do what its trial did.
-        let time = (parts.len() > 1).then(|| scene.time());
+        let time = (together > 1).then(|| scene.time());
         if time.is_some()
             && let Some(pause) = self.work.await_time(scene)?
         {
             return Ok(pause);
         }
-        let batches = || {
-            parts.iter().enumerate().map(|(at, Part { name, guard, calls })| {
-                let head = Head { time, seed: scene.seed.wrapping_add(at as u64), guard: *guard };
-                (&name.0, &name.1, head.run_all(calls))
-            })
-        };
-        let separate =
-            || batches().map(|(database, key, action)| Ask::batch(database, key, action)).collect();
-        let (next, is_atomic) = match Ask::atomic(batches()) {
-            _ if parts.is_empty() => (Next::Ask(Vec::new()), true),
-            Ok(ask) => (Next::Ask(vec![ask]), true),
-            Err(Reason::TRANSACTION_TOO_LARGE) if !self.work.is_exec => (Next::Fetch(separate()), false),
-            Err(reason) => return Err(refusal(reason)),
+        let batches = parts.iter().enumerate().map(|(at, Part { name, guard, calls })| {
+            let head = Head { time, seed: scene.seed.wrapping_add(at as u64), guard: *guard };
+            (&name.0, &name.1, head.run_all(calls, together))
+        });
+        let next = if together > 1 {
+            match Ask::atomic(batches) {
+                Ok(ask) => Next::Ask(vec![ask]),
+                Err(Reason::TRANSACTION_TOO_LARGE) if !self.work.is_exec => return self.begin(false, scene),
+                Err(reason) => return Err(refusal(reason)),
+            }
+        } else {
+            Next::Fetch(batches.map(|(database, key, action)| Ask::batch(database, key, action)).collect())
         };
         self.stage = Stage::Sent { routes, is_atomic };
         Ok(next)
@@ -107,11 +109,9 @@ impl Multi {
         let guarded = |(name, mark)| Part { name, guard: Some(mark), calls: Vec::new() };
         let mut parts: Vec<Part> = self.work.guards().into_iter().map(guarded).collect();
         let mut places: BTreeMap<Name, usize> = parts.iter().map(|part| part.name.clone()).zip(0..).collect();
-        let value_bytes_max =
-            scene.local.table.map_or(VALUE_BYTES_MAX, |table| table.profile.value_bytes_max());
         let mut routes = Vec::with_capacity(self.work.calls.len());
         for (database, call) in &self.work.calls {
-            let route = pieces(call, value_bytes_max)?.into_iter().map(|(key, piece)| {
+            let route = pieces(call, scene.value_bytes_max())?.into_iter().map(|(key, piece)| {
                 let at = *places.entry((database.clone(), key)).or_insert_with_key(|name| {
                     parts.push(Part { name: name.clone(), guard: None, calls: Vec::new() });
                     parts.len() - 1

@@ -4,6 +4,7 @@
 use super::ask::{Answer, Ask};
 use super::io::{Database, Local, Watched};
 use crate::limits::VALUE_BYTES_MAX;
+use crate::redis::call::Call;
 use crate::redis::commands::View;
 use crate::redis::reply::Reply;
 use crate::ring::KeyspaceSettings;
@@ -27,8 +28,10 @@ pub(super) enum Next {
     Ask(Vec<Ask>),
     /// Requests whose answers have values. Fewer of them are in flight at once.
     Fetch(Vec<Ask>),
-    /// Wait for this key's lane, and hold it until the end.
+    /// Wait for this key's lane, and hold it until the end. A task that holds a lane goes on at once.
     Queue(Database, Key),
+    /// End, and leave this command to the lane of its key.
+    Join(Database, Key, Call),
     /// Wait for this many milliseconds.
     Pause(u64),
     /// Another task takes its place.
@@ -44,7 +47,7 @@ pub(super) struct Scene<'a> {
     pub(super) local: Local<'a>,
     /// A new random number.
     pub(super) seed: u64,
-    /// The time since the task began, or got its lane.
+    /// The time since the task began.
     pub(super) age_ms: u64,
 }
 
@@ -56,9 +59,11 @@ impl Scene<'_> {
 
     /// An empty view at this time.
     pub(super) fn view(&self, time: WallMs) -> View {
-        let value_bytes_max =
-            self.local.table.map_or(VALUE_BYTES_MAX, |table| table.profile.value_bytes_max());
-        View::new(time.0, self.seed, value_bytes_max)
+        View::new(time.0, self.seed, self.value_bytes_max())
+    }
+
+    pub(super) fn value_bytes_max(&self) -> usize {
+        self.local.table.map_or(VALUE_BYTES_MAX, |table| table.profile.value_bytes_max())
     }
 
     /// The settings of a database whose keyspace exists.

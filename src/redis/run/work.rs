@@ -1,5 +1,6 @@
 //! Commands that must take effect together: those of a MULTI, or one that names several keys.
 
+use super::ask::{Ask, What};
 use super::errors::NO_TIME;
 use super::io::{Database, Watched};
 use super::task::{Next, Scene};
@@ -42,11 +43,20 @@ impl Work {
         self.calls.iter().any(|(_, call)| call.access() != Access::Read)
     }
 
-    /// A pause if it may start a lifetime, and the cluster's time is not known.
+    /// A wait if it may start a lifetime, and the cluster's time is not known.
+    ///
+    /// A cluster reads its clocks seldom until it has a strong keyspace. So any request must create the database first.
     pub(super) fn await_time(&self, scene: &Scene<'_>) -> Result<Option<Next>, Reply> {
-        match scene.local.time.is_none() && self.writes() {
-            true if scene.age_ms >= REDIS_RETRY_MS => Err(NO_TIME),
-            is_awaited => Ok(is_awaited.then_some(Next::Pause(REDIS_PAUSE_MS.1))),
+        let Some((database, _)) = self.calls.first().filter(|_| scene.local.time.is_none() && self.writes())
+        else {
+            return Ok(None);
+        };
+        match scene.settings(database) {
+            None => {
+                Ok(Some(Next::Ask(vec![Ask::new(database, &Key::new(), What::Get { is_of_one_copy: true })])))
+            }
+            Some(_) if scene.age_ms >= REDIS_RETRY_MS => Err(NO_TIME),
+            Some(_) => Ok(Some(Next::Pause(REDIS_PAUSE_MS.1))),
         }
     }
 

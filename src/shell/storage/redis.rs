@@ -160,7 +160,7 @@ impl Redis {
         loop {
             self.sessions.run(now, node).for_each(|(ticket, job)| self.runner.submit(ticket, job));
             if self.runner.is_due() || self.runner.deadline().is_some_and(|due| due <= now.mono) {
-                let local = Local { now, table: Host::table(node), time: node.cluster_time() };
+                let local = Local { now, table: Host::table(node), time: node.cluster_time(now) };
                 if let Some(request) = self.runner.advance(&local) {
                     return Some(request);
                 }

@@ -193,7 +193,7 @@ impl Action {
 
     /// Whether it may start a lifetime by itself.
     pub(crate) fn sets_lifetime(&self) -> bool {
-        matches!(self, Action::Expire(_) | Action::Redis { grows: true, .. })
+        matches!(self, Action::Expire(_) | Action::Redis { writes: true, .. })
     }
 }
 

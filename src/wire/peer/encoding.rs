@@ -8,7 +8,7 @@ use super::{
 use crate::limits::{
     ADDR_BYTES_MAX, BATCH_REQUESTS_MAX, COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX,
     KEY_BYTES_MAX, KEYSPACES_MAX, LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX,
-    REAPED_AT_ONCE, SECTORS_MAX,
+    REAPED_AT_ONCE,
 };
 use crate::types::Lived;
 use crate::wire::codec::{DecodeError, Reader, Writer};
@@ -56,7 +56,7 @@ messages! {
         0x5a => Reap { fence, places: Candidates },
         0x5b => RoundFinished(round),
         0x5c => AskRedisAddr,
-        0x5d => Scan { epoch, scan },
+        0x5d => Scan { epoch, scan, with_dead },
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),
@@ -65,7 +65,7 @@ messages! {
         0x79 => Refused(refusal),
         0x7a => Voted(votes: List<BATCH_REQUESTS_MAX>),
         0x7c => Stepped(replies: List<BATCH_REQUESTS_MAX>),
-        0x7e => Scanned { page, doubted: List<SECTORS_MAX> },
+        0x7e => Scanned(page),
         ..Read(ReadReply),
         ..Compare(CompareReply),
         ..Reap(ReapReply),

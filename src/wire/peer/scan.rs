@@ -1,7 +1,7 @@
 //! Listing the keys of a keyspace page by page, from positions that fit the cursor of Redis' SCAN.
 
-use crate::limits::{KEY_BYTES_MAX, SCAN_LOOKED_MAX};
-use crate::types::{Key, KeyspaceId, SectorId};
+use crate::limits::{KEY_BYTES_MAX, SCAN_LOOKED_MAX, SECTORS_MAX};
+use crate::types::{Dot, Key, KeyspaceId, SectorId};
 use crate::wire::field::{List, Max};
 use crate::wire::layout::structs;
 
@@ -27,29 +27,35 @@ pub struct Scan {
     pub with_expired: bool,
 }
 
-/// All keys from a position up to another. An empty page need not be the last.
+/// The keys in one node's copies, from a position up to another.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct KeyPage {
+pub struct CopyPage {
     /// In order.
-    pub keys: Vec<ListedKey>,
+    pub keys: Vec<KeyCopy>,
     /// Where the next page begins; none behind the last.
     pub next: Option<Position>,
+    /// The sectors in which it may lack keys, ascending.
+    pub doubted: Vec<SectorId>,
+    /// The sectors in which it has left out dead keys, ascending, each with the root of its hash tree.
+    pub abridged: Vec<(SectorId, u64)>,
 }
 
-/// A key that has a value, or may have one.
+/// One node's copy of a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ListedKey {
+pub struct KeyCopy {
     /// The key.
     pub key: Key,
-    /// Otherwise only a read can tell: a transaction has locked it, or its copies differ.
-    pub is_sure: bool,
+    /// Its last write; none if only a read can tell whether it has a value.
+    pub dot: Option<Dot>,
+    /// It is neither deleted nor expired.
+    pub is_live: bool,
 }
 
 structs! {
     Position { sector, tag }
     Scan { keyspace, from, count, with_expired }
-    KeyPage { keys: List<SCAN_LOOKED_MAX>, next }
-    ListedKey { key: Max<KEY_BYTES_MAX>, is_sure }
+    CopyPage { keys: List<SCAN_LOOKED_MAX>, next, doubted: List<SECTORS_MAX>, abridged: List<SECTORS_MAX> }
+    KeyCopy { key: Max<KEY_BYTES_MAX>, dot, is_live }
 }
 
 impl Position {

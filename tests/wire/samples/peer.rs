@@ -3,7 +3,7 @@
 use super::*;
 use gtstore::types::{Ballot, Instant, Term};
 use gtstore::wire::peer::{Accepted, Envelope, Motion, Proposal, Report, Vote};
-use gtstore::wire::peer::{KeyPage, ListedKey, Position, Scan};
+use gtstore::wire::peer::{CopyPage, KeyCopy, Position, Scan};
 
 fn relics() -> Vec<(Place, Vec<ReapCandidate>)> {
     let relic = ReapCandidate { key: key(), digest: 52, context: object().context().clone(), stays: true };
@@ -131,7 +131,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("", PeerRequest::Tend { shard: place().shard(), stale: vec![key()] }),
         ("", PeerRequest::Steps(steps::requests())),
         ("", PeerRequest::ConfirmArrival(vec![place()])),
-        ("", PeerRequest::Scan { epoch: Epoch(94), scan: scan() }),
+        ("", PeerRequest::Scan { epoch: Epoch(94), scan: scan(), with_dead: true }),
         ("", PeerRequest::AskTime(Instant(90))),
         ("", PeerRequest::FetchTable),
         ("", PeerRequest::PushTable(Bytes::from_static(b"a table"))),
@@ -145,8 +145,14 @@ fn scan() -> Scan {
     Scan { keyspace: KeyspaceId(0x2001), from, count: 97, with_expired: true }
 }
 
-fn page() -> KeyPage {
-    KeyPage { keys: vec![ListedKey { key: key(), is_sure: true }], next: Some(scan().from) }
+fn page() -> CopyPage {
+    let keys = vec![KeyCopy { key: key(), dot: Some(Ballot(98).dot()), is_live: true }];
+    CopyPage {
+        keys,
+        next: Some(scan().from),
+        doubted: vec![SectorId(99)],
+        abridged: vec![(SectorId(100), 101)],
+    }
 }
 
 pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
@@ -156,7 +162,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
         ("", PeerReply::Voted(votes())),
         ("", PeerReply::Cluster(ClusterReply::RedisAddr(Some("host:7379".to_owned())))),
         ("", PeerReply::Stepped(steps::replies())),
-        ("", PeerReply::Scanned { page: page(), doubted: vec![SectorId(98)] }),
+        ("", PeerReply::Scanned(page())),
         ("", PeerReply::Cluster(ClusterReply::Time { asked: Instant(90), wall: WallMs(91) })),
         (
             "exceptions",

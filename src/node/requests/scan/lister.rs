@@ -8,7 +8,10 @@ use crate::register::{is_pinned, is_reserved};
 use crate::ring::{hash_slot, sector_of_slot};
 use crate::shard_map::ShardMap;
 use crate::types::{Epoch, Key, KeyspaceId, SectorId, Shard, WallMs};
-use crate::wire::peer::{KeyPage, ListedKey, Position, Refusal, Scan};
+use crate::wire::peer::{CopyPage, KeyCopy, Position, Refusal, Scan};
+
+/// More keys than ever share a sector and a tag of 32 bits.
+const SAME_TAG_KEYS: usize = 64;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -20,17 +23,34 @@ pub struct Lister {
 /// What a copy says of its key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
-    /// It is deleted, or is no client's key.
-    Gone,
+    /// It is no client's key.
+    Reserved,
+    Deleted,
     Expired,
     Live,
     /// Only a read can tell.
     Unsure,
 }
 
+/// A page that is being filled.
+struct Filling {
+    scan: Scan,
+    with_dead: bool,
+    page: CopyPage,
+    /// The keys that were walked, and those of them that may have a value.
+    looked: usize,
+    found: usize,
+}
+
 impl Lister {
-    /// A page of this node's keys, and the sectors in it whose copies may be incomplete.
-    pub fn list(&mut self, epoch: Epoch, scan: Scan, env: &Env) -> Result<(KeyPage, Vec<SectorId>), Refusal> {
+    /// A page of this node's keys.
+    pub fn list(
+        &mut self,
+        epoch: Epoch,
+        scan: Scan,
+        with_dead: bool,
+        env: &Env,
+    ) -> Result<CopyPage, Refusal> {
         let (view, engine) = (&env.base.view, &env.replica.engine);
         let Some(table) = view.table().filter(|table| table.epoch >= epoch) else {
             return Err(Refusal::Behind(view.epoch()));
@@ -38,52 +58,61 @@ impl Lister {
         if table.epoch > epoch || !table.keyspaces.contains_key(&scan.keyspace) {
             return Err(Refusal::Stale(table.epoch));
         }
-        let (mut page, mut doubted, mut looked) = (KeyPage::default(), Vec::new(), 0);
+        let mut filling = Filling { scan, with_dead, page: CopyPage::default(), looked: 0, found: 0 };
         for shard in owned((scan.keyspace, scan.from.sector), env) {
+            let root = engine.tree_root(shard);
             if env.replica.withholds(shard) || engine.votes(shard).is_learner {
-                doubted.push(shard.1);
-            } else if self.emptied.get(&shard).copied().unwrap_or(0) != engine.tree_root(shard) {
-                page.next = self.list_shard(shard, scan, (&mut page.keys, &mut looked), env);
+                filling.page.doubted.push(shard.1);
+            } else if !with_dead && self.emptied.get(&shard) == Some(&root) {
+                filling.page.abridged.push((shard.1, root));
+            } else if filling.add(shard, root, env) {
+                *self.emptied.slot(shard) = Some(root);
             }
-            if page.next.is_some() {
+            if filling.page.next.is_some() {
                 break;
             }
         }
-        Ok((page, doubted))
+        Ok(filling.page)
     }
 
     /// Frees what is kept for deleted keyspaces.
     pub fn forget_deleted(&mut self, env: &Env) {
         self.emptied.retain(|keyspace, _| !env.base.view.is_deleted(keyspace));
     }
+}
 
-    /// Adds a shard's keys to a page. Returns where the next page begins if this one is full.
-    fn list_shard(
-        &mut self,
-        shard: Shard,
-        scan: Scan,
-        (keys, looked): (&mut Vec<ListedKey>, &mut usize),
-        env: &Env,
-    ) -> Option<Position> {
-        let first = if shard.1 == scan.from.sector { scan.from.tag } else { 0 };
-        let (count, now) = (usize::from(scan.count.clamp(1, SCAN_KEYS_MAX)), time_of(shard.0, env));
-        let (mut last, mut is_empty) = (None, first == 0);
+impl Filling {
+    /// Adds a shard's keys until the page is full. Returns whether the shard has tombstones, and no other keys.
+    fn add(&mut self, shard: Shard, root: u64, env: &Env) -> bool {
+        let first = if shard.1 == self.scan.from.sector { self.scan.from.tag } else { 0 };
+        let (count, now) = (usize::from(self.scan.count.clamp(1, SCAN_KEYS_MAX)), time_of(shard.0, env));
+        let (mut last, mut is_empty, mut is_abridged) = (None, first == 0, false);
         for (tag, key, outline) in env.replica.engine.walk_from(shard, first) {
-            // A position cannot part keys with the same tag.
-            if (keys.len() >= count || *looked >= SCAN_LOOKED_MAX) && last != Some(tag) {
-                return Some(Position { sector: shard.1, tag });
+            // A position cannot part keys with the same tag, so the page keeps room for some.
+            if (self.found >= count || self.looked >= SCAN_LOOKED_MAX - SAME_TAG_KEYS) && last != Some(tag) {
+                (self.page.next, is_empty) = (Some(Position { sector: shard.1, tag }), false);
+                break;
             }
             let state = state_of(shard.0, key, &outline, now, env);
-            (last, is_empty, *looked) = (Some(tag), is_empty && state == State::Gone, *looked + 1);
-            let is_listed = state != State::Gone && (state != State::Expired || scan.with_expired);
-            if is_listed && keys.len() < SCAN_LOOKED_MAX {
-                keys.push(ListedKey { key: Key::copy_from_slice(key), is_sure: state == State::Live });
+            (last, self.looked) = (Some(tag), self.looked + 1);
+            is_empty &= matches!(state, State::Reserved | State::Deleted);
+            let dot = outline.winner().map(|sibling| sibling.dot);
+            let (dot, is_live) = match state {
+                State::Reserved => continue,
+                State::Live => (dot, true),
+                State::Unsure => (None, true),
+                State::Expired if self.scan.with_expired => (None, true),
+                State::Deleted | State::Expired => (dot, false),
+            };
+            self.found += usize::from(is_live);
+            if (is_live || self.with_dead) && self.page.keys.len() < SCAN_LOOKED_MAX {
+                self.page.keys.push(KeyCopy { key: Key::copy_from_slice(key), dot, is_live });
+            } else {
+                is_abridged = true;
             }
         }
-        if is_empty {
-            *self.emptied.slot(shard) = Some(env.replica.engine.tree_root(shard));
-        }
-        None
+        self.page.abridged.extend(is_abridged.then_some((shard.1, root)));
+        is_empty && is_abridged
     }
 }
 
@@ -136,17 +165,17 @@ fn time_of(keyspace: KeyspaceId, env: &Env) -> Option<WallMs> {
 
 fn state_of(keyspace: KeyspaceId, key: &[u8], outline: &Outline, now: Option<WallMs>, env: &Env) -> State {
     let [sibling] = outline.siblings() else {
-        return if outline.siblings().is_empty() { State::Gone } else { State::Unsure };
+        return if outline.siblings().is_empty() { State::Deleted } else { State::Unsure };
     };
     let is_strong = keyspace.is_strong();
     match (sibling.expiry, now) {
-        _ if is_strong && is_reserved(key) => State::Gone,
+        _ if is_strong && is_reserved(key) => State::Reserved,
         // The lock may hold a write that is committed.
         _ if is_strong && is_pinned(sibling.stamp) && !env.is_planted(Mutant::ListThroughLocks) => {
             State::Unsure
         }
-        _ if sibling.content.kind == Kind::Tombstone => State::Gone,
-        (Some(WallMs::DELETED), _) => State::Gone,
+        _ if sibling.content.kind == Kind::Tombstone => State::Deleted,
+        (Some(WallMs::DELETED), _) => State::Deleted,
         (Some(expiry), Some(now)) if expiry <= now => State::Expired,
         (Some(_), None) => State::Unsure,
         (Some(_) | None, _) => State::Live,

@@ -1,10 +1,11 @@
 //! Gathers one page of a keyspace's keys from the copies of all nodes (`docs/redis-protocol.md`, "Listing keys").
 //!
 //! ```text
-//! this node's page, and a Scan to each peer --the replies cover a majority of each sector's owners--> merged page
+//! a Scan to each node --the replies cover a majority of each sector's owners--> merged page
+//!     ^-- once more, with dead keys <--their tombstones may differ--'
 //! ```
-//! An acknowledged value is on a majority, so one of these owners lists its key. No leader is needed, and nothing is
-//! written. A key that they do not all list is marked, for the caller to read.
+//! An acknowledged write is on a majority, so one of these owners has it or a later one. What they all hold is final,
+//! and any other key is marked, for the caller to read. No leader is needed, and nothing is written.
 
 mod lister;
 
@@ -19,53 +20,52 @@ use crate::node::pending::{Event, Owner, RowId, Wait};
 use crate::ring::{Table, tag_of};
 use crate::types::{Epoch, Instant, NodeId, RequestId, SectorId};
 use crate::wire::client::Reason;
-use crate::wire::peer::{KeyPage, ListedKey, PeerReply, PeerRequest, Position, Scan};
+use crate::wire::local::{KeyPage, ListedKey};
+use crate::wire::peer::{CopyPage, KeyCopy, PeerReply, PeerRequest, Position, Scan};
 
 /// See the module.
 #[derive(Debug)]
 pub(super) struct Gather {
     request: RequestId,
     scan: Scan,
-    /// All lists must have been made under this table, so that their nodes agree on the owners.
+    /// All pages must have been made under this table, so that their nodes agree on the owners.
     epoch: Epoch,
+    with_dead: bool,
     id: RowId,
     deadline: Instant,
+    /// This node is among them until [`Gather::list_own`] is called.
     awaited: Vec<NodeId>,
-    lists: Vec<List>,
+    pages: Vec<(NodeId, CopyPage)>,
 }
 
-/// One node's page.
-#[derive(Debug)]
-struct List {
-    node: NodeId,
-    page: KeyPage,
-    doubted: Vec<SectorId>,
+/// Why pages cannot be merged.
+#[derive(Clone, Copy, Debug)]
+enum Lack {
+    Majority,
+    /// A tombstone on a minority may hide an acknowledged value.
+    DeadKeys,
 }
 
 impl Request for Gather {
     fn start(&mut self, env: &mut Env) -> Step {
-        self.id = env.base.pending.begin(Owner::Requests);
+        (self.id, self.deadline) =
+            (env.base.pending.begin(Owner::Requests), env.now().after_ms(FORWARD_HOP_MS));
         self.awaited = env.base.view.other_members().filter(|&node| env.reaches(node)).collect();
         for &node in &self.awaited {
-            let message = PeerRequest::Scan { epoch: self.epoch, scan: self.scan };
+            let message = PeerRequest::Scan { epoch: self.epoch, scan: self.scan, with_dead: self.with_dead };
             env.base.send(node, Lane::Foreground, self.id, message);
         }
-        self.go_on(env)
+        self.awaited.push(env.me());
+        Step::Wait
     }
 
     fn on(&mut self, event: Event, env: &mut Env) -> Step {
         match event {
-            Event::Reply(node, reply) if self.awaited.contains(&node) => {
-                self.awaited.retain(|&other| other != node);
-                if let PeerReply::Scanned { page, doubted } = reply {
-                    self.lists.push(List { node, page, doubted });
-                }
-            }
-            Event::Lost(node, Lane::Foreground) => self.awaited.retain(|&other| other != node),
-            Event::Due | Event::TableChanged => return self.answer(Err(Reason::NoQuorum), env),
-            Event::Reply(..) | Event::Lost(..) | Event::Loaded(_) | Event::Durable => return Step::Wait,
+            Event::Reply(node, PeerReply::Scanned(page)) => self.take(node, Some(page), env),
+            Event::Reply(node, _) | Event::Lost(node, Lane::Foreground) => self.take(node, None, env),
+            Event::Due | Event::TableChanged => self.answer(Err(Reason::NoQuorum), env),
+            Event::Lost(..) | Event::Loaded(_) | Event::Durable => Step::Wait,
         }
-        self.go_on(env)
     }
 
     fn id(&self) -> RowId {
@@ -78,25 +78,34 @@ impl Request for Gather {
 }
 
 impl Gather {
-    /// Lists this node's copies.
-    pub(super) fn new(
-        request: RequestId,
-        scan: Scan,
-        lister: &mut Lister,
-        env: &Env,
-    ) -> Result<Self, Reason> {
-        let epoch = env.serving_table()?.epoch;
-        let (page, doubted) = lister.list(epoch, scan, env).map_err(|_| Reason::UnknownKeyspace)?;
-        let (lists, deadline) =
-            (vec![List { node: env.me(), page, doubted }], env.now().after_ms(FORWARD_HOP_MS));
-        Ok(Self { request, scan, epoch, id: RowId::default(), deadline, awaited: Vec::new(), lists })
+    pub(super) fn new(request: RequestId, scan: Scan, epoch: Epoch) -> Self {
+        let (with_dead, id, deadline, awaited, pages) = Default::default();
+        Self { request, scan, epoch, with_dead, id, deadline, awaited, pages }
     }
 
-    fn go_on(&self, env: &mut Env) -> Step {
-        match env.table().filter(|table| table.epoch == self.epoch).and_then(|table| self.merge(table, env)) {
-            Some(page) => self.answer(Ok(page), env),
-            None if self.awaited.is_empty() => self.answer(Err(Reason::NoQuorum), env),
-            None => Step::Wait,
+    /// Lists this node's copies, if the last step has asked for them.
+    pub(super) fn list_own(&mut self, lister: &mut Lister, mut step: Step, env: &mut Env) -> Step {
+        while step == Step::Wait && self.awaited.contains(&env.me()) {
+            step = self.take(env.me(), lister.list(self.epoch, self.scan, self.with_dead, env).ok(), env);
+        }
+        step
+    }
+
+    /// Takes a node's page, or notes that none will come.
+    fn take(&mut self, node: NodeId, page: Option<CopyPage>, env: &mut Env) -> Step {
+        let Some(at) = self.awaited.iter().position(|&other| other == node) else { return Step::Wait };
+        self.pages.extend(page.map(|page| (node, page)));
+        self.awaited.swap_remove(at);
+        let table = env.table().filter(|table| table.epoch == self.epoch);
+        match table.map_or(Err(Lack::Majority), |table| self.merge(table, env)) {
+            Ok(page) => self.answer(Ok(page), env),
+            Err(Lack::Majority) if self.awaited.is_empty() => self.answer(Err(Reason::NoQuorum), env),
+            Err(Lack::Majority) => Step::Wait,
+            Err(Lack::DeadKeys) => {
+                env.base.pending.end(self.id);
+                (self.with_dead, self.pages) = (true, Vec::new());
+                self.start(env)
+            }
         }
     }
 
@@ -105,42 +114,49 @@ impl Gather {
         Step::Done
     }
 
-    /// The keys as far as all lists reach; none if too few owners of a sector in that range have replied.
-    fn merge(&self, table: &Table, env: &Env) -> Option<KeyPage> {
-        let next = self.lists.iter().filter_map(|list| list.page.next).min();
+    /// The keys as far as all pages reach.
+    fn merge(&self, table: &Table, env: &Env) -> Result<KeyPage, Lack> {
+        let next = self.pages.iter().filter_map(|(_, page)| page.next).min();
         let is_before_next = |position: Position| next.is_none_or(|next| position < next);
-        let sectors = (self.scan.from.sector.0..=u16::MAX).map(SectorId);
-        let mut sectors = sectors.take_while(|&sector| {
+        let sectors = (self.scan.from.sector.0..=u16::MAX).map(SectorId).take_while(|&sector| {
             usize::from(sector.0) < table.sectors.len() && is_before_next(Position { sector, tag: 0 })
         });
-        if !sectors.all(|sector| self.witnesses(sector, env).is_some()) {
-            return None;
-        }
-        let placed =
-            |listed: &ListedKey| Position { sector: table.sector_of(&listed.key), tag: tag_of(&listed.key) };
-        let copies =
-            self.lists.iter().flat_map(|list| &list.page.keys).map(|listed| (placed(listed), listed));
+        let witnesses: Vec<usize> =
+            sectors.map(|sector| self.witnesses(sector, env)).collect::<Result<_, _>>()?;
+        let placed = |copy: &KeyCopy| Position { sector: table.sector_of(&copy.key), tag: tag_of(&copy.key) };
+        let copies = self.pages.iter().flat_map(|(_, page)| &page.keys).map(|copy| (placed(copy), copy));
         let mut copies: Vec<_> = copies.filter(|&(position, _)| is_before_next(position)).collect();
-        copies.sort_by_key(|&(position, listed)| (position, &listed.key));
-        let mut keys = Vec::new();
-        for of_sector in copies.chunk_by(|a, b| a.0.sector == b.0.sector) {
-            let witnesses = self.witnesses(of_sector[0].0.sector, env)?;
-            for of_key in of_sector.chunk_by(|a, b| a.1.key == b.1.key) {
-                let is_sure = of_key.len() == witnesses && of_key.iter().all(|(_, listed)| listed.is_sure);
-                let is_sure = is_sure || env.is_planted(Mutant::TrustListing);
-                keys.push(ListedKey { key: of_key[0].1.key.clone(), is_sure });
-            }
-        }
-        Some(KeyPage { keys, next })
+        copies.sort_by_key(|&(position, copy)| (position, &copy.key));
+        let keys = copies.chunk_by(|a, b| a.1.key == b.1.key).filter_map(|of_key| {
+            let (position, first) = of_key[0];
+            let expected =
+                witnesses.get(usize::from(position.sector.0.checked_sub(self.scan.from.sector.0)?));
+            let are_equal = first.dot.is_some() && of_key.iter().all(|&(_, copy)| copy == first);
+            let is_sure =
+                (are_equal && expected == Some(&of_key.len())) || env.is_planted(Mutant::TrustListing);
+            (first.is_live || !is_sure).then(|| ListedKey { key: first.key.clone(), is_sure })
+        });
+        Ok(KeyPage { keys: keys.collect(), next })
     }
 
-    /// The number of a sector's owners that have listed it, if they are a majority.
-    fn witnesses(&self, sector: SectorId, env: &Env) -> Option<usize> {
+    /// The number of a sector's owners that have listed it, if their pages are enough.
+    fn witnesses(&self, sector: SectorId, env: &Env) -> Result<usize, Lack> {
         let majority = env.base.view.majority((self.scan.keyspace, sector));
-        let listed = majority.select(|node| {
-            self.lists.iter().any(|list| list.node == node && list.doubted.binary_search(&sector).is_err())
+        let page_of = |node| {
+            let (_, page) = self.pages.iter().find(|(from, _)| *from == node)?;
+            page.doubted.binary_search(&sector).is_err().then_some(page)
+        };
+        let listed = majority.select(|node| page_of(node).is_some());
+        if !(majority.decides(listed, 0) || (listed != 0 && env.is_planted(Mutant::ListOneCopy))) {
+            return Err(Lack::Majority);
+        }
+        let mut roots = majority.nodes(listed).filter_map(page_of).map(|page| {
+            page.abridged.binary_search_by_key(&sector, |entry| entry.0).ok().map(|at| page.abridged[at].1)
         });
-        let is_enough = majority.decides(listed, 0) || (listed != 0 && env.is_planted(Mutant::ListOneCopy));
-        is_enough.then_some(listed.count_ones() as usize)
+        let first = roots.next();
+        let are_final = self.with_dead
+            || roots.all(|root| Some(root) == first)
+            || env.is_planted(Mutant::TrustTombstones);
+        if are_final { Ok(listed.count_ones() as usize) } else { Err(Lack::DeadKeys) }
     }
 }

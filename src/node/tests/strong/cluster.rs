@@ -11,8 +11,9 @@ use crate::node::{Node, Options};
 use crate::ring::{Durability, Keyspace, KeyspaceSettings, Member, MemberState, Slot, Table};
 use crate::sim::SimDisk;
 use crate::types::{ConnId, DiskUuid, Epoch, Instant, KeyspaceId, NodeId, Now, RequestId, WallMs};
-use crate::wire::client::{ClientReply, DataResult};
+use crate::wire::client::{ClientReply, DataResult, Reason};
 use crate::wire::encode_table;
+use crate::wire::local::KeyPage;
 use crate::wire::manager::{ManagerToNode, NodeToManager};
 use crate::wire::peer::{PeerReply, PeerRequest, Step, StepReply, TransferRole};
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,6 +65,8 @@ pub(super) struct Cluster {
     pub(super) calls: u64,
     pub(super) results: BTreeMap<RequestId, DataResult>,
     pub(super) stepped: BTreeMap<RequestId, StepReply>,
+    /// The reply to the last scan.
+    pub(super) page: Option<Result<KeyPage, Reason>>,
     /// The steps of transactions that get lost between nodes.
     pub(super) loses: fn(&Step) -> bool,
 }
@@ -128,6 +131,7 @@ impl Cluster {
             results,
             drained: BTreeSet::new(),
             stepped: BTreeMap::new(),
+            page: None,
             loses: |_| false,
         };
         ids.iter().for_each(|&id| cluster.join(id));
@@ -337,6 +341,7 @@ impl Cluster {
                     if self.host(id).is_rotten { Err(crate::engine::ReadFault::Damaged) } else { result };
                 self.send(own, Input::Read(ReadDone { id: stretch.id, result }));
             }
+            Output::Page { page, .. } => self.page = Some(page),
             Output::Fatal(text) => panic!("node {id}: {text}"),
             _ => {}
         }

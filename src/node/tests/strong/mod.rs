@@ -6,6 +6,7 @@ mod cluster;
 mod disks;
 mod keyspaces;
 mod lifetimes;
+mod listing;
 mod losses;
 mod moves;
 mod prepared;

@@ -1,0 +1,102 @@
+//! The task for a blocking pop. The session repeats it until it finds an element, so it reads before it writes.
+//!
+//! It looks which key is the first that exists, and sends the pop to its leader, guarded by the absence of the keys
+//! before it. So it reads no list, and does not conflict with the producers of a busy one. If another client comes
+//! first, it answers nil.
+
+use super::ask::{Answer, Ask, Ran};
+use super::errors::{REPLY_LOST, UNEXPECTED, needs_strong, refusal};
+use super::io::Database;
+use super::task::{Answers, Next, Scene, Task};
+use super::work::only_key;
+use crate::redis::batch::{Head, decode_replies};
+use crate::redis::call::Call;
+use crate::redis::commands::reply_too_large;
+use crate::redis::reply::Reply;
+use crate::redis::table::Flags;
+use crate::types::Key;
+use std::collections::BTreeSet;
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Pop {
+    database: Database,
+    call: Call,
+    /// Without repetitions.
+    keys: Vec<Key>,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    New,
+    Looking,
+    Popping,
+}
+
+impl Task for Pop {
+    fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
+        let mut answers = answers.map_err(refusal)?;
+        match self.stage {
+            Stage::New if scene.local.is_eventual(&self.database) => Err(needs_strong(self.call.spec.name)),
+            Stage::New => {
+                self.stage = Stage::Looking;
+                let look = |key| Ask::batch(&self.database, key, Head::default().look(false));
+                Ok(Next::Ask(self.keys.iter().map(look).collect()))
+            }
+            Stage::Looking => self.pop(answers, scene),
+            Stage::Popping => {
+                let reply = match answers.pop().ok_or(UNEXPECTED)?.ran().map_err(refusal)? {
+                    Ran::Replies(mut replies) => {
+                        decode_replies(replies.pop().unwrap_or_default()).next().flatten()
+                    }
+                    Ran::Unmet(_) => Some(Reply::NilArray),
+                    Ran::TooManyReplies => Some(reply_too_large()),
+                };
+                reply.map(Next::Done).ok_or(REPLY_LOST)
+            }
+        }
+    }
+}
+
+impl Pop {
+    /// Whether a command blocks, and has one key or else only keys between its name and its timeout.
+    pub(super) fn takes(call: &Call) -> bool {
+        call.spec.flags.has(Flags::BLOCKING)
+            && (only_key(call).is_some()
+                || matches!(call.spec.name, "blpop" | "brpop" | "bzpopmin" | "bzpopmax"))
+    }
+
+    pub(super) fn new(database: Database, call: Call) -> Self {
+        let mut known = BTreeSet::new();
+        let keys = call.keys().filter(|&key| known.insert(key)).cloned().collect();
+        Self { database, call, keys, stage: Stage::New }
+    }
+
+    fn pop(&mut self, looks: Vec<Answer>, scene: &Scene<'_>) -> Result<Next, Reply> {
+        let mut batches = Vec::new();
+        for (key, look) in self.keys.iter().zip(looks) {
+            let seen = look.seen().map_err(refusal)?.ok_or(UNEXPECTED)?;
+            if seen.stored.is_none() {
+                batches.push((
+                    &self.database,
+                    key,
+                    Head { guard: Some(seen.mark), ..Head::default() }.store(None),
+                ));
+                continue;
+            }
+            let mut pop = self.call.clone();
+            if self.keys.len() > 1 {
+                pop.args.splice(1..self.call.args.len() - 1, [key.clone()]);
+            }
+            if batches.is_empty() {
+                return Ok(Next::Join(self.database.clone(), key.clone(), pop));
+            }
+            let head = Head { time: Some(scene.time()), ..Head::default() };
+            batches.push((&self.database, key, head.run_all(&[pop], 1)));
+            self.stage = Stage::Popping;
+            return Ok(Next::Ask(vec![Ask::atomic(batches.into_iter()).map_err(refusal)?]));
+        }
+        Ok(Next::Done(self.call.run(&mut scene.view(scene.time()))))
+    }
+}
