@@ -6,7 +6,7 @@
 use gtstore::mutant::{Mutant, Planted};
 use gtstore::sim::overload::{Yield, overload};
 use gtstore::sim::scale::{ScaleSettings, measure};
-use gtstore::sim::{LeftOut, Report, Settings, StrongReport, TransactionReport, run};
+use gtstore::sim::{LeftOut, Report, Settings, StrongReport, TransactionReport, run, run_redis};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -14,6 +14,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const SEEDS: u64 = 300;
 /// Calls that clients make in each.
 const OPS: usize = 1000;
+
+/// The same for Redis commands.
+const REDIS_SEEDS: u64 = 30;
+const REDIS_OPS: usize = 400;
 
 /// Seeds in which a planted bug must be caught. Most are within ten; those that need a rare
 /// meeting of faults take over a thousand.
@@ -213,6 +217,26 @@ fn transactions_mostly_answer_and_are_seldom_excused() {
     assert!(sum(|report| report.committed) > sum(TransactionReport::calls) / 10, "{reports:?}");
     assert!(sum(|report| report.prepared) > 0 && sum(|report| report.blocked) > 0, "{reports:?}");
     assert!(sum(|report| usize::from(!report.excused.is_empty())) <= reports.len() / 4, "{reports:?}");
+}
+
+#[test]
+fn redis_commands_keep_their_promises_and_are_mostly_answered() {
+    let (mut answered, mut others) = (0, 0);
+    for seed in 0..REDIS_SEEDS {
+        let report = run_redis(seed, REDIS_OPS, Planted::NONE);
+        assert_eq!(report.broken, [""; 0], "replay: gtstore-sim --redis --seed {seed} --ops {REDIS_OPS}");
+        (answered, others) = (answered + report.outcomes.0, others + report.outcomes.1 + report.outcomes.2);
+    }
+    assert!(answered > others && others > 0, "{answered} answered, {others} not");
+}
+
+#[test]
+fn bugs_under_redis_commands_are_caught() {
+    use Mutant::{IgnoreGuard, ListOneCopy, ListThroughLocks, NoReceipts, TrustListing, WatchOnlyValues};
+    for mutant in [IgnoreGuard, WatchOnlyValues, ListOneCopy, TrustListing, ListThroughLocks, NoReceipts] {
+        let catches = |seed| !run_redis(seed, REDIS_OPS, Planted::one(mutant)).broken.is_empty();
+        assert!((0..REDIS_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
+    }
 }
 
 /// Searches all seeds, from the one that caught the bug last. Most changes leave that seed's run alone.

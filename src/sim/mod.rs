@@ -21,6 +21,7 @@
 //! | `checks` | consistency checks on a history, independent of the code under test |
 //! | `strong` | the clients of a strong keyspace, and the check that each key is linearizable |
 //! | `transactions` | the clients that run transactions, and the checks of their lists, bank and decisions |
+//! | `redis` | Redis commands under the same weather, and the checks of their replies |
 //! | `staleness` | how soon reads see a write, measured and computed |
 //! | `overload` | goodput under overload |
 //! | `scale` | traffic of large clusters, idle and during membership changes |
@@ -36,6 +37,7 @@ mod mishaps;
 mod operator;
 pub mod overload;
 mod process;
+mod redis;
 mod rng;
 mod run;
 pub mod scale;
@@ -49,6 +51,7 @@ mod world;
 
 pub use crash::{CrashReport, CrashSettings, FlipReport, crash_sweep, flip_sweep};
 pub use disk::{DiskCall, Replay, SimDisk};
+pub use redis::{RedisReport, run_redis};
 pub use rng::Rng;
 pub use run::{Report, Settings, Shape, run};
 pub use strong::{Excuse, StrongReport};

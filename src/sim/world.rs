@@ -157,6 +157,8 @@ pub(super) struct World {
     pub(super) blocked: BTreeSet<(ProcId, ProcId)>,
     /// Completed client calls that the run has not processed yet.
     pub(super) done: Vec<(ProcId, client::CallId, client::Outcome)>,
+    /// Nodes' replies to their Redis ports that the run has not passed on yet.
+    pub(super) local: Vec<(ProcId, node::io::Output)>,
     /// Processes that ended by themselves, and why.
     pub(super) fatal: Vec<String>,
     /// Nodes that are never started again: they have left, or are dead with their disks.
@@ -190,6 +192,7 @@ impl World {
             skew_ms_max: 0,
             blocked: BTreeSet::new(),
             done: Vec::new(),
+            local: Vec::new(),
             fatal: Vec::new(),
             gone: BTreeMap::new(),
             snapshot: None,

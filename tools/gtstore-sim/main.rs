@@ -5,6 +5,7 @@
 mod crash;
 mod journal;
 mod mutants;
+mod redis;
 mod scale;
 mod shrink;
 mod staleness;
@@ -88,6 +89,7 @@ fn main() -> ExitCode {
     match asked(&matches) {
         Ok(asked) if hunts => mutants::hunt(asked).unwrap_or_else(|text| program.usage_error(&text)),
         Ok(asked) if matches.opt_present("crash") => crash::sweep(&asked),
+        Ok(asked) if matches.opt_present("redis") => redis::sweep(&asked),
         Ok(asked) if matches.opt_present("staleness") => staleness::sweep(&asked),
         Ok(asked) if matches.opt_present("scale") => match scale::sizes(&matches) {
             Ok(sizes) => scale::run(&asked, &sizes),
@@ -110,6 +112,7 @@ fn program() -> Program {
         "give every run transactions (default: half of those with a strong keyspace)",
     );
     options.optflag("", "no-transactions", "give no run transactions");
+    options.optflag("", "redis", "run Redis commands under faults, and check their replies");
     options.optflag("", "crash", "crash one storage engine, at every operation of its disk");
     options.optflag("", "staleness", "measure how soon reads see a write (default seeds 0..40)");
     options.optopt(

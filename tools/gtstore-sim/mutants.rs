@@ -4,7 +4,7 @@ use super::sweep::over_seeds;
 use super::{Asked, planted};
 use gtstore::mutant::Mutant;
 use gtstore::sim::overload::overload;
-use gtstore::sim::{CrashSettings, Settings, crash_sweep, flip_sweep, run};
+use gtstore::sim::{CrashSettings, Settings, crash_sweep, flip_sweep, run, run_redis};
 use std::process::ExitCode;
 
 /// The test that should catch a planted bug.
@@ -16,6 +16,8 @@ enum Hunt {
     Strong,
     /// Such a cluster with transactions too.
     Transactions,
+    /// Such a cluster with Redis clients.
+    Redis,
     /// A scenario in `src/node/tests`, which `cargo test` runs. Seeds seldom meet the bug.
     Scenario,
     /// One engine, crashed at every operation of its disk.
@@ -87,8 +89,14 @@ impl Hunt {
             | Mutant::ReadAcrossFence
             | Mutant::DropUndrained
             | Mutant::TrustStoredNames
+            | Mutant::TrustTombstones
             | Mutant::CoverRefusal
             | Mutant::YieldAnyLock => Hunt::Scenario,
+            Mutant::IgnoreGuard
+            | Mutant::WatchOnlyValues
+            | Mutant::ListOneCopy
+            | Mutant::TrustListing
+            | Mutant::ListThroughLocks => Hunt::Redis,
             Mutant::AdmitAll => Hunt::Overload,
             Mutant::KeepLeftovers => Hunt::None,
             _ => Hunt::Cluster,
@@ -100,6 +108,7 @@ impl Hunt {
             Hunt::Cluster => "cluster",
             Hunt::Strong => "strong keys",
             Hunt::Transactions => "transactions",
+            Hunt::Redis => "redis",
             Hunt::Scenario => "scenario",
             Hunt::Crashes => "crashes",
             Hunt::FlippedBits => "flipped bits",
@@ -117,6 +126,7 @@ impl Hunt {
                 let transactions = asked.transactions.or(Some(self == Hunt::Transactions));
                 !run(Settings { strong, transactions, ..asked.settings(seed, false) }).broken.is_empty()
             }
+            Hunt::Redis => !run_redis(seed, asked.ops, asked.planted).broken.is_empty(),
             Hunt::Crashes => crash_sweep(engine(400)).broken.is_some(),
             Hunt::FlippedBits => flip_sweep(engine(60)).broken.is_some(),
             Hunt::Overload => overload(seed, asked.planted).is_ok_and(|(peak, over)| !over.holds(peak)),

@@ -7,12 +7,14 @@ use crate::node;
 use crate::sim::process::{LaneKey, LinkKey, ProcId};
 use crate::types::RequestId;
 use crate::wire::client::{ClientReply, ClientRequest};
+use crate::wire::local;
 use crate::wire::peer::PeerReply;
 
 impl World {
     pub(super) fn carry_out_node(&mut self, proc: ProcId, output: node::io::Output) {
         use node::io::Output;
         match output {
+            Output::Reply { conn: local::CONN, .. } | Output::Page { .. } => self.local.push((proc, output)),
             Output::Reply { conn, request, message } => {
                 if let ClientReply::Data(reply) = &message {
                     self.audit(proc, reply);
@@ -63,7 +65,7 @@ impl World {
                 self.notice_reaping(proc);
                 self.seen.note_reaped(self.now_us, (at.0, key), context, left);
             }
-            Output::IdentityChanged | Output::Page { .. } => {}
+            Output::IdentityChanged => {}
             Output::Left => self.let_go(proc),
             Output::Stopped => self.stopped(proc),
             Output::Taken(_) => self.turned_away(proc),

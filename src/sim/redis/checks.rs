@@ -1,0 +1,184 @@
+//! Judges the replies to simulated Redis clients, without the code under test.
+//!
+//! - A list's element is where its push was told, at most once, and nowhere if that failed. It is in all lists of its
+//!   MULTI or in none.
+//! - A read of a list is a prefix of the last one, and has all that was acknowledged before it.
+//! - Each token is on exactly one pile.
+//! - KEYS has every key that was set, and none that was deleted or flushed.
+//! - EXEC fails if a watched key was set, although it is absent again.
+
+use super::RedisReport;
+use super::workload::{LISTS, Op, TOKENS};
+use crate::redis::reply::Reply;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What a client was told.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) enum Told {
+    Reply(Reply),
+    Failed,
+    Unknown,
+}
+
+/// When a command was sent, and when it was answered, in microseconds.
+type Span = (u64, u64);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Checks {
+    report: RedisReport,
+    /// By element: the list or else all, the span, and the outcome.
+    pushes: BTreeMap<u64, (Option<u64>, Span, Told)>,
+    reads: Vec<(u64, Span, Vec<u64>)>,
+    /// The keys that exist or may exist, by client and key.
+    keys: BTreeMap<(usize, u64), Key>,
+    /// The watched keys, and whether each has been set since.
+    watches: BTreeMap<u64, bool>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Key {
+    Exists,
+    /// A delete may take effect at any time.
+    MayGo,
+    /// So may its SET, even after a later delete.
+    MayCome,
+}
+
+impl Told {
+    pub(super) fn of(reply: Reply) -> Self {
+        let is_failure = |text: &str| {
+            ["TRYAGAIN", "CLUSTERDOWN", "ERR the database's"].iter().any(|it| text.starts_with(it))
+        };
+        match &reply {
+            Reply::Error(text) if text.starts_with("ERR outcome unknown") => Told::Unknown,
+            Reply::Error(text) if is_failure(text) => Told::Failed,
+            _ => Told::Reply(reply),
+        }
+    }
+}
+
+impl Checks {
+    pub(super) fn blame(&mut self, text: String) {
+        self.report.broken.push(text);
+    }
+
+    pub(super) fn answered(&self) -> usize {
+        self.report.outcomes.0
+    }
+
+    pub(super) fn note(&mut self, client: usize, op: Op, span: Span, told: Told) {
+        let (answered, failed, unknown) = &mut self.report.outcomes;
+        *match told {
+            Told::Reply(_) => answered,
+            Told::Failed => failed,
+            Told::Unknown => unknown,
+        } += 1;
+        let is_right = match (&op, &told) {
+            (_, Told::Reply(Reply::Error(_))) => false,
+            (&Op::Push { list, element }, _) => {
+                self.pushes.insert(element, (list, span, told.clone())).is_none()
+            }
+            (_, Told::Failed) | (Op::Deal | Op::Move { .. }, _) => true,
+            (Op::Set(_) | Op::Delete(_) | Op::Flush, _) => {
+                self.note_write(client, &op, told != Told::Unknown);
+                true
+            }
+            (_, Told::Unknown) => true,
+            (&Op::Read { list }, Told::Reply(reply)) => {
+                self.reads.push((list, span, numbers(reply)));
+                true
+            }
+            (Op::Count, Told::Reply(reply)) => {
+                let mut tokens = numbers(reply);
+                tokens.sort_unstable();
+                tokens.into_iter().eq(0..TOKENS)
+            }
+            (Op::Keys, Told::Reply(reply)) => self.has_keys(client, &numbers(reply)),
+            (&Op::Watch(key), Told::Reply(_)) => self.watches.insert(key, false).is_none(),
+            (Op::Exec(key), Told::Reply(reply)) => {
+                self.watches.get(key) != Some(&true) || *reply == Reply::NilArray
+            }
+        };
+        if !is_right {
+            self.blame(format!("client {client} was told {told:?} for {op:?} during {span:?} us"));
+        }
+    }
+
+    /// Judges the lists by their last reads.
+    pub(super) fn finish(mut self) -> RedisReport {
+        let last = |list| self.reads.iter().rfind(|read| read.0 == list).map_or(&[][..], |read| &read.2);
+        let lists: Vec<&[u64]> = (0..LISTS).map(last).collect();
+        let mut broken = Vec::new();
+        for (&element, (list, span, told)) in &self.pushes {
+            let of = list.map_or(0..LISTS, |list| list..list + 1).map(|list| lists[list as usize]);
+            let places = |list: &[u64]| {
+                (1..).zip(list).filter(|it| *it.1 == element).map(|it| it.0).collect::<Vec<u64>>()
+            };
+            let places: Vec<Vec<u64>> = of.map(places).collect();
+            let is_right = match told {
+                Told::Reply(lengths) => {
+                    places.iter().all(|it| it.len() == 1) && places.concat() == numbers(lengths)
+                }
+                Told::Failed => places.concat().is_empty(),
+                Told::Unknown => places.iter().all(|it| it.len() <= 1 && it.len() == places[0].len()),
+            };
+            broken
+                .extend((!is_right).then(|| {
+                    format!("{element} is at {places:?}, and {told:?} was told during {span:?} us")
+                }));
+        }
+        for (list, span, seen) in &self.reads {
+            let is_earlier = |element: &u64| {
+                self.pushes
+                    .get(element)
+                    .is_some_and(|push| matches!(push.2, Told::Reply(_)) && push.1.1 < span.0)
+            };
+            let rest = lists[*list as usize].strip_prefix(&seen[..]);
+            let is_right = rest.is_some_and(|rest| !rest.iter().any(is_earlier));
+            broken
+                .extend((!is_right).then(|| format!("list {list} was read as {seen:?} during {span:?} us")));
+        }
+        self.report.broken.append(&mut broken);
+        self.report
+    }
+
+    fn note_write(&mut self, client: usize, op: &Op, is_done: bool) {
+        if let Op::Set(keys) = op {
+            self.keys.extend(
+                keys.iter().map(|&key| ((client, key), if is_done { Key::Exists } else { Key::MayCome })),
+            );
+            self.watches
+                .iter_mut()
+                .filter(|watch| keys.contains(watch.0))
+                .for_each(|watch| *watch.1 = is_done);
+            return;
+        }
+        self.keys.retain(|&(of, key), state| {
+            let is_hit = of == client
+                && !matches!(op, Op::Delete(keys) if !keys.contains(&key))
+                && *state != Key::MayCome;
+            if is_hit {
+                *state = Key::MayGo;
+            }
+            !(is_hit && is_done)
+        });
+    }
+
+    fn has_keys(&self, client: usize, listed: &[u64]) -> bool {
+        let mut known = self.keys.range((client, 0)..(client + 1, 0));
+        known.all(|((_, key), state)| *state != Key::Exists || listed.contains(key))
+            && listed.iter().all(|&key| self.keys.contains_key(&(client, key)))
+            && BTreeSet::from_iter(listed).len() == listed.len()
+    }
+}
+
+/// All numbers in a reply, in order.
+fn numbers(reply: &Reply) -> Vec<u64> {
+    match reply {
+        Reply::Array(items) => items.iter().flat_map(numbers).collect(),
+        Reply::Integer(number) => vec![number.cast_unsigned()],
+        Reply::Bulk(digits) => String::from_utf8_lossy(digits).parse().into_iter().collect(),
+        _ => Vec::new(),
+    }
+}

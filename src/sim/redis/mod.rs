@@ -1,0 +1,277 @@
+//! Redis commands under faults: each node has a [`Runner`], as its Redis port has, and clients use any of them.
+//!
+//! ```text
+//! form --> clients' commands under the seed's weather --> heal --> a last look at all keys --> verdict
+//! ```
+//! This is a scenario of its own, without sockets or RESP. Its databases sync, and no fault destroys a copy, so no run
+//! is excused. `workload` draws the commands, and `checks` judges their replies.
+
+mod checks;
+mod workload;
+
+use super::boot::{open_manager, open_node};
+use super::climate::Climate;
+use super::process::{ProcId, Running};
+use super::rng::Rng;
+use super::swarm::Tuning;
+use super::weather::{Fault, LeftOut, Weather};
+use super::world::{MANAGER, Outside, World};
+use crate::mutant::Planted;
+use crate::node::io::{Input, Output};
+use crate::redis::run::{Done, Local, Options, Runner, Ticket, Watched};
+use crate::ring::Durability;
+use crate::types::{ClientId, ConnId};
+use crate::wire::client::ClientReply;
+use checks::{Checks, Told};
+use std::collections::{BTreeMap, VecDeque};
+use workload::{Op, Workload};
+
+const CLIENTS: usize = 4;
+const COPIES: u8 = 3;
+/// Time limit for the cluster to form, and to heal.
+const SETTLE_US: u64 = 60_000_000;
+/// The faults that lose a copy, or that no promise here is about.
+const LEFT_OUT: [Fault; 3] = [Fault::BitRot, Fault::FullDisk, Fault::ClockJump];
+
+/// The result of a run.
+#[derive(Clone, Debug, Default)]
+pub struct RedisReport {
+    /// Commands that were answered, that failed, and whose outcome is unknown.
+    pub outcomes: (usize, usize, usize),
+    /// Violated guarantees; empty on success.
+    pub broken: Vec<String>,
+}
+
+struct Run {
+    world: World,
+    weather: Weather,
+    rng: Rng,
+    tuning: Tuning,
+    sectors: u16,
+    planted: Planted,
+    ports: BTreeMap<ProcId, Port>,
+    clients: Vec<Client>,
+    workload: Workload,
+    /// Commands that are yet to be drawn.
+    left: usize,
+    checks: Checks,
+}
+
+/// The runner of one incarnation of a node.
+struct Port {
+    life: u64,
+    runner: Runner,
+    /// When the world has been asked to wake it.
+    wake_us: u64,
+}
+
+#[derive(Default)]
+struct Client {
+    /// Each item is one pipeline.
+    planned: VecDeque<Vec<Op>>,
+    /// The pipeline in flight: its node, when it was sent, and its commands without a reply.
+    sent: Option<(ProcId, u64, BTreeMap<u64, Op>)>,
+    watched: Vec<Watched>,
+    next_us: u64,
+}
+
+/// Runs one seed, with about `ops` commands.
+#[must_use]
+pub fn run_redis(seed: u64, ops: usize, planted: Planted) -> RedisReport {
+    let mut rng = Rng::new(seed);
+    let storm = Climate::draw(&mut rng);
+    let mut run = Run {
+        world: World::new(rng.any(), Climate { clock_skew_ms: storm.clock_skew_ms, ..Climate::FAIR }),
+        weather: Weather::draw(&mut rng, LeftOut { kinds: LEFT_OUT.into(), but: None }),
+        tuning: Tuning::draw(&mut rng),
+        sectors: 1 << rng.range(1, 4),
+        planted,
+        ports: BTreeMap::new(),
+        clients: (0..CLIENTS).map(|_| Client::default()).collect(),
+        workload: Workload::new(rng.any()),
+        left: 0,
+        checks: Checks::default(),
+        rng,
+    };
+    let nodes = run.form();
+    run.demand(0, Op::Deal);
+    (run.world.climate, run.left) = (storm, ops);
+    run.weather.schedule(&mut run.world);
+    while run.left > 0 || run.is_busy() {
+        run.step(true);
+    }
+    run.heal(nodes);
+    Workload::last_looks(CLIENTS).for_each(|(client, op)| run.demand(client, op));
+    let mut report = run.checks.finish();
+    report.broken.append(&mut run.world.fatal);
+    report
+}
+
+impl Run {
+    /// Starts the manager and the nodes, but for one that may join. Returns the number of nodes with that one.
+    fn form(&mut self) -> usize {
+        self.world.add("manager");
+        let first = usize::from(COPIES) + usize::from(self.rng.once_in(2));
+        let nodes: Vec<ProcId> = (1..=first + 1).map(|at| self.world.add(&format!("node{at}"))).collect();
+        self.weather.spares.extend(nodes.last());
+        (0..=first).for_each(|at| self.start(ProcId(at)));
+        self.settle(first);
+        nodes.len()
+    }
+
+    fn heal(&mut self, nodes: usize) {
+        self.world.climate = Climate::FAIR;
+        self.world.blocked.clear();
+        for proc in (0..=nodes).map(ProcId) {
+            if !self.weather.spares.contains(&proc) {
+                self.start(proc);
+            }
+        }
+        self.settle(nodes - self.weather.spares.len());
+    }
+
+    fn settle(&mut self, nodes: usize) {
+        let until_us = self.world.now_us + SETTLE_US;
+        while !self.world.is_whole(nodes) {
+            if self.world.now_us > until_us {
+                return self.checks.blame("the cluster did not become whole".to_owned());
+            }
+            self.step(false);
+        }
+    }
+
+    /// Repeats a command in fair weather until it is answered.
+    fn demand(&mut self, client: usize, op: Op) {
+        let (answered, until_us) = (self.checks.answered(), self.world.now_us + SETTLE_US);
+        while self.checks.answered() == answered {
+            if self.world.now_us > until_us {
+                return self.checks.blame(format!("in fair weather, no answer to {op:?}"));
+            }
+            if !self.is_busy() {
+                self.clients[client].planned.push_back(vec![op.clone()]);
+            }
+            self.step(false);
+        }
+    }
+
+    fn is_busy(&self) -> bool {
+        self.clients.iter().any(|client| client.sent.is_some() || !client.planned.is_empty())
+    }
+
+    fn start(&mut self, proc: ProcId) {
+        let (process, fresh) =
+            (&mut self.world.procs[proc.0], u128::from(self.rng.any()) << 64 | u128::from(self.rng.any()));
+        let opened = match proc {
+            _ if process.is_up() => return,
+            MANAGER => open_manager(process, (COPIES, self.sectors), None, fresh, self.planted),
+            _ => open_node(process, self.tuning, fresh, self.planted),
+        };
+        match opened {
+            Ok(running) => self.world.begin(proc, running),
+            Err(text) => return self.checks.blame(format!("{proc:?} cannot start: {text}")),
+        }
+        if proc != MANAGER {
+            let runner = Runner::new(Options { id: ClientId(fresh), durability: Durability::Sync });
+            self.ports.insert(proc, Port { life: self.world.procs[proc.0].life, runner, wake_us: 0 });
+        }
+    }
+
+    fn step(&mut self, is_stormy: bool) {
+        match self.world.step() {
+            Some(Outside::Fault) if is_stormy => self.weather.strike(&mut self.world),
+            Some(Outside::PowerLoss(proc)) if is_stormy => self.weather.interrupt(&mut self.world, proc),
+            Some(Outside::Stall(proc, us)) if is_stormy => {
+                let process = &mut self.world.procs[proc.0];
+                process.paused_until = process.paused_until.max(self.world.now_us + us);
+            }
+            Some(Outside::Restart(proc)) => self.start(proc),
+            Some(Outside::Reunite) => self.world.blocked.clear(),
+            Some(_) | None => {}
+        }
+        self.ports.retain(|proc, port| self.world.procs[proc.0].life == port.life);
+        (0..CLIENTS).for_each(|client| self.drive(client));
+        loop {
+            self.pass_replies();
+            let is_due = |(&proc, port): (&ProcId, &Port)| {
+                let (process, now_us) = (&self.world.procs[proc.0], self.world.now_us);
+                let is_due = port.runner.is_due()
+                    || port.runner.deadline().is_some_and(|at| process.at_us(at) <= now_us);
+                (is_due && process.is_up() && process.paused_until <= now_us).then_some(proc)
+            };
+            let Some(proc) = self.ports.iter().find_map(is_due) else { return };
+            self.advance(proc);
+        }
+    }
+
+    /// Sends a client's next pipeline if it is time, or gives up one whose node has died.
+    fn drive(&mut self, at: usize) {
+        let (client, now_us) = (&mut self.clients[at], self.world.now_us);
+        if let Some((_, sent_us, ops)) = client.sent.take_if(|sent| !self.ports.contains_key(&sent.0)) {
+            ops.into_values().for_each(|op| self.checks.note(at, op, (sent_us, now_us), Told::Unknown));
+        }
+        if client.sent.is_some() || now_us < client.next_us {
+            return;
+        }
+        if client.planned.is_empty() && self.left > 0 {
+            client.planned = self.workload.draw(at);
+            self.left = self.left.saturating_sub(client.planned.iter().map(Vec::len).sum());
+        }
+        let choice = self.rng.below(self.ports.len() as u64) as usize;
+        let Some((&proc, port)) = self.ports.iter_mut().nth(choice) else { return };
+        let Some(ops) = client.planned.pop_front() else { return };
+        let ops: BTreeMap<u64, Op> = (0..).zip(ops).collect();
+        for (&number, op) in &ops {
+            port.runner.submit(Ticket { conn: ConnId(at as u64), number }, op.job(at, &mut client.watched));
+        }
+        client.sent = Some((proc, now_us, ops));
+    }
+
+    fn advance(&mut self, proc: ProcId) {
+        let (process, now_us) = (&self.world.procs[proc.0], self.world.now_us);
+        let (Some(port), Running::Node(node)) = (self.ports.get_mut(&proc), &process.running) else { return };
+        let local = Local {
+            now: process.now(now_us),
+            table: node.table().map(AsRef::as_ref),
+            time: node.cluster_time(process.now(now_us)),
+        };
+        let request = port.runner.advance(&local);
+        if let Some(due_us) =
+            port.runner.deadline().map(|at| process.at_us(at)).filter(|&at| at != port.wake_us)
+        {
+            port.wake_us = due_us;
+            self.world.order(due_us.saturating_sub(now_us), Outside::Client(proc));
+        }
+        request.into_iter().for_each(|request| self.world.tell_node(proc, Input::Local(request)));
+    }
+
+    /// Gives the nodes' replies to their runners, and the runners' to the clients.
+    fn pass_replies(&mut self) {
+        for (proc, output) in std::mem::take(&mut self.world.local) {
+            match (self.ports.get_mut(&proc), output) {
+                (Some(port), Output::Reply { request, message: ClientReply::Data(reply), .. }) => {
+                    port.runner.on_reply(request, &reply);
+                }
+                (Some(port), Output::Page { request, page }) => port.runner.on_page(request, page),
+                _ => {}
+            }
+        }
+        let done: Vec<Done> = self.ports.values_mut().flat_map(|port| port.runner.take_done()).collect();
+        for Done { ticket, reply, watched } in done {
+            let (at, now_us) = (ticket.conn.0 as usize, self.world.now_us);
+            let client = &mut self.clients[at];
+            let Some((op, sent_us)) =
+                client.sent.as_mut().and_then(|sent| Some((sent.2.remove(&ticket.number)?, sent.1)))
+            else {
+                self.checks.blame(format!("{ticket:?} is answered twice: {reply:?}"));
+                continue;
+            };
+            client.watched.extend(watched);
+            self.checks.note(at, op, (sent_us, now_us), Told::of(reply));
+            if client.sent.take_if(|sent| sent.2.is_empty()).is_some() && client.planned.is_empty() {
+                let pause_us = self.rng.below(200_000);
+                client.next_us = now_us + pause_us;
+                self.world.order(pause_us, Outside::Client(MANAGER));
+            }
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! The commands of simulated Redis clients.
+//!
+//! All share database 0, with lists that only grow and piles between which tokens move. Each also has a database of its
+//! own, so that it knows which keys that has. No key is written there twice.
+
+use crate::redis::call::Call;
+use crate::redis::run::{Database, Job, Watched};
+use crate::sim::rng::Rng;
+use bytes::Bytes;
+use std::collections::{BTreeMap, VecDeque};
+
+pub(super) const LISTS: u64 = 2;
+const PILES: u64 = 3;
+pub(super) const TOKENS: u64 = 5;
+
+/// One command, or one MULTI.
+#[derive(Clone, Debug)]
+pub(super) enum Op {
+    /// Appends a new element to one list, or to all in a MULTI.
+    Push {
+        list: Option<u64>,
+        element: u64,
+    },
+    Read {
+        list: u64,
+    },
+    /// Puts all tokens on the first pile.
+    Deal,
+    /// Moves a token.
+    Move {
+        source: u64,
+        target: u64,
+    },
+    /// Reads all piles in a MULTI.
+    Count,
+    /// The rest are in the client's own database.
+    Set(Vec<u64>),
+    Delete(Vec<u64>),
+    Flush,
+    Keys,
+    Watch(u64),
+    /// An EXEC after the watch of this key.
+    Exec(u64),
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Workload {
+    rng: Rng,
+    /// The last number that was used for an element or a key.
+    last: u64,
+    /// The keys that each client has set last.
+    recent: BTreeMap<usize, Vec<u64>>,
+}
+
+impl Workload {
+    pub(super) fn new(seed: u64) -> Self {
+        Self { rng: Rng::new(seed), last: 0, recent: BTreeMap::new() }
+    }
+
+    /// A client's next pipelines, which follow each other at once.
+    pub(super) fn draw(&mut self, client: usize) -> VecDeque<Vec<Op>> {
+        let (list, count) = (self.rng.below(LISTS), self.rng.range(1, 3));
+        let one_by_one = |ops: &[Op]| ops.iter().map(|op| vec![op.clone()]).collect();
+        match self.rng.below(12) {
+            0..3 => {
+                let mut pipeline: Vec<Op> =
+                    (0..count).map(|_| Op::Push { list: Some(list), element: self.fresh() }).collect();
+                pipeline.insert(self.rng.range(0, count) as usize, Op::Read { list });
+                [pipeline].into()
+            }
+            3 => one_by_one(&[Op::Push { list: None, element: self.fresh() }, Op::Read { list }]),
+            4 | 5 => {
+                let source = self.rng.below(PILES);
+                one_by_one(&[Op::Move { source, target: (source + 1) % PILES }, Op::Count])
+            }
+            6..9 => {
+                let keys: Vec<u64> = (0..count).map(|_| self.fresh()).collect();
+                self.recent.insert(client, keys.clone());
+                one_by_one(&[Op::Set(keys), Op::Keys])
+            }
+            9 if let Some(keys) = self.recent.remove(&client) => one_by_one(&[Op::Delete(keys), Op::Keys]),
+            9 | 10 => one_by_one(&[Op::Flush, Op::Keys]),
+            _ => {
+                let key = self.fresh();
+                one_by_one(&[Op::Watch(key), Op::Set(vec![key]), Op::Delete(vec![key]), Op::Exec(key)])
+            }
+        }
+    }
+
+    /// What is read after healing, and by which client.
+    pub(super) fn last_looks(clients: usize) -> impl Iterator<Item = (usize, Op)> {
+        let shared = (0..LISTS).map(|list| Op::Read { list }).chain([Op::Count]);
+        shared.map(|op| (0, op)).chain((0..clients).map(|client| (client, Op::Keys)))
+    }
+
+    fn fresh(&mut self) -> u64 {
+        self.last += 1;
+        self.last
+    }
+}
+
+impl Op {
+    /// The job for a client that has watched these keys.
+    pub(super) fn job(&self, client: usize, watched: &mut Vec<Watched>) -> Job {
+        let (shared, own) = (Database::Numbered(0), Database::Numbered(1 + client as u8));
+        let all = |lines: Vec<String>| {
+            Job::Exec(
+                lines.iter().filter_map(|line| Some((shared.clone(), parse(line)?))).collect(),
+                Vec::new(),
+            )
+        };
+        let words =
+            |keys: &[u64], value: &str| keys.iter().map(|key| format!(" {key}{value}")).collect::<String>();
+        let (database, line) = match self {
+            Op::Push { list: Some(list), element } => (shared, format!("RPUSH list{list} {element}")),
+            Op::Push { list: None, element } => {
+                return all((0..LISTS).map(|list| format!("RPUSH list{list} {element}")).collect());
+            }
+            Op::Read { list } => (shared, format!("LRANGE list{list} 0 -1")),
+            Op::Deal => {
+                return all(vec![
+                    "DEL pile0".to_owned(),
+                    format!("RPUSH pile0{}", words(&Vec::from_iter(0..TOKENS), "")),
+                ]);
+            }
+            Op::Move { source, target } => (shared, format!("RPOPLPUSH pile{source} pile{target}")),
+            Op::Count => return all((0..PILES).map(|pile| format!("LRANGE pile{pile} 0 -1")).collect()),
+            Op::Set(keys) if keys.len() == 1 => (own, format!("SET{}", words(keys, " v"))),
+            Op::Set(keys) => (own, format!("MSET{}", words(keys, " v"))),
+            Op::Delete(keys) => (own, format!("DEL{}", words(keys, ""))),
+            Op::Flush => (own, "FLUSHDB".to_owned()),
+            Op::Keys => (own, "KEYS *".to_owned()),
+            Op::Watch(key) => return Job::Watch(own, vec![key.to_string().into()]),
+            Op::Exec(_) => return Job::Exec(Vec::new(), std::mem::take(watched)),
+        };
+        parse(&line).map_or(Job::Exec(Vec::new(), Vec::new()), |call| Job::Call(database, call))
+    }
+}
+
+fn parse(line: &str) -> Option<Call> {
+    Call::parse(line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()).ok()
+}
