@@ -3,4 +3,6 @@
 mod client;
 mod connections;
 mod differential;
+mod faults;
 mod stock;
+mod store;

@@ -1,0 +1,205 @@
+//! What commands do to the cluster: their keys beside other protocols, their limits, transactions, and listings.
+
+use super::client::{Client, Value, encode};
+use crate::common::cluster::Cluster;
+use crate::common::{PATIENCE, wait_out, wait_until};
+use gtstore::client::{Op, Reason, Transaction};
+use gtstore::ring::{Conflict, Durability};
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+pub fn clients(cluster: &mut Cluster) -> Vec<Client> {
+    cluster.nodes.iter_mut().map(Client::of).collect()
+}
+
+/// Sends commands at once, and shows their replies.
+pub fn pipeline(client: &mut Client, lines: &[impl AsRef<str>]) -> Vec<String> {
+    let commands = lines.iter().map(|line| encode(&line.as_ref().split(' ').collect::<Vec<_>>()));
+    client.send(&commands.collect::<Vec<_>>().concat()).unwrap();
+    lines.iter().map(|_| client.receive().unwrap().to_string()).collect()
+}
+
+/// All keys by SCAN, each call through the next client.
+pub fn scan(clients: &mut [Client], options: &str) -> Vec<String> {
+    let (mut keys, mut cursor) = (Vec::new(), "0".to_owned());
+    for turn in 0.. {
+        let reply = clients[turn % clients.len()].run(format!("SCAN {cursor} {options}").trim());
+        keys.extend(reply.items()[1].items().iter().map(Value::text));
+        cursor = reply.items()[0].text();
+        if cursor == "0" {
+            break;
+        }
+    }
+    keys.sort();
+    keys
+}
+
+fn exec(client: &mut Client, lines: &[&str]) -> String {
+    pipeline(client, &[&["MULTI"], lines, &["EXEC"]].concat()).pop().unwrap()
+}
+
+fn words(count: usize, word: impl Fn(usize) -> String) -> String {
+    (0..count).map(word).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_string_is_shared_with_other_protocols_and_a_collection_is_never_taken_for_one() {
+    let mut cluster = Cluster::new(3, 3);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    assert_eq!(pipeline(&mut client, &["SET count 5 EX 100", "RPUSH list 1"]), ["OK", "1"]);
+    let mut store = cluster.store_in("redis-0", 1);
+    assert_eq!(store.increment("count", 2).unwrap(), 7);
+    assert_eq!(client.ask("GET count"), "\"7\"");
+    assert!(matches!(client.run("TTL count"), Value::Integer(90..=100)));
+
+    assert_eq!(store.get("list").unwrap_err().reason, Some(Reason::WRONG_KIND));
+    assert!(store.increment("list", 1).is_err() && store.append("list", "x").is_err());
+    assert!(store.commit(Transaction::new().then(Op::get("list")).then(Op::put("other", "x"))).is_err());
+    for line in ["GET list", "INCR list", "APPEND list x", "LLEN count"] {
+        assert!(client.ask(line).starts_with("-WRONGTYPE"), "{line}");
+    }
+    assert_eq!(client.ask("LRANGE list 0 -1"), "[\"1\"]");
+    store.put("list", "plain").unwrap();
+    assert_eq!(client.ask("TYPE list"), "string");
+}
+
+#[test]
+fn exec_fails_after_every_change_of_a_watched_key_and_after_nothing_else() {
+    let mut cluster = Cluster::new(3, 3);
+    let [mut ann, mut bob, _] = <[Client; 3]>::try_from(clients(&mut cluster)).ok().unwrap();
+    let cases: [(&str, &[&str], bool); 7] = [
+        ("SET k v", &["SET k v"], true),
+        ("SET k v", &["EXPIRE k 100", "PERSIST k"], true),
+        ("DEL k", &["SET k v", "DEL k"], true),
+        ("SET k v", &["FLUSHDB"], true),
+        ("SET k v", &["SETNX k w", "GET k", "LPOP k", "MGET k other"], false),
+        ("DEL k", &["DEL k", "LPOP k", "MSETNX taken 1 k 1"], false),
+        ("DEL k", &["SET other 1"], false),
+    ];
+    // One key, a transaction, and a command that combines keys.
+    for body in ["APPEND k x", "APPEND other x", "COPY taken other REPLACE"] {
+        for (before, between, is_changed) in cases {
+            pipeline(&mut ann, &["SET taken 1", before, "WATCH k"]);
+            between.iter().for_each(|line| drop(bob.run(line)));
+            assert_eq!(exec(&mut ann, &[body]) == "nil[]", is_changed, "{before}, {between:?}, {body}");
+        }
+    }
+    pipeline(&mut ann, &["SET k v", "WATCH k"]);
+    cluster.store_in("redis-0", 2).expire("k", Duration::from_secs(100)).unwrap();
+    assert_eq!(exec(&mut ann, &["GET k"]), "nil[]", "a native EXPIRE keeps the version");
+}
+
+#[test]
+fn a_lifetime_in_a_transaction_starts_no_earlier_than_its_command() {
+    let mut cluster = Cluster::new(1, 1);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    for _ in 0..3 {
+        client.run("GET lock");
+        wait_out(Duration::from_millis(30));
+        let sent_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64;
+        exec(&mut client, &["SET lock v PX 5000", "INCR count"]);
+        assert!(client.run("PEXPIRETIME lock") >= Value::Integer(sent_ms + 5000));
+    }
+}
+
+#[test]
+fn a_busy_key_ends_at_its_time() {
+    let mut cluster = Cluster::new(3, 3);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    assert_eq!(client.ask("SET count 1 PX 200"), "OK");
+    let began = Instant::now();
+    while client.ask("INCR count") != "1" {
+        assert!(began.elapsed() < PATIENCE, "each INCR puts the end off");
+    }
+}
+
+#[test]
+fn commands_beyond_the_limits_work_or_say_why_not() {
+    let mut cluster = Cluster::new(3, 3);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    let (largest, half) = ("x".repeat(1 << 20), "y".repeat(600_000));
+    assert_eq!(
+        pipeline(&mut client, &["SET  empty", "GET ", "KEYS *", "DEL "]),
+        ["OK", "\"empty\"", "[\"\"]", "1"]
+    );
+    assert_eq!(client.ask(&format!("SET big {largest} NX EX 100")), "OK");
+    assert_eq!(client.run("GETDEL big").text(), largest);
+    for line in [format!("SET big {largest}x"), format!("GET {half}"), format!("MSET a 1 {half} 2")] {
+        assert!(client.ask(&line).starts_with("-ERR the "), "{}", &line[..10]);
+    }
+    assert!(client.ask(&format!("MSET a 1 b {largest}x")).starts_with("-ERR"));
+    assert_eq!(client.ask("EXISTS a b big"), "0");
+
+    assert_eq!(client.ask(&format!("MSET a {half} b {half}")), "OK");
+    assert_eq!(
+        client.run("MGET a b").items().iter().map(Value::text).collect::<Vec<_>>(),
+        [&half[..], &half[..]]
+    );
+    assert!(
+        exec(&mut client, &[&format!("SET c {half}"), &format!("SET d {half}")])
+            .starts_with("-ERR too large")
+    );
+
+    let keys = words(300, |at| format!("k{at}"));
+    assert_eq!(client.ask(&format!("MSET {}", words(300, |at| format!("k{at} {at}")))), "OK");
+    let increments: Vec<String> = keys.split(' ').map(|key| format!("INCR {key}")).collect();
+    let sums = exec(&mut client, &increments.iter().map(String::as_str).collect::<Vec<_>>());
+    assert_eq!(sums, format!("{:?}", Vec::from_iter(1..=300)));
+    assert_eq!(client.ask(&format!("DEL {keys} {}", words(10_000, |at| format!("absent{at}")))), "300");
+}
+
+#[test]
+fn a_pipeline_on_one_key_runs_in_order_whatever_its_replies_weigh() {
+    let mut cluster = Cluster::new(3, 3);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    let element = |at: usize| format!("{at:03000}");
+    let lines = (0..50).map(|at| format!("RPUSH list {}", element(at)));
+    let pops = (0..50).flat_map(|_| ["LLEN list", "LPOP list"].map(String::from));
+    let replies = pipeline(&mut client, &lines.chain(pops).collect::<Vec<_>>());
+    let popped = (0..50).flat_map(|at| [(50 - at).to_string(), format!("{:?}", element(at))]);
+    assert_eq!(replies, (1..=50).map(|length| length.to_string()).chain(popped).collect::<Vec<_>>());
+    assert_eq!(pipeline(&mut client, &["RPUSH low a", "RPUSH high b"]), ["1", "1"]);
+    assert_eq!(client.ask("BRPOP none high low 1"), "[\"high\", \"b\"]");
+    assert_eq!(client.ask("BRPOP none high low 1"), "[\"low\", \"a\"]");
+    pipeline(&mut client, &["RPUSH list a", "SET string v"]);
+    assert!(client.ask("RPOPLPUSH list string").starts_with("-WRONGTYPE"));
+    assert_eq!(client.ask("LLEN list"), "1");
+}
+
+#[test]
+fn every_node_lists_every_key_once() {
+    let mut cluster = Cluster::new(4, 3);
+    let mut clients = clients(&mut cluster);
+    assert_eq!(pipeline(&mut clients[0], &["RANDOMKEY", "DBSIZE", "SCAN 0"]), ["nil", "0", "[\"0\", []]"]);
+    for first in (0..1500).step_by(100) {
+        assert_eq!(clients[0].ask(&format!("MSET {}", words(100, |at| format!("k{} v", first + at)))), "OK");
+    }
+    pipeline(&mut clients[1], &["DEL k0 k1", "SADD k1 member", "SET k2 v PX 1"]);
+    wait_until("the end of a lifetime", || (clients[2].ask("DBSIZE") == "1498").then_some(()));
+    let all: BTreeSet<String> = (1..1500).filter(|&at| at != 2).map(|at| format!("k{at}")).collect();
+    assert_eq!(scan(&mut clients, "COUNT 50"), Vec::from_iter(all.clone()));
+    assert_eq!(scan(&mut clients, "MATCH k? TYPE set COUNT 1000"), ["k1"]);
+    assert_eq!(clients[3].run("KEYS k14??").items().len(), 100);
+    assert!(all.contains(&clients[3].run("RANDOMKEY").text()));
+    assert_eq!(clients[3].ask("SCAN 18446744073709551615"), "[\"0\", []]");
+}
+
+#[test]
+fn an_eventual_keyspace_takes_plain_reads_and_writes_only() {
+    let mut cluster = Cluster::new(3, 3);
+    cluster.create_keyspace("carts", Conflict::Siblings, Durability::Os);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    for keyspace in ["default", "carts"] {
+        assert_eq!(client.ask(&format!("SELECT {keyspace}")), "OK");
+        let lines =
+            ["SET a 1", "SET a 2 EX 100", "MSET b 3 c 4", "MGET a b", "DEL b d", "KEYS [ab]", "WAIT 1 0"];
+        assert_eq!(pipeline(&mut client, &lines), ["OK", "OK", "OK", "[\"2\", \"3\"]", "1", "[\"a\"]", "1"]);
+        assert!(matches!(client.run("TTL a"), Value::Integer(90..=100)));
+        assert_eq!(cluster.store_in(keyspace, 1).get("a").unwrap().values.len(), 1);
+        for line in ["INCR a", "SET a 1 NX", "LPUSH l a", "WATCH a", "RENAME a b", "FLUSHDB"] {
+            assert!(client.ask(line).contains("eventual"), "{line}");
+        }
+        assert!(exec(&mut client, &["SET a 3"]).contains("eventual"));
+        assert_eq!(pipeline(&mut client, &["FLUSHALL", "GET a"]), ["OK", "\"2\""]);
+    }
+}
