@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # Keys that live for a second pass through a keyspace. Shows whether memory, index and log stay flat.
 #
-#   bench/short-lived.sh [--eventual] [--nodes 4] [--away] [--seconds 600] [--rate 5000] [--every 20] [-- NODE OPTIONS]
+#   bench/short-lived.sh [--eventual | --redis] [--nodes 4] [--away] [--seconds 600] [--rate 5000] [--every 20]
+#                        [-- NODE OPTIONS]
 #
-# The keyspace is strong unless --eventual is given. No key is written twice. With --away one node is killed after two
+# The keyspace is strong unless --eventual is given. With --redis the keys go to database 0 as `SET k v EX 1`, through
+# the Redis ports of the nodes that stay. No key is written twice. With --away one node is killed after two
 # seconds of load, and is not evicted. Resident memory, keys in the index and the log's bytes on disk are summed over
 # the running nodes each second. A row has the lowest and highest sums of --every seconds, since compaction makes a
 # sawtooth. The verdict splits the second half of the run into five parts: it is "flat" if their means are within 5 %
@@ -13,7 +15,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . bench/common.sh
 
-seconds=600 rate=5000 every=20 nodes=4 away=0 kind=(--strong)
+seconds=600 rate=5000 every=20 nodes=4 away=0 redis=0 kind=(--strong)
 while [ $# -gt 0 ]; do
   case "$1" in
     --seconds) seconds=$(number --seconds "${2-}"); shift ;;
@@ -21,6 +23,7 @@ while [ $# -gt 0 ]; do
     --every) every=$(number --every "${2-}"); shift ;;
     --nodes) nodes=$(number --nodes "${2-}"); shift ;;
     --eventual) kind=() ;;
+    --redis) redis=1 ;;
     --away) away=1 ;;
     --) shift; break ;;
     *) usage ;;
@@ -31,11 +34,15 @@ done
 start_manager manager --rep 3
 for node in $(seq "$nodes"); do start_node "$node" "$@"; done
 await_nodes "$nodes"
-"$bin/gtstore" keyspace create brief "${kind[@]}" >/dev/null
-await_nodes "$nodes"
-
-"$bin/gtstore-load" -k brief --ratio 0 --ttl-ms 1000 --distribution sequential --keys 1000000000000 \
-  --rate "$rate" --duration "$seconds" --conns 12 --pipeline 128 -o json >"$dir/load" 2>"$dir/load.log" &
+if [ "$redis" = 1 ]; then
+  mapfile -t ports < <(for node in $(seq $((nodes - away))); do sed -n 's/.*Redis protocol at //p' "$dir/$node.out"; done)
+  python3 bench/short-lived-redis.py "$rate" "$seconds" "${ports[@]}" >"$dir/load" 2>"$dir/load.log" &
+else
+  "$bin/gtstore" keyspace create brief "${kind[@]}" >/dev/null
+  await_nodes "$nodes"
+  "$bin/gtstore-load" -k brief --ratio 0 --ttl-ms 1000 --distribution sequential --keys 1000000000000 \
+    --rate "$rate" --duration "$seconds" --conns 12 --pipeline 128 -o json >"$dir/load" 2>"$dir/load.log" &
+fi
 loading=$!
 started+=("$loading")
 if [ "$away" = 1 ]; then
