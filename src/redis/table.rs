@@ -369,7 +369,8 @@ const SCRIPTING: &[Spec] = &[
 
 const TRANSACTIONS: &[Spec] = &[
     session("discard", 1),
-    session("exec", 1),
+    // It refuses arguments itself, because that also ends the transaction.
+    session("exec", -1),
     session("multi", 1),
     session("unwatch", 1),
     Spec { keys: ALL, ..session("watch", -2) },

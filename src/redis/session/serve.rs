@@ -234,6 +234,13 @@ fn watch(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
 
 /// Returns the reply, unless it has started a job.
 fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
+    if call.args.len() > 1 {
+        cx.session.multi = None;
+        cx.session.unwatch();
+        return Some(Reply::fixed_error(
+            "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command",
+        ));
+    }
     let Some(multi) = cx.session.multi.take() else {
         return Some(Reply::fixed_error("ERR EXEC without MULTI"));
     };

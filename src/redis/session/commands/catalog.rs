@@ -58,11 +58,15 @@ fn keys(name: &[u8], args: &[Bytes]) -> Result<Reply, Reply> {
     table::find(name).ok_or(Reply::fixed_error("ERR Invalid command specified"))?;
     let call = Call::parse(args.to_vec())
         .map_err(|_| Reply::fixed_error("ERR Invalid number of arguments specified for command"))?;
-    match call.spec.keys {
-        Keys::None => Err(Reply::fixed_error("ERR The command has no key arguments")),
-        Keys::Range { .. } | Keys::Counted { .. } | Keys::TargetAndCounted | Keys::CountedPairs => {
-            Ok(Reply::bulks(call.keys().cloned()))
-        }
+    let keys_min = match call.spec.keys {
+        Keys::None => return Err(Reply::fixed_error("ERR The command has no key arguments")),
+        _ if call.spec.name.starts_with("eval") => 0,
+        Keys::Range { .. } | Keys::Counted { .. } | Keys::CountedPairs => 1,
+        Keys::TargetAndCounted => 2,
+    };
+    match call.keys().count() >= keys_min {
+        true => Ok(Reply::bulks(call.keys().cloned())),
+        false => Err(Reply::fixed_error("ERR Invalid arguments specified for command")),
     }
 }
 

@@ -21,10 +21,13 @@ pub(super) fn hello(cx: &mut Context<'_>, args: &[Bytes]) -> Result<Reply, Reply
             return Err(Reply::fixed_error("ERR Protocol version is not an integer or out of range"));
         }
     };
-    let (mut options, mut name) = (args.get(1..).unwrap_or_default(), None);
+    let (mut options, mut name, mut login) = (args.get(1..).unwrap_or_default(), None, None);
     while let [option, rest @ ..] = options {
         options = match rest {
-            [user, _password, rest @ ..] if is(option, "auth") => log_in(user).map(|_| rest)?,
+            [user, _password, rest @ ..] if is(option, "auth") => {
+                login = Some(user);
+                rest
+            }
             [word, rest @ ..] if is(option, "setname") => {
                 name = Some(label(word, "Client names")?);
                 rest
@@ -32,6 +35,7 @@ pub(super) fn hello(cx: &mut Context<'_>, args: &[Bytes]) -> Result<Reply, Reply
             _ => return Err(Reply::error(format!("ERR Syntax error in HELLO option '{}'", quote(option)))),
         };
     }
+    login.map(|user| log_in(user)).transpose()?;
     choices.protocol = protocol;
     if let Some(name) = name {
         choices.name = name;
@@ -75,6 +79,8 @@ pub(super) fn select(cx: &mut Context<'_>, word: &[u8]) -> Result<Reply, Reply> 
 /// The database that SELECT means by a number or by the name of a keyspace.
 pub(in crate::redis::session) fn database(host: &dyn Host, word: &[u8]) -> Result<Database, Reply> {
     if let Ok(number) = integer(word) {
+        const NO_INT: &str = "ERR value is out of range, value must between -2147483648 and 2147483647";
+        let number = i32::try_from(number).map_err(|_| Reply::fixed_error(NO_INT))?;
         let number = u8::try_from(number).ok().filter(|&number| number < DATABASES);
         return number.map(Database::Numbered).ok_or(Reply::fixed_error("ERR DB index is out of range"));
     }

@@ -84,13 +84,6 @@ pub const DIFFERENCES: &[Difference] = &[
         explains: |theirs, ours| !error(ours).is_empty() && error(theirs).starts_with(error(ours)),
     },
     Difference {
-        reason: "EXEC with arguments is refused like any malformed command, and not with EXECABORT",
-        commands: "exec",
-        explains: |theirs, ours| {
-            error(ours).strip_prefix("ERR wrong").is_some_and(|why| error(theirs).ends_with(why))
-        },
-    },
-    Difference {
         reason: "DEBUG cannot be allowed, so its error does not say how",
         commands: "debug",
         explains: |theirs, ours| !error(ours).is_empty() && error(theirs).starts_with(error(ours)),

@@ -6,7 +6,7 @@ use crate::redis::client::{Client, Value, encode};
 use gtstore::redis::table;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Commands that are shown before the first unexplained reply.
+/// Commands that are shown before an unexplained reply.
 const HISTORY: usize = 60;
 
 /// What has been compared.
@@ -31,10 +31,10 @@ impl Tally {
             match explanation(name, theirs, ours) {
                 Some(at) => self.seen[at] += 1,
                 None => {
-                    if self.unexplained.is_empty() {
-                        self.history.iter().for_each(|line| println!("{line}"));
-                    }
-                    self.unexplained.push(format!("{words:?}\n    Redis   {theirs}\n    GTStore {ours}"));
+                    let both = format!("{words:?}\n    Redis   {theirs}\n    GTStore {ours}");
+                    self.history.drain(..).for_each(|line| println!("{line}"));
+                    println!("differs: {both}");
+                    self.unexplained.push(both);
                 }
             }
         }
