@@ -1,6 +1,7 @@
 //! The writes of `redis-benchmark`, with `WAIT 1 0` behind each pipeline, which that program cannot send.
 //!
-//! `redis_wait PORT TEST CONNECTIONS PIPELINE REQUESTS KEYS VALUE_BYTES`, for a Redis on loopback. bench/redis.sh runs it.
+//! `redis_wait PORT TEST CONNECTIONS PIPELINE REQUESTS KEYS VALUE_BYTES`, for a Redis on loopback.
+//! bench/redis.sh runs it.
 
 #![allow(clippy::print_stderr, reason = "it is a program")]
 

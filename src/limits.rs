@@ -238,10 +238,10 @@ pub const REDIS_WINDOW_KEYS: (usize, usize) = (16, 256);
 pub const REDIS_KEYS_IN_FLIGHT_MAX: usize = 2048;
 /// A Redis command with more keys does not overlap others of its connection. Comparing their slots would cost more.
 pub const REDIS_OVERLAPPING_KEYS_MAX: usize = 32;
-/// Fewest commands of a pipeline that run as one transaction: if all read, and otherwise. A write in a transaction costs
-/// more than alone and locks its key, which pays only where round trips would dominate.
+/// Fewest commands of a pipeline that run as one transaction: if all read, and otherwise. A write in a transaction
+/// costs more than alone and locks its key, which pays only where round trips would dominate.
 pub const REDIS_BUNDLE_CALLS_MIN: (usize, usize) = (4, 32);
-/// Keys in flight up to which pipelines run as transactions. Beyond it the node is busy, and they would fight for locks.
+/// Keys in flight up to which pipelines run as transactions. Beyond it they would fight for locks.
 pub const REDIS_BUNDLED_KEYS_MAX: usize = 512;
 /// How long replies wait for those to the rest of their pipeline, in milliseconds. A write to a socket costs a third of
 /// a command.

@@ -22,6 +22,7 @@ mod opening;
 mod places;
 mod reading;
 mod redis;
+mod redis_state;
 mod room;
 mod slots;
 mod socket;
@@ -33,7 +34,7 @@ mod writing;
 
 pub use address::check_addr;
 pub use event::{NetEvent, RedisEvent, Traffic};
-pub use redis::Flow;
+pub use redis_state::Flow;
 
 use super::log_limit::LogLimit;
 use crate::limits::{CLIENT_REQUESTS_PER_TURN, HELLO_TIMEOUT, HTTP_CONNECTIONS_MAX, OPEN_FILES_RESERVE};

@@ -29,7 +29,7 @@ pub(super) fn land(cx: &mut Context<'_>, flight: Flight<Then>, reply: Reply) {
     answer_job(cx, command.0, took_us, &reply);
 }
 
-/// Answers the commands of a bundle. If it has certainly had no effect, they run one by one, and each meets its own fate.
+/// Answers the commands of a bundle. If it has certainly had no effect, they run one by one.
 fn land_bundle(cx: &mut Context<'_>, calls: Vec<Call>, took_us: u64, reply: Reply) {
     if let Reply::Array(replies) = &reply {
         calls.iter().zip(replies).for_each(|(call, reply)| answer_job(cx, call.spec.name, took_us, reply));

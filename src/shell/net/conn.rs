@@ -9,7 +9,7 @@
 //! ```
 //! It moves bytes and splits them into frames, which [`Net`](super::Net) interprets.
 
-use super::redis::{Flow, Redis};
+use super::redis_state::{Flow, Redis};
 use super::web_state::Web;
 use crate::limits::{
     CLIENT_BODY_BYTES_MAX, CLIENT_BYTES_PER_TURN, FRAME_BYTES_FREE, HELLO_BODY_BYTES_MAX,

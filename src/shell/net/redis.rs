@@ -9,6 +9,7 @@
 
 use super::conn::{Budget, Conn, Phase};
 use super::event::RedisEvent;
+use super::redis_state::{Flow, Redis};
 use super::{Net, NetEvent, lookup};
 use crate::limits::{REDIS_LINGER, REDIS_UNSENT_BYTES_MAX};
 use crate::types::ConnId;
@@ -20,33 +21,6 @@ use std::time::Instant;
 
 /// What a client beyond the quota is sent.
 const TOO_MANY: &[u8] = b"-ERR max number of clients reached\r\n";
-
-/// What to do with a Redis client's further bytes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Flow {
-    /// Pass them on.
-    Reads,
-    /// Leave them in the socket.
-    Waits,
-    /// Discard them, and close the connection once its replies are sent. It raises no more events.
-    Ends,
-}
-
-/// The state of a Redis client's connection.
-#[derive(Debug)]
-pub(super) struct Redis {
-    pub(super) flow: Flow,
-    /// The client has closed its side, and may still be reading.
-    has_ended: bool,
-    /// The caller awaits [`RedisEvent::Drained`].
-    is_backed_up: bool,
-}
-
-impl Redis {
-    pub(super) fn may_read(&self) -> bool {
-        self.flow != Flow::Waits && !self.has_ended
-    }
-}
 
 impl Net {
     /// Queues replies for the next [`flush`](Self::flush), and leaves `replies` empty. Returns whether the client is so

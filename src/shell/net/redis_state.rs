@@ -1,0 +1,28 @@
+//! The state of one Redis connection. It does no I/O: `redis` drives it, and has the state diagram.
+
+/// What to do with a Redis client's further bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Flow {
+    /// Pass them on.
+    Reads,
+    /// Leave them in the socket.
+    Waits,
+    /// Discard them, and close the connection once its replies are sent. It raises no more events.
+    Ends,
+}
+
+/// The state of a Redis client's connection.
+#[derive(Debug)]
+pub(super) struct Redis {
+    pub(super) flow: Flow,
+    /// The client has closed its side, and may still be reading.
+    pub(super) has_ended: bool,
+    /// The caller awaits [`RedisEvent::Drained`](super::RedisEvent::Drained).
+    pub(super) is_backed_up: bool,
+}
+
+impl Redis {
+    pub(super) fn may_read(&self) -> bool {
+        self.flow != Flow::Waits && !self.has_ended
+    }
+}
