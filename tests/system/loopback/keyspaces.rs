@@ -7,10 +7,13 @@ use gtstore::client::{
 };
 use std::path::Path;
 
+/// The bytes written to the log. The open segment ends in up to 1 MiB of zeros, which are allocated in advance.
 fn segment_bytes(dir: &Path) -> u64 {
     let files = std::fs::read_dir(dir).unwrap().flatten();
     let segments = files.filter(|file| file.file_name().to_string_lossy().starts_with("log-"));
-    segments.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum()
+    let written =
+        |bytes: Vec<u8>| bytes.iter().rposition(|&byte| byte != 0).map_or(0, |last| last as u64 + 1);
+    segments.filter_map(|file| std::fs::read(file.path()).ok()).map(written).sum()
 }
 
 fn direct(cluster: &Cluster, keyspace: &str) -> Store {
@@ -44,7 +47,7 @@ fn a_keyspace_made_again_is_empty_and_the_disk_is_given_back_also_by_a_node_that
     assert_eq!(old.keys("").unwrap().count(), 0);
     assert_eq!(old.put_with("key0", "v", &context).unwrap_err().reason, Some(Reason::ForeignContext));
     wait_until("the disk space is given back", || {
-        cluster.nodes.iter().all(|node| segment_bytes(&node.dir) < full - 1_500_000).then_some(())
+        cluster.nodes.iter().all(|node| segment_bytes(&node.dir) < full / 20).then_some(())
     });
     cluster.kill_all();
     cluster.start_all();
