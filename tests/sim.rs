@@ -65,6 +65,10 @@ const STRONG_REGRESSIONS: &[(u64, &str)] = &[
     (1828, "clones of a key's only owner served it side by side"),
     (3936, "an operator never admitted the waiting nodes that could replace a dead one"),
     (7575, "a restored node was a key's only owner by its restored table, and served it"),
+    (
+        1419,
+        "a leader whose clock had just jumped took a stamp that was 12 hours ahead, so a key was not reaped",
+    ),
 ];
 
 /// The same for runs with transactions.

@@ -23,6 +23,8 @@ pub struct Clocks {
     own_ms: i64,
     /// When that last jumped. Replies to earlier questions are ignored.
     stepped_at: Instant,
+    /// What `own_ms` was before that jump.
+    before_step_ms: Option<i64>,
     /// Bounds on the median minus the monotonic clock; none while one wrong clock could decide it.
     median_ms: Option<(i64, i64)>,
     /// When the clocks were last asked; none if they are to be asked at once.
@@ -40,8 +42,8 @@ impl Clocks {
     pub fn take_turn(&mut self, now: Now, every_ms: u64) -> bool {
         if self.has_stepped(now) {
             // The machine may have been suspended, which stops the monotonic clock and makes every reading wrong.
-            *self =
-                Self { stepped_at: now.mono, suspect: std::mem::take(&mut self.readings), ..Self::default() };
+            let (suspect, before_step_ms) = (std::mem::take(&mut self.readings), self.last_own_ms());
+            *self = Self { stepped_at: now.mono, suspect, before_step_ms, ..Self::default() };
         }
         if self.asked_at.is_some_and(|at| now.mono < at.after_ms(every_ms)) {
             return false;
@@ -74,9 +76,20 @@ impl Clocks {
     /// The cluster's time, if it is known.
     pub fn time(&self, now: Now) -> Option<ClusterTime> {
         let (low, high) = self.median_ms.filter(|_| !self.has_stepped(now))?;
-        let at = |distance_ms: i64| WallMs((now.mono.0 / 1000).saturating_add_signed(distance_ms));
+        let at = |distance_ms| wall_at(distance_ms, now.mono);
         // Both clocks are rounded down to milliseconds.
         Some(ClusterTime { earliest: at(low.saturating_sub(1)), latest: at(high.saturating_add(2)) })
+    }
+
+    /// What stands in for the cluster's time while that is unknown: this node's clock, without a jump ahead that the
+    /// other clocks have had no time to confirm.
+    pub fn own_time(&self, now: Now) -> WallMs {
+        let before_ms = if self.has_stepped(now) {
+            self.last_own_ms()
+        } else {
+            self.before_step_ms.filter(|_| !self.is_complete(now.mono))
+        };
+        before_ms.map_or(now.wall, |before_ms| now.wall.min(wall_at(before_ms, now.mono)))
     }
 
     /// This node's clock minus the median, in milliseconds.
@@ -121,6 +134,11 @@ impl Clocks {
         now >= self.stepped_at.after_ms(CLOCK_REPLY_MS_MAX)
     }
 
+    /// None before the first look.
+    fn last_own_ms(&self) -> Option<i64> {
+        Some(self.own_ms).filter(|&own_ms| own_ms != 0)
+    }
+
     fn has_stepped(&self, now: Now) -> bool {
         distance_ms(now.wall, now.mono).abs_diff(self.own_ms) > CLOCK_STEP_MS
     }
@@ -128,6 +146,10 @@ impl Clocks {
 
 fn distance_ms(wall: WallMs, mono: Instant) -> i64 {
     wall.0.wrapping_sub(mono.0 / 1000).cast_signed()
+}
+
+fn wall_at(distance_ms: i64, mono: Instant) -> WallMs {
+    WallMs((mono.0 / 1000).saturating_add_signed(distance_ms))
 }
 
 #[cfg(test)]
@@ -193,6 +215,17 @@ mod tests {
             clocks.note(NodeId(1), now.mono, WallMs(NOON + later_ms), now.mono);
             assert_eq!(clocks.time(now).map(|time| time.earliest), Some(WallMs(NOON + later_ms - 1)));
         }
+    }
+
+    #[test]
+    fn a_jump_ahead_is_not_believed_before_the_others_could_reply() {
+        let (mut clocks, _) = time_with(NOON, &[NOON, NOON]);
+        let at = |later_ms| Now { mono: START.after_ms(later_ms), wall: WallMs(NOON + HOUR + later_ms) };
+        assert_eq!(clocks.own_time(at(1)), WallMs(NOON + 1));
+        assert!(clocks.take_turn(at(1), CLOCK_ASK_MS));
+        assert_eq!(clocks.own_time(at(47)), WallMs(NOON + 47));
+        let late = at(1 + CLOCK_REPLY_MS_MAX);
+        assert_eq!(clocks.own_time(late), late.wall);
     }
 
     #[test]

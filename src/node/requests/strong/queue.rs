@@ -84,7 +84,10 @@ impl Queue {
     pub(super) fn advance(&mut self, term: Term, env: &mut Env) -> Need {
         let time = env.cluster_time();
         let rules = Rules {
-            time: time.unwrap_or(ClusterTime { earliest: WallMs(0), latest: env.base.now.wall }),
+            time: time.unwrap_or_else(|| ClusterTime {
+                earliest: WallMs(0),
+                latest: env.peers.clocks.own_time(env.base.now),
+            }),
             value_bytes_max: env.table().map_or(0, |table| table.profile.value_bytes_max()),
             planted: env.base.options.planted,
         };
