@@ -5,7 +5,7 @@
 //! | `record`, `manifest`, `index_file`, `index_codec` | the file formats |
 //! | `appender` | this turn's batch, log positions and tickets |
 //! | `writer`, `scan` | carrying out disk requests; reading a segment in order |
-//! | `segments`, `blocks` | live bytes per segment, and where in it they lie |
+//! | `segments`, `blocks`, `shrinking` | live bytes per segment, where in it they lie, and whether they are falling |
 //! | `valueless` | live records that the index does not point to |
 //! | `reads` | reads in flight |
 
@@ -18,6 +18,7 @@ pub(super) mod reads;
 pub(super) mod record;
 pub(super) mod scan;
 pub(super) mod segments;
+mod shrinking;
 #[cfg(test)]
 pub(super) mod testing;
 pub(super) mod valueless;

@@ -5,7 +5,9 @@
 
 use super::blocks::Blocks;
 use super::manifest::Manifest;
+use super::shrinking::Shrinking;
 use crate::engine::index::outline::Location;
+use crate::types::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Sealed segments below this share of the usual size are small: restarts leave them behind.
@@ -49,6 +51,7 @@ pub(crate) struct Segment {
     /// Bytes of records that the index still needs.
     pub(crate) live: u64,
     pub(crate) blocks: Blocks,
+    shrinking: Shrinking,
     /// Live bytes that will expire, by hour of expiry.
     expiring: BTreeMap<u64, u64>,
     /// Part of the segment is unreadable. It is not compacted, and is kept while it has live records.
@@ -284,9 +287,17 @@ impl Segments {
         useless.map(|entry| entry.0)
     }
 
-    /// The oldest sealed segment that may be rewritten.
-    pub(crate) fn oldest_sound(&self, durable: u64) -> Option<u64> {
-        self.sound(durable).next().map(|entry| entry.0)
+    /// Notes which segments are [shrinking](super::shrinking). Call this several times a second.
+    pub(crate) fn note_shrinking(&mut self, now: Instant) {
+        for (_, segment) in &mut self.by_start {
+            segment.shrinking.note(segment.live, self.segment_bytes, now);
+        }
+    }
+
+    /// The oldest segment, if it may be rewritten and is not shrinking by itself.
+    pub(crate) fn settled_oldest(&self, durable: u64, now: Instant) -> Option<u64> {
+        let (start, segment) = self.sound(durable).next()?;
+        (self.is_oldest(start) && !segment.shrinking.goes_on(now)).then_some(start)
     }
 
     /// The best sealed segment to compact, if any needs it. Values that expired before `hour` count as garbage.

@@ -135,6 +135,7 @@ impl Engine {
         match self.compaction.phase {
             Phase::Idle if now.mono >= self.compaction.look_at && !self.quarantine.is_unsettled() => {
                 self.compaction.look_at = now.mono.after_ms(LOOK_MS);
+                self.segments.note_shrinking(now.mono);
                 if let Some(segment) = self.victim() {
                     self.begin_compaction(segment);
                 }
@@ -178,8 +179,9 @@ impl Engine {
         let found = self.segments.victim(durable, may, hour);
         // Records of forgotten keys can only be dropped from the oldest segment, so that one must be compactable.
         let has_many_forgotten = self.valueless.are_too_many(self.index.size().0);
-        let oldest = || self.segments.oldest_sound(durable).filter(|&start| self.segments.is_oldest(start));
-        found.or_else(|| if has_many_forgotten { oldest() } else { None })
+        found.or_else(|| {
+            self.segments.settled_oldest(durable, self.compaction.now).filter(|_| has_many_forgotten)
+        })
     }
 
     /// Seals the open segment if it is mostly garbage and the disk is nearly full. Only sealed segments can be
