@@ -17,13 +17,16 @@ const UNTAKEN_QUESTION_MAX: Duration = Duration::from_secs(10);
 /// `TCP_USER_TIMEOUT` of accepted connections. It also runs while a live reader's window is full, so it exceeds the
 /// minute per MiB after which we close a slow reader ourselves.
 const UNTAKEN_ANSWER_MAX: Duration = Duration::from_secs(75);
+/// `TCP_NOTSENT_LOWAT` of accepted connections. Without it the kernel may take megabytes for a client that does not read:
+/// the loop spends its time copying them, and none of our caps counts them.
+const UNSENT_BYTES_MAX: u32 = 128 << 10;
 /// Idle time before the first TCP keepalive probe.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(10);
 /// Interval between keepalive probes.
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(5);
 
-/// Sets `TCP_NODELAY` and the timeouts that detect a vanished peer. Failures are harmless and only logged.
-/// `dialer` is our role if we have dialed.
+/// Sets `TCP_NODELAY`, the timeouts that detect a vanished peer, and the cap on unsent replies. Failures are harmless
+/// and only logged. `dialer` is our role if we have dialed.
 pub(super) fn tune(socket: &TcpStream, dialer: Option<Role>) {
     let untaken_max = match dialer {
         Some(Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_)) => UNTAKEN_LINK_MAX,
@@ -35,6 +38,11 @@ pub(super) fn tune(socket: &TcpStream, dialer: Option<Role>) {
     let outcome = socket.set_tcp_nodelay(true).and_then(|()| socket.set_tcp_keepalive(&keepalive));
     #[cfg(any(target_os = "linux", target_os = "android"))]
     let outcome = outcome.and_then(|()| socket.set_tcp_user_timeout(Some(untaken_max)));
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    let outcome = outcome.and_then(|()| match dialer {
+        None => socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX),
+        Some(_) => Ok(()),
+    });
     if let Err(error) = outcome {
         log::debug!("a socket option could not be set: {error}");
     }

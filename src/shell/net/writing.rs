@@ -5,7 +5,7 @@
 
 use super::conn::{Conn, Phase};
 use super::{Net, lookup, token};
-use crate::limits::LARGE_WRITE_BYTES_PER_TURN;
+use crate::limits::{LARGE_WRITE_BYTES_PER_TURN, READ_BYTES_PER_TURN};
 use crate::types::ConnId;
 use std::io;
 
@@ -13,11 +13,13 @@ impl Net {
     /// Writes queued bytes, with one write per socket. Large replies beyond the budget wait for the next call.
     pub fn flush(&mut self) {
         let mut dirty = std::mem::take(&mut self.dirty);
+        // Small replies of peers wait behind what a link has not read yet, so those turns must be short.
+        let budget = if self.ready.is_empty() { LARGE_WRITE_BYTES_PER_TURN } else { READ_BYTES_PER_TURN };
         let mut large_bytes = 0;
         dirty.retain(|&conn| {
             let Some(found) = lookup(&mut self.conns, conn) else { return false };
             let (is_large, sent_bytes) = (found.has_large_write(), self.sent_bytes);
-            if is_large && large_bytes >= LARGE_WRITE_BYTES_PER_TURN as u64 {
+            if is_large && large_bytes >= budget as u64 {
                 self.weigh_unread(conn, 0);
                 return true;
             }
