@@ -5,15 +5,15 @@ use super::target::Target;
 use super::writer::{self, Form, Writer};
 use crate::cli::ask::{ask_status, ask_table, settings_in};
 use crate::cli::exit::{CommandResult, Exit, Failure, exit_of};
-use crate::cli::interrupt;
 use crate::cli::options::{Export, Format};
 use crate::cli::output::{object, print_json};
 use crate::cli::progress::Progress;
+use crate::cli::{interrupt, terminal};
 use crate::client::{Error, ListedKey, Listing, Reason, Store};
 use crate::shell::blocking::{IN_FLIGHT, IN_FLIGHT_BYTES};
 use crate::shell::console::say;
 use crate::text::quoted;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 
 /// Keys an export reads at once.
 const EXPORT_BATCH: usize = 2 * IN_FLIGHT;
@@ -69,6 +69,14 @@ pub(crate) fn export(
         Ok(tally) => tally,
         Err(error) => return Err(target.discard(error)),
     };
+    if tally.done == 0
+        && tally.is_whole()
+        && target.replaces_content()
+        && let Err(failure) = confirm_emptying(&asked.file)
+    {
+        target.abandon();
+        return Err(failure);
+    }
     let kept =
         if tally.is_whole() { target.finish().map(|()| String::new()) } else { target.keep_partial() }?;
     tally.tell(asked, style.0, &progress);
@@ -85,6 +93,15 @@ pub(crate) fn export(
         (None, None) => return Ok(()),
     };
     Err(Failure::new(exit, format!("{why}{kept}; see `gtstore health`")))
+}
+
+/// No key at all is more often a wrong keyspace or prefix than what is meant. A script is not asked.
+fn confirm_emptying(file: &str) -> CommandResult {
+    let is_script = !io::stdin().is_terminal() || !io::stderr().is_terminal();
+    terminal::confirm(
+        &format!("There are no keys to export. Replace {file} with an empty export?"),
+        is_script,
+    )
 }
 
 /// About how many keys there are to export, if the cluster's count says so.
@@ -208,7 +225,8 @@ impl Tally {
         let but = if self.is_whole() { "" } else { ", NOT WHOLE" };
         let Self { done, values, failed, .. } = *self;
         let values = if values == done { String::new() } else { format!(" ({values} values)") };
-        say(format_args!("exported {done} keys{values}, {failed} failed{but} ({})", progress.rate(done)));
+        let keys = if done == 1 { "key" } else { "keys" };
+        say(format_args!("exported {done} {keys}{values}, {failed} failed{but} ({})", progress.rate(done)));
     }
 }
 

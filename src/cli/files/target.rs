@@ -82,6 +82,11 @@ impl<'a> Target<'a> {
         matches!(self, Target::Beside { .. })
     }
 
+    /// Whether [`finish`](Self::finish) would replace a file that is not empty.
+    pub(crate) fn replaces_content(&self) -> bool {
+        matches!(self, Target::Beside { path, .. } if fs::metadata(path).is_ok_and(|old| old.len() > 0))
+    }
+
     /// Completes the export. A file is synced, then renamed.
     pub(crate) fn finish(mut self) -> CommandResult {
         let done = match &mut self {

@@ -154,6 +154,23 @@ fn ctrl_c_ends_the_wait_for_a_server_that_stands_still() {
 }
 
 #[test]
+fn an_export_of_no_keys_asks_before_it_replaces_a_file() {
+    let home = TempDir::new().unwrap();
+    let file = home.path().join("kept.tsv");
+    let mut dev = Terminal::dev("", "", home.path());
+    dev.answers("put k precious\r", "OK, stored");
+    dev.answers(&format!("export {}\r", file.display()), "exported 1 key,");
+    for (answer, said, left) in
+        [("\r", "nothing was changed", "k\tprecious\n"), ("y\r", "exported 0 keys", "")]
+    {
+        dev.types(&format!("export {} --prefix typo\r", file.display()));
+        dev.shows("[y/N]");
+        dev.answers(answer, said);
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), left);
+    }
+}
+
+#[test]
 fn leaving_dev_asks_once_and_only_if_keys_would_be_lost() {
     let home = TempDir::new().unwrap();
     let mut empty = Terminal::dev("", "", home.path());
