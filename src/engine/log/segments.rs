@@ -294,10 +294,10 @@ impl Segments {
         }
     }
 
-    /// The oldest segment, if it may be rewritten and is not shrinking by itself.
-    pub(crate) fn settled_oldest(&self, durable: u64, now: Instant) -> Option<u64> {
+    /// The oldest segment if it may be rewritten, and whether it is shrinking.
+    pub(crate) fn oldest(&self, durable: u64, now: Instant) -> Option<(u64, bool)> {
         let (start, segment) = self.sound(durable).next()?;
-        (self.is_oldest(start) && !segment.shrinking.goes_on(now)).then_some(start)
+        self.is_oldest(start).then(|| (start, segment.shrinking.goes_on(now)))
     }
 
     /// The best sealed segment to compact, if any needs it. Values that expired before `hour` count as garbage.

@@ -5,7 +5,7 @@
 
 use crate::types::Instant;
 
-/// A segment is shrinking while it loses this share of a segment's size within [`PATIENCE_MS`].
+/// Each time a segment has lost this share of a segment's size, it counts as shrinking for [`PATIENCE_MS`].
 const SHRINK_SHARE: u64 = 64;
 /// A few rounds of reaping.
 const PATIENCE_MS: u64 = 3000;

@@ -91,9 +91,10 @@ impl ValuelessRecords {
             .flat_map(|(&shard, keys)| keys.iter().map(move |(key, said)| (shard, &key[..], said.location)))
     }
 
-    /// Whether there are too many records of forgotten keys for a node that stores `keys` keys.
-    pub(crate) fn are_too_many(&self, keys: u64) -> bool {
-        self.forgotten as u64 > (keys / KEYS_PER_STATEMENT).max(STATEMENTS_MAX)
+    /// Whether there are too many records of forgotten keys for a node that stores `keys` keys, with
+    /// `times` as a factor on the share that each key allows.
+    pub(crate) fn are_too_many(&self, keys: u64, times: u64) -> bool {
+        self.forgotten as u64 > (keys * times / KEYS_PER_STATEMENT).max(STATEMENTS_MAX)
     }
 }
 
@@ -148,14 +149,15 @@ mod tests {
         for at in 0..=STATEMENTS_MAX {
             assert_eq!(valueless.insert(SHARD, &key(at), location(at), false), None);
         }
-        assert!(!valueless.are_too_many(0), "those keys are held");
+        assert!(!valueless.are_too_many(0, 1), "those keys are held");
         for at in 0..=STATEMENTS_MAX {
             assert_eq!(valueless.insert(SHARD, &key(at), location(at), true), Some(location(at)));
         }
-        assert!(valueless.are_too_many(0));
-        assert!(!valueless.are_too_many(KEYS_PER_STATEMENT * (STATEMENTS_MAX + 1)));
+        assert!(valueless.are_too_many(0, 1));
+        assert!(!valueless.are_too_many(KEYS_PER_STATEMENT * (STATEMENTS_MAX + 1), 1));
+        assert!(!valueless.are_too_many(STATEMENTS_MAX + 1, KEYS_PER_STATEMENT));
         assert_eq!(valueless.remove(SHARD, &key(7)), Some(location(7)));
-        assert!(!valueless.are_too_many(0));
+        assert!(!valueless.are_too_many(0, 1));
         assert_eq!(valueless.remove_older((KeyspaceId(0), SectorId(1)), u64::MAX), []);
         assert_eq!(valueless.remove_older(SHARD, 9).len(), 8);
         assert_eq!(valueless.remove_older(SHARD, u64::MAX).len() as u64, STATEMENTS_MAX - 8);

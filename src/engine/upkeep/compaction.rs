@@ -25,7 +25,7 @@ use crate::engine::log::record::{MergeRecord, Record};
 use crate::engine::log::scan::records_in;
 use crate::engine::log::segments::SizeLimit;
 use crate::engine::{DiskEvent, Engine, FileName, Intent, ReadFault, Stretch, Ticket};
-use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, SPACE_PERCENT_TIGHT};
+use crate::limits::{KEYS_PER_STATEMENT, SCAN_BYTES, SPACE_PERCENT_MAX, SPACE_PERCENT_TIGHT};
 use crate::mutant::Mutant;
 use crate::ring::Durability;
 use crate::types::{Dot, Instant, Key, Now, Shard, WallMs};
@@ -46,6 +46,9 @@ const REST_BYTES: u64 = SCAN_BYTES as u64 / 4;
 const MOVES_MAX: usize = 4096;
 /// Index updates per call, which take under a millisecond of the event loop.
 const MOVES_PER_TURN: usize = 1000;
+/// The factor on the limit of forgotten keys' records while the oldest segment shrinks by itself. It allows three for
+/// each stored key; a steady stream of short-lived keys needs one or two.
+const FORGOTTEN_TIMES_WHILE_SHRINKING: u64 = 3 * KEYS_PER_STATEMENT;
 /// The most segments removed per manifest update, so that removal does not stall the log for long.
 const REMOVED_AT_ONCE: usize = 8;
 
@@ -176,12 +179,14 @@ impl Engine {
             let usual = SizeLimit { percent: SPACE_PERCENT_MAX, spare_bytes: self.settings.garbage_bytes };
             self.reclaim.limit().unwrap_or(usual)
         };
-        let found = self.segments.victim(durable, may, hour);
-        // Records of forgotten keys can only be dropped from the oldest segment, so that one must be compactable.
-        let has_many_forgotten = self.valueless.are_too_many(self.index.size().0);
-        found.or_else(|| {
-            self.segments.settled_oldest(durable, self.compaction.now).filter(|_| has_many_forgotten)
-        })
+        self.segments.victim(durable, may, hour).or_else(|| self.victim_for_forgotten())
+    }
+
+    /// The oldest segment if there are too many records of forgotten keys, which can only be dropped from there.
+    fn victim_for_forgotten(&self) -> Option<u64> {
+        let (start, is_shrinking) = self.segments.oldest(self.log.watermark(), self.compaction.now)?;
+        let times = if is_shrinking && !self.is_tight() { FORGOTTEN_TIMES_WHILE_SHRINKING } else { 1 };
+        self.valueless.are_too_many(self.index.size().0, times).then_some(start)
     }
 
     /// Seals the open segment if it is mostly garbage and the disk is nearly full. Only sealed segments can be
