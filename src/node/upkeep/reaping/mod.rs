@@ -22,7 +22,7 @@ use crate::limits::{
 };
 use crate::node::env::Env;
 use crate::node::pending::{Event, RowId};
-use crate::types::{Fence, Instant, Shard};
+use crate::types::{Fence, Instant, NodeId, Shard};
 use crate::wire::Backlog;
 use crate::wire::peer::FinishedRound;
 use attendance::Attendance;
@@ -112,7 +112,7 @@ impl Reaping {
         let pause_ms = (env.base.options.reap_after_ms / ROUNDS_PER_REAP_AFTER).clamp(least_ms, most_ms);
         // The leader of this round gets the first turn at the next.
         let is_leader = self.round.as_ref().is_some_and(|own| own.promised == round.fence);
-        let turn_ms = if is_leader { 0 } else { REAP_RETRY_MS + turn(env) * TURN_MS };
+        let turn_ms = if is_leader { 0 } else { REAP_RETRY_MS + turn(env.me(), self.rounds) * TURN_MS };
         self.round_at = env.now().after_ms(pause_ms + turn_ms);
         let stray = BTreeSet::from_iter(round.stray.iter().copied());
         self.update_batches(env, |batch, env| batch.on_round(round, &stray, env));
@@ -161,7 +161,9 @@ impl Reaping {
     fn conclude(&mut self, outcome: Outcome, env: &mut Env) {
         match outcome {
             Outcome::Running => return,
-            Outcome::Failed => self.round_at = env.now().after_ms(REAP_RETRY_MS * (turn(env) + 1)),
+            Outcome::Failed => {
+                self.round_at = env.now().after_ms(REAP_RETRY_MS * (turn(env.me(), self.rounds) + 1))
+            }
             Outcome::Finished(finished) => self.on_round(&finished, env),
         }
         if let Some(round) = self.round.take() {
@@ -190,7 +192,7 @@ impl Reaping {
     fn round_due_at(&self, env: &Env) -> Option<Instant> {
         let is_needed = self.batches.iter().any(|batch| matches!(batch.phase, Phase::Agreed { .. }));
         // A later round would end the one that is under way.
-        let awaited_ms = REAP_ROUND_AWAITED_MS + turn(env) * TURN_MS;
+        let awaited_ms = REAP_ROUND_AWAITED_MS + turn(env.me(), self.rounds) * TURN_MS;
         let free_at = env.replica.round_asked_at().map_or(Instant(0), |at| at.after_ms(awaited_ms));
         (is_needed && self.round.is_none()).then_some(self.round_at.max(free_at))
     }
@@ -210,6 +212,22 @@ impl Reaping {
     }
 }
 
-fn turn(env: &Env) -> u64 {
-    u64::from(env.me().0 % TURNS)
+/// A node's place in the wait before a round, after it has led `rounds`. Nodes with the same place can spoil each
+/// other's rounds, so the places of higher ids change with each round.
+fn turn(node: NodeId, rounds: u32) -> u64 {
+    let shift = (node.0 / TURNS).wrapping_mul(rounds).wrapping_mul(0x9e37_79b9) >> 16;
+    u64::from((node.0 % TURNS + shift) % TURNS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_two_nodes_keep_the_same_turn() {
+        for (one, other) in (1..100).flat_map(|one| (1..one).map(move |other| (NodeId(one), NodeId(other)))) {
+            let shared = (0..50).filter(|&rounds| turn(one, rounds) == turn(other, rounds)).count();
+            assert!(shared < 40, "{one} and {other} share {shared} turns");
+        }
+    }
 }
