@@ -587,6 +587,8 @@ pub const CLIENT_RETRY_WORTH_MS: u32 = 250;
 pub const CLIENT_GRACE_MS: u32 = 100;
 /// How long a client that found no server waits before it tries again, in milliseconds.
 pub const CLIENT_ASK_AGAIN_MS: u64 = 100;
+/// Age at which a client whose nodes lack a quorum asks for other contacts: if it knows one node, and if it knows more.
+pub const CLIENT_CONTACTS_KEPT_MS: (u64, u64) = (5000, 60_000);
 /// The lease of a lock, in milliseconds. A shorter one would not outlast a change of leader.
 pub const LOCK_LEASE_MS: std::ops::RangeInclusive<u32> = 1000..=86_400_000;
 /// Pause between the reads of a client that waits for a lock, in milliseconds: initial and maximum. It doubles.

@@ -184,6 +184,9 @@ impl Client {
             return self.restamp(now, id, row, out);
         }
         let error = Error::refused(row.intent(), reason, &by);
+        if reason == Reason::NoQuorum && self.route.may_lack_contacts(now) {
+            self.ask_contacts(now, out);
+        }
         let in_doubt = self.is_in_doubt(&row) && !reason.is_caller_fault();
         if reason == Reason::Unconfirmed && !in_doubt && self.is_worth_classifying(now, &row) {
             (row.trouble, row.avoid) = (Trouble::Refused(reason, by), Some(server));

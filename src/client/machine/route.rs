@@ -3,7 +3,7 @@
 use super::budget::Jitter;
 use super::servers::Servers;
 use crate::client::io::{Routing, ServerId};
-use crate::limits::{CLIENT_EXPLORE_ONE_IN, PEER_SUSPECT_MS};
+use crate::limits::{CLIENT_CONTACTS_KEPT_MS, CLIENT_EXPLORE_ONE_IN, PEER_SUSPECT_MS};
 use crate::ring::Table;
 use crate::types::{Instant, NodeId, Now};
 use crate::wire::client::Terms;
@@ -111,6 +111,14 @@ impl Route {
     /// The latest list of contacts.
     pub(crate) fn contacts(&self) -> &[ServerId] {
         &self.contacts
+    }
+
+    /// Whether a refusal is a reason to ask for contacts again. A list has only the nodes that were up at its time, and
+    /// just those may be cut off now.
+    pub(crate) fn may_lack_contacts(&self, now: Now) -> bool {
+        let kept_ms =
+            if self.contacts.len() == 1 { CLIENT_CONTACTS_KEPT_MS.0 } else { CLIENT_CONTACTS_KEPT_MS.1 };
+        self.asked.is_some_and(|at| now.mono >= at.after_ms(kept_ms))
     }
 
     /// Every known node, contacts first.
