@@ -67,6 +67,7 @@ const REGRESSIONS: &[(u64, &str)] = &[
 
 /// The same for runs with a strong keyspace.
 const STRONG_REGRESSIONS: &[(u64, &str)] = &[
+    (4180, "a restored node gave a reaped value to an owner that its restored table did not name"),
     (1828, "clones of a key's only owner served it side by side"),
     (3936, "an operator never admitted the waiting nodes that could replace a dead one"),
     (7575, "a restored node was a key's only owner by its restored table, and served it"),

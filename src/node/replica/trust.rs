@@ -44,6 +44,8 @@ pub struct Trust {
     pub(super) setbacks: u32,
     /// While a restored directory is not healed: the shards that it owned by the last table.
     owned: Option<BTreeSet<Shard>>,
+    /// The shards that the restore has outdated so far, including those that have caught up.
+    restored: BTreeSet<Shard>,
     /// Peers that know a later state of this directory.
     missed: BTreeMap<NodeId, Missed>,
     /// No shard is outdated any more, and the data fetched for that is being synced.
@@ -82,6 +84,7 @@ impl Trust {
         let shared: Vec<Shard> = view.owned().filter(|&shard| is_ahead && view.shares(shard, peer)).collect();
         (self.is_syncing, self.setbacks) = (false, self.setbacks + 1);
         self.outdated.extend(&shared);
+        self.restored.extend(&shared);
         view.owned().for_each(|shard| self.doubt(shard));
         self.owned = Some(view.owned().collect());
         Some(shared)
@@ -150,13 +153,20 @@ impl Trust {
         self.owned.is_some()
     }
 
-    /// A restored directory has an old table, too. It lacks the shards that the node has gained since the snapshot.
+    /// A restored directory has an old table, too. It lacks the shards that the node has gained since the snapshot, and
+    /// the peers that have become owners of its other shards.
     fn doubt_gained(&mut self, view: &View) {
         let Some(before) = self.owned.take() else { return };
-        for shard in view.owned().filter(|shard| !before.contains(shard)) {
-            self.doubt(shard);
-            if self.missed.iter().any(|(&peer, missed)| missed.is_ahead && view.shares(shard, peer)) {
+        for shard in view.owned() {
+            let is_gained = !before.contains(&shard);
+            if is_gained {
+                self.doubt(shard);
+            }
+            let is_new = |peer| !self.restored.contains(&shard) && !view.is_arriving(shard.1, peer);
+            let corrects = |peer| view.shares(shard, peer) && (is_gained || is_new(peer));
+            if self.missed.iter().any(|(&peer, missed)| missed.is_ahead && corrects(peer)) {
                 self.outdated.insert(shard);
+                self.restored.insert(shard);
                 self.is_syncing = false;
             }
         }
@@ -244,6 +254,7 @@ impl Replica {
             self.store_identity(base);
         } else if trust.is_syncing && self.engine.is_durable(self.identity_ticket, Durability::Sync) {
             trust.caught_up.extend(trust.missed.iter().map(|(&peer, missed)| (peer, missed.lived)));
+            trust.restored.clear();
             return std::mem::take(&mut trust.missed).into_keys().collect();
         }
         Vec::new()

@@ -162,6 +162,8 @@ fn is_latest_copy(shard: Shard, env: &Env) -> bool {
             && heartbeat.outdated_since.is_some_and(|since| Some(since) <= own)
     };
     let holders = view.slots_of(shard).iter().map(Slot::holder);
-    let is_indispensable = view.slots_of(shard).len() <= 2 && view.route_of(shard).is_holder;
+    // A restored node may have taken part in those rounds, and forgotten it.
+    let is_indispensable =
+        view.slots_of(shard).len() <= 2 && view.route_of(shard).is_holder && !env.replica.trust.is_restored();
     is_indispensable || holders.filter(|&peer| view.shares(shard, peer)).all(has_missed_more)
 }
