@@ -1,5 +1,6 @@
 //! Draws random commands from `commands.txt`, which explains its own notation.
 
+use gtstore::redis::table;
 use gtstore::sim::Rng;
 use std::collections::BTreeMap;
 
@@ -33,7 +34,11 @@ impl Grammar {
     pub fn command(&mut self, line: &str) -> Words {
         let mut words = self.words(line.trim_start_matches('!'));
         if self.is_current && !line.starts_with('!') && self.rng.once_in(8) {
-            let at = self.rng.range(1, words.len() as u64) as usize;
+            // Its name stays whole, so that each command runs in each round.
+            let has_subcommand =
+                table::find(words[0].as_bytes()).is_some_and(|spec| !spec.subcommands.is_empty());
+            let name_words = words.len().min(1 + usize::from(has_subcommand));
+            let at = self.rng.range(name_words as u64, words.len() as u64) as usize;
             let junk = if self.rng.once_in(3) { Vec::new() } else { self.words("$junk") };
             let end = if junk.is_empty() || self.rng.once_in(2) { words.len().min(at + 1) } else { at };
             words.splice(at..end, junk);
