@@ -1,7 +1,7 @@
 //! Tells whether a segment's records are dying fast, so that copying them now would be in vain.
 //!
-//! The records of forgotten keys can be dropped only from the oldest segment. If keys are short-lived, that segment also
-//! holds the next ones to go.
+//! The records of forgotten keys can be dropped only from the oldest segment. If keys are short-lived, that segment
+//! also holds the next ones to go.
 
 use crate::types::Instant;
 

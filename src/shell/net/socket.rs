@@ -17,9 +17,9 @@ const UNTAKEN_QUESTION_MAX: Duration = Duration::from_secs(10);
 /// `TCP_USER_TIMEOUT` of accepted connections. It also runs while a live reader's window is full, so it exceeds the
 /// minute per MiB after which we close a slow reader ourselves.
 const UNTAKEN_ANSWER_MAX: Duration = Duration::from_secs(75);
-/// `TCP_NOTSENT_LOWAT` of accepted connections. Without it the kernel may take megabytes for a client that does not read:
-/// the loop spends its time copying them, and none of our caps counts them. On a peer's link, small replies would wait
-/// behind them. A peer reads 256 KiB in a turn, so this does not slow it.
+/// `TCP_NOTSENT_LOWAT` of accepted connections. Without it the kernel may take megabytes for a client that does not
+/// read: the loop spends its time copying them, and none of our caps counts them. On a peer's link, small replies would
+/// wait behind them.
 const UNSENT_BYTES_MAX: u32 = 128 << 10;
 /// Idle time before the first TCP keepalive probe.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(10);
