@@ -49,7 +49,7 @@ fn collect(facts: Facts, verdict: Verdict) -> Answered {
             for outcome in outcomes {
                 match outcome {
                     Ok(Answer::Told(ClientReply::Process(process))) => {
-                        text.process(&process, gateway.redis_metrics.as_ref())
+                        text.process(&process, gateway.redis_metrics.as_ref());
                     }
                     Ok(Answer::Told(ClientReply::Figures(figures))) => text.figures(&figures),
                     Ok(Answer::Told(ClientReply::Hints(hints))) => text.hints(&facts.status, &hints),

@@ -190,7 +190,7 @@ impl Node {
             }
             PeerRequest::Gossip { rumors } => self.on_gossip(asker, &rumors),
             PeerRequest::AskRedisAddr => {
-                base.reply(asker, ClusterReply::RedisAddr(base.options.redis_addr.clone()))
+                base.reply(asker, ClusterReply::RedisAddr(base.options.redis_addr.clone()));
             }
             PeerRequest::FetchTable => self.send_table(asker, None),
             PeerRequest::FetchChanges { since } => self.send_table(asker, Some(since)),

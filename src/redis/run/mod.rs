@@ -273,7 +273,7 @@ impl Runner {
         running.bytes += answer.as_ref().map_or(0, Answer::bytes);
         match answer {
             Ok(_) if running.bytes > REDIS_REPLY_BYTES_MAX => {
-                running.failure = Some(Reason::TRANSACTION_TOO_LARGE)
+                running.failure = Some(Reason::TRANSACTION_TOO_LARGE);
             }
             Ok(answer) => running.answers[place] = Some(answer),
             Err(reason) => running.failure = running.failure.or(Some(reason)),

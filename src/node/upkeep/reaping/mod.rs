@@ -162,7 +162,7 @@ impl Reaping {
         match outcome {
             Outcome::Running => return,
             Outcome::Failed => {
-                self.round_at = env.now().after_ms(REAP_RETRY_MS * (turn(env.me(), self.rounds) + 1))
+                self.round_at = env.now().after_ms(REAP_RETRY_MS * (turn(env.me(), self.rounds) + 1));
             }
             Outcome::Finished(finished) => self.on_round(&finished, env),
         }

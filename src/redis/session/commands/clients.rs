@@ -28,10 +28,10 @@ pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Rep
         }
         ("setname", [name]) => session.choices.name = label(name, "Client names")?,
         ("setinfo", [field, text]) if is(field, "lib-name") => {
-            session.library[0] = label(text, &quote(field))?
+            session.library[0] = label(text, &quote(field))?;
         }
         ("setinfo", [field, text]) if is(field, "lib-ver") => {
-            session.library[1] = label(text, &quote(field))?
+            session.library[1] = label(text, &quote(field))?;
         }
         ("setinfo", [field, _]) => {
             return Err(Reply::error(format!("ERR Unrecognized option '{}'", quote(field))));
