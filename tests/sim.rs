@@ -58,6 +58,7 @@ const REGRESSIONS: &[(u64, &str)] = &[
     (7629, "one wrong clock emptied the only copy of a value"),
     (8311, "two restarts made the cluster forget a restore"),
     (3569, "a node got its place back from a clone, and its peers went on refusing it"),
+    (8566, "two returning owners and a damaged third waited for each other"),
     (3081, "a client knew of one node only, and stayed with it while it was cut off"),
     (
         2792,

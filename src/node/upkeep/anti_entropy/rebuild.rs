@@ -165,5 +165,9 @@ fn is_latest_copy(shard: Shard, env: &Env) -> bool {
     // A restored node may have taken part in those rounds, and forgotten it.
     let is_indispensable =
         view.slots_of(shard).len() <= 2 && view.route_of(shard).is_holder && !env.replica.trust.is_restored();
-    is_indispensable || holders.filter(|&peer| view.shares(shard, peer)).all(has_missed_more)
+    let others = holders.filter(|&peer| view.shares(shard, peer));
+    let (missed, rest): (Vec<NodeId>, Vec<NodeId>) = others.partition(|&peer| has_missed_more(peer));
+    // The rest were too few to reap. They are asked all the same, unless their damage makes them wait for this copy.
+    let is_damaged = |&peer: &NodeId| env.peers.heartbeat(peer).vitals.damaged > 0;
+    is_indispensable || (rest.len() <= missed.len() && rest.iter().all(is_damaged))
 }
