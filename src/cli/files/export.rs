@@ -89,6 +89,10 @@ pub(crate) fn export(
     }
     let (exit, why) = match (tally.gap, tally.exit) {
         (Some(gap), _) => (Exit::Unavailable, gap),
+        // Such as a Redis collection. The cluster is well, and each key's message has the cause.
+        (None, Some(Exit::Usage)) => {
+            return Err(Failure::new(Exit::Usage, format!("some keys cannot be exported{kept}")));
+        }
         (None, Some(exit)) => (exit, format!("{} keys could not be read", tally.failed)),
         (None, None) => return Ok(()),
     };
