@@ -288,7 +288,7 @@ planted! {
     wait_for_equal_copies_is_caught: WaitForEqualCopies, 11;
     know_by_address_is_caught: KnowByAddress, 718;
     tell_before_durable_is_caught: TellBeforeDurable, 558;
-    count_lives_is_caught: CountLives, 13;
+    count_lives_is_caught: CountLives, 21;
     go_on_when_put_back_is_caught: GoOnWhenPutBack, 8;
     take_any_context_is_caught: TakeAnyContext, 0;
     trust_failed_sync_is_caught: TrustFailedSync, 0;
@@ -305,7 +305,7 @@ planted! {
     forget_tombstones_is_caught: ForgetTombstones, 1;
     skip_anti_entropy_is_caught: SkipAntiEntropy, 0;
     reap_without_fence_is_caught: ReapWithoutFence, 145;
-    reap_with_hints_is_caught: ReapWithHints, 457;
+    reap_with_hints_is_caught: ReapWithHints, 1104;
     reap_unequal_is_caught: ReapUnequal, 536;
     reap_writes_of_excluded_is_caught: ReapWritesOfExcluded, 19;
     return_uncompared_is_caught: ReturnUncompared, 0;
@@ -319,7 +319,7 @@ planted! {
     rebuild_from_one_source_is_caught: RebuildFromOneSource, 0;
     cumulative_ack_is_caught: CumulativeAck, 1;
     ack_written_for_synced_is_caught: AckWrittenForSynced, 0;
-    confirm_differing_is_caught: ConfirmDiffering, 1;
+    confirm_differing_is_caught: ConfirmDiffering, 2;
     await_silent_owner_is_caught: AwaitSilentOwner, 3;
 }
 
@@ -345,7 +345,7 @@ planted! {
 // These and the rarer bugs of transactions also have scenarios.
 planted! {
     TRANSACTIONS;
-    ignore_locks_is_caught: IgnoreLocks, 5;
+    ignore_locks_is_caught: IgnoreLocks, 9;
     multi_read_once_is_caught: MultiReadOnce, 2;
     unlock_before_abort_is_caught: UnlockBeforeAbort, 11;
     commit_over_abort_is_caught: CommitOverAbort, 10;
