@@ -119,6 +119,26 @@ pub fn listen_addr(text: &str) -> Result<SocketAddr, String> {
     best_to_listen_on(found).ok_or_else(|| format!("'{text}' has no address"))
 }
 
+/// Where a server's further port listens, such as that for HTTP.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum At {
+    /// On loopback, at a port derived from the native port, or else at a free one.
+    Usual,
+    Addr(SocketAddr),
+    Off,
+}
+
+impl At {
+    /// Reads an option that takes `HOST:PORT|off`.
+    pub(super) fn of_option(matches: &Matches, name: &str) -> Result<Self, String> {
+        match matches.opt_str(name).as_deref() {
+            None => Ok(Self::Usual),
+            Some("off") => Ok(Self::Off),
+            Some(text) => listen_addr(text).map(Self::Addr).map_err(|error| format!("--{name}: {error}")),
+        }
+    }
+}
+
 /// The first address of a name. But `localhost` may have `::1` first, and every default names 127.0.0.1.
 fn best_to_listen_on(found: impl Iterator<Item = SocketAddr>) -> Option<SocketAddr> {
     found.min_by_key(|addr| addr.ip() != Ipv4Addr::LOCALHOST)

@@ -3,7 +3,7 @@
 //! The gateway's requests to the local node or manager are queued as [`questions`](Web::questions). The event loop
 //! passes them on as client requests and returns the replies through [`told`](Web::told).
 
-use super::args::{check_addr, listen_addr};
+use super::args::{At, check_addr};
 use super::client_conns::ClientConns;
 use super::logging::{self, announce};
 use super::net::{Net, NetEvent};
@@ -32,14 +32,6 @@ pub(super) struct Settings {
     hosts: Vec<String>,
     pub(super) origins: Origins,
     pub(super) compat: Compat,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum At {
-    /// On loopback, at a port derived from the native port.
-    Usual,
-    Addr(SocketAddr),
-    Off,
 }
 
 /// Adds the options of HTTP to a server's.
@@ -85,11 +77,7 @@ pub(super) fn add_role_option(options: &mut getopts::Options) {
 
 impl Settings {
     pub(super) fn from_matches(matches: &Matches) -> Result<Self, String> {
-        let at = match matches.opt_str("http").as_deref() {
-            None => At::Usual,
-            Some("off") => At::Off,
-            Some(text) => At::Addr(listen_addr(text).map_err(|error| format!("--http: {error}"))?),
-        };
+        let at = At::of_option(matches, "http")?;
         let names = matches.opt_str("http-host").unwrap_or_default();
         let hosts: Vec<String> =
             names.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect();

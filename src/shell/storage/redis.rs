@@ -5,7 +5,7 @@ use crate::node::Node;
 use crate::redis::run::{self, Local, Runner};
 use crate::redis::session::{self, Host, Order, Sessions, Wish};
 use crate::ring::{Durability, Table};
-use crate::shell::args::{listen_addr, reachable_addr};
+use crate::shell::args::{At, reachable_addr};
 use crate::shell::logging::announce;
 use crate::shell::net::{Flow, Net, RedisEvent};
 use crate::shell::{clock, process, random};
@@ -28,14 +28,6 @@ pub(super) struct Settings {
     advertise: Option<String>,
     durability: Durability,
     order: Order,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum At {
-    /// On loopback, at a port derived from the native port, or else at a free one.
-    Usual,
-    Addr(SocketAddr),
-    Off,
 }
 
 /// Adds the options of the Redis port to a node's.
@@ -71,11 +63,7 @@ pub(super) fn add_options(options: &mut getopts::Options) {
 
 impl Settings {
     pub(super) fn from_matches(matches: &Matches) -> Result<Self, String> {
-        let at = match matches.opt_str("redis").as_deref() {
-            None => At::Usual,
-            Some("off") => At::Off,
-            Some(text) => At::Addr(listen_addr(text).map_err(|error| format!("--redis: {error}"))?),
-        };
+        let at = At::of_option(matches, "redis")?;
         let advertise = matches.opt_str("advertise-redis").map(|text| reachable_addr(&text)).transpose();
         let durability = match matches.opt_str("redis-durability").as_deref() {
             None | Some("os") => Durability::Os,
