@@ -70,11 +70,9 @@ fn set(shared: &mut Shared, args: &[Bytes]) -> Result<(), Reply> {
         match *name {
             SLOWER_THAN => slower_than_us = number()?,
             ENTRIES_MAX => {
-                let count =
-                    usize::try_from(number()?).ok().filter(|&count| count <= REDIS_SLOWLOG_ENTRIES_MAX);
-                entries_max = count.ok_or_else(|| {
-                    failed(&format!("argument must be between 0 and {REDIS_SLOWLOG_ENTRIES_MAX} inclusive"))
-                })?;
+                let count = usize::try_from(number()?)
+                    .map_err(|_| failed(&format!("argument must be between 0 and {} inclusive", i64::MAX)))?;
+                entries_max = count.min(REDIS_SLOWLOG_ENTRIES_MAX);
             }
             _ if is(value, now) => {}
             _ => return Err(failed("can't set immutable config")),
