@@ -578,12 +578,14 @@ mod tests {
         fs::write(&path, vec![1; 5 * PAGE]).unwrap();
         let file = File::open(&path).unwrap();
         file.sync_data().unwrap();
-        // A probe triggers read-ahead, so only the first one is meaningful.
+        // A probe starts a read from the disk, and succeeds if that ends first. A page that stays is found every time.
         let is_cached_after = |offset, length, looked_at| {
-            fs::read(&path).unwrap();
-            forget_cached(&file, offset, length);
-            let (mut byte, flags) = ([0], rustix::io::ReadWriteFlags::NOWAIT);
-            rustix::io::preadv2(&file, &mut [io::IoSliceMut::new(&mut byte)], looked_at, flags).is_ok()
+            (0..5).all(|_| {
+                fs::read(&path).unwrap();
+                forget_cached(&file, offset, length);
+                let (mut byte, flags) = ([0], rustix::io::ReadWriteFlags::NOWAIT);
+                rustix::io::preadv2(&file, &mut [io::IoSliceMut::new(&mut byte)], looked_at, flags).is_ok()
+            })
         };
         if is_cached_after(0, 0, 0) {
             return tell_left_out("this file system has files in memory alone");
