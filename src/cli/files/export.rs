@@ -93,6 +93,7 @@ pub(crate) fn export(
         (None, Some(Exit::Usage)) => {
             return Err(Failure::new(Exit::Usage, format!("some keys cannot be exported{kept}")));
         }
+        (None, Some(exit)) if tally.failed == 1 => (exit, "one key could not be read".to_owned()),
         (None, Some(exit)) => (exit, format!("{} keys could not be read", tally.failed)),
         (None, None) => return Ok(()),
     };
