@@ -77,6 +77,15 @@ for pipeline in 1 16; do
   train strong --fill --routing direct --pipeline "$pipeline" --duration 2
 done
 train strong --txn-keys 4 --ratio 0.2 --pipeline 4 --duration 2
+# The Redis port, if its load generator is installed.
+if command -v redis-benchmark >/dev/null; then
+  port=$(sed 's/.*"redis":"[^"]*:\([0-9]*\)".*/\1/' "$work/cluster")
+  for options in '-P 1' '-P 16' '-P 1 --cluster' '-P 16 --cluster'; do
+    # shellcheck disable=SC2086
+    redis-benchmark -p "$port" -t set,get,incr -n 40000 -r 100000 -q $options >"$work/load" 2>&1 || true
+  done
+  redis-benchmark -p "$port" -t mset,lpush,hset -n 3000 -r 1000 -q >"$work/load" 2>&1 || true
+fi
 # Workload f writes with the context of a read.
 for keyspace in os siblings; do
   train "$keyspace" --fill --workload f --distribution uniform --pipeline 16 --duration 3
