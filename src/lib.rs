@@ -58,6 +58,9 @@ pub mod client;
 
 #[cfg(feature = "programs")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
+pub mod access;
+#[cfg(feature = "programs")]
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod cli;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod clock;

@@ -1,5 +1,7 @@
 //! The store's shared limits and intervals, each with its reason. A full resource refuses work rather than grow.
 
+pub mod audit;
+
 use std::time::Duration;
 
 /// Longest key in bytes. Keys live in memory on every owner.

@@ -12,6 +12,7 @@
 //! | `dialer`, `client_conns` | a persistent outgoing connection; a client's connections |
 //! | `web` | the HTTP port, and its link to the [gateway](crate::gateway) |
 //! | `logging` | a server's log and status lines, written by threads of their own |
+//! | `audit` | the audit trail's files, written by a thread of their own |
 //! | [`console`] | messages on standard error, which never fail |
 //! | [`process`] | process metrics and limits |
 //! | [`storage`], [`manager`] | the two processes: command line, loop |
@@ -20,6 +21,8 @@
 
 #[cfg(feature = "programs")]
 pub mod args;
+#[cfg(feature = "programs")]
+mod audit;
 pub mod blocking;
 mod client_conns;
 pub mod clock;

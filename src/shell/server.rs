@@ -10,6 +10,7 @@
 //! The log thread's events wake the poll, so acknowledgements leave with the turn in which
 //! their sync was reported.
 
+use super::audit;
 use super::clock::Clock;
 use super::files::Files;
 use super::log_thread::LogThread;
@@ -286,7 +287,9 @@ impl Meter {
 pub(super) fn main(name: &str, serve: impl FnOnce() -> Result<(), String>) -> ExitCode {
     // This is quickest before the first thread starts.
     process::allow_open_files();
-    logging::exit(name, logging::start().and_then(|()| serve()))
+    let outcome = logging::start().and_then(|()| serve());
+    audit::finish();
+    logging::exit(name, outcome)
 }
 
 /// Creates a [`Net`] that listens on `addr`, and returns it with the bound address.

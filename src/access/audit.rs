@@ -1,0 +1,207 @@
+//! The audit trail's entries: what each says, its line of JSON, and how repeated refusals are counted.
+//!
+//! An entry never holds a secret or a value. `shell::audit` writes the lines.
+
+use crate::limits::audit::{AUDIT_DETAIL_BYTES_MAX, AUDIT_REFUSALS_MAX};
+use crate::text::utc;
+use crate::types::WallMs;
+use core::net::{IpAddr, SocketAddr};
+use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+/// The three trails. Each has its own file and its own cap, so that refusals cannot push changes out.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Trail {
+    /// Changes of the cluster, its keyspaces, users and certificates.
+    Changes,
+    /// Connections, logins and requests that were refused.
+    Refusals,
+    /// Reads and writes in the audited keyspaces.
+    Keys,
+}
+
+impl Trail {
+    /// Every trail, at the position of its discriminant.
+    pub const ALL: [Self; 3] = [Self::Changes, Self::Refusals, Self::Keys];
+
+    /// The name of its file, without the extension.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Changes => "changes",
+            Self::Refusals => "refusals",
+            Self::Keys => "keys",
+        }
+    }
+}
+
+/// One event for the audit.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Entry {
+    /// Where it is written.
+    pub trail: Trail,
+    action: &'static str,
+    user: Option<String>,
+    from: Option<SocketAddr>,
+    protocol: Option<&'static str>,
+    detail: String,
+    /// The number of events that it stands for.
+    count: u64,
+}
+
+impl Entry {
+    /// A change. `action` is like the command that makes it, as in `user add`.
+    #[must_use]
+    pub fn changed(action: &'static str) -> Self {
+        Self::new(Trail::Changes, action)
+    }
+
+    /// A refusal of `action`, with its reason.
+    #[must_use]
+    pub fn refused(action: &'static str, why: impl Display) -> Self {
+        Self::new(Trail::Refusals, action).detail(why)
+    }
+
+    /// A read or write in an audited keyspace.
+    #[must_use]
+    pub fn accessed(action: &'static str) -> Self {
+        Self::new(Trail::Keys, action)
+    }
+
+    /// Stands for `count` entries that could not be written.
+    #[must_use]
+    pub fn lost(trail: Trail, count: u64) -> Self {
+        Self {
+            count,
+            ..Self::new(trail, "entries lost").detail("the disk took them too slowly, or not at all")
+        }
+    }
+
+    fn new(trail: Trail, action: &'static str) -> Self {
+        Self { trail, action, user: None, from: None, protocol: None, detail: String::new(), count: 1 }
+    }
+
+    /// Names the user who asked.
+    #[must_use]
+    pub fn user(self, name: &str) -> Self {
+        Self { user: Some(clipped(name.to_owned())), ..self }
+    }
+
+    /// Gives the address that the request came from.
+    #[must_use]
+    pub fn from(self, addr: SocketAddr) -> Self {
+        Self { from: Some(addr), ..self }
+    }
+
+    /// Names the protocol: `native`, `http` or `redis`.
+    #[must_use]
+    pub fn protocol(self, name: &'static str) -> Self {
+        Self { protocol: Some(name), ..self }
+    }
+
+    /// Says what the action was about.
+    #[must_use]
+    pub fn detail(self, text: impl Display) -> Self {
+        Self { detail: clipped(text.to_string()), ..self }
+    }
+
+    /// Its line, with the line feed. Every line has all fields; those that are not known are `null`.
+    #[must_use]
+    pub fn line(&self, time: WallMs) -> String {
+        let fields: [(&str, Value); 7] = [
+            ("time", utc(time.0).into()),
+            ("action", self.action.into()),
+            ("user", self.user.as_deref().into()),
+            ("from", self.from.map(|addr| addr.to_string()).into()),
+            ("protocol", self.protocol.into()),
+            ("detail", self.detail.as_str().into()),
+            ("count", self.count.into()),
+        ];
+        let object: Map<_, _> = fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+        format!("{}\n", Value::from(object))
+    }
+}
+
+fn clipped(mut text: String) -> String {
+    text.truncate(text.floor_char_boundary(AUDIT_DETAIL_BYTES_MAX));
+    text
+}
+
+/// Thins out the refusals of one period. The first of a kind is written at once, and its repeats are counted.
+///
+/// Each action has its own allowance, so that a flood of wrong passwords hides no refused member.
+#[derive(Debug, Default)]
+pub struct Repeats {
+    actions: BTreeMap<&'static str, Seen>,
+}
+
+/// The refusals of one action.
+#[derive(Debug, Default)]
+struct Seen {
+    /// By user, host and reason: the last repeat, with the count of all.
+    kinds: BTreeMap<(Option<String>, Option<IpAddr>, String), Option<Entry>>,
+    /// Refusals of further kinds, beyond the allowance.
+    others: u64,
+}
+
+impl Repeats {
+    /// Returns a refusal that is to be written now. Any other is counted.
+    pub fn admit(&mut self, entry: Entry) -> Option<Entry> {
+        let seen = self.actions.entry(entry.action).or_default();
+        let kind = (entry.user.clone(), entry.from.map(|addr| addr.ip()), entry.detail.clone());
+        if let Some(repeats) = seen.kinds.get_mut(&kind) {
+            let count = repeats.as_ref().map_or(0, |last| last.count) + 1;
+            *repeats = Some(Entry { count, ..entry });
+            None
+        } else if seen.kinds.len() < AUDIT_REFUSALS_MAX {
+            seen.kinds.insert(kind, None);
+            Some(entry)
+        } else {
+            seen.others += 1;
+            None
+        }
+    }
+
+    /// Ends the period. Returns entries for all that were counted.
+    pub fn sum_up(&mut self) -> Vec<Entry> {
+        let mut sums = Vec::new();
+        for (action, Seen { kinds, others }) in std::mem::take(&mut self.actions) {
+            sums.extend(kinds.into_values().flatten());
+            if others > 0 {
+                sums.push(Entry {
+                    count: others,
+                    ..Entry::refused(action, "further refusals, too many to list")
+                });
+            }
+        }
+        sums
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_is_one_line_whatever_a_client_has_sent() {
+        let entry = Entry::refused("login", "é".repeat(5000)).user("ann\n{\"user\":\"bob\"}");
+        let line = entry.line(WallMs(0));
+        assert_eq!(line.lines().count(), 1);
+        assert!(line.len() < AUDIT_DETAIL_BYTES_MAX + 200);
+        assert_eq!(serde_json::from_str::<Value>(&line).unwrap()["user"], "ann\n{\"user\":\"bob\"}");
+    }
+
+    #[test]
+    fn a_flood_of_refusals_takes_few_lines_is_counted_whole_and_hides_no_other_action() {
+        let mut repeats = Repeats::default();
+        let flood =
+            (0..10_000).map(|at| Entry::refused("login", "wrong password").user(&format!("u{}", at % 500)));
+        let mut written: Vec<_> = flood.filter_map(|entry| repeats.admit(entry)).collect();
+        assert!(repeats.admit(Entry::refused("join", "the invitation was used")).is_some());
+        written.extend(repeats.sum_up());
+        assert_eq!(written.len(), 2 * AUDIT_REFUSALS_MAX + 1);
+        assert_eq!(written.iter().map(|entry| entry.count).sum::<u64>(), 10_000);
+        assert!(repeats.sum_up().is_empty());
+    }
+}

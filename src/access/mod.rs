@@ -1,0 +1,3 @@
+//! Who may get in, with which rights, and the record of it. Pure, like the machines.
+
+pub mod audit;

@@ -1,0 +1,185 @@
+//! The audit trail's files, and the thread that writes them. [`record`] never waits for the disk.
+//!
+//! ```text
+//! DATA_DIR/audit/changes.jsonl   refusals.jsonl   keys.jsonl      and one older file of each: changes.1.jsonl
+//! ```
+//! The process has one audit, as it has one log. Until [`start`], and so in an open cluster, entries are dropped.
+
+use super::clock::wall;
+use crate::access::audit::{Entry, Repeats, Trail};
+use crate::limits::LOG_DRAIN_WITHIN;
+use crate::limits::audit::{AUDIT_BATCH, AUDIT_FILE_BYTES_MAX, AUDIT_PERIOD, AUDIT_QUEUE_MAX};
+use crate::types::WallMs;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Instant;
+
+static AUDIT: OnceLock<Audit> = OnceLock::new();
+
+struct Audit {
+    folder: PathBuf,
+    state: Mutex<State>,
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    /// By trail.
+    queues: [Queue; Trail::ALL.len()],
+    repeats: Repeats,
+    /// Entries are queued, or are being written.
+    is_busy: bool,
+}
+
+#[derive(Default)]
+struct Queue {
+    entries: Vec<(WallMs, Entry)>,
+    /// Entries that were lost, and of which the file does not tell yet.
+    lost: u64,
+}
+
+/// Starts the audit in a data directory, unless it runs already.
+pub(super) fn start(data_dir: &Path) -> Result<(), String> {
+    let folder = data_dir.join("audit");
+    let failed = |error| format!("cannot keep the audit in {}: {error}", folder.display());
+    DirBuilder::new().recursive(true).mode(0o700).create(&folder).map_err(failed)?;
+    Trail::ALL.iter().try_for_each(|&trail| append(&folder, trail, "", u64::MAX)).map_err(failed)?;
+    let audit = Audit { folder: folder.clone(), state: Mutex::default(), changed: Condvar::new() };
+    if AUDIT.set(audit).is_ok() {
+        let thread = std::thread::Builder::new().name("audit".to_owned());
+        thread.spawn(|| AUDIT.wait().write()).map_err(failed)?;
+    }
+    Ok(())
+}
+
+/// Queues an entry. A refusal that repeats is only counted.
+pub(super) fn record(entry: Entry) {
+    let Some(audit) = AUDIT.get() else { return };
+    let mut state = audit.lock();
+    let admitted = if entry.trail == Trail::Refusals { state.repeats.admit(entry) } else { Some(entry) };
+    let Some(entry) = admitted else { return };
+    let was_busy = state.is_busy;
+    state.push(entry);
+    if !was_busy {
+        audit.changed.notify_all();
+    }
+}
+
+/// Writes what is queued or counted, before the process ends.
+pub(super) fn finish() {
+    let Some(audit) = AUDIT.get() else { return };
+    let mut state = audit.lock();
+    state.sum_up();
+    audit.changed.notify_all();
+    drop(audit.changed.wait_timeout_while(state, LOG_DRAIN_WITHIN, |state| state.is_busy));
+}
+
+impl State {
+    fn push(&mut self, entry: Entry) {
+        let queue = &mut self.queues[entry.trail as usize];
+        if queue.entries.len() < AUDIT_QUEUE_MAX {
+            queue.entries.push((wall(), entry));
+        } else {
+            queue.lost += 1;
+        }
+        self.is_busy = true;
+    }
+
+    fn sum_up(&mut self) {
+        self.repeats.sum_up().into_iter().for_each(|entry| self.push(entry));
+    }
+}
+
+impl Audit {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The thread.
+    fn write(&self) {
+        let mut sum_up_at = Instant::now() + AUDIT_PERIOD;
+        loop {
+            let timeout = sum_up_at.saturating_duration_since(Instant::now());
+            let waited = self.changed.wait_timeout_while(self.lock(), timeout, |state| !state.is_busy);
+            let mut state = waited.unwrap_or_else(PoisonError::into_inner).0;
+            if Instant::now() >= sum_up_at {
+                state.sum_up();
+                sum_up_at = Instant::now() + AUDIT_PERIOD;
+            }
+            let queues = std::mem::take(&mut state.queues);
+            drop(state);
+            for (trail, queue) in Trail::ALL.into_iter().zip(queues) {
+                let lost = self.store(trail, &queue);
+                self.lock().queues[trail as usize].lost += lost;
+            }
+            std::thread::sleep(AUDIT_BATCH);
+            let mut state = self.lock();
+            state.is_busy = state.queues.iter().any(|queue| !queue.entries.is_empty());
+            self.changed.notify_all();
+        }
+    }
+
+    /// Writes a queue. Returns the number of lost entries of which the file still does not tell.
+    fn store(&self, trail: Trail, queue: &Queue) -> u64 {
+        let loss = (queue.lost > 0).then(|| (wall(), Entry::lost(trail, queue.lost)));
+        let lines: String =
+            queue.entries.iter().chain(&loss).map(|(time, entry)| entry.line(*time)).collect();
+        if lines.is_empty() {
+            return 0;
+        }
+        match append(&self.folder, trail, &lines, AUDIT_FILE_BYTES_MAX) {
+            Ok(()) => 0,
+            Err(error) => {
+                log::warn!("the audit in {} cannot be written: {error}", self.folder.display());
+                queue.lost + queue.entries.len() as u64
+            }
+        }
+    }
+}
+
+/// Appends lines to a trail's file. Before a line that would take it over `bytes_max`, it becomes the older file.
+///
+/// The file is opened for each batch, so another program may move it away at any time.
+fn append(folder: &Path, trail: Trail, mut lines: &str, bytes_max: u64) -> io::Result<()> {
+    let path = folder.join(format!("{}.jsonl", trail.name()));
+    loop {
+        let mut file = File::options().append(true).create(true).mode(0o600).open(&path)?;
+        let size = file.metadata()?.len();
+        let room = usize::try_from(bytes_max.saturating_sub(size)).unwrap_or(usize::MAX);
+        let fits = lines[..lines.floor_char_boundary(room)].rfind('\n').map_or(0, |at| at + 1);
+        let (now, later) = lines.split_at(fits);
+        if let Err(error) = file.write_all(now.as_bytes()) {
+            // Half a line would spoil the next one.
+            return file.set_len(size).and(Err(error));
+        }
+        if trail == Trail::Changes {
+            file.sync_data()?;
+        }
+        if later.is_empty() {
+            return Ok(());
+        }
+        fs::rename(&path, folder.join(format!("{}.1.jsonl", trail.name())))?;
+        lines = later;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trail_keeps_its_latest_lines_whole_in_two_files_of_bounded_size() {
+        let folder = tempfile::tempdir().unwrap();
+        let line = |number: u32| format!("{number:029}\n");
+        for batch in 0..10 {
+            let lines: String = (batch * 7..batch * 7 + 7).map(line).collect();
+            append(folder.path(), Trail::Keys, &lines, 100).unwrap();
+        }
+        let read = |name| fs::read_to_string(folder.path().join(name)).unwrap();
+        assert_eq!((read("keys.1.jsonl"), read("keys.jsonl")), ((66..69).map(line).collect(), line(69)));
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
+    }
+}
