@@ -755,7 +755,7 @@ pub const REDIS_RECEIPT_BYTES_MAX: usize = 16 << 10;
 /// Bytes of replies to keep at which the remaining writes are left to the next batch, so that four nodes' replies fit.
 pub const REDIS_RECEIPT_BYTES: usize = REDIS_RECEIPT_BYTES_MAX / 4 - 64;
 /// Most bytes of replies that the leaders hold for one transaction, which can use a sixteenth. Each key gets an equal
-/// share, so the rest allows for keys of different sizes.
+/// share, so the rest allows for keys of different sizes. Its values may also grow this much beyond its commands.
 pub const REDIS_TRIAL_BYTES_MAX: usize = 16 * VALUE_BYTES_MAX;
 /// Values that one Redis command reads at once.
 pub const REDIS_FETCHES_MAX: usize = 64;

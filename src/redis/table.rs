@@ -418,7 +418,10 @@ const SERVER: &[Spec] = &[
             session("config|set", -4),
         ],
     ),
-    container("memory", &[read("memory|usage", -3, AFTER_SUBCOMMAND, keys::memory_usage)]),
+    container(
+        "memory",
+        &[session("memory|help", 2), read("memory|usage", -3, AFTER_SUBCOMMAND, keys::memory_usage)],
+    ),
     container("module", &[session("module|help", 2), session("module|list", 2)]),
     container(
         "slowlog",

@@ -52,7 +52,7 @@ fn by_default_a_command_on_another_key_waits_or_joins_a_transaction() {
     assert_eq!((stage.heard(ONE), stage.ask(ONE, "")), (":1".to_owned(), ":1 :1 :1".to_owned()));
     let pipeline = "EXISTS a\nEXISTS x\nEXISTS a\nEXISTS c\nPING\n";
     stage.send(ONE, pipeline);
-    assert!(matches!(&stage.jobs[..], [(_, Job::Exec(calls, _))] if calls.len() == 4));
+    assert!(matches!(&stage.jobs[..], [(_, Job::Bundle(calls))] if calls.len() == 4));
     assert_eq!(stage.ask(ONE, ""), ":1 :0 :1 :1 +PONG");
     stage.send(ONE, pipeline);
     stage.fail("ERR too large");

@@ -133,7 +133,9 @@ impl Stage {
         let reply = match job {
             Job::Call(_, call) | Job::Stale(_, call) => self.run(&call),
             Job::Watch(..) => Reply::OK,
-            Job::Exec(calls, _) => Reply::Array(calls.iter().map(|(_, call)| self.run(call)).collect()),
+            Job::Exec(calls, _) | Job::Bundle(calls) => {
+                Reply::Array(calls.iter().map(|(_, call)| self.run(call)).collect())
+            }
         };
         self.sessions.finish(Done { ticket, reply, watched: Vec::new() });
         self.turns();

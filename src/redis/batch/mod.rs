@@ -13,9 +13,9 @@ mod tests;
 pub use replies::{Replies, decode_replies};
 
 use super::call::{Access, Call};
-use super::commands::{Kind, Stored, View};
+use super::commands::{Kind, Stored, TOO_MUCH_WORK, View};
 use super::reply::Reply;
-use crate::limits::{CARRIED_BYTES_MAX, REDIS_WATCH_SLACK_MS, VALUE_BYTES_MAX};
+use crate::limits::{CARRIED_BYTES_MAX, REDIS_TRIAL_BYTES_MAX, REDIS_WATCH_SLACK_MS, VALUE_BYTES_MAX};
 use crate::mutant::{Mutant, Planted};
 use crate::types::{Stamp, WallMs};
 use crate::wire::client::{Action, Status};
@@ -165,7 +165,7 @@ impl Head {
     }
 
     /// Runs all these commands in one step, as one of a transaction's `keys`. With several, it is refused as
-    /// [`Status::TooLarge`] if its replies exceed its share.
+    /// [`Status::TooLarge`] if its replies, its work or its value's growth exceed its share.
     #[must_use]
     pub fn run_all(self, calls: &[Call], keys: usize) -> Action {
         self.with_calls(&Order::All(keys.try_into().unwrap_or(u16::MAX)), calls.iter())
@@ -205,7 +205,7 @@ impl Head {
         for call in calls {
             Field::<Words>::write(&call.args, &mut out);
             if call.access() != Access::Read {
-                (writes, grows) = (true, grows || !SHRINKING.contains(&call.spec.name));
+                (writes, grows) = (true, grows || needs_room(call));
             }
         }
         Action::Redis { batch: out.into_bytes(), writes, grows }
@@ -255,6 +255,12 @@ pub fn call_bytes(call: &Call) -> usize {
     4 + call.args.iter().map(|word| 4 + word.len()).sum::<usize>()
 }
 
+/// Whether a disk without room refuses a command.
+#[must_use]
+pub fn needs_room(call: &Call) -> bool {
+    call.access() != Access::Read && !SHRINKING.contains(&call.spec.name)
+}
+
 /// Runs a batch on its key.
 ///
 /// # Errors
@@ -295,6 +301,10 @@ fn run_calls(
     let now = head.time.unwrap_or(setting.now);
     let (mut view, mut key) = (View::new(now.0, head.seed, setting.value_bytes_max), None);
     let reprieve = Reprieve::grant(&mut stored, now);
+    let bytes_max = stored.as_ref().map_or(0, |stored| stored.bytes.len())
+        + reader.left()
+        + REDIS_TRIAL_BYTES_MAX / keys.max(1);
+    view.work().share_among(keys);
     while reader.left() > 0 {
         let words = Field::<Words>::read(&mut reader, "words").map_err(|_| Status::Unmet)?;
         let call = Call::parse(words).map_err(|_| Status::Unmet)?;
@@ -312,7 +322,8 @@ fn run_calls(
         {
             return Err(Status::Unmet);
         }
-        if !collector.add(&reply, is_read) && keys > 1 {
+        let fits = collector.add(&reply, is_read);
+        if keys > 1 && (!fits || reply == TOO_MUCH_WORK || view.changed_bytes() > bytes_max) {
             return Err(Status::TooLarge);
         }
     }

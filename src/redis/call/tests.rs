@@ -140,6 +140,17 @@ fn short_commands_cannot_keep_the_loop_busy() {
 }
 
 #[test]
+fn a_short_reply_keeps_no_long_value_alive_and_each_copy_of_one_counts_as_work() {
+    let mut view = view_after(VALUE_BYTES_MAX, &["SETRANGE s 1000000 x"]);
+    let before = view.work().steps();
+    let _replies: Vec<_> =
+        (0..100).map(|_| ["GETRANGE s 0 0", "SETRANGE s 0 y"].map(|line| run(&mut view, line))).collect();
+    assert!(view.work().steps() - before < 2_000_000, "{:?}", view.work());
+    let mut rebuild = || ["DEL s", "SETRANGE s 1000000 x"].map(|line| run(&mut view, line));
+    assert!((0..300).any(|_| is_error(&rebuild()[1], "too much work")));
+}
+
+#[test]
 fn many_commands_on_a_sorted_set_find_its_members_without_a_scan_each() {
     let (mut view, mut scores, mut rng) = (view_after(VALUE_BYTES_MAX, &[]), BTreeMap::new(), Rng::new(1));
     for step in 0..4000 {
@@ -210,6 +221,7 @@ fn floats_are_added_in_decimal() {
         ("5.0e3", "-2e-2", "4999.98"),
         ("-.5", "0.25", "-0.25"),
         ("10", "-10", "0"),
+        ("0", "-0.123456789012345678", "-0.12345678901234568"),
         ("1e22", "1e22", "20000000000000000000000"),
     ] {
         let mut view = view_after(VALUE_BYTES_MAX, &[&format!("SET k {held}")]);

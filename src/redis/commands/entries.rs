@@ -124,6 +124,13 @@ impl Entries {
         }
     }
 
+    /// Replaces an element of a list, without moving the others.
+    pub(super) fn replace(&mut self, at: usize, element: Bytes) {
+        self.forget(at);
+        self.bytes += prefixed_bytes(element.len());
+        self.places[at] = self.pool.add(element);
+    }
+
     /// Adds entries to sorted ones.
     pub(super) fn insert_sorted(&mut self, added: Vec<Bytes>) {
         let is_few = added.len() <= FEW;

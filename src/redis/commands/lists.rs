@@ -214,8 +214,7 @@ pub(in crate::redis) fn lset(view: &mut View, args: &[Bytes]) -> Outcome {
     let at = position(list, integer(&args[2])?).ok_or(Reply::fixed_error("ERR index out of range"))?;
     let growth = cost([&args[3]]) - cost([list.get(at)]);
     view.edit(&args[1], Kind::List, growth, |list| {
-        list.remove(at..at + 1);
-        list.insert(at, args[3].clone());
+        list.replace(at, args[3].clone());
         Reply::OK
     })
 }

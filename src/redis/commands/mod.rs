@@ -28,6 +28,7 @@ pub use scripts::Scripts;
 pub use view::{Kind, Stored, View};
 pub use words::reply_too_large;
 pub(super) use words::timeout_ms;
+pub(super) use work::TOO_MUCH_WORK;
 
 /// Carries out one command. Its words begin with its name, and `Err` is its error reply.
 pub type Handler = fn(&mut View, &[bytes::Bytes]) -> words::Outcome;

@@ -4,6 +4,8 @@ use crate::redis::reply::Reply;
 use bytes::Bytes;
 
 pub(super) const NOT_A_FLOAT: Reply = Reply::fixed_error("ERR value is not a valid float");
+/// Longest text of an integer in bytes. A longer value is not read, since that work would not be counted.
+const INTEGER_BYTES_MAX: usize = 20;
 /// Longest text of a float in bytes, as in Redis.
 const FLOAT_BYTES_MAX: usize = 5 << 10;
 /// Places after the point that INCRBYFLOAT keeps, as in Redis.
@@ -15,7 +17,7 @@ const PLACES: usize = 17;
 /// [`Reply::NOT_AN_INTEGER`].
 pub fn integer(word: &[u8]) -> Result<i64, Reply> {
     let is_shortest = matches!(word, b"0" | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]);
-    let text = str::from_utf8(word).ok().filter(|_| is_shortest);
+    let text = (is_shortest && word.len() <= INTEGER_BYTES_MAX).then(|| str::from_utf8(word).ok()).flatten();
     text.and_then(|text| text.parse().ok()).ok_or(Reply::NOT_AN_INTEGER)
 }
 
@@ -39,12 +41,17 @@ pub(super) fn pop_count(word: &[u8]) -> Result<usize, Reply> {
 
 /// A decimal number that a double can hold, or an infinity by its name.
 pub(super) fn float(word: &[u8]) -> Option<f64> {
-    let text = str::from_utf8(word).ok().filter(|_| word.len() < FLOAT_BYTES_MAX)?;
-    let number = text.parse().ok().filter(|number: &f64| !number.is_nan())?;
+    let number = nearest_float(word)?;
     let mut digits = word.iter().take_while(|letter| !letter.eq_ignore_ascii_case(&b'e'));
     let is_out_of_range =
         (number == 0.0 || number.is_infinite()) && digits.any(|digit| (b'1'..=b'9').contains(digit));
     (!is_out_of_range).then_some(number)
+}
+
+/// Like [`float`], but a number out of range becomes zero or an infinity.
+pub(super) fn nearest_float(word: &[u8]) -> Option<f64> {
+    let text = str::from_utf8(Some(word).filter(|word| word.len() < FLOAT_BYTES_MAX)?).ok()?;
+    text.parse().ok().filter(|number: &f64| !number.is_nan())
 }
 
 pub(super) fn add_integers(held: i64, by: i64) -> Result<i64, Reply> {
@@ -70,9 +77,11 @@ pub(super) fn add_floats(held: &[u8], by: &[u8]) -> Result<Bytes, Reply> {
     Ok(text.trim_end_matches('.').to_owned().into())
 }
 
-/// A valid float without an exponent, in units of its last kept place.
+/// A valid float without an exponent, rounded to units of its last kept place.
 fn fixed_point(text: &str) -> Option<i128> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let is_plain = fraction.bytes().all(|digit| digit.is_ascii_digit());
-    format!("{whole}{fraction:0<PLACES$.PLACES$}").parse().ok().filter(|_| is_plain)
+    let units: i128 = format!("{whole}{fraction:0<PLACES$.PLACES$}").parse().ok().filter(|_| is_plain)?;
+    let carry = i128::from(fraction.as_bytes().get(PLACES).is_some_and(|&digit| digit >= b'5'));
+    units.checked_add(if whole.starts_with('-') { -carry } else { carry })
 }

@@ -1,7 +1,7 @@
 //! Commands on a range of a sorted set: by rank, by score, or by member where all scores are equal.
 
 use super::entries::{Entries, member};
-use super::numbers::{float, integer};
+use super::numbers::{integer, nearest_float};
 use super::sorted::{End, listing, score};
 use super::view::{Kind, View};
 use super::words::{Outcome, Span, is};
@@ -28,7 +28,7 @@ enum Cut<'a> {
 impl<'a> Cut<'a> {
     fn of_score(word: &[u8], is_max: bool) -> Result<Self, Reply> {
         let (is_open, number) = word.strip_prefix(b"(").map_or((false, word), |rest| (true, rest));
-        let score = if number.is_empty() { Some(0.0) } else { float(number) };
+        let score = if number.is_empty() { Some(0.0) } else { nearest_float(number) };
         Ok(Self::Score(score.ok_or(Reply::fixed_error("ERR min or max is not a float"))?, is_open != is_max))
     }
 

@@ -59,11 +59,14 @@ impl Scan {
         Reply::Array(vec![Reply::bulk(cursor.to_string()), Reply::Array(items)])
     }
 
-    /// Whether MATCH and TYPE let a key through.
+    /// Whether TYPE allows a key of this kind.
     #[must_use]
-    pub fn admits(&self, name: &[u8], kind: Kind) -> bool {
+    pub fn admits(&self, kind: Kind) -> bool {
         self.kind.as_ref().is_none_or(|wanted| is(wanted, kind.name()))
-            && self.pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, name))
+    }
+
+    fn matches(&self, name: &[u8]) -> bool {
+        self.pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, name))
     }
 }
 
@@ -93,7 +96,7 @@ pub(super) fn collection(
     }
     let entries = view.decoded(&args[1]);
     view.work().reserve(entries.bytes() * scan.pattern.as_ref().map_or(1, Bytes::len))?;
-    let pairs = (0..entries.len()).map(|at| pair(entries, at)).filter(|(name, _)| scan.admits(name, kind));
+    let pairs = (0..entries.len()).map(|at| pair(entries, at)).filter(|(name, _)| scan.matches(name));
     let items = pairs.flat_map(|(name, value)| [Some(name), value.filter(|_| !scan.is_names_only)]);
     Ok(Scan::reply(0, items.flatten().map(Reply::Bulk).collect()))
 }

@@ -256,7 +256,9 @@ pub(in crate::redis) fn append(view: &mut View, args: &[Bytes]) -> Outcome {
 pub(in crate::redis) fn getrange(view: &mut View, args: &[Bytes]) -> Outcome {
     let span = Span::parse(&args[2], &args[3])?;
     let value = view.string(&args[1])?.filter(|_| !span.is_backwards());
-    Ok(Reply::Bulk(value.map(|value| value.slice(span.of_string(value.len()))).unwrap_or_default()))
+    // A slice would keep the whole value alive, while it weighs only its own length.
+    let part = value.map(|value| Bytes::copy_from_slice(&value[span.of_string(value.len())]));
+    Ok(Reply::Bulk(part.unwrap_or_default()))
 }
 
 pub(in crate::redis) fn setrange(view: &mut View, args: &[Bytes]) -> Outcome {

@@ -207,9 +207,12 @@ impl View {
     /// Writes `part` at `offset` of a string, which is padded with zeros. Returns its new length.
     pub(super) fn patch_string(&mut self, key: &Bytes, offset: usize, part: &[u8]) -> Result<usize, Reply> {
         let end = offset.saturating_add(part.len());
-        let length = self.string(key)?.map_or(0, Bytes::len).max(end);
-        self.check_size(length)?;
+        let held = self.string(key)?;
+        let length = held.map_or(0, Bytes::len).max(end);
         // Only the first of many patches copies the value.
+        let untouched = held.filter(|held| held.is_unique()).map_or(0, Bytes::len);
+        self.check_size(length)?;
+        self.work.charge(length - untouched);
         let (mut value, expiry_ms) = match self.take(key) {
             Some(Item { content: Content::Encoded(bytes), expiry_ms, .. }) => {
                 (BytesMut::from(bytes), expiry_ms)

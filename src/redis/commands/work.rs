@@ -11,28 +11,45 @@ pub(super) const SCANNED_ENTRY: usize = 8;
 /// Steps to put one entry into an ordered map, or to sort it.
 pub(super) const SORTED_ENTRY: usize = 150;
 
+/// The error for a command that would pass the cap.
+pub(in crate::redis) const TOO_MUCH_WORK: Reply = Reply::fixed_error(
+    "ERR too much work for one atomic step; name fewer or smaller keys, or split the transaction",
+);
+
 /// A count of steps.
-#[derive(Debug, Default)]
-pub struct Work(Cell<usize>);
+#[derive(Debug)]
+pub struct Work {
+    steps: Cell<usize>,
+    steps_max: Cell<usize>,
+}
+
+impl Default for Work {
+    fn default() -> Self {
+        Self { steps: Cell::new(0), steps_max: Cell::new(REDIS_STEPS_MAX) }
+    }
+}
 
 impl Work {
+    /// Lowers the cap to an equal share for each of a transaction's keys.
+    pub(in crate::redis) fn share_among(&self, keys: usize) {
+        self.steps_max.set(REDIS_STEPS_MAX / keys.max(1));
+    }
+
     /// The steps so far.
     #[must_use]
     pub fn steps(&self) -> usize {
-        self.0.get()
+        self.steps.get()
     }
 
     /// Counts work that a value's size bounds. It may pass the cap, and then the next command is refused.
     pub(in crate::redis) fn charge(&self, steps: usize) {
-        self.0.set(self.steps().saturating_add(steps));
+        self.steps.set(self.steps().saturating_add(steps));
     }
 
     /// Counts work that is yet to be done, unless it would pass the cap.
     pub(in crate::redis) fn reserve(&self, steps: usize) -> Result<(), Reply> {
-        if self.steps().saturating_add(steps) > REDIS_STEPS_MAX {
-            return Err(Reply::fixed_error(
-                "ERR too much work for one atomic step; name fewer or smaller keys, or split the transaction",
-            ));
+        if self.steps().saturating_add(steps) > self.steps_max.get() {
+            return Err(TOO_MUCH_WORK);
         }
         self.charge(steps);
         Ok(())

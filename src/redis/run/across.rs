@@ -74,7 +74,7 @@ impl Task for Across {
                     self.conflicts += 1;
                     Ok(Next::Pause(scene.seed % u64::from(self.conflicts).min(4 * REDIS_PAUSE_MS.0)))
                 }
-                Ran::TooManyReplies => Err(UNEXPECTED),
+                Ran::OverShare | Ran::TooManyReplies => Err(UNEXPECTED),
             },
         }
     }

@@ -62,7 +62,9 @@ pub(super) enum Ran {
     Replies(Vec<Bytes>),
     /// Nothing was changed, because the batch at this place was refused.
     Unmet(u16),
-    /// Nothing was changed, because the replies do not fit a transaction.
+    /// Nothing was changed, because one batch has passed its share of a transaction.
+    OverShare,
+    /// Nothing was changed, because all replies together do not fit a transaction.
     TooManyReplies,
 }
 
@@ -138,9 +140,8 @@ impl Answer {
             }
             (Some(TransactionReply::Rejected { status: Status::Unmet, op, .. }), _) => Ok(Ran::Unmet(op)),
             (None, Some(Status::Unmet)) => Ok(Ran::Unmet(0)),
-            (Some(TransactionReply::ResultsTooLarge | TransactionReply::Rejected { .. }), _) => {
-                Ok(Ran::TooManyReplies)
-            }
+            (Some(TransactionReply::Rejected { .. }), _) => Ok(Ran::OverShare),
+            (Some(TransactionReply::ResultsTooLarge), _) => Ok(Ran::TooManyReplies),
             (Some(TransactionReply::Blocked(_)), _) => Err(Reason::HELD),
             _ => Err(Reason::BAD_COMMAND),
         }
@@ -153,7 +154,7 @@ impl Answer {
                 replies.pop().and_then(Seen::decode).map(Some).ok_or(Reason::BAD_COMMAND)
             }
             Ran::Unmet(_) => Ok(None),
-            Ran::TooManyReplies => Err(Reason::BAD_COMMAND),
+            Ran::OverShare | Ran::TooManyReplies => Err(Reason::BAD_COMMAND),
         }
     }
 

@@ -34,6 +34,11 @@ pub(super) fn refusal(reason: Reason) -> Reply {
                  was changed; split it, or use a pipeline without MULTI"
             ));
         }
+        Reason::ValueTooLarge { max } => {
+            return Reply::error(format!(
+                "ERR the command is over the limit of {max} bytes, counting 4 more for each word; nothing was changed"
+            ));
+        }
         Reason::UnknownKeyspace => {
             return Reply::fixed_error(
                 "ERR the database's keyspace does not exist. A numbered one is created at its first use, which needs \
@@ -49,7 +54,6 @@ pub(super) fn refusal(reason: Reason) -> Reply {
         Reason::DiskFull { .. } | Reason::HintsFull => "OOM",
         Reason::EmptyKey
         | Reason::KeyTooLong { .. }
-        | Reason::ValueTooLarge { .. }
         | Reason::TooManySiblings { .. }
         | Reason::ForeignContext
         | Reason::HistoryFull { .. }

@@ -66,6 +66,8 @@ pub enum Job {
     Watch(Database, Vec<Bytes>),
     /// EXEC of commands on keys. The reply is an array with one element for each, nil, or an error.
     Exec(Vec<(Database, Call)>, Vec<Watched>),
+    /// Commands of a pipeline, with one key each, as one transaction. The reply is an array, or an error for all.
+    Bundle(Vec<(Database, Call)>),
 }
 
 /// A key with its state at WATCH.

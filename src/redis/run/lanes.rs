@@ -8,7 +8,7 @@ use super::errors::{REPLY_LOST, UNEXPECTED, refusal};
 use super::io::{Database, Done, Ticket};
 use crate::limits::{REDIS_BATCH_BYTES, REDIS_BATCH_CALLS_MAX};
 use crate::lookup::Unordered;
-use crate::redis::batch::{Head, call_bytes, decode_replies};
+use crate::redis::batch::{Head, call_bytes, decode_replies, needs_room};
 use crate::redis::call::{Access, Call};
 use crate::redis::reply::Reply;
 use crate::types::Key;
@@ -108,7 +108,14 @@ impl Lanes {
     /// Refuses the commands in flight, and also those behind them if the next request would fare no better.
     pub(super) fn refuse(&mut self, id: usize, reason: Reason, done: &mut Vec<Done>) {
         let lane = &mut self.lanes[id];
-        lane.answer_first(lane.sent, |_| Some(refusal(reason)), done);
+        // A full disk still takes the reads and pops that have shared a batch with a push.
+        let spares_others = matches!(reason, Reason::DiskFull { .. })
+            && lane.waiters[..lane.sent].iter().filter_map(Waiter::call).any(|(_, call)| needs_room(call));
+        lane.answer_first(
+            lane.sent,
+            |call| (!spares_others || needs_room(call)).then(|| refusal(reason)),
+            done,
+        );
         if matches!(
             reason,
             Reason::Unconfirmed | Reason::NoQuorum | Reason::NotServing { .. } | Reason::UnknownKeyspace

@@ -9,7 +9,7 @@ use super::ask::{Answer, Ask, What, client_name};
 use super::errors::{UNEXPECTED, partly_done, refusal};
 use super::io::{DATABASES, Database};
 use super::task::{Answers, Next, Scene, Task};
-use crate::limits::{REDIS_REPLY_BYTES_MAX, SCAN_KEYS_MAX, SCAN_PAGES_MAX};
+use crate::limits::{REDIS_BATCH_STEPS, REDIS_REPLY_BYTES_MAX, SCAN_KEYS_MAX, SCAN_PAGES_MAX};
 use crate::redis::batch::Head;
 use crate::redis::commands::scan::Scan;
 use crate::redis::commands::{Kind, glob, reply_too_large};
@@ -18,7 +18,7 @@ use crate::redis::table::Database as Whole;
 use crate::types::{Key, SectorId};
 use crate::version::Content;
 use crate::wire::client::DataResult;
-use crate::wire::local::KeyPage;
+use crate::wire::local::{KeyPage, ListedKey};
 use crate::wire::peer::Position;
 use bytes::Bytes;
 
@@ -57,6 +57,8 @@ enum Goal {
 enum Stage {
     New,
     Paging,
+    /// The rest of a page, and the keys before it that must be read.
+    Matching(std::vec::IntoIter<ListedKey>, Vec<Key>),
     Checking(Vec<Key>),
     Deleting,
 }
@@ -71,6 +73,7 @@ impl Task for Listing {
                 let Some(Answer::Page(page)) = answers.pop() else { return Err(UNEXPECTED) };
                 return self.take_page(page, scene);
             }
+            Stage::Matching(rest, unsure) => return self.sift(rest, unsure, scene),
             Stage::Checking(keys) => {
                 for (key, answer) in keys.into_iter().zip(answers) {
                     kind_in(answer, scene.local.is_eventual(&self.database))?
@@ -134,24 +137,38 @@ impl Listing {
 
     fn take_page(&mut self, page: KeyPage, scene: &Scene<'_>) -> Result<Next, Reply> {
         (self.next, self.pages, self.listed) = (page.next, self.pages + 1, self.listed + page.keys.len());
+        if !matches!(self.goal, Goal::Flush(_)) {
+            return self.sift(page.keys.into_iter(), Vec::new(), scene);
+        }
+        self.stage = Stage::Deleting;
+        let deletes = page.keys.iter().map(|it| Ask::overwrite(&self.database, &it.key, Content::Tombstone));
+        Ok(Next::Ask(deletes.collect()))
+    }
+
+    /// Takes the keys of a page that match, and reads those that it is not sure of. A long pattern takes several turns.
+    fn sift(
+        &mut self,
+        mut rest: std::vec::IntoIter<ListedKey>,
+        mut unsure: Vec<Key>,
+        scene: &Scene<'_>,
+    ) -> Result<Next, Reply> {
         let (pattern, needs_kind) = match &self.goal {
             Goal::Scan(scan) => (scan.pattern.clone(), scan.kind.is_some()),
             Goal::Keys(pattern) => (Some(pattern.clone()), false),
-            Goal::Size | Goal::Random(_) => (None, false),
-            Goal::Flush(_) => {
-                self.stage = Stage::Deleting;
-                let deletes =
-                    page.keys.iter().map(|it| Ask::overwrite(&self.database, &it.key, Content::Tombstone));
-                return Ok(Next::Ask(deletes.collect()));
-            }
+            Goal::Size | Goal::Random(_) | Goal::Flush(_) => (None, false),
         };
-        let mut unsure = Vec::new();
-        for listed in page.keys {
+        let mut steps = 0;
+        while let Some(listed) = rest.next() {
+            steps += listed.key.len() * pattern.as_ref().map_or(0, Bytes::len);
             let key = client_name(listed.key);
             match pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, &key)) {
                 true if listed.is_sure && !needs_kind => self.add(key, Kind::String)?,
                 true => unsure.push(key),
                 false => {}
+            }
+            if steps > REDIS_BATCH_STEPS {
+                self.stage = Stage::Matching(rest, unsure);
+                return Ok(Next::Pause(1));
             }
         }
         let check = |key| match scene.local.is_eventual(&self.database) {
@@ -166,7 +183,7 @@ impl Listing {
     /// Takes a key that exists and matches the pattern. Its kind matters only to SCAN with TYPE.
     fn add(&mut self, key: Key, kind: Kind) -> Result<(), Reply> {
         match &self.goal {
-            Goal::Scan(scan) if scan.kind.is_some() && !scan.admits(&key, kind) => return Ok(()),
+            Goal::Scan(scan) if !scan.admits(kind) => return Ok(()),
             Goal::Size | Goal::Flush(_) => {}
             Goal::Scan(_) | Goal::Keys(_) | Goal::Random(_) => {
                 // A copy, or one key would keep its whole page in memory.

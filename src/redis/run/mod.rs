@@ -57,7 +57,7 @@ use slab::Slab;
 use std::collections::{BTreeSet, VecDeque};
 use task::{Next, Scene, Task};
 use watch::{Wait, Watch};
-use work::{Work, only_key};
+use work::{Form, Work, only_key};
 
 /// See the module.
 #[derive(Debug)]
@@ -109,7 +109,10 @@ impl Runner {
             Job::Call(database, call) => return self.submit_call(ticket, database, call, false),
             Job::Stale(database, call) => return self.submit_call(ticket, database, call, true),
             Job::Watch(database, keys) => Box::new(Watch::new(database, keys)),
-            Job::Exec(calls, watched) => Box::new(Multi::new(Work { calls, watched, is_exec: true })),
+            Job::Exec(calls, watched) => Box::new(Multi::new(Work { calls, watched, form: Form::Exec })),
+            Job::Bundle(calls) => {
+                Box::new(Multi::new(Work { calls, watched: Vec::new(), form: Form::Bundle }))
+            }
         };
         self.spawn(ticket, task, None);
     }

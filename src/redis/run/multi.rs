@@ -2,18 +2,23 @@
 //!
 //! Nothing is read first, so there are no conflicts but those with WATCH. One key needs no transaction. MGET, MSET, DEL
 //! and EXISTS are split into one command for each key; if they are too large for a transaction, those run separately.
+//!
+//! Each key has an equal share of a transaction's replies. An MGET that passes one reads its keys separately, to learn
+//! their sizes, and then again together with shares that fit.
 
 use super::across::Across;
 use super::ask::{Ask, Ran};
-use super::errors::{REPLY_LOST, needs_strong, partly_done, refusal};
+use super::errors::{CONTENDED, REPLY_LOST, needs_strong, partly_done, refusal};
 use super::eventual::Eventual;
 use super::task::{Answers, Next, Scene, Task};
-use super::work::{Name, Work, only_key};
+use super::work::{Form, Name, Work, only_key};
+use crate::limits::{REDIS_RETRY_MS, REDIS_TRIAL_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::redis::batch::{Head, Mark, decode_replies};
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
 use crate::types::Key;
 use crate::wire::client::Reason;
+use bytes::Bytes;
 use std::collections::BTreeMap;
 
 /// See the module.
@@ -21,6 +26,17 @@ use std::collections::BTreeMap;
 pub(super) struct Multi {
     work: Work,
     stage: Stage,
+    /// The bytes of each batch's replies, once they were measured.
+    reply_bytes: Vec<usize>,
+}
+
+/// How the batches are sent.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Way {
+    Together,
+    Apart,
+    /// Apart, to measure their replies. They only read.
+    Measuring,
 }
 
 #[derive(Debug)]
@@ -29,7 +45,7 @@ enum Stage {
     /// The batches are in flight. Each command has a route: the batch of each of its pieces.
     Sent {
         routes: Vec<Vec<usize>>,
-        is_atomic: bool,
+        way: Way,
     },
 }
 
@@ -43,19 +59,31 @@ struct Part {
 
 impl Task for Multi {
     fn step(&mut self, answers: Answers, scene: &Scene<'_>) -> Result<Next, Reply> {
-        let Stage::Sent { routes, is_atomic } = &self.stage else {
-            return answers.map_err(refusal).and_then(|_| self.begin(true, scene));
+        let Stage::Sent { routes, way } = &self.stage else {
+            return answers.map_err(refusal).and_then(|_| self.begin(Way::Together, scene));
         };
-        let failed = if *is_atomic || !self.work.writes() { refusal } else { partly_done };
+        let failed = if *way == Way::Together || !self.work.writes() { refusal } else { partly_done };
         let mut batches = Vec::new();
         for answer in answers.map_err(failed)? {
-            match answer.ran().map_err(failed)? {
-                Ran::Replies(replies) => batches.extend(replies.into_iter().map(decode_replies)),
-                Ran::Unmet(_) => return Ok(Next::Done(Reply::NilArray)),
-                Ran::TooManyReplies if self.work.is_exec => return Ok(self.read_first()),
-                Ran::TooManyReplies => return self.begin(false, scene),
+            match (answer.ran().map_err(failed)?, self.work.form) {
+                (Ran::Replies(replies), _) => batches.extend(replies),
+                (Ran::Unmet(_), _) => return Ok(Next::Done(Reply::NilArray)),
+                (Ran::OverShare | Ran::TooManyReplies, Form::Exec) => return Ok(self.read_first()),
+                (Ran::OverShare | Ran::TooManyReplies, Form::Bundle) => {
+                    return Err(refusal(Reason::TRANSACTION_TOO_LARGE));
+                }
+                (Ran::OverShare, Form::Single) if scene.age_ms >= REDIS_RETRY_MS => return Err(CONTENDED),
+                (Ran::OverShare, Form::Single) if !self.work.writes() => {
+                    return self.begin(Way::Measuring, scene);
+                }
+                (Ran::OverShare | Ran::TooManyReplies, Form::Single) => return self.begin(Way::Apart, scene),
             }
         }
+        if *way == Way::Measuring && batches.iter().map(Bytes::len).sum::<usize>() <= VALUE_BYTES_MAX {
+            self.reply_bytes = batches.iter().map(Bytes::len).collect();
+            return self.begin(Way::Together, scene);
+        }
+        let mut batches: Vec<_> = batches.into_iter().map(decode_replies).collect();
         let mut replies = Vec::with_capacity(routes.len());
         for ((_, call), route) in self.work.calls.iter().zip(routes) {
             let pieces = route.iter().map(|&at| batches.get_mut(at)?.next()?);
@@ -68,18 +96,18 @@ impl Task for Multi {
 
 impl Multi {
     pub(super) fn new(work: Work) -> Self {
-        Self { work, stage: Stage::New }
+        Self { work, stage: Stage::New, reply_bytes: Vec::new() }
     }
 
-    /// Sends the batches, in one transaction or else separately.
-    fn begin(&mut self, is_atomic: bool, scene: &Scene<'_>) -> Result<Next, Reply> {
+    /// Sends the batches.
+    fn begin(&mut self, way: Way, scene: &Scene<'_>) -> Result<Next, Reply> {
         if self.work.calls.iter().any(|(database, _)| scene.local.is_eventual(database)) {
-            let only = self.work.calls.pop().filter(|_| !self.work.is_exec);
+            let only = self.work.calls.pop().filter(|_| self.work.form == Form::Single);
             let (database, call) = only.ok_or_else(|| needs_strong("multi"))?;
             return Ok(Next::Become(Box::new(Eventual::new(database, call, false))));
         }
         let Some((parts, routes)) = self.split(scene) else { return Ok(self.read_first()) };
-        let together = if is_atomic { parts.len() } else { 1 };
+        let together = if way == Way::Together { parts.len() } else { 1 };
         // All keys go by one time, and a commit must do what its trial did.
         let time = (together > 1).then(|| scene.time());
         if time.is_some()
@@ -89,18 +117,25 @@ impl Multi {
         }
         let batches = parts.iter().enumerate().map(|(at, Part { name, guard, calls })| {
             let head = Head { time, seed: scene.seed.wrapping_add(at as u64), guard: *guard };
-            (&name.0, &name.1, head.run_all(calls, together))
+            // A measured batch gets room for four times its replies.
+            let sharers = self
+                .reply_bytes
+                .get(at)
+                .map_or(together, |&bytes| REDIS_TRIAL_BYTES_MAX / (4 * bytes.max(1)));
+            (&name.0, &name.1, head.run_all(calls, sharers.min(together)))
         });
         let next = if together > 1 {
             match Ask::atomic(batches) {
                 Ok(ask) => Next::Ask(vec![ask]),
-                Err(Reason::TRANSACTION_TOO_LARGE) if !self.work.is_exec => return self.begin(false, scene),
+                Err(Reason::TRANSACTION_TOO_LARGE) if self.work.form == Form::Single => {
+                    return self.begin(Way::Apart, scene);
+                }
                 Err(reason) => return Err(refusal(reason)),
             }
         } else {
             Next::Fetch(batches.map(|(database, key, action)| Ask::batch(database, key, action)).collect())
         };
-        self.stage = Stage::Sent { routes, is_atomic };
+        self.stage = Stage::Sent { routes, way };
         Ok(next)
     }
 

@@ -51,7 +51,7 @@ impl Task for Pop {
                         decode_replies(replies.pop().unwrap_or_default()).next().flatten()
                     }
                     Ran::Unmet(_) => Some(Reply::NilArray),
-                    Ran::TooManyReplies => Some(reply_too_large()),
+                    Ran::OverShare | Ran::TooManyReplies => Some(reply_too_large()),
                 };
                 reply.map(Next::Done).ok_or(REPLY_LOST)
             }
@@ -60,11 +60,14 @@ impl Task for Pop {
 }
 
 impl Pop {
-    /// Whether a command blocks, and has one key or else only keys between its name and its timeout.
+    /// Whether a command blocks, and has one key or else pops from the first of several.
     pub(super) fn takes(call: &Call) -> bool {
         call.spec.flags.has(Flags::BLOCKING)
             && (only_key(call).is_some()
-                || matches!(call.spec.name, "blpop" | "brpop" | "bzpopmin" | "bzpopmax"))
+                || matches!(
+                    call.spec.name,
+                    "blpop" | "brpop" | "blmpop" | "bzpopmin" | "bzpopmax" | "bzmpop"
+                ))
     }
 
     pub(super) fn new(database: Database, call: Call) -> Self {
@@ -86,8 +89,12 @@ impl Pop {
                 continue;
             }
             let mut pop = self.call.clone();
-            if self.keys.len() > 1 {
-                pop.args.splice(1..self.call.args.len() - 1, [key.clone()]);
+            match (self.keys.len(), self.call.spec.name, self.call.keys().count()) {
+                (1, ..) => {}
+                (_, "blmpop" | "bzmpop", named) => {
+                    drop(pop.args.splice(2..3 + named, ["1".into(), key.clone()]))
+                }
+                (_, _, named) => drop(pop.args.splice(1..=named, [key.clone()])),
             }
             if batches.is_empty() {
                 return Ok(Next::Join(self.database.clone(), key.clone(), pop));

@@ -4,7 +4,8 @@
 //! wait for the source's lane --> read its end --> one transaction: a pop that must give that element, and a push
 //!                                     ^---------- another client has taken it --'
 //! ```
-//! So only consumers of the source conflict with it, and not its producers or any user of the target.
+//! So only consumers of the source conflict with it, and not its producers or any user of the target. A blocking
+//! one is repeated while the source is empty, so it waits for the lane only after it has seen an element.
 
 use super::across::Across;
 use super::ask::{Answer, Ask, Ran};
@@ -16,6 +17,7 @@ use crate::limits::REDIS_RETRY_MS;
 use crate::redis::batch::{Head, decode_replies};
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
+use crate::redis::table::Flags;
 use bytes::Bytes;
 
 /// See the module.
@@ -30,6 +32,7 @@ pub(super) struct Shift {
 #[derive(Debug)]
 enum Stage {
     New,
+    Peeking,
     Waiting,
     Reading,
     Moving(Bytes),
@@ -46,9 +49,11 @@ impl Task for Shift {
                 Err(needs_strong(self.call.spec.name))
             }
             (Stage::New, _) if matches!(nothing, Reply::Error(_)) => Err(nothing),
-            (Stage::New, _) => Ok(Next::Queue(self.database.clone(), self.call.args[1].clone())),
-            (Stage::Reading, Some(Ran::Replies(mut replies))) => {
+            (Stage::New, _) if self.call.spec.flags.has(Flags::BLOCKING) => self.read(Stage::Peeking),
+            (Stage::New, _) => Ok(self.queue()),
+            (stage @ (Stage::Peeking | Stage::Reading), Some(Ran::Replies(mut replies))) => {
                 match decode_replies(replies.pop().unwrap_or_default()).next().flatten().ok_or(UNEXPECTED)? {
+                    Reply::Bulk(_) if matches!(stage, Stage::Peeking) => Ok(self.queue()),
                     Reply::Bulk(element) => self.commit(element, scene),
                     Reply::Nil => Ok(Next::Done(nothing)),
                     error => Err(error),
@@ -56,9 +61,9 @@ impl Task for Shift {
             }
             (Stage::Moving(element), Some(Ran::Replies(_))) => Ok(Next::Done(Reply::Bulk(element))),
             (Stage::Moving(_), Some(Ran::Unmet(0))) if scene.age_ms >= REDIS_RETRY_MS => Err(CONTENDED),
-            (Stage::Waiting, _) | (Stage::Moving(_), Some(Ran::Unmet(0))) => self.read(),
+            (Stage::Waiting, _) | (Stage::Moving(_), Some(Ran::Unmet(0))) => self.read(Stage::Reading),
             (Stage::Moving(_), _) => Ok(self.read_whole()),
-            (Stage::Reading, _) => Err(UNEXPECTED),
+            (Stage::Peeking | Stage::Reading, _) => Err(UNEXPECTED),
         }
     }
 }
@@ -72,10 +77,14 @@ impl Shift {
         Self { database, call, stage: Stage::New }
     }
 
-    fn read(&mut self) -> Result<Next, Reply> {
+    fn queue(&self) -> Next {
+        Next::Queue(self.database.clone(), self.call.args[1].clone())
+    }
+
+    fn read(&mut self, stage: Stage) -> Result<Next, Reply> {
         let (source, index) = (&self.call.args[1], if self.are_left().0 { "0" } else { "-1" });
         let peek = Call::parse(vec!["lindex".into(), source.clone(), index.into()])?;
-        self.stage = Stage::Reading;
+        self.stage = stage;
         Ok(Next::Ask(vec![Ask::batch(&self.database, source, Head::default().run_all(&[peek], 1))]))
     }
 

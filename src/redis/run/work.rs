@@ -20,8 +20,19 @@ pub(super) type Name = (Database, Key);
 pub(super) struct Work {
     pub(super) calls: Vec<(Database, Call)>,
     pub(super) watched: Vec<Watched>,
-    /// The client awaits an array of replies, and not that of its only command.
-    pub(super) is_exec: bool,
+    pub(super) form: Form,
+}
+
+/// How the client has sent the commands.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum Form {
+    /// There is only one, and its reply is not put into an array.
+    #[default]
+    Single,
+    /// Between MULTI and EXEC.
+    Exec,
+    /// In a pipeline. They can also run one by one, so none may fail for a transaction's limits.
+    Bundle,
 }
 
 impl Work {
@@ -70,7 +81,10 @@ impl Work {
             }
             None => reply_too_large(),
         });
-        if self.is_exec { Reply::Array(capped.collect()) } else { capped.next().unwrap_or(Reply::Nil) }
+        match self.form {
+            Form::Single => capped.next().unwrap_or(Reply::Nil),
+            Form::Exec | Form::Bundle => Reply::Array(capped.collect()),
+        }
     }
 }
 

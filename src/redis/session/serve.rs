@@ -103,19 +103,23 @@ fn start_bundle(cx: &mut Context<'_>) {
     {
         cx.session.next.push_back(request);
     }
-    let is_strong = match &cx.session.choices.database {
+    let Some(calls) = is_strong(cx).then(|| cx.session.next.take_bundle(calls_max)).flatten() else { return };
+    calls.iter().for_each(|call| begin(cx, call));
+    cx.session.turn_requests += calls.len();
+    let database = &cx.session.choices.database;
+    let job = Job::Bundle(calls.iter().map(|call| (database.clone(), call.clone())).collect());
+    let about = (("pipeline", calls.len() + 1), calls.iter().map(|call| weight(&call.args)).sum());
+    submit(cx, job, (Reach::All(calls.len()), about), Then::Bundle(calls));
+}
+
+/// Whether the selected database is a strong keyspace.
+fn is_strong(cx: &Context<'_>) -> bool {
+    match &cx.session.choices.database {
         Database::Numbered(_) => true,
         Database::Named(name) => {
             cx.host.table().and_then(|table| table.keyspace(name)).is_some_and(|(id, _)| id.is_strong())
         }
-    };
-    let Some(calls) = is_strong.then(|| cx.session.next.take_bundle(calls_max)).flatten() else { return };
-    calls.iter().for_each(|call| begin(cx, call));
-    cx.session.turn_requests += calls.len();
-    let database = &cx.session.choices.database;
-    let job = Job::Exec(calls.iter().map(|call| (database.clone(), call.clone())).collect(), Vec::new());
-    let about = (("pipeline", calls.len() + 1), calls.iter().map(|call| weight(&call.args)).sum());
-    submit(cx, job, (Reach::All(calls.len()), about), Then::Bundle(calls));
+    }
 }
 
 /// Notes that a command starts.
@@ -222,6 +226,7 @@ fn watch(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
     let (session, bytes) = (&mut *cx.session, weight(&call.args));
     let count = session.watched.len() + call.args.len() - 1;
     if count > REDIS_TRANSACTION_KEYS_MAX || session.watched_bytes + bytes > REDIS_REQUEST_BYTES_MAX {
+        session.has_failed_watch = true;
         return Some(Reply::fixed_error("ERR too many keys are watched"));
     }
     session.watched_bytes += bytes;
@@ -244,10 +249,14 @@ fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
     let Some(multi) = cx.session.multi.take() else {
         return Some(Reply::fixed_error("ERR EXEC without MULTI"));
     };
-    let watched = cx.session.unwatch();
+    let (has_failed_watch, watched) = (cx.session.has_failed_watch, cx.session.unwatch());
     let Multi::Queues(Queue { calls, own, bytes, .. }) = multi else {
         return Some(Reply::fixed_error("EXECABORT Transaction discarded because of previous errors."));
     };
+    // Nil asks the client to try again, which is of no use in an eventual keyspace.
+    if has_failed_watch && is_strong(cx) {
+        return Some(Reply::NilArray);
+    }
     if calls.is_empty() && watched.is_empty() {
         return Some(add_own_replies(cx, Vec::new(), own));
     }

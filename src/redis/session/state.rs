@@ -73,6 +73,8 @@ pub(super) struct Session {
     pub(super) watched: Vec<Watched>,
     /// Memory of the keys that were given to WATCH.
     pub(super) watched_bytes: usize,
+    /// A WATCH has failed, so the next EXEC cannot tell that its keys are unchanged.
+    pub(super) has_failed_watch: bool,
 
     pub(super) decoder: Decoder,
     /// Since when the rest of a request is awaited.
@@ -196,6 +198,7 @@ impl Session {
             multi: None,
             watched: Vec::new(),
             watched_bytes: 0,
+            has_failed_watch: false,
             decoder: Decoder::default(),
             arriving_since: None,
             next: Backlog::default(),
@@ -233,7 +236,7 @@ impl Session {
 
     /// Ends all watches, and returns them.
     pub(super) fn unwatch(&mut self) -> Vec<Watched> {
-        self.watched_bytes = 0;
+        (self.watched_bytes, self.has_failed_watch) = (0, false);
         std::mem::take(&mut self.watched)
     }
 

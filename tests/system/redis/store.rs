@@ -2,7 +2,7 @@
 
 use super::client::{Client, Value, encode};
 use crate::common::cluster::Cluster;
-use crate::common::{PATIENCE, wait_out, wait_until};
+use crate::common::{PATIENCE, Stop, wait_out, wait_until};
 use gtstore::client::{Op, Reason, Transaction};
 use gtstore::ring::{Conflict, Durability};
 use std::collections::BTreeSet;
@@ -87,6 +87,9 @@ fn exec_fails_after_every_change_of_a_watched_key_and_after_nothing_else() {
     pipeline(&mut ann, &["SET k v", "WATCH k"]);
     cluster.store_in("redis-0", 2).expire("k", Duration::from_secs(100)).unwrap();
     assert_eq!(exec(&mut ann, &["GET k"]), "nil[]", "a native EXPIRE keeps the version");
+    assert!(ann.ask(&format!("WATCH k {}", "x".repeat(1025))).starts_with("-ERR"));
+    assert_eq!(exec(&mut ann, &["SET k unguarded"]), "nil[]", "a WATCH that has failed guards nothing");
+    assert_eq!(exec(&mut ann, &["SET k v"]), "[OK]");
 }
 
 #[test]
@@ -149,6 +152,55 @@ fn commands_beyond_the_limits_work_or_say_why_not() {
 }
 
 #[test]
+fn the_keys_of_a_transaction_share_its_limits() {
+    let mut cluster = Cluster::new(3, 3);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    let growing: Vec<_> = (0..40).map(|at| format!("SETRANGE v{at} 1000000 x")).collect();
+    assert!(exec(&mut client, &growing.iter().map(String::as_str).collect::<Vec<_>>()).starts_with("-ERR"));
+    assert_eq!(client.ask("DBSIZE"), "0");
+}
+
+#[test]
+fn commands_of_a_pipeline_do_not_fail_for_the_limits_of_a_transaction() {
+    let mut cluster = Cluster::new(3, 3);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    pipeline(
+        &mut client,
+        &["SETRANGE big 1000000 x".to_owned(), format!("SADD set {}", "a".repeat(100_000))],
+    );
+    let scan = format!("SSCAN set 0 MATCH b{}", "a".repeat(999));
+    for heavy in ["GET big", &scan] {
+        // Small replies widen the window, so that all the rest is bundled.
+        pipeline(&mut client, &vec!["GET none"; 300]);
+        let replies = pipeline(&mut client, &[&[heavy; 70][..], &["RPUSH queue job", "LPOP queue"]].concat());
+        assert_eq!(replies.iter().find(|reply| reply.starts_with('-')), None);
+        assert_eq!(replies[71], "\"job\"");
+    }
+}
+
+#[test]
+fn a_read_of_many_keys_is_of_one_instant_although_one_value_is_far_longer_than_the_others() {
+    let mut cluster = Cluster::new(3, 3);
+    let [mut reader, mut writer, _] = <[Client; 3]>::try_from(clients(&mut cluster)).ok().unwrap();
+    pipeline(&mut reader, &["SETRANGE long 200000 x", "MSET a 0 b 0"]);
+    let read = format!("MGET a long {} b", words(200, |at| format!("absent{at}")));
+    let stop = Stop::default();
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            (1..)
+                .take_while(|_| !stop.is_set())
+                .for_each(|at| drop(writer.run(&format!("MSET a {at} b {at}"))));
+        });
+        let _stopping = stop.guard();
+        for _ in 0..10 {
+            let reply = reader.run(&read);
+            let values = reply.items();
+            assert_eq!((values[0].text(), values[1].text().len()), (values[202].text(), 200_001));
+        }
+    });
+}
+
+#[test]
 fn a_pipeline_on_one_key_runs_in_order_whatever_its_replies_weigh() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);
@@ -161,6 +213,9 @@ fn a_pipeline_on_one_key_runs_in_order_whatever_its_replies_weigh() {
     assert_eq!(pipeline(&mut client, &["RPUSH low a", "RPUSH high b"]), ["1", "1"]);
     assert_eq!(client.ask("BRPOP none high low 1"), "[\"high\", \"b\"]");
     assert_eq!(client.ask("BRPOP none high low 1"), "[\"low\", \"a\"]");
+    let long = "x".repeat((1 << 20) - 20);
+    pipeline(&mut client, &["RPUSH full a b".to_owned(), format!("RPUSH full {long}")]);
+    assert_eq!(client.ask("BLMPOP 1 3 none none full LEFT COUNT 1"), "[\"full\", [\"a\"]]");
     pipeline(&mut client, &["RPUSH list a", "SET string v"]);
     assert!(client.ask("RPOPLPUSH list string").starts_with("-WRONGTYPE"));
     assert_eq!(client.ask("LLEN list"), "1");
@@ -182,6 +237,14 @@ fn every_node_lists_every_key_once() {
     assert_eq!(clients[3].run("KEYS k14??").items().len(), 100);
     assert!(all.contains(&clients[3].run("RANDOMKEY").text()));
     assert_eq!(clients[3].ask("SCAN 18446744073709551615"), "[\"0\", []]");
+}
+
+#[test]
+fn a_pattern_that_takes_several_turns_finds_every_key() {
+    let mut cluster = Cluster::new(1, 1);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    assert_eq!(client.ask(&format!("MSET {}", words(40, |at| format!("{at:01000} v")))), "OK");
+    assert_eq!(client.run(&format!("KEYS {}*[02468]", "?".repeat(990))).items().len(), 20);
 }
 
 #[test]
