@@ -59,6 +59,8 @@ pub mod client;
 #[cfg(feature = "programs")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod access;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
+pub mod certificate;
 #[cfg(feature = "programs")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod cli;
@@ -105,6 +107,8 @@ pub mod register;
 pub(crate) mod report;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod ring;
+#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
+pub mod secret;
 #[cfg(feature = "programs")]
 pub(crate) mod shard_map;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]

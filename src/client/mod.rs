@@ -3,6 +3,7 @@
 //! | to | use |
 //! |---|---|
 //! | connect, get, put and delete | [`Store`], [`StoreOptions`] |
+//! | encrypt, and log in | [`Credentials`], [`Store::connect_with`] |
 //! | do that from several threads | [`SharedStore`] |
 //! | list keys, or let a value expire | [`Store::keys`], [`Store::with_ttl`] |
 //! | inspect results | [`Entry`], [`Written`], [`Error`] |
@@ -37,6 +38,8 @@ mod transaction;
 
 #[doc(inline)]
 pub use crate::shell::blocking::{Draft, Keys, Listing, Lock, SharedStore, Store, StoreOptions, WithTtl};
+#[doc(inline)]
+pub use crate::shell::tls::Credentials;
 pub use entry::{Entry, Lifetime, Written};
 pub(crate) use error::Intent;
 pub use error::{Error, ErrorKind};

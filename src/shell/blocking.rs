@@ -22,6 +22,7 @@ use super::client_conns::ClientConns;
 use super::clock::Clock;
 use super::net::{Net, NetEvent};
 use super::random;
+use super::tls::Credentials;
 use crate::client::{
     Answer, Call, CallId, Client, Command, Context, Entry, Error, ErrorKind, Input, IntoValue, Item, Options,
     Outcome, Output, Routing, Target, Written,
@@ -76,6 +77,7 @@ pub struct StoreOptions {
 #[derive(Debug)]
 pub struct Store {
     options: StoreOptions,
+    credentials: Credentials,
     client: Client,
     net: Net,
     clock: Clock,
@@ -109,7 +111,15 @@ impl Store {
     /// # Errors
     /// No server replies at any of the addresses, or [`open`](Self::open) fails.
     pub fn connect(addrs: &str) -> Result<Self, Error> {
-        let mut store = Self::open(StoreOptions::new(addrs))?;
+        Self::connect_with(addrs, Credentials::default())
+    }
+
+    /// Like [`connect`](Self::connect), with encryption and a login.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Refused`] if the login is refused or a server is not trusted. Otherwise as for `connect`.
+    pub fn connect_with(addrs: &str, credentials: Credentials) -> Result<Self, Error> {
+        let mut store = Self::open_with(StoreOptions::new(addrs), credentials)?;
         store.contact()?;
         Ok(store)
     }
@@ -119,6 +129,15 @@ impl Store {
     /// # Errors
     /// No address was given, or the operating system could not provide a poller or random bytes.
     pub fn open(options: StoreOptions) -> Result<Self, Error> {
+        Self::open_with(options, Credentials::default())
+    }
+
+    /// Like [`open`](Self::open), with encryption and a login.
+    ///
+    /// # Errors
+    /// A password or token is too long or would be sent unencrypted. Otherwise as for `open`.
+    pub fn open_with(options: StoreOptions, credentials: Credentials) -> Result<Self, Error> {
+        credentials.check()?;
         if options.addrs.is_empty() {
             let text = "no address given: name a manager or storage node as HOST:PORT";
             return Err(Error::new(ErrorKind::Usage, text));
@@ -134,10 +153,13 @@ impl Store {
             ttl_ms: options.timeout_ms,
             seed,
         });
+        let mut net = Net::new().map_err(system)?;
+        net.set_credentials(credentials.clone());
         Ok(Self {
             options,
+            credentials,
             client,
-            net: Net::new().map_err(system)?,
+            net,
             clock: Clock::start(),
             conns: ClientConns::new(id),
             ttl_ms: 0,

@@ -48,9 +48,11 @@ impl ClientConns {
                 Some(Input::Closed { server, why })
             }
             // Nobody dials a client.
-            NetEvent::Opened { .. } | NetEvent::Asked { .. } | NetEvent::Redis { .. } | NetEvent::Woken => {
-                None
-            }
+            NetEvent::Opened { .. }
+            | NetEvent::Asked { .. }
+            | NetEvent::Redis { .. }
+            | NetEvent::Door(_)
+            | NetEvent::Woken => None,
         }
     }
 

@@ -6,6 +6,7 @@ use super::logging::announce;
 use super::net::NetEvent;
 use super::random;
 use super::server::{self, Server, Turn, listen};
+use super::tls;
 use super::web::{self, Web};
 use crate::gateway;
 use crate::limits::{REPLICAS_MAX, SECTORS_MAX};
@@ -56,6 +57,7 @@ struct Settings {
     min_nodes: Option<u16>,
     evict_after_ms: Option<u64>,
     http: web::Settings,
+    tls: tls::Settings,
 }
 
 impl Settings {
@@ -97,6 +99,7 @@ impl Settings {
             min_nodes,
             evict_after_ms: evict_after.map(|seconds| seconds.saturating_mul(1000)),
             http: web::Settings::from_matches(matches)?,
+            tls: tls::Settings::from_matches(matches)?,
         })
     }
 }
@@ -132,6 +135,7 @@ fn program() -> Program {
              the cluster is made",
             "NAME",
         );
+    tls::Settings::add_options(&mut options);
     web::add_options(&mut options);
     Program {
         name: NAME,
@@ -174,7 +178,7 @@ enum Asker {
 
 impl Process {
     fn start(settings: &Settings) -> Result<Self, String> {
-        let (mut net, addr) = listen(settings.listen)?;
+        let (mut net, addr) = listen(settings.listen, &settings.tls)?;
         let mut files = Files::open(&settings.data_dir)?;
         let options = Options {
             n: settings.rep,
@@ -254,6 +258,10 @@ impl Process {
                 if let Some(web) = &mut self.web {
                     web.hear(&mut self.server.net, now, event);
                 }
+                None
+            }
+            NetEvent::Door(_) => {
+                self.server.net.admit(event.conn()?);
                 None
             }
             // Wakeups come from the disk and signals, which are handled separately.

@@ -4,6 +4,7 @@
 //! | module | owns |
 //! |---|---|
 //! | [`net`] | sockets and the `mio` poll: whole frames in, whole messages out |
+//! | [`tls`] | a server's certificates, and a client's credentials |
 //! | [`files`] | a data directory; after start its owner is the log thread |
 //! | `trash` | gradual release of the space of removed files |
 //! | `log_thread` | group commit: writes that never wait for a sync, syncs on a thread of their own |
@@ -53,6 +54,7 @@ mod server;
 mod signals;
 #[cfg(feature = "programs")]
 pub mod storage;
+pub mod tls;
 #[cfg(feature = "programs")]
 mod trash;
 #[cfg(feature = "programs")]

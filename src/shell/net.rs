@@ -15,8 +15,10 @@
 mod address;
 mod conn;
 mod dialing;
+mod door;
 mod event;
 mod listener;
+mod lobby;
 mod names;
 mod opening;
 mod places;
@@ -24,8 +26,10 @@ mod reading;
 mod redis;
 mod redis_state;
 mod room;
+mod securing;
 mod slots;
 mod socket;
+mod stream;
 #[cfg(test)]
 mod tests;
 mod web;
@@ -33,7 +37,7 @@ mod web_state;
 mod writing;
 
 pub use address::check_addr;
-pub use event::{NetEvent, RedisEvent, Traffic};
+pub use event::{DoorEvent, NetEvent, Proof, RedisEvent, Traffic};
 pub use redis_state::Flow;
 
 use super::log_limit::LogLimit;
@@ -45,11 +49,13 @@ use crate::wire::hello::Identity;
 use conn::{Budget, Conn, Phase};
 use dialing::Race;
 use listener::{Listener, Speaks};
+use lobby::Lobby;
 use mio::event::Source;
 use mio::{Events, Interest, Poll, Token};
 use names::Names;
 use places::Places;
 use room::Room;
+use securing::Security;
 use slab::Slab;
 use slots::{lookup, slot, token};
 use std::collections::VecDeque;
@@ -87,6 +93,8 @@ pub struct Net {
     /// Limits and counts of accepted connections, native and Redis.
     places: Places,
     room: Room,
+    security: Security,
+    lobby: Lobby,
     /// Number of HTTP connections, which are limited separately.
     webs: usize,
     webs_max: usize,
@@ -140,6 +148,8 @@ impl Net {
             serial: 0,
             places: Places::new(),
             room: Room::new(),
+            security: Security::default(),
+            lobby: Lobby::new(),
             webs: 0,
             webs_max: HTTP_CONNECTIONS_MAX,
             web_bytes: 0,
@@ -264,7 +274,7 @@ impl Net {
         self.pending.retain(|event| event.conn() != Some(conn));
         let Some(found) = lookup(&mut self.conns, conn) else { return drop(self.cancel_race(conn)) };
         if !matches!(found.phase, Phase::Closing) {
-            if !found.may_write() || matches!(found.phase, Phase::Web(_)) {
+            if !found.may_write() || !found.stream.is_settled() || matches!(found.phase, Phase::Web(_)) {
                 // Not connected, or HTTP: drop the queued bytes.
                 self.remove(conn);
                 return;
@@ -349,10 +359,12 @@ impl Net {
         ready.append(&mut self.ready);
         self.ready = ready;
         self.hear_clients(events);
+        self.run_handshakes(events);
         self.run_races(events);
         self.expire_openings(events);
         self.sweep_webs(events);
         self.sweep_arriving();
+        self.sweep_strangers();
         self.end_lingering();
         Ok(())
     }
@@ -366,7 +378,7 @@ impl Net {
     fn due(&mut self) -> Option<Duration> {
         let is_wanted = self.expected > 0 && !self.clients.is_empty();
         let is_idle = self.ready.is_empty() && !is_wanted && self.pending.is_empty();
-        if !is_idle || self.has_put_off_writes || self.room.may_go_on() {
+        if !is_idle || self.has_put_off_writes || self.room.may_go_on() || self.lobby.has_handshakes() {
             return Some(Duration::ZERO);
         }
         while self.openings.front().is_some_and(|(_, conn)| !self.is_opening(*conn)) {
@@ -380,6 +392,7 @@ impl Net {
             .chain(self.lingering.front().map(|(due, _)| *due))
             .chain(self.races.iter().filter_map(Race::due))
             .chain(self.web_due())
+            .chain(self.lobby.due())
             .chain(self.room.due())
             .chain(self.room.unread_due())
             .min()
@@ -431,6 +444,14 @@ impl Net {
             found.readable = true;
             self.mark_ready(conn);
         }
+    }
+
+    /// Runs `work` outside a poll. The next poll returns its events.
+    fn later(&mut self, work: impl FnOnce(&mut Self, &mut Vec<NetEvent>)) {
+        let mut events = std::mem::take(&mut self.pending);
+        work(self, &mut events);
+        events.append(&mut self.pending);
+        self.pending = events;
     }
 
     /// Removes a connection for a protocol violation, with a warning, and an event if the caller knows the connection.

@@ -18,6 +18,7 @@ use super::logging;
 use super::net::{Net, NetEvent};
 use super::process;
 use super::signals::StopSignals;
+use super::tls;
 use crate::engine::{DiskEvent, DiskRequest};
 use crate::histogram::Histogram;
 use crate::types::{Instant, Now, WallMs};
@@ -292,9 +293,12 @@ pub(super) fn main(name: &str, serve: impl FnOnce() -> Result<(), String>) -> Ex
     logging::exit(name, outcome)
 }
 
-/// Creates a [`Net`] that listens on `addr`, and returns it with the bound address.
-pub(super) fn listen(addr: SocketAddr) -> Result<(Net, SocketAddr), String> {
+/// Creates a [`Net`] that listens on `addr`, with TLS if it is asked for, and returns it with the bound address.
+pub(super) fn listen(addr: SocketAddr, tls: &tls::Settings) -> Result<(Net, SocketAddr), String> {
     let mut net = Net::new().map_err(|error| format!("cannot poll sockets: {error}"))?;
+    if let Some(tls) = tls.load()? {
+        net.set_tls(tls);
+    }
     let bound = net.listen(addr).map_err(|error| {
         format!(
             "cannot listen on {addr}: {error}. \

@@ -129,7 +129,7 @@ enum Asker {
 impl Process {
     /// `taken` is the identity conflict that caused an in-process restart, if any.
     fn start(settings: &Settings, taken: Option<Taken>) -> Result<Self, String> {
-        let (mut net, bound) = listen(settings.listen)?;
+        let (mut net, bound) = listen(settings.listen, &settings.tls)?;
         let addr = settings.advertised(bound);
         let web = Web::start(&settings.http, &mut net, bound, |hosts, id| gateway::Options {
             program: NAME,
@@ -145,7 +145,7 @@ impl Process {
         let dir = settings.data_dir(bound);
         let mut files = if taken.is_some() { open_again(&dir)? } else { Files::open(&dir)? };
         let first = match taken {
-            None => look_for_first(&dir, &addr)?,
+            None => look_for_first(&dir, &addr, net.tls())?,
             Some(taken) => taken.check(&dir).map(|()| Some(taken.first))?,
         };
         if let Some(first) = first {
@@ -442,6 +442,10 @@ impl Process {
             NetEvent::Closed { conn, .. } if self.askers.remove(&conn).is_some() => None,
             NetEvent::Redis { conn, event } => {
                 self.redis.as_mut()?.hear(now, conn, event);
+                None
+            }
+            NetEvent::Door(_) => {
+                net.admit(event.conn()?);
                 None
             }
             // The disk and the signals are checked in every turn.

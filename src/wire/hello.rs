@@ -5,12 +5,15 @@
 //!   | ---- Hello (versions, role) --> |   its first frame, at most 1 KiB
 //!   | <--- Welcome (version, who) --- |   or Refused (reason), and the connection closes
 //! ```
-//! `nonce` and `auth` are reserved for authentication. This version sends zeros, and refuses any other `auth`.
+//! A client with a password or token sends it in the same frame as its Hello. `nonce` and `auth` are reserved: this
+//! version sends zeros, and refuses any other `auth`.
 
 use super::codec::{DecodeError, Reader, Writer};
-use super::field::{Clipped, Field};
+use super::field::{Clipped, Field, Max};
 use super::layout::{enums, messages, structs};
 use crate::limits::TEXT_BYTES_MAX;
+use crate::limits::tls::LOGIN_NAME_BYTES_MAX;
+use crate::secret::Secret;
 use crate::types::{ClientId, ClusterId, Incarnation, NodeId};
 use std::fmt;
 
@@ -26,6 +29,9 @@ pub const PACKS: u64 = 1;
 pub const INSIDE: u64 = 2;
 /// All capabilities of this build.
 const CAPABILITIES: u64 = PACKS;
+
+/// Marks the text of a failed dial that a repeat cannot mend: a wrong login, or a certificate that is not trusted.
+pub const DENIED: &str = "access denied";
 
 /// What a connection is for. Requests go one way only: from the dialer to the listener.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -71,6 +77,20 @@ pub struct Hello {
     pub sent_us: u64,
 }
 
+/// A secret by which a client proves who it is.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Login {
+    /// A user's name and password.
+    Password {
+        /// The user's name.
+        user: String,
+        /// The password.
+        password: Secret,
+    },
+    /// A token.
+    Token(Secret),
+}
+
 /// The listener's reply when it accepts a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Welcome {
@@ -95,7 +115,7 @@ pub enum RefusalCause {
     Version,
     /// The two sides belong to different clusters.
     Cluster,
-    /// The authentication method is not supported.
+    /// The login is missing or wrong, or its method is not supported.
     Auth,
     /// The listener does not serve this role, such as a peer link to the manager.
     Role,
@@ -117,6 +137,13 @@ pub struct Refused {
 pub enum Opening {
     /// From the dialer.
     Hello(Hello),
+    /// From a dialer with a password or token, in place of a bare Hello.
+    Login {
+        /// The Hello.
+        hello: Hello,
+        /// The secret.
+        login: Login,
+    },
     /// From the listener: the connection is accepted.
     Welcome(Welcome),
     /// From the listener, before it closes the connection.
@@ -234,7 +261,12 @@ impl fmt::Display for Role {
 
 impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "connection refused by the other side: {}", self.text)
+        match self.cause {
+            RefusalCause::Auth => write!(f, "{DENIED}: {}", self.text),
+            RefusalCause::Version | RefusalCause::Cluster | RefusalCause::Role | RefusalCause::Full => {
+                write!(f, "connection refused by the other side: {}", self.text)
+            }
+        }
     }
 }
 
@@ -243,6 +275,7 @@ messages! {
         0x01 => Hello(hello: AfterMagic),
         0x02 => Welcome(welcome),
         0x03 => Refused(refused),
+        0x04 => Login { hello: AfterMagic, login },
     }
 }
 
@@ -254,6 +287,7 @@ structs! {
 
 enums! {
     RefusalCause, "refusal cause" { 1 => Version, 2 => Cluster, 3 => Auth, 4 => Role, 5 => Full }
+    Login, "login" { 1 => Password { user: Max<LOGIN_NAME_BYTES_MAX>, password }, 2 => Token(token) }
 }
 
 /// The form of a Hello in its frame: [`MAGIC`], then the fields.

@@ -13,6 +13,7 @@ use gtstore::ring::{
     Change, Changes, Conflict, Durability, Keyspace, KeyspaceSettings, Member, MemberState, Profile, Sector,
     Slot, Table,
 };
+use gtstore::secret::Secret;
 use gtstore::types::{
     Actor, ClientId, ClusterId, DiskUuid, Dot, Epoch, Fence, Health, Incarnation, KeyspaceId, Lived, NodeId,
     OpId, RequestId, Room, SectorId, Stamp, WallMs,
@@ -26,7 +27,7 @@ use gtstore::wire::client::{
 };
 use gtstore::wire::codec::{DecodeError, Writer};
 use gtstore::wire::frame::write_frame;
-use gtstore::wire::hello::{Hello, Opening, RefusalCause, Refused, Role, Server, Welcome};
+use gtstore::wire::hello::{Hello, Login, Opening, RefusalCause, Refused, Role, Server, Welcome};
 use gtstore::wire::manager::{ManagerToNode, NodeToManager};
 use gtstore::wire::peer::{
     ClusterReply, CompareReply, Exception, FenceReply, FenceRequest, FenceStep, FenceVerdict, FinishedRound,
@@ -105,7 +106,7 @@ macro_rules! family {
     };
 }
 
-family!(Opening { Hello, Welcome, Refused });
+family!(Opening { Hello, Login, Welcome, Refused });
 family!(ClientRequest {
     Data,
     Contact,
@@ -405,6 +406,10 @@ fn openings() -> Vec<(&'static str, Opening)> {
         let (incarnation, capabilities, nonce) = (Incarnation(9), 10, 11);
         Opening::Welcome(Welcome { version: 1, cluster_id, server, incarnation, capabilities, nonce })
     };
+    let login = |login| Opening::Login {
+        hello: Hello::new(Role::Client(op().client), cluster_id, Incarnation(0)),
+        login,
+    };
     let refused = |cause| Opening::Refused(Refused { cause, text: "not here".to_owned() });
     vec![
         ("client", hello(Role::Client(op().client))),
@@ -418,6 +423,8 @@ fn openings() -> Vec<(&'static str, Opening)> {
         ("auth", refused(RefusalCause::Auth)),
         ("role", refused(RefusalCause::Role)),
         ("full", refused(RefusalCause::Full)),
+        ("password", login(Login::Password { user: "ann".to_owned(), password: Secret::new("sesame") })),
+        ("token", login(Login::Token(Secret::new("ticket")))),
     ]
 }
 

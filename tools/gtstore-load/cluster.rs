@@ -143,6 +143,7 @@ fn ask_on(net: &mut Net, conn: ConnId) -> Result<Cluster, String> {
                 | NetEvent::Connected { .. }
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
+                | NetEvent::Door(_)
                 | NetEvent::Woken => {}
             }
         }

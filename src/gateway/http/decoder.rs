@@ -58,6 +58,15 @@ impl Decoder {
         !self.buffer.is_empty() || !matches!(self.body, Body::NotYet)
     }
 
+    /// The head of the request whose body is still to come.
+    #[must_use]
+    pub fn head_without_body(&self) -> Option<&Request> {
+        match &self.body {
+            Body::NotYet => None,
+            Body::Sized(request, _) | Body::Chunked(request, _) => Some(request),
+        }
+    }
+
     /// Bytes buffered.
     #[must_use]
     pub fn held(&self) -> usize {

@@ -74,7 +74,7 @@ impl Store {
         lease: Duration,
         wait: Duration,
     ) -> Result<Option<Lock>, Error> {
-        let mut claim = Claim::new(self.options(), name.as_ref(), lease)?;
+        let mut claim = Claim::new(self, name.as_ref(), lease)?;
         claim.acquire(clock::mono().after(wait))?.map(|grant| Lock::start(claim, grant)).transpose()
     }
 }
@@ -146,15 +146,16 @@ impl Lease {
 }
 
 impl Claim {
-    fn new(options: &StoreOptions, name: &[u8], lease: Duration) -> Result<Self, Error> {
+    fn new(like: &Store, name: &[u8], lease: Duration) -> Result<Self, Error> {
+        let options = like.options();
         let lease_ms = u32::try_from(lease.as_millis()).ok().filter(|ms| LOCK_LEASE_MS.contains(ms));
         let lease_ms =
             lease_ms.ok_or_else(|| Error::new(ErrorKind::Usage, "a lease lasts from 1 second to 1 day"))?;
         let usual_ms = if options.timeout_ms == 0 { REQUEST_TTL_MS } else { options.timeout_ms };
         // A later reply would leave too little of the lease for a renewal.
         let (timeout_ms, lease_ms) = (usual_ms.min(lease_ms / 2), u64::from(lease_ms));
-        let store =
-            Store::open(StoreOptions { timeout_ms, r: 0, ttl_ms: Some(lease_ms), ..options.clone() })?;
+        let options = StoreOptions { timeout_ms, r: 0, ttl_ms: Some(lease_ms), ..options.clone() };
+        let store = Store::open_with(options, like.credentials.clone())?;
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_else(|_| "?".to_owned());
         let unique = random::id().map_err(system)?;
         let owner = format!("pid {} on {}, {unique:032x}", std::process::id(), host.trim());

@@ -3,7 +3,7 @@
 //! Each call runs on its caller's thread with a store to itself, so no call waits for another. The pool's lock is held
 //! only to take a store and to put it back.
 
-use super::{Store, StoreOptions};
+use super::{Credentials, Store, StoreOptions};
 use crate::client::{Context, Entry, Error, IntoValue, Stamp, Written};
 use crate::limits::IDLE_STORES_MAX;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,6 +27,7 @@ pub struct SharedStore(Arc<Pool>);
 #[derive(Debug)]
 struct Pool {
     options: StoreOptions,
+    credentials: Credentials,
     idle: Mutex<Idle>,
 }
 
@@ -55,6 +56,14 @@ impl SharedStore {
         Store::open(options).map(Self::around)
     }
 
+    /// Like [`Store::open_with`].
+    ///
+    /// # Errors
+    /// As for [`Store::open_with`].
+    pub fn open_with(options: StoreOptions, credentials: Credentials) -> Result<Self, Error> {
+        Store::open_with(options, credentials).map(Self::around)
+    }
+
     /// Lends `work` a store, for any of its methods. Calls that it submits and does not collect are given up.
     ///
     /// # Errors
@@ -64,7 +73,8 @@ impl SharedStore {
             let mut idle = self.idle();
             (idle.stores.pop(), idle.latest)
         };
-        let mut store = store.map_or_else(|| Store::open(self.0.options.clone()), Ok)?;
+        let mut store =
+            store.map_or_else(|| Store::open_with(self.0.options.clone(), self.0.credentials.clone()), Ok)?;
         store.client.observe_stamp(latest, store.clock.now());
         let result = work(&mut store);
         let is_reusable = store.in_flight == 0 && store.done.is_empty() && store.options == self.0.options;
@@ -115,7 +125,8 @@ impl SharedStore {
 
     fn around(store: Store) -> Self {
         let (options, latest) = (store.options.clone(), store.client.latest_stamp());
-        Self(Arc::new(Pool { options, idle: Mutex::new(Idle { stores: vec![store], latest }) }))
+        let credentials = store.credentials.clone();
+        Self(Arc::new(Pool { options, credentials, idle: Mutex::new(Idle { stores: vec![store], latest }) }))
     }
 
     fn idle(&self) -> MutexGuard<'_, Idle> {

@@ -2,15 +2,19 @@
 //!
 //! ```text
 //! dialed     Connecting -> AwaitsWelcome -> Asking
-//! accepted   AwaitsHello -> (Held) ------> Serving
+//! accepted   AwaitsHello -> (Knocks) -> (Held) -> Serving
 //! web        Web, until closed: see `web`
 //! redis      Redis, until closed: see `redis`
 //! either     ... -> Closing: one last write, then the slot is free
 //! ```
 //! It moves bytes and splits them into frames, which [`Net`](super::Net) interprets.
 
+use super::lobby::Quota;
 use super::redis_state::{Flow, Redis};
+use super::stream::{Reading, Stream};
 use super::web_state::Web;
+use crate::certificate::Certificate;
+use crate::limits::tls::{STRANGER_BYTES_MAX, STRANGER_TIMEOUT};
 use crate::limits::{
     CLIENT_BODY_BYTES_MAX, CLIENT_BYTES_PER_TURN, FRAME_BYTES_FREE, HELLO_BODY_BYTES_MAX,
     LARGE_WRITE_BYTES_MIN, MANAGER_BODY_BYTES_MAX, MESSAGES_PER_LINK_PER_TURN, PEER_BODY_BYTES_MAX,
@@ -24,10 +28,10 @@ use crate::wire::hello::{self, Hello, Role};
 use crate::wire::pack::Packer;
 use bytes::{Buf, Bytes};
 use mio::Interest;
-use mio::net::TcpStream;
 use std::collections::VecDeque;
-use std::io::{self, ErrorKind, IoSlice, Read, Write};
+use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Instant;
 
 /// Chunks handed to one vectored write.
@@ -36,8 +40,14 @@ const CHUNKS_PER_WRITE: usize = 64;
 /// A connection. The flags record which of [`Net`](super::Net)'s lists it is on.
 #[derive(Debug)]
 pub(super) struct Conn {
-    pub(super) socket: TcpStream,
+    pub(super) stream: Stream,
     pub(super) peer: SocketAddr,
+    /// The peer's verified certificate. Only servers read it.
+    pub(super) certificate: Option<Arc<Certificate>>,
+    /// Its limits, while it is in the lobby.
+    pub(super) stranger: Option<Stranger>,
+    /// The caller has let it in.
+    pub(super) is_admitted: bool,
     pub(super) phase: Phase,
     /// The socket may hold bytes: set by the poll, cleared once it has been emptied.
     pub(super) readable: bool,
@@ -70,6 +80,34 @@ pub(super) struct Conn {
     pub(super) awaits_drain: bool,
 }
 
+/// The limits of a connection that has not logged in.
+#[derive(Debug)]
+pub(super) struct Stranger {
+    pub(super) quota: Quota,
+    /// Bytes that may still be read.
+    pub(super) bytes: usize,
+    pub(super) due: Instant,
+}
+
+impl Stranger {
+    pub(super) fn new(quota: Quota) -> Self {
+        Self { quota, bytes: STRANGER_BYTES_MAX, due: Instant::now() + STRANGER_TIMEOUT }
+    }
+}
+
+/// The outcome of one read from the stream.
+pub(super) enum Received<'a> {
+    /// Bytes; none if the socket was empty, or no TLS record is whole yet.
+    Bytes(&'a [u8]),
+    /// The turn's budget is spent.
+    Spent,
+    /// A stranger has sent all that it may before its login.
+    Capped,
+    /// The peer sends no more.
+    End,
+    Broken(io::Error),
+}
+
 /// A large frame that is arriving.
 #[derive(Debug)]
 pub(super) struct Arriving {
@@ -83,12 +121,14 @@ pub(super) struct Arriving {
 pub(super) enum Phase {
     /// Dialed, not yet connected.
     Connecting { hello: Hello },
-    /// Dialed: our Hello is out.
+    /// Dialed: our Hello is out, or follows the TLS handshake.
     AwaitsWelcome { hello: Hello },
     /// Dialed and welcomed.
     Asking { body_cap: usize },
     /// Accepted: no Hello yet.
     AwaitsHello,
+    /// Accepted: its Hello waits until the caller admits it.
+    Knocks { hello: Hello, request: RequestId },
     /// Accepted: its Hello waits until this process has an identity.
     Held { hello: Hello, request: RequestId },
     /// Accepted and welcomed.
@@ -173,11 +213,14 @@ pub(super) fn reply_cap(role: Role) -> usize {
 }
 
 impl Conn {
-    pub(super) fn new(socket: TcpStream, peer: SocketAddr, phase: Phase) -> Self {
+    pub(super) fn new(stream: Stream, peer: SocketAddr, phase: Phase) -> Self {
         let is_dialed = matches!(phase, Phase::Connecting { .. });
         Self {
-            socket,
+            stream,
             peer,
+            certificate: None,
+            stranger: None,
+            is_admitted: false,
             phase,
             is_dialed,
             readable: false,
@@ -226,24 +269,40 @@ impl Conn {
             if !self.readable {
                 return Step::Idle;
             }
-            let room = scratch.len().min(budget.bytes);
-            if room == 0 {
-                return Step::Spent;
+            match self.receive(scratch, budget) {
+                Received::Bytes(bytes) => self.decoder.extend(bytes),
+                Received::Spent => return Step::Spent,
+                Received::Capped => return Step::Idle,
+                Received::End => return Step::Gone("closed by the other side".to_owned()),
+                Received::Broken(error) => return Step::Gone(error.to_string()),
             }
-            let space = scratch.get_mut(..room).unwrap_or_default();
-            match self.socket.read(space) {
-                Ok(0) => return Step::Gone("closed by the other side".to_owned()),
-                Ok(count) => {
-                    budget.bytes -= count;
-                    self.decoder.extend(space.get(..count).unwrap_or_default());
-                    // A short read means the socket is empty, and new data raises a new event (epoll(7), question 9).
-                    // Another read would cost as much as the reply.
-                    self.readable = count == room || self.is_ending;
+        }
+    }
+
+    /// Reads once, within the budget and a stranger's limit.
+    #[inline]
+    pub(super) fn receive<'a>(&mut self, scratch: &'a mut [u8], budget: &mut Budget) -> Received<'a> {
+        let allowed = self.stranger.as_ref().map_or(usize::MAX, |stranger| stranger.bytes);
+        let room = scratch.len().min(budget.bytes).min(allowed);
+        if room == 0 {
+            return if allowed == 0 { Received::Capped } else { Received::Spent };
+        }
+        let space = scratch.get_mut(..room).unwrap_or_default();
+        match self.stream.read(space) {
+            Ok(Some(Reading { count, cost, has_more })) => {
+                budget.bytes = budget.bytes.saturating_sub(cost);
+                if let Some(stranger) = &mut self.stranger {
+                    stranger.bytes -= count;
                 }
-                Err(error) if error.kind() == ErrorKind::WouldBlock => self.readable = false,
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Step::Gone(error.to_string()),
+                self.readable = has_more || self.is_ending;
+                Received::Bytes(space.get(..count).unwrap_or_default())
             }
+            Ok(None) => Received::End,
+            Err(error) if [ErrorKind::WouldBlock, ErrorKind::Interrupted].contains(&error.kind()) => {
+                self.readable = error.kind() == ErrorKind::Interrupted;
+                Received::Bytes(&[])
+            }
+            Err(error) => Received::Broken(error),
         }
     }
 
@@ -284,11 +343,14 @@ impl Conn {
 
     /// Writes what is queued until nothing is left or the socket takes no more.
     pub(super) fn write(&mut self) -> io::Result<()> {
+        if self.queued() == 0 || !self.stream.is_settled() {
+            return self.stream.flush();
+        }
         let mut written = 0;
         if self.queue.is_empty()
             && let Some(plain) = self.writer.plain().filter(|plain| !plain.is_empty())
         {
-            written = match self.socket.write(plain) {
+            written = match self.stream.write(&[IoSlice::new(plain)]) {
                 Err(error) if [ErrorKind::WouldBlock, ErrorKind::Interrupted].contains(&error.kind()) => 0,
                 // A broken socket reports its error only once.
                 outcome => outcome?,
@@ -324,7 +386,7 @@ impl Conn {
             *slice = IoSlice::new(chunk);
             count += 1;
         }
-        self.socket.write_vectored(slices.get(..count).unwrap_or_default())
+        self.stream.write(slices.get(..count).unwrap_or_default())
     }
 
     /// Drops `written` bytes from the front of the queue.
@@ -348,7 +410,7 @@ impl Conn {
             Phase::Serving { .. } => self.queued() <= REPLY_BYTES_HIGH,
             Phase::Web(web) => web.may_read(self.queued()),
             Phase::Redis(redis) => redis.may_read(),
-            Phase::Connecting { .. } | Phase::Held { .. } | Phase::Closing => false,
+            Phase::Connecting { .. } | Phase::Knocks { .. } | Phase::Held { .. } | Phase::Closing => false,
         }
     }
 
@@ -387,6 +449,11 @@ impl Conn {
         !matches!(self.phase, Phase::Connecting { .. })
     }
 
+    /// Whether bytes wait for room in the socket.
+    pub(super) fn has_unsent(&self) -> bool {
+        (self.queued() > 0 && self.stream.is_settled()) || self.stream.has_unsent()
+    }
+
     /// The readiness to poll for.
     pub(super) fn interest(&self) -> Interest {
         if self.awaits_writable { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE }
@@ -398,6 +465,7 @@ impl Conn {
             Phase::Connecting { .. }
             | Phase::AwaitsWelcome { .. }
             | Phase::AwaitsHello
+            | Phase::Knocks { .. }
             | Phase::Held { .. } => true,
             Phase::Asking { .. }
             | Phase::Serving { .. }
@@ -413,10 +481,12 @@ impl Conn {
             Phase::Connecting { .. }
             | Phase::AwaitsWelcome { .. }
             | Phase::Asking { .. }
+            | Phase::Knocks { .. }
             | Phase::Serving { .. }
             | Phase::Web(_) => true,
-            Phase::Redis(ref redis) => redis.flow != Flow::Ends,
-            Phase::AwaitsHello | Phase::Held { .. } | Phase::Closing => false,
+            Phase::Redis(ref redis) => redis.flow != Flow::Ends && self.stream.is_settled(),
+            Phase::Held { .. } => self.is_admitted,
+            Phase::AwaitsHello | Phase::Closing => false,
         }
     }
 
@@ -427,6 +497,7 @@ impl Conn {
             Phase::Connecting { .. }
             | Phase::AwaitsWelcome { .. }
             | Phase::AwaitsHello
+            | Phase::Knocks { .. }
             | Phase::Held { .. }
             | Phase::Web(_)
             | Phase::Redis(_)

@@ -5,7 +5,8 @@
 //! (RFC 8305, "Happy Eyeballs"). The caller knows only the dial's id. Its slot stays empty until the winner moves in.
 
 use super::conn::{Conn, Phase};
-use super::{Net, NetEvent, slot, token};
+use super::stream::Stream;
+use super::{Net, NetEvent, slot, socket, token};
 use crate::limits::{CLIENT_HOP_MS, NEXT_ADDRESS_MS};
 use crate::types::ConnId;
 use crate::wire::hello::Hello;
@@ -87,9 +88,28 @@ impl Net {
     }
 
     fn connect(&mut self, peer: SocketAddr, hello: Hello) -> Result<ConnId, String> {
+        let session = self.security.credentials().session()?;
         TcpStream::connect(peer)
-            .and_then(|socket| self.add(Conn::new(socket, peer, Phase::Connecting { hello })))
+            .map(|socket| Conn::new(Stream::dialed(socket, session), peer, Phase::Connecting { hello }))
+            .and_then(|conn| self.add(conn))
             .map_err(|error| format!("cannot connect to {peer}: {error}"))
+    }
+
+    /// Replaces the socket of a dial whose peer has no TLS. The dial keeps its id and its deadline.
+    pub(super) fn redial_plain(&mut self, conn: ConnId, hello: Hello, events: &mut Vec<NetEvent>) {
+        let Some(found) = super::lookup(&mut self.conns, conn) else { return };
+        let peer = found.peer;
+        let redialed = TcpStream::connect(peer).and_then(|socket| {
+            socket::tune(&socket, Some(hello.role));
+            // Closing the old socket deregisters it.
+            (found.stream, found.phase) = (Stream::dialed(socket, None), Phase::Connecting { hello });
+            (found.readable, found.is_ending, found.awaits_writable) = (false, false, true);
+            let interest = found.interest();
+            self.poll.registry().register(&mut found.stream.socket, token(conn), interest)
+        });
+        if let Err(error) = redialed {
+            self.lose(conn, format!("cannot connect to {peer}: {error}"), events);
+        }
     }
 
     /// The first address is tried by the next poll.
@@ -161,6 +181,7 @@ impl Net {
                 | NetEvent::Frame { .. }
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
+                | NetEvent::Door(_)
                 | NetEvent::Woken => {}
             }
         }
@@ -186,7 +207,7 @@ impl Net {
     fn rename(&mut self, source: ConnId, target: ConnId) -> bool {
         let Some(found) = super::lookup(&mut self.conns, source) else { return false };
         let interest = found.interest();
-        if self.poll.registry().reregister(&mut found.socket, token(target), interest).is_err() {
+        if self.poll.registry().reregister(&mut found.stream.socket, token(target), interest).is_err() {
             return false;
         }
         // The lists know it by its old id.

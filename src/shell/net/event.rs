@@ -1,11 +1,13 @@
 //! What [`Net`](super::Net) tells its caller: events, and metrics.
 
+use crate::certificate::Certificate;
 use crate::gateway::http::{Fault, Request};
 use crate::types::ConnId;
 use crate::wire::frame::Frame;
-use crate::wire::hello::{Hello, Welcome};
+use crate::wire::hello::{Hello, Login, Welcome};
 use bytes::BytesMut;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 /// An event on the sockets.
 #[derive(Debug)]
@@ -51,6 +53,8 @@ pub enum NetEvent {
         /// What happened.
         event: RedisEvent,
     },
+    /// A connection asks to be let in, or was kept out. Only a server with TLS raises it.
+    Door(DoorEvent),
     /// An opened or dialed connection has closed, or a dial has failed. This is its last event.
     Closed {
         /// The connection.
@@ -62,10 +66,50 @@ pub enum NetEvent {
     Woken,
 }
 
+/// An event about a connection that has not logged in. If one breaks while it waits, [`NetEvent::Closed`] follows.
+#[derive(Debug)]
+pub enum DoorEvent {
+    /// A Hello waits for [`admit`](super::Net::admit) or [`turn_away`](super::Net::turn_away).
+    Hello {
+        /// The connection.
+        conn: ConnId,
+        /// The peer's Hello. Nothing has checked that the peer may have its role.
+        hello: Hello,
+        /// The password or token that came with it.
+        login: Option<Login>,
+    },
+    /// In a closed cluster, the head of an HTTP request has arrived without its body. It waits for
+    /// [`admit`](super::Net::admit), or for [`respond`](super::Net::respond), which ends the connection.
+    Head {
+        /// The connection.
+        conn: ConnId,
+        /// The request, with an empty body.
+        request: Request,
+    },
+    /// A TLS handshake has failed over the peer's certificate.
+    Untrusted {
+        /// The peer's address.
+        peer: SocketAddr,
+        /// What is wrong with the certificate.
+        why: String,
+    },
+}
+
+/// What the transport knows about the other side of a connection.
+#[derive(Clone, Debug)]
+pub struct Proof {
+    /// Its address.
+    pub peer: SocketAddr,
+    /// The connection has TLS.
+    pub is_encrypted: bool,
+    /// Its certificate, verified against our authorities at the handshake. It may have been revoked.
+    pub certificate: Option<Arc<Certificate>>,
+}
+
 /// An event on a Redis client's connection. If it breaks, its last event is [`NetEvent::Closed`].
 #[derive(Debug)]
 pub enum RedisEvent {
-    /// It was accepted.
+    /// It was accepted, and any TLS handshake is complete.
     Accepted {
         /// The client's address.
         peer: SocketAddr,
@@ -96,8 +140,9 @@ impl NetEvent {
             | NetEvent::Frame { conn, .. }
             | NetEvent::Asked { conn, .. }
             | NetEvent::Redis { conn, .. }
+            | NetEvent::Door(DoorEvent::Hello { conn, .. } | DoorEvent::Head { conn, .. })
             | NetEvent::Closed { conn, .. } => Some(*conn),
-            NetEvent::Woken => None,
+            NetEvent::Door(DoorEvent::Untrusted { .. }) | NetEvent::Woken => None,
         }
     }
 }

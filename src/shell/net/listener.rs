@@ -1,7 +1,8 @@
 //! Accepts connections.
 
 use super::Net;
-use super::conn::{Conn, Phase};
+use super::conn::Phase;
+use super::lobby::Quota;
 use crate::limits::ACCEPT_QUEUE_MAX;
 use mio::net::{TcpListener, TcpStream};
 use socket2::{Domain, Socket, Type};
@@ -93,11 +94,11 @@ impl Net {
     }
 
     fn take_in(&mut self, socket: TcpStream, peer: SocketAddr) {
-        if self.places.are_all_taken() {
+        if self.places.are_all_taken() && !self.evict_stranger(&[Quota::Native, Quota::Redis]) {
             let why = format!("{} connections are open, which is the limit", self.places.accepted);
             return self.warnings.warn_closed(peer, &why);
         }
-        match self.add(Conn::new(socket, peer, Phase::AwaitsHello)) {
+        match self.add_accepted(socket, peer, Phase::AwaitsHello) {
             Ok(_) => self.places.accepted += 1,
             Err(error) => self.warnings.warn_closed(peer, &error),
         }

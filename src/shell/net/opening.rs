@@ -1,13 +1,14 @@
 //! Connection setup: the end of a connect, the Hello and Welcome handshake, and their timeout.
 
 use super::conn::{Conn, Phase, reply_cap};
-use super::{Net, NetEvent, lookup};
+use super::lobby::Quota;
+use super::{DoorEvent, Net, NetEvent, lookup};
 use crate::gateway::http::Response;
 use crate::shell::clock;
 use crate::types::{ConnId, RequestId};
 use crate::wire::Message;
 use crate::wire::frame::{Frame, FrameError};
-use crate::wire::hello::{Hello, Identity, Opening, Refused, Welcome, clusters_meet};
+use crate::wire::hello::{Hello, Identity, Login, Opening, RefusalCause, Refused, Welcome, clusters_meet};
 use mio::net::TcpStream;
 use std::io::{self, ErrorKind};
 use std::time::Instant;
@@ -16,6 +17,9 @@ use std::time::Instant;
 const HTTP_METHODS: [&[u8]; 6] = [b"GET ", b"HEAD", b"PUT ", b"POST", b"DELE", b"OPTI"];
 const ANSWERS_IN_HTTP: &str =
     "it answers in HTTP; GTStore's own protocol is at the port of --listen, by default 1000 lower";
+/// The first bytes of a TLS handshake.
+const TLS_RECORD: &[u8] = &[22, 3, 1];
+const SPEAKS_NO_TLS: &str = "this server runs without --tls";
 const SPEAKS_NO_HTTP: &str = "This port speaks GTStore's own protocol. \
                               HTTP is at the server's --http address, by default 1000 ports higher.\n";
 
@@ -31,18 +35,17 @@ impl Net {
                 | Phase::AwaitsWelcome { .. }
                 | Phase::Asking { .. }
                 | Phase::AwaitsHello
+                | Phase::Knocks { .. }
                 | Phase::Serving { .. }
                 | Phase::Web(_)
                 | Phase::Redis(_)
                 | Phase::Closing => None,
             })
             .collect();
-        let mut events = std::mem::take(&mut self.pending);
         for (conn, hello, request) in held {
-            self.answer_hello(conn, hello, request, &mut events);
+            self.later(|net, events| net.answer_hello(conn, hello, request, events));
             self.mark_ready(conn);
         }
-        self.pending = events;
     }
 
     /// Handles a frame of the handshake.
@@ -54,7 +57,12 @@ impl Net {
         };
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         match (&found.phase, opening) {
-            (Phase::AwaitsHello, Opening::Hello(hello)) => self.answer_hello(conn, hello, request, events),
+            (Phase::AwaitsHello, Opening::Hello(hello)) => {
+                self.take_hello(conn, (hello, None), request, events)
+            }
+            (Phase::AwaitsHello, Opening::Login { hello, login }) => {
+                self.take_hello(conn, (hello, Some(login)), request, events)
+            }
             (Phase::AwaitsWelcome { hello }, Opening::Welcome(welcome)) => {
                 let hello = *hello;
                 self.take_welcome(conn, hello, welcome, events);
@@ -67,12 +75,13 @@ impl Net {
                 | Phase::AwaitsWelcome { .. }
                 | Phase::Asking { .. }
                 | Phase::AwaitsHello
+                | Phase::Knocks { .. }
                 | Phase::Held { .. }
                 | Phase::Serving { .. }
                 | Phase::Web(_)
                 | Phase::Redis(_)
                 | Phase::Closing,
-                Opening::Hello(_) | Opening::Welcome(_) | Opening::Refused(_),
+                Opening::Hello(_) | Opening::Login { .. } | Opening::Welcome(_) | Opening::Refused(_),
             ) => self.reject_and_tell(conn, &"an opening that does not belong here", events),
         }
     }
@@ -87,12 +96,42 @@ impl Net {
             let response = Response::new(400, "text/plain; charset=utf-8", SPEAKS_NO_HTTP);
             Response { closes: true, ..response }.write(&mut found.writer);
             self.reject(conn, &"an HTTP request came to the port of --listen, not to that of --http");
+        } else if matches!(found.phase, Phase::AwaitsHello) && found.begins_with(TLS_RECORD) {
+            // Any answer that is no TLS record tells the dialer why.
+            let refused = Refused { cause: RefusalCause::Auth, text: SPEAKS_NO_TLS.to_owned() };
+            found.queue(RequestId(0), &Opening::Refused(refused));
+            self.reject(conn, &format_args!("it speaks TLS, and {SPEAKS_NO_TLS}"));
         } else {
             self.reject_and_tell(conn, error, events);
         }
     }
 
-    fn answer_hello(&mut self, conn: ConnId, hello: Hello, request: RequestId, events: &mut Vec<NetEvent>) {
+    /// A server with TLS lets its caller decide. One without has no users, so it ignores a login.
+    fn take_hello(
+        &mut self,
+        conn: ConnId,
+        (hello, login): (Hello, Option<Login>),
+        request: RequestId,
+        events: &mut Vec<NetEvent>,
+    ) {
+        if self.security.tls.is_none() {
+            self.answer_hello(conn, hello, request, events);
+        } else if let Some(found) = lookup(&mut self.conns, conn) {
+            found.phase = Phase::Knocks { hello, request };
+            events.push(NetEvent::Door(DoorEvent::Hello { conn, hello, login }));
+        }
+    }
+
+    pub(super) fn answer_hello(
+        &mut self,
+        conn: ConnId,
+        hello: Hello,
+        request: RequestId,
+        events: &mut Vec<NetEvent>,
+    ) {
+        if self.places.check(hello.role).is_err() {
+            self.evict_stranger(&[Quota::Redis]);
+        }
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         let Some(identity) = self.identity else {
             found.phase = Phase::Held { hello, request };
@@ -108,11 +147,16 @@ impl Net {
                     .for_each(|found| found.agree_on(welcome.capabilities));
                 events.push(NetEvent::Opened { conn, hello });
             }
-            Err(refused) => self.refuse(conn, request, &hello, refused),
+            Err(refused) => {
+                // The caller that has admitted it waits for an event.
+                events
+                    .extend(found.is_admitted.then(|| NetEvent::Closed { conn, why: refused.text.clone() }));
+                self.refuse(conn, request, &hello, refused);
+            }
         }
     }
 
-    fn refuse(&mut self, conn: ConnId, request: RequestId, hello: &Hello, refused: Refused) {
+    pub(super) fn refuse(&mut self, conn: ConnId, request: RequestId, hello: &Hello, refused: Refused) {
         let why = format!("{} was refused: {}", hello.role, refused.text);
         self.send(conn, request, &Opening::Refused(refused));
         self.warn_closed(conn, &why);
@@ -140,13 +184,11 @@ impl Net {
     pub(super) fn finish_connect(&mut self, conn: ConnId, events: &mut Vec<NetEvent>) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         let Phase::Connecting { hello } = found.phase else { return };
-        match connect_outcome(&found.socket) {
+        match connect_outcome(&found.stream.socket) {
             Ok(true) => {
-                let hello = Hello { sent_us: clock::mono().0, ..hello };
-                found.queue_first(RequestId(0), &Opening::Hello(hello));
                 found.phase = Phase::AwaitsWelcome { hello };
-                self.mark_dirty(conn);
                 events.push(NetEvent::Connected { conn });
+                if found.stream.is_settled() { self.say_hello(conn) } else { self.shake_hands(conn, events) }
             }
             Ok(false) => {}
             Err(error) => {
@@ -154,6 +196,19 @@ impl Net {
                 self.lose(conn, why, events);
             }
         }
+    }
+
+    /// Queues the Hello of a dial. With TLS the server has proved itself by now, so the login may go with it.
+    pub(super) fn say_hello(&mut self, conn: ConnId) {
+        let Some(found) = lookup(&mut self.conns, conn) else { return };
+        let Phase::AwaitsWelcome { hello } = found.phase else { return };
+        let hello = Hello { sent_us: clock::mono().0, ..hello };
+        let opening = match self.security.credentials().login() {
+            Some(login) => Opening::Login { hello, login: login.clone() },
+            None => Opening::Hello(hello),
+        };
+        found.queue_first(RequestId(0), &opening);
+        self.mark_dirty(conn);
     }
 
     /// Closes connections whose handshake has timed out.

@@ -37,6 +37,9 @@ impl Net {
             if !found.may_read() {
                 return;
             }
+            if !found.stream.is_settled() {
+                return self.secure(conn, events);
+            }
             if let Phase::Web(_) = found.phase {
                 self.take_web_turn(conn, budget, events);
                 return self.weigh_web(conn);
@@ -54,12 +57,13 @@ impl Net {
                         self.take_opening(conn, frame, events);
                     }
                     Phase::Connecting { .. }
+                    | Phase::Knocks { .. }
                     | Phase::Held { .. }
                     | Phase::Web(_)
                     | Phase::Redis(_)
                     | Phase::Closing => return,
                 },
-                Step::Large if self.admit(conn) => {}
+                Step::Large if self.reserve_frame(conn) => {}
                 Step::Large | Step::Idle => return,
                 Step::Spent => return self.mark_ready(conn),
                 Step::Bad(error) => return self.reject_bytes(conn, &error, events),

@@ -7,20 +7,30 @@
 //! An ending connection lingers. If it closed while the client was still sending, the resulting TCP reset could discard
 //! the last reply, which often says why the connection ends.
 
-use super::conn::{Budget, Conn, Phase};
+use super::conn::{Budget, Conn, Phase, Received};
 use super::event::RedisEvent;
+use super::lobby::Quota;
 use super::redis_state::{Flow, Redis};
 use super::{Net, NetEvent, lookup};
 use crate::limits::{REDIS_LINGER, REDIS_UNSENT_BYTES_MAX};
 use crate::types::ConnId;
 use crate::wire::codec::Writer;
 use mio::net::TcpStream;
-use std::io::{ErrorKind, Read, Write};
-use std::net::{Shutdown, SocketAddr};
+use std::io::Write;
+use std::net::SocketAddr;
 use std::time::Instant;
 
 /// What a client beyond the quota is sent.
 const TOO_MANY: &[u8] = b"-ERR max number of clients reached\r\n";
+
+impl Conn {
+    /// The first event of a Redis connection, once its stream has settled.
+    pub(super) fn redis_accepted(&self, conn: ConnId) -> Option<NetEvent> {
+        let Phase::Redis(Redis { local, .. }) = self.phase else { return None };
+        let event = RedisEvent::Accepted { peer: self.peer, local };
+        self.stream.is_settled().then_some(NetEvent::Redis { conn, event })
+    }
+}
 
 impl Net {
     /// Queues replies for the next [`flush`](Self::flush), and leaves `replies` empty. Returns whether the client is so
@@ -48,18 +58,22 @@ impl Net {
     }
 
     pub(super) fn take_in_redis(&mut self, mut socket: TcpStream, peer: SocketAddr) {
-        if !self.places.admits_redis() {
+        if self.places.are_all_taken() {
+            self.evict_stranger(&[Quota::Native, Quota::Redis]);
+        }
+        if !self.places.admits_redis() && !self.evict_stranger(&[Quota::Redis]) {
             // The socket is closed whether or not it takes this.
             let _ = socket.write(TOO_MANY);
             return self.warnings.warn_closed(peer, &"the limit of clients' connections is reached");
         }
-        let redis = Redis { flow: Flow::Reads, has_ended: false, is_backed_up: false };
-        let local = socket.local_addr();
-        match local.and_then(|local| Ok((local, self.add(Conn::new(socket, peer, Phase::Redis(redis)))?))) {
-            Ok((local, conn)) => {
+        let redis =
+            |local| Phase::Redis(Redis { local, flow: Flow::Reads, has_ended: false, is_backed_up: false });
+        match socket.local_addr().and_then(|local| self.add_accepted(socket, peer, redis(local))) {
+            Ok(conn) => {
                 self.places.accepted += 1;
                 self.places.redis += 1;
-                self.pending.push(NetEvent::Redis { conn, event: RedisEvent::Accepted { peer, local } });
+                let accepted = self.find(conn).and_then(|found| found.redis_accepted(conn));
+                self.pending.extend(accepted);
             }
             Err(error) => self.warnings.warn_closed(peer, &error),
         }
@@ -68,24 +82,20 @@ impl Net {
     /// Reads once. The caller may not want more.
     pub(super) fn take_redis_turn(&mut self, conn: ConnId, budget: &mut Budget, events: &mut Vec<NetEvent>) {
         let Some(found) = lookup(&mut self.conns, conn).filter(|found| found.readable) else { return };
+        let received = found.receive(&mut self.scratch, budget);
         let Phase::Redis(redis) = &mut found.phase else { return };
-        let room = self.scratch.len().min(budget.bytes);
-        let space = self.scratch.get_mut(..room).unwrap_or_default();
-        let event = match found.socket.read(space) {
-            Ok(0) => {
+        let event = match received {
+            Received::End => {
                 (redis.has_ended, found.readable) = (true, false);
                 RedisEvent::Ended
             }
-            Ok(count) => {
-                budget.bytes -= count;
+            Received::Bytes([]) | Received::Spent if found.readable => return self.mark_ready(conn),
+            Received::Bytes([]) | Received::Spent | Received::Capped => return,
+            Received::Bytes(bytes) => {
                 budget.frames = budget.frames.saturating_sub(1);
-                // A short read means the socket is empty, and new data raises a new event (epoll(7)).
-                found.readable = count == room || found.is_ending;
-                RedisEvent::Bytes(space.get(..count).unwrap_or_default().into())
+                RedisEvent::Bytes(bytes.into())
             }
-            Err(error) if error.kind() == ErrorKind::WouldBlock => return found.readable = false,
-            Err(error) if error.kind() == ErrorKind::Interrupted => return self.mark_ready(conn),
-            Err(error) => return self.lose(conn, error.to_string(), events),
+            Received::Broken(error) => return self.lose(conn, error.to_string(), events),
         };
         if redis.flow != Flow::Ends {
             events.push(NetEvent::Redis { conn, event });
@@ -106,8 +116,7 @@ impl Net {
             Flow::Ends if queued > 0 => {}
             Flow::Ends if redis.has_ended => drop(self.remove(conn)),
             Flow::Ends => {
-                // The next read detects a broken connection.
-                let _ = found.socket.shutdown(Shutdown::Write);
+                found.stream.end_writing();
                 self.lingering.push_back((Instant::now() + REDIS_LINGER, conn));
             }
             Flow::Reads | Flow::Waits => {

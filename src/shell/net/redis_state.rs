@@ -1,5 +1,7 @@
 //! The state of one Redis connection. It does no I/O: `redis` drives it, and has the state diagram.
 
+use std::net::SocketAddr;
+
 /// What to do with a Redis client's further bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Flow {
@@ -14,6 +16,8 @@ pub enum Flow {
 /// The state of a Redis client's connection.
 #[derive(Debug)]
 pub(super) struct Redis {
+    /// The address that the client has reached.
+    pub(super) local: SocketAddr,
     pub(super) flow: Flow,
     /// The client has closed its side, and may still be reading.
     pub(super) has_ended: bool,

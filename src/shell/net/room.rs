@@ -100,7 +100,7 @@ impl Room {
 
 impl Net {
     /// Reserves memory for a connection's large frame. Returns false if the connection must wait.
-    pub(super) fn admit(&mut self, conn: ConnId) -> bool {
+    pub(super) fn reserve_frame(&mut self, conn: ConnId) -> bool {
         let Some(found) = lookup(&mut self.conns, conn) else { return false };
         let (bytes, is_client) = (found.begun(), found.is_client());
         let (max, due) = (self.room.arriving_max, Instant::now() + self.room.frame_timeout);
@@ -182,11 +182,5 @@ impl Net {
             let Some(conn) = found.max_by_key(|(_, conn)| conn.unread).map(|(conn, _)| conn) else { return };
             self.end(conn, &"answers that are not read fill the memory for them");
         }
-    }
-
-    fn end(&mut self, conn: ConnId, why: &dyn std::fmt::Display) {
-        let mut events = std::mem::take(&mut self.pending);
-        self.reject_and_tell(conn, why, &mut events);
-        self.pending = events;
     }
 }

@@ -4,9 +4,11 @@
 //! connection finds nothing.
 
 use super::conn::{Conn, Phase};
+use super::stream::Stream;
 use super::{Net, socket};
 use crate::types::ConnId;
 use mio::Token;
+use mio::net::TcpStream;
 use slab::Slab;
 use std::io;
 use std::net::SocketAddr;
@@ -29,6 +31,21 @@ impl Net {
         }
     }
 
+    /// Adds an accepted socket. On a server with TLS it begins as a stranger.
+    pub(super) fn add_accepted(
+        &mut self,
+        socket: TcpStream,
+        peer: SocketAddr,
+        phase: Phase,
+    ) -> io::Result<ConnId> {
+        let has_tls = self.security.tls.is_some();
+        let conn = self.add(Conn::new(Stream::accepted(socket, has_tls), peer, phase))?;
+        if has_tls {
+            self.hold(conn);
+        }
+        Ok(conn)
+    }
+
     /// Reserves a slab slot for a connection.
     pub(super) fn reserve(&mut self) -> io::Result<ConnId> {
         let slot = self.conns.vacant_key();
@@ -43,11 +60,11 @@ impl Net {
     /// Puts a connection into its reserved slot.
     fn install(&mut self, id: ConnId, mut conn: Conn) -> io::Result<()> {
         let dialer = if let Phase::Connecting { hello } = &conn.phase { Some(hello.role) } else { None };
-        socket::tune(&conn.socket, dialer);
+        socket::tune(&conn.stream.socket, dialer);
         // A dialed socket becomes writable once connected.
         conn.awaits_writable = conn.is_dialed;
         let interest = conn.interest();
-        self.poll.registry().register(&mut conn.socket, token(id), interest)?;
+        self.poll.registry().register(&mut conn.stream.socket, token(id), interest)?;
         if conn.is_opening() {
             self.openings.push_back((Instant::now() + self.hello_timeout, id));
         }
@@ -61,8 +78,12 @@ impl Net {
         let _ = self.find(conn)?;
         let mut gone = self.conns.try_remove(slot(conn))?.1?;
         // Closing a socket deregisters it anyway, so failure is harmless.
-        if let Err(error) = self.poll.registry().deregister(&mut gone.socket) {
+        if let Err(error) = self.poll.registry().deregister(&mut gone.stream.socket) {
             log::debug!("connection with {} could not be deregistered: {error}", gone.peer);
+        }
+        gone.stream.say_goodbye();
+        if let Some(stranger) = &gone.stranger {
+            self.lobby.leave(stranger.quota, gone.peer, conn);
         }
         self.room.forget(&mut gone);
         self.leave(gone.peer, &gone.phase);
@@ -75,6 +96,7 @@ impl Net {
             | Phase::AwaitsWelcome { .. }
             | Phase::Asking { .. }
             | Phase::AwaitsHello
+            | Phase::Knocks { .. }
             | Phase::Held { .. }
             | Phase::Serving { .. }
             | Phase::Redis(_)
@@ -91,6 +113,7 @@ impl Net {
             Phase::Connecting { .. } | Phase::AwaitsWelcome { .. } => self.names.note_silence(peer),
             Phase::Asking { .. }
             | Phase::AwaitsHello
+            | Phase::Knocks { .. }
             | Phase::Held { .. }
             | Phase::Web(_)
             | Phase::Closing => {}

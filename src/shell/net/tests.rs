@@ -76,6 +76,7 @@ impl Side {
                 | NetEvent::Closed { .. }
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
+                | NetEvent::Door(_)
                 | NetEvent::Woken => None,
             })
             .collect()
@@ -92,6 +93,7 @@ impl Side {
                 | NetEvent::Closed { .. }
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
+                | NetEvent::Door(_)
                 | NetEvent::Woken => None,
             })
             .collect()
@@ -108,6 +110,7 @@ impl Side {
                 | NetEvent::Frame { .. }
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
+                | NetEvent::Door(_)
                 | NetEvent::Woken => None,
             })
             .collect()
@@ -314,7 +317,7 @@ fn a_frame_of_4_gib_is_refused_by_its_header_and_takes_no_memory() {
     let sum = crc32c::crc32c(&header);
     header.extend_from_slice(&sum.to_le_bytes());
     header.extend_from_slice(&[0; 4]);
-    lookup(&mut client.net.conns, dialed).unwrap().socket.write_all(&header).unwrap();
+    lookup(&mut client.net.conns, dialed).unwrap().stream.socket.write_all(&header).unwrap();
     until(&mut server, &mut client, "it is closed", |server, _| !server.closed().is_empty());
     let closed = server.closed();
     assert_eq!(closed[0].0, accepted);

@@ -4,6 +4,7 @@
 //! Listens -> Answers -> Listens ...      one request at a time, the next waits
 //!                    -> Streams          an endless response
 //!                    -> Ends             further input is discarded
+//! Listens -> Knocks -> Listens | Ends     a stranger's body is read only after its login
 //! ```
 //! An ending connection lingers. If it closed while the client was still sending, the resulting TCP reset
 //! could discard the response.
@@ -11,15 +12,17 @@
 //! Buffered bytes are capped in total as well as per connection, because there are many connections. For the same
 //! reason a client that does not read times out, and further requests do not extend its deadline.
 
-use super::conn::{Budget, Conn, Phase};
+use super::conn::{Budget, Phase, Received, Stranger};
+use super::lobby::Quota;
 use super::web_state::{State, Web};
-use super::{Net, NetEvent, lookup};
+use super::{DoorEvent, Net, NetEvent, lookup};
 use crate::gateway::http::{Decoder, Fault, Part, Request, Response};
-use crate::limits::{HTTP_BYTES_MAX, HTTP_HEAD_BYTES_MAX, HTTP_LINGER, HTTP_STREAM_BYTES_MAX};
+use crate::limits::{
+    HTTP_BYTES_MAX, HTTP_HEAD_BYTES_MAX, HTTP_LINGER, HTTP_REQUEST_TIMEOUT, HTTP_STREAM_BYTES_MAX,
+};
 use crate::types::ConnId;
 use mio::net::TcpStream;
-use std::io::{ErrorKind, Read};
-use std::net::{Shutdown, SocketAddr};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 /// Interval between timeout checks.
@@ -34,11 +37,11 @@ impl Net {
     }
 
     pub(super) fn take_in_web(&mut self, socket: TcpStream, peer: SocketAddr) {
-        if self.webs >= self.webs_max && !self.close_idlest() {
+        if self.webs >= self.webs_max && !self.evict_stranger(&[Quota::Http]) && !self.close_idlest() {
             let why = format!("{} HTTP connections are open, which is the limit", self.webs);
             return self.warnings.warn_closed(peer, &why);
         }
-        match self.add(Conn::new(socket, peer, Phase::Web(Box::new(Web::new())))) {
+        match self.add_accepted(socket, peer, Phase::Web(Box::new(Web::new()))) {
             Ok(_) => self.webs += 1,
             Err(error) => self.warnings.warn_closed(peer, &error),
         }
@@ -62,10 +65,21 @@ impl Net {
             let Phase::Web(web) = &mut found.phase else { return };
             let part = match web.state {
                 State::Listens => web.decoder.next_part(),
-                State::Answers => return,
+                State::Knocks { .. } | State::Answers => return,
                 State::Streams | State::Ends => Ok(None),
             };
+            if found.stranger.is_some()
+                && matches!(part, Ok(None | Some(Part::Expects)))
+                && web.state == State::Listens
+                && let Some(request) = web.decoder.head_without_body().cloned()
+            {
+                (web.state, web.due) = (State::Knocks { expects: part != Ok(None) }, None);
+                budget.frames = budget.frames.saturating_sub(1);
+                return events.push(NetEvent::Door(DoorEvent::Head { conn, request }));
+            }
+            let is_capped = found.stranger.as_ref().is_some_and(|stranger| stranger.bytes == 0);
             let request = match part {
+                Ok(None) if is_capped && web.state == State::Listens => Err(Fault::HEAD_TOO_LARGE),
                 Ok(None) if !found.readable => return,
                 Ok(None)
                     if web.state == State::Listens
@@ -103,40 +117,37 @@ impl Net {
     fn read_web(&mut self, conn: ConnId, budget: &mut Budget, events: &mut Vec<NetEvent>) -> bool {
         let Some(found) = lookup(&mut self.conns, conn) else { return false };
         let owes_bytes = found.queued() > 0;
+        let received = found.receive(&mut self.scratch, budget);
         let Phase::Web(web) = &mut found.phase else { return false };
-        let room = self.scratch.len().min(budget.bytes);
-        if room == 0 {
-            self.mark_ready(conn);
-            return false;
-        }
-        let space = self.scratch.get_mut(..room).unwrap_or_default();
-        match found.socket.read(space) {
-            // The client has half-closed and may still be reading.
-            Ok(0) if web.state != State::Streams && owes_bytes => {
-                (web.state, found.readable) = (State::Ends, false);
-                return false;
-            }
-            Ok(0) => {
-                self.lose(conn, "closed by the other side".to_owned(), events);
-                return false;
-            }
-            Ok(count) => {
-                budget.bytes -= count;
-                // A short read means the socket is empty, and new data raises a new event (epoll(7)). Another read
-                // would cost each request a turn of the loop.
-                found.readable = count == room || found.is_ending;
+        match received {
+            Received::Bytes(bytes) => {
                 if web.state == State::Listens {
-                    web.take_in(Instant::now(), space.get(..count).unwrap_or_default());
+                    web.take_in(Instant::now(), bytes);
                 }
+                return true;
             }
-            Err(error) if error.kind() == ErrorKind::WouldBlock => found.readable = false,
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => {
-                self.lose(conn, error.to_string(), events);
-                return false;
+            Received::Spent => self.mark_ready(conn),
+            Received::Capped => {}
+            // The client has half-closed and may still be reading.
+            Received::End if web.state != State::Streams && owes_bytes => {
+                (web.state, found.readable) = (State::Ends, false);
             }
+            Received::End => self.lose(conn, "closed by the other side".to_owned(), events),
+            Received::Broken(error) => self.lose(conn, error.to_string(), events),
         }
-        true
+        false
+    }
+
+    /// Goes on with a request whose head has waited at the door.
+    pub(super) fn ask_for_body(&mut self, conn: ConnId) {
+        let Some(found) = lookup(&mut self.conns, conn) else { return };
+        let Phase::Web(web) = &mut found.phase else { return };
+        let State::Knocks { expects } = web.state else { return };
+        (web.state, web.due) = (State::Listens, Some(Instant::now() + HTTP_REQUEST_TIMEOUT));
+        if expects {
+            found.writer.raw(CONTINUE);
+            self.mark_dirty(conn);
+        }
     }
 
     /// Recounts the bytes that an HTTP connection buffers.
@@ -159,12 +170,16 @@ impl Net {
     pub fn respond(&mut self, conn: ConnId, response: &Response) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         let Phase::Web(web) = &mut found.phase else { return };
-        if web.state != State::Answers {
-            return;
-        }
+        let has_unread_body = match web.state {
+            State::Answers => false,
+            State::Knocks { .. } => true,
+            State::Listens | State::Streams | State::Ends => return,
+        };
         web.asked_bytes = 0;
         response.write(&mut found.writer);
-        let is_last = response.closes || response.streams;
+        // A probe of `/healthz` may keep its connection, and never logs in.
+        found.stranger = found.stranger.take().map(|stranger| Stranger::new(stranger.quota));
+        let is_last = response.closes || response.streams || has_unread_body;
         web.state = match (response.streams && !response.head_only, is_last) {
             (true, _) => State::Streams,
             (false, true) => State::Ends,
@@ -207,8 +222,7 @@ impl Net {
         web.note_written(now, written, queued);
         if web.state == State::Ends && queued == 0 {
             web.due = Some(now + HTTP_LINGER);
-            // The next read detects a broken connection.
-            let _ = found.socket.shutdown(Shutdown::Write);
+            found.stream.end_writing();
         }
         self.weigh_web(conn);
     }

@@ -33,6 +33,8 @@ pub(super) struct Unread {
 pub(super) enum State {
     /// Waiting for the next request.
     Listens,
+    /// A stranger's head waits for the caller's decision. `expects`: the client waits for `100 Continue`.
+    Knocks { expects: bool },
     /// A request is in flight.
     Answers,
     /// Streaming a response.
@@ -88,7 +90,7 @@ impl Web {
         match self.state {
             State::Listens => queued <= REPLY_BYTES_HIGH,
             State::Streams | State::Ends => true,
-            State::Answers => false,
+            State::Knocks { .. } | State::Answers => false,
         }
     }
 }

@@ -64,13 +64,11 @@ impl Net {
         let outcome = found.write();
         let written = queued - found.queued();
         self.sent_bytes += written as u64;
-        let wants_writable = found.queued() > 0;
+        let wants_writable = found.has_unsent();
         let changed = wants_writable != found.awaits_writable;
         let outcome = outcome.and_then(|()| if changed { self.ask_writable(conn) } else { Ok(()) });
         if let Err(error) = outcome {
-            let mut events = std::mem::take(&mut self.pending);
-            self.lose(conn, error.to_string(), &mut events);
-            self.pending = events;
+            self.later(|net, events| net.lose(conn, error.to_string(), events));
         } else if !could_read && self.find(conn).is_some_and(Conn::may_read) {
             // Its replies have drained: resume with the requests in the socket or decoder.
             self.mark_ready(conn);
@@ -83,8 +81,8 @@ impl Net {
     /// Asks the poll for writability just while something is left to write.
     fn ask_writable(&mut self, conn: ConnId) -> io::Result<()> {
         let Some(found) = lookup(&mut self.conns, conn) else { return Ok(()) };
-        found.awaits_writable = found.queued() > 0;
+        found.awaits_writable = found.has_unsent();
         let interest = found.interest();
-        self.poll.registry().reregister(&mut found.socket, token(conn), interest)
+        self.poll.registry().reregister(&mut found.stream.socket, token(conn), interest)
     }
 }

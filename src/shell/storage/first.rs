@@ -8,6 +8,7 @@ use crate::engine::FileName;
 use crate::node::identity::Identity;
 use crate::shell::net::{Net, NetEvent};
 use crate::shell::random;
+use crate::shell::tls::Tls;
 use crate::types::{ClientId, ClusterId, Incarnation};
 use crate::wire::decode_table;
 use crate::wire::hello::{Hello, Role, Server, Welcome};
@@ -42,7 +43,7 @@ impl Taken {
 ///
 /// # Errors
 /// Such a process uses this same directory.
-pub(super) fn look_for_first(dir: &Path, own: &str) -> Result<Option<String>, String> {
+pub(super) fn look_for_first(dir: &Path, own: &str, tls: Option<&Tls>) -> Result<Option<String>, String> {
     let table = fs::read(dir.join(FileName::Table.to_text())).ok();
     let table = table.and_then(|bytes| decode_table(bytes.into()).ok());
     // Normal startup reports damaged files.
@@ -53,7 +54,7 @@ pub(super) fn look_for_first(dir: &Path, own: &str) -> Result<Option<String>, St
     let is_it = |welcome: &Welcome| {
         welcome.server == Server::Node(identity.node) && welcome.cluster_id == identity.cluster_id
     };
-    let Some(first) = ask(&member.addr).filter(is_it) else { return Ok(None) };
+    let Some(first) = ask(&member.addr, tls).filter(is_it) else { return Ok(None) };
     // Reread, because the other process may have started its incarnation during the probe. Any of the directory's
     // incarnations counts, since a rejected process may have recorded a later one.
     let has_lived = |identity: Identity| identity.has_lived(first.incarnation);
@@ -78,8 +79,9 @@ fn in_use(dir: &Path, first: &str) -> String {
 }
 
 /// Performs a handshake with `addr`. Returns `None` on failure or timeout.
-fn ask(addr: &str) -> Option<Welcome> {
+fn ask(addr: &str, tls: Option<&Tls>) -> Option<Welcome> {
     let (mut net, mut events) = (Net::new().ok()?, Vec::new());
+    net.set_credentials(tls.map(Tls::credentials).unwrap_or_default());
     net.dial(addr, Hello::new(Role::Client(ClientId(random::id().ok()?)), ClusterId(0), Incarnation(0)));
     let mut until = Instant::now() + ANSWER_WITHIN;
     loop {
@@ -94,6 +96,7 @@ fn ask(addr: &str) -> Option<Welcome> {
                 | NetEvent::Frame { .. }
                 | NetEvent::Asked { .. }
                 | NetEvent::Redis { .. }
+                | NetEvent::Door(_)
                 | NetEvent::Woken => {}
             }
         }

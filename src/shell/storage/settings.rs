@@ -13,6 +13,7 @@ use crate::node;
 use crate::shell::args::{Program, addr_list, listen_addr, reachable_addr, size, value};
 use crate::shell::files::Files;
 use crate::shell::memory::memory_bytes;
+use crate::shell::tls;
 use crate::shell::{random, web};
 use crate::text::human_bytes;
 use getopts::{Matches, Options};
@@ -39,6 +40,7 @@ pub(super) struct Settings {
     /// Completed at each start by [`node_options`](Self::node_options).
     node: node::Options,
     pub(super) disk: DiskOptions,
+    pub(super) tls: tls::Settings,
     pub(super) http: web::Settings,
     pub(super) redis: redis::Settings,
 }
@@ -67,6 +69,7 @@ impl Settings {
                 reserve_bytes: size_of(matches, "disk-reserve-bytes")?,
                 segment_bytes: size_of(matches, "segment-bytes")?,
             },
+            tls: tls::Settings::from_matches(matches)?,
             http: web::Settings::from_matches(matches)?,
             redis: redis::Settings::from_matches(matches)?,
         };
@@ -284,6 +287,7 @@ fn program() -> Program {
             "with --dump: print the values that this keyspace has in it instead, for `gtstore import`",
             "NAME",
         );
+    tls::Settings::add_options(&mut options);
     web::add_options(&mut options);
     web::add_role_option(&mut options);
     redis::add_options(&mut options);

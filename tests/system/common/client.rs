@@ -85,6 +85,7 @@ impl Client {
             | NetEvent::Welcomed { .. }
             | NetEvent::Asked { .. }
             | NetEvent::Redis { .. }
+            | NetEvent::Door(_)
             | NetEvent::Woken => {}
         }
     }

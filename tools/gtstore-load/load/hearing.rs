@@ -39,6 +39,7 @@ impl Load {
             | NetEvent::Connected { .. }
             | NetEvent::Asked { .. }
             | NetEvent::Redis { .. }
+            | NetEvent::Door(_)
             | NetEvent::Woken => {}
         }
     }

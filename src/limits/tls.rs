@@ -1,0 +1,23 @@
+//! Caps and timeouts of encrypted connections, and of connections that have not logged in.
+
+use std::time::Duration;
+
+/// Most bytes read from a connection before its login, and again for its TLS handshake. A chain of certificates takes
+/// a few KiB, and so do a browser's headers.
+pub const STRANGER_BYTES_MAX: usize = 16 << 10;
+/// How long an HTTP or Redis connection may take to log in, its TLS handshake included.
+pub const STRANGER_TIMEOUT: Duration = Duration::from_secs(10);
+/// While the loop has other work, accepted TLS handshakes get one part in this many of its time.
+pub const HANDSHAKE_SHARE: u32 = 4;
+/// Longest time that one turn spends on accepted TLS handshakes: about five of them.
+pub const HANDSHAKE_TIME_PER_TURN: Duration = Duration::from_millis(1);
+/// Longest user name in a login, in bytes. With the secret it must fit into the frame of a Hello.
+pub const LOGIN_NAME_BYTES_MAX: usize = 256;
+/// Longest password or token, in bytes.
+pub const SECRET_BYTES_MAX: usize = 512;
+/// Largest file of certificates or of a key, in bytes. A system's bundle of public authorities has about 200 KiB.
+pub const PEM_BYTES_MAX: u64 = 1 << 20;
+/// Most authorities that a server sends with its certificate. More would not fit into a handshake.
+pub const AUTHORITIES_SENT_MAX: usize = 4;
+/// Interval at which a server looks for new certificates in its folder.
+pub const TLS_RELOAD_EVERY: Duration = Duration::from_secs(1);

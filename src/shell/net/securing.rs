@@ -1,0 +1,208 @@
+//! Takes a connection from its first byte to a settled stream: plain, or encrypted with a verified peer.
+//!
+//! An accepted handshake costs as much as a hundred requests, and anybody may ask for one. So they wait in the
+//! [lobby](super::lobby) for their share of the loop's time. Our own dials are few, and do not wait.
+
+use super::conn::{Conn, Phase};
+use super::event::{DoorEvent, Proof};
+use super::stream::Failure;
+use super::{Net, NetEvent, lookup};
+use crate::certificate::Certificate;
+use crate::shell::tls::{Credentials, Tls};
+use crate::types::ConnId;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Instant;
+
+const REVOKED: &str = "its certificate is revoked";
+
+/// Says whether a server's certificate is revoked.
+type IsRevoked = dyn Fn(&Certificate) -> bool + Send + Sync;
+
+/// How a process encrypts, and whom it trusts.
+#[derive(Default)]
+pub(super) struct Security {
+    /// A server's keys, with which it accepts and dials.
+    pub(super) tls: Option<Tls>,
+    /// What a process without `tls` dials with.
+    credentials: Credentials,
+    /// The cluster asks for logins.
+    pub(super) is_closed: bool,
+    is_revoked: Option<Box<IsRevoked>>,
+}
+
+impl Security {
+    /// The credentials for the next dial.
+    pub(super) fn credentials(&self) -> Credentials {
+        self.tls.as_ref().map_or_else(|| self.credentials.clone(), Tls::credentials)
+    }
+
+    /// Whether a dial may be repeated without TLS: only by a server, and only while its cluster is open.
+    fn may_fall_back(&self) -> bool {
+        self.tls.is_some() && !self.is_closed
+    }
+
+    /// Reads the certificate that the handshake has verified, if this is a server. A dialed peer must be a member.
+    fn identify(&self, conn: &Conn) -> Result<Option<Certificate>, String> {
+        let (Some(tls), Some(der)) = (&self.tls, conn.stream.certificate()) else { return Ok(None) };
+        let certificate = Certificate::read(der, tls.member_name())
+            .map_err(|why| format!("its certificate cannot be used: {why}"))?;
+        if conn.is_dialed && !certificate.is_member {
+            return Err(format!("its certificate lacks the member name {}", tls.member_name()));
+        }
+        if conn.is_dialed && self.is_revoked.as_ref().is_some_and(|is_revoked| is_revoked(&certificate)) {
+            return Err(REVOKED.to_owned());
+        }
+        Ok(Some(certificate))
+    }
+}
+
+impl fmt::Debug for Security {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Security")
+            .field("tls", &self.tls)
+            .field("is_closed", &self.is_closed)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Net {
+    /// Makes this a server with TLS. It counts as closed until [`set_closed`](Self::set_closed) says otherwise, and
+    /// every Hello waits for the caller's decision: see [`DoorEvent`].
+    pub fn set_tls(&mut self, tls: Tls) {
+        (self.security.tls, self.security.is_closed) = (Some(tls), true);
+    }
+
+    /// Sets what a client dials with.
+    pub fn set_credentials(&mut self, credentials: Credentials) {
+        self.security.credentials = credentials;
+    }
+
+    /// Ends the dialed connections to servers whose certificate is revoked, and fails later dials to them.
+    pub fn distrust(&mut self, is_revoked: impl Fn(&Certificate) -> bool + Send + Sync + 'static) {
+        self.end_all(&REVOKED, |conn| conn.is_dialed && conn.certificate.as_deref().is_some_and(&is_revoked));
+        self.security.is_revoked = Some(Box::new(is_revoked));
+    }
+
+    /// The server's keys, if it has TLS.
+    #[must_use]
+    pub fn tls(&self) -> Option<&Tls> {
+        self.security.tls.as_ref()
+    }
+
+    /// What is known about the other side, while the connection lives.
+    #[must_use]
+    pub fn proof(&self, conn: ConnId) -> Option<Proof> {
+        let found = self.find(conn)?;
+        let (is_encrypted, certificate) = (found.stream.is_encrypted(), found.certificate.clone());
+        Some(Proof { peer: found.peer, is_encrypted, certificate })
+    }
+
+    /// Handles bytes on a stream that is not settled.
+    pub(super) fn secure(&mut self, conn: ConnId, events: &mut Vec<NetEvent>) {
+        let Some(found) = lookup(&mut self.conns, conn).filter(|found| found.readable) else { return };
+        if found.is_dialed {
+            return self.shake_hands(conn, events);
+        }
+        if let Some(tls) = self.security.tls.as_ref().filter(|_| !found.stream.is_in_handshake())
+            && let Err(error) = found.stream.decide(tls)
+        {
+            return self.lose(conn, error.to_string(), events);
+        }
+        if found.stream.is_settled() {
+            self.settle(conn, events);
+        } else if found.stream.is_in_handshake() {
+            self.lobby.queue_handshake(found.peer, conn);
+        } else if found.is_ending {
+            self.lose(conn, "closed by the other side".to_owned(), events);
+        } else {
+            found.readable = false;
+        }
+    }
+
+    /// Spends this turn's share on accepted handshakes. A turn without other work always takes one step.
+    pub(super) fn run_handshakes(&mut self, events: &mut Vec<NetEvent>) {
+        if !self.lobby.has_handshakes() {
+            return;
+        }
+        let (mut now, mut is_idle) = (Instant::now(), events.is_empty() && !self.has_unread());
+        self.lobby.earn(now);
+        while (is_idle || self.lobby.has_credit())
+            && let Some(conn) = self.lobby.next_handshake()
+        {
+            self.shake_hands(conn, events);
+            let began = std::mem::replace(&mut now, Instant::now());
+            if std::mem::take(&mut is_idle) {
+                return;
+            }
+            self.lobby.spend(now - began);
+        }
+    }
+
+    pub(super) fn shake_hands(&mut self, conn: ConnId, events: &mut Vec<NetEvent>) {
+        let Some(found) = lookup(&mut self.conns, conn) else { return };
+        if let Err(failure) = found.stream.shake_hands() {
+            return self.fail_handshake(conn, failure, events);
+        }
+        found.readable = found.stream.is_settled();
+        if found.stream.has_unsent() {
+            self.mark_dirty(conn);
+        }
+        let Some(found) = lookup(&mut self.conns, conn).filter(|found| found.stream.is_settled()) else {
+            return;
+        };
+        match self.security.identify(found) {
+            Ok(certificate) => {
+                found.certificate = certificate.map(Arc::new);
+                self.settle(conn, events);
+            }
+            Err(why) => self.fail_handshake(conn, Failure::Untrusted(why), events),
+        }
+    }
+
+    /// Starts the protocol on a stream that has just settled.
+    pub(super) fn settle(&mut self, conn: ConnId, events: &mut Vec<NetEvent>) {
+        let Some(found) = self.find(conn) else { return };
+        if found.is_dialed {
+            self.say_hello(conn);
+        } else if found.is_client() {
+            events.extend(found.redis_accepted(conn));
+            if !self.security.is_closed {
+                self.release(conn);
+            }
+        }
+        self.mark_ready(conn);
+    }
+
+    fn fail_handshake(&mut self, conn: ConnId, failure: Failure, events: &mut Vec<NetEvent>) {
+        let Some(found) = self.find(conn) else { return };
+        let (peer, is_dialed) = (found.peer, found.is_dialed);
+        match (&failure, &found.phase) {
+            (Failure::Plain | Failure::Unanswered, &Phase::AwaitsWelcome { hello })
+                if self.security.may_fall_back() =>
+            {
+                return self.redial_plain(conn, hello, events);
+            }
+            (Failure::Untrusted(why), _) => {
+                if self.security.tls.is_some() {
+                    events.push(NetEvent::Door(DoorEvent::Untrusted { peer, why: why.clone() }));
+                }
+                if !is_dialed {
+                    self.warn_closed(conn, why);
+                }
+            }
+            (Failure::Plain, _) if !is_dialed => self.warn_closed(conn, &"its TLS handshake is malformed"),
+            (Failure::Distrusted(_) | Failure::Other(_), _) if !is_dialed => self.warn_closed(conn, &failure),
+            // A dialer reports its own failures, and a peer that only hangs up is not worth a line.
+            (
+                Failure::Plain
+                | Failure::Unanswered
+                | Failure::Broken(_)
+                | Failure::Distrusted(_)
+                | Failure::Other(_),
+                _,
+            ) => {}
+        }
+        self.lose(conn, failure.to_string(), events);
+    }
+}

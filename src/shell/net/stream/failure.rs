@@ -1,0 +1,81 @@
+//! Why a TLS session has failed, in words that say what to do.
+
+use crate::wire::hello::DENIED;
+use rustls::{AlertDescription, CertificateError, Error};
+use std::fmt;
+
+/// The failure of a TLS session. Its text calls the peer "it".
+#[derive(Debug)]
+pub(in crate::shell::net) enum Failure {
+    /// We refuse the peer's certificate.
+    Untrusted(String),
+    /// The peer refuses our certificate.
+    Distrusted(&'static str),
+    /// The peer has answered in another protocol.
+    Plain,
+    /// The peer has closed the connection without a byte, as a released server without TLS does.
+    Unanswered,
+    /// The connection broke during the handshake.
+    Broken(String),
+    /// The peer has violated the protocol, or has nothing in common with us.
+    Other(String),
+}
+
+impl Failure {
+    /// `has_spoken`: the peer has shown that it speaks TLS.
+    pub(super) fn of(error: &Error, has_spoken: bool) -> Self {
+        use AlertDescription as Alert;
+        match error {
+            Error::InvalidCertificate(error) => Self::Untrusted(explain(error)),
+            // An authority with the same name and another key fails at the signature.
+            Error::AlertReceived(Alert::UnknownCA | Alert::DecryptError) => {
+                Self::Distrusted("is not signed by an authority that it trusts")
+            }
+            Error::AlertReceived(Alert::CertificateExpired) => {
+                Self::Distrusted("has expired, or is not valid yet by its clock")
+            }
+            Error::AlertReceived(
+                Alert::BadCertificate | Alert::UnsupportedCertificate | Alert::CertificateUnknown,
+            ) => Self::Distrusted("is not one that it accepts"),
+            Error::InvalidMessage(_) if !has_spoken => Self::Plain,
+            error => Self::Other(format!("TLS failed: {error}")),
+        }
+    }
+}
+
+fn explain(error: &CertificateError) -> String {
+    match error {
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+            "its certificate is not signed by an authority that is trusted here".to_owned()
+        }
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+            "its certificate has expired".to_owned()
+        }
+        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+            "its certificate is not valid yet; compare the clocks".to_owned()
+        }
+        CertificateError::NotValidForNameContext { expected, .. } => {
+            format!("its certificate lacks the member name {}", expected.to_str())
+        }
+        error => format!("its certificate cannot be used: {error}"),
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Untrusted(why) => write!(f, "{DENIED}: {why}"),
+            Self::Distrusted(why) => write!(f, "{DENIED}: our certificate {why}"),
+            Self::Plain => {
+                write!(f, "{DENIED}: it does not speak TLS; start it with --tls, or connect without")
+            }
+            Self::Unanswered => {
+                f.write_str("it closed the connection in the TLS handshake; does it run with --tls?")
+            }
+            Self::Broken(why) => write!(f, "the connection broke in the TLS handshake: {why}"),
+            Self::Other(why) => f.write_str(why),
+        }
+    }
+}
+
+impl std::error::Error for Failure {}
