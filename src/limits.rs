@@ -1,6 +1,7 @@
 //! The store's shared limits and intervals, each with its reason. A full resource refuses work rather than grow.
 
 pub mod audit;
+pub mod certs;
 pub mod tls;
 
 use std::time::Duration;

@@ -286,7 +286,7 @@ impl Process {
         match hello.role {
             Role::Client(_) => self.conns.insert(conn, Asker::Client { is_inside: hello.is_inside() }),
             Role::Member(_) => self.conns.insert(conn, Asker::Node),
-            Role::Peer(_) | Role::PeerBulk(_) => {
+            Role::Peer(_) | Role::PeerBulk(_) | Role::Applicant => {
                 self.server.net.reject(conn, &"the manager has no links");
                 None
             }

@@ -475,7 +475,7 @@ impl Process {
                 Asker::Client { is_inside: hello.is_inside() }
             }
             Role::Peer(node) | Role::PeerBulk(node) => Asker::Peer(node),
-            Role::Member(_) => {
+            Role::Member(_) | Role::Applicant => {
                 self.server.net.reject(conn, &"a node has no members");
                 return None;
             }

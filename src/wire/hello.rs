@@ -44,6 +44,8 @@ pub enum Role {
     PeerBulk(NodeId),
     /// A node's connection to the manager. The id is 0 before the first join.
     Member(NodeId),
+    /// A connection to the manager that asks for one certificate, and for nothing else.
+    Applicant,
 }
 
 /// The kind of server that accepted a connection.
@@ -165,7 +167,7 @@ impl Role {
     /// The oldest and newest protocol version spoken on such a connection.
     fn versions(self) -> (u16, u16) {
         match self {
-            Role::Client(_) => VERSIONS,
+            Role::Client(_) | Role::Applicant => VERSIONS,
             Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => SERVER_VERSIONS,
         }
     }
@@ -212,11 +214,10 @@ impl Identity {
             return refuse(RefusalCause::Cluster, text);
         }
         let fits = match (hello.role, self.server) {
-            (Role::Client(_), _) | (Role::Member(_), Server::Manager) => true,
+            (Role::Client(_), _) | (Role::Member(_) | Role::Applicant, Server::Manager) => true,
             (Role::Peer(_) | Role::PeerBulk(_), Server::Node(_)) => hello.cluster_id == self.cluster_id,
-            (Role::Peer(_) | Role::PeerBulk(_), Server::Manager) | (Role::Member(_), Server::Node(_)) => {
-                false
-            }
+            (Role::Peer(_) | Role::PeerBulk(_), Server::Manager)
+            | (Role::Member(_) | Role::Applicant, Server::Node(_)) => false,
         };
         if !fits {
             let text = format!("{} does not serve {}", self.server, hello.role);
@@ -255,6 +256,7 @@ impl fmt::Display for Role {
             Role::Peer(node) => write!(f, "a link from node {node}"),
             Role::PeerBulk(node) => write!(f, "a bulk link from node {node}"),
             Role::Member(node) => write!(f, "a member link from node {node}"),
+            Role::Applicant => f.write_str("an applicant for a certificate"),
         }
     }
 }
@@ -319,6 +321,7 @@ impl Field for Role {
             Role::Peer(node) => (2, u128::from(node.0)),
             Role::PeerBulk(node) => (3, u128::from(node.0)),
             Role::Member(node) => (4, u128::from(node.0)),
+            Role::Applicant => (5, 0),
         };
         out.u8(role);
         out.u128(id);
@@ -333,6 +336,7 @@ impl Field for Role {
             2 => Role::Peer(node()?),
             3 => Role::PeerBulk(node()?),
             4 => Role::Member(node()?),
+            5 if id == 0 => Role::Applicant,
             _ => return Err(DecodeError::Invalid("role")),
         })
     }

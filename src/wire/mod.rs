@@ -13,6 +13,7 @@
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
 mod backlog;
+pub mod certs;
 mod changes;
 pub mod client;
 pub mod codec;

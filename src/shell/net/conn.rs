@@ -14,6 +14,7 @@ use super::redis_state::{Flow, Redis};
 use super::stream::{Reading, Stream};
 use super::web_state::Web;
 use crate::certificate::Certificate;
+use crate::limits::certs::APPLICATION_BYTES_MAX;
 use crate::limits::tls::{STRANGER_BYTES_MAX, STRANGER_TIMEOUT};
 use crate::limits::{
     CLIENT_BODY_BYTES_MAX, CLIENT_BYTES_PER_TURN, FRAME_BYTES_FREE, HELLO_BODY_BYTES_MAX,
@@ -201,13 +202,14 @@ fn request_cap(role: Role) -> usize {
         Role::Client(_) => CLIENT_BODY_BYTES_MAX,
         Role::Peer(_) | Role::PeerBulk(_) => PEER_BODY_BYTES_MAX,
         Role::Member(_) => MANAGER_BODY_BYTES_MAX,
+        Role::Applicant => APPLICATION_BYTES_MAX,
     }
 }
 
 /// Maximum reply body, in bytes, to a dialer of this role.
 pub(super) fn reply_cap(role: Role) -> usize {
     match role {
-        Role::Client(_) | Role::Peer(_) | Role::PeerBulk(_) => REPLY_BODY_BYTES_MAX,
+        Role::Client(_) | Role::Peer(_) | Role::PeerBulk(_) | Role::Applicant => REPLY_BODY_BYTES_MAX,
         Role::Member(_) => MANAGER_BODY_BYTES_MAX,
     }
 }

@@ -55,7 +55,7 @@ impl Places {
     /// Checks that the quota admits another connection of this role.
     pub(super) fn check(&self, role: Role) -> Result<(), Refused> {
         let (taken, most) = match role {
-            Role::Client(_) => (self.clients + self.redis, self.clients_max),
+            Role::Client(_) | Role::Applicant => (self.clients + self.redis, self.clients_max),
             Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => {
                 (self.clients + self.redis + self.nodes, self.clients_max + self.nodes_max)
             }
@@ -79,7 +79,7 @@ impl Places {
 
     fn taken(&mut self, role: Role) -> &mut usize {
         match role {
-            Role::Client(_) => &mut self.clients,
+            Role::Client(_) | Role::Applicant => &mut self.clients,
             Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => &mut self.nodes,
         }
     }

@@ -31,7 +31,7 @@ const KEEPALIVE_EVERY: Duration = Duration::from_secs(5);
 pub(super) fn tune(socket: &TcpStream, dialer: Option<Role>) {
     let untaken_max = match dialer {
         Some(Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_)) => UNTAKEN_LINK_MAX,
-        Some(Role::Client(_)) => UNTAKEN_QUESTION_MAX,
+        Some(Role::Client(_) | Role::Applicant) => UNTAKEN_QUESTION_MAX,
         None => UNTAKEN_ANSWER_MAX,
     };
     let socket = SockRef::from(socket);

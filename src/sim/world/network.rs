@@ -318,6 +318,7 @@ impl World {
                 let message = PeerRequest::decode(kind, body)?;
                 self.tell_node(proc, node::io::Input::Peer { conn, from, request, message });
             }
+            Role::Applicant => return Err(crate::wire::codec::DecodeError::Invalid("role")),
             Role::Member(_) => {
                 let message = NodeToManager::decode(kind, body)?;
                 self.tell_manager(proc, manager::io::Input::Node { conn, message });

@@ -1,0 +1,100 @@
+//! The text of an invitation: all that a node or user needs to get its first certificate.
+//!
+//! ```text
+//! gtsi_ base64url( for a node? 1 | authority's fingerprint 32 | secret 32 | manager's addresses | crc32c 4 )
+//! ```
+//! The fingerprint lets the invited party recognise the manager before it sends the secret.
+
+use crate::certificate::{Fingerprint, Holder};
+use crate::secret::Secret;
+use crate::text::{from_hex, hex};
+use crate::wire::certs::holder_of;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use std::str::FromStr;
+
+const PREFIX: &str = "gtsi_";
+
+/// An invitation, as the invited party has it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Invitation {
+    /// Whether it is for a node.
+    pub is_member: bool,
+    /// The fingerprint of the authority that has signed the manager's certificate.
+    pub authority: Fingerprint,
+    /// Where the manager is; several addresses are tried in turn.
+    pub managers: Vec<String>,
+    secret: Secret,
+}
+
+impl Invitation {
+    /// An invitation whose secret is these random bytes.
+    #[must_use]
+    pub fn new(is_member: bool, authority: Fingerprint, managers: Vec<String>, chance: [u8; 32]) -> Self {
+        Self { is_member, authority, managers, secret: Secret::new(hex(&chance)) }
+    }
+
+    /// What the invited party sends to the manager.
+    #[must_use]
+    pub fn secret(&self) -> &Secret {
+        &self.secret
+    }
+
+    /// What the manager keeps in place of the secret.
+    #[must_use]
+    pub fn digest(&self) -> Fingerprint {
+        digest_of(&self.secret)
+    }
+
+    /// The holder in the certificate that it is good for.
+    #[must_use]
+    pub fn holder(&self) -> Holder {
+        holder_of(self.digest())
+    }
+
+    /// The text to hand over.
+    #[must_use]
+    pub fn text(&self) -> Secret {
+        let secret = from_hex(self.secret.expose().as_bytes()).unwrap_or_default();
+        let managers = self.managers.join(",");
+        let mut bytes =
+            [&[u8::from(self.is_member)][..], &self.authority.0, &secret, managers.as_bytes()].concat();
+        bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+        Secret::new(format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(bytes)))
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (bytes, sum) = bytes.split_last_chunk()?;
+        if crc32c::crc32c(bytes) != u32::from_le_bytes(*sum) {
+            return None;
+        }
+        let (kind, bytes) = bytes.split_first()?;
+        let (authority, bytes) = bytes.split_first_chunk()?;
+        let (chance, managers) = bytes.split_first_chunk()?;
+        let managers = std::str::from_utf8(managers).ok().filter(|text| !text.contains(char::is_control))?;
+        let managers = managers.split(',').map(str::to_owned).collect();
+        Some(Self::new(*kind == 1, Fingerprint(*authority), managers, *chance))
+    }
+}
+
+impl FromStr for Invitation {
+    type Err = &'static str;
+
+    /// The error never quotes the text, which may be some other secret.
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let encoded = text
+            .trim()
+            .strip_prefix(PREFIX)
+            .ok_or("this is no invitation: one begins with gtsi_, and comes from 'gtstore certs invite'")?;
+        let bytes = URL_SAFE_NO_PAD.decode(encoded).ok();
+        bytes
+            .as_deref()
+            .and_then(Self::from_bytes)
+            .ok_or("the invitation is cut off or mistyped: copy it again")
+    }
+}
+
+/// A secret has 256 random bits, so a fast hash is enough.
+pub(super) fn digest_of(secret: &Secret) -> Fingerprint {
+    Fingerprint::of(secret.expose().as_bytes())
+}

@@ -1,0 +1,320 @@
+//! The part of the access list that records invitations, holders of certificates, and revocations.
+//!
+//! ```text
+//! invite --> invited --join--> issued <--renew
+//!               |                |
+//!               +---- revoke ----+--> revoked
+//! ```
+//! A certificate need not be recorded to be valid: `certs init` and other authorities sign without the manager.
+//! Records that have ended are removed only to make room, so that a clock that jumps ahead revives nothing.
+
+use super::invitation::digest_of;
+use crate::certificate::{Certificate, Fingerprint, Holder};
+use crate::limits::certs::{
+    AUTHORITY_VALID_MS, BACKDATE_MS, COMMON_NAME_BYTES_MAX, DROPPED_MAX, HOLDERS_MAX, HOST_BYTES_MAX,
+    HOSTS_MAX, INVITATIONS_MAX, VALID_MS_MIN,
+};
+use crate::secret::Secret;
+use crate::types::WallMs;
+use crate::wire::certs::{Application, CertsReply, Invited, Issued, Mark, Name, Revoked, Terms};
+use crate::wire::field::{List, Plain};
+use crate::wire::layout::structs;
+use rustls::pki_types::ServerName;
+
+/// The records about certificates.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Ledger {
+    invited: Vec<Invited>,
+    issued: Vec<Issued>,
+    revoked: Vec<Revoked>,
+    /// The names of dropped users, and when each was last dropped. The earliest comes first.
+    dropped: Vec<(String, WallMs)>,
+}
+
+structs! {
+    Ledger {
+        invited: List<INVITATIONS_MAX>, issued: List<HOLDERS_MAX>, revoked: List<HOLDERS_MAX>,
+        dropped: List<DROPPED_MAX, (Name, Plain)>,
+    }
+}
+
+/// A certificate that may be signed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Grant {
+    /// Its holder.
+    pub holder: Holder,
+    /// What it says.
+    pub terms: Terms,
+}
+
+impl Grant {
+    /// The successor of a certificate: the same holder, names and lifetime. `None` if another authority has made it.
+    #[must_use]
+    pub fn after(old: &Certificate) -> Option<Self> {
+        let valid_ms = old.ends.0.saturating_sub(old.begins.0).saturating_sub(BACKDATE_MS);
+        let terms = Terms {
+            name: old.name.clone(),
+            is_member: old.is_member,
+            hosts: old.hosts.clone(),
+            valid_ms: valid_ms.clamp(VALID_MS_MIN, AUTHORITY_VALID_MS),
+        };
+        Some(Self { holder: old.holder?, terms })
+    }
+
+    /// When the certificate ends if it is signed now. Certificates count whole seconds.
+    #[must_use]
+    pub fn ends(&self, now: WallMs) -> WallMs {
+        WallMs((now.0 / 1000 + self.terms.valid_ms / 1000) * 1000)
+    }
+}
+
+impl Ledger {
+    /// Records an invitation that works until `expires`.
+    ///
+    /// # Errors
+    /// No certificate can say this, or there are too many invitations.
+    pub fn invite(
+        &mut self,
+        digest: Fingerprint,
+        terms: Terms,
+        expires: WallMs,
+        now: WallMs,
+    ) -> Result<(), String> {
+        check_terms(&terms)?;
+        if self.invited.iter().any(|invited| invited.digest == digest) {
+            return Ok(());
+        }
+        if !has_room(&mut self.invited, INVITATIONS_MAX, |invited| invited.expires <= now) {
+            return Err(format!("{INVITATIONS_MAX} invitations have not expired yet, which is the limit"));
+        }
+        self.invited.push(Invited { digest, terms, expires, used_by: None });
+        Ok(())
+    }
+
+    /// Decides on an application, records the certificate, and uses the invitation up.
+    ///
+    /// # Errors
+    /// As for [`decide`](Self::decide), or there are too many holders. The invitation can then still be used.
+    pub fn grant(
+        &mut self,
+        application: &Application,
+        shown: Option<&Certificate>,
+        now: WallMs,
+    ) -> Result<Grant, String> {
+        let grant = self.decide(application, shown, now)?;
+        self.record(&grant, grant.ends(now), now)?;
+        for invited in self.invited.iter_mut().filter(|invited| invited.holder() == grant.holder) {
+            invited.used_by.get_or_insert(Fingerprint::of(&application.public_key));
+        }
+        Ok(grant)
+    }
+
+    /// Records a certificate that `certs init` has signed, unless it is known or refused, or there is no room.
+    pub fn adopt(&mut self, certificate: &Certificate, now: WallMs) {
+        let is_new =
+            |grant: &Grant| self.holder(grant.holder).is_none() && self.refusal(certificate).is_none();
+        if let Some(grant) = Grant::after(certificate).filter(is_new) {
+            let _ = self.record(&grant, certificate.ends, now);
+        }
+    }
+
+    fn record(&mut self, grant: &Grant, ends: WallMs, now: WallMs) -> Result<(), String> {
+        check_terms(&grant.terms)?;
+        if let Some(known) = self.issued.iter_mut().find(|issued| issued.holder == grant.holder) {
+            (known.ends, known.must_renew) = (known.ends.max(ends), false);
+            return Ok(());
+        }
+        if !has_room(&mut self.issued, HOLDERS_MAX, |issued| issued.ends < now) {
+            return Err(format!("{HOLDERS_MAX} holders have certificates, which is the limit"));
+        }
+        let Terms { name, is_member, .. } = grant.terms.clone();
+        self.issued.push(Issued { holder: grant.holder, name, is_member, ends, must_renew: false });
+        Ok(())
+    }
+
+    /// Asks every server whose certificate has not ended to renew it.
+    pub fn ask_to_renew(&mut self, now: WallMs) {
+        for issued in &mut self.issued {
+            issued.must_renew = issued.is_member && issued.ends > now;
+        }
+    }
+
+    /// Revokes certificates, known or not, or an invitation.
+    ///
+    /// # Errors
+    /// There are too many revocations.
+    pub fn revoke(&mut self, mark: Mark, now: WallMs) -> Result<(), String> {
+        if self.is_revoked(mark) {
+            return Ok(());
+        }
+        if !has_room(&mut self.revoked, HOLDERS_MAX, |revoked| revoked.ends.is_some_and(|ends| ends < now)) {
+            return Err(format!(
+                "{HOLDERS_MAX} revocations are in force, which is the limit: replace the authority"
+            ));
+        }
+        let is_meant = |holder| mark == Mark::Holder(holder);
+        let invited = self.invited.extract_if(.., |invited| is_meant(invited.holder())).last();
+        let issued = self.issued.extract_if(.., |issued| is_meant(issued.holder)).last();
+        let (name, ends) = match (issued, invited) {
+            (Some(issued), _) => (issued.name, Some(issued.ends)),
+            (None, Some(invited)) => (invited.terms.name, Some(invited.expires)),
+            (None, None) => (String::new(), None),
+        };
+        self.revoked.push(Revoked { mark, name, ends });
+        Ok(())
+    }
+
+    /// Ends the invitations and certificates that a user has now, also for a later user of that name.
+    pub fn drop_user(&mut self, name: &str, now: WallMs) {
+        self.invited.retain(|invited| invited.terms.is_member || invited.terms.name != name);
+        self.issued.retain(|issued| issued.is_member || issued.name != name);
+        self.dropped.retain(|(dropped, _)| dropped != name);
+        if self.dropped.len() >= DROPPED_MAX {
+            self.dropped.remove(0);
+        }
+        if name.len() <= COMMON_NAME_BYTES_MAX {
+            self.dropped.push((name.to_owned(), now));
+        }
+    }
+
+    /// The certificate that an application is entitled to. `shown` is that of the applicant's connection.
+    ///
+    /// # Errors
+    /// Why it gets none.
+    pub fn decide(
+        &self,
+        application: &Application,
+        shown: Option<&Certificate>,
+        now: WallMs,
+    ) -> Result<Grant, String> {
+        if let Some(secret) = &application.invitation {
+            return self.decide_invited(secret, application, now);
+        }
+        let old = shown.ok_or("neither an invitation nor a certificate was shown")?;
+        if let Some(why) = self.refusal(old) {
+            return Err(why.to_owned());
+        }
+        Ok(Grant::after(old).ok_or("another authority has made this certificate, and must renew it")?)
+    }
+
+    /// Why a certificate is refused although its signature and dates are good; `None` if it is accepted.
+    #[must_use]
+    pub fn refusal(&self, certificate: &Certificate) -> Option<&'static str> {
+        if self.revoked.iter().any(|revoked| revoked.mark.fits(certificate)) {
+            return Some("the certificate is revoked");
+        }
+        // Dropping a user removes its holders, so a holder that is recorded is of the present user.
+        if certificate.is_member || certificate.holder.is_some_and(|holder| self.holder(holder).is_some()) {
+            return None;
+        }
+        let ends_it = |(name, at): &(String, WallMs)| *name == certificate.name && certificate.begins <= *at;
+        self.dropped.iter().any(ends_it).then_some("the certificate is of a user that was dropped")
+    }
+
+    /// Until when a connection may last that was made with this certificate. A server's outlasts the certificate if
+    /// that was renewed, so that its links do not all break at one moment.
+    #[must_use]
+    pub fn lasts_until(&self, certificate: &Certificate) -> WallMs {
+        let issued =
+            certificate.holder.filter(|_| certificate.is_member).and_then(|holder| self.holder(holder));
+        issued.map_or(certificate.ends, |issued| issued.ends.max(certificate.ends))
+    }
+
+    /// Whether an administrator waits for this certificate's holder to renew it.
+    #[must_use]
+    pub fn must_renew(&self, certificate: &Certificate) -> bool {
+        certificate.holder.and_then(|holder| self.holder(holder)).is_some_and(|issued| issued.must_renew)
+    }
+
+    /// The records as an administrator sees them.
+    #[must_use]
+    pub fn reply(&self, authority: Option<Fingerprint>, now: WallMs) -> CertsReply {
+        let is_open = |invited: &&Invited| invited.used_by.is_none() && invited.expires > now;
+        let invited = self.invited.iter().filter(is_open).cloned().collect();
+        CertsReply { authority, issued: self.issued.clone(), invited, revoked: self.revoked.clone() }
+    }
+
+    fn decide_invited(
+        &self,
+        secret: &Secret,
+        application: &Application,
+        now: WallMs,
+    ) -> Result<Grant, String> {
+        let (digest, key) = (digest_of(secret), Fingerprint::of(&application.public_key));
+        // The time that this search takes can only betray a hash.
+        let invited = self.invited.iter().find(|invited| invited.digest == digest);
+        let invited = invited.ok_or("the invitation is not known: it was revoked, or has expired")?;
+        let mut grant = Grant { holder: invited.holder(), terms: invited.terms.clone() };
+        let name = &invited.terms.name;
+        if invited.used_by.is_some_and(|first| first != key) {
+            return Err(format!("the invitation for '{name}' has been used already"));
+        }
+        if invited.expires <= now {
+            return Err(format!("the invitation for '{name}' has expired"));
+        }
+        if self.is_revoked(Mark::Holder(grant.holder)) {
+            return Err(format!("the invitation for '{name}' was revoked"));
+        }
+        match (grant.terms.is_member, application.is_member) {
+            (false, true) => return Err(format!("the invitation is for the user '{name}', not for a node")),
+            (true, false) => return Err(format!("the invitation is for the node '{name}', not for a user")),
+            (false, false) => {}
+            (true, true) => add_hosts(&mut grant.terms.hosts, &application.hosts),
+        }
+        Ok(grant)
+    }
+
+    fn holder(&self, holder: Holder) -> Option<&Issued> {
+        self.issued.iter().find(|issued| issued.holder == holder)
+    }
+
+    fn is_revoked(&self, mark: Mark) -> bool {
+        self.revoked.iter().any(|revoked| revoked.mark == mark)
+    }
+}
+
+/// Whether one more record fits, after removing those that have ended if none did.
+fn has_room<T>(records: &mut Vec<T>, max: usize, has_ended: impl Fn(&T) -> bool) -> bool {
+    if records.len() >= max {
+        records.retain(|record| !has_ended(record));
+    }
+    records.len() < max
+}
+
+/// Adds the valid ones of a server's own names, as far as they fit.
+fn add_hosts(hosts: &mut Vec<String>, own: &[String]) {
+    for host in own {
+        if hosts.len() < HOSTS_MAX && !hosts.contains(host) && check_host(host).is_ok() {
+            hosts.push(host.clone());
+        }
+    }
+}
+
+fn check_terms(terms: &Terms) -> Result<(), String> {
+    let name = &terms.name;
+    if name.is_empty() || name.len() > COMMON_NAME_BYTES_MAX || name.contains(char::is_control) {
+        return Err(format!("a certificate's name has 1 to {COMMON_NAME_BYTES_MAX} bytes of printable text"));
+    }
+    if !(VALID_MS_MIN..=AUTHORITY_VALID_MS).contains(&terms.valid_ms) {
+        return Err("a certificate is valid for 3 seconds to 10 years".to_owned());
+    }
+    // A host name is what makes a member, so a user's certificate must have none.
+    if !terms.is_member && !terms.hosts.is_empty() {
+        return Err("only a server's certificate has host names".to_owned());
+    }
+    if terms.hosts.len() > HOSTS_MAX {
+        return Err(format!("a certificate has at most {HOSTS_MAX} host names"));
+    }
+    terms.hosts.iter().try_for_each(|host| check_host(host))
+}
+
+/// Checks a host name or address for a certificate.
+///
+/// # Errors
+/// It is neither.
+pub fn check_host(host: &str) -> Result<(), String> {
+    if host.len() <= HOST_BYTES_MAX && ServerName::try_from(host).is_ok() {
+        return Ok(());
+    }
+    Err(format!("'{}' is neither a host name nor an address without a port", host.escape_debug()))
+}

@@ -1,0 +1,9 @@
+//! The rules about certificates: who gets one, and which are no longer valid. Signing is in `shell::certs`.
+
+mod invitation;
+mod ledger;
+#[cfg(test)]
+mod tests;
+
+pub use invitation::Invitation;
+pub use ledger::{Grant, Ledger, check_host};

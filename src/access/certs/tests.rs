@@ -1,0 +1,134 @@
+//! Who gets a certificate, and which certificates end.
+
+use super::*;
+use crate::certificate::{Certificate, Fingerprint, Holder};
+use crate::limits::certs::{BACKDATE_MS, HOLDERS_MAX};
+use crate::types::WallMs;
+use crate::wire::certs::{Application, Mark, Terms};
+
+const NOW: WallMs = WallMs(1_800_000_000_000);
+const DAY_MS: u64 = 86_400_000;
+
+fn later(ms: u64) -> WallMs {
+    WallMs(NOW.0 + ms)
+}
+
+fn invite(ledger: &mut Ledger, name: &str, is_member: bool, chance: u8) -> Invitation {
+    let invitation = Invitation::new(is_member, Fingerprint([7; 32]), vec!["m:1".to_owned()], [chance; 32]);
+    let terms = Terms { name: name.to_owned(), is_member, hosts: Vec::new(), valid_ms: DAY_MS };
+    ledger.invite(invitation.digest(), terms, later(1000), NOW).unwrap();
+    invitation
+}
+
+fn application(invitation: &Invitation, key: u8) -> Application {
+    Application {
+        invitation: Some(invitation.secret().clone()),
+        is_member: invitation.is_member,
+        hosts: vec!["n1.example".to_owned(), "no host".to_owned()],
+        public_key: vec![key; 65].into(),
+    }
+}
+
+fn signed(grant: &Grant, now: WallMs) -> Certificate {
+    Certificate {
+        name: grant.terms.name.clone(),
+        holder: Some(grant.holder),
+        is_member: grant.terms.is_member,
+        hosts: grant.terms.hosts.clone(),
+        begins: WallMs(now.0 - BACKDATE_MS),
+        ends: grant.ends(now),
+        fingerprint: Fingerprint::of(format!("{grant:?}{now:?}").as_bytes()),
+    }
+}
+
+fn join(ledger: &mut Ledger, name: &str, is_member: bool, chance: u8) -> Certificate {
+    let invitation = invite(ledger, name, is_member, chance);
+    signed(&ledger.grant(&application(&invitation, 1), None, NOW).unwrap(), NOW)
+}
+
+fn renew(ledger: &mut Ledger, old: &Certificate, now: WallMs) -> Result<Certificate, String> {
+    let application =
+        Application { invitation: None, is_member: true, hosts: Vec::new(), public_key: vec![9; 65].into() };
+    ledger.grant(&application, Some(old), now).map(|grant| signed(&grant, now))
+}
+
+#[test]
+fn an_invitation_survives_copying_and_no_damage() {
+    let invitation = invite(&mut Ledger::default(), "n1", true, 1);
+    let text = invitation.text().expose().to_owned();
+    assert_eq!(format!(" {text}\n").parse(), Ok(invitation.clone()));
+    assert!((0..text.len()).all(|end| text[..end].parse::<Invitation>().is_err()));
+    assert!(!format!("{invitation:?}").contains(invitation.secret().expose()));
+}
+
+#[test]
+fn an_invitation_serves_one_key_as_often_as_replies_are_lost() {
+    let mut ledger = Ledger::default();
+    let invitation = invite(&mut ledger, "n1", true, 1);
+    let first = ledger.grant(&application(&invitation, 1), None, NOW).unwrap();
+    assert_eq!((first.holder, &first.terms.hosts[..]), (invitation.holder(), &["n1.example".to_owned()][..]));
+    assert_eq!(ledger.grant(&application(&invitation, 1), None, NOW), Ok(first));
+    assert!(ledger.grant(&application(&invitation, 2), None, NOW).unwrap_err().contains("used already"));
+    assert!(ledger.grant(&application(&invitation, 1), None, later(1000)).unwrap_err().contains("expired"));
+}
+
+#[test]
+fn a_users_invitation_makes_no_member_and_a_refusal_does_not_use_it_up() {
+    let mut ledger = Ledger::default();
+    let invitation = invite(&mut ledger, "ann", false, 1);
+    let as_node = Application { is_member: true, ..application(&invitation, 1) };
+    assert!(ledger.grant(&as_node, None, NOW).unwrap_err().contains("not for a node"));
+    let first = signed(&ledger.grant(&application(&invitation, 2), None, NOW).unwrap(), NOW);
+    let renewed = renew(&mut ledger, &first, NOW).unwrap();
+    assert!(
+        [first, renewed].iter().all(|certificate| !certificate.is_member && certificate.hosts.is_empty())
+    );
+}
+
+#[test]
+fn a_thief_cannot_renew_past_a_revocation() {
+    let mut ledger = Ledger::default();
+    let (stolen, other) = (join(&mut ledger, "n1", true, 1), join(&mut ledger, "n1", true, 2));
+    let renewed = renew(&mut ledger, &stolen, later(5000)).unwrap();
+    assert_eq!((renewed.ends, ledger.lasts_until(&stolen)), (later(5000 + DAY_MS), renewed.ends));
+    ledger.revoke(Mark::Holder(stolen.holder.unwrap()), NOW).unwrap();
+    for certificate in [&stolen, &renewed] {
+        ledger.adopt(certificate, NOW);
+        assert!(ledger.refusal(certificate).is_some() && renew(&mut ledger, certificate, NOW).is_err());
+    }
+    assert_eq!(ledger.refusal(&other), None);
+}
+
+#[test]
+fn a_user_that_is_added_again_has_none_of_the_old_certificates() {
+    let mut ledger = Ledger::default();
+    let (old, node) = (join(&mut ledger, "ann", false, 1), join(&mut ledger, "ann", true, 2));
+    let (foreign, unused) =
+        (Certificate { holder: None, ..old.clone() }, invite(&mut ledger, "ann", false, 3));
+    ledger.drop_user("ann", NOW);
+    let new = join(&mut ledger, "ann", false, 4);
+    let new_foreign = Certificate { begins: later(1), ..foreign.clone() };
+    assert!(ledger.refusal(&old).is_some() && ledger.refusal(&foreign).is_some());
+    assert!(ledger.grant(&application(&unused, 1), None, NOW).is_err());
+    assert_eq!([&new, &new_foreign, &node].map(|certificate| ledger.refusal(certificate)), [None; 3]);
+}
+
+#[test]
+fn only_servers_are_asked_to_renew_and_only_until_they_have() {
+    let mut ledger = Ledger::default();
+    let (node, user) = (join(&mut ledger, "n1", true, 1), join(&mut ledger, "ann", false, 2));
+    ledger.ask_to_renew(NOW);
+    assert!(ledger.must_renew(&node) && !ledger.must_renew(&user));
+    renew(&mut ledger, &node, NOW).unwrap();
+    assert!(!ledger.must_renew(&node));
+}
+
+#[test]
+fn a_revocation_gives_way_only_after_its_certificates_have_ended() {
+    let mut ledger = Ledger::default();
+    let node = join(&mut ledger, "n1", true, 1);
+    ledger.revoke(Mark::Holder(node.holder.unwrap()), NOW).unwrap();
+    (1..HOLDERS_MAX).for_each(|id| ledger.revoke(Mark::Holder(Holder(id as u128)), NOW).unwrap());
+    assert!(ledger.revoke(Mark::Holder(Holder(0)), node.ends).is_err());
+    assert!(ledger.revoke(Mark::Holder(Holder(0)), later(2 * DAY_MS)).is_ok());
+}

@@ -1,0 +1,44 @@
+//! Caps and lifetimes of the certificate authority.
+
+const DAY_MS: u64 = 86_400_000;
+
+/// Lifetime of an authority. Replacing one takes a few steps, so it should be rare.
+pub const AUTHORITY_VALID_MS: u64 = 3650 * DAY_MS;
+/// Default lifetime of a server's certificate. Servers renew with a third left, so one may be down for 30 days.
+pub const MEMBER_VALID_MS: u64 = 90 * DAY_MS;
+/// Default lifetime of a user's certificate, which somebody has to renew by a command.
+pub const USER_VALID_MS: u64 = 365 * DAY_MS;
+/// Lower bound on a certificate's lifetime, which leaves a whole second for the renewal.
+pub const VALID_MS_MIN: u64 = 3000;
+/// A certificate begins this long before it is signed, so that a machine with a slow clock accepts it.
+pub const BACKDATE_MS: u64 = 3_600_000;
+/// Default time in which an invitation must be used: enough to paste it, too short to be found in old notes.
+pub const INVITATION_MS: u64 = 3_600_000;
+/// `health` warns of a certificate with at most this long left. Servers renew ours with 30 days left.
+pub const ENDS_SOON_MS: u64 = 14 * DAY_MS;
+
+/// Holders of certificates, and revocations, that the access list keeps. Each takes about 100 bytes on every server.
+pub const HOLDERS_MAX: usize = 4096;
+/// Invitations that have not expired. More than the nodes that anybody starts within their hour.
+pub const INVITATIONS_MAX: usize = 1024;
+/// Dropped users whose old certificates are remembered as invalid. Beyond this the earliest is forgotten.
+pub const DROPPED_MAX: usize = 4096;
+/// Bytes of a certificate's common name (RFC 5280, `ub-common-name`).
+pub const COMMON_NAME_BYTES_MAX: usize = 64;
+/// Host names and addresses in one certificate, so that an application stays far below what is read before a login.
+pub const HOSTS_MAX: usize = 16;
+/// Bytes of a host name (RFC 1035).
+pub const HOST_BYTES_MAX: usize = 253;
+/// Bytes of a P-256 public key, uncompressed: the only kind that is signed.
+pub const PUBLIC_KEY_BYTES: usize = 65;
+/// Bytes of a certificate, or of all authorities, as PEM. An RSA authority takes 2 KiB.
+pub const PEM_BYTES_MAX: usize = 64 << 10;
+/// Bytes of an applicant's request: a key, a secret and [`HOSTS_MAX`] names.
+pub const APPLICATION_BYTES_MAX: usize = 8 << 10;
+
+/// Time for one application: the connection, the handshake and the manager's sync.
+pub const APPLY_WITHIN_MS: u64 = 10_000;
+/// First and longest pause between a server's attempts to get a certificate.
+pub const APPLY_AGAIN_MS: (u64, u64) = (250, 60_000);
+/// Attempts in a row, which outlast a lost reply or a manager's start. A wrong address still shows within seconds.
+pub const APPLY_ATTEMPTS: u32 = 4;
