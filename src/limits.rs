@@ -1,5 +1,6 @@
 //! The store's shared limits and intervals, each with its reason. A full resource refuses work rather than grow.
 
+pub mod access;
 pub mod audit;
 pub mod certs;
 pub mod tls;

@@ -113,6 +113,22 @@ pub enum Mutant {
     VouchAfterLoss,
     /// A node whose sync has failed is started again as if it had not.
     TrustFailedSync,
+    /// A node takes an access list that is older than its own.
+    TakeOlderList,
+    /// A node confirms an access list before it is durable.
+    ConfirmUnstoredList,
+    /// The manager acknowledges a change of the access list before it is durable.
+    AnswerUnstoredList,
+    /// A restarted manager changes its access list before its nodes have connected.
+    ChangeListAtOnce,
+    /// A manager never asks a node for its newer access list.
+    NeverFetchList,
+    /// The manager takes a node's access list although every member has shown that it has no newer one.
+    TakeListAnyTime,
+    /// The access list passes over a link without a member's certificate.
+    TrustPlainLink,
+    /// Access lists are ranked by their count of changes alone, so that an open one can replace a closed one.
+    RankListsByNumber,
     /// Owners never compare their copies.
     SkipAntiEntropy,
     /// A copy in quarantine is served, and coordinated from.
@@ -266,7 +282,7 @@ pub enum Mutant {
 }
 
 impl Mutant {
-    /// Every mistake, with the name used on the simulator's command line.
+    /// Every mistake that the simulator looks for, with its name there. Those about access have tests of their own.
     pub const ALL: &'static [(&'static str, Mutant)] = &[
         ("ack-before-durable", Mutant::AckBeforeDurable),
         ("count-duplicate-ack", Mutant::CountDuplicateAck),

@@ -6,6 +6,7 @@ use super::{
     ClientReply, ClientRequest, ClusterStatus, ContactInfo, DataReply, DataRequest, DataResult, DumpEntry,
     HintStatus, NodeStatus, Provenance, Reason, RepairStatus, Terms, TraceRole, TraceStep, Version, Write,
 };
+use crate::limits::access::ACCESS_REQUEST_BYTES_MAX;
 use crate::limits::{
     ADDR_BYTES_MAX, CARRIED_BYTES_MAX, DUMP_ENTRIES_MAX, KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX,
     MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX, SIBLINGS_DECODED_MAX, TEXT_BYTES_MAX,
@@ -33,7 +34,7 @@ messages! {
         0x12 => Contact,
         0x13 => Table { known },
         0x14 => Status,
-        0x15 => Dump { keyspace: Max<KEYSPACE_NAME_BYTES_MAX>, prefix: Max<KEY_BYTES_MAX>, after: Cursor },
+        0x15 => Dump { keyspace: Max<KEYSPACE_NAME_BYTES_MAX>, prefix: Max<ACCESS_REQUEST_BYTES_MAX>, after: Cursor },
         0x16 => CreateKeyspace { name: Max<KEYSPACE_NAME_BYTES_MAX>, settings },
         0x17 => Hints,
         0x18 => Faults { drop_from: List<MEMBERS_MAX> },

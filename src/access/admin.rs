@@ -1,0 +1,337 @@
+//! The requests of the command line about users, tokens and the mode, and their replies. No reply holds a hash.
+//!
+//! Programs match on the enums of the client protocol, so those cannot gain variants. A request therefore travels as
+//! the prefix of a dump of a keyspace whose name is invalid, and its reply as a value that was found.
+
+use super::hashes::{Digest, PasswordHash};
+use super::list::{Mode, Version};
+use super::rights::{Limits, Pattern, Rights, Role};
+use super::user::{Token, User};
+use crate::limits::access::{PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX, USERS_MAX};
+use crate::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, TEXT_BYTES_MAX};
+use crate::types::{Dot, NodeId, Stamp, WallMs};
+use crate::version::Context;
+use crate::wire::client::{self, ClientReply, ClientRequest, DataReply, DataResult, Provenance};
+use crate::wire::codec::{DecodeError, Reader, Writer};
+use crate::wire::field::{Clipped, Field, List, Max, NoneIsZero, Optional};
+use crate::wire::layout::{enums, structs};
+use bytes::Bytes;
+
+const KEYSPACE: &str = "/access";
+
+/// A request about access. All but the first two go to the manager.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum AccessRequest {
+    /// Who is logged in on this connection.
+    WhoAmI,
+    /// How this server guards its ports.
+    Posture,
+    /// Which list each node holds.
+    Standing,
+    /// List the users.
+    Users,
+    /// List the tokens.
+    Tokens,
+    /// Change the password with which this connection has logged in.
+    OwnPassword(PasswordHash),
+    /// Change the list.
+    Change(Change),
+}
+
+/// An administrator's change of the list. Except for a drop or a revocation, a repeat is answered like the first time.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Change {
+    /// Add a user.
+    AddUser(User),
+    /// Change a user.
+    SetUser {
+        /// Its name.
+        name: String,
+        /// What changes.
+        edit: UserEdit,
+    },
+    /// Remove the user of this name, with its tokens and certificates.
+    DropUser(String),
+    /// Add a token.
+    AddToken {
+        /// The digest of the token.
+        digest: Digest,
+        /// Its user's name.
+        user: String,
+        /// What it is for.
+        note: String,
+        /// How long it lasts by the manager's clock; `None` if it never ends.
+        lifetime_ms: Option<u64>,
+    },
+    /// Remove the token with this id.
+    RevokeToken(String),
+    /// Close the cluster.
+    Close {
+        /// Clients may log in without TLS.
+        allows_plain: bool,
+        /// Close it even if that locks nodes out.
+        is_forced: bool,
+    },
+    /// Let plain and anonymous connections in again.
+    Open,
+    /// Audit the reads and writes of exactly these keyspaces.
+    Audit(Vec<String>),
+}
+
+/// The parts of a user to replace. `None` keeps a part.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct UserEdit {
+    /// The keys that it may read.
+    pub read: Option<Vec<Pattern>>,
+    /// The keys that it may write.
+    pub write: Option<Vec<Pattern>>,
+    /// Its roles.
+    pub roles: Option<Vec<Role>>,
+    /// Its limit on requests.
+    pub requests_per_s: Option<Option<u32>>,
+    /// Its limit on bytes.
+    pub bytes_per_s: Option<Option<u64>>,
+    /// Its password.
+    pub password: Option<Option<PasswordHash>>,
+}
+
+/// The reply to an [`AccessRequest`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum AccessReply {
+    /// To `WhoAmI`.
+    You(CallerInfo),
+    /// To `Posture`.
+    Posture(Posture),
+    /// To `Standing`.
+    Standing(Standing),
+    /// To `Users`.
+    Users(Vec<UserInfo>),
+    /// To `Tokens`.
+    Tokens(Vec<TokenInfo>),
+    /// The change is durable at the manager, in this version of the list, and on its way to the nodes.
+    Changed(Version),
+    /// The request was not carried out.
+    Refused(Refusal),
+}
+
+/// Why a request was not carried out.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Refusal {
+    /// It is wrong in every cluster.
+    Invalid(String),
+    /// It names a user or token that does not exist.
+    Missing(String),
+    /// It conflicts with the list or with the cluster's state.
+    Conflict(String),
+    /// It can succeed if it is repeated in a moment.
+    NotYet(String),
+    /// The server cannot do it.
+    Failed(String),
+}
+
+/// Who has sent a request.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct CallerInfo {
+    /// Its user; `None` for an anonymous client or a server.
+    pub user: Option<UserInfo>,
+    /// `password`, `token`, `certificate` or `nothing`.
+    pub proved_by: String,
+    /// Whether its connection has TLS.
+    pub is_encrypted: bool,
+}
+
+/// How one server guards its ports.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Posture {
+    /// Its mode.
+    pub mode: Mode,
+    /// It lets anonymous clients in beyond loopback, and `--open` does not say that this is meant.
+    pub is_exposed: bool,
+    /// It has served an anonymous client lately.
+    pub saw_anonymous: bool,
+    /// It has served a client without TLS lately.
+    pub saw_plain: bool,
+}
+
+/// The manager's view of the list's distribution.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Standing {
+    /// The cluster's mode.
+    pub mode: Mode,
+    /// The version of the manager's list.
+    pub version: Version,
+    /// The keyspaces whose reads and writes are audited.
+    pub audited: Vec<String>,
+    /// Every member.
+    pub nodes: Vec<(NodeId, Link)>,
+}
+
+/// A node's connection to the manager.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Link {
+    /// It has none.
+    Away,
+    /// It has shown no certificate, so it is not sent the list.
+    Plain,
+    /// It has shown a member's certificate. The version is that of the list on its disk.
+    Certified(Option<Version>),
+}
+
+/// A user, without its secrets.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct UserInfo {
+    /// Its name.
+    pub name: String,
+    /// What it may do.
+    pub rights: Rights,
+    /// How much it may ask.
+    pub limits: Limits,
+    /// Whether it has a password.
+    pub has_password: bool,
+}
+
+/// A token, without its digest.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TokenInfo {
+    /// Its public name.
+    pub id: String,
+    /// Its user's name.
+    pub user: String,
+    /// What it is for.
+    pub note: String,
+    /// When it was made.
+    pub created: WallMs,
+    /// When it ends; `None` if it never does.
+    pub expires: Option<WallMs>,
+}
+
+type Name = Max<USER_NAME_BYTES_MAX>;
+type Note = Max<TOKEN_NOTE_BYTES_MAX>;
+type Text = Clipped<TEXT_BYTES_MAX>;
+type Keyspaces = List<KEYSPACES_MAX, Max<KEYSPACE_NAME_BYTES_MAX>>;
+
+enums! {
+    AccessRequest, "access request" {
+        1 => WhoAmI, 2 => Posture, 3 => Standing, 4 => Users, 5 => Tokens, 6 => OwnPassword(hash), 7 => Change(change),
+    }
+    Change, "access change" {
+        1 => AddUser(user),
+        2 => SetUser { name: Name, edit },
+        3 => DropUser(name: Name),
+        4 => AddToken { digest, user: Name, note: Note, lifetime_ms },
+        5 => RevokeToken(id: Name),
+        6 => Close { allows_plain, is_forced },
+        7 => Open,
+        8 => Audit(keyspaces: Keyspaces),
+    }
+    AccessReply, "access reply" {
+        1 => You(caller),
+        2 => Posture(posture),
+        3 => Standing(standing),
+        4 => Users(users: List<USERS_MAX>),
+        5 => Tokens(tokens: List<TOKENS_MAX>),
+        6 => Changed(version),
+        7 => Refused(refusal),
+    }
+    Refusal, "access refusal" {
+        1 => Invalid(text: Text), 2 => Missing(text: Text), 3 => Conflict(text: Text), 4 => NotYet(text: Text),
+        5 => Failed(text: Text),
+    }
+    Link, "link" { 1 => Away, 2 => Plain, 3 => Certified(stored) }
+}
+
+structs! {
+    UserEdit {
+        read: Optional<List<PATTERNS_MAX>>, write: Optional<List<PATTERNS_MAX>>,
+        roles: Optional<List<{ Role::ALL.len() }>>, requests_per_s: Optional<NoneIsZero>,
+        bytes_per_s: Optional<NoneIsZero>, password,
+    }
+    CallerInfo { user, proved_by: Name, is_encrypted }
+    Posture { mode, is_exposed, saw_anonymous, saw_plain }
+    Standing { mode, version, audited: Keyspaces, nodes: List<MEMBERS_MAX> }
+    UserInfo { name: Name, rights, limits, has_password }
+    TokenInfo { id: Name, user: Name, note: Note, created, expires: NoneIsZero }
+}
+
+impl AccessRequest {
+    /// The message that carries it.
+    #[must_use]
+    pub fn message(&self) -> ClientRequest {
+        ClientRequest::Dump { keyspace: KEYSPACE.to_owned(), prefix: encode(self), after: None }
+    }
+
+    /// The request that a message carries; `None` if it is another message.
+    #[must_use]
+    pub fn of(message: &ClientRequest) -> Option<Result<Self, DecodeError>> {
+        let ClientRequest::Dump { keyspace, prefix, .. } = message else { return None };
+        (keyspace == KEYSPACE).then(|| decode(prefix.clone()))
+    }
+}
+
+impl AccessReply {
+    /// The message that carries it.
+    #[must_use]
+    pub fn message(&self) -> ClientReply {
+        let value =
+            client::Version { dot: Dot::default(), stamp: Stamp(0), expiry: None, value: encode(self) };
+        let result = DataResult::Found { values: vec![value], context: Context::default() };
+        ClientReply::Data(DataReply { by: Provenance::default(), result })
+    }
+
+    /// The reply that a message carries, if it carries one.
+    #[must_use]
+    pub fn of(message: &ClientReply) -> Option<Self> {
+        let ClientReply::Data(DataReply { result: DataResult::Found { values, .. }, .. }) = message else {
+            return None;
+        };
+        decode(values.first()?.value.clone()).ok()
+    }
+}
+
+impl Refusal {
+    /// Why, and what to do.
+    #[must_use]
+    pub fn text(&self) -> &str {
+        let (Self::Invalid(text)
+        | Self::Missing(text)
+        | Self::Conflict(text)
+        | Self::NotYet(text)
+        | Self::Failed(text)) = self;
+        text
+    }
+}
+
+impl Standing {
+    /// The nodes that are not known to have stored `version` or a later list of the manager.
+    #[must_use]
+    pub fn unconfirmed(&self, version: Version) -> Vec<(NodeId, Link)> {
+        let has_it = |link| matches!(link, Link::Certified(Some(stored)) if (version..=self.version).contains(&stored));
+        self.nodes.iter().copied().filter(|&(_, link)| !has_it(link)).collect()
+    }
+}
+
+impl From<&User> for UserInfo {
+    fn from(user: &User) -> Self {
+        let (name, rights) = (user.name.clone(), user.rights.clone());
+        Self { name, rights, limits: user.limits, has_password: user.password.is_some() }
+    }
+}
+
+impl From<&Token> for TokenInfo {
+    fn from(token: &Token) -> Self {
+        let Token { user, note, created, expires, .. } = token.clone();
+        Self { id: token.digest.id(), user, note, created, expires }
+    }
+}
+
+pub(super) fn encode(value: &impl Field) -> Bytes {
+    let mut out = Writer::default();
+    value.write(&mut out);
+    out.into_bytes()
+}
+
+pub(super) fn decode<T: Field>(bytes: Bytes) -> Result<T, DecodeError> {
+    let mut reader = Reader::new(bytes);
+    let value = T::read(&mut reader, "access")?;
+    reader.finish().map(|()| value)
+}

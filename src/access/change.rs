@@ -1,0 +1,217 @@
+//! The rules by which an administrator's [`Change`] is applied to the list, and its words for the audit.
+
+use super::admin::{Change, Link, Refusal, UserEdit, encode};
+use super::hashes::Digest;
+use super::list::{AccessList, Mode};
+use super::rights::{Role, is_keyspace_name};
+use super::user::{Token, User};
+use crate::limits::access::{ACCESS_LIST_BYTES_MAX, TOKENS_MAX, USERS_MAX};
+use crate::text::{human_bytes, human_span};
+use crate::types::{NodeId, WallMs};
+use std::fmt::Display;
+use std::sync::Arc;
+
+impl Change {
+    /// Applies it. `nodes` are the cluster's members.
+    ///
+    /// # Errors
+    /// It breaks a rule. `list` may then be half changed, and must be discarded.
+    pub fn apply(&self, list: &mut AccessList, nodes: &[(NodeId, Link)], now: WallMs) -> Result<(), Refusal> {
+        let bytes_before = encode(list).len();
+        match self {
+            Change::AddUser(user) => add_user(list, user)?,
+            Change::SetUser { name, edit } => {
+                let user =
+                    list.users.iter_mut().find(|user| user.name == *name).ok_or_else(|| no_user(name))?;
+                edit.apply(Arc::make_mut(user));
+            }
+            Change::DropUser(name) => {
+                list.user(name).ok_or_else(|| no_user(name))?;
+                list.users.retain(|user| user.name != *name);
+                list.tokens.retain(|token| token.user != *name);
+                list.certs.drop_user(name, now);
+                return check_admin(list);
+            }
+            Change::AddToken { digest, user, note, lifetime_ms } => {
+                let expires = lifetime_ms.map(|ms| WallMs(now.0.saturating_add(ms)));
+                add_token(
+                    list,
+                    Token { digest: *digest, user: user.clone(), note: note.clone(), created: now, expires },
+                )?;
+            }
+            Change::RevokeToken(id) => {
+                let missing =
+                    || Refusal::Missing(format!("there is no token {id:?}; see `gtstore token list`"));
+                list.tokens.remove(
+                    list.tokens.iter().position(|token| token.digest.id() == *id).ok_or_else(missing)?,
+                );
+            }
+            Change::Close { allows_plain, is_forced } => {
+                if !(*is_forced || list.mode.is_closed()) {
+                    check_certified(nodes)?;
+                }
+                list.mode = Mode::Closed { allows_plain: *allows_plain };
+                return Ok(());
+            }
+            Change::Open => list.mode = Mode::Mixed,
+            Change::Audit(keyspaces) => {
+                if let Some(name) = keyspaces.iter().find(|name| !is_keyspace_name(name)) {
+                    return Err(Refusal::Invalid(format!("{name:?} is no keyspace name")));
+                }
+                list.audited.clone_from(keyspaces);
+            }
+        }
+        if encode(list).len() > bytes_before.max(ACCESS_LIST_BYTES_MAX) {
+            let most = human_bytes(ACCESS_LIST_BYTES_MAX as u64);
+            return Err(Refusal::Conflict(format!(
+                "the access list is full at {most}; drop users or revoke tokens"
+            )));
+        }
+        check_admin(list)
+    }
+
+    /// The command's name and what it has changed, for the audit.
+    #[must_use]
+    pub fn words(&self) -> (&'static str, String) {
+        match self {
+            Change::AddUser(user) => ("user add", format!("{}{}", user.name, UserEdit::all_of(user).words())),
+            Change::SetUser { name, edit } => ("user set", format!("{name}{}", edit.words())),
+            Change::DropUser(name) => ("user drop", name.clone()),
+            Change::AddToken { digest, user, lifetime_ms, .. } => {
+                let span =
+                    lifetime_ms.map_or("never".to_owned(), |ms| format!("in {}", human_span(ms / 1000)));
+                ("token create", format!("{} for {user}, expires {span}", digest.id()))
+            }
+            Change::RevokeToken(id) => ("token revoke", id.clone()),
+            Change::Close { allows_plain, is_forced } => {
+                let mode = Mode::Closed { allows_plain: *allows_plain };
+                ("security close", format!("{mode}{}", if *is_forced { ", forced" } else { "" }))
+            }
+            Change::Open => ("security open", Mode::Mixed.to_string()),
+            Change::Audit(keyspaces) => ("security audit", joined(keyspaces)),
+        }
+    }
+}
+
+impl UserEdit {
+    /// Replaces the parts of a user that it names.
+    pub fn apply(&self, user: &mut User) {
+        fn replace<T: Clone>(part: &mut T, new: Option<&T>) {
+            if let Some(new) = new {
+                part.clone_from(new);
+            }
+        }
+        replace(&mut user.rights.read, self.read.as_ref());
+        replace(&mut user.rights.write, self.write.as_ref());
+        replace(&mut user.rights.roles, self.roles.as_ref());
+        replace(&mut user.limits.requests_per_s, self.requests_per_s.as_ref());
+        replace(&mut user.limits.bytes_per_s, self.bytes_per_s.as_ref());
+        replace(&mut user.password, self.password.as_ref());
+    }
+
+    fn all_of(user: &User) -> Self {
+        let User { rights, limits, password, .. } = user.clone();
+        Self {
+            read: Some(rights.read),
+            write: Some(rights.write),
+            roles: Some(rights.roles),
+            requests_per_s: limits.requests_per_s.map(Some),
+            bytes_per_s: limits.bytes_per_s.map(Some),
+            password: password.map(Some),
+        }
+    }
+
+    fn words(&self) -> String {
+        let parts = [
+            ("read", self.read.as_deref().map(joined)),
+            ("write", self.write.as_deref().map(joined)),
+            ("roles", self.roles.as_deref().map(joined)),
+            ("requests a second", self.requests_per_s.map(|limit| joined(limit.as_slice()))),
+            ("bytes a second", self.bytes_per_s.map(|limit| joined(limit.as_slice()))),
+            ("password", self.password.map(|hash| if hash.is_some() { "set" } else { "none" }.to_owned())),
+        ];
+        parts.into_iter().filter_map(|(name, value)| Some(format!("; {name} {}", value?))).collect()
+    }
+}
+
+/// The items with blanks between them, or `none`.
+fn joined<T: Display>(items: &[T]) -> String {
+    if items.is_empty() {
+        "none".to_owned()
+    } else {
+        items.iter().map(T::to_string).collect::<Vec<_>>().join(" ")
+    }
+}
+
+fn no_user(name: &str) -> Refusal {
+    Refusal::Missing(format!("there is no user {name:?}; see `gtstore user list`"))
+}
+
+fn add_user(list: &mut AccessList, user: &User) -> Result<(), Refusal> {
+    User::check_name(&user.name).map_err(Refusal::Invalid)?;
+    match list.user(&user.name) {
+        Some(there) if there.id == user.id => return Ok(()),
+        Some(_) => {
+            return Err(Refusal::Conflict(format!("the user {} exists; see `gtstore user set`", user.name)));
+        }
+        None if list.users.len() >= USERS_MAX => {
+            return Err(Refusal::Conflict(format!(
+                "there are {USERS_MAX} users, the most there can be; drop one"
+            )));
+        }
+        None => list.users.push(Arc::new(user.clone())),
+    }
+    Ok(())
+}
+
+fn add_token(list: &mut AccessList, token: Token) -> Result<(), Refusal> {
+    list.user(&token.user).ok_or_else(|| no_user(&token.user))?;
+    if token.note.contains(char::is_control) {
+        return Err(Refusal::Invalid("a token's note is one line of printable text".to_owned()));
+    }
+    let is_twin = |digest: &Digest| digest.id_bytes() == token.digest.id_bytes();
+    match list.tokens.iter().find(|there| is_twin(&there.digest)) {
+        Some(there) if there.digest == token.digest && there.user == token.user => return Ok(()),
+        Some(_) => {
+            return Err(Refusal::Conflict("another token has this id; run the command again".to_owned()));
+        }
+        None => {}
+    }
+    list.tokens.retain(|there| there.is_valid(token.created));
+    if list.tokens.len() >= TOKENS_MAX {
+        return Err(Refusal::Conflict(format!(
+            "there are {TOKENS_MAX} tokens, the most there can be; revoke one"
+        )));
+    }
+    list.tokens.push(token);
+    Ok(())
+}
+
+fn check_admin(list: &AccessList) -> Result<(), Refusal> {
+    if list.users.iter().any(|user| user.rights.has(Role::Admin)) {
+        return Ok(());
+    }
+    Err(Refusal::Conflict(
+        "this is the last administrator; give another user the role admin first".to_owned(),
+    ))
+}
+
+/// Checks that closing locks no member out.
+fn check_certified(nodes: &[(NodeId, Link)]) -> Result<(), Refusal> {
+    /// More would not fit the text of a refusal.
+    const NAMED_MAX: usize = 8;
+    let trouble = |(node, link): &(NodeId, Link)| match link {
+        Link::Away => Some(format!("node {node} is not connected")),
+        Link::Plain => Some(format!("node {node} has no certificate")),
+        Link::Certified(_) => None,
+    };
+    let troubles: Vec<String> = nodes.iter().filter_map(trouble).take(NAMED_MAX).collect();
+    if troubles.is_empty() {
+        return Ok(());
+    }
+    Err(Refusal::Conflict(format!(
+        "the cluster was not closed: {}. Start every node with --tls (see `gtstore security status`), or lock these \
+         out with --force",
+        troubles.join(", ")
+    )))
+}

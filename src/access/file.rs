@@ -1,0 +1,91 @@
+//! The list as a file, and which list a server starts with. In doubt, a server stays closed.
+//!
+//! ```text
+//! "GTA1" | the list, as on the wire | CRC-32C of both
+//! ```
+
+use super::admin::{decode, encode};
+use super::list::{AccessList, Mode};
+use crate::types::ClusterId;
+use bytes::Bytes;
+
+const MAGIC: &[u8] = b"GTA1";
+
+/// What a manager finds at its start.
+#[derive(Clone, Copy, Debug)]
+pub struct Start {
+    /// The cluster of its table.
+    pub cluster_id: ClusterId,
+    /// Whether any node has ever joined.
+    pub has_members: bool,
+    /// Whether it runs with `--tls`.
+    pub has_tls: bool,
+    /// A random number for this start.
+    pub author: u64,
+}
+
+impl AccessList {
+    /// The contents of its file.
+    #[must_use]
+    pub fn to_file(&self) -> Vec<u8> {
+        let mut bytes = [MAGIC, &encode(self)].concat();
+        bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+        bytes
+    }
+
+    /// Reads the contents of a file.
+    ///
+    /// # Errors
+    /// What is wrong with them.
+    pub fn from_file(bytes: &[u8]) -> Result<Self, String> {
+        let (summed, sum) = bytes.split_last_chunk().ok_or("it is too short")?;
+        if crc32c::crc32c(summed) != u32::from_le_bytes(*sum) {
+            return Err("its checksum is wrong".to_owned());
+        }
+        let body = summed.strip_prefix(MAGIC).ok_or("it is of an unknown format")?;
+        decode(Bytes::copy_from_slice(body)).map_err(|error| error.to_string())
+    }
+
+    /// The list that a node starts with, given the one in its directory.
+    ///
+    /// # Errors
+    /// The cluster is closed, and the node has no `--tls`.
+    pub fn for_node(stored: Option<Self>, has_tls: bool) -> Result<Self, String> {
+        match stored.filter(|list| list.mode != Mode::Open) {
+            Some(list) if has_tls => Ok(list),
+            Some(list) if list.mode.is_closed() => {
+                Err("this server's cluster is closed, so it does not start without --tls DIR. To go back to an open \
+                     cluster, run `gtstore security open` while the server runs with --tls"
+                    .to_owned())
+            }
+            None if has_tls => Ok(Self::awaited()),
+            Some(_) | None => Ok(Self::open()),
+        }
+    }
+
+    /// The list that a manager starts with, given the one in its directory.
+    ///
+    /// A manager without `--tls` notes in its directory that the cluster is open. Only that note leads to the mixed
+    /// mode. A table without any list may have been copied from a node of a closed cluster, so the list is awaited.
+    ///
+    /// # Errors
+    /// The cluster is closed and the manager has no `--tls`, or the list is another cluster's.
+    pub fn for_manager(stored: Option<Self>, start: Start) -> Result<Self, String> {
+        let Start { cluster_id, has_members, has_tls, author } = start;
+        let was_open =
+            stored.as_ref().is_some_and(|list| list.mode == Mode::Open && list.cluster_id == cluster_id);
+        let list = Self::for_node(stored, has_tls)?;
+        match list.mode {
+            Mode::Open => Ok(Self { cluster_id, ..list }),
+            _ if list.cluster_id == cluster_id => Ok(list),
+            _ if !has_members && list.is_awaited() => Ok(Self::first(cluster_id, Mode::CLOSED, author)),
+            _ if was_open => Ok(Self::first(cluster_id, Mode::Mixed, author)),
+            _ if list.is_awaited() => Ok(list),
+            _ => Err(format!(
+                "the file `access` is of cluster {}, but the file `table` of cluster {cluster_id}: copy both from \
+                 the same node or backup, or remove `access`",
+                list.cluster_id
+            )),
+        }
+    }
+}

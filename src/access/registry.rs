@@ -1,0 +1,294 @@
+//! The manager's registry: it changes the list, has it stored, pushes it to the nodes, and recovers it from them.
+//!
+//! 1. A change is made to the latest list, and waits.
+//! 2. The list is stored. Changes made meanwhile share the next write.
+//! 3. Only then is it in force, pushed and acknowledged: a manager that forgot a version would reuse its number.
+//!
+//! The manager's directory may be new or an old backup. So after a start it takes a newer list from a node, until every
+//! member has shown that it has none. From then on no node can change the list, not even with a stolen certificate.
+
+use super::admin::{Link, Refusal, Standing};
+use super::list::{AccessList, Mode, Version};
+use super::sync::{ToManager, ToNode};
+use crate::limits::access::{ACCESS_ROLL_CALL_MS, ACCESS_WAITING_MAX};
+use crate::mutant::{Mutant, Planted};
+use crate::types::{ClusterId, ConnId, Instant, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Why a manager without a list does nothing, and what its operator can do.
+pub const AWAITED: &str = "the manager has a table but no access list, and serves no client until a node brings the \
+                           list. If this cluster has always been open, start the manager once without --tls";
+
+/// Why a manager without `--tls` neither lists nor changes anything.
+pub const NO_USERS: &str =
+    "the manager runs without --tls, so the cluster has no users; see `gtstore help security`";
+
+/// An event for the [`Registry`].
+#[derive(Debug)]
+pub enum Input {
+    /// A node has connected.
+    Opened {
+        /// The connection.
+        conn: ConnId,
+        /// Whether it has shown a member's certificate.
+        is_certified: bool,
+    },
+    /// The manager has accepted the connection as that of this node.
+    Joined(ConnId, NodeId),
+    /// A node's message.
+    Node(ConnId, ToManager),
+    /// A connection has closed.
+    Gone(ConnId),
+    /// The table has these members now.
+    Members(BTreeSet<NodeId>),
+    /// The outcome of [`Output::Store`].
+    Stored(Result<(), String>),
+}
+
+/// What the [`Registry`] asks for. `W` stands for a caller that waits for its change.
+#[derive(Debug)]
+pub enum Output<W> {
+    /// Replace the file. At most one such request is outstanding.
+    Store(Arc<AccessList>),
+    /// Send this to a node.
+    Node(ConnId, ToNode),
+    /// A change is durable in this version, or has failed.
+    Done(W, Result<Version, Refusal>),
+    /// The newer list of the node on this connection replaces the manager's.
+    Recovered(ConnId, Version),
+}
+
+/// The manager's list, and who holds it.
+#[derive(Debug)]
+pub struct Registry<W> {
+    planted: Planted,
+    /// The list in force. It is durable.
+    stored: Arc<AccessList>,
+    /// The list with all changes that wait.
+    latest: Arc<AccessList>,
+    storing: Option<Arc<AccessList>>,
+    waiting: Vec<(Version, W)>,
+    /// The cluster of the manager's table, and the author of this start's versions.
+    origin: Origin,
+    members: BTreeSet<NodeId>,
+    links: BTreeMap<ConnId, NodeLink>,
+    /// Present after a start, until every member has shown that it has no newer list.
+    recovery: Option<Recovery>,
+}
+
+/// What a manager writes into the lists that it makes.
+#[derive(Clone, Copy, Debug)]
+pub struct Origin {
+    /// The cluster of its table.
+    pub cluster_id: ClusterId,
+    /// A random number for this start.
+    pub author: u64,
+}
+
+#[derive(Debug)]
+struct Recovery {
+    /// Until when changes wait for members that have not connected.
+    until: Instant,
+    /// The members that have shown that they have no newer list.
+    heard: BTreeSet<NodeId>,
+}
+
+#[derive(Debug)]
+struct NodeLink {
+    is_certified: bool,
+    node: Option<NodeId>,
+    /// `None` until the node has said what it holds.
+    holds: Option<Holds>,
+}
+
+#[derive(Debug)]
+struct Holds {
+    /// The newest list that the node has or has been sent.
+    current: Option<Version>,
+    stored: Option<Version>,
+}
+
+impl<W> Registry<W> {
+    /// Starts with the list of [`AccessList::for_manager`], which must be durable.
+    #[must_use]
+    pub fn new(
+        now: Instant,
+        list: AccessList,
+        origin: Origin,
+        members: BTreeSet<NodeId>,
+        planted: Planted,
+    ) -> Self {
+        let recovery = Recovery { until: now.after_ms(ACCESS_ROLL_CALL_MS), heard: BTreeSet::new() };
+        let recovery = (!members.is_empty() || list.is_awaited()).then_some(recovery);
+        let stored = Arc::new(list);
+        let (latest, waiting, links) = (Arc::clone(&stored), Vec::new(), BTreeMap::new());
+        Self { planted, stored, latest, storing: None, waiting, origin, members, links, recovery }
+    }
+
+    /// Handles one event.
+    pub fn handle(&mut self, now: Instant, input: Input, out: &mut Vec<Output<W>>) {
+        match input {
+            Input::Opened { conn, is_certified } => {
+                self.links.insert(conn, NodeLink { is_certified, node: None, holds: None });
+            }
+            Input::Joined(conn, node) => {
+                // The node's earlier connection may not be known to be dead yet.
+                for (&other, link) in &mut self.links {
+                    link.node = if other == conn { Some(node) } else { link.node.filter(|&old| old != node) };
+                }
+            }
+            Input::Node(conn, message) => self.on_node(now, conn, message, out),
+            Input::Gone(conn) => drop(self.links.remove(&conn)),
+            Input::Members(members) => self.members = members,
+            Input::Stored(outcome) => self.on_stored(outcome, out),
+        }
+        self.work(out);
+    }
+
+    /// Changes the list. `edit` returns the waiter, which comes back in [`Output::Done`].
+    ///
+    /// # Errors
+    /// The refusal of `edit`, or why the list cannot be changed now. The list is then unchanged.
+    pub fn change(
+        &mut self,
+        now: Instant,
+        edit: impl FnOnce(&mut AccessList) -> Result<W, Refusal>,
+        out: &mut Vec<Output<W>>,
+    ) -> Result<(), Refusal> {
+        self.check_ready(now)?;
+        let mut list = AccessList::clone(&self.latest);
+        let waiter = edit(&mut list)?;
+        if list != *self.latest {
+            let Version { era, number, .. } = self.latest.version;
+            let is_new_era = list.mode != self.latest.mode && !self.planted.is(Mutant::RankListsByNumber);
+            let era = era.saturating_add(is_new_era.into());
+            list.version = Version { era, number: number.saturating_add(1), author: self.origin.author };
+            self.latest = Arc::new(list);
+        }
+        self.waiting.push((self.latest.version, waiter));
+        if self.planted.is(Mutant::AnswerUnstoredList) {
+            out.extend(self.waiting.drain(..).map(|(version, waiter)| Output::Done(waiter, Ok(version))));
+        }
+        self.work(out);
+        Ok(())
+    }
+
+    /// The list in force.
+    #[must_use]
+    pub fn list(&self) -> &Arc<AccessList> {
+        &self.stored
+    }
+
+    /// Which list each member holds.
+    #[must_use]
+    pub fn standing(&self) -> Standing {
+        let link = |link: &NodeLink| match &link.holds {
+            _ if !link.is_certified => Link::Plain,
+            holds => Link::Certified(holds.as_ref().and_then(|holds| holds.stored)),
+        };
+        let links: BTreeMap<_, _> = self.links.values().filter_map(|it| Some((it.node?, link(it)))).collect();
+        let nodes = self.members.iter().map(|&node| (node, links.get(&node).copied().unwrap_or(Link::Away)));
+        let AccessList { mode, version, ref audited, .. } = *self.stored;
+        Standing { mode, version, audited: audited.clone(), nodes: nodes.collect() }
+    }
+
+    fn check_ready(&self, now: Instant) -> Result<(), Refusal> {
+        if self.latest.mode == Mode::Open {
+            return Err(Refusal::Conflict(NO_USERS.to_owned()));
+        }
+        if self.latest.is_awaited() {
+            return Err(Refusal::NotYet(AWAITED.to_owned()));
+        }
+        if let Some(recovery) = self.recovery.as_ref().filter(|recovery| now < recovery.until) {
+            let is_pending =
+                |&(node, link): &(NodeId, Link)| link != Link::Plain && !recovery.heard.contains(&node);
+            if self.standing().nodes.iter().any(is_pending) && !self.planted.is(Mutant::ChangeListAtOnce) {
+                let text =
+                    "the manager was just started, and waits for its nodes, which may know of later changes";
+                return Err(Refusal::NotYet(text.to_owned()));
+            }
+        }
+        if self.waiting.len() >= ACCESS_WAITING_MAX {
+            return Err(Refusal::NotYet("too many changes wait for the manager's disk".to_owned()));
+        }
+        Ok(())
+    }
+
+    fn on_node(&mut self, now: Instant, conn: ConnId, message: ToManager, out: &mut Vec<Output<W>>) {
+        let latest = self.version_of(&self.latest);
+        let is_trusted = |link: &&mut NodeLink| link.is_certified || self.planted.is(Mutant::TrustPlainLink);
+        let Some(link) = self.links.get_mut(&conn).filter(is_trusted) else { return };
+        let takes_lists = self.recovery.is_some() || self.planted.is(Mutant::TakeListAnyTime);
+        match message {
+            ToManager::Holds { current, stored } => {
+                let sent = link.holds.as_ref().and_then(|holds| holds.current);
+                link.holds = Some(Holds { current: current.max(sent), stored });
+                if current > latest && takes_lists && !self.planted.is(Mutant::NeverFetchList) {
+                    out.push(Output::Node(conn, ToNode::Fetch));
+                }
+            }
+            ToManager::List(list) => {
+                let is_ours = list.cluster_id == self.origin.cluster_id && list.mode != Mode::Open;
+                if !(takes_lists && is_ours && Some(list.version) > latest) {
+                    return;
+                }
+                if let Some(recovery) = self.recovery.as_mut().filter(|_| latest.is_none()) {
+                    recovery.until = now.after_ms(ACCESS_ROLL_CALL_MS);
+                }
+                self.fail_waiting(&Refusal::NotYet("a node has brought a newer access list".to_owned()), out);
+                out.push(Output::Recovered(conn, list.version));
+                self.latest = list;
+            }
+        }
+    }
+
+    fn on_stored(&mut self, outcome: Result<(), String>, out: &mut Vec<Output<W>>) {
+        let Some(list) = self.storing.take() else { return };
+        match outcome {
+            Ok(()) => self.stored = list,
+            // A node's list is durable on that node, and its revocations must not wait for this disk.
+            Err(_) if list.version.author != self.origin.author => self.stored = list,
+            Err(error) => {
+                let text = format!(
+                    "the manager cannot store the access list ({error}); the change is not in force, but may be after \
+                     its next start"
+                );
+                self.fail_waiting(&Refusal::Failed(text), out);
+                if self.latest.version.author == self.origin.author {
+                    self.latest = Arc::clone(&self.stored);
+                }
+            }
+        }
+    }
+
+    fn fail_waiting(&mut self, refusal: &Refusal, out: &mut Vec<Output<W>>) {
+        out.extend(self.waiting.drain(..).map(|(_, waiter)| Output::Done(waiter, Err(refusal.clone()))));
+    }
+
+    /// Does whatever the state calls for: stores, pushes, answers, and ends the recovery.
+    fn work(&mut self, out: &mut Vec<Output<W>>) {
+        if self.storing.is_none() && !Arc::ptr_eq(&self.latest, &self.stored) {
+            self.storing = Some(Arc::clone(&self.latest));
+            out.push(Output::Store(Arc::clone(&self.latest)));
+        }
+        let version = self.version_of(&self.stored);
+        for (&conn, link) in &mut self.links {
+            let Some(holds) = link.holds.as_mut().filter(|holds| holds.current <= version) else { continue };
+            if holds.current < version {
+                holds.current = version;
+                out.push(Output::Node(conn, ToNode::List(Arc::clone(&self.stored))));
+            }
+            if let (Some(recovery), Some(node), Some(_)) = (&mut self.recovery, link.node, version) {
+                recovery.heard.insert(node);
+            }
+        }
+        let done = self.waiting.extract_if(.., |(awaited, _)| Some(*awaited) <= version);
+        out.extend(done.map(|(awaited, waiter)| Output::Done(waiter, Ok(awaited))));
+        self.recovery.take_if(|recovery| version.is_some() && self.members.is_subset(&recovery.heard));
+    }
+
+    fn version_of(&self, list: &AccessList) -> Option<Version> {
+        (list.cluster_id == self.origin.cluster_id).then_some(list.version)
+    }
+}

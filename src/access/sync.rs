@@ -1,0 +1,48 @@
+//! The messages that carry the list between the manager and a node, on the node's connection to the manager.
+//!
+//! ```text
+//! node                              manager
+//!   | -- Holds (versions) ----------> |   when the link comes up, and after each list that it has stored
+//!   | <- List ----------------------- |   at once if the node's is older, and after each change
+//!   | <- Fetch ---------------------- |   if the node's is newer: the manager has lost its disk
+//!   | -- List ----------------------> |
+//! ```
+//! They pass only between two members' certificates. Nothing is repeated, since a lost message ends the connection.
+
+use super::list::{AccessList, Version};
+use crate::wire::layout::messages;
+use std::sync::Arc;
+
+/// From a node to the manager.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ToManager {
+    /// The node's lists of the manager's cluster.
+    Holds {
+        /// The one in force.
+        current: Option<Version>,
+        /// The one on its disk.
+        stored: Option<Version>,
+    },
+    /// The reply to `Fetch`.
+    List(Arc<AccessList>),
+}
+
+/// From the manager to a node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ToNode {
+    /// The list, durable at the manager.
+    List(Arc<AccessList>),
+    /// Send your list.
+    Fetch,
+}
+
+messages! {
+    ToManager {
+        0xa1 => Holds { current, stored },
+        0xa2 => List(list),
+    }
+    ToNode {
+        0xb1 => List(list),
+        0xb2 => Fetch,
+    }
+}

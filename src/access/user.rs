@@ -1,0 +1,93 @@
+//! A user, and the tokens that stand for it.
+
+use super::hashes::{Digest, PasswordHash};
+use super::rights::{Limits, Rights};
+use crate::limits::access::{TOKEN_NOTE_BYTES_MAX, USER_NAME_BYTES_MAX};
+use crate::secret::Secret;
+use crate::types::WallMs;
+use crate::wire::field::{Max, NoneIsZero};
+use crate::wire::layout::structs;
+
+/// The name of a cluster's first user.
+pub const ADMIN: &str = "admin";
+/// The start of every token, by which people and scanners of leaked secrets recognise one.
+const TOKEN_PREFIX: &str = "gts_";
+
+/// A person or program that may log in.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct User {
+    /// Random, so that it differs from that of a dropped user of the same name.
+    pub id: u128,
+    /// Its name, which is also the common name of its certificates.
+    pub name: String,
+    /// What it may do.
+    pub rights: Rights,
+    /// How much it may ask.
+    pub limits: Limits,
+    /// `None` if it logs in only with tokens or certificates.
+    pub password: Option<PasswordHash>,
+}
+
+/// What the cluster knows of a token. The token itself is shown once, by the command that makes it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Token {
+    /// The digest of the token.
+    pub digest: Digest,
+    /// The name of the user whose rights it has. Dropping the user removes the token.
+    pub user: String,
+    /// What it is for.
+    pub note: String,
+    /// When it was made.
+    pub created: WallMs,
+    /// When it ends; `None` if it never does.
+    pub expires: Option<WallMs>,
+}
+
+structs! {
+    User { id, name: Max<USER_NAME_BYTES_MAX>, rights, limits, password }
+    Token { digest, user: Max<USER_NAME_BYTES_MAX>, note: Max<TOKEN_NOTE_BYTES_MAX>, created, expires: NoneIsZero }
+}
+
+impl User {
+    /// A user without a password or limits.
+    #[must_use]
+    pub fn new(id: u128, name: &str, rights: Rights) -> Self {
+        Self { id, name: name.to_owned(), rights, limits: Limits::default(), password: None }
+    }
+
+    /// Checks the name of a new user. It has no colon, which HTTP's Basic login could not carry.
+    ///
+    /// # Errors
+    /// The rule that it breaks.
+    pub fn check_name(name: &str) -> Result<(), String> {
+        let fine = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-' | b'@');
+        let begins_well = name.starts_with(|first: char| first.is_ascii_alphanumeric());
+        if begins_well && name.len() <= USER_NAME_BYTES_MAX && name.bytes().all(fine) {
+            return Ok(());
+        }
+        Err(format!(
+            "{name:?} is no user name: a name has 1 to {USER_NAME_BYTES_MAX} of a-z A-Z 0-9 _ . - @, and begins with \
+             a letter or digit"
+        ))
+    }
+}
+
+impl Token {
+    /// The text of a new token, from 256 random bits.
+    #[must_use]
+    pub fn secret(random: [u128; 2]) -> Secret {
+        Secret::new(format!("{TOKEN_PREFIX}{:032x}{:032x}", random[0], random[1]))
+    }
+
+    /// Whether a secret has the form of a token, as opposed to a password.
+    #[must_use]
+    pub fn is_like(secret: &Secret) -> bool {
+        secret.expose().strip_prefix(TOKEN_PREFIX).is_some_and(|digits| digits.len() == 64)
+    }
+
+    /// Whether it has not ended yet.
+    #[must_use]
+    pub fn is_valid(&self, wall: WallMs) -> bool {
+        self.expires.is_none_or(|expires| wall < expires)
+    }
+}
