@@ -1,12 +1,13 @@
 //! Dispatches a parsed command to its implementation, for the command line and the interactive shell alike.
 
+use super::access;
 use super::ask::name_keyspace;
 use super::cluster::{dump, health, heat, hints, keyspace, membership, query, repair, ring, status};
 use super::exit::{CommandResult, Exit, Failure};
 use super::files::{export, import};
 use super::interrupt::{self, Muted};
 use super::keys::{self, delete, list, print_conflict, siblings, strong, trace};
-use super::options::{ClusterAction, Command, Format, Globals, Import};
+use super::options::{AccessAction, ClusterAction, Command, Format, Globals, Import};
 use super::screen::Wrapped;
 use super::stdout::Messages;
 use super::transaction::{self, prepared};
@@ -43,6 +44,9 @@ pub(super) fn execute(
 
 /// Whether the output is sentences and tables, which are wrapped for a terminal. Keys and values never are.
 fn prints_prose(command: &Command) -> bool {
+    if let Command::Access(action) = command {
+        return !matches!(**action, AccessAction::CreateToken { .. });
+    }
     !matches!(
         command,
         Command::Get { .. }
@@ -58,6 +62,9 @@ fn prints_prose(command: &Command) -> bool {
 
 /// Whether the exit code is the command's result, and its output only describes it.
 fn prints_messages(command: &Command) -> bool {
+    if let Command::Access(action) = command {
+        return action.is_change();
+    }
     if let Command::Cluster(action) = command {
         return !matches!(
             action,
@@ -129,6 +136,7 @@ fn dispatch(store: &mut Store, globals: &Globals, out: &mut dyn Write, command: 
         Command::Repair(asked) => repair::repair(store, globals, out, *asked),
         Command::Health => health::health(store, globals, out),
         Command::Cluster(action) => membership::run(store, globals, out, action),
+        Command::Access(action) => access::run(store, globals.format, out, action),
         Command::Query => query::query(store, globals, out),
         Command::TraceGet { key } => trace::get(store, globals, out, key),
         Command::TracePut { key, value } => trace::put(store, globals, out, key, value),

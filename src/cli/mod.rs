@@ -14,6 +14,7 @@
 //! | `transaction` | mput, mget --all, txn and its syntax, tx |
 //! | `lock` | a program that runs under a lock |
 //! | `cluster` | status, health, repair, keyspaces, membership changes |
+//! | `access` | whoami, users, tokens, closing the cluster |
 //! | `dev` | a whole cluster on this machine |
 //! | `repl`, `words` | the interactive shell, and how it splits a line |
 //! | `sharded` | the words of the sharded store, for that shell |
@@ -22,6 +23,7 @@
 //! | `ask` | requests about the cluster |
 //! | `output`, `progress`, `exit` | tables and JSON; progress bars; exit codes |
 
+mod access;
 mod arguments;
 mod ask;
 mod cluster;

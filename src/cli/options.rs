@@ -1,8 +1,10 @@
 //! The parsed form of a command line: the command and the options of its requests.
 
+mod access;
 mod cluster;
 mod files;
 
+pub(crate) use access::{AccessAction, PasswordSource};
 pub(crate) use cluster::{Balance, ClusterAction, Named, Typed};
 pub(crate) use files::{Charset, Choices, Export, FileFormat, Import, Syntax};
 
@@ -134,6 +136,8 @@ pub(crate) enum Command {
     HealthWatch,
     /// `cluster ...`.
     Cluster(ClusterAction),
+    /// `whoami`, `user ...`, `token ...` and `security ...`.
+    Access(Box<AccessAction>),
     Query,
     TraceGet {
         key: Key,
@@ -259,6 +263,7 @@ impl Command {
     /// Whether the command takes its data from standard input.
     pub(crate) fn reads_stdin(&self) -> bool {
         matches!(self, Command::PutFile { path, .. } if path == "-")
+            || matches!(self, Command::Access(action) if action.reads_stdin())
             || matches!(self, Command::Import(import) if import.files.iter().any(|file| file == "-"))
     }
 }

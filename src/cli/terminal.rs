@@ -8,6 +8,7 @@ use crate::shell::console::{say, show};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, OFlags, fcntl_getfl, fstat, stat};
 use rustix::io::Errno;
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::io::{self, IsTerminal};
 
 /// Asks before data is destroyed, unless `yes` says that `--yes` was given. `question` ends with a question mark.
@@ -40,6 +41,22 @@ pub(crate) fn agrees(question: &str) -> Result<bool, Failure> {
         return Ok(false);
     };
     Ok([&b"y"[..], b"yes"].iter().any(|yes| line.trim_ascii().eq_ignore_ascii_case(yes)))
+}
+
+/// Asks for a secret at the terminal, which does not show what is typed.
+pub(crate) fn read_hidden(prompt: &str) -> Result<Vec<u8>, Failure> {
+    let failed = |error| Failure::new(Exit::Error, format!("cannot hide what is typed: {error}"));
+    let shown = tcgetattr(io::stdin()).map_err(failed)?;
+    let mut hidden = shown.clone();
+    hidden.local_modes.remove(LocalModes::ECHO);
+    // Ctrl-C must not end the process while the echo is off.
+    interrupt::catch()?;
+    tcsetattr(io::stdin(), OptionalActions::Now, &hidden).map_err(failed)?;
+    show(prompt);
+    let line = read_line();
+    tcsetattr(io::stdin(), OptionalActions::Now, &shown).map_err(failed)?;
+    say("");
+    line?.ok_or_else(|| Failure::new(Exit::Error, "nothing was changed"))
 }
 
 /// Reads a line from the terminal, without its line feed; `None` after Ctrl-D on an empty line.

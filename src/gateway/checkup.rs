@@ -12,7 +12,7 @@ use crate::report::json::object;
 use crate::report::readiness::{Facts, Verdict};
 use crate::report::survey::{self, REPLY_TIMEOUT_MS, RollCall, Roster, Survey};
 use crate::ring::Table;
-use crate::types::Now;
+use crate::types::{NodeId, Now};
 use crate::wire::client::ClusterStatus;
 
 /// `GET /v1/cluster/health`: what `gtstore health` says.
@@ -42,26 +42,38 @@ fn ask_nodes(status: ClusterStatus, table: Option<Table>) -> Answered {
                 |_| survey::hints(),
                 move |_, _, hints| {
                     present.skip_silent(&hints);
-                    ask_reports(&present, Survey::new(status, table, roll_call, hints))
+                    ask_reports(present, Survey::new(status, table, roll_call, hints))
                 },
             )
         },
     )
 }
 
-fn ask_reports(present: &Roster, nodes: Survey) -> Answered {
+fn ask_reports(mut present: Roster, nodes: Survey) -> Answered {
     ask_each(
-        present,
+        &present.clone(),
         |_| survey::self_report(),
-        move |_, _, reports| ask_manager(Survey { reports, ..nodes }),
+        move |_, _, reports| {
+            present.skip_silent(&reports);
+            ask_postures(&present, Survey { reports, ..nodes })
+        },
     )
 }
 
-fn ask_manager(nodes: Survey) -> Answered {
-    let question = survey::status();
-    Next::ask(question.call(Target::Manager), REPLY_TIMEOUT_MS, move |_, _, outcome| {
-        ask_prepared(Survey { manager: Some(question.read(outcome)), ..nodes })
-    })
+fn ask_postures(present: &Roster, nodes: Survey) -> Answered {
+    ask_each(present, |_| survey::posture(), move |_, _, postures| ask_manager(Survey { postures, ..nodes }))
+}
+
+fn ask_manager(mut survey: Survey) -> Answered {
+    let (status, posture) = (survey::status(), survey::posture());
+    let calls = vec![status.call(Target::Manager), posture.call(Target::Manager)];
+    let finish = move |_: &mut Gateway, _, outcomes: Vec<Outcome>| {
+        let mut outcomes = outcomes.into_iter();
+        survey.manager = outcomes.next().map(|outcome| status.read(outcome));
+        survey.postures.extend(outcomes.next().map(|outcome| (NodeId(0), posture.read(outcome))));
+        ask_prepared(survey)
+    };
+    Ok(Next::Ask(calls, REPLY_TIMEOUT_MS, Box::new(finish)))
 }
 
 fn ask_prepared(mut survey: Survey) -> Answered {

@@ -1,12 +1,14 @@
 //! The result of a health check, for `gtstore health` and `/v1/cluster/health`.
 
 use super::diagnosis::{diagnose, repairs};
-use super::finding::{Finding, describe, explain};
+use super::finding::{Finding, describe, explain, names};
 use super::json::json_checkup;
-use super::survey::Survey;
+use super::survey::{Survey, answered};
 use super::transaction::in_doubt;
+use crate::types::NodeId;
 use crate::wire::client::{ClusterStatus, InDoubt};
 use serde_json::{Map, Value};
+use std::collections::BTreeSet;
 
 /// Most prepared transactions that the report describes.
 const PREPARED_SHOWN: usize = 10;
@@ -19,12 +21,18 @@ pub(crate) struct Checkup {
     repairs: u64,
     /// The prepared transactions, oldest first; `None` if they could not be listed.
     prepared: Option<Vec<InDoubt>>,
+    /// The servers that let anybody in beyond loopback. That is no finding, so it leaves the exit code alone.
+    open: BTreeSet<NodeId>,
 }
 
 impl Checkup {
     pub(crate) fn of(survey: Survey) -> Self {
         let (findings, repairs) = (diagnose(&survey), repairs(&survey));
-        Self { findings, repairs, prepared: survey.prepared.0, status: survey.status }
+        let open = answered(&survey.postures)
+            .filter(|(_, posture)| posture.is_exposed)
+            .map(|(node, _)| node)
+            .collect();
+        Self { findings, repairs, prepared: survey.prepared.0, status: survey.status, open }
     }
 
     pub(crate) fn is_well(&self) -> bool {
@@ -60,7 +68,19 @@ impl Checkup {
     }
 
     pub(crate) fn report(&self) -> String {
-        explain(&self.findings).unwrap_or_else(|| self.all_is_well()) + "\n" + &self.prepared_report()
+        let verdict = explain(&self.findings).unwrap_or_else(|| self.all_is_well());
+        verdict + "\n" + &self.prepared_report() + &self.open_report()
+    }
+
+    fn open_report(&self) -> String {
+        if self.open.is_empty() {
+            return String::new();
+        }
+        format!(
+            "\nThe cluster is open: anybody who reaches {} over the network can read, write and change it. To close \
+             it, see 'gtstore help security'; if it is meant, start the servers with --open.\n",
+            names(&self.open)
+        )
     }
 
     fn prepared_report(&self) -> String {
@@ -101,6 +121,7 @@ impl Checkup {
         let mut json = json_checkup(&self.status, &self.findings, self.repairs);
         let prepared = self.prepared.as_ref().map(|all| all.iter().map(in_doubt).collect::<Value>());
         json.insert("prepared".to_owned(), prepared.into());
+        json.insert("open".to_owned(), self.open.iter().map(|node| node.0).collect());
         json
     }
 }

@@ -8,6 +8,7 @@
 //! Only a status reply names its sender. A [`RollCall`] uses that to find out which member is really there;
 //! [`Roster::presumed`] guesses instead, and saves a round trip.
 
+use crate::access::admin::{AccessReply, AccessRequest, Posture};
 pub(crate) use crate::client::listing::Page;
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::ring::Table;
@@ -86,6 +87,15 @@ pub(crate) fn table() -> Question<Table> {
 /// The node's report on its recovery and its clock.
 pub(crate) fn self_report() -> Question<SelfReport> {
     Question { request: SelfReport::request(), extract: SelfReport::from_reply }
+}
+
+/// How the server guards its ports.
+pub(crate) fn posture() -> Question<Posture> {
+    let extract = |reply| {
+        let AccessReply::Posture(posture) = AccessReply::of(&reply)? else { return None };
+        Some(posture)
+    };
+    Question { request: AccessRequest::Posture.message(), extract }
 }
 
 /// The server's process metrics.
@@ -274,6 +284,8 @@ pub(crate) struct Survey {
     pub(crate) reports: Replies<SelfReport>,
     /// The manager's view, or why it did not reply; `None` if there was no manager to ask.
     pub(crate) manager: Option<Result<ClusterStatus, String>>,
+    /// How each node guards its ports, and the manager as node 0.
+    pub(crate) postures: Replies<Posture>,
     /// The prepared transactions, oldest first.
     pub(crate) prepared: Prepared,
 }

@@ -11,6 +11,7 @@ use crate::cli::screen::{CLEAR, Screen, Style};
 use crate::client::{Store, Target};
 use crate::report::checkup::Checkup;
 use crate::report::survey::{self, REPLY_TIMEOUT_MS, Roster, Survey};
+use crate::types::NodeId;
 use crate::wire::client::{ClusterStatus, ProcessFigures};
 use serde_json::Value;
 use std::io::Write;
@@ -70,9 +71,16 @@ fn ask(store: &mut Store) -> Result<Survey, Failure> {
     let roll_call = roll_call(store, Roster::all(&status));
     let hints = ask_each(store, &roll_call.present, |_| survey::hints());
     let reports = ask_each(store, &roll_call.present, |_| survey::self_report());
+    let mut present = roll_call.present.clone();
+    present.skip_silent(&reports);
+    let mut postures = ask_each(store, &present, |_| survey::posture());
     let named = if has_manager(store, &status) { ask_named_manager(store) } else { None };
+    if matches!(named, Some(Ok(_))) {
+        let posture = |store: &mut Store| ask_one(store, Target::Manager, &survey::posture());
+        postures.insert(NodeId(0), store.within_ms(REPLY_TIMEOUT_MS, posture));
+    }
     let manager = named.or_else(|| ask_manager_of_node(store));
-    let mut survey = Survey { manager, reports, ..Survey::new(status, table, roll_call, hints) };
+    let mut survey = Survey { manager, reports, postures, ..Survey::new(status, table, roll_call, hints) };
     if let Some(call) = survey.call_for_prepared() {
         survey.read_prepared(store.within_ms(REPLY_TIMEOUT_MS, |store| store.call(call)));
     }

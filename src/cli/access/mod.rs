@@ -1,0 +1,147 @@
+//! `whoami`, `user`, `token` and `security`: sends their requests, and waits until the nodes have confirmed a change.
+
+mod password;
+mod security;
+mod tokens;
+mod users;
+
+use super::exit::{CommandResult, Exit, Failure};
+use super::interrupt;
+use super::options::{AccessAction, Format};
+use super::output::{object, print_json};
+use crate::access::Version;
+use crate::access::admin::{AccessReply, AccessRequest, Change, Link, Refusal, Standing};
+use crate::client::{Store, Target};
+use crate::limits::access::{ACCESS_CONFIRM_MS, ACCESS_ROLL_CALL_MS};
+use crate::shell::console::say;
+use crate::shell::random;
+use crate::types::NodeId;
+use serde_json::{Map, Value};
+use std::io::Write;
+use std::time::{Duration, Instant};
+
+/// Pause between two questions to a manager that waits for its nodes.
+const ASK_AGAIN: Duration = Duration::from_millis(20);
+
+/// Runs a command about access.
+pub(super) fn run(
+    store: &mut Store,
+    format: Format,
+    out: &mut dyn Write,
+    action: &AccessAction,
+) -> CommandResult {
+    match action {
+        AccessAction::WhoAmI => users::whoami(store, format, out),
+        AccessAction::AddUser { name, edit, password } => {
+            users::add(store, format, out, (name, edit), *password)
+        }
+        AccessAction::Password { name, password } => {
+            users::passwd(store, format, out, name.as_deref(), *password)
+        }
+        AccessAction::ListUsers => users::list(store, format, out),
+        AccessAction::CreateToken { user, note, lifetime_ms } => {
+            tokens::create(store, format, out, (user.as_deref(), note), *lifetime_ms)
+        }
+        AccessAction::ListTokens => tokens::list(store, format, out),
+        AccessAction::Status => security::status(store, format, out),
+        AccessAction::Close { allows_plain, is_forced } => {
+            security::close(store, format, out, *allows_plain, *is_forced)
+        }
+        AccessAction::Open { yes } => security::open(store, format, out, *yes),
+        AccessAction::Change(asked, done) => change(store, asked.clone())?.print(out, format, done),
+    }
+}
+
+/// Sends a request, and repeats it while a manager that was just started waits for its nodes.
+pub(super) fn ask(store: &mut Store, to: &Target, request: &AccessRequest) -> Result<AccessReply, Failure> {
+    let until = Instant::now() + Duration::from_millis(2 * ACCESS_ROLL_CALL_MS);
+    loop {
+        let reply = AccessReply::of(&store.ask(to.clone(), request.message())?).ok_or_else(unexpected)?;
+        let AccessReply::Refused(refusal) = reply else { return Ok(reply) };
+        let exit = match refusal {
+            Refusal::NotYet(_) if Instant::now() < until => {
+                interrupt::sleep(ASK_AGAIN)?;
+                continue;
+            }
+            Refusal::NotYet(_) => Exit::Unavailable,
+            Refusal::Invalid(_) => Exit::Usage,
+            Refusal::Missing(_) => Exit::NotFound,
+            Refusal::Conflict(_) => Exit::Conflict,
+            Refusal::Failed(_) => Exit::Error,
+        };
+        return Err(Failure::new(exit, refusal.text()));
+    }
+}
+
+/// The failure for a reply of another kind than was asked for.
+pub(super) fn unexpected() -> Failure {
+    Failure::new(Exit::Error, "the server's reply does not match the request; upgrade the servers")
+}
+
+/// A change that is durable at the manager.
+pub(super) struct Changed {
+    version: Version,
+    /// The nodes that have not confirmed it; `None` if the manager could not be asked.
+    unconfirmed: Option<Vec<(NodeId, Link)>>,
+}
+
+impl Changed {
+    /// Waits a moment for the connected nodes to confirm a version, and warns of all nodes that have not.
+    pub(super) fn confirm(store: &mut Store, version: Version) -> Self {
+        let until = Instant::now() + Duration::from_millis(ACCESS_CONFIRM_MS);
+        let unconfirmed = loop {
+            let Ok(standing) = standing(store) else { break None };
+            let nodes = standing.unconfirmed(version);
+            let is_expected = nodes.iter().any(|(_, link)| matches!(link, Link::Certified(_)));
+            if !is_expected || Instant::now() >= until || interrupt::sleep(ASK_AGAIN).is_err() {
+                break Some(nodes);
+            }
+        };
+        if unconfirmed.is_none() {
+            say(
+                "warning: the manager could not be asked which nodes have the change; see 'gtstore security status'",
+            );
+        }
+        for (node, link) in unconfirmed.iter().flatten() {
+            let why = match link {
+                Link::Away => "is not connected to the manager, and keeps the earlier rules until it is",
+                Link::Plain => "runs without a certificate, and lets anybody in",
+                Link::Certified(_) => "has not confirmed the change; see its log",
+            };
+            say(format!("warning: node {node} {why}"));
+        }
+        Self { version, unconfirmed }
+    }
+
+    /// The fields of every change in JSON.
+    pub(super) fn json(&self) -> Map<String, Value> {
+        let nodes =
+            self.unconfirmed.as_ref().map(|nodes| nodes.iter().map(|(node, _)| node.0).collect::<Value>());
+        object([("version", self.version.number.into()), ("unconfirmed", nodes.into())])
+    }
+
+    /// Prints the success, which `done` puts in words.
+    fn print(&self, out: &mut dyn Write, format: Format, done: &str) -> CommandResult {
+        match format {
+            Format::Table => writeln!(out, "OK, {done}")?,
+            Format::Plain => writeln!(out, "OK\t{}", self.version.number)?,
+            Format::Json => print_json(out, self.json())?,
+        }
+        Ok(())
+    }
+}
+
+fn change(store: &mut Store, change: Change) -> Result<Changed, Failure> {
+    let reply = ask(store, &Target::Manager, &AccessRequest::Change(change))?;
+    let AccessReply::Changed(version) = reply else { return Err(unexpected()) };
+    Ok(Changed::confirm(store, version))
+}
+
+fn standing(store: &mut Store) -> Result<Standing, Failure> {
+    let reply = ask(store, &Target::Manager, &AccessRequest::Standing)?;
+    if let AccessReply::Standing(standing) = reply { Ok(standing) } else { Err(unexpected()) }
+}
+
+fn random_bits() -> Result<u128, Failure> {
+    random::id().map_err(|error| Failure::new(Exit::Error, format!("no random numbers: {error}")))
+}

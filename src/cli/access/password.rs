@@ -1,0 +1,37 @@
+//! Reads a new password and hashes it. Only the hash leaves this process.
+
+use super::random_bits;
+use crate::access::PasswordHash;
+use crate::cli::exit::{Exit, Failure};
+use crate::cli::options::PasswordSource;
+use crate::cli::terminal;
+use crate::limits::access::{PASSWORD_BYTES_MAX, PASSWORD_CHARS_MIN, PASSWORD_COST};
+use crate::secret::Secret;
+use std::io::{self, IsTerminal};
+
+/// The hash of a new password; `None` if there is no terminal to ask at, or nothing was typed after `prompt`.
+pub(super) fn new_hash(source: PasswordSource, prompt: &str) -> Result<Option<PasswordHash>, Failure> {
+    let line = match source {
+        PasswordSource::Stdin if !io::stdin().is_terminal() => terminal::read_line()?.unwrap_or_default(),
+        PasswordSource::Stdin | PasswordSource::Terminal if io::stdin().is_terminal() => {
+            let line = terminal::read_hidden(prompt)?;
+            if line.is_empty() {
+                return Ok(None);
+            }
+            if terminal::read_hidden("Once more: ")? != line {
+                return Err(Failure::new(Exit::Error, "the two passwords differ; nothing was changed"));
+            }
+            line
+        }
+        PasswordSource::Stdin | PasswordSource::Terminal | PasswordSource::Nowhere => return Ok(None),
+    };
+    let fits = |text: &&str| text.chars().count() >= PASSWORD_CHARS_MIN && text.len() <= PASSWORD_BYTES_MAX;
+    let text =
+        str::from_utf8(line.strip_suffix(b"\r").unwrap_or(&line)).ok().filter(fits).ok_or_else(|| {
+            let rule =
+                format!("at least {PASSWORD_CHARS_MIN} characters, and at most {PASSWORD_BYTES_MAX} bytes");
+            Failure::new(Exit::Usage, format!("a password is text of {rule}; nothing was changed"))
+        })?;
+    let hash = PasswordHash::new(&Secret::new(text), random_bits()?, PASSWORD_COST);
+    hash.map(Some).ok_or_else(|| Failure::new(Exit::Error, "the password cannot be hashed"))
+}

@@ -1,0 +1,151 @@
+//! `security status`, `close` and `open`.
+
+use super::{change, standing};
+use crate::access::Mode;
+use crate::access::admin::{Change, Link, Posture, Standing};
+use crate::cli::ask::{ask_members, ask_one, ask_status};
+use crate::cli::exit::{CommandResult, Failure};
+use crate::cli::options::Format;
+use crate::cli::output::{cell, object, print_json, print_rows};
+use crate::cli::terminal;
+use crate::client::{Store, Target};
+use crate::limits::access::CLIENT_SEEN_LATELY_MS;
+use crate::report::survey::{self, Replies, answered};
+use crate::shell::console::say;
+use crate::text::human_span;
+use crate::types::NodeId;
+use serde_json::Value;
+use std::io::Write;
+
+const MANAGER: NodeId = NodeId(0);
+
+/// One server's row in `security status`. `None` is unknown.
+struct Row {
+    server: NodeId,
+    has_certificate: Option<bool>,
+    is_confirmed: bool,
+    posture: Option<Posture>,
+}
+
+/// `security status`.
+pub(super) fn status(store: &mut Store, format: Format, out: &mut dyn Write) -> CommandResult {
+    let standing = standing(store)?;
+    let rows = rows(&standing, &postures(store)?);
+    if format == Format::Json {
+        let fields = object([
+            ("mode", standing.mode.name().into()),
+            ("allow_plain", standing.mode.allows_plain().into()),
+            ("version", standing.version.number.into()),
+            ("audited", standing.audited.into()),
+            ("servers", rows.iter().map(Row::json).collect()),
+        ]);
+        return Ok(print_json(out, fields)?);
+    }
+    if format == Format::Table {
+        writeln!(out, "{}", summary(&standing))?;
+    }
+    let headings =
+        ["Server", "Mode", "Certificate", "Users up to date", "Anonymous clients", "Plain clients"];
+    Ok(print_rows(out, format, &headings, &[], rows.iter().map(Row::cells).collect())?)
+}
+
+/// `security close`.
+pub(super) fn close(
+    store: &mut Store,
+    format: Format,
+    out: &mut dyn Write,
+    allows_plain: bool,
+    is_forced: bool,
+) -> CommandResult {
+    let postures = postures(store)?;
+    let changed = change(store, Change::Close { allows_plain, is_forced })?;
+    let lately = human_span(CLIENT_SEEN_LATELY_MS / 1000);
+    for (server, posture) in answered(&postures) {
+        let lacking = match posture {
+            Posture { saw_anonymous: true, mode: Mode::Mixed, .. } => "a login",
+            Posture { saw_plain: true, mode, .. } if mode.allows_plain() && !allows_plain => "TLS",
+            Posture { .. } => continue,
+        };
+        let server = if server == MANAGER { "the manager".to_owned() } else { format!("node {server}") };
+        say(format!(
+            "warning: {server} served clients without {lacking} in the last {lately}; they are refused now"
+        ));
+    }
+    changed.print(out, format, &format!("the cluster is {}", Mode::Closed { allows_plain }))
+}
+
+/// `security open`.
+pub(super) fn open(store: &mut Store, format: Format, out: &mut dyn Write, yes: bool) -> CommandResult {
+    terminal::confirm("Let anybody who reaches a port read, write and change the cluster?", yes)?;
+    change(store, Change::Open)?.print(out, format, "the cluster is mixed: it lets anybody in")
+}
+
+/// Asks the manager and every node how it guards its ports.
+fn postures(store: &mut Store) -> Result<Replies<Posture>, Failure> {
+    let status = ask_status(store)?;
+    let mut postures = ask_members(store, &status, survey::posture);
+    postures.insert(MANAGER, ask_one(store, Target::Manager, &survey::posture()));
+    Ok(postures)
+}
+
+fn rows(standing: &Standing, postures: &Replies<Posture>) -> Vec<Row> {
+    let posture = |server| postures.get(&server).and_then(|reply| reply.as_ref().ok()).copied();
+    let (has_tls, unconfirmed) = (standing.mode != Mode::Open, standing.unconfirmed(standing.version));
+    let manager = Row {
+        server: MANAGER,
+        has_certificate: Some(has_tls),
+        is_confirmed: has_tls,
+        posture: posture(MANAGER),
+    };
+    let node = |&(server, link): &(NodeId, Link)| Row {
+        server,
+        has_certificate: (link != Link::Away).then_some(link != Link::Plain),
+        is_confirmed: !unconfirmed.contains(&(server, link)),
+        posture: posture(server),
+    };
+    std::iter::once(manager).chain(standing.nodes.iter().map(node)).collect()
+}
+
+fn summary(standing: &Standing) -> String {
+    let meaning = match standing.mode {
+        Mode::Open => "open: anybody who reaches a port gets in. See 'gtstore help security'",
+        Mode::Mixed => "mixed: logins work, but anybody still gets in until 'gtstore security close'",
+        Mode::Closed { allows_plain: true } => "closed: clients must log in, and may do so without TLS",
+        Mode::Closed { allows_plain: false } => "closed: clients need TLS and a login",
+    };
+    match standing.audited.join(", ").as_str() {
+        "" => format!("The cluster is {meaning}.\n"),
+        names => format!("The cluster is {meaning}.\nReads and writes are audited in: {names}.\n"),
+    }
+}
+
+impl Row {
+    /// Whether it has served anonymous and plain clients lately. A server without `--tls` does not keep track.
+    fn clients(&self) -> (Option<bool>, Option<bool>) {
+        let posture = self.posture.filter(|posture| posture.mode != Mode::Open);
+        posture.map(|posture| (posture.saw_anonymous, posture.saw_plain)).unzip()
+    }
+
+    fn cells(&self) -> Vec<String> {
+        let yes = |known: Option<bool>| cell(known.map(|is_so| if is_so { "yes" } else { "no" }));
+        vec![
+            if self.server == MANAGER { "manager".to_owned() } else { self.server.to_string() },
+            cell(self.posture.map(|posture| posture.mode.name())),
+            yes(self.has_certificate),
+            yes(Some(self.is_confirmed)),
+            yes(self.clients().0),
+            yes(self.clients().1),
+        ]
+    }
+
+    fn json(&self) -> Value {
+        Value::Object(object([
+            ("node", self.server.0.into()),
+            ("mode", self.posture.map(|posture| posture.mode.name()).into()),
+            ("certificate", self.has_certificate.into()),
+            ("confirmed", self.is_confirmed.into()),
+            ("anonymous_clients", self.clients().0.into()),
+            ("plain_clients", self.clients().1.into()),
+        ]))
+    }
+}

@@ -1,0 +1,65 @@
+//! `token create` and `list`. A token is made here, and only its digest is sent.
+
+use super::users::{caller, own_name};
+use super::{ask, change, random_bits, unexpected};
+use crate::access::admin::{AccessReply, AccessRequest, Change, TokenInfo};
+use crate::access::{Digest, Token};
+use crate::cli::exit::CommandResult;
+use crate::cli::options::Format;
+use crate::cli::output::{object, print_json, print_rows};
+use crate::client::{Store, Target};
+use crate::shell::console::say;
+use crate::text::{human_span, utc};
+use serde_json::Value;
+use std::io::Write;
+
+/// `token create [USER]`. Standard output has the token alone, so that a script can capture it.
+pub(super) fn create(
+    store: &mut Store,
+    format: Format,
+    out: &mut dyn Write,
+    (user, note): (Option<&str>, &str),
+    lifetime_ms: Option<u64>,
+) -> CommandResult {
+    let user = user.map_or_else(|| own_name(&caller(store)?), |user| Ok(user.to_owned()))?;
+    let secret = Token::secret([random_bits()?, random_bits()?]);
+    let digest = Digest::of(&secret);
+    let changed =
+        change(store, Change::AddToken { digest, user: user.clone(), note: note.to_owned(), lifetime_ms })?;
+    if format == Format::Json {
+        let mut fields =
+            object([("token", secret.expose().into()), ("id", digest.id().into()), ("user", user.into())]);
+        fields.extend(changed.json());
+        return Ok(print_json(out, fields)?);
+    }
+    if format == Format::Table {
+        let ends =
+            lifetime_ms.map_or("never ends".to_owned(), |ms| format!("ends in {}", human_span(ms / 1000)));
+        say(format!("The token {} of {user} {ends}. It is shown only this once:", digest.id()));
+    }
+    Ok(writeln!(out, "{}", secret.expose())?)
+}
+
+/// `token list`.
+pub(super) fn list(store: &mut Store, format: Format, out: &mut dyn Write) -> CommandResult {
+    let reply = ask(store, &Target::Manager, &AccessRequest::Tokens)?;
+    let AccessReply::Tokens(tokens) = reply else { return Err(unexpected()) };
+    if format == Format::Json {
+        let json = |token: TokenInfo| {
+            object([
+                ("id", token.id.into()),
+                ("user", token.user.into()),
+                ("created", utc(token.created.0).into()),
+                ("expires", token.expires.map(|expires| utc(expires.0)).into()),
+                ("note", token.note.into()),
+            ])
+        };
+        return Ok(print_json(out, tokens.into_iter().map(json).collect::<Value>())?);
+    }
+    let row = |token: TokenInfo| {
+        let expires = token.expires.map_or("never".to_owned(), |expires| utc(expires.0));
+        vec![token.id, token.user, utc(token.created.0), expires, token.note]
+    };
+    let headings = ["Id", "User", "Created", "Expires", "Note"];
+    Ok(print_rows(out, format, &headings, &[], tokens.into_iter().map(row).collect())?)
+}

@@ -1,0 +1,143 @@
+//! `whoami`, and `user add`, `passwd` and `list`.
+
+use super::password::new_hash;
+use super::{ask, change, random_bits, unexpected};
+use crate::access::admin::{AccessReply, AccessRequest, CallerInfo, Change, UserEdit, UserInfo};
+use crate::access::{Rights, User};
+use crate::cli::exit::{CommandResult, Failure};
+use crate::cli::options::{Format, PasswordSource};
+use crate::cli::output::{cell, object, plain, print_json, print_rows};
+use crate::client::{Store, Target};
+use crate::text::human_bytes;
+use serde_json::{Map, Value};
+use std::io::Write;
+
+const HEADINGS: [&str; 7] = ["User", "Password", "Roles", "Requests/s", "Bytes/s", "Read", "Write"];
+
+/// `user add NAME`.
+pub(super) fn add(
+    store: &mut Store,
+    format: Format,
+    out: &mut dyn Write,
+    (name, edit): (&str, &UserEdit),
+    password: PasswordSource,
+) -> CommandResult {
+    let mut user = User::new(random_bits()?, name, Rights::default());
+    edit.apply(&mut user);
+    user.password = new_hash(password, &format!("Password for {name} (empty for none): "))?;
+    let next = match user.password {
+        Some(_) => String::new(),
+        None => {
+            format!(", without a password; see 'gtstore token create {name}' or 'gtstore user passwd {name}'")
+        }
+    };
+    change(store, Change::AddUser(user))?.print(out, format, &format!("added user {name}{next}"))
+}
+
+/// `user passwd [NAME]`.
+pub(super) fn passwd(
+    store: &mut Store,
+    format: Format,
+    out: &mut dyn Write,
+    name: Option<&str>,
+    password: PasswordSource,
+) -> CommandResult {
+    let caller = caller(store)?;
+    let name = name.map_or_else(|| own_name(&caller), |name| Ok(name.to_owned()))?;
+    let missing =
+        || Failure::usage_of("user", "type the password at a terminal, or pipe it in with --password-stdin");
+    let hash = new_hash(password, &format!("New password for {name}: "))?.ok_or_else(missing)?;
+    let done = format!("set the password of {name}");
+    if caller.proved_by != "password" || own_name(&caller)? != name {
+        let edit = UserEdit { password: Some(Some(hash)), ..UserEdit::default() };
+        return change(store, Change::SetUser { name, edit })?.print(out, format, &done);
+    }
+    let reply = ask(store, &Target::Manager, &AccessRequest::OwnPassword(hash))?;
+    let AccessReply::Changed(version) = reply else { return Err(unexpected()) };
+    // This login has just ended, so it cannot ask which nodes have the change.
+    super::Changed { version, unconfirmed: None }.print(
+        out,
+        format,
+        &format!("{done}; log in with the new one"),
+    )
+}
+
+/// `user list`.
+pub(super) fn list(store: &mut Store, format: Format, out: &mut dyn Write) -> CommandResult {
+    let reply = ask(store, &Target::Manager, &AccessRequest::Users)?;
+    let AccessReply::Users(mut users) = reply else { return Err(unexpected()) };
+    users.sort_by(|a, b| a.name.cmp(&b.name));
+    if format == Format::Json {
+        return Ok(print_json(out, users.iter().map(json).collect::<Value>())?);
+    }
+    Ok(print_rows(out, format, &HEADINGS, &[3, 4], users.iter().map(|user| row(user, format)).collect())?)
+}
+
+/// `whoami`.
+pub(super) fn whoami(store: &mut Store, format: Format, out: &mut dyn Write) -> CommandResult {
+    let CallerInfo { user, proved_by, is_encrypted } = caller(store)?;
+    let tls = if is_encrypted { "over TLS" } else { "without TLS" };
+    match (format, user) {
+        (Format::Json, user) => {
+            let mut fields = user.as_ref().map_or_else(|| object([("user", Value::Null)]), json);
+            fields.extend(object([("login", proved_by.into()), ("encrypted", is_encrypted.into())]));
+            print_json(out, fields)?;
+        }
+        (Format::Plain, user) => {
+            let transport = if is_encrypted { "tls" } else { "plain" }.to_owned();
+            out.write_all(plain(&[vec![cell(user.map(|user| user.name)), proved_by, transport]]).as_bytes())?;
+        }
+        (Format::Table, Some(user)) => {
+            writeln!(out, "You are {}, by {proved_by}, {tls}.\n", user.name)?;
+            print_rows(out, format, &HEADINGS, &[3, 4], vec![row(&user, format)])?;
+        }
+        (Format::Table, None) if proved_by == "certificate" => {
+            writeln!(out, "You have a server's certificate.")?
+        }
+        (Format::Table, None) => writeln!(out, "You are not logged in, {tls}. The server lets anybody in.")?,
+    }
+    Ok(())
+}
+
+/// Asks who is logged in.
+pub(super) fn caller(store: &mut Store) -> Result<CallerInfo, Failure> {
+    let reply = ask(store, &Target::Any, &AccessRequest::WhoAmI)?;
+    if let AccessReply::You(caller) = reply { Ok(caller) } else { Err(unexpected()) }
+}
+
+/// The caller's name, for a command that names no user.
+pub(super) fn own_name(caller: &CallerInfo) -> Result<String, Failure> {
+    let nobody = || Failure::usage_of("security", "you are not logged in as a user");
+    caller.user.as_ref().map(|user| user.name.clone()).ok_or_else(nobody)
+}
+
+fn texts<T: ToString>(items: &[T]) -> Vec<String> {
+    items.iter().map(T::to_string).collect()
+}
+
+fn row(user: &UserInfo, format: Format) -> Vec<String> {
+    let UserInfo { name, rights, limits, has_password } = user;
+    let list = |items: Vec<String>| cell((!items.is_empty()).then(|| items.join(",")));
+    let bytes = |bytes: u64| if format == Format::Table { human_bytes(bytes) } else { bytes.to_string() };
+    vec![
+        name.clone(),
+        if *has_password { "yes" } else { "no" }.to_owned(),
+        list(texts(&rights.roles)),
+        cell(limits.requests_per_s),
+        cell(limits.bytes_per_s.map(bytes)),
+        list(texts(&rights.read)),
+        list(texts(&rights.write)),
+    ]
+}
+
+fn json(user: &UserInfo) -> Map<String, Value> {
+    object([
+        ("user", user.name.clone().into()),
+        ("password", user.has_password.into()),
+        ("roles", texts(&user.rights.roles).into()),
+        ("read", texts(&user.rights.read).into()),
+        ("write", texts(&user.rights.write).into()),
+        ("requests_per_s", user.limits.requests_per_s.into()),
+        ("bytes_per_s", user.limits.bytes_per_s.into()),
+    ])
+}
