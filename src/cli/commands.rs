@@ -36,8 +36,10 @@ pub(super) const COMMANDS: [(&str, &[Spec]); 11] = [
 ];
 
 /// The options that every command accepts.
-pub(super) const GLOBAL_OPTIONS: [Opt; 6] = [
+pub(super) const GLOBAL_OPTIONS: [Opt; 8] = [
     value("manager").or("m"),
+    value("tls"),
+    value("user"),
     value("output").or("o"),
     value("timeout-ms"),
     value("routing"),

@@ -3,6 +3,7 @@
 
 use super::ask::ask_table;
 use super::commands::{self, GLOBAL_OPTIONS, KEYSPACE, Opt, Spec};
+use super::credentials;
 use super::exit::CommandResult;
 use super::options::Globals;
 use super::{arguments, help, words};
@@ -112,7 +113,9 @@ fn of_placeholder(placeholder: &str) -> Offer {
 
 /// The names of the keyspaces; none if the cluster does not answer at once.
 fn keyspaces(cluster: StoreOptions) -> Offer {
-    let store = Store::open(StoreOptions { timeout_ms: HINT_TIMEOUT_MS, ..cluster }).ok();
+    let store =
+        Store::open_with(StoreOptions { timeout_ms: HINT_TIMEOUT_MS, ..cluster }, credentials::current())
+            .ok();
     let table = store.and_then(|mut store| ask_table(&mut store).ok());
     Offer::of(table.iter().flat_map(|table| table.keyspaces.values()).map(|keyspace| &keyspace.name))
 }

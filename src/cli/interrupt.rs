@@ -3,6 +3,7 @@
 //! After [`catch`], SIGINT only raises a flag. Every wait of a command looks at it: those of a store from
 //! [`open_store`], [`sleep`], and the reads in `terminal`. The prompt clears the flag before each command.
 
+use super::credentials;
 use super::exit::{CommandResult, Exit, Failure};
 use crate::client::{Store, StoreOptions};
 use crate::limits::INTERRUPT_POLL;
@@ -64,7 +65,7 @@ pub(crate) fn end_process() {
 /// Opens a store whose waits fail while the flag is raised. It must be dropped afterwards: it would send the calls of
 /// the interrupted command along with the next ones.
 pub(crate) fn open_store(options: StoreOptions) -> Result<Store, Failure> {
-    let mut store = Store::open(options)?;
+    let mut store = Store::open_with(options, credentials::current())?;
     store.interrupt_on(Arc::clone(&RAISED));
     Ok(store)
 }

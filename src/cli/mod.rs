@@ -20,6 +20,7 @@
 //! | `sharded` | the words of the sharded store, for that shell |
 //! | `stdout` | standard output, and what follows when it cannot be written |
 //! | `screen`, `terminal`, `interrupt` | widths and colours; questions; Ctrl-C |
+//! | `credentials` | what every store of the process logs in with |
 //! | `ask` | requests about the cluster |
 //! | `output`, `progress`, `exit` | tables and JSON; progress bars; exit codes |
 
@@ -29,6 +30,7 @@ mod ask;
 mod cluster;
 mod commands;
 mod complete;
+mod credentials;
 mod dev;
 mod execute;
 mod exit;
@@ -51,13 +53,15 @@ mod transaction;
 mod words;
 
 use crate::client::{ErrorKind, Store};
-use crate::shell::{args, console};
+use crate::secret::Secret;
+use crate::shell::config::{Choice, Config};
+use crate::shell::console;
 use execute::execute;
 use exit::{CommandResult, Exit, Failure, exit_of, tell};
-use options::{Command, Globals, MANAGER_VARIABLE};
+use options::{Command, Globals};
 use parse::{Parsed, parse};
 use screen::Screen;
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::path::Path;
 use std::process::ExitCode;
 use stdout::{Messages, Stdout};
@@ -77,8 +81,7 @@ pub fn main(args: &[String]) -> ExitCode {
     // Logging is off by default: socket warnings are meant for servers, and commands report their own failures.
     env_logger::Builder::from_env(env_logger::Env::default().default_filter_or("off")).init();
     let mut out = Stdout::default();
-    let result = inherited().and_then(|globals| run(rest, &globals, &mut out));
-    let result = result.and_then(|()| Ok(out.flush()?));
+    let result = run(rest, &mut out).and_then(|()| Ok(out.flush()?));
     match result {
         Ok(()) => Exit::Ok.into(),
         Err(failure) => {
@@ -92,37 +95,32 @@ pub fn main(args: &[String]) -> ExitCode {
     }
 }
 
-/// The defaults, with the manager's address from the environment.
-fn inherited() -> Result<Globals, Failure> {
-    let mut globals = Globals::default();
-    if let Ok(text) = std::env::var(MANAGER_VARIABLE)
-        && !text.is_empty()
-    {
-        globals.store.addrs = args::addr_list(&text)
-            .map_err(|why| Failure::usage(format!("the environment's {MANAGER_VARIABLE}: {why}")))?;
+fn run(args: &[String], out: &mut dyn Write) -> CommandResult {
+    let config = Config::read().map_err(Failure::usage)?;
+    let mut inherited = Globals::default();
+    if let Some(addrs) = config.manager() {
+        inherited.store.addrs = addrs.to_vec();
     }
-    Ok(globals)
-}
-
-fn run(args: &[String], inherited: &Globals, out: &mut dyn Write) -> CommandResult {
     if let [word, line] = args
         && word == complete::REQUEST
     {
-        return complete::print(out, inherited, line);
+        // Tab asks for no password.
+        credentials::set(config.credentials(&inherited.login, |_| Err(String::new())).unwrap_or_default());
+        return complete::print(out, &inherited, line);
     }
-    match parse(args, inherited)? {
+    match parse(args, &inherited)? {
         Parsed::Help(about) => Ok(out.write_all(help::text(Screen::stdout(), about.as_deref())?.as_bytes())?),
         Parsed::Version(format) => help::version(out, format),
         Parsed::Nothing => {
             console::show(help::text(Screen::stderr(), None)?);
             Err(Failure::new(Exit::Usage, ""))
         }
-        Parsed::Run(globals, command) => start(&globals, &command, out),
+        Parsed::Run(globals, command) => start(&config, &globals, &command, out),
     }
 }
 
 /// Runs a command outside the interactive shell, where it may take over the terminal.
-fn start(globals: &Globals, command: &Command, out: &mut dyn Write) -> CommandResult {
+fn start(config: &Config, globals: &Globals, command: &Command, out: &mut dyn Write) -> CommandResult {
     match command {
         Command::Dev(options) => return dev::run(globals, options, out),
         Command::Completions(script) => return Ok(out.write_all(script.as_bytes())?),
@@ -133,6 +131,7 @@ fn start(globals: &Globals, command: &Command, out: &mut dyn Write) -> CommandRe
         Command::Lock(_) if !lock::is_holder() => return lock::supervise(),
         _ => {}
     }
+    log_in(config, &globals.login)?;
     let mut store = interrupt::open_store(globals.store.clone())?;
     // A watch outlasts a cluster that does not answer.
     if *command != Command::HealthWatch {
@@ -147,6 +146,24 @@ fn start(globals: &Globals, command: &Command, out: &mut dyn Write) -> CommandRe
     }
     execute(&mut store, globals, out, command)?;
     Ok(store.close()?)
+}
+
+/// Chooses the credentials of this process, and asks for the password if it is configured nowhere.
+fn log_in(config: &Config, choice: &Choice) -> CommandResult {
+    let mut cancelled = None;
+    let ask = |user: &str| {
+        if !std::io::stdin().is_terminal() {
+            return Err(format!(
+                "there is no terminal to ask for the password of {user}: set GTSTORE_PASSWORD"
+            ));
+        }
+        let typed = terminal::read_hidden(&format!("Password for {user}: "));
+        let typed = typed.map_err(|failure| cancelled.insert(failure).to_string())?;
+        Ok(Secret::new(String::from_utf8_lossy(&typed)))
+    };
+    let chosen = config.credentials(choice, ask);
+    credentials::set(chosen.map_err(|why| cancelled.unwrap_or_else(|| Failure::usage(why)))?);
+    Ok(())
 }
 
 /// Contacts the cluster. If there is none, the error says how to start one.

@@ -10,13 +10,12 @@ pub(crate) use files::{Charset, Choices, Export, FileFormat, Import, Syntax};
 
 use crate::client::{self, Condition, Context, Key, StoreOptions};
 use crate::ring::{Profile, SettingsChoice};
+use crate::shell::config;
 use std::str::FromStr;
 use std::time::Duration;
 
 /// The manager's default address.
 pub(crate) const MANAGER_DEFAULT: &str = "127.0.0.1:7400";
-/// The environment variable that provides a default for `--manager`.
-pub(crate) const MANAGER_VARIABLE: &str = "GTSTORE_MANAGER";
 
 /// How results are printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -34,6 +33,7 @@ pub(crate) enum Format {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Globals {
     pub(crate) store: StoreOptions,
+    pub(crate) login: config::Choice,
     pub(crate) format: Format,
     pub(crate) context: Option<Context>,
 }
@@ -270,7 +270,12 @@ impl Command {
 
 impl Default for Globals {
     fn default() -> Self {
-        Self { store: StoreOptions::new(MANAGER_DEFAULT), format: Format::Table, context: None }
+        Self {
+            store: StoreOptions::new(MANAGER_DEFAULT),
+            login: config::Choice::default(),
+            format: Format::Table,
+            context: None,
+        }
     }
 }
 

@@ -188,6 +188,8 @@ fn globals(given: &Arguments<'_>, inherited: &Globals) -> Result<Globals, Failur
         globals.store.addrs =
             args::addr_list(&text).map_err(|why| Failure::usage(format!("--manager: {why}")))?;
     }
+    globals.login.tls = given.text("tls").or(globals.login.tls);
+    globals.login.user = given.text("user").or(globals.login.user);
     if let Some(name) = given.text("keyspace") {
         if name.is_empty() || name.len() > KEYSPACE_NAME_BYTES_MAX {
             let text = format!("-k takes a keyspace's name, of 1 to {KEYSPACE_NAME_BYTES_MAX} bytes");

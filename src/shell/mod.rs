@@ -14,6 +14,7 @@
 //! | `web` | the HTTP port, and its link to the [gateway](crate::gateway) |
 //! | `logging` | a server's log and status lines, written by threads of their own |
 //! | `audit` | the audit trail's files, written by a thread of their own |
+//! | [`config`] | the user's configuration file and environment |
 //! | [`console`] | messages on standard error, which never fail |
 //! | [`process`] | process metrics and limits |
 //! | [`storage`], [`manager`] | the two processes: command line, loop |
@@ -27,6 +28,8 @@ mod audit;
 pub mod blocking;
 mod client_conns;
 pub mod clock;
+#[cfg(feature = "programs")]
+pub mod config;
 #[cfg(feature = "programs")]
 pub mod console;
 #[cfg(feature = "programs")]

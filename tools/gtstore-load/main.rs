@@ -77,6 +77,7 @@ impl From<String> for Failure {
 fn run(settings: &Settings) -> Result<bool, Failure> {
     report::check(&settings.files)?;
     let mut net = Net::new().map_err(|error| format!("cannot poll sockets: {error}"))?;
+    net.set_credentials(settings.credentials.clone());
     let cluster = cluster::find(&mut net, &settings.managers)?;
     let keyspace = cluster.keyspace(settings)?;
     let head = report::head(settings, &cluster, &keyspace);

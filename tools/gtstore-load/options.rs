@@ -8,11 +8,13 @@ use crate::data::HEAD_BYTES;
 use crate::keys::Spread;
 use crate::workload::{Mix, OpKind, ycsb};
 use getopts::Matches;
+use gtstore::client::Credentials;
 use gtstore::limits::{
     CONNECTIONS_MAX, KEY_BYTES_MAX, REPLICAS_MAX, REQUEST_TTL_MS, REQUEST_TTL_MS_MAX, TRANSACTION_KEYS_MAX,
     VALUE_BYTES_MAX,
 };
 use gtstore::shell::args::{addr_list, size, value};
+use gtstore::shell::config::{Choice, Config};
 use gtstore::shell::random;
 use program::program;
 use std::path::PathBuf;
@@ -23,7 +25,6 @@ use std::time::Duration;
 pub const NAME: &str = "gtstore-load";
 
 const MANAGER_DEFAULT: &str = "127.0.0.1:7400";
-const MANAGER_ENV: &str = "GTSTORE_MANAGER";
 const DURATION_DEFAULT_S: f64 = 10.0;
 /// Maximum operations in flight. A power of two, because the low bits of a request id hold the worker's index.
 pub const WORKERS_MAX: usize = 1 << 20;
@@ -43,6 +44,8 @@ const SWEEP_MAX: usize = 100;
 pub struct Settings {
     /// Addresses to try in turn for discovery.
     pub managers: Vec<String>,
+    /// What the connections log in with.
+    pub credentials: Credentials,
     /// Connections.
     pub conns: usize,
     /// Requests in flight per connection.
@@ -132,20 +135,22 @@ pub enum Output {
 }
 
 impl Settings {
-    /// Reads the command line, and `GTSTORE_MANAGER`.
+    /// Reads the command line, and the user's configuration.
     ///
     /// # Errors
     /// The code to exit with, after help, the version or a usage error has been printed.
     pub fn from_args(args: &[String]) -> Result<Self, ExitCode> {
         let mut program = program();
         let matches = program.parse(args)?;
-        let manager_env = std::env::var(MANAGER_ENV).ok();
-        Self::from_matches(&matches, manager_env).map_err(|what| program.usage_error(&what))
+        Config::read()
+            .and_then(|config| Self::from_matches(&matches, &config))
+            .map_err(|what| program.usage_error(&what))
     }
 
-    fn from_matches(matches: &Matches, manager_env: Option<String>) -> Result<Self, String> {
-        let managers =
-            matches.opt_str("manager").or(manager_env).unwrap_or_else(|| MANAGER_DEFAULT.to_owned());
+    fn from_matches(matches: &Matches, config: &Config) -> Result<Self, String> {
+        let managers = matches.opt_str("manager").or_else(|| Some(config.manager()?.join(",")));
+        let managers = managers.unwrap_or_else(|| MANAGER_DEFAULT.to_owned());
+        let login = Choice { tls: matches.opt_str("tls"), user: matches.opt_str("user") };
         let (mix, spread) = mix(matches)?;
         let file = |name| matches.opt_str(name).map(PathBuf::from);
         let seed = match matches.opt_str("seed") {
@@ -157,6 +162,8 @@ impl Settings {
         };
         Self {
             managers: addr_list(&managers).map_err(|error| format!("--manager: {error}"))?,
+            credentials: config
+                .credentials(&login, |user| Err(format!("set GTSTORE_PASSWORD to the password of {user}")))?,
             conns: value(matches, "conns", 50)?,
             pipeline: value(matches, "pipeline", 1)?,
             until: until(matches)?,

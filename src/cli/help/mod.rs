@@ -26,6 +26,11 @@ Options, before or after the command
                        where the cluster is: managers or storage nodes. If not given, the
                        environment's GTSTORE_MANAGER, or else 127.0.0.1:7400. A storage node answers
                        everything but changes of keyspaces and 'cluster' (its 'transfers' apart)
+  --tls DIR|off        the folder with the cluster's ca.pem, and your cert.pem and key.pem if you
+                       log in with those. If not given, GTSTORE_TLS, or ~/.config/gtstore/tls
+  --user NAME          log in with a password: GTSTORE_PASSWORD, or else it is asked for. A token
+                       goes in GTSTORE_TOKEN. ~/.config/gtstore/config.toml may hold manager, tls,
+                       user, password and token
   -k, --keyspace NAME  the keyspace of the keys; 'default' if not given
   -o, --output table|json|plain
                        how results are printed: table is for people, the others are stable

@@ -202,6 +202,9 @@ impl Shell<'_> {
     }
 
     fn execute(&mut self, own: &Globals, command: &Command) -> CommandResult {
+        if own.login != self.globals.login {
+            return Err(Failure::usage("--tls and --user are given when the shell starts"));
+        }
         // Standard input has the shell's own lines. A script may end with the data of one command.
         match command {
             Command::Transaction { source: Source::File(path), .. } if path == "-" => {

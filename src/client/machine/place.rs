@@ -5,12 +5,12 @@ use super::Client;
 use super::route::Pick;
 use super::row::{Applied, Job, Left, Owner, Patience, Phase, Row, RowId};
 use super::servers::{Dial, Link, Peer};
-use crate::client::error::{CHECK_ADDRESS, Error, ErrorKind};
+use crate::client::error::{CHECK_ADDRESS, Error, ErrorKind, Intent};
 use crate::client::io::{Output, ServerId, Target};
 use crate::limits::{CLIENT_ASK_AGAIN_MS, CLIENT_GRACE_MS, CLIENT_HOP_MS, REQUEST_TTL_MS};
 use crate::types::{Epoch, Instant, Now, RequestId};
 use crate::wire::client::{ClientRequest, DataRequest};
-use crate::wire::hello::Server;
+use crate::wire::hello::{DENIED, Server};
 use crate::wire::peer::TimeLeft;
 
 impl Client {
@@ -100,14 +100,20 @@ impl Client {
 
     /// Fails a call after every known address has refused the connection twice.
     fn give_up(&mut self, now: Now, row: &Row, out: &mut Vec<Output>) {
-        let why = match self.route.contacts() {
-            [] => self.seeds_refused(),
-            contacts => {
-                format!("no storage node could be reached ({})", self.troubles(contacts))
-            }
+        let (why, servers) = match self.route.contacts() {
+            [] => (self.seeds_refused(), &self.seeds[..]),
+            contacts => (format!("no storage node could be reached ({})", self.troubles(contacts)), contacts),
         };
-        let error = Error::nobody_there(row.intent(), &why);
+        let denial = self.denial(servers).filter(|_| row.intent() != Intent::WriteMaybeApplied);
+        let error = denial.unwrap_or_else(|| Error::nobody_there(row.intent(), &why));
         self.end(now, row, Err(error), out);
+    }
+
+    /// The error if one of these servers has refused our login or is not trusted, which no retry mends.
+    fn denial(&self, servers: &[ServerId]) -> Option<Error> {
+        let mut peers = servers.iter().filter_map(|&id| self.servers.peer(id));
+        let denier = peers.find(|peer| peer.dial == Dial::Refused && peer.why.contains(DENIED))?;
+        Some(Error::new(ErrorKind::Refused, denier.trouble()))
     }
 
     fn seeds_refused(&self) -> String {
@@ -169,7 +175,7 @@ impl Client {
                 self.park(id, row);
             }
             (None, None) => {
-                let error = self.nobody(to, &candidates);
+                let error = self.denial(&candidates).unwrap_or_else(|| self.nobody(to, &candidates));
                 self.end(now, &row, Err(error), out);
             }
         }

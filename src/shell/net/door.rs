@@ -8,7 +8,7 @@ use super::lobby::Quota;
 use super::{Net, lookup};
 use crate::limits::tls::STRANGER_TIMEOUT;
 use crate::types::ConnId;
-use crate::wire::hello::{RefusalCause, Refused};
+use crate::wire::hello::{RefusalCause, Refused, Role};
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
@@ -48,7 +48,10 @@ impl Net {
         found.is_admitted = true;
         let knocked =
             if let Phase::Knocks { hello, request } = found.phase { Some((hello, request)) } else { None };
-        self.release(conn);
+        // An applicant proves itself only by what it sends next.
+        if !knocked.is_some_and(|(hello, _)| matches!(hello.role, Role::Applicant)) {
+            self.release(conn);
+        }
         if let Some((hello, request)) = knocked {
             self.later(|net, events| net.answer_hello(conn, hello, request, events));
             self.mark_ready(conn);
@@ -122,7 +125,7 @@ impl Net {
         };
         self.lobby.sweep_at = now + SWEEP_EVERY;
         let is_late = |conn: &Conn| {
-            let is_limited = self.security.is_closed || conn.stream.is_in_handshake();
+            let is_limited = self.security.is_closed || conn.stream.is_in_handshake() || conn.is_serving();
             is_limited && conn.stranger.as_ref().is_some_and(|stranger| stranger.due <= now)
         };
         let late: Vec<ConnId> =

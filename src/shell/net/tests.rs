@@ -2,6 +2,7 @@
 
 mod crowds;
 mod names;
+mod tls;
 
 use super::*;
 use crate::gateway::http::{Fault, Response};

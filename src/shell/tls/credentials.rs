@@ -114,12 +114,17 @@ impl Credentials {
                 "a user's name has at most {LOGIN_NAME_BYTES_MAX} bytes, and a password or token {SECRET_BYTES_MAX}"
             )));
         }
-        if self.config.is_none() && !self.allows_plain {
+        if self.would_expose_login() {
             return Err(usage(format!(
-                "a password or token is not sent without encryption; name the folder with the cluster's {CA_FILE}"
+                "a password or token is not sent without encryption; begin with the cluster's {CA_FILE}, or call allow_plain"
             )));
         }
         Ok(())
+    }
+
+    /// Whether a secret would be sent unencrypted, without leave.
+    pub(in crate::shell) fn would_expose_login(&self) -> bool {
+        self.login.is_some() && self.config.is_none() && !self.allows_plain
     }
 
     pub(in crate::shell) fn login(&self) -> Option<&Login> {

@@ -1,1 +1,66 @@
-//! Certificates for tests.
+//! An authority for tests, which signs whatever it is asked to.
+
+use super::{CA_FILE, CERT_FILE, Credentials, KEY_FILE, Tls};
+use crate::certificate::{Fingerprint, MEMBER_NAME};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use std::path::Path;
+use tempfile::TempDir;
+
+pub(in crate::shell) struct Authority(CertifiedIssuer<'static, KeyPair>);
+
+/// A subject with this common name and these alternative names.
+pub(in crate::shell) fn subject(name: &str, hosts: &[&str]) -> CertificateParams {
+    let mut params =
+        CertificateParams::new(hosts.iter().map(|&host| host.to_owned()).collect::<Vec<_>>()).unwrap();
+    params.distinguished_name.push(DnType::CommonName, name);
+    params
+}
+
+impl Authority {
+    pub(in crate::shell) fn new() -> Self {
+        let mut params = subject("authority", &[]);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        Self(CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap())
+    }
+
+    pub(in crate::shell) fn pem(&self) -> String {
+        self.0.pem()
+    }
+
+    pub(in crate::shell) fn fingerprint(&self) -> Fingerprint {
+        Fingerprint::of(self.0.der())
+    }
+
+    /// A new certificate, and its key in PEM.
+    pub(in crate::shell) fn sign(&self, params: &CertificateParams) -> (rcgen::Certificate, String) {
+        let key = KeyPair::generate().unwrap();
+        (params.signed_by(&key, &self.0).unwrap(), key.serialize_pem())
+    }
+
+    /// Writes the three files of a folder.
+    pub(in crate::shell) fn fill(&self, dir: &Path, params: &CertificateParams) {
+        let (certificate, key) = self.sign(params);
+        for (file, text) in [(CA_FILE, self.pem()), (KEY_FILE, key), (CERT_FILE, certificate.pem())] {
+            std::fs::write(dir.join(file), text).unwrap();
+        }
+    }
+
+    /// The folder of a server.
+    pub(in crate::shell) fn member(&self, name: &str) -> (Tls, TempDir) {
+        let dir = tempfile::tempdir().unwrap();
+        self.fill(dir.path(), &subject(name, &[MEMBER_NAME]));
+        (Tls::load(dir.path(), MEMBER_NAME).unwrap(), dir)
+    }
+
+    /// A client that trusts this authority, and has no certificate.
+    pub(in crate::shell) fn trusted(&self) -> Credentials {
+        Credentials::from_pem(self.pem().as_bytes(), None).unwrap()
+    }
+
+    /// A client that trusts this authority, with a certificate by `signer`.
+    pub(in crate::shell) fn user(&self, signer: &Self, params: &CertificateParams) -> Credentials {
+        let (certificate, key) = signer.sign(params);
+        Credentials::from_pem(self.pem().as_bytes(), Some((certificate.pem().as_bytes(), key.as_bytes())))
+            .unwrap()
+    }
+}

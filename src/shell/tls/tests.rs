@@ -1,1 +1,92 @@
-//! Tests.
+//! Folders on a real disk, and the certificates in them.
+
+use super::testing::{Authority, subject};
+use super::*;
+use crate::certificate::{Certificate, Fingerprint, Holder, MEMBER_NAME};
+use crate::types::WallMs;
+use rcgen::{DnType, ExtendedKeyUsagePurpose, date_time_ymd};
+use std::time::{Duration, Instant};
+
+#[test]
+fn a_certificate_tells_its_name_holder_hosts_and_validity() {
+    let mut params = subject("node 1", &["n1.example", MEMBER_NAME, "192.0.2.1", "2001:db8::1"]);
+    params.distinguished_name.push(DnType::OrganizationalUnitName, Holder(7).unit());
+    // From 2050 on, a time has another encoding.
+    (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2060, 1, 1));
+    let signed = Authority::new().sign(&params).0;
+    let expected = Certificate {
+        name: "node 1".to_owned(),
+        holder: Some(Holder(7)),
+        is_member: true,
+        hosts: ["n1.example", "192.0.2.1", "2001:db8::1"].map(str::to_owned).to_vec(),
+        begins: WallMs(1_577_836_800_000),
+        ends: WallMs(2_840_140_800_000),
+        fingerprint: Fingerprint::of(signed.der()),
+    };
+    assert_eq!(expected.fingerprint.to_string().parse(), Ok(expected.fingerprint));
+    assert_eq!(Certificate::read(signed.der(), MEMBER_NAME), Ok(expected));
+}
+
+#[test]
+fn neither_a_common_name_nor_a_wildcard_makes_a_member() {
+    let signed = Authority::new().sign(&subject(MEMBER_NAME, &["*.gtstore.internal"])).0;
+    assert!(!Certificate::read(signed.der(), MEMBER_NAME).unwrap().is_member);
+}
+
+#[test]
+fn a_damaged_certificate_never_panics() {
+    let der = Authority::new().sign(&subject("ann", &["a.example", "::1"])).0.der().to_vec();
+    for at in 0..der.len() {
+        assert!(Certificate::read(&der[..at], MEMBER_NAME).is_err());
+        for byte in [0, b'0', b'9', 0x7f, 0x80, 0x88, 0xff] {
+            let mut damaged = der.clone();
+            damaged[at] = byte;
+            let _ = Certificate::read(&damaged, MEMBER_NAME);
+        }
+    }
+}
+
+#[test]
+fn a_folder_that_other_members_would_refuse_is_refused_at_the_start() {
+    let (authority, dir) = (Authority::new(), tempfile::tempdir().unwrap());
+    let why = || Tls::load(dir.path(), MEMBER_NAME).unwrap_err();
+    assert!(why().contains("cannot read"), "{}", why());
+    authority.fill(dir.path(), &subject("ann", &[]));
+    assert!(why().contains("lacks the DNS name"), "{}", why());
+    let mut params = subject("node", &[MEMBER_NAME]);
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    authority.fill(dir.path(), &params);
+    assert!(why().contains("for servers and clients"), "{}", why());
+    authority.fill(dir.path(), &subject("node", &[MEMBER_NAME]));
+    std::fs::write(dir.path().join(CA_FILE), Authority::new().pem()).unwrap();
+    assert!(why().contains("must be signed by an authority"), "{}", why());
+    std::fs::write(dir.path().join(KEY_FILE), authority.sign(&params).1).unwrap();
+    assert!(why().contains("is not the key of"), "{}", why());
+}
+
+#[test]
+fn new_files_are_taken_once_they_are_whole_and_valid() {
+    let authority = Authority::new();
+    let (tls, dir) = authority.member("old");
+    let mut expired = subject("expired", &[MEMBER_NAME]);
+    expired.not_after = date_time_ymd(2001, 1, 1);
+    authority.fill(dir.path(), &expired);
+    assert!(tls.reload().unwrap_err().contains("expired"));
+    let (certificate, key) = authority.sign(&subject("new", &[MEMBER_NAME]));
+    std::fs::write(dir.path().join(KEY_FILE), key).unwrap();
+    assert!(tls.reload().is_err());
+    assert_eq!(tls.certificate().name, "old");
+
+    std::fs::write(dir.path().join(CERT_FILE), certificate.pem()).unwrap();
+    let start = Instant::now();
+    while tls.certificate().name != "new" {
+        assert!(start.elapsed() < Duration::from_secs(20), "the new certificate is not taken");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+#[test]
+fn credentials_show_no_secret() {
+    let shown = format!("{:?}", Authority::new().trusted().with_password("ann", "sesame"));
+    assert!(shown.contains("ann") && !shown.contains("sesame"), "{shown}");
+}

@@ -14,6 +14,8 @@ pub fn program() -> Program {
             "the manager, or any node ($GTSTORE_MANAGER, else 127.0.0.1:7400); several are tried in turn",
             "HOST:PORT[,...]",
         )
+        .optopt("", "tls", "the folder of certificates, as for gtstore ($GTSTORE_TLS)", "DIR|off")
+        .optopt("", "user", "log in with $GTSTORE_PASSWORD; a token goes in $GTSTORE_TOKEN", "NAME")
         .optopt("c", "conns", "connections (50)", "C")
         .optopt("p", "pipeline", "requests in flight on each connection (1)", "P")
         .optopt("", "ops", "stop after N operations", "N")

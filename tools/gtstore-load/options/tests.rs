@@ -4,7 +4,7 @@ use super::*;
 
 fn settings(args: &[&str]) -> Result<Settings, String> {
     let matches = program().options.parse(args).unwrap();
-    Settings::from_matches(&matches, None)
+    Settings::from_matches(&matches, &Config::default())
 }
 
 #[test]

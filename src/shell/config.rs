@@ -1,0 +1,265 @@
+//! The user's configuration: where the cluster is, and how to log in. Read by the command line and the load generator,
+//! never by the library or a server.
+//!
+//! Options come first, then the environment, then `config.toml`. No error shows a value, since it may be a secret.
+
+use super::args::addr_list;
+use super::tls::{CA_FILE, Credentials};
+use crate::secret::Secret;
+use std::fs::File;
+use std::io::{ErrorKind, Read};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use toml::de::{DeTable, DeValue};
+
+const FILE: &str = "config.toml";
+/// The folder of certificates inside the configuration folder that is used if none is named.
+pub const TLS_DIR: &str = "tls";
+/// The value of `--tls` that turns encryption off.
+const OFF: &str = "off";
+/// The keys of the file. `GTSTORE_` and a key in capitals is its environment variable.
+const KEYS: [&str; 7] = ["manager", "tls", "member_name", "user", "password", "token", "allow_plain"];
+/// Bytes of the file that are read: far more than its seven keys need.
+const FILE_BYTES_MAX: u64 = 64 << 10;
+
+/// The values of `--tls` and `--user`.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Choice {
+    /// A folder of certificates, or `off`.
+    pub tls: Option<String>,
+    /// The user who logs in with a password.
+    pub user: Option<String>,
+}
+
+/// What the environment and the file say.
+#[derive(Debug, Default)]
+pub struct Config {
+    dir: PathBuf,
+    environment: Source,
+    file: Source,
+}
+
+/// The settings from one place.
+#[derive(Debug, Default)]
+struct Source {
+    manager: Option<Vec<String>>,
+    tls: Option<String>,
+    member_name: Option<String>,
+    user: Option<String>,
+    password: Option<Secret>,
+    token: Option<Secret>,
+    allows_plain: Option<bool>,
+}
+
+/// The configuration folder: `$GTSTORE_CONFIG`, else `gtstore` in `$XDG_CONFIG_HOME` or `~/.config`.
+#[must_use]
+pub fn dir() -> Option<PathBuf> {
+    let path = |name| variable(name).map(PathBuf::from);
+    let base = || path("XDG_CONFIG_HOME").or_else(|| Some(path("HOME")?.join(".config")));
+    path("GTSTORE_CONFIG").or_else(|| Some(base()?.join("gtstore")))
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+impl Config {
+    /// Reads the environment, and the file if there is one.
+    ///
+    /// # Errors
+    /// A setting is malformed, or the file has a secret and others may read it.
+    pub fn read() -> Result<Self, String> {
+        Self::read_from(dir(), variable)
+    }
+
+    fn read_from(dir: Option<PathBuf>, variable: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
+        let mut config = Self::default();
+        for key in KEYS {
+            let name = format!("GTSTORE_{}", key.to_uppercase());
+            if let Some(value) = variable(&name) {
+                config
+                    .environment
+                    .set(key, value)
+                    .map_err(|why| format!("the environment's {name}: {why}"))?;
+            }
+        }
+        if let Some(dir) = dir {
+            let path = dir.join(FILE);
+            config.file = Source::of_file(&path).map_err(|why| format!("{}: {why}", path.display()))?;
+            if config.file.tls.is_none() && dir.join(TLS_DIR).join(CA_FILE).exists() {
+                config.file.tls = Some(TLS_DIR.to_owned());
+            }
+            config.dir = dir;
+        }
+        Ok(config)
+    }
+
+    /// The addresses of the cluster, if any are configured.
+    #[must_use]
+    pub fn manager(&self) -> Option<&[String]> {
+        self.environment.manager.as_deref().or(self.file.manager.as_deref())
+    }
+
+    /// The credentials for a command. `ask` is called with the user's name if the password is configured nowhere.
+    ///
+    /// # Errors
+    /// The folder of certificates cannot be used, the settings contradict each other, or `ask` fails.
+    pub fn credentials(
+        &self,
+        choice: &Choice,
+        ask: impl FnOnce(&str) -> Result<Secret, String>,
+    ) -> Result<Credentials, String> {
+        let (environment, nothing) = (&self.environment, Source::default());
+        // Another folder may be another cluster's, which must not be sent the file's secret.
+        let (base, tls, file) = match choice.tls.as_ref().or(environment.tls.as_ref()) {
+            Some(tls) => (Path::new(""), Some(tls), &nothing),
+            None => (self.dir.as_path(), self.file.tls.as_ref(), &self.file),
+        };
+        let mut credentials = match tls.filter(|tls| *tls != OFF) {
+            Some(tls) => Credentials::from_dir(base.join(tls)).map_err(|error| error.text)?,
+            None => Credentials::default(),
+        };
+        if let Some(name) = environment.member_name.as_ref().or(file.member_name.as_ref()) {
+            credentials = credentials.with_member_name(name).map_err(|error| error.text)?;
+        }
+        if environment.allows_plain.or(file.allows_plain) == Some(true) {
+            credentials = credentials.allow_plain();
+        }
+        let sources = [environment, file];
+        let named = sources.map(|source| (source.user.as_ref(), source.token.as_ref()));
+        let first =
+            [(choice.user.as_ref(), None)].into_iter().chain(named).find(|login| *login != (None, None));
+        let credentials = match first.unwrap_or_default() {
+            (None, None) => credentials,
+            (None, Some(token)) => credentials.with_token(token.expose()),
+            (Some(user), None) => {
+                let mut own =
+                    sources.iter().filter(|source| source.user.as_ref().is_none_or(|named| named == user));
+                let password =
+                    own.find_map(|source| source.password.clone()).map_or_else(|| ask(user), Ok)?;
+                credentials.with_password(user, password.expose())
+            }
+            (Some(_), Some(_)) => return Err("both a user and a token are configured; remove one".to_owned()),
+        };
+        if credentials.would_expose_login() {
+            let advice = "name the cluster's certificates with --tls DIR, or set GTSTORE_ALLOW_PLAIN=true";
+            return Err(format!("a password or token is not sent without encryption; {advice}"));
+        }
+        credentials.check().map_err(|error| error.text)?;
+        Ok(credentials)
+    }
+}
+
+impl Source {
+    fn of_file(path: &Path) -> Result<Self, String> {
+        let file = match File::open(path) {
+            Ok(file) => file,
+            // A service may run with a home that it cannot enter.
+            Err(error) if error.kind() == ErrorKind::NotFound || !path.exists() => return Ok(Self::default()),
+            Err(error) => return Err(error.to_string()),
+        };
+        let mut text = String::new();
+        (&file).take(FILE_BYTES_MAX).read_to_string(&mut text).map_err(|error| error.to_string())?;
+        let source = Self::parse(&text)?;
+        let is_shared = file.metadata().map_err(|error| error.to_string())?.permissions().mode() & 0o077 != 0;
+        if is_shared && (source.password.is_some() || source.token.is_some()) {
+            return Err(
+                "it holds a secret, and other users have access to it; run `chmod 600` on it".to_owned()
+            );
+        }
+        Ok(source)
+    }
+
+    fn parse(text: &str) -> Result<Self, String> {
+        let line = |at: usize| 1 + text.bytes().take(at).filter(|&byte| byte == b'\n').count();
+        let table = DeTable::parse(text).map_err(|error| {
+            format!(
+                "line {} is not TOML, as in user = \"ann\"",
+                line(error.span().map_or(0, |span| span.start))
+            )
+        })?;
+        let mut source = Self::default();
+        for (key, value) in table.get_ref() {
+            let outcome = match value.get_ref() {
+                DeValue::String(text) => source.set(key.get_ref(), text.to_string()),
+                DeValue::Boolean(flag) => source.set(key.get_ref(), flag.to_string()),
+                _ => Err("the value must stand in quotes".to_owned()),
+            };
+            outcome.map_err(|why| format!("line {}: {why}", line(key.span().start)))?;
+        }
+        Ok(source)
+    }
+
+    fn set(&mut self, key: &str, value: String) -> Result<(), String> {
+        match key {
+            "manager" => self.manager = Some(addr_list(&value)?),
+            "tls" => self.tls = Some(value),
+            "member_name" => self.member_name = Some(value),
+            "user" => self.user = Some(value),
+            "password" => self.password = Some(Secret::new(value)),
+            "token" => self.token = Some(Secret::new(value)),
+            "allow_plain" => self.allows_plain = Some(value.parse().map_err(|_| "it is true or false")?),
+            _ => return Err(format!("the keys are {}", KEYS.join(", "))),
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shell::tls::testing::Authority;
+    use crate::wire::hello::Login;
+
+    /// The login that results from a file, an environment and the options, as `user:password` or the token.
+    fn login(file: &str, environment: &[(&str, &str)], choice: &Choice) -> Result<String, String> {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join(TLS_DIR)).unwrap();
+        std::fs::write(dir.path().join(TLS_DIR).join(CA_FILE), Authority::new().pem()).unwrap();
+        std::fs::write(dir.path().join(FILE), file).unwrap();
+        let mode = if file.contains("# shared") { 0o644 } else { 0o600 };
+        std::fs::set_permissions(dir.path().join(FILE), PermissionsExt::from_mode(mode)).unwrap();
+        let variable =
+            |name: &str| environment.iter().find(|pair| pair.0 == name).map(|pair| pair.1.to_owned());
+        let config = Config::read_from(Some(dir.path().to_owned()), variable)?;
+        let credentials = config.credentials(choice, |_| Ok(Secret::new("typed")))?;
+        Ok(match credentials.login() {
+            Some(Login::Password { user, password }) => format!("{user}:{}", password.expose()),
+            Some(Login::Token(token)) => token.expose().to_owned(),
+            None => String::new(),
+        })
+    }
+
+    const ANN: &str = "user = 'ann'\npassword = 'sesame'";
+
+    #[test]
+    fn options_come_before_the_environment_and_that_before_the_file() {
+        let (usual, bob) = (Choice::default(), Choice { user: Some("bob".to_owned()), tls: None });
+        assert_eq!(login(ANN, &[], &usual).unwrap(), "ann:sesame");
+        assert_eq!(login(ANN, &[("GTSTORE_TOKEN", "ticket")], &usual).unwrap(), "ticket");
+        assert_eq!(login(ANN, &[("GTSTORE_PASSWORD", "other")], &usual).unwrap(), "ann:other");
+        assert_eq!(login(ANN, &[("GTSTORE_TOKEN", "ticket")], &bob).unwrap(), "bob:typed");
+    }
+
+    #[test]
+    fn a_secret_goes_neither_to_another_cluster_nor_unencrypted() {
+        let off = Choice { tls: Some(OFF.to_owned()), user: None };
+        assert_eq!(login(ANN, &[], &off).unwrap(), "");
+        assert!(login("", &[("GTSTORE_TOKEN", "ticket")], &off).unwrap_err().contains("--tls DIR"));
+        let allowed = [("GTSTORE_TOKEN", "ticket"), ("GTSTORE_ALLOW_PLAIN", "true")];
+        assert_eq!(login("", &allowed, &off).unwrap(), "ticket");
+    }
+
+    #[test]
+    fn a_wrong_file_is_explained_without_its_secret() {
+        for (file, said) in [
+            ("user = 'ann'\npassword = sesame", "line 2"),
+            ("pasword = 'sesame'", "the keys are"),
+            ("token = 'sesame' # shared", "chmod 600"),
+            ("token = 'sesame'\nuser = 'ann'", "remove one"),
+        ] {
+            let why = login(file, &[], &Choice::default()).unwrap_err();
+            assert!(why.contains(said) && !why.contains("sesame"), "{why}");
+        }
+    }
+}
