@@ -115,7 +115,11 @@ fn feed(gateway: &mut Gateway, now: Now, bytes: &[u8], cut: usize) -> usize {
             let is_over = request.is_err();
             requests += usize::from(!is_over);
             let mut outputs = Vec::new();
-            gateway.handle(now, Input::Asked { conn: ConnId(1), request, waited_us: 0 }, &mut outputs);
+            gateway.handle(
+                now,
+                Input::Asked { conn: ConnId(1), caller: None, request, waited_us: 0 },
+                &mut outputs,
+            );
             while let Some(output) = outputs.pop() {
                 if let Output::Ask { request, message: _ } = output {
                     let message = ClientReply::Error("no".to_owned());

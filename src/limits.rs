@@ -3,6 +3,7 @@
 pub mod access;
 pub mod audit;
 pub mod certs;
+pub mod door;
 pub mod tls;
 
 use std::time::Duration;

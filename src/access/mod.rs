@@ -7,16 +7,24 @@
 //! | [`registry`], [`copy`], [`sync`] | the manager's list, a node's copy, and the messages between them |
 //! | [`file`] | the list on a disk, and which list a server starts with |
 //! | [`certs`] | the record of certificates and invitations |
+//! | `need`, [`caller`], `meter` | the guard: what a request needs, whether its caller has it, and its limits |
+//! | `gate` | from a certificate or a login to a caller |
+//! | `native` | the needs of the native protocol's requests |
 //! | [`audit`] | the entries of the audit trail |
 
 pub mod admin;
 pub mod audit;
+pub mod caller;
 pub mod certs;
 mod change;
 pub mod copy;
 pub mod file;
+mod gate;
 mod hashes;
 mod list;
+mod meter;
+pub(crate) mod native;
+mod need;
 pub mod registry;
 mod rights;
 pub mod sync;
@@ -24,7 +32,10 @@ pub mod sync;
 mod tests;
 mod user;
 
+pub use caller::{Caller, Line, Principal, Refusal};
+pub use gate::{Evidence, Gate, Shown, login_of};
 pub use hashes::{Digest, PasswordHash};
 pub use list::{AccessList, Mode, Version};
+pub use need::{Keys, Need};
 pub use rights::{Limits, Pattern, Rights, Role};
 pub use user::{ADMIN, Token, User};

@@ -96,10 +96,12 @@ impl Error {
             (Intent::Read, Reason::NoQuorum) => {
                 "too few owners of the key could be reached; see `gtstore health`".to_owned()
             }
-            (Intent::Read, Reason::Unreadable { copies: copies @ 1.. }) => format!(
-                "{copies} of the copies cannot be read where they are, and the others are too few; \
+            (Intent::Read, Reason::Unreadable { copies: copies @ 1.. }) if reason != Reason::OVER_LIMIT => {
+                format!(
+                    "{copies} of the copies cannot be read where they are, and the others are too few; \
                  ask for fewer with -r, and see `gtstore health`"
-            ),
+                )
+            }
             (Intent::Read, Reason::Unconfirmed) => {
                 "too few owners answered in time; try again, or allow more time".to_owned()
             }

@@ -7,9 +7,10 @@
 mod tests;
 
 use crate::limits::DUMP_ENTRIES_MAX;
-use crate::ring::{KeyspaceSettings, Sector, Table, tag_of};
+use crate::ring::{KeyspaceSettings, Sector, Table};
 use crate::types::{Actor, Key, NodeId, SectorId};
 use crate::wire::client::DumpEntry;
+use crate::wire::client::cursor::{position, veiled};
 use crate::wire::peer::is_pinned;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -181,12 +182,8 @@ impl ListedKey {
     }
 }
 
-fn position((sector, key): (SectorId, Key)) -> Position {
-    (sector, tag_of(&key), key)
-}
-
-fn cursor((sector, _, key): Position) -> (SectorId, Key) {
-    (sector, key)
+fn cursor((sector, tag, key): Position) -> (SectorId, Key) {
+    if key.is_empty() { veiled(sector, tag) } else { (sector, key) }
 }
 
 fn may_have_value(copy: &DumpEntry) -> bool {

@@ -18,6 +18,11 @@ impl Engine {
         self.index.names(shard, after)
     }
 
+    /// Like [`names`](Self::names), after a tag and a key. An empty key is before all of its tag.
+    pub fn names_after(&self, shard: Shard, after: (u32, &[u8])) -> impl Iterator<Item = &[u8]> {
+        self.index.names_after(shard, after)
+    }
+
     /// The keys of a shard whose [tag](crate::ring::tag_of) is at least `tag`, each with its tag and its outline.
     pub fn walk_from(&self, shard: Shard, tag: u32) -> impl Iterator<Item = (u32, &[u8], Outline)> {
         self.index.walk_from(shard, tag)

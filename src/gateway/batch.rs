@@ -5,7 +5,7 @@ use super::keys::{Deleted, delete_after, entry, json, not_deleted, written};
 use super::params::{Params, Terms, Use};
 use super::problem::{status_of, wrong};
 use super::strong::{self, Executed};
-use super::{Answered, Next};
+use super::{Answered, Next, access};
 use crate::client::{Call, Context, Entry, Error, Item, Outcome, Written};
 use crate::limits::BATCH_OPERATIONS_MAX;
 use crate::report::json::{json_provenance, json_version, object};
@@ -44,7 +44,9 @@ pub(super) fn batch(body: &Bytes, mut params: Params) -> Answered {
         kinds.push((kind, key));
     }
     let timeout_ms = terms.timeout_ms;
-    Ok(Next::Ask(
+    let unseen = kinds.iter().filter(|(kind, _)| *kind == Kind::DeleteUnseen);
+    let deleted = unseen.map(|(_, key)| terms.to_write(key.clone())).collect();
+    let first = Next::Ask(
         calls,
         timeout_ms,
         Box::new(move |_, _, outcomes| {
@@ -73,7 +75,8 @@ pub(super) fn batch(body: &Bytes, mut params: Params) -> Answered {
             };
             Ok(Next::Ask(calls, timeout_ms, Box::new(move |_, _, outcomes| then(outcomes))))
         }),
-    ))
+    );
+    access::before_writing(deleted, first)
 }
 
 fn tell(rows: Vec<Value>) -> Response {

@@ -5,12 +5,13 @@ use super::http::Response;
 use super::keys::json;
 use super::params::Params;
 use super::{Answered, Gateway, Next};
+use crate::access::{Need, Role};
 use crate::client::{Outcome, Target};
 use crate::limits::READY_MANAGER_WAIT_MS;
 use crate::report::checkup::Checkup;
 use crate::report::json::object;
 use crate::report::readiness::{Facts, Verdict};
-use crate::report::survey::{self, REPLY_TIMEOUT_MS, RollCall, Roster, Survey};
+use crate::report::survey::{self, Prepared, REPLY_TIMEOUT_MS, RollCall, Roster, Survey};
 use crate::ring::Table;
 use crate::types::{NodeId, Now};
 use crate::wire::client::ClusterStatus;
@@ -78,9 +79,14 @@ fn ask_manager(mut survey: Survey) -> Answered {
 
 fn ask_prepared(mut survey: Survey) -> Answered {
     let Some(call) = survey.call_for_prepared() else { return respond(survey) };
-    Next::ask(call, REPLY_TIMEOUT_MS, move |_, _, outcome| {
-        survey.read_prepared(outcome);
-        respond(survey)
+    Next::with_caller(|caller| {
+        if caller.is_some_and(|caller| !caller.meets(Need::Role(Role::Transactions))) {
+            return respond(Survey { prepared: Prepared(None), ..survey });
+        }
+        Next::ask(call, REPLY_TIMEOUT_MS, move |_, _, outcome| {
+            survey.read_prepared(outcome);
+            respond(survey)
+        })
     })
 }
 

@@ -22,17 +22,20 @@ use std::collections::BTreeSet;
 pub(super) fn about(gateway: &Gateway, params: Params) -> Answered {
     params.finish()?;
     let (program, role) = (gateway.options.program, gateway.options.compat.role);
+    let is_exposed = gateway.is_exposed;
     ask_status(move |_, _, status| {
-        Ok(Next::Respond(json(
-            200,
-            object([
+        Next::with_caller(move |caller| {
+            let about = object([
                 ("program", program.into()),
                 ("version", env!("CARGO_PKG_VERSION").into()),
                 ("node", status.observer.0.into()),
                 ("cluster", status.cluster_id.to_string().into()),
                 ("role", role.name().into()),
-            ]),
-        )))
+                ("user", caller.and_then(|caller| Some(caller.user()?.name.as_str())).into()),
+                ("exposed", is_exposed.into()),
+            ]);
+            Ok(Next::Respond(json(200, about)))
+        })
     })
 }
 

@@ -1,6 +1,6 @@
 //! The origins whose pages may use the API (`--http-origin`), and the CORS headers that tell browsers so.
 //!
-//! An origin is allowed by exact match. There is no wildcard: without authentication, it would give the data to
+//! An origin is allowed by exact match. There is no wildcard: in an open cluster it would give the data to
 //! every site that a user opens.
 
 use super::http::{Header, Method, Request, Response};
@@ -49,7 +49,7 @@ impl Origins {
         self.grant(request)?;
         let response = Response { status: 204, ..Response::default() }
             .with("Access-Control-Allow-Methods", "*")
-            .with("Access-Control-Allow-Headers", "*");
+            .with("Access-Control-Allow-Headers", "*, Authorization");
         Some(response.with("Access-Control-Max-Age", PREFLIGHT_SECONDS))
     }
 }

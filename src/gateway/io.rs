@@ -1,18 +1,22 @@
 //! The gateway's inputs and outputs.
 
 use super::http::{Fault, Request, Response};
+use crate::access::Caller;
 use crate::client;
 use crate::types::{ConnId, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest};
 use bytes::Bytes;
+use std::sync::Arc;
 
 /// An event for the gateway.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, Debug)]
 pub enum Input {
     /// A request arrived. It gets exactly one [`Output::Respond`].
     Asked {
         /// The connection.
         conn: ConnId,
+        /// Who asks; `None` without `--tls`, where anybody may do everything.
+        caller: Option<Arc<Caller>>,
         /// The request, or why it could not be read.
         request: Result<Request, Fault>,
         /// Upper bound, in microseconds, on how long the request waited to be read.

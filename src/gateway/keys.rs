@@ -5,7 +5,7 @@ use super::http::{Header, Request, Response};
 use super::params::{Params, Terms, Use};
 use super::problem::{failed, not_found, problem, wrong};
 use super::tags::{self, Conditions};
-use super::{Answered, Next};
+use super::{Answered, Next, access};
 use crate::client::{Answer, Call, Context, Entry, Error, ErrorKind, Item, Outcome, Provenance, Written};
 use crate::report::json::{json_owners, json_provenance, json_siblings, json_steps, object};
 use crate::text::{context_from_hex, context_hex, json_bytes, quoted};
@@ -47,13 +47,17 @@ pub(super) fn delete(
     if context.is_some() {
         return finish(key, Call::Delete { item, context });
     }
-    Next::ask(Call::Get { item: to_read }, timeout_ms, move |_, _, outcome| match outcome.and_then(entry) {
-        Ok(found) => match delete_after(&found, item) {
-            Some(call) => finish(key, call),
-            None => Err(tell(&key, Deleted::Missing(found))),
-        },
-        Err(error) => Err(tell(&key, Deleted::Failed(not_deleted(error)))),
-    })
+    let written = vec![item.clone()];
+    let read = Next::ask(Call::Get { item: to_read }, timeout_ms, move |_, _, outcome| {
+        match outcome.and_then(entry) {
+            Ok(found) => match delete_after(&found, item) {
+                Some(call) => finish(key, call),
+                None => Err(tell(&key, Deleted::Missing(found))),
+            },
+            Err(error) => Err(tell(&key, Deleted::Failed(not_deleted(error)))),
+        }
+    });
+    access::before_writing(written, read?)
 }
 
 /// The delete that follows a read, if one is needed.

@@ -15,6 +15,7 @@
 //! |---|---|
 //! | `http` | requests and responses as bytes |
 //! | `guard`, `cors` | host and cross-site checks; the origins that may ask |
+//! | `access` | what each route and call needs of its caller |
 //! | `routes`, `params` | paths, methods and query parameters |
 //! | `own`, `problem` | calls to the local machine; error responses |
 //! | `upload`, `body` | checks on request bodies; JSON bodies |
@@ -30,6 +31,7 @@
 //! | `metrics`, `targets` | metrics for Prometheus, and the addresses that it scrapes |
 //! | `ui` | the page's files |
 
+mod access;
 mod ask;
 mod batch;
 mod body;
@@ -69,6 +71,7 @@ pub use cors::Origins;
 pub use guard::Hosts;
 pub use io::{Input, Output};
 
+use crate::access::Caller;
 use crate::client::{self, Call, CallId, Client, Intent, Outcome, Routing, Target};
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BYTES_MAX, REQUEST_TTL_MS};
 use crate::machine::Machine;
@@ -85,6 +88,7 @@ use http::{Fault, Method, Request, Response};
 use own::Own;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 /// The pseudo-connection for requests to the local machine. The shell never uses this id.
 pub const OWN: ConnId = ConnId(0);
@@ -135,6 +139,8 @@ pub struct Gateway {
     redis_metrics: Option<session::Metrics>,
     /// Log lines that the process has lost, for `/metrics`.
     log_lines_dropped: u64,
+    /// Whether the page warns that the cluster is open.
+    is_exposed: bool,
     /// Whether a storage node has ever been seen.
     has_nodes: bool,
     /// Bytes that the connections may still buffer.
@@ -144,9 +150,11 @@ pub struct Gateway {
 }
 
 /// Where and how to send a response.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct Asker {
     conn: ConnId,
+    /// Whose rights its calls need; `None` without `--tls`, and for a route that needs nothing.
+    caller: Option<Arc<Caller>>,
     head_only: bool,
     closes: bool,
     /// Set if the request comes from a page of an allowed origin.
@@ -211,9 +219,18 @@ enum Next {
     Nothing,
     /// Make these calls with a timeout in milliseconds (0 for the default), then continue.
     Ask(Vec<Call>, u32, Then),
+    /// Continue with the request's caller.
+    WithCaller(WithCaller),
 }
 
+/// A continuation that receives the request's caller, which is `None` without `--tls`.
+type WithCaller = Box<dyn FnOnce(Option<&Caller>) -> Answered + Send>;
+
 impl Next {
+    fn with_caller(then: impl FnOnce(Option<&Caller>) -> Answered + Send + 'static) -> Answered {
+        Ok(Next::WithCaller(Box::new(then)))
+    }
+
     /// One call, and what to do with its outcome.
     fn ask(
         call: Call,
@@ -257,6 +274,7 @@ impl Gateway {
             node_metrics: None,
             redis_metrics: None,
             log_lines_dropped: 0,
+            is_exposed: false,
             has_nodes: options.holds_keys,
             free_bytes: HTTP_BYTES_MAX,
             value_bytes: 0,
@@ -274,6 +292,11 @@ impl Gateway {
         self.log_lines_dropped = lines;
     }
 
+    /// Sets whether the page warns that the cluster is open to its network.
+    pub fn set_exposed(&mut self, is_exposed: bool) {
+        self.is_exposed = is_exposed;
+    }
+
     /// The id of the embedded client.
     #[must_use]
     pub fn client_id(&self) -> ClientId {
@@ -283,7 +306,7 @@ impl Gateway {
     fn asked(
         &mut self,
         now: Now,
-        (conn, waited_us): (ConnId, u64),
+        (conn, mut caller, waited_us): (ConnId, Option<Arc<Caller>>, u64),
         request: Result<Request, Fault>,
         out: &mut Vec<Output>,
     ) {
@@ -299,12 +322,12 @@ impl Gateway {
             Ok(request) => {
                 let head_only = request.method == Method::Head;
                 let only_reads = head_only || request.method == Method::Get;
-                (head_only, !request.keeps, only_reads, routes::begin(self, now, request))
+                (head_only, !request.keeps, only_reads, routes::begin(self, now, request, &mut caller))
             }
             Err(fault) => (false, true, true, Err(problem::unreadable(fault))),
         };
         let grant = request.ok().and_then(|request| self.options.origins.grant(&request));
-        let asker = Asker { conn, head_only, closes, grant, only_reads, waited_us, value_bytes: 0 };
+        let asker = Asker { conn, caller, head_only, closes, grant, only_reads, waited_us, value_bytes: 0 };
         self.go_on(now, Some(asker), next, out);
     }
 
@@ -314,13 +337,21 @@ impl Gateway {
                 let next = then(self, now, Vec::new());
                 return self.go_on(now, asker, next, out);
             }
-            Ok(Next::Ask(_, ttl_ms, _)) if asker.is_some_and(|asker| asker.is_late(ttl_ms)) => {
+            Ok(Next::WithCaller(then)) => {
+                let next = then(asker.as_ref().and_then(|asker| asker.caller.as_deref()));
+                return self.go_on(now, asker, next, out);
+            }
+            Ok(Next::Ask(_, ttl_ms, _)) if asker.as_ref().is_some_and(|asker| asker.is_late(ttl_ms)) => {
                 problem::too_late()
             }
             Ok(Next::Ask(calls, ttl_ms, then)) if !self.has_nodes && calls.iter().any(is_about_key) => {
                 return self.go_on(now, asker, if_there_are_nodes(calls, ttl_ms, then), out);
             }
             Ok(Next::Ask(calls, ttl_ms, then)) => {
+                let caller = asker.as_ref().and_then(|asker| asker.caller.as_deref());
+                if let Some(Err(refused)) = caller.map(|caller| access::permit(caller, now.mono, &calls)) {
+                    return self.go_on(now, asker, Err(refused), out);
+                }
                 self.last_work += 1;
                 let work = self.last_work;
                 let left = calls.len();
@@ -460,7 +491,9 @@ impl Machine for Gateway {
 
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         match input {
-            Input::Asked { conn, request, waited_us } => self.asked(now, (conn, waited_us), request, out),
+            Input::Asked { conn, caller, request, waited_us } => {
+                self.asked(now, (conn, caller, waited_us), request, out)
+            }
             Input::Gone { conn } => self.events.gone(conn),
             Input::Told { request, message } => self.told(now, request.0, message, out),
             Input::Client(input) => self.tell_client(now, input, out),

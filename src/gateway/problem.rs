@@ -44,6 +44,11 @@ pub(super) fn wrong(detail: &str) -> Response {
     problem(400, "bad_request", detail)
 }
 
+/// 404: an unknown path.
+pub(super) fn no_route() -> Response {
+    problem(404, "no_route", "there is nothing at this path; see /v1/openapi.json")
+}
+
 /// 429: unsent responses leave no memory for this one.
 pub(super) fn no_room() -> Response {
     problem(429, "overloaded", NO_ROOM)

@@ -25,6 +25,7 @@ impl Gateway {
         self.value_bytes -= asker.value_bytes;
         let has_room = asker.head_only || self.has_room(0, response.body.len());
         let response = if asker.only_reads && !has_room { no_room() } else { response };
+        asker.caller.iter().for_each(|caller| caller.charge(now.mono, 0, response.body.len()));
         *self.responses.entry(response.status).or_default() += 1;
         let mut response = self.options.origins.share(asker.grant, response).with("Date", self.date(now));
         response.head_only |= asker.head_only;

@@ -3,19 +3,26 @@
 use super::compat::{dynamo, two_phase, two_phase::follower};
 use super::http::{Method, Request, Response, decoded};
 use super::params::Params;
-use super::problem::{problem, wrong};
+use super::problem::{no_route, problem, wrong};
 use super::{
-    Answered, Gateway, Next, batch, checkup, cluster, guard, keys, keyspaces, kv, late, listing, metrics,
-    moves, pace, targets, transactions, ui, upload,
+    Answered, Gateway, Next, access, batch, checkup, cluster, guard, keys, keyspaces, kv, late, listing,
+    metrics, moves, pace, targets, transactions, ui, upload,
 };
+use crate::access::Caller;
 use crate::types::{Key, Now};
 use bytes::Bytes;
+use std::sync::Arc;
 
 /// The API description. `gateway::tests` checks it against the routes.
 pub(super) const OPENAPI: &str = include_str!("openapi.json");
 
-/// Begins to answer a request.
-pub(super) fn begin(gateway: &mut Gateway, now: Now, request: &Request) -> Answered {
+/// Begins to answer a request. It clears `caller` if the route needs nothing.
+pub(super) fn begin(
+    gateway: &mut Gateway,
+    now: Now,
+    request: &Request,
+    caller: &mut Option<Arc<Caller>>,
+) -> Answered {
     let target = request.target();
     let (path, query) = match target.iter().position(|&byte| byte == b'?') {
         Some(at) => (target.slice(..at), target.slice(at + 1..)),
@@ -30,6 +37,11 @@ pub(super) fn begin(gateway: &mut Gateway, now: Now, request: &Request) -> Answe
     if is_page {
         reads(request)?;
         return ui::file(request, path.strip_prefix(b"/ui/").unwrap_or(b"index.html"));
+    }
+    if let Some(known) = caller
+        && !access::admit(known, now.mono, request, &path)?
+    {
+        *caller = None;
     }
     late::check_route(request, &path)?;
     let params = Params::of(&query);
@@ -107,7 +119,7 @@ fn read(gateway: &Gateway, now: Now, request: &Request, path: &Bytes, mut params
         b"/get" => |_, _, params| dynamo::get(params),
         b"/health" => |_, _, params| dynamo::health(params),
         b"/addNode" => |gateway, _, params| dynamo::add_node(gateway, params),
-        _ => return Err(problem(404, "no_route", "there is nothing at this path; see /v1/openapi.json")),
+        _ => return Err(no_route()),
     };
     reads(request)?;
     answer(gateway, request, params)

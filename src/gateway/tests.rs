@@ -251,7 +251,7 @@ impl Bench {
         let mut out = Vec::new();
         self.gateway.handle(
             self.now,
-            Input::Asked { conn: ConnId(5), request, waited_us: self.waited_us },
+            Input::Asked { conn: ConnId(5), caller: None, request, waited_us: self.waited_us },
             &mut out,
         );
         let mut responses = Vec::new();

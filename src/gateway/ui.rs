@@ -30,6 +30,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ("dom.js", SCRIPT, include_bytes!("ui/dom.js")),
     ("format.js", SCRIPT, include_bytes!("ui/format.js")),
     ("key-editor.js", SCRIPT, include_bytes!("ui/key-editor.js")),
+    ("login.js", SCRIPT, include_bytes!("ui/login.js")),
     ("palette.js", SCRIPT, include_bytes!("ui/palette.js")),
     ("ring-picture.js", SCRIPT, include_bytes!("ui/ring-picture.js")),
     ("standing.js", SCRIPT, include_bytes!("ui/standing.js")),

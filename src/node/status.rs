@@ -12,7 +12,7 @@ use crate::register;
 use crate::ring::Slot;
 use crate::types::{Epoch, Health, Incarnation, Key, Lived, NodeId, SectorId, Shard, WallMs};
 use crate::wire::client::{
-    ClientReply, ClusterStatus, ContactInfo, DumpEntry, Figures, HintStatus, NodeStatus,
+    ClientReply, ClusterStatus, ContactInfo, DumpEntry, Figures, HintStatus, NodeStatus, cursor,
 };
 use crate::wire::client_table;
 use crate::wire::peer::Heartbeat;
@@ -237,7 +237,7 @@ impl Node {
         if self.env.base.doubts_name_of(id) {
             return ClientReply::Error("this node has only just started; try again".to_owned());
         }
-        let from = after.as_ref().map_or(SectorId(0), |cursor| cursor.0);
+        let (from, from_tag, from_key) = after.map(cursor::position).unwrap_or_default();
         let places = self.engine().places((id, from)).take_while(|place| place.0 == id);
         let mut entries: Vec<DumpEntry> = Vec::new();
         let wall = match id.is_strong() {
@@ -246,8 +246,8 @@ impl Node {
         };
         let (mut looked, mut bytes) = (0, 0);
         for place in places {
-            let cursor = after.as_ref().filter(|cursor| cursor.0 == place.1).map(|cursor| &cursor.1);
-            for key in self.engine().names(place, cursor) {
+            let after = if place.1 == from { (from_tag, &from_key[..]) } else { (0, &[][..]) };
+            for key in self.engine().names_after(place, after) {
                 let is_listed = key.starts_with(prefix) && !(id.is_strong() && register::is_reserved(key));
                 if let Some(outline) = is_listed.then(|| self.engine().outline(place, key)).flatten() {
                     let entry = dump_entry(place, key, &outline, wall);

@@ -3,6 +3,7 @@
 use super::commands::{
     Handler, algebra, bits, expiry, hashes, keys, lists, ranges, scripts, sets, sorted, strings,
 };
+use crate::access::Role;
 use std::sync::LazyLock;
 
 /// One command, as COMMAND INFO describes it.
@@ -18,6 +19,8 @@ pub struct Spec {
     pub keys: Keys,
     /// What carries it out.
     pub class: Class,
+    /// What it needs of its caller.
+    pub right: Right,
     /// If there are any, the second word must name one.
     pub subcommands: &'static [Spec],
 }
@@ -31,6 +34,38 @@ pub enum Class {
     Database(Database),
     /// The connection's session.
     Session,
+}
+
+/// What a command needs of its caller. All but the first include a login.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Right {
+    /// Nothing.
+    Nothing,
+    /// Any login.
+    Login,
+    /// A role.
+    Role(Role),
+    /// To read its keys.
+    Read,
+    /// To write its keys, and to read them unless it only overwrites them.
+    Change,
+    /// To write its keys.
+    Delete,
+    /// To write one of its keys, and to read the others.
+    Store {
+        /// The position of that one among the keys.
+        target: u8,
+    },
+    /// To read the keys that begin as its pattern does.
+    List,
+    /// To read the selected database.
+    ReadDatabase,
+    /// To write the selected database.
+    WriteDatabase,
+    /// To write every numbered database.
+    WriteDatabases,
+    /// To read everything, since it shows the commands of others.
+    ReadAll,
 }
 
 /// The commands on a whole database.
@@ -99,6 +134,10 @@ impl Flags {
 }
 
 impl Spec {
+    const fn needing(self, right: Right) -> Self {
+        Self { right, ..self }
+    }
+
     /// The subcommand that a word names, in any case.
     #[must_use]
     pub fn subcommand(&self, word: &[u8]) -> Option<&'static Self> {
@@ -134,7 +173,13 @@ fn packed(name: &[u8]) -> Option<u128> {
 }
 
 const fn session(name: &'static str, arity: i8) -> Spec {
-    Spec { name, arity, flags: Flags::NONE, keys: Keys::None, class: Class::Session, subcommands: &[] }
+    let (flags, keys, class) = (Flags::NONE, Keys::None, Class::Session);
+    Spec { name, arity, flags, keys, class, right: Right::Login, subcommands: &[] }
+}
+
+/// A command of the session that concerns other clients too.
+const fn operator(name: &'static str, arity: i8) -> Spec {
+    session(name, arity).needing(Right::Role(Role::Cluster))
 }
 
 const fn container(name: &'static str, subcommands: &'static [Spec]) -> Spec {
@@ -142,19 +187,37 @@ const fn container(name: &'static str, subcommands: &'static [Spec]) -> Spec {
 }
 
 const fn database(name: &'static str, arity: i8, flags: Flags, command: Database) -> Spec {
-    Spec { flags, class: Class::Database(command), ..session(name, arity) }
+    let right = match command {
+        Database::Keys | Database::Scan => Right::List,
+        Database::Size | Database::RandomKey => Right::ReadDatabase,
+        Database::Flush => Right::WriteDatabase,
+        Database::FlushAll => Right::WriteDatabases,
+        Database::Wait => Right::Login,
+    };
+    Spec { flags, right, class: Class::Database(command), ..session(name, arity) }
 }
 
 const fn read(name: &'static str, arity: i8, keys: Keys, handler: Handler) -> Spec {
-    Spec { flags: Flags::READONLY, keys, class: Class::Keys(handler), ..session(name, arity) }
+    Spec {
+        flags: Flags::READONLY,
+        keys,
+        class: Class::Keys(handler),
+        right: Right::Read,
+        ..session(name, arity)
+    }
 }
 
 const fn write(name: &'static str, arity: i8, keys: Keys, handler: Handler) -> Spec {
-    Spec { flags: Flags::WRITE, ..read(name, arity, keys, handler) }
+    Spec { flags: Flags::WRITE, right: Right::Change, ..read(name, arity, keys, handler) }
+}
+
+/// A command that replaces its first key with what it makes of the others.
+const fn store(name: &'static str, arity: i8, keys: Keys, handler: Handler) -> Spec {
+    write(name, arity, keys, handler).needing(Right::Store { target: 0 })
 }
 
 const fn blocking(name: &'static str, arity: i8, keys: Keys, handler: Handler) -> Spec {
-    Spec { flags: Flags(Flags::WRITE.0 | Flags::BLOCKING.0), ..read(name, arity, keys, handler) }
+    Spec { flags: Flags(Flags::WRITE.0 | Flags::BLOCKING.0), ..write(name, arity, keys, handler) }
 }
 
 const fn range(first: u8, last: i8, step: u8) -> Keys {
@@ -216,21 +279,21 @@ const STRINGS: &[Spec] = &[
 
 const BITS: &[Spec] = &[
     read("bitcount", -2, ONE, bits::bitcount),
-    write("bitop", -4, range(2, -1, 1), bits::bitop),
+    store("bitop", -4, range(2, -1, 1), bits::bitop),
     read("bitpos", -3, ONE, bits::bitpos),
     read("getbit", 3, ONE, bits::getbit),
     write("setbit", 4, ONE, bits::setbit),
 ];
 
 const GENERIC: &[Spec] = &[
-    write("copy", -3, TWO, keys::copy),
-    write("del", -2, ALL, keys::del),
+    write("copy", -3, TWO, keys::copy).needing(Right::Store { target: 1 }),
+    write("del", -2, ALL, keys::del).needing(Right::Delete),
     read("exists", -2, ALL, keys::exists),
     write("rename", 3, TWO, keys::rename),
     write("renamenx", 3, TWO, keys::renamenx),
     read("touch", -2, ALL, keys::exists),
     read("type", 2, ONE, keys::kind),
-    write("unlink", -2, ALL, keys::del),
+    write("unlink", -2, ALL, keys::del).needing(Right::Delete),
     write("expire", -3, ONE, expiry::expire),
     write("expireat", -3, ONE, expiry::expireat),
     read("expiretime", 2, ONE, expiry::expiretime),
@@ -303,10 +366,10 @@ const SETS: &[Spec] = &[
     write("sadd", -3, ONE, sets::sadd),
     read("scard", 2, ONE, sets::scard),
     read("sdiff", -2, ALL, algebra::sdiff),
-    write("sdiffstore", -3, ALL, algebra::sdiffstore),
+    store("sdiffstore", -3, ALL, algebra::sdiffstore),
     read("sinter", -2, ALL, algebra::sinter),
     read("sintercard", -3, counted(1), algebra::sintercard),
-    write("sinterstore", -3, ALL, algebra::sinterstore),
+    store("sinterstore", -3, ALL, algebra::sinterstore),
     read("sismember", 3, ONE, sets::sismember),
     read("smembers", 2, ONE, sets::smembers),
     read("smismember", -3, ONE, sets::smismember),
@@ -316,7 +379,7 @@ const SETS: &[Spec] = &[
     write("srem", -3, ONE, sets::srem),
     read("sscan", -3, ONE, sets::sscan),
     read("sunion", -2, ALL, algebra::sunion),
-    write("sunionstore", -3, ALL, algebra::sunionstore),
+    store("sunionstore", -3, ALL, algebra::sunionstore),
 ];
 
 const SORTED_SETS: &[Spec] = &[
@@ -341,7 +404,7 @@ const SORTED_SETS: &[Spec] = &[
     read("zrange", -4, ONE, ranges::zrange),
     read("zrangebylex", -4, ONE, ranges::zrangebylex),
     read("zrangebyscore", -4, ONE, ranges::zrangebyscore),
-    write("zrangestore", -5, TWO, ranges::zrangestore),
+    store("zrangestore", -5, TWO, ranges::zrangestore),
     write("zremrangebylex", 4, ONE, ranges::zremrangebylex),
     write("zremrangebyrank", 4, ONE, ranges::zremrangebyrank),
     write("zremrangebyscore", 4, ONE, ranges::zremrangebyscore),
@@ -349,12 +412,12 @@ const SORTED_SETS: &[Spec] = &[
     read("zrevrangebylex", -4, ONE, ranges::zrevrangebylex),
     read("zrevrangebyscore", -4, ONE, ranges::zrevrangebyscore),
     read("zdiff", -3, counted(1), algebra::zdiff),
-    write("zdiffstore", -4, Keys::TargetAndCounted, algebra::zdiffstore),
+    store("zdiffstore", -4, Keys::TargetAndCounted, algebra::zdiffstore),
     read("zinter", -3, counted(1), algebra::zinter),
     read("zintercard", -3, counted(1), algebra::zintercard),
-    write("zinterstore", -4, Keys::TargetAndCounted, algebra::zinterstore),
+    store("zinterstore", -4, Keys::TargetAndCounted, algebra::zinterstore),
     read("zunion", -3, counted(1), algebra::zunion),
-    write("zunionstore", -4, Keys::TargetAndCounted, algebra::zunionstore),
+    store("zunionstore", -4, Keys::TargetAndCounted, algebra::zunionstore),
 ];
 
 const SCRIPTING: &[Spec] = &[
@@ -363,7 +426,7 @@ const SCRIPTING: &[Spec] = &[
     container("function", &[session("function|flush", -2)]),
     container(
         "script",
-        &[session("script|exists", -3), session("script|flush", -2), session("script|load", 3)],
+        &[session("script|exists", -3), operator("script|flush", -2), session("script|load", 3)],
     ),
 ];
 
@@ -373,16 +436,16 @@ const TRANSACTIONS: &[Spec] = &[
     session("exec", -1),
     session("multi", 1),
     session("unwatch", 1),
-    Spec { keys: ALL, ..session("watch", -2) },
+    Spec { keys: ALL, right: Right::Read, ..session("watch", -2) },
 ];
 
 const CONNECTION: &[Spec] = &[
-    session("auth", -2),
+    session("auth", -2).needing(Right::Nothing),
     session("echo", 2),
-    session("hello", -1),
+    session("hello", -1).needing(Right::Nothing),
     session("ping", -1),
-    session("quit", -1),
-    session("reset", 1),
+    session("quit", -1).needing(Right::Nothing),
+    session("reset", 1).needing(Right::Nothing),
     session("select", 2),
     container("client", CLIENT),
 ];
@@ -392,21 +455,30 @@ const CLIENT: &[Spec] = &[
     session("client|help", 2),
     session("client|id", 2),
     session("client|info", 2),
-    session("client|kill", -3),
-    session("client|list", -2),
+    operator("client|kill", -3),
+    operator("client|list", -2),
     session("client|no-evict", 3),
     session("client|no-touch", 3),
-    session("client|pause", -3),
+    operator("client|pause", -3),
     session("client|reply", 3),
     session("client|setinfo", 4),
     session("client|setname", 3),
-    session("client|unpause", 2),
+    operator("client|unpause", 2),
+];
+
+const ACL: &[Spec] = &[
+    session("acl|getuser", 3).needing(Right::Role(Role::Admin)),
+    session("acl|help", 2),
+    session("acl|list", 2).needing(Right::Role(Role::Admin)),
+    session("acl|users", 2).needing(Right::Role(Role::Admin)),
+    session("acl|whoami", 2),
 ];
 
 const SERVER: &[Spec] = &[
+    container("acl", ACL),
     session("debug", -2),
     session("info", -1),
-    session("monitor", 1),
+    session("monitor", 1).needing(Right::ReadAll),
     session("time", 1),
     Spec { arity: -1, ..container("command", COMMAND) },
     container(
@@ -414,8 +486,8 @@ const SERVER: &[Spec] = &[
         &[
             session("config|get", -3),
             session("config|help", 2),
-            session("config|resetstat", 2),
-            session("config|set", -4),
+            operator("config|resetstat", 2),
+            operator("config|set", -4),
         ],
     ),
     container(
@@ -426,10 +498,10 @@ const SERVER: &[Spec] = &[
     container(
         "slowlog",
         &[
-            session("slowlog|get", -2),
+            session("slowlog|get", -2).needing(Right::ReadAll),
             session("slowlog|help", 2),
             session("slowlog|len", 2),
-            session("slowlog|reset", 2),
+            operator("slowlog|reset", 2),
         ],
     ),
     database("dbsize", 1, Flags::READONLY, Database::Size),
@@ -454,8 +526,8 @@ const CLUSTER: &[Spec] = &[
 ];
 
 const CLUSTER_SUBCOMMANDS: &[Spec] = &[
-    session("cluster|countkeysinslot", 3),
-    session("cluster|getkeysinslot", 4),
+    session("cluster|countkeysinslot", 3).needing(Right::ReadDatabase),
+    session("cluster|getkeysinslot", 4).needing(Right::ReadDatabase),
     session("cluster|help", 2),
     session("cluster|info", 2),
     session("cluster|keyslot", 3),

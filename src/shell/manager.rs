@@ -1,6 +1,7 @@
 //! The manager's process: its command line and its loop around [`Manager`].
 
 use super::args::{Program, given, listen_addr};
+use super::door::Door;
 use super::files::Files;
 use super::logging::announce;
 use super::net::NetEvent;
@@ -157,6 +158,7 @@ fn program() -> Program {
 /// The running process.
 struct Process {
     server: Server,
+    door: Door,
     manager: Manager,
     /// Connections of clients and nodes.
     conns: AHashMap<ConnId, Asker>,
@@ -203,17 +205,20 @@ impl Process {
             compat: settings.http.compat.clone(),
             id,
         })?;
+        let door = Door::start(&net, &settings.data_dir, false)?;
         let server = Server::start(net, files)?;
         announce(&format_args!("{NAME}: cluster {} listening on {addr}", identity.cluster_id));
         let conns = AHashMap::new();
-        Ok(Self { server, manager, conns, web, outputs: Vec::new(), is_stopped: false })
+        Ok(Self { server, door, manager, conns, web, outputs: Vec::new(), is_stopped: false })
     }
 
     fn run(mut self) -> Result<(), String> {
         let (mut turn, mut now) = (Turn::default(), self.server.now().mono);
         while !self.is_stopped && !turn.is_overdue {
             let web = self.web.as_ref().and_then(Web::deadline);
-            self.server.wait(&mut turn, now, self.manager.deadline().into_iter().chain(web).min())?;
+            let deadline = self.manager.deadline().into_iter().chain(web).chain(self.door.deadline()).min();
+            self.server.wait(&mut turn, now, deadline)?;
+            self.door.screen(&mut self.server.net, turn.now, Some(self.manager.table()), &mut turn.net);
             if let Some(web) = &mut self.web {
                 web.begin_turn(turn.now, turn.lag_us);
             }
@@ -256,16 +261,12 @@ impl Process {
             | NetEvent::Welcomed { .. }
             | NetEvent::Asked { .. }) => {
                 if let Some(web) = &mut self.web {
-                    web.hear(&mut self.server.net, now, event);
+                    web.hear(&mut self.server.net, now, &self.door, event);
                 }
                 None
             }
-            NetEvent::Door(_) => {
-                self.server.net.admit(event.conn()?);
-                None
-            }
-            // Wakeups come from the disk and signals, which are handled separately.
-            NetEvent::Redis { .. } | NetEvent::Woken => None,
+            // The door has taken its events. Wakeups come from the disk and signals, which are handled separately.
+            NetEvent::Door(_) | NetEvent::Redis { .. } | NetEvent::Woken => None,
         }
     }
 

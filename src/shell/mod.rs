@@ -13,6 +13,7 @@
 //! | `dialer`, `client_conns` | a persistent outgoing connection; a client's connections |
 //! | `web` | the HTTP port, and its link to the [gateway](crate::gateway) |
 //! | `logging` | a server's log and status lines, written by threads of their own |
+//! | `door` | who is on each accepted connection: logins, and sessions that end |
 //! | `audit` | the audit trail's files, written by a thread of their own |
 //! | [`config`] | the user's configuration file and environment |
 //! | [`console`] | messages on standard error, which never fail |
@@ -34,6 +35,8 @@ pub mod config;
 pub mod console;
 #[cfg(feature = "programs")]
 mod dialer;
+#[cfg(feature = "programs")]
+mod door;
 #[cfg(feature = "programs")]
 pub mod files;
 mod log_limit;

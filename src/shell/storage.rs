@@ -12,6 +12,7 @@ mod redis;
 mod relays;
 mod settings;
 
+use super::door::Door;
 use super::files::Files;
 use super::logging::announce;
 use super::net::NetEvent;
@@ -93,6 +94,7 @@ enum End {
 /// The running process.
 struct Process {
     server: Server,
+    door: Door,
     /// The data directory, to record possible loss of unsynced writes if the disk fails.
     files: Files,
     readers: Readers,
@@ -157,11 +159,13 @@ impl Process {
         let readers = Readers::start(&files, &net.waker())
             .map_err(|error| format!("cannot start the threads that read: {error}"))?;
         let shared = files.share();
+        let door = Door::start(&net, &dir, true)?;
         let mut server = Server::start(net, files)?;
         announce(&format_args!("{NAME}: listening on {bound}"));
         let links = Links::new(settings.managers.clone(), server.now().mono);
         let mut process = Self {
             server,
+            door,
             files: shared,
             readers,
             node,
@@ -210,6 +214,7 @@ impl Process {
             self.server.net.expect(self.node.requests_to_read());
             let deadline = if self.relays.is_due(&self.server.net) { Some(now) } else { self.deadline() };
             self.server.wait(&mut turn, now, deadline)?;
+            self.door.screen(&mut self.server.net, turn.now, None, &mut turn.net);
             self.relays.release(&mut self.server.net);
             if let Some(web) = &mut self.web {
                 web.begin_turn(turn.now, turn.lag_us);
@@ -223,6 +228,7 @@ impl Process {
             }
             self.tell_node(turn.now)?;
             if let Some(redis) = &mut self.redis {
+                redis.consult(&mut self.server.net, turn.now, &mut self.door);
                 redis.flush(&mut self.server.net);
             }
             if self.node.is_stopping() {
@@ -262,7 +268,14 @@ impl Process {
     fn deadline(&self) -> Option<Instant> {
         let web = self.web.as_ref().and_then(Web::deadline);
         let redis = self.redis.as_ref().and_then(Redis::deadline);
-        self.node.deadline().into_iter().chain(self.links.due()).chain(web).chain(redis).min()
+        self.node
+            .deadline()
+            .into_iter()
+            .chain(self.links.due())
+            .chain(web)
+            .chain(redis)
+            .chain(self.door.deadline())
+            .min()
     }
 
     /// Passes all queued inputs to the node, then ends its turn. Deadlines are checked only after the inputs, so that a
@@ -342,6 +355,7 @@ impl Process {
                 let outer = self.node.table().and_then(|table| message.for_clients(table));
                 let outer = outer
                     .filter(|_| !matches!(self.askers.get(&conn), Some(Asker::Client { is_inside: true })));
+                let outer = outer.or(self.door.screen_reply(now, conn, message));
                 // A closed connection is not an error.
                 net.send(conn, request, outer.as_ref().unwrap_or(message));
             }
@@ -391,6 +405,7 @@ impl Process {
                 self.carry_out(now, &answers.decoded(answer))?;
             } else {
                 let [by, result] = answers.body(answer);
+                self.door.charge(now, answer.conn, result.len());
                 self.server.net.send_with(answer.conn, (answer.kind, answer.request), |out| {
                     out.raw(by);
                     out.raw(result);
@@ -441,15 +456,11 @@ impl Process {
             }
             NetEvent::Closed { conn, .. } if self.askers.remove(&conn).is_some() => None,
             NetEvent::Redis { conn, event } => {
-                self.redis.as_mut()?.hear(now, conn, event);
+                self.redis.as_mut()?.hear(now, &self.door, conn, event);
                 None
             }
-            NetEvent::Door(_) => {
-                net.admit(event.conn()?);
-                None
-            }
-            // The disk and the signals are checked in every turn.
-            NetEvent::Woken => None,
+            // The door has taken its events. The disk and the signals are checked in every turn.
+            NetEvent::Door(_) | NetEvent::Woken => None,
             event @ (NetEvent::Connected { .. }
             | NetEvent::Welcomed { .. }
             | NetEvent::Closed { .. }
@@ -463,7 +474,7 @@ impl Process {
             redis.sessions.close(*conn);
         }
         if let Some(web) = &mut self.web {
-            web.hear(&mut self.server.net, now, event);
+            web.hear(&mut self.server.net, now, &self.door, event);
         }
         None
     }

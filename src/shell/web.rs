@@ -5,6 +5,7 @@
 
 use super::args::{At, check_addr};
 use super::client_conns::ClientConns;
+use super::door::Door;
 use super::logging::{self, announce};
 use super::net::{Net, NetEvent};
 use super::random;
@@ -181,9 +182,11 @@ impl Web {
     }
 
     /// Handles an event on an HTTP connection or on one of the gateway's client connections.
-    pub(super) fn hear(&mut self, net: &mut Net, now: Now, event: NetEvent) {
+    pub(super) fn hear(&mut self, net: &mut Net, now: Now, door: &Door, event: NetEvent) {
         let input = match event {
-            NetEvent::Asked { conn, request } => Input::Asked { conn, request, waited_us: self.lag_us },
+            NetEvent::Asked { conn, request } => {
+                Input::Asked { conn, caller: door.caller(conn), request, waited_us: self.lag_us }
+            }
             event => {
                 let gone = if let NetEvent::Closed { conn, .. } = &event { Some(*conn) } else { None };
                 match (self.conns.input(net, event), gone) {
@@ -199,6 +202,11 @@ impl Web {
     /// Passes a reply from the local node or manager to the gateway.
     pub(super) fn told(&mut self, net: &mut Net, now: Now, request: RequestId, message: ClientReply) {
         self.handle(net, now, Input::Told { request, message });
+    }
+
+    /// Says whether the page warns that the cluster is open.
+    pub(super) fn set_exposed(&mut self, is_exposed: bool) {
+        self.gateway.set_exposed(is_exposed);
     }
 
     /// Passes on the node's part of `/metrics`.

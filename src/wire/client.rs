@@ -6,6 +6,7 @@
 mod addresses;
 mod borrowed;
 mod command;
+pub(crate) mod cursor;
 mod encoding;
 mod figures;
 pub mod http_addr;

@@ -96,7 +96,7 @@ impl Stage {
 
     pub fn open(&mut self, conn: ConnId) {
         let local = BOUND.parse().unwrap();
-        self.sessions.open(self.now.mono, conn, "192.0.2.9:5".parse().unwrap(), local);
+        self.sessions.open(self.now.mono, conn, ("192.0.2.9:5".parse().unwrap(), local), None);
     }
 
     /// Turns, until the sessions wait for something.

@@ -4,7 +4,7 @@ use super::row::{Applied, Job, Phase, Row, RowId, Trouble};
 use super::servers::Link;
 use super::strong::settles_all_attempts;
 use super::{Client, write_job};
-use crate::client::error::{CHECK_ADDRESS, Error, ErrorKind};
+use crate::client::error::{CHECK_ADDRESS, Error, ErrorKind, Intent};
 use crate::client::io::{Answer, Outcome, Output, ServerId};
 use crate::limits::{CLIENT_RETRIES_MAX, CLIENT_RETRY_WORTH_MS};
 use crate::types::{Epoch, Now, RequestId};
@@ -59,6 +59,7 @@ impl Client {
             (Job::Ask { .. }, ClientReply::Error(text)) => {
                 self.finish(now, &row, Err(Error::new(ErrorKind::Refused, text)), out);
             }
+            (_, ClientReply::Error(text)) => self.denied(now, row, &text, out),
             (Job::Ask { .. }, message) => {
                 if let ClientReply::Contact(info) = &message {
                     // Update the contacts even if it was the user who asked for them.
@@ -87,14 +88,27 @@ impl Client {
                 | ClientReply::FaultsSet
                 | ClientReply::Dropped(_)
                 | ClientReply::Process(_)
-                | ClientReply::KeyspaceCreated(_)
-                | ClientReply::Error(_),
+                | ClientReply::KeyspaceCreated(_),
             ) => {
                 let error =
                     Error::deadline(row.intent(), Some("the server's reply does not match the request"));
                 self.finish(now, &row, Err(error), out);
             }
         }
+    }
+
+    /// Fails a read or write that the server's guard has refused. That attempt was not applied, but another may be.
+    fn denied(&mut self, now: Now, mut row: Row, text: &str, out: &mut Vec<Output>) {
+        // Like overload, it is decided before the attempt begins.
+        row.attempt_failed(Reason::Overloaded);
+        let error = match row.intent() {
+            Intent::Read | Intent::WriteUnapplied => Error::new(ErrorKind::Refused, text),
+            Intent::WriteMaybeApplied => Error::new(
+                ErrorKind::Unknown,
+                format!("{text}; another attempt of the write may have been applied"),
+            ),
+        };
+        self.finish(now, &row, Err(error), out);
     }
 
     fn data_reply(

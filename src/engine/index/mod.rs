@@ -272,6 +272,11 @@ impl Index {
         self.entries(shard, after).map(|entry| entry.key())
     }
 
+    /// Like [`names`](Self::names), after a tag and a key.
+    pub(super) fn names_after(&self, shard: Shard, after: (u32, &[u8])) -> impl Iterator<Item = &[u8]> {
+        self.entries_after(shard, after).map(|entry| entry.key())
+    }
+
     /// The keys of a shard from a tag on, in shelf order.
     pub(super) fn walk_from(&self, shard: Shard, tag: u32) -> impl Iterator<Item = (u32, &[u8], Outline)> {
         let handles =
@@ -283,10 +288,13 @@ impl Index {
     }
 
     fn entries(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = Entry<'_>> {
+        // Tag 0 with an empty key sorts before every key.
+        self.entries_after(shard, after.map_or((0, &b""[..]), |key| (tag_of(key), key)))
+    }
+
+    fn entries_after(&self, shard: Shard, (tag, key): (u32, &[u8])) -> impl Iterator<Item = Entry<'_>> {
         let arena = &self.arena;
         let handles = self.shelf(shard).into_iter().flat_map(move |shelf| {
-            // Tag 0 with an empty key sorts before every key.
-            let (tag, key) = after.map_or((0, &b""[..]), |key| (tag_of(key), key));
             shelf.after(tag, move |handle| Entry::new(arena.get(handle)).key().cmp(key))
         });
         handles.map(|(_, handle)| Entry::new(arena.get(handle)))

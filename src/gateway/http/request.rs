@@ -2,6 +2,7 @@
 
 use crate::limits::HTTP_HEAD_BYTES_MAX;
 use bytes::Bytes;
+use std::fmt;
 
 /// The request method.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -53,11 +54,13 @@ pub enum Header {
     ContentEncoding,
     /// In a preflight, the method that a page of another origin wants to use.
     PreflightMethod,
+    /// A password or a token.
+    Authorization,
 }
 
 impl Header {
     /// Every variant.
-    pub const ALL: [Header; 14] = [
+    pub const ALL: [Header; 15] = [
         Header::Host,
         Header::Origin,
         Header::FetchSite,
@@ -72,6 +75,7 @@ impl Header {
         Header::ContentType,
         Header::ContentEncoding,
         Header::PreflightMethod,
+        Header::Authorization,
     ];
 
     /// Its name, in lower case.
@@ -92,6 +96,7 @@ impl Header {
             Header::ContentType => "content-type",
             Header::ContentEncoding => "content-encoding",
             Header::PreflightMethod => "access-control-request-method",
+            Header::Authorization => "authorization",
         }
     }
 
@@ -134,7 +139,7 @@ impl Place {
 }
 
 /// A complete request. It shares the receive buffer, so copy any part that outlives this turn of the event loop.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Request {
     /// The request method.
     pub method: Method,
@@ -177,5 +182,15 @@ impl Request {
     fn part(&self, place: Place) -> Option<Bytes> {
         let (start, end) = (usize::from(place.start), usize::from(place.end));
         (place.is_some() && start <= end && end <= self.head.len()).then(|| self.head.slice(start..end))
+    }
+}
+
+/// Without the headers, which may hold a password.
+impl fmt::Debug for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Request")
+            .field("method", &self.method)
+            .field("target", &self.target())
+            .finish_non_exhaustive()
     }
 }

@@ -84,6 +84,7 @@ fn reason(status: u16) -> &'static str {
         300 => "Multiple Choices",
         304 => "Not Modified",
         400 => "Bad Request",
+        401 => "Unauthorized",
         403 => "Forbidden",
         404 => "Not Found",
         405 => "Method Not Allowed",

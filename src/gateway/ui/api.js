@@ -11,9 +11,23 @@ export class Refusal extends Error {
 
 const TIMEOUT_MS = 5000;
 
+/** The header of the page's login, and what is called when the server asks for one. */
+let login = {};
+let askForLogin = () => {};
+
+export function setLogin(authorization) {
+  login = { Authorization: authorization };
+}
+
+export const hasLogin = () => "Authorization" in login;
+
+export function onLoginNeeded(ask) {
+  askForLogin = ask;
+}
+
 async function request(method, path, { body, headers = {} } = {}) {
   // The server takes changes from a page only with this header, which no other site's page can send.
-  const marked = method === "GET" ? headers : { ...headers, "X-GTStore-Page": "1" };
+  const marked = { ...login, ...headers, "X-GTStore-Page": "1" };
   let response;
   try {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
@@ -30,6 +44,7 @@ async function request(method, path, { body, headers = {} } = {}) {
 
 /** The JSON of a response. Throws a `Refusal` unless the status is 2xx. */
 export async function ask(method, path, options) {
+  const sentWith = login;
   const { response, text } = await request(method, path, options);
   let answer = {};
   try {
@@ -38,10 +53,15 @@ export async function ask(method, path, options) {
     answer = { detail: text };
   }
   if (response.ok || response.status === 300) return answer;
+  if ((response.status === 401 || answer.code === "tls_needed") && sentWith === login) {
+    // Each further poll with an ended password would cost the server a slow check.
+    if (hasLogin()) login = {};
+    askForLogin(answer);
+  }
   throw new Refusal(response.status, answer.detail || response.statusText, answer);
 }
 
-export const get = (path) => ask("GET", path);
+export const get = (path, options) => ask("GET", path, options);
 
 /** The raw status, body and reason of any response, for the console. */
 export async function raw(method, path) {

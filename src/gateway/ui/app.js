@@ -1,9 +1,10 @@
 // The page: its tabs, its address, its colours, and whether its server answers.
 
-import { get } from "./api.js";
-import { follow, followContact } from "./cluster.js";
+import { get, hasLogin } from "./api.js";
+import { follow, followContact, refreshAll } from "./cluster.js";
 import { el, notice, setText } from "./dom.js";
 import { clock, nodes, span } from "./format.js";
+import { showAccess, watchLogin } from "./login.js";
 import { charts } from "./view-charts.js";
 import { console_ } from "./view-console.js";
 import { events } from "./view-events.js";
@@ -178,6 +179,7 @@ async function introduce() {
   // A follower's page is its console.
   if (!about && answer.role === "follower" && !location.hash) location.replace("#/console");
   about = answer;
+  showAccess(about, hasLogin());
   const by = about.node ? nodes([about.node]) : "the manager";
   setText(document.getElementById("served"), `Served by ${by}, version ${about.version}`);
   const faults = await get("/v1/cluster/faults").catch(() => ({ nodes: [] }));
@@ -198,6 +200,13 @@ document.querySelector(".skip").addEventListener("click", (event) => {
 });
 drawTabs(false);
 watchTheme();
+watchLogin(() => {
+  // The view has asked in vain, so it starts afresh.
+  opened = { name: null, go: null };
+  show();
+  refreshAll();
+  introduce();
+});
 watchContact();
 show();
 introduce();

@@ -54,7 +54,9 @@ export function follow(name, show, refused) {
 export function refresh(name) {
   const subject = known.get(name);
   clearTimeout(subject.timer);
-  if (subject.isAsking || !subject.followers.size || document.hidden) return;
+  // The views are hidden while the page asks for a login.
+  const isHidden = document.hidden || document.getElementById("main").hidden;
+  if (subject.isAsking || !subject.followers.size || isHidden) return;
   subject.isAsking = true;
   const askedAt = Date.now();
   question(name, subject)
@@ -111,7 +113,7 @@ function newestFirst(news, before) {
 
 document.addEventListener("visibilitychange", refreshAll);
 
-function refreshAll() {
+export function refreshAll() {
   for (const name of known.keys()) refresh(name);
 }
 

@@ -1,5 +1,6 @@
 //! What becomes of a finished job, and the writing of replies.
 
+use super::access;
 use super::backlog::Request;
 use super::commands;
 use super::pipeline::Flight;
@@ -52,7 +53,9 @@ fn answer_job(cx: &mut Context<'_>, name: &'static str, took_us: u64, reply: &Re
     cx.shared.activity.count(name, took_us, reply);
     let before = cx.session.out.len();
     answer(cx, reply);
-    cx.session.pipeline.note_reply(cx.session.out.len() - before);
+    let bytes = cx.session.out.len() - before;
+    cx.session.pipeline.note_reply(bytes);
+    cx.session.caller.iter().for_each(|caller| caller.charge(cx.now.mono, 0, bytes));
 }
 
 pub(super) fn answer(cx: &mut Context<'_>, reply: &Reply) {
@@ -67,7 +70,11 @@ pub(super) fn add_own_replies(cx: &mut Context<'_>, replies: Vec<Reply>, own: Ve
     let (mut all, mut replies, mut bytes) = (Vec::new(), replies.into_iter(), 0);
     for (place, call) in own {
         all.extend(replies.by_ref().take(place.saturating_sub(all.len())));
-        let reply = if bytes > REDIS_REPLY_BYTES_MAX { reply_too_large() } else { commands::run(cx, &call) };
+        let reply = match access::refusal(cx.session, &cx.session.choices.database, &call) {
+            Some(refusal) => refusal,
+            None if bytes > REDIS_REPLY_BYTES_MAX => reply_too_large(),
+            None => commands::run(cx, &call),
+        };
         bytes += reply.weight();
         all.push(reply);
     }

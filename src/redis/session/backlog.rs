@@ -63,12 +63,18 @@ impl Backlog {
         self.requests.pop_front().inspect(|request| self.bytes -= request.bytes())
     }
 
-    /// Takes the first requests, at most `calls_max`, if they are worth a transaction.
-    pub(super) fn take_bundle(&mut self, calls_max: usize) -> Option<Vec<Call>> {
+    /// Takes the first requests, at most `calls_max`, if they may run and are worth a transaction.
+    pub(super) fn take_bundle(
+        &mut self,
+        calls_max: usize,
+        may_run: impl Fn(&Call) -> bool,
+    ) -> Option<Vec<Call>> {
         let (mut room, mut writes) = (REDIS_BUNDLE_BYTES_MAX, false);
         let mut keys = self.requests.iter().take(calls_max).map_while(|request| {
             room = room.checked_sub(request.bytes())?;
-            request.bundled_key().inspect(|_| writes |= request.writes())
+            let key =
+                request.bundled_key().filter(|_| matches!(request, Request::Call(call) if may_run(call)));
+            key.inspect(|_| writes |= request.writes())
         });
         let first = keys.next()?;
         let (count, are_one) =

@@ -12,12 +12,14 @@
 //! | `state` | one connection's session, and what all sessions share |
 //! | `backlog` | requests that wait, and their bundling into transactions |
 //! | `serve`, `answer` | when a request may start; what becomes of its reply |
+//! | `access` | what a command needs of its caller; logins |
 //! | `pipeline` | jobs in flight: which may overlap, and the order of their replies |
 //! | `multi` | MULTI's queue |
 //! | `commands` | the commands that need no cluster |
 //! | `activity` | counters, the slow log, MONITOR's lines |
 //! | `host` | what sessions ask of their node |
 
+mod access;
 mod activity;
 mod answer;
 mod backlog;
@@ -33,13 +35,17 @@ pub use host::{Host, Options, Order};
 
 use super::resp::Fault;
 use super::run::{Done, Job, Ticket};
+use crate::access::{Caller, Refusal};
 use crate::limits::{FRAME_BYTES_FREE, REDIS_HELD_BYTES_MAX};
 use crate::types::{ConnId, Instant, Now};
 use crate::wire::codec::Writer;
+use crate::wire::hello::Login;
+use access::Attempt;
 use bytes::BytesMut;
 use core::net::SocketAddr;
 use state::{Context, Session, Shared, Stage};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// What a session wants of its connection, once its replies are queued.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -78,11 +84,43 @@ impl Sessions {
         Self { sessions, shared: Shared::new(options, now), touched, timers, held_bytes: 0 }
     }
 
-    /// A client at `peer` has connected to `local`.
-    pub fn open(&mut self, now: Instant, conn: ConnId, peer: SocketAddr, local: SocketAddr) {
+    /// A client at `peer` has connected to `local`. Without a `caller` it may do everything.
+    pub fn open(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        (peer, local): (SocketAddr, SocketAddr),
+        caller: Option<Arc<Caller>>,
+    ) {
         self.shared.last_id += 1;
         self.shared.activity.metrics.accepted += 1;
-        self.sessions.insert(conn, Box::new(Session::new(now, (conn, self.shared.last_id), peer, local)));
+        let session = Session { caller, ..Session::new(now, (conn, self.shared.last_id), peer, local) };
+        self.sessions.insert(conn, Box::new(session));
+    }
+
+    /// The logins that sessions have asked for; `None` logs out. Each needs its [answer](Self::answer_login), unless
+    /// its connection closes.
+    pub fn take_logins(&mut self) -> impl Iterator<Item = (ConnId, Option<Login>)> {
+        self.shared.logins.drain(..)
+    }
+
+    /// Answers a login. After a refusal the session keeps its caller.
+    pub fn answer_login(&mut self, conn: ConnId, answer: Result<Arc<Caller>, Refusal>) {
+        let Some(session) = self.sessions.get_mut(&conn).filter(|it| matches!(it.attempt, Attempt::Asked))
+        else {
+            return;
+        };
+        session.attempt = Attempt::Answered(answer.map(|caller| self.shared.set_caller(session, caller)));
+        self.shared.wake(session);
+    }
+
+    /// Replaces the callers, after the access list has changed or a login has ended.
+    pub fn renew_callers(&mut self, caller_of: impl Fn(ConnId) -> Option<Arc<Caller>>) {
+        for (&conn, session) in &mut self.sessions {
+            if let Some(caller) = caller_of(conn) {
+                self.shared.set_caller(session, caller);
+            }
+        }
     }
 
     /// Bytes have arrived.
@@ -114,6 +152,9 @@ impl Sessions {
         self.update(conn, |session| {
             if std::mem::take(&mut session.is_backed_up) {
                 session.drop_requests();
+            }
+            if matches!(session.attempt, Attempt::Asked) {
+                session.attempt = Attempt::Answered(Err(Refusal::NoLogin));
             }
             session.has_hung_up = true;
         });

@@ -3,13 +3,15 @@
 //! A command that the session answers itself waits until no job is in flight. So its reply needs no queue, and a job's
 //! protocol and database cannot change under it.
 
+use super::access;
 use super::answer::{add_own_replies, answer, land};
 use super::backlog::{Request, weight};
 use super::commands;
 use super::host::Order;
 use super::multi::{Multi, Queue};
 use super::pipeline::{Flight, Reach};
-use super::state::{Context, Pop, Replies, Stage, Then};
+use super::state::{Context, Pop, Replies, Session, Stage, Then};
+use crate::access::Role;
 use crate::limits::{
     FRAME_TIMEOUT, REDIS_BUNDLED_KEYS_MAX, REDIS_KEYS_IN_FLIGHT_MAX, REDIS_REQUEST_BYTES_MAX,
     REDIS_TRANSACTION_KEYS_MAX,
@@ -18,7 +20,7 @@ use crate::redis::call::Call;
 use crate::redis::reply::Reply;
 use crate::redis::resp::Fault;
 use crate::redis::run::{Database, Job, Ticket};
-use crate::redis::table::{Class, Flags};
+use crate::redis::table::{Class, Flags, Right};
 use crate::types::Instant;
 use bytes::Bytes;
 
@@ -39,6 +41,8 @@ pub(super) fn serve(cx: &mut Context<'_>) -> Option<Instant> {
         } else if cx.now.mono < at {
             cx.session.pop = Some(pop);
             return Some(at);
+        } else if let Some(refusal) = access::refusal(cx.session, &cx.session.choices.database, &pop.call) {
+            answer(cx, &refusal);
         } else {
             try_pop(cx, pop);
         }
@@ -73,7 +77,9 @@ fn decode(cx: &mut Context<'_>) -> Option<Request> {
     let since = session.arriving_since.take().unwrap_or(now);
     match session.decoder.next_request() {
         Ok(Some(mut args)) => {
-            cx.shared.scripts.prepare(&mut args);
+            if session.caller.as_ref().is_none_or(|caller| caller.refusal().is_none()) {
+                cx.shared.scripts.prepare(&mut args);
+            }
             Some(Call::parse(args).map_or_else(Request::Invalid, Request::Call))
         }
         Ok(None) if session.decoder.held() == 0 => None,
@@ -96,6 +102,10 @@ fn start_bundle(cx: &mut Context<'_>) {
     if !(is_idle && is_plain && is_wanted) || cx.now.mono < shared.pause.writes {
         return;
     }
+    // A bundle would overdraw a user's limits.
+    if session.caller.as_ref().is_some_and(|caller| caller.has_limits()) {
+        return;
+    }
     let calls_max =
         session.pipeline.window().min(REDIS_BUNDLED_KEYS_MAX.saturating_sub(shared.keys_in_flight));
     while cx.session.next.may_grow(calls_max)
@@ -103,7 +113,12 @@ fn start_bundle(cx: &mut Context<'_>) {
     {
         cx.session.next.push_back(request);
     }
-    let Some(calls) = is_strong(cx).then(|| cx.session.next.take_bundle(calls_max)).flatten() else { return };
+    if !is_strong(cx) {
+        return;
+    }
+    let Session { caller, choices, next, .. } = &mut *cx.session;
+    let may_run = |call: &Call| access::allows(caller.as_deref(), &choices.database, call);
+    let Some(calls) = next.take_bundle(calls_max, may_run) else { return };
     calls.iter().for_each(|call| begin(cx, call));
     cx.session.turn_requests += calls.len();
     let database = &cx.session.choices.database;
@@ -126,6 +141,15 @@ fn is_strong(cx: &Context<'_>) -> bool {
 fn begin(cx: &mut Context<'_>, call: &Call) {
     cx.session.latest = (call.spec.name, cx.now.mono);
     cx.shared.activity.begin(cx.now, (&cx.session.choices.database, cx.session.peer), call);
+    if let Some(caller) = &cx.session.caller {
+        access::with_needs(cx.session.next_database(), call, |needs| caller.note(call.spec.name, needs));
+        caller.charge(cx.now.mono, 1, call.args.iter().map(Bytes::len).sum());
+        if let Right::Role(Role::Cluster) = call.spec.right
+            && call.spec.name != "client|list"
+        {
+            caller.changed("redis", call.spec.name.replace('|', " "));
+        }
+    }
 }
 
 fn start(cx: &mut Context<'_>, request: Request) -> Result<(), Held> {
@@ -134,12 +158,7 @@ fn start(cx: &mut Context<'_>, request: Request) -> Result<(), Held> {
         request if cx.session.is_backed_up || cx.session.has_used_turn() => return Err((request, None)),
         Request::Call(call) => return start_call(cx, call),
         request if !is_idle => return Err((request, None)),
-        Request::Invalid(reply) => {
-            if let Some(multi) = &mut cx.session.multi {
-                *multi = Multi::Doomed;
-            }
-            answer(cx, &reply);
-        }
+        Request::Invalid(reply) => reject(cx, &reply),
         Request::Fault(fault) => {
             cx.shared.activity.metrics.protocol_errors += 1;
             log::debug!("the Redis connection of {} is closed: {fault}", cx.session.peer);
@@ -150,7 +169,39 @@ fn start(cx: &mut Context<'_>, request: Request) -> Result<(), Held> {
     Ok(())
 }
 
+/// Answers a command that does not start. It dooms an open MULTI.
+fn reject(cx: &mut Context<'_>, reply: &Reply) {
+    if let Some(multi) = &mut cx.session.multi {
+        *multi = Multi::Doomed;
+    }
+    answer(cx, reply);
+}
+
+/// Passes a command that its caller may start now. One that is refused is answered here.
+fn guard(cx: &mut Context<'_>, call: Call) -> Result<Option<Call>, Held> {
+    let session = &*cx.session;
+    let Some(caller) = session.caller.as_deref() else { return Ok(Some(call)) };
+    if let Some(at) = caller.wait(cx.now.mono) {
+        return Err((Request::Call(call), Some(at)));
+    }
+    let login = commands::login_in(&call).filter(|login| session.multi.is_none() || login.is_none());
+    let is_allowed = access::allows(Some(caller), session.next_database(), &call);
+    if is_allowed && login.is_none() {
+        return Ok(Some(call));
+    }
+    if !session.pipeline.is_empty() || login.is_some_and(|login| !access::has_answer(cx, login)) {
+        return Err((Request::Call(call), None));
+    }
+    let Some(refusal) = access::refusal(cx.session, cx.session.next_database(), &call) else {
+        return Ok(Some(call));
+    };
+    cx.session.unbundled = cx.session.unbundled.saturating_sub(1);
+    reject(cx, &refusal);
+    Ok(None)
+}
+
 fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
+    let Some(call) = guard(cx, call)? else { return Ok(()) };
     let (now, name) = (cx.now.mono, call.spec.name);
     let writes = call.spec.flags.has(Flags::WRITE) && cx.session.multi.is_none();
     let paused_until = if writes || name == "exec" { cx.shared.pause.writes } else { cx.shared.pause.all };
@@ -253,6 +304,12 @@ fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
     let Multi::Queues(Queue { calls, own, bytes, .. }) = multi else {
         return Some(Reply::fixed_error("EXECABORT Transaction discarded because of previous errors."));
     };
+    // The rights may have changed since the commands were queued.
+    if let Some(refusal) =
+        calls.iter().find_map(|(database, call)| access::refusal(cx.session, database, call))
+    {
+        return Some(refusal);
+    }
     // Nil asks the client to try again, which is of no use in an eventual keyspace.
     if has_failed_watch && is_strong(cx) {
         return Some(Reply::NilArray);

@@ -1,10 +1,12 @@
 //! The state of one session, and the state that all sessions of a node share.
 
+use super::access::Attempt;
 use super::activity::Activity;
 use super::backlog::{Backlog, weight};
 use super::host::{Host, Options};
 use super::multi::Multi;
 use super::pipeline::Pipeline;
+use crate::access::{Caller, Keys, Need};
 use crate::limits::{
     FRAME_BYTES_FREE, READ_BYTES_PER_TURN, REDIS_CORK_MS, REDIS_READ_AHEAD_BYTES_MAX,
     REQUESTS_PER_CONNECTION_PER_TURN,
@@ -15,8 +17,10 @@ use crate::redis::resp::{Decoder, Protocol};
 use crate::redis::run::{Database, Job, Ticket, Watched};
 use crate::types::{ConnId, Instant, Now};
 use crate::wire::codec::Writer;
+use crate::wire::hello::Login;
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 /// Everything that serving a session may use.
 pub(super) struct Context<'a> {
@@ -45,6 +49,8 @@ pub(super) struct Shared {
     pub(super) runnable: VecDeque<ConnId>,
     /// Jobs that the caller has not taken yet.
     pub(super) jobs: Vec<(Ticket, Job)>,
+    /// Logins that it has not taken yet; `None` logs out.
+    pub(super) logins: Vec<(ConnId, Option<Login>)>,
 }
 
 /// Until when CLIENT PAUSE holds commands back.
@@ -66,6 +72,9 @@ pub(super) struct Session {
     /// The name of its latest command, and when that started.
     pub(super) latest: (&'static str, Instant),
     pub(super) stage: Stage,
+    /// Whose rights its commands need; `None` without `--tls`.
+    pub(super) caller: Option<Arc<Caller>>,
+    pub(super) attempt: Attempt,
     pub(super) choices: Choices,
     /// What CLIENT SETINFO has given as the library's name and version.
     pub(super) library: [String; 2],
@@ -172,6 +181,18 @@ impl Shared {
             keys_in_flight,
             runnable,
             jobs,
+            logins: Vec::new(),
+        }
+    }
+
+    /// Gives a session a new caller. MONITOR ends with the right to it, and a wait is looked at again.
+    pub(super) fn set_caller(&mut self, session: &mut Session, caller: Arc<Caller>) {
+        if !caller.meets(Need::Read(Keys::All)) {
+            self.activity.monitors.remove(&session.conn);
+        }
+        session.caller = Some(caller);
+        if !session.next.is_empty() {
+            self.wake(session);
         }
     }
 
@@ -193,6 +214,8 @@ impl Session {
             opened: now,
             latest: ("NULL", now),
             stage: Stage::Open,
+            caller: None,
+            attempt: Attempt::Idle,
             choices: Choices::default(),
             library: Default::default(),
             multi: None,
@@ -238,6 +261,19 @@ impl Session {
     pub(super) fn unwatch(&mut self) -> Vec<Watched> {
         (self.watched_bytes, self.has_failed_watch) = (0, false);
         std::mem::take(&mut self.watched)
+    }
+
+    /// The database of its next command. Inside MULTI a queued SELECT has changed it.
+    pub(super) fn next_database(&self) -> &Database {
+        match &self.multi {
+            Some(Multi::Queues(queue)) => &queue.database,
+            Some(Multi::Doomed) | None => &self.choices.database,
+        }
+    }
+
+    /// The name of its user, as Redis would give it.
+    pub(super) fn user(&self) -> &str {
+        self.caller.as_ref().and_then(|caller| caller.user()).map_or("default", |user| &user.name)
     }
 
     /// Whether more of its bytes should be read.

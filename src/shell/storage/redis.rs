@@ -6,6 +6,7 @@ use crate::redis::run::{self, Local, Runner};
 use crate::redis::session::{self, Host, Order, Sessions, Wish};
 use crate::ring::{Durability, Table};
 use crate::shell::args::{At, reachable_addr};
+use crate::shell::door::{Door, RedisNews};
 use crate::shell::logging::announce;
 use crate::shell::net::{Flow, Net, RedisEvent};
 use crate::shell::{clock, process, random};
@@ -133,9 +134,11 @@ impl Redis {
         Ok(Some(Self { sessions: Sessions::new(options, clock::mono()), runner, bound, addr }))
     }
 
-    pub(super) fn hear(&mut self, now: Now, conn: ConnId, event: RedisEvent) {
+    pub(super) fn hear(&mut self, now: Now, door: &Door, conn: ConnId, event: RedisEvent) {
         match event {
-            RedisEvent::Accepted { peer, local } => self.sessions.open(now.mono, conn, peer, local),
+            RedisEvent::Accepted { peer, local } => {
+                self.sessions.open(now.mono, conn, (peer, local), door.caller(conn))
+            }
             RedisEvent::Bytes(bytes) => self.sessions.receive(conn, bytes),
             RedisEvent::Ended => self.sessions.end_input(conn),
             RedisEvent::Drained => self.sessions.drained(conn),
@@ -165,6 +168,16 @@ impl Redis {
             self.sessions.finish(done);
             count + 1
         })
+    }
+
+    /// Passes the sessions' logins to the door, and its news to them.
+    pub(super) fn consult(&mut self, net: &mut Net, now: Now, door: &mut Door) {
+        self.sessions.take_logins().for_each(|(conn, login)| door.log_in(net, now, conn, login));
+        let RedisNews { answers, has_new_callers } = door.take_redis_news();
+        answers.into_iter().for_each(|(conn, answer)| self.sessions.answer_login(conn, answer));
+        if has_new_callers {
+            self.sessions.renew_callers(|conn| door.caller(conn));
+        }
     }
 
     /// Queues the turn's replies on their connections.

@@ -94,6 +94,8 @@ enum Fault {
     Caller,
     /// The request went to the wrong server.
     Routing,
+    /// The caller must ask more slowly.
+    Pace,
 }
 
 /// Whether repeating a refused request can help.
@@ -129,6 +131,8 @@ impl Reason {
     pub const RESERVED_KEY: Self = Self::KeyTooLong { max: 0 };
     /// In a strong keyspace: the key holds a Redis collection, which only Redis commands can read.
     pub const WRONG_KIND: Self = Self::BadQuorum { n: u8::MAX - 1 };
+    /// The user is over its limit of requests or bytes a second at this node.
+    pub const OVER_LIMIT: Self = Self::Unreadable { copies: u8::MAX };
 
     /// Whether a write that was refused for this reason may have been applied.
     #[must_use]
@@ -163,6 +167,7 @@ impl Reason {
     /// The table behind all the methods above.
     fn classify(self) -> (Fault, Retry, Outcome) {
         match self {
+            Reason::OVER_LIMIT => (Fault::Pace, Retry::Soon, Outcome::Failed),
             Reason::NotServing { .. }
             | Reason::NoQuorum
             | Reason::Overloaded
@@ -215,6 +220,9 @@ impl fmt::Display for Reason {
             Reason::NOT_STRONG => f.write_str(
                 "this needs a strong keyspace, and the keyspace is eventual; make one with \
                  `gtstore keyspace create NAME --strong`",
+            ),
+            Reason::OVER_LIMIT => f.write_str(
+                "the user is over its limit of requests or bytes a second; nothing was begun; try again later",
             ),
             Reason::BAD_COMMAND => f.write_str("the node does not know this command; upgrade the servers"),
             Reason::NotServing { members: 0, .. } => {

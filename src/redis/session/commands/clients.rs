@@ -23,7 +23,7 @@ pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Rep
             }
         }
         ("kill", _) => {
-            let filter = Filter::parse(args, session.id)?;
+            let filter = Filter::parse(args, session)?;
             return Ok(Reply::count(kill(cx, |session| filter.admits(session))));
         }
         ("setname", [name]) => session.choices.name = label(name, "Client names")?,
@@ -108,12 +108,13 @@ fn line(cx: &Context<'_>, session: &Session) -> String {
     format!(
         "id={id} addr={peer} laddr={local} fd=0 name={} age={age} idle={idle} flags={flags} db={} sub=0 psub=0 \
          ssub=0 multi={multi} qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} obl=0 oll=0 omem=0 tot-mem={} events=r \
-         cmd={command} user=default redir=-1 resp={} lib-name={library} lib-ver={version}\n",
+         cmd={command} user={} redir=-1 resp={} lib-name={library} lib-ver={version}\n",
         choices.name,
         activity::label(&choices.database),
         session.decoder.held(),
         session.multi.as_ref().map_or(0, Multi::bytes),
         session.held(),
+        session.user(),
         choices.protocol as u8,
     )
 }
@@ -139,13 +140,15 @@ struct Filter {
     id: Option<u64>,
     peer: Option<Bytes>,
     local: Option<Bytes>,
+    user: Option<Bytes>,
     /// It names a type of client that does not exist here.
     is_empty: bool,
     spared: Option<u64>,
 }
 
 impl Filter {
-    fn parse(args: &[Bytes], own_id: u64) -> Result<Self, Reply> {
+    fn parse(args: &[Bytes], own: &Session) -> Result<Self, Reply> {
+        let own_id = own.id;
         let mut filter = Self { spared: Some(own_id), ..Self::default() };
         for pair in args.chunks(2) {
             match pair {
@@ -156,7 +159,9 @@ impl Filter {
                 [option, addr] if is(option, "addr") => filter.peer = Some(addr.clone()),
                 [option, addr] if is(option, "laddr") => filter.local = Some(addr.clone()),
                 [option, kind] if is(option, "type") => filter.is_empty = !is_normal(kind)?,
-                [option, user] if is(option, "user") && user == "default" => {}
+                [option, user] if is(option, "user") && (user == "default" || own.caller.is_some()) => {
+                    filter.user = Some(user.clone());
+                }
                 [option, user] if is(option, "user") => {
                     return Err(Reply::error(format!("ERR No such user '{}'", quote(user))));
                 }
@@ -173,6 +178,7 @@ impl Filter {
         !self.is_empty
             && self.spared != Some(session.id)
             && self.id.is_none_or(|id| id == session.id)
+            && self.user.as_ref().is_none_or(|user| user == session.user())
             && self.peer.as_ref().is_none_or(|addr| *addr == session.peer.to_string())
             && self.local.as_ref().is_none_or(|addr| *addr == session.local.to_string())
     }

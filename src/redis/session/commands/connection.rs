@@ -1,41 +1,80 @@
 //! HELLO, AUTH, SELECT and RESET.
 
 use super::words::{REDIS_VERSION, is, label, map, number, quote};
+use crate::access::{Need, login_of};
+use crate::redis::call::Call;
 use crate::redis::commands::integer;
 use crate::redis::reply::Reply;
 use crate::redis::resp::Protocol;
 use crate::redis::run::{DATABASES, Database};
+use crate::redis::session::access;
 use crate::redis::session::host::Host;
-use crate::redis::session::state::{Choices, Context};
+use crate::redis::session::state::{Choices, Context, Session};
+use crate::wire::hello::Login;
 use bytes::Bytes;
 
-/// `HELLO [version [AUTH user password] [SETNAME name]]`. After an error nothing has changed.
-pub(super) fn hello(cx: &mut Context<'_>, args: &[Bytes]) -> Result<Reply, Reply> {
-    let choices = &mut cx.session.choices;
-    let protocol = match args.first().map(|version| integer(version)) {
-        None => choices.protocol,
-        Some(Ok(2)) => Protocol::Two,
-        Some(Ok(3)) => Protocol::Three,
-        Some(Ok(_)) => return Err(Reply::fixed_error("NOPROTO unsupported protocol version")),
-        Some(Err(_)) => {
-            return Err(Reply::fixed_error("ERR Protocol version is not an integer or out of range"));
-        }
-    };
-    let (mut options, mut name, mut login) = (args.get(1..).unwrap_or_default(), None, None);
-    while let [option, rest @ ..] = options {
-        options = match rest {
-            [user, _password, rest @ ..] if is(option, "auth") => {
-                login = Some(user);
-                rest
+/// The words of `HELLO [version [AUTH user password] [SETNAME name]]`.
+struct Hello<'a> {
+    protocol: Option<Protocol>,
+    login: Option<(&'a [u8], &'a [u8])>,
+    name: Option<String>,
+}
+
+impl<'a> Hello<'a> {
+    fn parse(args: &'a [Bytes]) -> Result<Self, Reply> {
+        let protocol = match args.first().map(|version| integer(version)) {
+            None => None,
+            Some(Ok(2)) => Some(Protocol::Two),
+            Some(Ok(3)) => Some(Protocol::Three),
+            Some(Ok(_)) => return Err(Reply::fixed_error("NOPROTO unsupported protocol version")),
+            Some(Err(_)) => {
+                return Err(Reply::fixed_error("ERR Protocol version is not an integer or out of range"));
             }
-            [word, rest @ ..] if is(option, "setname") => {
-                name = Some(label(word, "Client names")?);
-                rest
-            }
-            _ => return Err(Reply::error(format!("ERR Syntax error in HELLO option '{}'", quote(option)))),
         };
+        let (mut options, mut name, mut login) = (args.get(1..).unwrap_or_default(), None, None);
+        while let [option, rest @ ..] = options {
+            options = match rest {
+                [user, password, rest @ ..] if is(option, "auth") => {
+                    login = Some((&user[..], &password[..]));
+                    rest
+                }
+                [word, rest @ ..] if is(option, "setname") => {
+                    name = Some(label(word, "Client names")?);
+                    rest
+                }
+                _ => {
+                    return Err(Reply::error(format!(
+                        "ERR Syntax error in HELLO option '{}'",
+                        quote(option)
+                    )));
+                }
+            };
+        }
+        Ok(Self { protocol, login, name })
     }
-    login.map(|user| log_in(user)).transpose()?;
+}
+
+/// The login that a command asks for, if it asks for one. RESET asks for `None`.
+pub(in crate::redis::session) fn login_in(call: &Call) -> Option<Option<Login>> {
+    let (user, password) = match (call.spec.name, call.args.get(1..)?) {
+        ("reset", _) => return Some(None),
+        ("auth", [password]) => (&b"default"[..], &password[..]),
+        ("auth", [user, password]) => (&user[..], &password[..]),
+        ("hello", args) => Hello::parse(args).ok()?.login?,
+        _ => return None,
+    };
+    Some(Some(login_of(user, password)))
+}
+
+/// HELLO. After an error nothing has changed.
+pub(super) fn hello(cx: &mut Context<'_>, args: &[Bytes]) -> Result<Reply, Reply> {
+    let Hello { protocol, login, name } = Hello::parse(args)?;
+    login.map(|(user, _)| log_in(cx.session, user)).transpose()?;
+    if let Some(Err(why)) = cx.session.caller.as_ref().map(|caller| caller.require("hello", &[Need::Login])) {
+        return Err(access::error(&why));
+    }
+    let choices = &mut cx.session.choices;
+    let protocol = protocol.unwrap_or(choices.protocol);
     choices.protocol = protocol;
     if let Some(name) = name {
         choices.name = name;
@@ -52,22 +91,24 @@ pub(super) fn hello(cx: &mut Context<'_>, args: &[Bytes]) -> Result<Reply, Reply
 }
 
 /// `AUTH [user] password`.
-pub(super) fn auth(args: &[Bytes]) -> Result<Reply, Reply> {
+pub(super) fn auth(cx: &mut Context<'_>, args: &[Bytes]) -> Result<Reply, Reply> {
     match args {
-        [_password] => Err(Reply::fixed_error(
+        [_password] if cx.session.caller.is_none() => Err(Reply::fixed_error(
             "ERR AUTH <password> called without any password configured for the default user. Are you sure your \
              configuration is correct?",
         )),
-        [user, _password] => log_in(user),
+        [user, _] | [user] => log_in(cx.session, user).map(|()| Reply::OK),
         _ => Err(Reply::SYNTAX),
     }
 }
 
-/// As in a Redis without passwords, there is one user, and any password is right for it.
-fn log_in(user: &[u8]) -> Result<Reply, Reply> {
-    match user {
-        b"default" => Ok(Reply::OK),
-        _ => Err(Reply::fixed_error("WRONGPASS invalid username-password pair or user is disabled.")),
+/// The outcome of a login, which the session has awaited before its command started.
+fn log_in(session: &mut Session, user: &[u8]) -> Result<(), Reply> {
+    match session.caller {
+        Some(_) => access::take_answer(session),
+        // As in a Redis without passwords, there is one user, and any password is right for it.
+        None if user == b"default" => Ok(()),
+        None => Err(access::WRONG_PASSWORD),
     }
 }
 
@@ -91,6 +132,7 @@ pub(in crate::redis::session) fn database(host: &dyn Host, word: &[u8]) -> Resul
 
 pub(super) fn reset(cx: &mut Context<'_>) -> Reply {
     (cx.session.choices, cx.session.multi) = (Choices::default(), None);
+    cx.session.attempt = access::Attempt::Idle;
     cx.session.unwatch();
     cx.shared.activity.monitors.remove(&cx.session.conn);
     Reply::Status("RESET")

@@ -1,5 +1,6 @@
 //! The commands that a session answers from what its node knows. None of them changes a key.
 
+mod acl;
 mod catalog;
 mod clients;
 mod cluster;
@@ -8,7 +9,7 @@ mod connection;
 mod info;
 mod words;
 
-pub(super) use connection::database;
+pub(super) use connection::{database, login_in};
 
 use super::multi::cost;
 use super::state::{Context, Stage};
@@ -25,7 +26,7 @@ pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
         ("ping", []) => Ok(Reply::Status("PONG")),
         ("ping" | "echo", [text]) => Ok(Reply::Bulk(text.clone())),
         ("hello", _) => connection::hello(cx, args),
-        ("auth", _) => connection::auth(args),
+        ("auth", _) => connection::auth(cx, args),
         ("select", [word]) => connection::select(cx, word),
         ("reset", _) => Ok(connection::reset(cx)),
         ("quit", _) => done(|| cx.session.stage = Stage::Ended),
@@ -50,6 +51,7 @@ pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
         }
         _ => match name.split_once('|').unwrap_or((name, "")) {
             (container, "help") => Ok(catalog::help(container)),
+            ("acl", sub) => Ok(acl::run(cx, sub, args)),
             ("client", sub) => clients::run(cx, sub, args),
             ("cluster", sub) => cluster::run(cx, sub, args),
             ("command", sub) => catalog::run(sub, args),

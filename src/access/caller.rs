@@ -1,0 +1,280 @@
+//! The one guard of all three protocols: a [`Caller`] is asked whether it meets a request's [`Need`]s.
+//!
+//! The answer depends on the access list alone, never on the keys that exist. A caller does not change: when the list
+//! does, [`Gate`](super::gate::Gate) makes a new one.
+
+use super::audit::Entry;
+use super::list::AccessList;
+use super::meter::Meter;
+use super::need::{Keys, Need};
+use super::rights::{Rights, Role};
+use super::user::User;
+use crate::types::Instant;
+use core::net::SocketAddr;
+use std::fmt::{self, Display};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// Who is at the other end of a connection.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Principal {
+    /// Not logged in, for this reason.
+    Stranger(Refusal),
+    /// A client without a login, while the cluster is not closed. It may do all that needs no administrator.
+    Anonymous,
+    /// A server of the cluster. It may do all that needs no administrator.
+    Member,
+    /// A user.
+    User(Arc<User>),
+}
+
+/// Why a login or a request is refused.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Refusal {
+    /// No login was given.
+    NoLogin,
+    /// The user, password or token is wrong, or has ended. The client is not told which.
+    WrongLogin,
+    /// The connection is not encrypted.
+    NeedsTls,
+    /// The certificate is not accepted, for this reason.
+    Certificate(&'static str),
+    /// The server has no access list yet. A later attempt may pass.
+    NotReady,
+    /// Too many passwords wait to be checked. A later attempt may pass.
+    Busy,
+    /// The caller lacks a right.
+    Lacks {
+        /// The caller's name.
+        user: String,
+        /// The first need that it does not meet.
+        need: String,
+    },
+}
+
+/// Where all callers of a server report to.
+#[derive(Debug)]
+pub(super) struct Reports {
+    pub(super) audit: fn(Entry),
+    /// A request was served without a login, and one without TLS, since these were last cleared.
+    pub(super) has_anonymous: AtomicBool,
+    pub(super) has_plain: AtomicBool,
+}
+
+/// How a client is connected.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Line {
+    /// Its address.
+    pub peer: SocketAddr,
+    /// `native`, `http` or `redis`.
+    pub protocol: &'static str,
+    /// Whether it uses TLS.
+    pub is_encrypted: bool,
+}
+
+/// A principal on one connection, under one version of the access list.
+pub struct Caller {
+    pub(super) principal: Principal,
+    pub(super) proved_by: &'static str,
+    pub(super) line: Line,
+    pub(super) list: Arc<AccessList>,
+    /// Shared by all connections of a user that has limits.
+    pub(super) meter: Option<Arc<Mutex<Meter>>>,
+    pub(super) reports: Arc<Reports>,
+}
+
+impl Caller {
+    /// Decides on a request, and audits it if it is refused or touches an audited keyspace.
+    ///
+    /// # Errors
+    /// As [`check`](Self::check).
+    pub fn permit(&self, action: &'static str, needs: &[Need<'_>]) -> Result<(), Refusal> {
+        self.require(action, needs)?;
+        self.note(action, needs);
+        Ok(())
+    }
+
+    /// Decides on a request, and audits it if it is refused.
+    ///
+    /// # Errors
+    /// As [`check`](Self::check).
+    pub fn require(&self, action: &'static str, needs: &[Need<'_>]) -> Result<(), Refusal> {
+        self.check(needs).inspect_err(|refusal| self.audit(Entry::refused(action, refusal)))
+    }
+
+    /// Decides on a request, and leaves no trace.
+    ///
+    /// # Errors
+    /// The first need that is not met, or why there is no login.
+    pub fn check(&self, needs: &[Need<'_>]) -> Result<(), Refusal> {
+        let Some(need) = needs.iter().find(|&&need| !self.meets(need)) else { return Ok(()) };
+        Err(match &self.principal {
+            Principal::Stranger(why) => why.clone(),
+            Principal::Anonymous | Principal::Member | Principal::User(_) => {
+                Refusal::Lacks { user: self.name().to_owned(), need: need.to_string() }
+            }
+        })
+    }
+
+    /// Whether it meets a need.
+    #[must_use]
+    pub fn meets(&self, need: Need<'_>) -> bool {
+        match &self.principal {
+            Principal::Stranger(_) => need == Need::Nothing,
+            Principal::Anonymous | Principal::Member => need != Need::Role(Role::Admin),
+            Principal::User(user) => grants(&user.rights, need),
+        }
+    }
+
+    /// Notes that a permitted request begins.
+    pub fn note(&self, action: &'static str, needs: &[Need<'_>]) {
+        if (!self.line.is_encrypted || self.is_anonymous()) && needs != [Need::Nothing] {
+            let Reports { has_anonymous, has_plain, .. } = &*self.reports;
+            has_anonymous.fetch_or(self.is_anonymous(), Ordering::Relaxed);
+            has_plain.fetch_or(!self.line.is_encrypted, Ordering::Relaxed);
+        }
+        if self.list.audited.is_empty() {
+            return;
+        }
+        for need in needs {
+            if let Need::Read(keys) | Need::Write(keys) = need
+                && (*keys == Keys::All || self.list.audits(keys.keyspace()))
+            {
+                self.audit(Entry::accessed(action).detail(need));
+            }
+        }
+    }
+
+    /// Audits a change that it has asked for, and was allowed.
+    pub fn changed(&self, action: &'static str, detail: impl Display) {
+        self.audit(Entry::changed(action).detail(detail));
+    }
+
+    /// Audits an entry under its name and address.
+    pub fn audit(&self, entry: Entry) {
+        let entry = entry.from(self.line.peer).protocol(self.line.protocol);
+        (self.reports.audit)(if self.refusal().is_some() { entry } else { entry.user(self.name()) });
+    }
+
+    /// When it may ask again, if it is over its limits.
+    #[must_use]
+    pub fn wait(&self, now: Instant) -> Option<Instant> {
+        self.meter()?.wait(now)
+    }
+
+    /// Whether it has limits.
+    #[must_use]
+    pub fn has_limits(&self) -> bool {
+        self.meter.is_some()
+    }
+
+    /// Counts requests and bytes against its limits.
+    pub fn charge(&self, now: Instant, requests: usize, bytes: usize) {
+        if let (Some(mut meter), Some(user)) = (self.meter(), self.user()) {
+            meter.charge(now, user.limits, requests, bytes);
+        }
+    }
+
+    /// Who it is.
+    #[must_use]
+    pub fn principal(&self) -> &Principal {
+        &self.principal
+    }
+
+    /// Whether it is let in without a login.
+    #[must_use]
+    pub fn is_anonymous(&self) -> bool {
+        matches!(self.principal, Principal::Anonymous)
+    }
+
+    /// Its user, if it is one.
+    #[must_use]
+    pub fn user(&self) -> Option<&Arc<User>> {
+        if let Principal::User(user) = &self.principal { Some(user) } else { None }
+    }
+
+    /// Why it is a stranger, if it is one.
+    #[must_use]
+    pub fn refusal(&self) -> Option<&Refusal> {
+        if let Principal::Stranger(why) = &self.principal { Some(why) } else { None }
+    }
+
+    /// Its user's name, or a word in brackets, which no user's name can be.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match &self.principal {
+            Principal::Stranger(_) | Principal::Anonymous => "(anonymous)",
+            Principal::Member => "(member)",
+            Principal::User(user) => &user.name,
+        }
+    }
+
+    /// `password`, `token`, `certificate` or `nothing`.
+    #[must_use]
+    pub fn proved_by(&self) -> &'static str {
+        self.proved_by
+    }
+
+    /// How it is connected.
+    #[must_use]
+    pub fn line(&self) -> Line {
+        self.line
+    }
+
+    /// The access list that it was made from.
+    #[must_use]
+    pub fn list(&self) -> &AccessList {
+        &self.list
+    }
+
+    fn meter(&self) -> Option<MutexGuard<'_, Meter>> {
+        Some(self.meter.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+fn grants(rights: &Rights, need: Need<'_>) -> bool {
+    match need {
+        Need::Nothing | Need::Login => true,
+        Need::Read(Keys::One(keyspace, key)) => rights.may_read(keyspace, key),
+        Need::Write(Keys::One(keyspace, key)) => rights.may_write(keyspace, key),
+        Need::Read(Keys::Prefix(keyspace, prefix)) => rights.may_read_prefix(keyspace, prefix),
+        Need::Write(Keys::Prefix(keyspace, prefix)) => rights.may_write_prefix(keyspace, prefix),
+        Need::Read(Keys::All) => rights.may_read_prefix(Keys::All.keyspace(), b""),
+        Need::Write(Keys::All) => rights.may_write_prefix(Keys::All.keyspace(), b""),
+        Need::Role(role) => rights.has(role),
+    }
+}
+
+impl Refusal {
+    /// For a connection in a server's role without a member's certificate. No password or token can replace that.
+    pub const NO_MEMBER: Self = Self::Certificate(
+        "only a member's certificate lets a server in; start it with --tls, and see `gtstore certs`",
+    );
+
+    /// Whether a later attempt may pass.
+    #[must_use]
+    pub fn may_pass(&self) -> bool {
+        matches!(self, Self::NotReady | Self::Busy)
+    }
+}
+
+impl Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoLogin => "the cluster is closed: log in with a password, a token or a certificate",
+            Self::WrongLogin => "the user, password or token is wrong, or has ended",
+            Self::NeedsTls => "the cluster is closed: connect with TLS, and log in",
+            Self::Certificate(why) => why,
+            Self::NotReady => "this server has not received the access list yet; try again, and see its log",
+            Self::Busy => "too many passwords wait to be checked; try again, or use a token",
+            Self::Lacks { user, need } => return write!(f, "{user} lacks a right: {need}"),
+        })
+    }
+}
+
+/// Without the access list.
+impl fmt::Debug for Caller {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Caller").field("name", &self.name()).field("line", &self.line).finish_non_exhaustive()
+    }
+}

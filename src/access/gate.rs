@@ -1,0 +1,188 @@
+//! Turns what a connection has shown into a [`Caller`], by the current access list.
+//!
+//! A session keeps its [`Evidence`], and is judged again whenever the list changes or its time ends. So there is one
+//! rule for getting in and for staying.
+
+use super::audit::Entry;
+use super::caller::{Caller, Line, Principal, Refusal, Reports};
+use super::hashes::{Digest, PasswordHash};
+use super::list::{AccessList, Mode};
+use super::meter::Meter;
+use super::rights::Limits;
+use super::user::Token;
+use crate::certificate::Certificate;
+use crate::limits::access::{PASSWORD_BYTES_MAX, USER_NAME_BYTES_MAX};
+use crate::secret::Secret;
+use crate::types::{Instant, WallMs};
+use crate::wire::hello::Login;
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+
+/// What a connection has shown.
+#[derive(Clone, Debug)]
+pub struct Evidence {
+    /// How it is connected.
+    pub line: Line,
+    /// The certificate that TLS has verified.
+    pub certificate: Option<Arc<Certificate>>,
+    /// Its login. It takes the place of the certificate's name.
+    pub login: Shown,
+}
+
+/// A login, without its secret.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Shown {
+    /// None was given.
+    Nothing,
+    /// The digest of a token.
+    Token(Digest),
+    /// A password that has matched this hash.
+    Password {
+        /// The user's id.
+        user: u128,
+        /// The hash.
+        hash: PasswordHash,
+    },
+    /// One that was refused.
+    Refused(Refusal),
+}
+
+/// A server's view of who may get in.
+#[derive(Debug)]
+pub struct Gate {
+    list: Arc<AccessList>,
+    /// By the id of each user that has limits.
+    meters: BTreeMap<u128, Arc<Mutex<Meter>>>,
+    reports: Arc<Reports>,
+    /// When a request was last served without a login, and without TLS.
+    lately: (Option<Instant>, Option<Instant>),
+}
+
+/// The login for a name and a secret that a client has sent. Many clients have no other field for a token than the
+/// password's, so a secret in the form of a token is one, whatever the name.
+#[must_use]
+pub fn login_of(user: &[u8], secret: &[u8]) -> Login {
+    // Anything longer is wrong, and stays so when it is cut behind the limit.
+    let text =
+        |bytes: &[u8], max: usize| String::from_utf8_lossy(bytes.get(..=max).unwrap_or(bytes)).into_owned();
+    let secret = Secret::new(text(secret, PASSWORD_BYTES_MAX));
+    match Token::is_like(&secret) {
+        true => Login::Token(secret),
+        false => Login::Password { user: text(user, USER_NAME_BYTES_MAX), password: secret },
+    }
+}
+
+impl Gate {
+    /// A gate that lets no client in until it has a list. Its callers pass their entries to `audit`.
+    #[must_use]
+    pub fn new(audit: fn(Entry)) -> Self {
+        let reports = Arc::new(Reports { audit, has_anonymous: false.into(), has_plain: false.into() });
+        Self { list: Arc::new(AccessList::awaited()), meters: BTreeMap::new(), reports, lately: (None, None) }
+    }
+
+    /// Takes a new list. A user whose limits have changed starts without debt.
+    pub fn set_list(&mut self, list: Arc<AccessList>) {
+        let limited = list.users.iter().filter(|user| user.limits != Limits::default());
+        let meters = limited.map(|user| {
+            let is_same = self.list.user(&user.name).is_some_and(|before| before.limits == user.limits);
+            (user.id, self.meters.get(&user.id).filter(|_| is_same).cloned().unwrap_or_default())
+        });
+        self.meters = meters.collect();
+        self.list = list;
+    }
+
+    /// Notes the time if requests were served without a login or without TLS since the last call.
+    pub fn note_time(&mut self, now: Instant) {
+        let Reports { has_anonymous, has_plain, .. } = &*self.reports;
+        for (flag, at) in [(has_anonymous, &mut self.lately.0), (has_plain, &mut self.lately.1)] {
+            if flag.swap(false, Ordering::Relaxed) {
+                *at = Some(now);
+            }
+        }
+    }
+
+    /// When a request was last served without a login, and when without TLS.
+    #[must_use]
+    pub fn lately(&self) -> (Option<Instant>, Option<Instant>) {
+        self.lately
+    }
+
+    /// The current list.
+    #[must_use]
+    pub fn list(&self) -> &AccessList {
+        &self.list
+    }
+
+    /// The caller that the evidence proves now, and when that proof ends.
+    #[must_use]
+    pub fn judge(&self, evidence: &Evidence, wall: WallMs) -> (Caller, Option<WallMs>) {
+        let (principal, ends) =
+            self.identify(evidence, wall).unwrap_or_else(|why| (Principal::Stranger(why), None));
+        let (meter, proved_by) = match (&principal, &evidence.login) {
+            (Principal::User(user), Shown::Token(_)) => (self.meters.get(&user.id), "token"),
+            (Principal::User(user), Shown::Password { .. }) => (self.meters.get(&user.id), "password"),
+            (Principal::User(user), Shown::Nothing | Shown::Refused(_)) => {
+                (self.meters.get(&user.id), "certificate")
+            }
+            (Principal::Member, _) => (None, "certificate"),
+            (Principal::Stranger(_) | Principal::Anonymous, _) => (None, "nothing"),
+        };
+        let nobody = self.stranger(evidence.line, Refusal::NoLogin);
+        (Caller { principal, proved_by, meter: meter.cloned(), ..nobody }, ends)
+    }
+
+    /// A caller that is not logged in, for this reason.
+    #[must_use]
+    pub fn stranger(&self, line: Line, why: Refusal) -> Caller {
+        let (list, reports) = (Arc::clone(&self.list), Arc::clone(&self.reports));
+        Caller { principal: Principal::Stranger(why), proved_by: "nothing", line, list, meter: None, reports }
+    }
+
+    /// Whether a password on this connection is worth the slow check.
+    #[must_use]
+    pub fn takes_password(&self, evidence: &Evidence, wall: WallMs) -> bool {
+        let wrong = Evidence { login: Shown::Refused(Refusal::WrongLogin), ..evidence.clone() };
+        self.identify(&wrong, wall) == Err(Refusal::WrongLogin)
+    }
+
+    fn identify(&self, evidence: &Evidence, wall: WallMs) -> Result<(Principal, Option<WallMs>), Refusal> {
+        let (list, certificate) = (&self.list, evidence.certificate.as_deref());
+        let ends = certificate.map(|certificate| list.certs.lasts_until(certificate));
+        let ended = ends.filter(|&ends| ends <= wall).map(|_| "the certificate has ended");
+        if let Some(why) = certificate.and_then(|certificate| list.certs.refusal(certificate)).or(ended) {
+            return Err(Refusal::Certificate(why));
+        }
+        if evidence.login == Shown::Nothing && certificate.is_some_and(|certificate| certificate.is_member) {
+            return Ok((Principal::Member, ends));
+        }
+        if list.is_awaited() {
+            return Err(Refusal::NotReady);
+        }
+        if list.mode == Mode::Open {
+            // The manager runs without --tls, so there are no users to tell apart.
+            return Ok((Principal::Anonymous, None));
+        }
+        if !evidence.line.is_encrypted && !list.mode.allows_plain() {
+            return Err(Refusal::NeedsTls);
+        }
+        let (user, ends) = match (&evidence.login, certificate) {
+            (Shown::Refused(why), _) => return Err(why.clone()),
+            (Shown::Token(digest), _) => {
+                let (token, user) = list.token_of(digest, wall).ok_or(Refusal::WrongLogin)?;
+                (user, ends.into_iter().chain(token.expires).min())
+            }
+            (Shown::Password { user: id, hash }, _) => {
+                let user = list.users.iter().find(|user| user.id == *id && user.password == Some(*hash));
+                (user.ok_or(Refusal::WrongLogin)?, ends)
+            }
+            (Shown::Nothing, Some(certificate)) => (
+                list.user(&certificate.name).ok_or(Refusal::Certificate("the certificate names no user"))?,
+                ends,
+            ),
+            (Shown::Nothing, None) if list.mode.is_closed() => return Err(Refusal::NoLogin),
+            (Shown::Nothing, None) => return Ok((Principal::Anonymous, None)),
+        };
+        Ok((Principal::User(Arc::clone(user)), ends))
+    }
+}

@@ -1,0 +1,199 @@
+//! What each request of the native protocol needs. The gateway's calls are checked here too.
+//!
+//! A request is read as its server will read it. A put without a key is a keyspace's edit to the manager, but may be a
+//! transaction to a node, so the two have a function each.
+
+use super::admin::AccessRequest;
+use super::caller::{Caller, Refusal};
+use super::need::{Keys, Need};
+use super::rights::Role;
+use crate::ring::{Edit, Table};
+use crate::wire::SelfReport;
+use crate::wire::client::{
+    Action, ClientRequest, ClusterCommand, Command, Condition, RequestRef, Transaction, TransactionCall,
+    http_addr,
+};
+use bytes::Bytes;
+
+const EVERYTHING: [Need<'_>; 2] = [Need::Read(Keys::All), Need::Write(Keys::All)];
+
+/// Decides on a read, a write or a transaction at a node.
+pub(crate) fn permit_data(caller: &Caller, request: &RequestRef<'_>) -> Result<(), Refusal> {
+    let keys = Keys::One(request.keyspace, request.key);
+    match &request.write {
+        None => caller.permit("get", &[Need::Read(keys)]),
+        Some(write) => permit_write(caller, keys, request.quorum, write.value),
+    }
+}
+
+/// Decides on a put of `value`, or on a delete. The quorum tells whether the value is a command or a transaction.
+pub(crate) fn permit_write(
+    caller: &Caller,
+    keys: Keys<'_>,
+    quorum: u8,
+    value: Option<&[u8]>,
+) -> Result<(), Refusal> {
+    let (read, write) = (Need::Read(keys), Need::Write(keys));
+    let encoded = match value {
+        None => return caller.permit("delete", &[write]),
+        Some(_) if quorum != Command::QUORUM => return caller.permit("put", &[write]),
+        Some(encoded) => Bytes::copy_from_slice(encoded),
+    };
+    if TransactionCall::is_in(&encoded) {
+        return permit_transaction(caller, TransactionCall::decode(encoded).ok());
+    }
+    // The node refuses a command that cannot be decoded.
+    let Ok(Command { condition, action }) = Command::decode(encoded) else {
+        return caller.permit("command", &[write, read]);
+    };
+    let (writes, reads) = effects(&action);
+    match (writes, reads || condition != Condition::Always) {
+        (false, _) => caller.permit("command", &[read]),
+        (true, false) => caller.permit("command", &[write]),
+        (true, true) => caller.permit("command", &[write, read]),
+    }
+}
+
+/// Whether an action writes its key, and whether its result tells of the value that was there.
+fn effects(action: &Action) -> (bool, bool) {
+    match action {
+        Action::Ttl => (false, true),
+        Action::Put(_) | Action::Delete | Action::Expire(_) | Action::Persist => (true, false),
+        // Whether Redis commands write is only the client's claim.
+        Action::Add(_) | Action::Append(_) | Action::Redis { .. } => (true, true),
+    }
+}
+
+fn permit_transaction(caller: &Caller, call: Option<TransactionCall>) -> Result<(), Refusal> {
+    let role = Need::Role(Role::Transactions);
+    match &call {
+        Some(TransactionCall::Run(transaction)) => {
+            caller.permit("transaction", &needs_of(Need::Login, transaction))
+        }
+        Some(TransactionCall::Prepare(transaction) | TransactionCall::Vote(transaction)) => {
+            caller.permit("prepare", &needs_of(role, transaction))
+        }
+        Some(TransactionCall::Commit(_)) => caller.permit("commit", &[role]),
+        Some(TransactionCall::Abort(_)) => caller.permit("abort", &[role]),
+        Some(TransactionCall::List) => caller.permit("list prepared", &[role]),
+        // The node refuses it.
+        None => caller.permit("transaction", &EVERYTHING),
+    }
+}
+
+/// `first`, and the needs of both branches: which one runs depends on the keys.
+fn needs_of<'a>(first: Need<'a>, transaction: &'a Transaction) -> Vec<Need<'a>> {
+    let mut needs = vec![first];
+    needs.extend(transaction.compare.iter().map(|it| Need::Read(Keys::One(&it.keyspace, &it.key))));
+    for op in transaction.then.iter().chain(&transaction.otherwise) {
+        let (keys, (writes, reads)) =
+            (Keys::One(&op.keyspace, &op.key), op.action.as_ref().map_or((false, true), effects));
+        needs
+            .extend(writes.then_some(Need::Write(keys)).into_iter().chain(reads.then_some(Need::Read(keys))));
+    }
+    needs
+}
+
+/// Decides on any request at the manager, or on one at a node that is no read or write.
+pub(crate) fn permit(caller: &Caller, request: &ClientRequest) -> Result<(), Refusal> {
+    let role = |action, role| caller.permit(action, &[Need::Role(role)]);
+    match request {
+        ClientRequest::Data { request: data, .. } => match Edit::of(request) {
+            // Rights go by a keyspace's name, so a new name could hand its keys to anybody.
+            Some((_, Edit::Rename(_))) => {
+                role("keyspace", Role::Keyspaces).and_then(|()| caller.require("keyspace", &EVERYTHING))
+            }
+            Some((_, Edit::Delete | Edit::Set(_))) => role("keyspace", Role::Keyspaces),
+            None => permit_data(caller, &data.borrowed()),
+        },
+        ClientRequest::CreateKeyspace { .. } => role("keyspace", Role::Keyspaces),
+        ClientRequest::Dump { keyspace, prefix, .. } => match AccessRequest::of(request) {
+            Some(Ok(request)) => caller.permit("access", &[need_of(&request)]),
+            Some(Err(_)) => role("access", Role::Admin),
+            None if keyspace == SelfReport::KEYSPACE || http_addr::is_request(request) => {
+                caller.permit("status", &[Need::Login])
+            }
+            None => caller.permit("list", &[Need::Read(Keys::Prefix(keyspace, prefix))]),
+        },
+        ClientRequest::Cluster(
+            ClusterCommand::Stage(_)
+            | ClusterCommand::Balance { .. }
+            | ClusterCommand::Revert
+            | ClusterCommand::Apply { .. }
+            | ClusterCommand::Cancel,
+        ) => role("cluster", Role::Cluster),
+        ClientRequest::Repair { begin: true, .. } => role("repair", Role::Cluster),
+        ClientRequest::Faults { .. } => role("faults", Role::Faults),
+        ClientRequest::Contact
+        | ClientRequest::Table { .. }
+        | ClientRequest::Status
+        | ClientRequest::Hints
+        | ClientRequest::Repair { begin: false, .. }
+        | ClientRequest::Cluster(ClusterCommand::Plan)
+        | ClientRequest::Transfers
+        | ClientRequest::Heat
+        | ClientRequest::Figures { .. }
+        | ClientRequest::Dropped
+        | ClientRequest::Process => caller.permit("status", &[Need::Login]),
+    }
+}
+
+fn need_of(request: &AccessRequest) -> Need<'static> {
+    match request {
+        AccessRequest::WhoAmI
+        | AccessRequest::Posture
+        | AccessRequest::Standing
+        | AccessRequest::OwnPassword(_) => Need::Login,
+        AccessRequest::Users | AccessRequest::Tokens | AccessRequest::Change(_) => Need::Role(Role::Admin),
+    }
+}
+
+/// The audit's action and detail for a request that changes the cluster. `table` names the keyspaces.
+pub(crate) fn change(request: &ClientRequest, table: Option<&Table>) -> Option<(&'static str, String)> {
+    Some(match request {
+        ClientRequest::Data { .. } => {
+            let (id, edit) = Edit::of(request)?;
+            let known = table.and_then(|table| table.keyspaces.get(&id));
+            let name = known.map_or_else(|| format!("number {}", id.0), |keyspace| keyspace.name.clone());
+            let detail = match edit {
+                Edit::Delete => format!("delete {name}"),
+                Edit::Rename(new) => format!("rename {name} to {new}"),
+                Edit::Set(set) => {
+                    format!("set {name}: n {}, r {}, w {}, {}", set.n, set.r, set.w, set.durability)
+                }
+            };
+            ("keyspace", detail)
+        }
+        ClientRequest::CreateKeyspace { name, .. } => ("keyspace", format!("create {name}")),
+        ClientRequest::Cluster(command) => {
+            let detail = match command {
+                ClusterCommand::Plan => return None,
+                ClusterCommand::Stage(change) => format!("stage: {change}"),
+                ClusterCommand::Balance { .. } => "stage: balance by load".to_owned(),
+                ClusterCommand::Revert => "revert".to_owned(),
+                ClusterCommand::Apply { epoch } => format!("apply the plan of epoch {epoch}"),
+                ClusterCommand::Cancel => "cancel".to_owned(),
+            };
+            ("cluster", detail)
+        }
+        ClientRequest::Repair { begin: true, sector } => (
+            "repair",
+            sector.map_or_else(|| "all sectors".to_owned(), |sector| format!("sector {}", sector.0)),
+        ),
+        ClientRequest::Faults { drop_from } => {
+            let nodes: Vec<u32> = drop_from.iter().map(|node| node.0).collect();
+            ("faults", format!("drop the messages of nodes {nodes:?}"))
+        }
+        ClientRequest::Contact
+        | ClientRequest::Table { .. }
+        | ClientRequest::Status
+        | ClientRequest::Dump { .. }
+        | ClientRequest::Hints
+        | ClientRequest::Repair { begin: false, .. }
+        | ClientRequest::Transfers
+        | ClientRequest::Heat
+        | ClientRequest::Figures { .. }
+        | ClientRequest::Dropped
+        | ClientRequest::Process => return None,
+    })
+}

@@ -1,0 +1,151 @@
+//! The guard at the HTTP door: what each route needs, and the responses to a caller who lacks it.
+//!
+//! A request is checked twice. Its route is checked before anything is done. Then every call that it makes is checked
+//! as if a native client had sent it, so no route can do more than the native protocol allows. That second check is
+//! the one for keys.
+
+use super::http::{Header, Method, Request, Response};
+use super::problem::{json_problem, no_route, problem};
+use super::{Answered, Next};
+use crate::access::{Caller, Keys, Need, Refusal, Role, native};
+use crate::client::{Call, Item};
+use crate::text::escaped;
+use crate::types::Instant;
+
+const LOGIN: Need<'_> = Need::Login;
+const TRANSACTIONS: Need<'_> = Need::Role(Role::Transactions);
+const FAULTS: Need<'_> = Need::Role(Role::Faults);
+
+/// Each path, what GET and HEAD need there, and what other methods do. A final `*` stands for any rest. A path that is
+/// missing here is not found.
+const ROUTES: &[(&str, Need<'_>, Need<'_>)] = &[
+    ("/v1/kv/*", LOGIN, LOGIN),
+    ("/healthz", Need::Nothing, Need::Nothing),
+    ("/readyz", Need::Nothing, Need::Nothing),
+    ("/v1/siblings/*", LOGIN, LOGIN),
+    ("/v1/owners/*", LOGIN, LOGIN),
+    ("/v1/trace/*", LOGIN, LOGIN),
+    ("/v1/keys", LOGIN, LOGIN),
+    ("/v1/batch", LOGIN, LOGIN),
+    ("/v1/txn", LOGIN, LOGIN),
+    ("/v1/transactions", TRANSACTIONS, TRANSACTIONS),
+    ("/v1/transactions/*", TRANSACTIONS, TRANSACTIONS),
+    ("/v1/about", LOGIN, LOGIN),
+    ("/v1/keyspaces", LOGIN, LOGIN),
+    ("/v1/keyspaces/*", LOGIN, Need::Role(Role::Keyspaces)),
+    ("/v1/cluster/status", LOGIN, LOGIN),
+    ("/v1/cluster/health", LOGIN, LOGIN),
+    ("/v1/cluster/ring", LOGIN, LOGIN),
+    ("/v1/cluster/nodes", LOGIN, LOGIN),
+    ("/v1/cluster/targets", LOGIN, LOGIN),
+    ("/v1/cluster/hints", LOGIN, LOGIN),
+    ("/v1/cluster/transfers", LOGIN, LOGIN),
+    ("/v1/cluster/load", LOGIN, LOGIN),
+    ("/v1/cluster/faults", LOGIN, FAULTS),
+    ("/v1/events", LOGIN, LOGIN),
+    ("/v1/openapi.json", LOGIN, LOGIN),
+    ("/metrics", LOGIN, LOGIN),
+    ("/", LOGIN, LOGIN),
+    ("/register", LOGIN, Need::Role(Role::Cluster)),
+    ("/commit", LOGIN, TRANSACTIONS),
+    ("/abort", LOGIN, TRANSACTIONS),
+    ("/get", LOGIN, LOGIN),
+    ("/put", LOGIN, LOGIN),
+    ("/addNode", LOGIN, LOGIN),
+    ("/kill", LOGIN, FAULTS),
+    ("/revive", LOGIN, FAULTS),
+    ("/health", LOGIN, LOGIN),
+];
+
+/// Checks a request's route and the caller's limits. Returns whether its calls must be checked too, which those of a
+/// route that needs nothing are not.
+pub(super) fn admit(caller: &Caller, now: Instant, request: &Request, path: &[u8]) -> Result<bool, Response> {
+    let is_it = |route: &str| {
+        route.strip_suffix('*').map_or(route.as_bytes() == path, |to| path.starts_with(to.as_bytes()))
+    };
+    let row = ROUTES.iter().find(|row| is_it(row.0));
+    let (route, need) = match (row, request.method) {
+        // HAProxy's health check.
+        (Some(("/", ..)), Method::Options) => return Ok(false),
+        (Some(&(route, need, _)), Method::Get | Method::Head) => (route, need),
+        (
+            Some(&(route, _, need)),
+            Method::Put | Method::Post | Method::Delete | Method::Options | Method::Other,
+        ) => (route, need),
+        (None, _) => ("unknown route", LOGIN),
+    };
+    if need == Need::Nothing {
+        return Ok(false);
+    }
+    caller.permit(route, &[need]).map_err(|why| challenge(refused(&why), request))?;
+    row.ok_or_else(no_route)?;
+    if let Some(at) = caller.wait(now) {
+        let text = format!(
+            "{} is over its limit; nothing was done: ask again in {} ms",
+            caller.name(),
+            at.ms_left(now)
+        );
+        return Err(problem(429, "over_limit", &text));
+    }
+    caller.charge(now, 1, request.target().len() + request.body.len());
+    let change = match need {
+        Need::Role(Role::Keyspaces) => "keyspace",
+        Need::Role(Role::Cluster) => "cluster",
+        Need::Role(Role::Faults) => "faults",
+        _ => return Ok(true),
+    };
+    let (method, target) = (format!("{:?}", request.method).to_uppercase(), escaped(&request.target()));
+    caller.changed(change, format!("{method} {target} {}", escaped(&request.body)).trim_end());
+    Ok(true)
+}
+
+/// Checks the calls of one step. If one is refused, none is made.
+pub(super) fn permit(caller: &Caller, now: Instant, calls: &[Call]) -> Result<(), Response> {
+    let permit = |call: &Call| match call {
+        Call::Get { item } => caller.permit("get", &[Need::Read(keys(item))]),
+        Call::Put { item, value, .. } => native::permit_write(caller, keys(item), item.quorum, Some(value)),
+        Call::Delete { item, .. } => native::permit_write(caller, keys(item), item.quorum, None),
+        Call::Ask { request, .. } => native::permit(caller, request),
+    };
+    calls.iter().try_for_each(permit).map_err(|why| refused(&why))?;
+    // Each operation of a batch counts as a request.
+    caller.charge(now, calls.iter().filter(|call| super::is_about_key(call)).count().saturating_sub(1), 0);
+    Ok(())
+}
+
+/// Continues with `next` if the caller may write these keys. For writes that a read precedes, and may make needless.
+pub(super) fn before_writing(items: Vec<Item>, next: Next) -> Answered {
+    Next::with_caller(move |caller| {
+        let needs: Vec<_> = items.iter().map(|item| Need::Write(keys(item))).collect();
+        caller.map_or(Ok(()), |caller| caller.require("write", &needs)).map_err(|why| refused(&why))?;
+        Ok(next)
+    })
+}
+
+fn keys(item: &Item) -> Keys<'_> {
+    Keys::One(&item.keyspace, &item.key)
+}
+
+fn refused(why: &Refusal) -> Response {
+    let (status, code, more) = match why {
+        Refusal::NoLogin => (401, "login_needed", None),
+        Refusal::WrongLogin | Refusal::Certificate(_) => (401, "wrong_login", None),
+        Refusal::NeedsTls => (403, "tls_needed", None),
+        Refusal::NotReady => (503, "not_serving", None),
+        Refusal::Busy => (429, "overloaded", None),
+        Refusal::Lacks { need, .. } => (403, "right_missing", Some(("needs", need.as_str().into()))),
+    };
+    json_problem(status, code, &why.to_string(), more.into_iter().collect())
+}
+
+/// Adds the ways to log in to a 401. Our own page is not offered Basic, which would open the browser's dialog.
+fn challenge(response: Response, request: &Request) -> Response {
+    if response.status != 401 {
+        return response;
+    }
+    let response = response.with("WWW-Authenticate", "Bearer realm=\"GTStore\"");
+    match request.header(Header::Page) {
+        Some(_) => response,
+        None => response.with("WWW-Authenticate", "Basic realm=\"GTStore\", charset=\"UTF-8\""),
+    }
+}

@@ -1,0 +1,122 @@
+//! The requests of native clients. Each is permitted or answered here, before the event loop sees it.
+
+use super::{Door, Kind};
+use crate::access::{Caller, native};
+use crate::ring::Table;
+use crate::shell::net::{Net, NetEvent};
+use crate::types::{ConnId, Instant, Now};
+use crate::wire::Message;
+use crate::wire::client::cursor::veil_page;
+use crate::wire::client::{
+    ClientReply, ClientRequest, DATA_REQUEST, DataReply, DataResult, Reason, RequestRef,
+};
+use crate::wire::codec::DecodeError;
+use crate::wire::frame::Frame;
+use crate::wire::pack::PACK;
+
+impl Door {
+    /// Adds what may pass of a frame to `passed`. A frame that cannot be decoded closes its connection.
+    pub(super) fn screen_frame(
+        &mut self,
+        net: &mut Net,
+        now: Now,
+        table: Option<&Table>,
+        (conn, frame): (ConnId, Frame),
+        passed: &mut Vec<NetEvent>,
+    ) {
+        let caller = match self.sessions.get(&conn) {
+            Some(session) if matches!(session.kind, Kind::Client) => &*session.caller,
+            Some(session) if session.is_ended => return,
+            // A member's link, an applicant, or a connection that this server has dialed.
+            Some(_) | None => return passed.push(NetEvent::Frame { conn, frame }),
+        };
+        let screened = match self.holds_keys && matches!(frame.kind, DATA_REQUEST | PACK) {
+            true => screen_data(net, now.mono, caller, (conn, frame), passed),
+            false => screen_other(net, now.mono, (caller, table), (conn, frame), passed),
+        };
+        if let Err(error) = screened {
+            net.end(conn, &error);
+        }
+    }
+
+    /// Counts the bytes of an answer against the limits of a native client.
+    pub(in crate::shell) fn charge(&self, now: Now, conn: ConnId, bytes: usize) {
+        if let Some(session) = self.sessions.get(&conn) {
+            session.caller.charge(now.mono, 0, bytes);
+        }
+    }
+
+    /// Counts a reply to a native client, and returns what a user gets in its place.
+    pub(in crate::shell) fn screen_reply(
+        &self,
+        now: Now,
+        conn: ConnId,
+        reply: &ClientReply,
+    ) -> Option<ClientReply> {
+        self.passwords.as_ref()?;
+        if let ClientReply::Data(DataReply { result: DataResult::Found { values, .. }, .. }) = reply {
+            self.charge(now, conn, values.iter().map(|version| version.value.len()).sum());
+        }
+        // A released client cannot log in, and would misread a veiled cursor.
+        let is_anonymous = self.sessions.get(&conn)?.caller.is_anonymous();
+        veil_page(reply).filter(|_| !is_anonymous)
+    }
+}
+
+/// Screens the reads and writes of one frame. A pack of which some are refused is taken apart.
+fn screen_data(
+    net: &mut Net,
+    now: Instant,
+    caller: &Caller,
+    (conn, frame): (ConnId, Frame),
+    passed: &mut Vec<NetEvent>,
+) -> Result<(), DecodeError> {
+    let mut refused = Vec::new();
+    for (at, (id, body)) in frame.messages().enumerate() {
+        let (_, request) = RequestRef::read(body)?;
+        let reply = if caller.wait(now).is_some() {
+            ClientReply::Data(DataReply::refused(Reason::OVER_LIMIT))
+        } else if let Err(why) = native::permit_data(caller, &request) {
+            ClientReply::Error(why.to_string())
+        } else {
+            caller.charge(now, 1, body.len());
+            continue;
+        };
+        net.send(conn, id, &reply);
+        refused.push(at);
+    }
+    if refused.is_empty() {
+        passed.push(NetEvent::Frame { conn, frame });
+        return Ok(());
+    }
+    for (_, (request, body)) in
+        frame.messages().enumerate().filter(|(at, _)| refused.binary_search(at).is_err())
+    {
+        let frame = Frame { kind: DATA_REQUEST, request, body: frame.body.slice_ref(body) };
+        passed.push(NetEvent::Frame { conn, frame });
+    }
+    Ok(())
+}
+
+/// Screens any other request. It counts against the limits, but is not refused for them: clients need the table and the
+/// status to route at all.
+fn screen_other(
+    net: &mut Net,
+    now: Instant,
+    (caller, table): (&Caller, Option<&Table>),
+    (conn, frame): (ConnId, Frame),
+    passed: &mut Vec<NetEvent>,
+) -> Result<(), DecodeError> {
+    let request = ClientRequest::decode(frame.kind, frame.body.clone())?;
+    match native::permit(caller, &request) {
+        Ok(()) => {
+            caller.charge(now, 1, frame.body.len());
+            native::change(&request, table)
+                .into_iter()
+                .for_each(|(action, detail)| caller.changed(action, detail));
+            passed.push(NetEvent::Frame { conn, frame });
+        }
+        Err(why) => drop(net.send(conn, frame.request, &ClientReply::Error(why.to_string()))),
+    }
+    Ok(())
+}

@@ -1,0 +1,179 @@
+//! From a Hello, an `Authorization` header or AUTH to a session's caller.
+//!
+//! ```text
+//! hello, http, redis --> log_in --a password--> the thread --> take_checked --> settle
+//!                          '-------------anything else---------------------------^
+//! ```
+
+use super::passwords::Checked;
+use super::{Door, Kind, Waiting};
+use crate::access::audit::Entry;
+use crate::access::{Digest, Evidence, Principal, Refusal, Shown, login_of};
+use crate::gateway::http::Header;
+use crate::secret::Secret;
+use crate::shell::net::{Net, NetEvent};
+use crate::text::from_base64;
+use crate::types::{ConnId, Now};
+use crate::wire::hello::{Login, Role};
+use std::sync::Arc;
+
+impl Door {
+    /// Answers a Hello, now or after its password is checked.
+    pub(super) fn hello(&mut self, net: &mut Net, now: Now, conn: ConnId, role: Role, login: Option<Login>) {
+        let kind = match role {
+            // It can only apply for a certificate, and the manager checks its invitation.
+            Role::Applicant => return net.admit(conn),
+            Role::Client(_) => Kind::Client,
+            Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => Kind::Link,
+        };
+        let is_no_member = matches!(kind, Kind::Link) && login.is_some();
+        match self.open(net, conn, kind) {
+            true if is_no_member => self.settle(net, now, conn, Shown::Refused(Refusal::NO_MEMBER), None),
+            true => self.log_in(net, now, conn, login),
+            false => {}
+        }
+    }
+
+    /// Passes an HTTP request on once its caller is known. A proxy sends the requests of many users on one connection,
+    /// so each has only the login of its own header.
+    pub(super) fn http(&mut self, net: &mut Net, now: Now, conn: ConnId, asked: Waiting) {
+        if !self.sessions.contains_key(&conn) {
+            self.open(net, conn, Kind::Http { header: None, waiting: None });
+        }
+        let Some(session) = self.sessions.get_mut(&conn) else { return };
+        let Kind::Http { header, waiting } = &mut session.kind else { return };
+        let text = asked.request.header(Header::Authorization);
+        let text = text.map(|text| Secret::new(String::from_utf8_lossy(&text)));
+        let digest = text.as_ref().map(Digest::of);
+        let is_known = std::mem::replace(header, digest) == digest && session.caller.refusal().is_none();
+        *waiting = Some(asked);
+        match text.as_ref().map(login_in_header) {
+            _ if is_known => self.go_on(net, conn, None),
+            Some(None) => self.settle(net, now, conn, Shown::Refused(Refusal::WrongLogin), None),
+            login => self.log_in(net, now, conn, login.flatten()),
+        }
+    }
+
+    /// Begins a Redis session with what its certificate proves.
+    pub(super) fn redis(&mut self, net: &mut Net, now: Now, conn: ConnId) {
+        if self.open(net, conn, Kind::Redis) {
+            self.log_in(net, now, conn, None);
+            // No command has asked for this login.
+            self.news.answers.pop();
+        }
+    }
+
+    /// Logs a session in, or with `None` out. A Redis session's answer comes with the
+    /// [news](Self::take_redis_news).
+    pub(in crate::shell) fn log_in(&mut self, net: &mut Net, now: Now, conn: ConnId, login: Option<Login>) {
+        let (Some(session), Some(passwords)) = (self.sessions.get(&conn), &mut self.passwords) else {
+            return self.news.answers.push((conn, Err(Refusal::NoLogin)));
+        };
+        let shown = match login {
+            None => Shown::Nothing,
+            Some(Login::Token(token)) => Shown::Token(Digest::of(&token)),
+            Some(Login::Password { .. }) if !self.gate.takes_password(&session.evidence, now.wall) => {
+                Shown::Refused(Refusal::WrongLogin)
+            }
+            Some(Login::Password { user, password }) => {
+                let known = self.gate.list().user(&user).cloned();
+                match passwords.submit((conn, session.evidence.line.peer.ip()), (user, known), password) {
+                    true => return,
+                    false => Shown::Refused(Refusal::Busy),
+                }
+            }
+        };
+        self.settle(net, now, conn, shown, None);
+    }
+
+    /// Settles the logins whose passwords are checked.
+    pub(super) fn take_checked(&mut self, net: &mut Net, now: Now) {
+        while let Some(Checked { conns, user, is_right }) =
+            self.passwords.as_mut().and_then(|it| it.take_checked())
+        {
+            let proved = user.as_ref().filter(|_| is_right).and_then(|user| Some((user.id, user.password?)));
+            let shown = proved
+                .map_or(Shown::Refused(Refusal::WrongLogin), |(user, hash)| Shown::Password { user, hash });
+            // An unknown name is not audited: it may be a password in the wrong field.
+            let name = user.as_ref().map(|user| user.name.as_str());
+            conns.into_iter().for_each(|conn| self.settle(net, now, conn, shown.clone(), name));
+        }
+    }
+
+    /// Judges a login, and tells its connection. `name` is the user that it has claimed.
+    fn settle(&mut self, net: &mut Net, now: Now, conn: ConnId, login: Shown, name: Option<&str>) {
+        let Some(session) = self.sessions.get_mut(&conn) else { return };
+        let is_unasked = login == Shown::Nothing;
+        let evidence = Evidence { login, ..session.evidence.clone() };
+        let (caller, ends) = self.gate.judge(&evidence, now.wall);
+        let refusal = session.kind.refusal(&caller);
+        // HTTP and Redis clients connect first, and are refused only when they ask.
+        let is_told = |why: &&Refusal| match session.kind {
+            Kind::Client | Kind::Link => **why != Refusal::NotReady,
+            Kind::Http { .. } | Kind::Redis => !is_unasked || matches!(why, Refusal::Certificate(_)),
+        };
+        if let Some(why) = refusal.as_ref().filter(is_told) {
+            let mut entry =
+                Entry::refused(if matches!(session.kind, Kind::Link) { "member link" } else { "login" }, why);
+            if let Some(name) =
+                name.or(evidence.certificate.as_ref().map(|certificate| certificate.name.as_str()))
+            {
+                entry = entry.user(name);
+            }
+            caller.audit(entry);
+        }
+        // As in Redis, a wrong AUTH leaves the session as it was.
+        let is_kept = matches!(session.kind, Kind::Redis) && !is_unasked && refusal.is_some();
+        if !is_kept {
+            (session.evidence, session.caller, session.ends) = (evidence, Arc::new(caller), ends);
+            session.is_ended &= refusal.is_some();
+            self.first_end = self.first_end.into_iter().chain(ends).min();
+        }
+        let is_logout = is_unasked && matches!(session.kind, Kind::Redis);
+        self.go_on(net, conn, refusal.filter(|_| !is_logout));
+    }
+
+    /// Lets what has waited for a login go on.
+    fn go_on(&mut self, net: &mut Net, conn: ConnId, refusal: Option<Refusal>) {
+        let Some(session) = self.sessions.get_mut(&conn) else { return };
+        let is_logged_in = matches!(session.caller.principal(), Principal::Member | Principal::User(_));
+        match (&mut session.kind, refusal) {
+            (Kind::Client | Kind::Link, None) => net.admit(conn),
+            (Kind::Client | Kind::Link, Some(why)) => {
+                match why.may_pass() {
+                    true => net.turn_away_busy(conn, why.to_string()),
+                    false => net.turn_away(conn, why.to_string()),
+                }
+                session.is_ended = true;
+            }
+            (Kind::Http { waiting, .. }, refusal) => {
+                let Some(Waiting { mut request, is_head }) = waiting.take() else { return };
+                if is_logged_in || (is_head && refusal.is_none()) {
+                    net.admit(conn);
+                }
+                // After an admitted head the whole request follows. The body of a refused one is never read.
+                if !is_head || refusal.is_some() {
+                    request.keeps &= !is_head;
+                    self.passed.push(NetEvent::Asked { conn, request: Ok(request) });
+                }
+            }
+            (Kind::Redis, refusal) => {
+                if is_logged_in {
+                    net.admit(conn);
+                }
+                self.news.answers.push((conn, refusal.map_or_else(|| Ok(Arc::clone(&session.caller)), Err)));
+            }
+        }
+    }
+}
+
+/// The login of `Basic` (RFC 7617) or `Bearer` (RFC 6750).
+fn login_in_header(header: &Secret) -> Option<Login> {
+    let (scheme, rest) = header.expose().split_once(' ')?;
+    if scheme.eq_ignore_ascii_case("bearer") {
+        return Some(Login::Token(Secret::new(rest.trim())));
+    }
+    let pair = from_base64(rest.trim()).filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    let (user, rest) = pair.split_at(pair.iter().position(|&byte| byte == b':')?);
+    Some(login_of(user, rest.get(1..)?))
+}
