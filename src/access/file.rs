@@ -1,7 +1,7 @@
 //! The list as a file, and which list a server starts with. In doubt, a server stays closed.
 //!
 //! ```text
-//! "GTA1" | the list, as on the wire | CRC-32C of both
+//! "GTSACC01" | the list, as on the wire | CRC-32C of both
 //! ```
 
 use super::admin::{decode, encode};
@@ -9,7 +9,7 @@ use super::list::{AccessList, Mode};
 use crate::types::ClusterId;
 use bytes::Bytes;
 
-const MAGIC: &[u8] = b"GTA1";
+const MAGIC: &[u8] = b"GTSACC01";
 
 /// What a manager finds at its start.
 #[derive(Clone, Copy, Debug)]

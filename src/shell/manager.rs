@@ -1,5 +1,6 @@
 //! The manager's process: its command line and its loop around [`Manager`].
 
+use super::access::{Asked, Exposure, ManagerAccess};
 use super::args::{Program, given, listen_addr};
 use super::door::Door;
 use super::files::Files;
@@ -9,6 +10,7 @@ use super::random;
 use super::server::{self, Server, Turn, listen};
 use super::tls;
 use super::web::{self, Web};
+use crate::access::registry;
 use crate::gateway;
 use crate::limits::{REPLICAS_MAX, SECTORS_MAX};
 use crate::machine::Machine;
@@ -22,12 +24,13 @@ use crate::wire::Message;
 use crate::wire::client::{ClientReply, ClientRequest, http_addr};
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Role};
-use crate::wire::manager::NodeToManager;
+use crate::wire::manager::{ManagerToNode, NodeToManager};
 use ahash::AHashMap;
 use getopts::Matches;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 /// The program's name, as in its messages and ready lines.
 pub const NAME: &str = "gtstore-manager";
@@ -59,6 +62,7 @@ struct Settings {
     evict_after_ms: Option<u64>,
     http: web::Settings,
     tls: tls::Settings,
+    is_open_meant: bool,
 }
 
 impl Settings {
@@ -101,6 +105,7 @@ impl Settings {
             evict_after_ms: evict_after.map(|seconds| seconds.saturating_mul(1000)),
             http: web::Settings::from_matches(matches)?,
             tls: tls::Settings::from_matches(matches)?,
+            is_open_meant: Exposure::is_meant(matches),
         })
     }
 }
@@ -137,6 +142,7 @@ fn program() -> Program {
             "NAME",
         );
     tls::Settings::add_options(&mut options);
+    Exposure::add_option(&mut options);
     web::add_options(&mut options);
     Program {
         name: NAME,
@@ -160,6 +166,7 @@ struct Process {
     server: Server,
     door: Door,
     manager: Manager,
+    access: ManagerAccess,
     /// Connections of clients and nodes.
     conns: AHashMap<ConnId, Asker>,
     /// The HTTP gateway, which owns all other connections.
@@ -206,14 +213,19 @@ impl Process {
             id,
         })?;
         let door = Door::start(&net, &settings.data_dir, false)?;
+        let exposure =
+            Exposure::new(settings.is_open_meant, [addr].into_iter().chain(web.as_ref().map(Web::bound)));
+        let access = ManagerAccess::start(&settings.data_dir, &net, manager.table(), exposure)?;
         let server = Server::start(net, files)?;
         announce(&format_args!("{NAME}: cluster {} listening on {addr}", identity.cluster_id));
         let conns = AHashMap::new();
-        Ok(Self { server, door, manager, conns, web, outputs: Vec::new(), is_stopped: false })
+        Ok(Self { server, door, manager, access, conns, web, outputs: Vec::new(), is_stopped: false })
     }
 
     fn run(mut self) -> Result<(), String> {
         let (mut turn, mut now) = (Turn::default(), self.server.now().mono);
+        let started = self.server.now();
+        self.list_changed(started);
         while !self.is_stopped && !turn.is_overdue {
             let web = self.web.as_ref().and_then(Web::deadline);
             let deadline = self.manager.deadline().into_iter().chain(web).chain(self.door.deadline()).min();
@@ -237,6 +249,9 @@ impl Process {
             if self.manager.deadline().is_some_and(|due| due <= turn.now.mono) {
                 self.handle(turn.now, Input::Tick)?;
             }
+            if self.access.tick(&mut self.server.net, turn.now.mono, self.manager.table()) {
+                self.list_changed(turn.now);
+            }
             if let Some(web) = &mut self.web {
                 web.tick(&mut self.server.net, turn.now);
             }
@@ -246,11 +261,19 @@ impl Process {
         self.server.finish()
     }
 
+    /// Puts the access list in force: at the start, and after each change.
+    fn list_changed(&mut self, now: Now) {
+        self.door.set_list(&mut self.server.net, now, Arc::clone(self.access.list()));
+        if let Some(web) = &mut self.web {
+            web.set_exposed(self.access.is_exposed());
+        }
+    }
+
     /// Translates a network event into an input for the manager.
     fn input(&mut self, now: Now, event: NetEvent) -> Option<Input> {
         match event {
-            NetEvent::Opened { conn, hello } => self.opened(conn, hello),
-            NetEvent::Frame { conn, frame } if self.conns.contains_key(&conn) => self.frame(conn, frame),
+            NetEvent::Opened { conn, hello } => self.opened(now, conn, hello),
+            NetEvent::Frame { conn, frame } if self.conns.contains_key(&conn) => self.frame(now, conn, frame),
             NetEvent::Closed { conn, .. } if self.conns.contains_key(&conn) => {
                 self.conns.remove(&conn).map(|_| Input::Gone { conn })
             }
@@ -283,10 +306,13 @@ impl Process {
         }
     }
 
-    fn opened(&mut self, conn: ConnId, hello: Hello) -> Option<Input> {
+    fn opened(&mut self, now: Now, conn: ConnId, hello: Hello) -> Option<Input> {
         match hello.role {
             Role::Client(_) => self.conns.insert(conn, Asker::Client { is_inside: hello.is_inside() }),
-            Role::Member(_) => self.conns.insert(conn, Asker::Node),
+            Role::Member(_) => {
+                self.access.opened(&mut self.server.net, now.mono, conn);
+                self.conns.insert(conn, Asker::Node)
+            }
             Role::Peer(_) | Role::PeerBulk(_) | Role::Applicant => {
                 self.server.net.reject(conn, &"the manager has no links");
                 None
@@ -295,11 +321,14 @@ impl Process {
         None
     }
 
-    fn frame(&mut self, conn: ConnId, frame: Frame) -> Option<Input> {
+    fn frame(&mut self, now: Now, conn: ConnId, frame: Frame) -> Option<Input> {
         let request = frame.request;
         let input = match self.conns.get(&conn)? {
             Asker::Client { .. } => ClientRequest::decode(frame.kind, frame.body)
                 .map(|message| Input::Client { conn, request, message }),
+            Asker::Node if ManagerAccess::takes(&frame) => {
+                Err(self.access.hear(&mut self.server.net, now.mono, conn, frame).err()?)
+            }
             Asker::Node => {
                 NodeToManager::decode(frame.kind, frame.body).map(|message| Input::Node { conn, message })
             }
@@ -323,13 +352,33 @@ impl Process {
             self.reply(now, *conn, *request, http_addr::reply(self.web.as_ref().map(Web::bound)));
             return Ok(());
         }
+        if let Input::Client { conn, request, message } = &input
+            && let Some(asked) = Asked::of(&self.door, now, (*conn, *request), message)
+        {
+            if let Some(reply) = self.access.answer(&mut self.server.net, now, &asked) {
+                self.reply(now, *conn, *request, reply.message());
+            }
+            return Ok(());
+        }
+        if let Input::Gone { conn } = input {
+            self.access.handle(&mut self.server.net, now.mono, registry::Input::Gone(conn));
+        }
         let mut outputs = std::mem::take(&mut self.outputs);
         self.manager.handle(now, input, &mut outputs);
         for output in outputs.drain(..) {
             match output {
                 Output::Reply { conn, request, message } => self.reply(now, conn, request, message),
-                // A closed connection is not an error.
-                Output::Node { conn, message } => drop(self.server.net.send(conn, RequestId(0), &message)),
+                Output::Node { conn, message } => {
+                    if let ManagerToNode::Joined { node, .. } = message {
+                        self.access.handle(
+                            &mut self.server.net,
+                            now.mono,
+                            registry::Input::Joined(conn, node),
+                        );
+                    }
+                    // A closed connection is not an error.
+                    self.server.net.send(conn, RequestId(0), &message);
+                }
                 Output::Disk(request) => self.server.submit(request)?,
                 Output::Stopped => self.is_stopped = true,
             }

@@ -11,6 +11,7 @@
 //! | `read_thread` | reads from the disk: inline from the page cache, else on threads |
 //! | `server` | the base of both event loops: poll, disk, clock, signals |
 //! | `dialer`, `client_conns` | a persistent outgoing connection; a client's connections |
+//! | `access` | the access list in both servers: its file, its messages, and the requests about it |
 //! | `web` | the HTTP port, and its link to the [gateway](crate::gateway) |
 //! | `logging` | a server's log and status lines, written by threads of their own |
 //! | `door` | who is on each accepted connection: logins, and sessions that end |
@@ -22,6 +23,8 @@
 //! | [`blocking`] | the client with real sockets: [`Store`](blocking::Store) |
 //! | [`args`], [`clock`], [`random`] | command lines; time; chance |
 
+#[cfg(feature = "programs")]
+mod access;
 #[cfg(feature = "programs")]
 pub mod args;
 #[cfg(feature = "programs")]

@@ -12,6 +12,7 @@ mod redis;
 mod relays;
 mod settings;
 
+use super::access::{Asked, Exposure, NodeAccess};
 use super::door::Door;
 use super::files::Files;
 use super::logging::announce;
@@ -44,6 +45,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A turn shorter than this has not delayed any request noticeably.
@@ -99,6 +101,7 @@ struct Process {
     files: Files,
     readers: Readers,
     node: Node,
+    access: NodeAccess,
     /// The advertised address.
     addr: String,
     bound: SocketAddr,
@@ -146,6 +149,12 @@ impl Process {
             Redis::start(&settings.redis, &mut net, bound.port(), &settings.advertised_to_clients(bound))?;
         let dir = settings.data_dir(bound);
         let mut files = if taken.is_some() { open_again(&dir)? } else { Files::open(&dir)? };
+        let ports = [Some(bound), web.as_ref().map(Web::bound), redis.as_ref().map(|redis| redis.bound)];
+        let access = NodeAccess::start(
+            &dir,
+            &net,
+            Exposure::new(settings.is_open_meant, ports.into_iter().flatten()),
+        )?;
         let first = match taken {
             None => look_for_first(&dir, &addr, net.tls())?,
             Some(taken) => taken.check(&dir).map(|()| Some(taken.first))?,
@@ -169,6 +178,7 @@ impl Process {
             files: shared,
             readers,
             node,
+            access,
             addr,
             bound,
             is_announced: false,
@@ -181,7 +191,8 @@ impl Process {
             outputs: Vec::new(),
             end: None,
         };
-        process.introduce();
+        let now = process.server.now();
+        process.list_changed(now);
         Ok(process)
     }
 
@@ -220,6 +231,7 @@ impl Process {
                 web.begin_turn(turn.now, turn.lag_us);
             }
             self.hear(turn.now, turn.net.drain(..))?;
+            self.access.tick(&mut self.server.net, turn.now.mono);
             self.inputs.extend(turn.disk.drain(..).map(Input::Disk));
             self.readers.take_done(|done| self.inputs.push_back(Input::Read(done)));
             self.inputs.extend(turn.stop.then_some(Input::Stop));
@@ -268,13 +280,9 @@ impl Process {
     fn deadline(&self) -> Option<Instant> {
         let web = self.web.as_ref().and_then(Web::deadline);
         let redis = self.redis.as_ref().and_then(Redis::deadline);
-        self.node
-            .deadline()
+        [self.node.deadline(), self.links.due(), web, redis, self.door.deadline(), self.access.deadline()]
             .into_iter()
-            .chain(self.links.due())
-            .chain(web)
-            .chain(redis)
-            .chain(self.door.deadline())
+            .flatten()
             .min()
     }
 
@@ -331,6 +339,12 @@ impl Process {
             && http_addr::is_request(message)
         {
             self.reply(now, *conn, *request, &http_addr::reply(self.web.as_ref().map(Web::bound)));
+            return Ok(());
+        }
+        if let Input::Client { conn, request, message } = &input
+            && let Some(asked) = Asked::of(&self.door, now, (*conn, *request), message)
+        {
+            self.reply(now, *conn, *request, &self.access.answer(&asked).message());
             return Ok(());
         }
         let mut outputs = std::mem::take(&mut self.outputs);
@@ -426,11 +440,20 @@ impl Process {
         Ok(())
     }
 
-    /// Starts answering handshakes once the node has joined and has an id.
+    /// Puts the access list in force: at the start, and after each change.
+    fn list_changed(&mut self, now: Now) {
+        self.door.set_list(&mut self.server.net, now, Arc::clone(self.access.list()));
+        if let Some(web) = &mut self.web {
+            web.set_exposed(self.access.is_exposed());
+        }
+        self.introduce();
+    }
+
+    /// Starts answering handshakes once the node has joined, and has an id and an access list.
     fn introduce(&mut self) {
         let us = self.node.identity();
         let node = own_id(us);
-        if node == NodeId(0) {
+        if node == NodeId(0) || self.access.list().is_awaited() {
             return;
         }
         self.server.net.set_identity(us);
@@ -448,7 +471,11 @@ impl Process {
         match event {
             NetEvent::Opened { conn, hello } => self.opened(conn, hello),
             NetEvent::Welcomed { conn, welcome } if self.links.line(conn).is_some() => {
-                self.links.welcomed(net, now.mono, self.node.identity(), (conn, welcome))
+                let input = self.links.welcomed(net, now.mono, self.node.identity(), (conn, welcome));
+                if matches!(input, Some(Input::ManagerUp)) {
+                    self.access.linked(net, now.mono, conn, welcome.cluster_id);
+                }
+                input
             }
             NetEvent::Frame { conn, frame } => self.frame(now, conn, frame),
             NetEvent::Closed { conn, why } if self.links.line(conn).is_some() => {
@@ -498,6 +525,17 @@ impl Process {
     /// Decodes a frame according to its connection's role. An invalid frame closes the connection.
     fn frame(&mut self, now: Now, conn: ConnId, frame: Frame) -> Option<Input> {
         let input = match (self.links.line(conn), self.askers.get(&conn)) {
+            (Some(Line::Manager), _) if self.access.takes(conn, &frame) => {
+                match self.access.hear(&mut self.server.net, now.mono, frame) {
+                    Ok(is_new) => {
+                        if is_new {
+                            self.list_changed(now);
+                        }
+                        return None;
+                    }
+                    Err(error) => Err(error),
+                }
+            }
             (Some(line), _) => answer(line, frame),
             (None, Some(asker)) => question(conn, *asker, frame),
             (None, None) => return self.others_hear(now, NetEvent::Frame { conn, frame }),

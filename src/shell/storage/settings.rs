@@ -10,6 +10,7 @@ use crate::limits::{
 };
 use crate::mutant::Planted;
 use crate::node;
+use crate::shell::access::Exposure;
 use crate::shell::args::{Program, addr_list, listen_addr, reachable_addr, size, value};
 use crate::shell::files::Files;
 use crate::shell::memory::memory_bytes;
@@ -41,6 +42,7 @@ pub(super) struct Settings {
     node: node::Options,
     pub(super) disk: DiskOptions,
     pub(super) tls: tls::Settings,
+    pub(super) is_open_meant: bool,
     pub(super) http: web::Settings,
     pub(super) redis: redis::Settings,
 }
@@ -70,6 +72,7 @@ impl Settings {
                 segment_bytes: size_of(matches, "segment-bytes")?,
             },
             tls: tls::Settings::from_matches(matches)?,
+            is_open_meant: Exposure::is_meant(matches),
             http: web::Settings::from_matches(matches)?,
             redis: redis::Settings::from_matches(matches)?,
         };
@@ -288,6 +291,7 @@ fn program() -> Program {
             "NAME",
         );
     tls::Settings::add_options(&mut options);
+    Exposure::add_option(&mut options);
     web::add_options(&mut options);
     web::add_role_option(&mut options);
     redis::add_options(&mut options);

@@ -8,3 +8,4 @@ mod cluster;
 mod eviction;
 mod firewall;
 mod hosts;
+mod open;

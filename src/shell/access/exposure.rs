@@ -1,0 +1,50 @@
+//! Whether a server lets anybody in beyond loopback, and the option `--open`, which says that this is meant.
+
+use crate::access::{AccessList, Mode};
+use getopts::{Matches, Options};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// The address at which other machines can reach a server, unless `--open` was given.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::shell) struct Exposure(Option<SocketAddr>);
+
+impl Exposure {
+    pub(in crate::shell) fn add_option(options: &mut Options) {
+        options.optflag("", "open", "serving anybody beyond loopback is meant: do not warn of it");
+    }
+
+    /// Whether `--open` was given.
+    pub(in crate::shell) fn is_meant(matches: &Matches) -> bool {
+        matches.opt_present("open")
+    }
+
+    /// The exposure of a server that listens on these addresses.
+    pub(in crate::shell) fn new(is_meant: bool, bound: impl IntoIterator<Item = SocketAddr>) -> Self {
+        Self(bound.into_iter().find(|addr| !is_meant && !addr.ip().to_canonical().is_loopback()))
+    }
+
+    /// Whether it deserves a warning in this mode.
+    pub(super) fn is_exposed(self, mode: Mode) -> bool {
+        self.0.is_some() && !mode.is_closed()
+    }
+
+    /// Logs a change of the mode. Returns whether the two lists differ.
+    pub(super) fn note_change(self, before: &Arc<AccessList>, after: &Arc<AccessList>) -> bool {
+        if after.mode != before.mode || before.is_awaited() && !after.is_awaited() {
+            log::info!("the cluster is {}", after.mode);
+            self.warn(after.mode);
+        }
+        !Arc::ptr_eq(before, after)
+    }
+
+    pub(super) fn warn(self, mode: Mode) {
+        let Some(addr) = self.0.filter(|_| self.is_exposed(mode)) else { return };
+        let remedy =
+            if mode == Mode::Mixed { "run `gtstore security close`" } else { "see `gtstore help security`" };
+        log::warn!(
+            "this server is OPEN: anybody who reaches {addr} can read, write and change the cluster without a login. \
+             To close it, {remedy}; if it is meant, start with --open"
+        );
+    }
+}

@@ -1,0 +1,103 @@
+//! The file `access` in a server's data directory. Only its owner may read it, since it holds hashes of passwords.
+//!
+//! It is replaced whole: written beside the old one, synced, and renamed. A running server does that on a thread.
+
+use crate::access::AccessList;
+use crate::limits::MANAGER_BODY_BYTES_MAX;
+use mio::Waker;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread::{Builder, JoinHandle};
+
+const NAME: &str = "access";
+const DRAFT_NAME: &str = "access.draft";
+const FILE_MODE: u32 = 0o600;
+
+/// The file, and the write in progress.
+#[derive(Debug)]
+pub(super) struct ListFile {
+    dir: PathBuf,
+    waker: Arc<Waker>,
+    writer: Option<JoinHandle<()>>,
+    outcomes: (Sender<io::Result<()>>, Receiver<io::Result<()>>),
+}
+
+impl ListFile {
+    /// The file in a data directory that this process has locked.
+    pub(super) fn new(dir: &Path, waker: Arc<Waker>) -> Self {
+        Self { dir: dir.to_owned(), waker, writer: None, outcomes: channel() }
+    }
+
+    /// Starts a write. [`outcome`](Self::outcome) reports its end, after the loop has been woken.
+    pub(super) fn store(&mut self, list: Arc<AccessList>) {
+        let (dir, waker, done) = (self.dir.clone(), Arc::clone(&self.waker), self.outcomes.0.clone());
+        let write = move || {
+            let _ = done.send(replace(&dir, &list));
+            let _ = waker.wake();
+        };
+        match Builder::new().name("access".to_owned()).spawn(write) {
+            Ok(writer) => self.writer = Some(writer),
+            Err(error) => {
+                let _ = self.outcomes.0.send(Err(error));
+                let _ = self.waker.wake();
+            }
+        }
+    }
+
+    /// The outcome of the last write, once. A failure is logged.
+    pub(super) fn outcome(&self) -> Option<Result<(), String>> {
+        let outcome = self.outcomes.1.try_recv().ok()?.map_err(|error| error.to_string());
+        Some(outcome.inspect_err(|error| {
+            log::error!("cannot store the access list in {}: {error}", self.dir.display())
+        }))
+    }
+
+    /// Writes the file on this thread, before the loop runs.
+    pub(super) fn store_now(&self, list: &AccessList) -> Result<(), String> {
+        replace(&self.dir, list)
+            .map_err(|error| format!("cannot write {}: {error}", self.dir.join(NAME).display()))
+    }
+
+    /// Reads the list; `None` if there is no file.
+    ///
+    /// # Errors
+    /// The file is unreadable or damaged. The server must not start then, since its cluster may be closed.
+    pub(super) fn read(&self) -> Result<Option<AccessList>, String> {
+        let (path, mut bytes) = (self.dir.join(NAME), Vec::new());
+        let most = 2 * MANAGER_BODY_BYTES_MAX as u64;
+        match File::open(&path).and_then(|file| file.take(most).read_to_end(&mut bytes)) {
+            Ok(_) => {}
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(format!("cannot read {}: {error}", path.display())),
+        }
+        AccessList::from_file(&bytes).map(Some).map_err(|why| {
+            format!(
+                "the access list {} is damaged: {why}. Remove it and start again, with --tls if the cluster has it: \
+                 the list then comes from the other servers",
+                path.display()
+            )
+        })
+    }
+}
+
+impl Drop for ListFile {
+    /// No write may outlast the directory's lock.
+    fn drop(&mut self) {
+        let _ = self.writer.take().map(JoinHandle::join);
+    }
+}
+
+fn replace(dir: &Path, list: &AccessList) -> io::Result<()> {
+    let draft = dir.join(DRAFT_NAME);
+    // A leftover draft would keep its mode.
+    let _ = fs::remove_file(&draft);
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(&draft)?;
+    file.write_all(&list.to_file())?;
+    file.sync_all()?;
+    fs::rename(&draft, dir.join(NAME))?;
+    File::open(dir)?.sync_all()
+}

@@ -1,0 +1,197 @@
+//! The manager's access list, with its file and its links to the nodes.
+
+use super::file::ListFile;
+use super::{Exposure, is_certified};
+use crate::access::admin::{AccessReply, Change, Refusal, Standing};
+use crate::access::audit::Entry;
+use crate::access::caller::Caller;
+use crate::access::file::Start;
+use crate::access::registry::{AWAITED, Input, Origin, Output, Registry};
+use crate::access::sync::ToManager;
+use crate::access::{AccessList, Mode, Version};
+use crate::mutant::Planted;
+use crate::ring::{MemberState, Table};
+use crate::shell::net::Net;
+use crate::shell::{audit, clock, random};
+use crate::types::{ConnId, Epoch, Instant, NodeId, Now, RequestId};
+use crate::wire::Message;
+use crate::wire::codec::DecodeError;
+use crate::wire::frame::Frame;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+/// What is done once a change is durable in this version, or has failed.
+pub(in crate::shell) type Then = Box<dyn FnOnce(&mut Net, Result<Version, Refusal>)>;
+
+/// The access list of the manager.
+pub(in crate::shell) struct ManagerAccess {
+    registry: Registry<Then>,
+    file: ListFile,
+    exposure: Exposure,
+    /// The epoch of the table whose members the registry knows.
+    epoch: Epoch,
+}
+
+impl ManagerAccess {
+    /// Reads the list in a data directory, or makes the first one.
+    pub(in crate::shell) fn start(
+        dir: &Path,
+        net: &Net,
+        table: &Table,
+        exposure: Exposure,
+    ) -> Result<Self, String> {
+        let file = ListFile::new(dir, net.waker());
+        let (stored, cluster_id) = (file.read()?, table.cluster_id);
+        let author = random::id().map_err(|error| format!("no random numbers: {error}"))? as u64;
+        let start = Start {
+            cluster_id,
+            has_members: !table.members.is_empty(),
+            has_tls: net.tls().is_some(),
+            author,
+        };
+        let list = AccessList::for_manager(stored.clone(), start)?;
+        if list.is_awaited() {
+            log::warn!("{AWAITED}");
+        } else if list.mode != Mode::Open {
+            log::info!("the cluster is {}", list.mode);
+            if stored.as_ref() != Some(&list) {
+                file.store_now(&list)?;
+            }
+        } else if stored.is_none_or(|stored| stored.cluster_id != cluster_id) {
+            // The note that the cluster is open matters only to a later start, so a full disk must not stop this one.
+            file.store_now(&list).unwrap_or_else(|error| log::warn!("{error}"));
+        }
+        exposure.warn(list.mode);
+        let registry =
+            Registry::new(clock::mono(), list, Origin { cluster_id, author }, members(table), Planted::NONE);
+        Ok(Self { registry, file, exposure, epoch: table.epoch })
+    }
+
+    /// A node has connected.
+    pub(in crate::shell) fn opened(&mut self, net: &mut Net, now: Instant, conn: ConnId) {
+        self.handle(net, now, Input::Opened { conn, is_certified: is_certified(net, conn) });
+    }
+
+    /// Whether a node's frame is for [`hear`](Self::hear).
+    pub(in crate::shell) fn takes(frame: &Frame) -> bool {
+        ToManager::rows_of(frame.kind) > 0
+    }
+
+    /// Handles a frame from a node.
+    pub(in crate::shell) fn hear(
+        &mut self,
+        net: &mut Net,
+        now: Instant,
+        conn: ConnId,
+        frame: Frame,
+    ) -> Result<(), DecodeError> {
+        self.handle(net, now, Input::Node(conn, ToManager::decode(frame.kind, frame.body)?));
+        Ok(())
+    }
+
+    /// Handles the end of a write, and a new table. Called in every turn. Returns whether a new list is in force.
+    pub(in crate::shell) fn tick(&mut self, net: &mut Net, now: Instant, table: &Table) -> bool {
+        if std::mem::replace(&mut self.epoch, table.epoch) != table.epoch {
+            self.handle(net, now, Input::Members(members(table)));
+        }
+        let Some(outcome) = self.file.outcome() else { return false };
+        let before = Arc::clone(self.list());
+        self.handle(net, now, Input::Stored(outcome));
+        self.exposure.note_change(&before, self.list())
+    }
+
+    /// Feeds the registry one input, and executes its outputs.
+    pub(in crate::shell) fn handle(&mut self, net: &mut Net, now: Instant, input: Input) {
+        let mut outputs = Vec::new();
+        self.registry.handle(now, input, &mut outputs);
+        self.carry_out(net, outputs);
+    }
+
+    /// Changes the list. `edit` returns what is done once the change is durable and pushed.
+    ///
+    /// # Errors
+    /// The refusal of `edit`, or why the list cannot be changed now. The list is then unchanged.
+    pub(in crate::shell) fn change(
+        &mut self,
+        net: &mut Net,
+        now: Instant,
+        edit: impl FnOnce(&mut AccessList) -> Result<Then, Refusal>,
+    ) -> Result<(), Refusal> {
+        let mut outputs = Vec::new();
+        let changed = self.registry.change(now, edit, &mut outputs);
+        self.carry_out(net, outputs);
+        changed
+    }
+
+    /// Makes a caller's change. Once it is durable, it is audited and answered.
+    pub(super) fn change_for(
+        &mut self,
+        net: &mut Net,
+        now: Now,
+        (conn, request): (ConnId, RequestId),
+        caller: &Arc<Caller>,
+        change: &Change,
+    ) -> Result<(), Refusal> {
+        let ((command, detail), caller) = (change.words(), Arc::clone(caller));
+        let then = move |net: &mut Net, outcome: Result<Version, Refusal>| {
+            if outcome.is_ok() {
+                caller.changed(command, detail);
+            }
+            net.send(
+                conn,
+                request,
+                &outcome.map_or_else(AccessReply::Refused, AccessReply::Changed).message(),
+            );
+        };
+        let nodes = self.standing().nodes;
+        self.change(net, now.mono, |list| {
+            change.apply(list, &nodes, now.wall).map(|()| Box::new(then) as Then)
+        })
+    }
+
+    /// The list in force.
+    pub(in crate::shell) fn list(&self) -> &Arc<AccessList> {
+        self.registry.list()
+    }
+
+    /// Which list each member holds.
+    pub(in crate::shell) fn standing(&self) -> Standing {
+        self.registry.standing()
+    }
+
+    /// Whether anybody beyond loopback gets in, and that is not known to be meant.
+    pub(in crate::shell) fn is_exposed(&self) -> bool {
+        self.exposure.is_exposed(self.list().mode)
+    }
+
+    fn carry_out(&mut self, net: &mut Net, outputs: Vec<Output<Then>>) {
+        for output in outputs {
+            match output {
+                Output::Store(list) => self.file.store(list),
+                // A closed connection is not an error.
+                Output::Node(conn, message) => drop(net.send(conn, RequestId(0), &message)),
+                Output::Done(then, outcome) => then(net, outcome),
+                Output::Recovered(conn, version) => {
+                    let detail =
+                        format!("version {} of the access list was taken from a node", version.number);
+                    log::warn!("{detail}: the manager's own was older, or missing");
+                    let entry = Entry::changed("recover the access list").detail(detail);
+                    audit::record(match net.proof(conn) {
+                        Some(proof) => entry.from(proof.peer),
+                        None => entry,
+                    });
+                }
+            }
+        }
+    }
+}
+
+/// The members that are expected to connect.
+fn members(table: &Table) -> BTreeSet<NodeId> {
+    let is_expected = |state| match state {
+        MemberState::Waiting | MemberState::Joining | MemberState::Normal | MemberState::Leaving => true,
+        MemberState::Lost | MemberState::Left | MemberState::Removed => false,
+    };
+    table.members.iter().filter(|(_, member)| is_expected(member.state)).map(|(&node, _)| node).collect()
+}

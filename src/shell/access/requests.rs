@@ -1,0 +1,125 @@
+//! Answers an [`AccessRequest`]. The door has checked its right; a server without `--tls` has no door, and no users.
+
+use super::manager::ManagerAccess;
+use super::node::NodeAccess;
+use crate::access::admin::{AccessReply, AccessRequest, CallerInfo, Change, Posture, Refusal, UserEdit};
+use crate::access::caller::Caller;
+use crate::access::registry::NO_USERS;
+use crate::access::{Mode, PasswordHash};
+use crate::limits::access::CLIENT_SEEN_LATELY_MS;
+use crate::shell::door::Door;
+use crate::shell::net::Net;
+use crate::types::{ConnId, Instant, Now, RequestId};
+use crate::wire::client::ClientRequest;
+use crate::wire::codec::DecodeError;
+use std::sync::Arc;
+
+/// A request, and what the door knows about it.
+pub(in crate::shell) struct Asked {
+    conn: ConnId,
+    id: RequestId,
+    request: Result<AccessRequest, DecodeError>,
+    /// `None` on a server without `--tls`.
+    caller: Option<Arc<Caller>>,
+    /// Whether the server has lately served anonymous clients, and clients without TLS.
+    lately: (bool, bool),
+}
+
+impl Asked {
+    /// The request that a client's message carries, if it carries one.
+    pub(in crate::shell) fn of(
+        door: &Door,
+        now: Now,
+        (conn, id): (ConnId, RequestId),
+        message: &ClientRequest,
+    ) -> Option<Self> {
+        let request = AccessRequest::of(message)?;
+        let is_recent =
+            |at: Option<Instant>| at.is_some_and(|at| now.mono < at.after_ms(CLIENT_SEEN_LATELY_MS));
+        let (anonymous, plain) = door.lately();
+        Some(Self {
+            conn,
+            id,
+            request,
+            caller: door.caller(conn),
+            lately: (is_recent(anonymous), is_recent(plain)),
+        })
+    }
+
+    /// The reply, if this is a request that every server answers.
+    fn common(&self, mode: Mode, is_exposed: bool) -> Result<AccessReply, &AccessRequest> {
+        let (saw_anonymous, saw_plain) = self.lately;
+        let caller = self.caller.as_deref();
+        match &self.request {
+            Ok(AccessRequest::WhoAmI) => Ok(AccessReply::You(CallerInfo {
+                user: caller.and_then(Caller::user).map(|user| user.as_ref().into()),
+                proved_by: caller.map_or("nothing", Caller::proved_by).to_owned(),
+                is_encrypted: caller.is_some_and(|caller| caller.line().is_encrypted),
+            })),
+            Ok(AccessRequest::Posture) => {
+                Ok(AccessReply::Posture(Posture { mode, is_exposed, saw_anonymous, saw_plain }))
+            }
+            Ok(request) => Err(request),
+            Err(error) => {
+                Ok(AccessReply::Refused(Refusal::Invalid(format!("the request cannot be read: {error}"))))
+            }
+        }
+    }
+}
+
+impl NodeAccess {
+    /// The reply to a request.
+    pub(in crate::shell) fn answer(&self, asked: &Asked) -> AccessReply {
+        let elsewhere =
+            |_| AccessReply::Refused(Refusal::Failed("only the manager answers this request".to_owned()));
+        asked.common(self.list().mode, self.is_exposed()).unwrap_or_else(elsewhere)
+    }
+}
+
+impl ManagerAccess {
+    /// The reply to a request; `None` if it is sent later, once a change is durable.
+    pub(in crate::shell) fn answer(&mut self, net: &mut Net, now: Now, asked: &Asked) -> Option<AccessReply> {
+        let list = Arc::clone(self.list());
+        let request = match asked.common(list.mode, self.is_exposed()) {
+            Ok(reply) => return Some(reply),
+            Err(request) => request,
+        };
+        let to = (asked.conn, asked.id);
+        let changed = match (request, &asked.caller) {
+            (AccessRequest::WhoAmI | AccessRequest::Posture | AccessRequest::Standing, _) => {
+                return Some(AccessReply::Standing(self.standing()));
+            }
+            (_, None) => Err(Refusal::Conflict(NO_USERS.to_owned())),
+            (AccessRequest::Users, Some(_)) => {
+                return Some(AccessReply::Users(
+                    list.users.iter().map(|user| user.as_ref().into()).collect(),
+                ));
+            }
+            (AccessRequest::Tokens, Some(_)) => {
+                return Some(AccessReply::Tokens(list.tokens.iter().map(Into::into).collect()));
+            }
+            (AccessRequest::OwnPassword(hash), Some(caller)) => {
+                own_password(caller, *hash).and_then(|change| self.change_for(net, now, to, caller, &change))
+            }
+            (AccessRequest::Change(change), Some(caller)) => self.change_for(net, now, to, caller, change),
+        };
+        changed.err().map(AccessReply::Refused)
+    }
+}
+
+/// The change of a caller's own password. It must have shown the old one: a token must not yield a login that outlasts
+/// the token.
+fn own_password(caller: &Caller, hash: PasswordHash) -> Result<Change, Refusal> {
+    let Some(user) = caller.user().filter(|_| caller.proved_by() == "password") else {
+        return Err(Refusal::Failed(
+            "log in with the old password to change it, or ask an administrator".to_owned(),
+        ));
+    };
+    if !hash.has_usual_cost() {
+        return Err(Refusal::Invalid(
+            "only an administrator may choose the cost of a password's hash".to_owned(),
+        ));
+    }
+    let edit = UserEdit { password: Some(Some(hash)), ..UserEdit::default() };
+    Ok(Change::SetUser { name: user.name.clone(), edit })
+}
