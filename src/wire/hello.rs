@@ -277,7 +277,8 @@ messages! {
         0x01 => Hello(hello: AfterMagic),
         0x02 => Welcome(welcome),
         0x03 => Refused(refused),
-        0x04 => Login { hello: AfterMagic, login },
+        // 0x04 is a pack.
+        0x05 => Login { hello: AfterMagic, login },
     }
 }
 

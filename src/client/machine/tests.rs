@@ -8,6 +8,7 @@ use crate::wire::client::{ClientReply, ClusterCommand, ContactInfo, DataReply, D
 use crate::wire::encode_table;
 
 mod addresses;
+mod denied;
 mod slow;
 mod strong;
 
@@ -27,6 +28,8 @@ struct World {
     hung_up: Vec<String>,
     unreachable: Vec<String>,
     mute: Vec<String>,
+    /// Every server refuses the login.
+    denies: bool,
     /// Managers of clusters without nodes.
     deserted: Vec<String>,
     table: Option<Table>,
@@ -53,6 +56,7 @@ impl World {
             hung_up: Vec::new(),
             unreachable: Vec::new(),
             mute: Vec::new(),
+            denies: false,
             deserted: Vec::new(),
             table: None,
             contacts: (1..=3).map(|node| (NodeId(node), node_addr(node))).collect(),
@@ -76,6 +80,8 @@ impl World {
                 *self.dials.entry(addr.clone()).or_default() += 1;
                 if self.unreachable.contains(&addr) {
                     self.tell(Input::Closed { server, why: "connection refused".to_owned() });
+                } else if self.denies {
+                    self.tell(Input::Closed { server, why: "access denied: wrong password".to_owned() });
                 } else if !clusters_meet(cluster_id, theirs) {
                     self.tell(Input::Closed { server, why: format!("this is cluster {theirs}") });
                 } else if !self.mute.contains(&addr) {
