@@ -9,6 +9,9 @@ for program in gtstore gtstore-manager gtstore-storage gtstore-load; do
   [ -x "$bin/$program" ] || { echo "$bin/$program is not there: cargo build --release" >&2; exit 1; }
 done
 top=$(mktemp -d)
+# The user's own login is for another cluster.
+export GTSTORE_CONFIG=$top/config
+unset GTSTORE_TLS GTSTORE_USER GTSTORE_TOKEN
 dir=$top/1
 mkdir "$dir"
 started=()

@@ -11,12 +11,13 @@ use rustls::Connection;
 use std::cell::RefCell;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 
-/// Size of the buffer for received records. rustls would read the socket 4 KiB at a time.
-const RECORDS_BYTES: usize = 64 << 10;
+/// Least and most bytes asked of the socket at once. In between it is what the caller has room for, so that little stays
+/// undecrypted. rustls itself would always ask for the least.
+const RECORDS_BYTES: (usize, usize) = (4 << 10, 64 << 10);
 
 thread_local! {
     /// Shared by all sessions of a loop, so that an idle connection does not hold one.
-    static RECORDS: RefCell<Box<[u8]>> = RefCell::new(vec![0; RECORDS_BYTES].into_boxed_slice());
+    static RECORDS: RefCell<Box<[u8]>> = RefCell::new(vec![0; RECORDS_BYTES.1].into_boxed_slice());
 }
 
 /// The outcome of a read.
@@ -72,6 +73,7 @@ impl Session {
         let (mut received, mut has_more) = (0, false);
         if count < space.len() && !has_ended {
             RECORDS.with_borrow_mut(|records| {
+                let records = &mut records[..space.len().clamp(RECORDS_BYTES.0, RECORDS_BYTES.1)];
                 match socket.read(records) {
                     Ok(0) => has_ended = true,
                     Ok(bytes) => (received, has_more) = (bytes, bytes == records.len()),
