@@ -155,7 +155,8 @@ impl Web {
             bound.map_err(|error| format!("cannot listen for HTTP: {error}; choose another --http"))?;
         let id = ClientId(random::id().map_err(|error| format!("no random numbers: {error}"))?);
         let options = about(Hosts::new(settings.hosts.iter().cloned()), id);
-        announce(&format_args!("{}: HTTP at http://{bound}/", options.program));
+        let scheme = if net.tls().is_some() { "https" } else { "http" };
+        announce(&format_args!("{}: HTTP at {scheme}://{bound}/", options.program));
         let gateway = Gateway::new(options);
         let mut conns = ClientConns::new(gateway.client_id());
         conns.capabilities = hello::INSIDE;

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 /// Where a server answers HTTP.
 fn addr_of(server: &mut Server) -> String {
-    server.process().said.after("HTTP at http://").trim_end_matches('/').to_owned()
+    server.process().said.after("HTTP at http").split('/').nth(2).unwrap().to_owned()
 }
 
 pub fn http(server: &mut Server) -> Http {
