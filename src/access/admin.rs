@@ -3,6 +3,7 @@
 //! Programs match on the enums of the client protocol, so those cannot gain variants. A request therefore travels as
 //! the prefix of a dump of a keyspace whose name is invalid, and its reply as a value that was found.
 
+use super::certs::Expiry;
 use super::hashes::{Digest, PasswordHash};
 use super::list::{Mode, Version};
 use super::rights::{Limits, Pattern, Rights, Role};
@@ -11,6 +12,7 @@ use crate::limits::access::{PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX, USER
 use crate::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, TEXT_BYTES_MAX};
 use crate::types::{Dot, NodeId, Stamp, WallMs};
 use crate::version::Context;
+use crate::wire::certs::{CertsReply, CertsRequest};
 use crate::wire::client::{self, ClientReply, ClientRequest, DataReply, DataResult, Provenance};
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::{Clipped, Field, List, Max, NoneIsZero, Optional};
@@ -36,6 +38,8 @@ pub enum AccessRequest {
     OwnPassword(PasswordHash),
     /// Change the list.
     Change(Change),
+    /// List or change the records about certificates.
+    Certs(CertsRequest),
 }
 
 /// An administrator's change of the list. Except for a drop or a revocation, a repeat is answered like the first time.
@@ -112,6 +116,8 @@ pub enum AccessReply {
     Changed(Version),
     /// The request was not carried out.
     Refused(Refusal),
+    /// To `Certs`, once it is durable.
+    Certs(CertsReply),
 }
 
 /// Why a request was not carried out.
@@ -151,6 +157,8 @@ pub struct Posture {
     pub saw_anonymous: bool,
     /// It has served a client without TLS lately.
     pub saw_plain: bool,
+    /// When its certificate ends, if it has one.
+    pub expiry: Option<Expiry>,
 }
 
 /// The manager's view of the list's distribution.
@@ -213,6 +221,7 @@ type Keyspaces = List<KEYSPACES_MAX, Max<KEYSPACE_NAME_BYTES_MAX>>;
 enums! {
     AccessRequest, "access request" {
         1 => WhoAmI, 2 => Posture, 3 => Standing, 4 => Users, 5 => Tokens, 6 => OwnPassword(hash), 7 => Change(change),
+        8 => Certs(request),
     }
     Change, "access change" {
         1 => AddUser(user),
@@ -232,6 +241,7 @@ enums! {
         5 => Tokens(tokens: List<TOKENS_MAX>),
         6 => Changed(version),
         7 => Refused(refusal),
+        8 => Certs(reply),
     }
     Refusal, "access refusal" {
         1 => Invalid(text: Text), 2 => Missing(text: Text), 3 => Conflict(text: Text), 4 => NotYet(text: Text),
@@ -247,7 +257,7 @@ structs! {
         bytes_per_s: Optional<NoneIsZero>, password,
     }
     CallerInfo { user, proved_by: Name, is_encrypted }
-    Posture { mode, is_exposed, saw_anonymous, saw_plain }
+    Posture { mode, is_exposed, saw_anonymous, saw_plain, expiry }
     Standing { mode, version, audited: Keyspaces, nodes: List<MEMBERS_MAX> }
     UserInfo { name: Name, rights, limits, has_password }
     TokenInfo { id: Name, user: Name, note: Note, created, expires: NoneIsZero }

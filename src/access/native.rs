@@ -144,7 +144,9 @@ fn need_of(request: &AccessRequest) -> Need<'static> {
         | AccessRequest::Posture
         | AccessRequest::Standing
         | AccessRequest::OwnPassword(_) => Need::Login,
-        AccessRequest::Users | AccessRequest::Tokens | AccessRequest::Change(_) => Need::Role(Role::Admin),
+        AccessRequest::Users | AccessRequest::Tokens | AccessRequest::Change(_) | AccessRequest::Certs(_) => {
+            Need::Role(Role::Admin)
+        }
     }
 }
 

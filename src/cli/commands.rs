@@ -3,6 +3,7 @@
 //! A new command needs a [`Spec`] in one of the sections, a variant of [`Command`], and an arm in `execute`.
 
 mod access;
+mod certs;
 mod cluster;
 mod files;
 mod keys;
@@ -21,13 +22,14 @@ use super::exit::Failure;
 use super::options::Command;
 
 /// All commands, under the headings of `gtstore help`.
-pub(super) const COMMANDS: [(&str, &[Spec]); 11] = [
+pub(super) const COMMANDS: [(&str, &[Spec]); 12] = [
     ("Keys", keys::COMMANDS),
     ("Files", files::COMMANDS),
     ("In strong keyspaces (also: put --if-absent, --if-version, del --must-exist)", strong::COMMANDS),
     ("Transactions, in strong keyspaces (also: mget --all)", transactions::COMMANDS),
     ("Keyspaces", keyspaces::COMMANDS),
     ("Users and security", access::COMMANDS),
+    ("Certificates", certs::COMMANDS),
     ("Cluster", cluster::COMMANDS),
     ("Growing, shrinking, replacing ('gtstore help cluster')", membership::COMMANDS),
     ("Trying out", trying::COMMANDS),

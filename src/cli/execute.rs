@@ -2,12 +2,13 @@
 
 use super::access;
 use super::ask::name_keyspace;
+use super::certs;
 use super::cluster::{dump, health, heat, hints, keyspace, membership, query, repair, ring, status};
 use super::exit::{CommandResult, Exit, Failure};
 use super::files::{export, import};
 use super::interrupt::{self, Muted};
 use super::keys::{self, delete, list, print_conflict, siblings, strong, trace};
-use super::options::{AccessAction, ClusterAction, Command, Format, Globals, Import};
+use super::options::{AccessAction, CertsAction, ClusterAction, Command, Format, Globals, Import};
 use super::screen::Wrapped;
 use super::stdout::Messages;
 use super::transaction::{self, prepared};
@@ -57,6 +58,7 @@ fn prints_prose(command: &Command) -> bool {
             | Command::Dump { node: Some(_) }
             | Command::Import(Import { is_dry_run: true, .. })
             | Command::Export(_)
+            | Command::Certs(CertsAction::Invite(_) | CertsAction::Show(_))
     )
 }
 
@@ -90,6 +92,7 @@ fn prints_messages(command: &Command) -> bool {
             | Command::KeyspaceSet { .. }
             | Command::KeyspaceRename { .. }
             | Command::KeyspaceDelete { .. }
+            | Command::Certs(CertsAction::Revoke(_) | CertsAction::RenewAll)
             | Command::Repair(_)
             | Command::Health
     )
@@ -137,6 +140,7 @@ fn dispatch(store: &mut Store, globals: &Globals, out: &mut dyn Write, command: 
         Command::Health => health::health(store, globals, out),
         Command::Cluster(action) => membership::run(store, globals, out, action),
         Command::Access(action) => access::run(store, globals.format, out, action),
+        Command::Certs(action) => certs::run(Some(store), globals, out, action),
         Command::Query => query::query(store, globals, out),
         Command::TraceGet { key } => trace::get(store, globals, out, key),
         Command::TracePut { key, value } => trace::put(store, globals, out, key, value),

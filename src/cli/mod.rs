@@ -15,6 +15,7 @@
 //! | `lock` | a program that runs under a lock |
 //! | `cluster` | status, health, repair, keyspaces, membership changes |
 //! | `access` | whoami, users, tokens, closing the cluster |
+//! | `certs` | the authority, invitations, revocations |
 //! | `dev` | a whole cluster on this machine |
 //! | `repl`, `words` | the interactive shell, and how it splits a line |
 //! | `sharded` | the words of the sharded store, for that shell |
@@ -27,6 +28,7 @@
 mod access;
 mod arguments;
 mod ask;
+mod certs;
 mod cluster;
 mod commands;
 mod complete;
@@ -127,6 +129,9 @@ fn start(config: &Config, globals: &Globals, command: &Command, out: &mut dyn Wr
         Command::Manual(dir) => return help::man::run(out, dir.as_deref()),
         Command::Import(asked) if asked.is_dry_run => {
             return files::import::dry_run(out, globals.format, asked);
+        }
+        Command::Certs(action) if !certs::needs_login(action) => {
+            return certs::run(None, globals, out, action);
         }
         Command::Lock(_) if !lock::is_holder() => return lock::supervise(),
         _ => {}

@@ -1,10 +1,12 @@
 //! The parsed form of a command line: the command and the options of its requests.
 
 mod access;
+mod certs;
 mod cluster;
 mod files;
 
 pub(crate) use access::{AccessAction, PasswordSource};
+pub(crate) use certs::{CertsAction, Invite};
 pub(crate) use cluster::{Balance, ClusterAction, Named, Typed};
 pub(crate) use files::{Charset, Choices, Export, FileFormat, Import, Syntax};
 
@@ -138,6 +140,8 @@ pub(crate) enum Command {
     Cluster(ClusterAction),
     /// `whoami`, `user ...`, `token ...` and `security ...`.
     Access(Box<AccessAction>),
+    /// `certs ...`.
+    Certs(CertsAction),
     Query,
     TraceGet {
         key: Key,
@@ -240,6 +244,8 @@ pub(crate) struct DevOptions {
     pub(crate) http_args: Vec<String>,
     /// Whether the OS chooses all ports.
     pub(crate) any_ports: bool,
+    /// Whether a new cluster is closed.
+    pub(crate) secure: bool,
     pub(crate) shell: bool,
     pub(crate) vocabulary: Vocabulary,
 }
@@ -264,6 +270,7 @@ impl Command {
     pub(crate) fn reads_stdin(&self) -> bool {
         matches!(self, Command::PutFile { path, .. } if path == "-")
             || matches!(self, Command::Access(action) if action.reads_stdin())
+            || matches!(self, Command::Certs(CertsAction::Join { .. }))
             || matches!(self, Command::Import(import) if import.files.iter().any(|file| file == "-"))
     }
 }

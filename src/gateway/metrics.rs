@@ -7,6 +7,7 @@ use super::http::Response;
 use super::params::Params;
 use super::troubles::Troubles;
 use super::{Answered, Gateway, Next};
+use crate::access::admin::{AccessReply, AccessRequest, Posture};
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::histogram::{Histogram, end_us};
 use crate::node::{DiskFigures, NodeMetrics, StrongCounts};
@@ -34,6 +35,7 @@ fn collect(facts: Facts, verdict: Verdict) -> Answered {
         own(ClientRequest::Figures { since: WallMs(u64::MAX) }),
         own(ClientRequest::Hints),
         own(ClientRequest::Transfers),
+        own(AccessRequest::Posture.message()),
     ];
     Ok(Next::Ask(
         calls,
@@ -54,6 +56,7 @@ fn collect(facts: Facts, verdict: Verdict) -> Answered {
                     Ok(Answer::Told(ClientReply::Figures(figures))) => text.figures(&figures),
                     Ok(Answer::Told(ClientReply::Hints(hints))) => text.hints(&facts.status, &hints),
                     Ok(Answer::Told(ClientReply::Transfers(copies))) => text.transfers(&copies),
+                    Ok(Answer::Told(reply @ ClientReply::Data(_))) => text.certificate(&reply),
                     // The manager holds no keys, so it has no request metrics, hints or transfers.
                     Outcome::Ok(_) | Outcome::Err(_) => {}
                 }
@@ -117,6 +120,13 @@ impl Text {
         self.one("gtstore_member_outages_total", "counter", help, gateway.events.troubles.member_outages);
         let help = "Log lines that were lost, because standard error was not read or could not be written.";
         self.one("gtstore_log_lines_dropped_total", "counter", help, gateway.log_lines_dropped);
+    }
+
+    fn certificate(&mut self, reply: &ClientReply) {
+        if let Some(AccessReply::Posture(Posture { expiry: Some(expiry), .. })) = AccessReply::of(reply) {
+            let help = "Time until this server's certificate ends, or its authority if that ends first.";
+            self.one("gtstore_certificate_left_seconds", "gauge", help, expiry.left_s);
+        }
     }
 
     fn identity(&mut self, status: &ClusterStatus, is_node: bool) {

@@ -47,7 +47,15 @@ pub(crate) fn diagnose(survey: &Survey) -> Vec<Finding> {
     findings.extend(too_far(&survey.reports));
     findings.extend(unreaped(&survey.reports));
     findings.extend(clocks(&survey.reports));
+    findings.extend(ending_certificates(survey));
     findings
+}
+
+fn ending_certificates(survey: &Survey) -> impl Iterator<Item = Finding> {
+    answered(&survey.postures).filter_map(|(of, posture)| {
+        let expiry = posture.expiry.filter(|expiry| expiry.is_near)?;
+        Some(Finding::Certificate { of, left_s: expiry.left_s })
+    })
 }
 
 /// The status by which quorums are judged. The manager is not on the data path, so a node that it does not hear counts

@@ -30,6 +30,8 @@ pub(crate) enum Finding {
     /// Deleted and expired keys are due for reaping, and wait for these members. `is_excluded`: reaping goes on without
     /// them, except for these keys.
     Unreaped { keys: u64, members: BTreeSet<NodeId>, is_excluded: bool },
+    /// The certificate of a node or of the manager, or its authority, ends in this time.
+    Certificate { of: NodeId, left_s: u64 },
     /// The manager cannot store a new table.
     ManagerFull,
     /// At least one observer cannot reach a node.
@@ -167,6 +169,7 @@ impl Finding {
             Finding::NoManager { .. } => "manager",
             Finding::ManagerCutOff { .. } => "manager_cut_off",
             Finding::Clock { .. } => "clock",
+            Finding::Certificate { .. } => "certificate",
             Finding::Unreaped { .. } => "unreaped",
             Finding::ManagerFull => "manager_disk",
             Finding::Node(_) => "node",
@@ -198,7 +201,9 @@ impl Finding {
             | Finding::Forgetful { node, .. }
             | Finding::Overloaded { node, .. } => Some(*node),
             Finding::Unreaped { members, .. } => members.first().copied().filter(|_| members.len() == 1),
-            Finding::Clock { of, .. } => Some(*of).filter(|&of| of != MANAGER),
+            Finding::Clock { of, .. } | Finding::Certificate { of, .. } => {
+                Some(*of).filter(|&of| of != MANAGER)
+            }
             Finding::NotServing { .. }
             | Finding::ManagerCutOff { .. }
             | Finding::NoQuorum { .. }
@@ -229,6 +234,7 @@ impl Finding {
             Finding::Damaged { sectors, .. } | Finding::GivenUp { sectors, .. } => Some(u64::from(*sectors)),
             Finding::Unreaped { keys, .. } => Some(*keys),
             Finding::Clock { offset_ms, .. } => Some(offset_ms.unsigned_abs()),
+            Finding::Certificate { left_s, .. } => Some(*left_s),
             Finding::NotServing { .. }
             | Finding::ManagerCutOff { .. }
             | Finding::NoManager { .. }
@@ -274,6 +280,10 @@ impl Finding {
                 let span = human_span(offset_ms.unsigned_abs().saturating_add(500) / 1000);
                 let side = if *offset_ms > 0 { "ahead of" } else { "behind" };
                 format!("the clock of {whose} is {span} {side} the median of the cluster's clocks")
+            }
+            Finding::Certificate { of, left_s } => {
+                let whose = names(&BTreeSet::from([*of]));
+                format!("the certificate of {whose}, or its authority, ends in {}", human_span(*left_s))
             }
             Finding::ManagerFull => "the manager can change nothing: its disk is full".to_owned(),
             Finding::Node(sight) => sight.text(),
@@ -379,6 +389,10 @@ impl Finding {
             Finding::Clock { .. } => {
                 "Set the wrong clock, and keep it right with NTP. Until then values with a lifetime may end early or \
                  late, and the wrong one of two concurrent writes may win."
+            }
+            Finding::Certificate { .. } => {
+                "Nobody accepts a server whose certificate has ended. Run 'gtstore certs renew', or replace your own \
+                 certificate in its folder; 'gtstore certs show DIR' tells what ends when."
             }
             Finding::ManagerFull => {
                 "Free some space on the manager's disk: pending changes are then applied. Reads and writes go on."

@@ -2,6 +2,7 @@
 
 use super::access::{Asked, Exposure, ManagerAccess};
 use super::args::{Program, given, listen_addr};
+use super::certs::{self, Renewal};
 use super::door::Door;
 use super::files::Files;
 use super::logging::announce;
@@ -27,7 +28,7 @@ use crate::wire::hello::{Hello, Role};
 use crate::wire::manager::{ManagerToNode, NodeToManager};
 use ahash::AHashMap;
 use getopts::Matches;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -150,6 +151,7 @@ fn program() -> Program {
                   Reads and writes of keys go on while it is down.",
         examples: &[
             ("gtstore-manager", "a manager on 127.0.0.1:7400; then start storage nodes"),
+            ("gtstore certs init tls; gtstore-manager --tls tls", "one of a closed cluster"),
             (
                 "gtstore-manager --listen 0.0.0.0:7400 --data-dir /var/lib/gtstore/manager",
                 "one that other machines can reach",
@@ -161,10 +163,20 @@ fn program() -> Program {
     }
 }
 
+/// Where the manager reaches itself.
+fn reached_at(bound: SocketAddr) -> SocketAddr {
+    match bound.ip() {
+        ip if !ip.is_unspecified() => bound,
+        IpAddr::V4(_) => (Ipv4Addr::LOCALHOST, bound.port()).into(),
+        IpAddr::V6(_) => (Ipv6Addr::LOCALHOST, bound.port()).into(),
+    }
+}
+
 /// The running process.
 struct Process {
     server: Server,
     door: Door,
+    renewal: Renewal,
     manager: Manager,
     access: ManagerAccess,
     /// Connections of clients and nodes.
@@ -183,10 +195,12 @@ enum Asker {
         is_inside: bool,
     },
     Node,
+    Applicant,
 }
 
 impl Process {
     fn start(settings: &Settings) -> Result<Self, String> {
+        settings.tls.dir.as_deref().map_or(Ok(()), certs::mend)?;
         let (mut net, addr) = listen(settings.listen, &settings.tls)?;
         let mut files = Files::open(&settings.data_dir)?;
         let options = Options {
@@ -216,10 +230,21 @@ impl Process {
         let exposure =
             Exposure::new(settings.is_open_meant, [addr].into_iter().chain(web.as_ref().map(Web::bound)));
         let access = ManagerAccess::start(&settings.data_dir, &net, manager.table(), exposure)?;
+        let renewal = Renewal::start(&net, vec![reached_at(addr).to_string()])?;
         let server = Server::start(net, files)?;
         announce(&format_args!("{NAME}: cluster {} listening on {addr}", identity.cluster_id));
         let conns = AHashMap::new();
-        Ok(Self { server, door, manager, access, conns, web, outputs: Vec::new(), is_stopped: false })
+        Ok(Self {
+            server,
+            door,
+            renewal,
+            manager,
+            access,
+            conns,
+            web,
+            outputs: Vec::new(),
+            is_stopped: false,
+        })
     }
 
     fn run(mut self) -> Result<(), String> {
@@ -264,6 +289,7 @@ impl Process {
     /// Puts the access list in force: at the start, and after each change.
     fn list_changed(&mut self, now: Now) {
         self.door.set_list(&mut self.server.net, now, Arc::clone(self.access.list()));
+        self.renewal.hear(&mut self.server.net, self.access.list());
         if let Some(web) = &mut self.web {
             web.set_exposed(self.access.is_exposed());
         }
@@ -313,7 +339,8 @@ impl Process {
                 self.access.opened(&mut self.server.net, now.mono, conn);
                 self.conns.insert(conn, Asker::Node)
             }
-            Role::Peer(_) | Role::PeerBulk(_) | Role::Applicant => {
+            Role::Applicant => self.conns.insert(conn, Asker::Applicant),
+            Role::Peer(_) | Role::PeerBulk(_) => {
                 self.server.net.reject(conn, &"the manager has no links");
                 None
             }
@@ -326,6 +353,9 @@ impl Process {
         let input = match self.conns.get(&conn)? {
             Asker::Client { .. } => ClientRequest::decode(frame.kind, frame.body)
                 .map(|message| Input::Client { conn, request, message }),
+            Asker::Applicant => {
+                Err(self.access.hear_applicant(&mut self.server.net, now, conn, frame).err()?)
+            }
             Asker::Node if ManagerAccess::takes(&frame) => {
                 Err(self.access.hear(&mut self.server.net, now.mono, conn, frame).err()?)
             }
@@ -353,7 +383,7 @@ impl Process {
             return Ok(());
         }
         if let Input::Client { conn, request, message } = &input
-            && let Some(asked) = Asked::of(&self.door, now, (*conn, *request), message)
+            && let Some(asked) = Asked::of(&self.door, &self.server.net, now, (*conn, *request), message)
         {
             if let Some(reply) = self.access.answer(&mut self.server.net, now, &asked) {
                 self.reply(now, *conn, *request, reply.message());

@@ -13,6 +13,7 @@
 //! | `dialer`, `client_conns` | a persistent outgoing connection; a client's connections |
 //! | `access` | the access list in both servers: its file, its messages, and the requests about it |
 //! | `web` | the HTTP port, and its link to the [gateway](crate::gateway) |
+//! | [`certs`] | the cluster's authority: signing, joining, renewing |
 //! | `logging` | a server's log and status lines, written by threads of their own |
 //! | `door` | who is on each accepted connection: logins, and sessions that end |
 //! | `audit` | the audit trail's files, written by a thread of their own |
@@ -30,6 +31,8 @@ pub mod args;
 #[cfg(feature = "programs")]
 mod audit;
 pub mod blocking;
+#[cfg(feature = "programs")]
+pub mod certs;
 mod client_conns;
 pub mod clock;
 #[cfg(feature = "programs")]

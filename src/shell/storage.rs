@@ -13,6 +13,7 @@ mod relays;
 mod settings;
 
 use super::access::{Asked, Exposure, NodeAccess};
+use super::certs::Renewal;
 use super::door::Door;
 use super::files::Files;
 use super::logging::announce;
@@ -72,6 +73,7 @@ pub fn main(args: &[String]) -> ExitCode {
 
 /// Runs until shutdown. If another process has this node's identity, restarts in-process at the same addresses.
 fn run(mut settings: Settings) -> Result<(), String> {
+    settings.get_certificate()?;
     let mut taken = None;
     loop {
         let process = Process::start(&settings, taken.take())?;
@@ -97,6 +99,7 @@ enum End {
 struct Process {
     server: Server,
     door: Door,
+    renewal: Renewal,
     /// The data directory, to record possible loss of unsynced writes if the disk fails.
     files: Files,
     readers: Readers,
@@ -169,12 +172,14 @@ impl Process {
             .map_err(|error| format!("cannot start the threads that read: {error}"))?;
         let shared = files.share();
         let door = Door::start(&net, &dir, true)?;
+        let renewal = Renewal::start(&net, settings.managers.clone())?;
         let mut server = Server::start(net, files)?;
         announce(&format_args!("{NAME}: listening on {bound}"));
         let links = Links::new(settings.managers.clone(), server.now().mono);
         let mut process = Self {
             server,
             door,
+            renewal,
             files: shared,
             readers,
             node,
@@ -342,7 +347,7 @@ impl Process {
             return Ok(());
         }
         if let Input::Client { conn, request, message } = &input
-            && let Some(asked) = Asked::of(&self.door, now, (*conn, *request), message)
+            && let Some(asked) = Asked::of(&self.door, &self.server.net, now, (*conn, *request), message)
         {
             self.reply(now, *conn, *request, &self.access.answer(&asked).message());
             return Ok(());
@@ -443,6 +448,7 @@ impl Process {
     /// Puts the access list in force: at the start, and after each change.
     fn list_changed(&mut self, now: Now) {
         self.door.set_list(&mut self.server.net, now, Arc::clone(self.access.list()));
+        self.renewal.hear(&mut self.server.net, self.access.list());
         if let Some(web) = &mut self.web {
             web.set_exposed(self.access.is_exposed());
         }

@@ -121,7 +121,7 @@ impl Changed {
     }
 
     /// Prints the success, which `done` puts in words.
-    fn print(&self, out: &mut dyn Write, format: Format, done: &str) -> CommandResult {
+    pub(super) fn print(&self, out: &mut dyn Write, format: Format, done: &str) -> CommandResult {
         match format {
             Format::Table => writeln!(out, "OK, {done}")?,
             Format::Plain => writeln!(out, "OK\t{}", self.version.number)?,
@@ -137,7 +137,8 @@ fn change(store: &mut Store, change: Change) -> Result<Changed, Failure> {
     Ok(Changed::confirm(store, version))
 }
 
-fn standing(store: &mut Store) -> Result<Standing, Failure> {
+/// Asks the manager which list each node holds.
+pub(super) fn standing(store: &mut Store) -> Result<Standing, Failure> {
     let reply = ask(store, &Target::Manager, &AccessRequest::Standing)?;
     if let AccessReply::Standing(standing) = reply { Ok(standing) } else { Err(unexpected()) }
 }

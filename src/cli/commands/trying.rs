@@ -25,6 +25,7 @@ pub(super) const COMMANDS: &[Spec] = &[
             value("http-host"),
             value("http-origin"),
             flag("any-ports"),
+            flag("secure"),
             flag("no-shell"),
             value("words"),
         ],
@@ -71,6 +72,7 @@ fn dev(given: &Arguments<'_>) -> Result<Command, Failure> {
         profile: given.value("profile", "default or gtstore")?,
         data_dir: given.text("data-dir"),
         any_ports: given.has("any-ports"),
+        secure: given.has("secure"),
         cache_bytes,
         http_args: ["http-host", "http-origin"].into_iter().filter_map(as_typed).collect(),
         shell: !given.has("no-shell"),
@@ -141,7 +143,7 @@ the strong keyspace that -k names, or else in 'sharded', which is made if it is 
 
 const DEV_HELP: &str = concat!(
     "\
-gtstore dev [--nodes N] [--rep N] [--data-dir DIR] [--no-shell] [OPTIONS]
+gtstore dev [--nodes N] [--rep N] [--data-dir DIR] [--secure] [--no-shell] [OPTIONS]
 
 Starts a manager and storage nodes on this machine, waits until they serve, and opens a prompt
 (see 'gtstore help shell'). Beside all other commands it has:
@@ -158,6 +160,8 @@ Options
   --rep N              copies of each key; 3 if not given, or as many as there are nodes
   --data-dir DIR       keep data (manager/, node-1/, ...) and logs here, and start again what is
                        found here. Without it everything is deleted at the end
+  --secure             a closed cluster: TLS everywhere, and nobody gets in without a login. Its
+                       certificates are in tls/, and the prompt logs in as admin
   --profile default|gtstore
                        limits of keys and values: the usual ones, or 20 and 1000 bytes. Like --rep
                        it cannot be changed once the cluster exists
@@ -181,6 +185,6 @@ in the directories of nodes that have left or were given up.
 
 -o json prints one line when ready: manager, page, data_dir, nodes[id, addr, pid, http, redis],
 failed (directories whose node did not start), missing (members that are not here), former
-(directories of nodes that have left or were given up).
+(directories of nodes that have left or were given up), tls (the folder with admin's certificate).
 ",
 );

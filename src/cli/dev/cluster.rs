@@ -3,6 +3,7 @@
 use super::found::{Former, Found};
 use super::ports::{self, ANY_PORT, Taken, preferred};
 use super::process::{Process, ask_to_stop, listening_addr, page_addr, page_url, ready_node, redis_addr};
+use super::secure::Secure;
 use super::watch::Watch;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::interrupt;
@@ -45,6 +46,8 @@ pub(crate) struct DevCluster {
     pub(super) temporary: bool,
     /// Whether the OS chooses all ports.
     any_ports: bool,
+    /// Its certificates, if it is closed.
+    pub(super) secure: Option<Secure>,
     pub(super) manager: Server,
     /// Arguments common to all nodes.
     node_args: Vec<String>,
@@ -101,6 +104,8 @@ impl DevCluster {
             args.extend(["--profile".to_owned(), profile.to_string()]);
         }
         args.extend(options.http_args.iter().cloned());
+        let secure = Secure::prepare(&dir, options.secure, is_new)?;
+        args.extend(secure.as_ref().map(Secure::manager_arg));
         let executable =
             std::env::current_exe().map_err(|error| failed("cannot tell what program this is", error))?;
         let process = Process::new(&executable, &dir, MANAGER, "gtstore-manager", args);
@@ -118,6 +123,7 @@ impl DevCluster {
             dir,
             temporary,
             any_ports,
+            secure,
             manager,
             node_args,
             numbers,
@@ -219,12 +225,19 @@ impl DevCluster {
             self.dir.join(&name).display().to_string(),
         ];
         args.extend(self.node_args.iter().cloned());
+        args.extend(self.secure.as_ref().map(|secure| secure.node_arg(&name)));
         let process = Process::new(&self.executable, &self.dir, &name, "gtstore-storage", args);
         self.nodes.push(Server::new(process));
         let at = self.nodes.len() - 1;
+        self.certify(&name)?;
         let listen = self.listen(MANAGER_PORT.saturating_add(number));
         self.nodes[at].start(&listen, &mut self.watch, &self.stopping)?;
         Ok(at)
+    }
+
+    /// Gets a node of a closed cluster its certificate, if it lacks one.
+    fn certify(&self, name: &str) -> Result<(), Failure> {
+        self.secure.iter().try_for_each(|secure| secure.certify(name, &self.manager.addr))
     }
 
     /// The server of this name: a node's number, the name of its directory, or `manager`.
@@ -244,6 +257,10 @@ impl DevCluster {
     /// Restarts a server at its old address, stopping it first if it runs. Returns its node id, which is new if
     /// its directory was emptied.
     pub(super) fn restart(&mut self, name: &str) -> Result<u32, Failure> {
+        if name != MANAGER {
+            let node = self.find(name)?.process.name.clone();
+            self.certify(&node)?;
+        }
         let server = find(&mut self.manager, &mut self.nodes, name)?;
         if let Some(pid) = server.process.pid() {
             ask_to_stop(&[pid]);

@@ -11,12 +11,14 @@ mod missing;
 mod partition;
 mod ports;
 mod process;
+mod secure;
 mod watch;
 
 pub(crate) use cluster::DevCluster;
 pub(crate) use watch::{WATCH_NAME, watch};
 
 use super::commands::PROCESS_COMMANDS;
+use super::credentials;
 use super::exit::{CommandResult, Exit, Failure};
 use super::interrupt;
 use super::options::{DevOptions, Format, Globals};
@@ -33,6 +35,7 @@ use crate::shell::process::heeded;
 use crate::types::NodeId;
 use crate::wire::client::{ClusterStatus, NodeStatus};
 use cluster::Server;
+use secure::Secure;
 use serde_json::Value;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 use signal_hook::iterator::Signals;
@@ -78,13 +81,17 @@ fn start_and_serve(
         };
         tell(out, &format!("Starting a manager and {nodes} ..."));
     }
+    // Whatever the user has configured is for another cluster.
+    let login = lock(cluster).secure.as_ref().map(Secure::credentials).transpose()?.unwrap_or_default();
+    credentials::set(login.clone());
     lock(cluster).start()?;
     let (manager, started) = {
         let cluster = lock(cluster);
         let started = cluster.nodes.iter().filter(|server| server.id != 0);
         (cluster.manager.addr.clone(), started.map(|server| NodeId(server.id)).collect::<Vec<_>>())
     };
-    let mut store = Store::open(StoreOptions { addrs: vec![manager.clone()], ..globals.store.clone() })?;
+    let mut store =
+        Store::open_with(StoreOptions { addrs: vec![manager.clone()], ..globals.store.clone() }, login)?;
     let status = wait_ready(&mut store, cluster, &started)?;
     if options.shell && std::io::stdin().is_terminal() {
         // From here on there may be data, which no slip of a finger must delete.
@@ -96,7 +103,7 @@ fn start_and_serve(
         Format::Json => {
             print_json(&mut messages, json_ready(&mut lock(cluster), &status))?;
             // On standard error, because standard output is a single line of JSON.
-            say(format_args!("export GTSTORE_MANAGER={manager}"));
+            say(exports(&lock(cluster)));
         }
         Format::Table | Format::Plain => print_ready(&mut messages, &mut lock(cluster))?,
     }
@@ -308,6 +315,7 @@ fn json_ready(cluster: &mut DevCluster, status: &ClusterStatus) -> serde_json::M
         ("manager", cluster.manager.addr.clone().into()),
         ("page", cluster.manager.page.clone().into()),
         ("data_dir", cluster.dir.display().to_string().into()),
+        ("tls", cluster.secure.as_ref().map(|secure| secure.admin().display().to_string()).into()),
         ("nodes", nodes.into()),
         ("failed", failed.into()),
         ("former", former.into()),
@@ -322,7 +330,18 @@ fn print_ready(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResult {
     writeln!(out, "\nIn a browser: {}", cluster.manager.page)?;
     let redis = cluster.nodes.iter().filter(|server| server.id != 0).find_map(|server| server.redis.as_ref());
     if let Some((addr, (_, port))) = redis.and_then(|addr| Some((addr, addr.rsplit_once(':')?))) {
-        writeln!(out, "For Redis clients: {addr} (redis-cli -p {port})")?;
+        let login = cluster.secure.as_ref().map(|secure| {
+            let admin = secure.admin().display().to_string();
+            format!(" --tls --cacert {admin}/ca.pem --cert {admin}/cert.pem --key {admin}/key.pem")
+        });
+        writeln!(out, "For Redis clients: {addr} (redis-cli -p {port}{})", login.unwrap_or_default())?;
+    }
+    if cluster.secure.is_some() {
+        writeln!(
+            out,
+            "\nThe cluster is closed, and the prompt is logged in as admin. For the page, set a password\n\
+             with 'user passwd admin'. The browser will warn, since it does not know the authority."
+        )?;
     }
     if cluster.temporary {
         writeln!(
@@ -333,12 +352,17 @@ fn print_ready(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResult {
         writeln!(out, "\nData and logs are kept in {dir}")?;
     }
     let program = std::env::args().next().unwrap_or_else(|| "gtstore".to_owned());
-    let manager = &cluster.manager.addr;
-    writeln!(out, "\nFrom another terminal:\n\n    export GTSTORE_MANAGER={manager}")?;
+    writeln!(out, "\nFrom another terminal:\n\n    {}", exports(cluster))?;
     for line in ["put greeting hello", "get greeting", "keys", "status"] {
         writeln!(out, "    {program} {line}")?;
     }
     Ok(writeln!(out)?)
+}
+
+/// The line with which another terminal reaches the cluster.
+fn exports(cluster: &DevCluster) -> String {
+    let tls = cluster.secure.as_ref().map(|secure| format!(" GTSTORE_TLS='{}'", secure.admin().display()));
+    format!("export GTSTORE_MANAGER={}{}", cluster.manager.addr, tls.unwrap_or_default())
 }
 
 fn print_processes(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResult {

@@ -1,6 +1,7 @@
 //! One server process of a dev cluster.
 
 use crate::cli::exit::{Exit, Failure};
+use crate::shell::certs::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Write};
@@ -66,6 +67,8 @@ impl Process {
             .args(&self.args)
             .args(["--listen", listen])
             .args(others.as_flattened())
+            .env_remove(INVITATION_VARIABLE)
+            .env_remove(INVITATION_FILE_VARIABLE)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(log.try_clone().map_err(failed)?)
@@ -228,7 +231,7 @@ pub(super) fn listening_addr(line: &str) -> Option<String> {
 
 /// `HOST:PORT` of a page.
 pub(super) fn page_addr(url: &str) -> Option<&str> {
-    url.strip_prefix("http://")?.strip_suffix('/')
+    url.split_once("://")?.1.strip_suffix('/')
 }
 
 /// The URL in `...: HTTP at http://HOST:PORT/`.

@@ -3,6 +3,7 @@
 
 mod exposure;
 mod file;
+mod issuer;
 mod manager;
 mod node;
 mod requests;

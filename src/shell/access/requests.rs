@@ -4,6 +4,7 @@ use super::manager::ManagerAccess;
 use super::node::NodeAccess;
 use crate::access::admin::{AccessReply, AccessRequest, CallerInfo, Change, Posture, Refusal, UserEdit};
 use crate::access::caller::Caller;
+use crate::access::certs::Expiry;
 use crate::access::registry::NO_USERS;
 use crate::access::{Mode, PasswordHash};
 use crate::limits::access::CLIENT_SEEN_LATELY_MS;
@@ -23,12 +24,14 @@ pub(in crate::shell) struct Asked {
     caller: Option<Arc<Caller>>,
     /// Whether the server has lately served anonymous clients, and clients without TLS.
     lately: (bool, bool),
+    expiry: Option<Expiry>,
 }
 
 impl Asked {
     /// The request that a client's message carries, if it carries one.
     pub(in crate::shell) fn of(
         door: &Door,
+        net: &Net,
         now: Now,
         (conn, id): (ConnId, RequestId),
         message: &ClientRequest,
@@ -43,6 +46,7 @@ impl Asked {
             request,
             caller: door.caller(conn),
             lately: (is_recent(anonymous), is_recent(plain)),
+            expiry: net.tls().map(|tls| Expiry::of(&tls.certificate(), &tls.authorities(), now.wall)),
         })
     }
 
@@ -56,9 +60,13 @@ impl Asked {
                 proved_by: caller.map_or("nothing", Caller::proved_by).to_owned(),
                 is_encrypted: caller.is_some_and(|caller| caller.line().is_encrypted),
             })),
-            Ok(AccessRequest::Posture) => {
-                Ok(AccessReply::Posture(Posture { mode, is_exposed, saw_anonymous, saw_plain }))
-            }
+            Ok(AccessRequest::Posture) => Ok(AccessReply::Posture(Posture {
+                mode,
+                is_exposed,
+                saw_anonymous,
+                saw_plain,
+                expiry: self.expiry,
+            })),
             Ok(request) => Err(request),
             Err(error) => {
                 Ok(AccessReply::Refused(Refusal::Invalid(format!("the request cannot be read: {error}"))))
@@ -102,6 +110,7 @@ impl ManagerAccess {
                 own_password(caller, *hash).and_then(|change| self.change_for(net, now, to, caller, &change))
             }
             (AccessRequest::Change(change), Some(caller)) => self.change_for(net, now, to, caller, change),
+            (AccessRequest::Certs(asked), Some(caller)) => self.administer(net, now, to, caller, asked),
         };
         changed.err().map(AccessReply::Refused)
     }

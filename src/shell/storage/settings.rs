@@ -4,6 +4,7 @@ use super::NAME;
 use super::disk::DiskOptions;
 use super::inspect::Inspection;
 use super::redis;
+use crate::access::certs::Invitation;
 use crate::limits::{
     COMPARE_EVERY_MS, GARBAGE_SEGMENTS, HINT_BYTES_MAX, LEFTOVERS_EVERY_MS, REAP_AFTER_MS,
     SCRUB_BYTES_PER_SECOND, ZONE_BYTES_MAX,
@@ -12,11 +13,12 @@ use crate::mutant::Planted;
 use crate::node;
 use crate::shell::access::Exposure;
 use crate::shell::args::{Program, addr_list, listen_addr, reachable_addr, size, value};
+use crate::shell::certs;
 use crate::shell::files::Files;
 use crate::shell::memory::memory_bytes;
 use crate::shell::tls;
 use crate::shell::{random, web};
-use crate::text::human_bytes;
+use crate::text::{host_of, human_bytes};
 use getopts::{Matches, Options};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -42,6 +44,7 @@ pub(super) struct Settings {
     node: node::Options,
     pub(super) disk: DiskOptions,
     pub(super) tls: tls::Settings,
+    invitation: Option<Invitation>,
     pub(super) is_open_meant: bool,
     pub(super) http: web::Settings,
     pub(super) redis: redis::Settings,
@@ -51,8 +54,18 @@ impl Settings {
     pub(super) fn from_args(args: &[String]) -> Result<Self, ExitCode> {
         let mut program = program();
         let matches = program.parse_also(args, HIDDEN)?;
-        let manager_env = std::env::var(MANAGER_ENV).ok();
-        Self::from_matches(&matches, manager_env).map_err(|what| program.usage_error(&what))
+        let settings = certs::given_invitation().and_then(|invitation| {
+            let invited_to = invitation.as_ref().map(|invitation| invitation.managers.join(","));
+            Self::from_matches(&matches, std::env::var(MANAGER_ENV).ok().or(invited_to))?.invited(invitation)
+        });
+        settings.map_err(|what| program.usage_error(&what))
+    }
+
+    fn invited(self, invitation: Option<Invitation>) -> Result<Self, String> {
+        if invitation.is_some() && self.tls.dir.is_none() && self.inspection.is_none() {
+            return Err("an invitation needs --tls DIR: the folder for this node's certificate".to_owned());
+        }
+        Ok(Self { invitation, ..self })
     }
 
     fn from_matches(matches: &Matches, manager_env: Option<String>) -> Result<Self, String> {
@@ -72,6 +85,7 @@ impl Settings {
                 segment_bytes: size_of(matches, "segment-bytes")?,
             },
             tls: tls::Settings::from_matches(matches)?,
+            invitation: None,
             is_open_meant: Exposure::is_meant(matches),
             http: web::Settings::from_matches(matches)?,
             redis: redis::Settings::from_matches(matches)?,
@@ -98,6 +112,15 @@ impl Settings {
             ));
         }
         Ok(self)
+    }
+
+    /// Readies the folder of `--tls`, with the invitation if there is one.
+    pub(super) fn get_certificate(&self) -> Result<(), String> {
+        let Some(dir) = &self.tls.dir else { return Ok(()) };
+        let Some(invitation) = &self.invitation else { return certs::mend(dir) };
+        let addrs = [self.advertised(self.listen), self.advertised_to_clients(self.listen)];
+        let hosts = addrs.iter().map(|addr| host_of(addr).trim_matches(['[', ']']).to_lowercase());
+        certs::join_once(dir, invitation, &self.managers, &hosts.collect::<Vec<_>>())
     }
 
     /// Pins the bound addresses, so that an in-process restart reuses them.
@@ -304,6 +327,10 @@ fn program() -> Program {
             (
                 "gtstore-storage --manager m1:7400 --listen 0.0.0.0:7401 \\\n      --advertise n1:7401 --zone rack-1",
                 "one of a cluster over several machines",
+            ),
+            (
+                "GTSTORE_INVITATION=$(gtstore certs invite node n1) gtstore-storage --tls tls-n1",
+                "one of a closed cluster; it gets its certificate at its first start",
             ),
             ("gtstore-storage --check /tmp/n2", "whether a stopped node's data is sound"),
         ],

@@ -1,0 +1,154 @@
+//! `certs init`, `join`, `renew DIR` and `show`: the commands about a folder on this machine.
+
+use super::{date, failed, kind};
+use crate::access::certs::Invitation;
+use crate::certificate::Certificate;
+use crate::cli::exit::{CommandResult, Failure};
+use crate::cli::options::{Format, Globals};
+use crate::cli::output::{object, plain, print_json};
+use crate::cli::terminal;
+use crate::shell::certs::{self, ADMIN_FOLDER, AUTHORITY_KEY_FILE, INVITATION_VARIABLE};
+use crate::shell::config;
+use crate::shell::tls::{CA_FILE, CERT_FILE};
+use serde_json::Value;
+use std::io::{self, IsTerminal, Write};
+use std::path::{Path, PathBuf};
+
+/// `certs init DIR`.
+pub(super) fn init(out: &mut dyn Write, format: Format, dir: &str, hosts: &[String]) -> CommandResult {
+    let made = certs::init(Path::new(dir), hosts).map_err(failed)?;
+    if format != Format::Table {
+        return print(out, format, &made);
+    }
+    if made.is_empty() {
+        return Ok(writeln!(out, "OK, {dir} has an authority and both certificates; nothing was changed")?);
+    }
+    for (path, certificate) in &made {
+        writeln!(out, "Wrote {}: {}, until {}", path.display(), certificate.name, date(certificate.ends))?;
+    }
+    let [key, admin] = [AUTHORITY_KEY_FILE, ADMIN_FOLDER].map(|name| Path::new(dir).join(name));
+    let (key, admin) = (key.display(), admin.display());
+    Ok(writeln!(
+        out,
+        "\nKeep {key} and {admin} secret: each gives all rights. Next:\n\n    gtstore-manager --tls {dir}\n    \
+         export GTSTORE_TLS={admin}\n    gtstore certs invite node n1"
+    )?)
+}
+
+/// `certs join [DIR]`.
+pub(super) fn join(
+    out: &mut dyn Write,
+    format: Format,
+    dir: Option<&str>,
+    at: Option<&[String]>,
+) -> CommandResult {
+    let mut invitation =
+        certs::given_invitation().map_err(Failure::usage)?.map_or_else(read_invitation, Ok)?;
+    if let Some(at) = at {
+        invitation.managers = at.to_vec();
+    }
+    let dir = dir.map_or_else(|| usual_folder(&invitation), |dir| Ok(PathBuf::from(dir)))?;
+    if dir.join(AUTHORITY_KEY_FILE).exists() {
+        return Err(failed(format!("{} is a manager's folder: name another", dir.display())));
+    }
+    let certificate = certs::join(&dir, &invitation, &[]).map_err(failed)?;
+    tell(out, format, &dir, certificate)?;
+    if format == Format::Table && !invitation.is_member {
+        writeln!(out, "\n    export GTSTORE_MANAGER={}", invitation.managers.join(","))?;
+        if usual_folder(&invitation).ok().as_ref() != Some(&dir) {
+            writeln!(out, "    export GTSTORE_TLS={}", dir.display())?;
+        }
+        writeln!(out, "    gtstore whoami")?;
+    }
+    Ok(())
+}
+
+fn read_invitation() -> Result<Invitation, Failure> {
+    let is_typed = io::stdin().is_terminal();
+    let line = if is_typed { Some(terminal::read_hidden("Invitation: ")?) } else { terminal::read_line()? };
+    let line = line.ok_or_else(|| {
+        Failure::usage_of(
+            "certs",
+            &format!("give the invitation on standard input, or in ${INVITATION_VARIABLE}"),
+        )
+    })?;
+    String::from_utf8_lossy(&line).parse().map_err(|why| Failure::usage_of("certs", why))
+}
+
+/// The folder in which the command line looks for a user's certificate.
+fn usual_folder(invitation: &Invitation) -> Result<PathBuf, Failure> {
+    let usual = config::dir().filter(|_| !invitation.is_member).map(|dir| dir.join(config::TLS_DIR));
+    usual.ok_or_else(|| {
+        Failure::usage_of("certs", "name the folder for this certificate: gtstore certs join DIR")
+    })
+}
+
+/// `certs renew DIR`.
+pub(super) fn renew(out: &mut dyn Write, globals: &Globals, dir: &str) -> CommandResult {
+    let certificate = certs::renew(Path::new(dir), &globals.store.addrs).map_err(failed)?;
+    tell(out, globals.format, Path::new(dir), certificate)
+}
+
+/// `certs show DIR|FILE`.
+pub(super) fn show(out: &mut dyn Write, format: Format, path: &str) -> CommandResult {
+    let path = Path::new(path);
+    let mut files = [CERT_FILE, CA_FILE].map(|file| path.join(file)).to_vec();
+    files.retain(|file| file.exists());
+    if files.is_empty() && path.is_dir() {
+        return Err(failed(format!("{} has neither {CERT_FILE} nor {CA_FILE}", path.display())));
+    }
+    files.extend((!path.is_dir()).then(|| path.to_owned()));
+    let mut all = Vec::new();
+    for file in files {
+        let certificates = certs::read_certificates(&file).map_err(failed)?;
+        all.extend(certificates.into_iter().map(|certificate| (file.clone(), certificate)));
+    }
+    print(out, format, &all)
+}
+
+/// Reports the new certificate of a folder.
+fn tell(out: &mut dyn Write, format: Format, dir: &Path, certificate: Certificate) -> CommandResult {
+    if format != Format::Table {
+        return print(out, format, &[(dir.join(CERT_FILE), certificate)]);
+    }
+    let (kind, name, ends) = (kind(certificate.is_member), certificate.name, date(certificate.ends));
+    Ok(writeln!(out, "OK, {} has the certificate of the {kind} {name}, until {ends}", dir.display())?)
+}
+
+fn print(out: &mut dyn Write, format: Format, all: &[(PathBuf, Certificate)]) -> CommandResult {
+    let fields = |(path, certificate): &(PathBuf, Certificate)| -> [(&str, Value); 8] {
+        let kind = if path.ends_with(CA_FILE) { "authority" } else { kind(certificate.is_member) };
+        [
+            ("file", path.display().to_string().into()),
+            ("name", certificate.name.clone().into()),
+            ("kind", kind.into()),
+            ("holder", certificate.holder.map(|holder| holder.to_string()).into()),
+            ("hosts", certificate.hosts.clone().into()),
+            ("begins", date(certificate.begins).into()),
+            ("ends", date(certificate.ends).into()),
+            ("fingerprint", certificate.fingerprint.to_string().into()),
+        ]
+    };
+    let all = all.iter().map(fields);
+    match format {
+        Format::Json => print_json(out, all.map(|fields| Value::from(object(fields))).collect::<Value>())?,
+        Format::Plain => {
+            let rows: Vec<_> =
+                all.map(|fields| fields.iter().map(|(_, value)| text(value)).collect()).collect();
+            out.write_all(plain(&rows).as_bytes())?;
+        }
+        Format::Table => {
+            let line = |(name, value): (&str, Value)| format!("{name:<12} {}\n", text(&value));
+            let blocks: Vec<String> = all.map(|fields| fields.map(line).concat()).collect();
+            out.write_all(blocks.join("\n").as_bytes())?;
+        }
+    }
+    Ok(())
+}
+
+/// A field as text. Anybody may have written a certificate, so control characters are escaped.
+fn text(value: &Value) -> String {
+    let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+    let items: Vec<&str> = items.iter().filter_map(Value::as_str).collect();
+    if items.is_empty() { "-".to_owned() } else { crate::text::escaped(items.join(",").as_bytes()) }
+}

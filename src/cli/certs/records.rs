@@ -1,0 +1,213 @@
+//! `certs invite`, `list`, `renew` and `revoke`: the commands about the manager's records.
+
+use super::{date, failed, kind};
+use crate::access::admin::{AccessReply, AccessRequest};
+use crate::access::certs::Invitation;
+use crate::cli::access::{self, Changed};
+use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::interrupt;
+use crate::cli::options::{Format, Invite};
+use crate::cli::output::{cell, object, print_json, print_rows};
+use crate::client::{Store, Target};
+use crate::shell::certs::INVITATION_VARIABLE;
+use crate::shell::clock::Clock;
+use crate::shell::console::say;
+use crate::shell::random;
+use crate::text::human_span;
+use crate::types::WallMs;
+use crate::wire::certs::{CertsReply, CertsRequest, Mark};
+use serde_json::Value;
+use std::io::{self, IsTerminal, Write};
+use std::time::{Duration, Instant};
+
+/// How long `renew` waits after the last server that renewed. A running one takes milliseconds.
+const RENEW_PATIENCE: Duration = Duration::from_secs(5);
+const RENEW_POLL: Duration = Duration::from_millis(50);
+
+/// One line of `certs list`.
+struct Record {
+    mark: Mark,
+    name: String,
+    is_member: Option<bool>,
+    state: &'static str,
+    ends: Option<WallMs>,
+}
+
+/// `certs invite`. Standard output has the invitation alone, so that a script can capture it.
+pub(super) fn invite(
+    store: &mut Store,
+    out: &mut dyn Write,
+    format: Format,
+    asked: &Invite,
+) -> CommandResult {
+    let invitation = new_invitation(store, asked)?;
+    let (text, name) = (invitation.text(), &asked.terms.name);
+    if format == Format::Json {
+        let fields = [
+            ("invitation", text.expose().into()),
+            ("name", name.clone().into()),
+            ("kind", kind(invitation.is_member).into()),
+            ("id", invitation.holder().to_string().into()),
+        ];
+        return Ok(print_json(out, object(fields))?);
+    }
+    writeln!(out, "{}", text.expose())?;
+    out.flush()?;
+    if format == Format::Table && io::stdout().is_terminal() {
+        let (within, manager) = (human_span(asked.within_ms / 1000), invitation.managers.join(","));
+        let next = if invitation.is_member {
+            format!(
+                "With it in ${INVITATION_VARIABLE}, start:\n\n    gtstore-storage --tls DIR --manager {manager}"
+            )
+        } else {
+            format!("{name} runs this, and pastes it:\n\n    gtstore certs join")
+        };
+        say(format_args!("\nThis invitation is a secret, and works once within {within}. {next}"));
+    }
+    Ok(())
+}
+
+/// Has the manager record an invitation. Its secret is made here, and the manager learns only the hash.
+pub(in crate::cli) fn new_invitation(store: &mut Store, asked: &Invite) -> Result<Invitation, Failure> {
+    let authority = ask(store, CertsRequest::List)?.authority.ok_or_else(|| {
+        failed(
+            "the manager cannot sign certificates: its --tls folder has no authority of 'gtstore certs init'",
+        )
+    })?;
+    let mut chance = [0; 32];
+    for half in chance.chunks_exact_mut(16) {
+        half.copy_from_slice(&random::id()?.to_le_bytes());
+    }
+    let managers = asked.at.clone().unwrap_or_else(|| store.options().addrs.clone());
+    let invitation = Invitation::new(asked.terms.is_member, authority, managers, chance);
+    let (digest, terms) = (invitation.digest(), asked.terms.clone());
+    ask(store, CertsRequest::Invite { digest, terms, within_ms: asked.within_ms })?;
+    Ok(invitation)
+}
+
+/// `certs list`.
+pub(super) fn list(store: &mut Store, out: &mut dyn Write, format: Format) -> CommandResult {
+    print(out, format, &records(ask(store, CertsRequest::List)?))
+}
+
+/// `certs renew`.
+pub(super) fn renew(store: &mut Store, out: &mut dyn Write, format: Format) -> CommandResult {
+    let waiting = |reply: &CertsReply| reply.issued.iter().filter(|issued| issued.must_renew).count();
+    let (mut reply, mut progress) = (ask(store, CertsRequest::Renew)?, Instant::now());
+    while waiting(&reply) > 0 && progress.elapsed() < RENEW_PATIENCE {
+        interrupt::sleep(RENEW_POLL)?;
+        let before = std::mem::replace(&mut reply, ask(store, CertsRequest::List)?);
+        if waiting(&reply) < waiting(&before) {
+            progress = Instant::now();
+        }
+    }
+    let mut servers = records(reply);
+    servers.retain(|record| record.is_member == Some(true) && matches!(record.state, "valid" | "renewing"));
+    print(out, format, &servers)?;
+    let late: Vec<&str> = servers
+        .iter()
+        .filter(|record| record.state == "renewing")
+        .map(|record| record.name.as_str())
+        .collect();
+    if late.is_empty() {
+        return Ok(());
+    }
+    let text = format!(
+        "not renewed yet: {}. A server that is down renews when it is back; one that runs logs why it cannot. \
+         Revoke the certificate of one that is gone for good",
+        late.join(", ")
+    );
+    Err(Failure::new(Exit::Unavailable, text))
+}
+
+/// `certs revoke NAME|ID`.
+pub(super) fn revoke(store: &mut Store, out: &mut dyn Write, format: Format, which: &str) -> CommandResult {
+    let mark = find(&records(ask(store, CertsRequest::List)?), which)?;
+    let mut revoked = records(ask(store, CertsRequest::Revoke(mark))?);
+    revoked.retain(|record| record.mark == mark);
+    let done = match revoked.first().filter(|record| !record.name.is_empty()) {
+        Some(record) => format!("revoked {} ({mark})", record.name),
+        None => format!("revoked {mark}, of which the manager had no record"),
+    };
+    // An administrator that has revoked its own certificate can ask nothing more.
+    let version = access::standing(store).map(|standing| standing.version).unwrap_or_default();
+    Changed::confirm(store, version).print(out, format, &done)
+}
+
+fn ask(store: &mut Store, request: CertsRequest) -> Result<CertsReply, Failure> {
+    let reply = access::ask(store, &Target::Manager, &AccessRequest::Certs(request))?;
+    if let AccessReply::Certs(reply) = reply { Ok(reply) } else { Err(access::unexpected()) }
+}
+
+/// What a word stands for. A name must be that of one holder, since a revocation cannot be undone.
+fn find(records: &[Record], which: &str) -> Result<Mark, Failure> {
+    if let Ok(mark) = which.parse().map(Mark::Holder).or_else(|_| which.parse().map(Mark::Fingerprint)) {
+        return Ok(mark);
+    }
+    let named = || records.iter().filter(|record| record.name == which);
+    let live: Vec<Mark> =
+        named().filter(|record| record.state != "revoked").map(|record| record.mark).collect();
+    match (live.as_slice(), named().next()) {
+        ([mark], _) | ([], Some(Record { mark, .. })) => Ok(*mark),
+        ([], None) => {
+            let text = format!(
+                "no certificate has the name '{which}'; see 'gtstore certs list'. For one of another authority, \
+                 give the fingerprint that 'gtstore certs show FILE' prints"
+            );
+            Err(Failure::new(Exit::NotFound, text))
+        }
+        (several, _) => {
+            let ids: Vec<String> = several.iter().map(Mark::to_string).collect();
+            let text = format!("several have the name '{which}'; revoke each by its id: {}", ids.join(", "));
+            Err(Failure::new(Exit::Conflict, text))
+        }
+    }
+}
+
+fn records(reply: CertsReply) -> Vec<Record> {
+    let now = Clock::start().now().wall;
+    let issued = reply.issued.into_iter().map(|issued| Record {
+        mark: Mark::Holder(issued.holder),
+        name: issued.name,
+        is_member: Some(issued.is_member),
+        state: match (issued.ends <= now, issued.must_renew) {
+            (true, _) => "ended",
+            (false, true) => "renewing",
+            (false, false) => "valid",
+        },
+        ends: Some(issued.ends),
+    });
+    let invited = reply.invited.into_iter().map(|invited| Record {
+        mark: Mark::Holder(invited.holder()),
+        name: invited.terms.name,
+        is_member: Some(invited.terms.is_member),
+        state: "invited",
+        ends: Some(invited.expires),
+    });
+    let revoked = reply.revoked.into_iter().map(|revoked| Record {
+        mark: revoked.mark,
+        name: revoked.name,
+        is_member: None,
+        state: "revoked",
+        ends: revoked.ends,
+    });
+    issued.chain(invited).chain(revoked).collect()
+}
+
+fn print(out: &mut dyn Write, format: Format, records: &[Record]) -> CommandResult {
+    let fields = |record: &Record| {
+        [
+            ("name", Some(record.name.clone()).filter(|name| !name.is_empty())),
+            ("kind", record.is_member.map(|is_member| kind(is_member).to_owned())),
+            ("state", Some(record.state.to_owned())),
+            ("ends", record.ends.map(date)),
+            ("id", Some(record.mark.to_string())),
+        ]
+    };
+    if format == Format::Json {
+        let json = |record| Value::from(object(fields(record).map(|(name, text)| (name, text.into()))));
+        return Ok(print_json(out, records.iter().map(json).collect::<Value>())?);
+    }
+    let rows = records.iter().map(|record| fields(record).map(|(_, text)| cell(text)).to_vec()).collect();
+    Ok(print_rows(out, format, &["Name", "Kind", "State", "Ends", "Id"], &[], rows)?)
+}

@@ -1,0 +1,163 @@
+//! Commands for certificates: table entries, argument parsers and help texts.
+
+use super::{Spec, value};
+use crate::access::certs::check_host;
+use crate::cli::arguments::Arguments;
+use crate::cli::exit::Failure;
+use crate::cli::options::{CertsAction, Command, Invite};
+use crate::limits::certs::{
+    AUTHORITY_VALID_MS, COMMON_NAME_BYTES_MAX, HOSTS_MAX, INVITATION_MS, MEMBER_VALID_MS, USER_VALID_MS,
+    VALID_MS_MIN,
+};
+use crate::shell::args;
+use crate::wire::certs::Terms;
+
+pub(super) const COMMANDS: &[Spec] = &[
+    Spec {
+        name: "certs init",
+        usage: "DIR",
+        summary: "make an authority for a new manager",
+        options: &[value("host")],
+        parse: |given| {
+            let [dir] = given.exactly()?;
+            Ok(Command::Certs(CertsAction::Init { dir, hosts: hosts(given)? }))
+        },
+        help: CERTS_HELP,
+    },
+    Spec {
+        name: "certs invite",
+        usage: "node|user NAME",
+        summary: "an invitation that is good for one certificate",
+        options: &[value("host"), value("valid"), value("expires"), value("at")],
+        parse: invite,
+        help: CERTS_HELP,
+    },
+    Spec {
+        name: "certs join",
+        usage: "[DIR]",
+        summary: "get a certificate with an invitation",
+        options: &[value("at")],
+        parse: |given| Ok(Command::Certs(CertsAction::Join { dir: at_most_one(given)?, at: at(given)? })),
+        help: CERTS_HELP,
+    },
+    Spec {
+        name: "certs list",
+        usage: "",
+        summary: "certificates, invitations and revocations",
+        options: &[],
+        parse: |given| given.none().map(|()| Command::Certs(CertsAction::List)),
+        help: CERTS_HELP,
+    },
+    Spec {
+        name: "certs renew",
+        usage: "[DIR]",
+        summary: "renew those of all servers, or that in DIR",
+        options: &[],
+        parse: |given| {
+            Ok(Command::Certs(at_most_one(given)?.map_or(CertsAction::RenewAll, CertsAction::Renew)))
+        },
+        help: CERTS_HELP,
+    },
+    Spec {
+        name: "certs revoke",
+        usage: "NAME|ID",
+        summary: "shut a certificate out, at once and for good",
+        options: &[],
+        parse: |given| given.exactly().map(|[which]| Command::Certs(CertsAction::Revoke(which))),
+        help: CERTS_HELP,
+    },
+    Spec {
+        name: "certs show",
+        usage: "DIR|FILE",
+        summary: "what certificates say, and when they end",
+        options: &[],
+        parse: |given| given.exactly().map(|[path]| Command::Certs(CertsAction::Show(path))),
+        help: CERTS_HELP,
+    },
+];
+
+fn invite(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let [kind, name] = given.exactly()?;
+    let (is_member, usual_ms) = match kind.as_str() {
+        "node" => (true, MEMBER_VALID_MS),
+        "user" => (false, USER_VALID_MS),
+        _ => return Err(given.wrong()),
+    };
+    let valid_ms = given.span_ms("valid")?.unwrap_or(usual_ms);
+    let terms = Terms { name, is_member, hosts: hosts(given)?, valid_ms };
+    let wrong = |text: &str| Err(Failure::usage_of("certs", text));
+    if !(1..=COMMON_NAME_BYTES_MAX).contains(&terms.name.len()) {
+        return wrong(&format!("a name has 1 to {COMMON_NAME_BYTES_MAX} bytes"));
+    }
+    if !(VALID_MS_MIN..=AUTHORITY_VALID_MS).contains(&valid_ms) {
+        return wrong("--valid takes 3s to 3650d");
+    }
+    if !is_member && !terms.hosts.is_empty() {
+        return wrong("--host is for nodes: a user's certificate has no host names");
+    }
+    let within_ms = given.span_ms("expires")?.unwrap_or(INVITATION_MS);
+    Ok(Command::Certs(CertsAction::Invite(Invite { terms, within_ms, at: at(given)? })))
+}
+
+fn at_most_one(given: &Arguments<'_>) -> Result<Option<String>, Failure> {
+    if given.words.len() > 1 { Err(given.wrong()) } else { Ok(given.words.first().cloned()) }
+}
+
+fn at(given: &Arguments<'_>) -> Result<Option<Vec<String>>, Failure> {
+    let addrs = given.text("at").map(|text| args::addr_list(&text)).transpose();
+    addrs.map_err(|why| Failure::usage_of("certs", &format!("--at: {why}")))
+}
+
+fn hosts(given: &Arguments<'_>) -> Result<Vec<String>, Failure> {
+    let Some(text) = given.text("host") else { return Ok(Vec::new()) };
+    let hosts: Vec<String> = text.split(',').map(|host| host.trim().to_lowercase()).collect();
+    if hosts.len() > HOSTS_MAX {
+        return Err(Failure::usage_of("certs", &format!("--host takes at most {HOSTS_MAX} names")));
+    }
+    let checked = hosts.iter().try_for_each(|host| check_host(host));
+    checked.map(|()| hosts).map_err(|why| Failure::usage_of("certs", &format!("--host: {why}")))
+}
+
+const CERTS_HELP: &str = "\
+gtstore certs init DIR [--host NAMES]
+gtstore certs invite node NAME [--host NAMES] [--valid 90d] [--expires 1h] [--at HOST:PORT]
+gtstore certs invite user NAME [--valid 365d] [--expires 1h] [--at HOST:PORT]
+gtstore certs join [DIR] [--at HOST:PORT]
+gtstore certs list
+gtstore certs renew [DIR]
+gtstore certs revoke NAME|ID
+gtstore certs show DIR|FILE
+
+A closed cluster, in four lines:
+
+  gtstore certs init tls
+  gtstore-manager --tls tls &
+  export GTSTORE_TLS=tls/admin
+  GTSTORE_INVITATION=$(gtstore certs invite node n1) gtstore-storage --tls tls-n1 &
+
+'init' makes an authority in DIR, the manager's certificate beside it, and in DIR/admin that of
+the first administrator. Run again, it replaces only a certificate that is missing or has ended,
+or the manager's if it lacks a name of --host.
+
+'invite' prints an invitation. It is a secret, and works once. Its receiver makes a key, and the
+manager signs it: no key travels. A user must exist first ('gtstore user add').
+
+  --host NAMES     names and addresses by which browsers and Redis clients reach the server,
+                   separated by commas. Its machine's name, localhost and the addresses that it
+                   advertises are added anyway
+  --valid TIME     how long the certificate lasts, and each renewal of it
+  --expires TIME   how long the invitation works
+  --at HOST:PORT   where the receiver reaches the manager, if not where this command does
+
+'join' reads the invitation from $GTSTORE_INVITATION, from the file $GTSTORE_INVITATION_FILE, or
+from standard input. Without DIR a user's certificate goes to the configuration folder, where
+later commands find it. A node needs no 'join': gtstore-storage reads the same variables.
+
+'renew' makes all servers renew now, and waits for them; exit code 4 if one has not. They also
+do so by themselves when a third of the time is left. 'renew DIR' renews a user's certificate.
+
+'revoke' ends a certificate with all its renewals, and their connections; or an invitation. ID
+is a holder, as 'list' and 'show' print it, or the fingerprint of another authority's certificate.
+
+'invite', 'list', 'revoke', and 'renew' without DIR need an administrator and the manager.
+";

@@ -1,0 +1,78 @@
+//! `dev --secure`: the certificates of a dev cluster, made in the same steps as by hand.
+//!
+//! ```text
+//! DIR/tls/          the authority, and the manager's certificate
+//! DIR/tls/admin/    what the prompt logs in with
+//! DIR/tls/node-N/   from an invitation
+//! ```
+
+use crate::cli::certs::new_invitation;
+use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::options::Invite;
+use crate::client::{Credentials, Store, StoreOptions};
+use crate::limits::certs::{INVITATION_MS, MEMBER_VALID_MS};
+use crate::shell::certs::{self, ADMIN_FOLDER};
+use crate::shell::clock::Clock;
+use crate::shell::tls::{CA_FILE, CERT_FILE};
+use crate::wire::certs::Terms;
+use std::path::{Path, PathBuf};
+
+/// The folder of a closed dev cluster's certificates.
+#[derive(Debug)]
+pub(super) struct Secure(PathBuf);
+
+impl Secure {
+    /// Makes or finds the authority of the cluster in `dir`. A cluster that was made closed stays so, asked or not.
+    pub(super) fn prepare(dir: &Path, is_asked: bool, is_new: bool) -> Result<Option<Self>, Failure> {
+        let folder = dir.join("tls");
+        match (folder.join(CA_FILE).exists(), is_asked, is_new) {
+            (false, false, _) => Ok(None),
+            (false, true, false) => {
+                let text = format!("{} has an open cluster: --secure needs a new --data-dir", dir.display());
+                Err(Failure::usage_of("dev", &text))
+            }
+            (true, ..) | (false, true, true) => {
+                certs::init(&folder, &[]).map_err(failed)?;
+                Ok(Some(Self(folder)))
+            }
+        }
+    }
+
+    /// The folder with the administrator's certificate.
+    pub(super) fn admin(&self) -> PathBuf {
+        self.0.join(ADMIN_FOLDER)
+    }
+
+    /// The administrator's credentials.
+    pub(super) fn credentials(&self) -> Result<Credentials, Failure> {
+        Ok(Credentials::from_dir(self.admin())?)
+    }
+
+    /// The option that gives the manager its folder.
+    pub(super) fn manager_arg(&self) -> String {
+        format!("--tls={}", self.0.display())
+    }
+
+    /// The option that gives a node its folder.
+    pub(super) fn node_arg(&self, name: &str) -> String {
+        format!("--tls={}", self.0.join(name).display())
+    }
+
+    /// Gets a node a certificate, unless it has one that has not ended.
+    pub(super) fn certify(&self, name: &str, manager: &str) -> CommandResult {
+        let (dir, now) = (self.0.join(name), Clock::start().now().wall);
+        let found = certs::read_certificates(&dir.join(CERT_FILE)).unwrap_or_default();
+        if found.first().is_some_and(|certificate| certificate.ends > now) {
+            return Ok(());
+        }
+        let terms =
+            Terms { name: name.to_owned(), is_member: true, hosts: Vec::new(), valid_ms: MEMBER_VALID_MS };
+        let mut store = Store::open_with(StoreOptions::new(manager), self.credentials()?)?;
+        let invitation = new_invitation(&mut store, &Invite { terms, within_ms: INVITATION_MS, at: None })?;
+        certs::join(&dir, &invitation, &[]).map(drop).map_err(failed)
+    }
+}
+
+fn failed(text: String) -> Failure {
+    Failure::new(Exit::Error, text)
+}

@@ -1,0 +1,34 @@
+//! The parsed form of the `certs` commands.
+
+use crate::wire::certs::Terms;
+
+/// `certs ...`. `at` is where the manager is, if that was given.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum CertsAction {
+    Init {
+        dir: String,
+        hosts: Vec<String>,
+    },
+    Invite(Invite),
+    Join {
+        dir: Option<String>,
+        at: Option<Vec<String>>,
+    },
+    List,
+    /// `certs renew DIR`.
+    Renew(String),
+    RenewAll,
+    /// A name, a holder or a fingerprint.
+    Revoke(String),
+    /// A folder or a file.
+    Show(String),
+}
+
+/// `certs invite`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Invite {
+    pub(crate) terms: Terms,
+    /// How long the invitation works.
+    pub(crate) within_ms: u64,
+    pub(crate) at: Option<Vec<String>>,
+}

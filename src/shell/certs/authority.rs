@@ -1,0 +1,135 @@
+//! The authority's key, and the certificates that it signs. The key is read for each use, and never sent.
+
+use super::folder::{read, read_certificates, write};
+use crate::access::certs::Grant;
+use crate::certificate::{Certificate, Fingerprint, MEMBER_NAME};
+use crate::limits::certs::{AUTHORITY_VALID_MS, BACKDATE_MS, PUBLIC_KEY_BYTES};
+use crate::shell::random;
+use crate::shell::tls::CA_FILE;
+use crate::text::hex;
+use crate::types::WallMs;
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
+    KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SignatureAlgorithm,
+};
+use std::path::Path;
+use time::OffsetDateTime;
+
+/// The file with the authority's key. A manager whose folder has it signs certificates.
+pub const AUTHORITY_KEY_FILE: &str = "ca-key.pem";
+
+/// An authority that `certs init` has made.
+pub(in crate::shell) struct Authority {
+    issuer: Issuer<'static, KeyPair>,
+    /// Its own certificate.
+    pub(in crate::shell) certificate: Certificate,
+    /// The whole `ca.pem`, which has a second authority while one replaces the other.
+    pub(in crate::shell) trusted: String,
+}
+
+impl Authority {
+    /// Makes an authority in a folder that has none.
+    pub(super) fn create(dir: &Path, now: WallMs) -> Result<Self, String> {
+        let key = new_key()?;
+        let mut params = params_of(&key);
+        set_serial_and_dates(&mut params, now, WallMs(now.0 + AUTHORITY_VALID_MS))?;
+        let certificate = params.self_signed(&key).map_err(not_signed)?;
+        write(&dir.join(AUTHORITY_KEY_FILE), &key.serialize_pem(), 0o600)?;
+        write(&dir.join(CA_FILE), &certificate.pem(), 0o644)?;
+        Self::load(dir)
+    }
+
+    /// Reads the authority of a folder.
+    pub(in crate::shell) fn load(dir: &Path) -> Result<Self, String> {
+        let (key_path, ca_path) = (dir.join(AUTHORITY_KEY_FILE), dir.join(CA_FILE));
+        if !key_path.exists() {
+            return Err(format!(
+                "no certificate can be signed here: {} is missing. 'gtstore certs init' makes an authority",
+                key_path.display()
+            ));
+        }
+        let key = KeyPair::from_pem(&read(&key_path)?)
+            .map_err(|_| format!("{} holds no key that can be used", key_path.display()))?;
+        let name = name_of(&key);
+        let certificate = read_certificates(&ca_path)?.into_iter().find(|authority| authority.name == name);
+        let certificate = certificate.ok_or_else(|| {
+            let (ca, key) = (ca_path.display(), key_path.display());
+            format!("{ca} lacks the authority that 'gtstore certs init' made with {key}")
+        })?;
+        Ok(Self { issuer: Issuer::new(params_of(&key), key), certificate, trusted: read(&ca_path)? })
+    }
+
+    /// Signs a certificate for a P-256 public key, and returns it as PEM.
+    pub(in crate::shell) fn sign(
+        &self,
+        grant: &Grant,
+        public_key: &[u8],
+        now: WallMs,
+    ) -> Result<String, String> {
+        const UNCOMPRESSED: u8 = 4;
+        if public_key.len() != PUBLIC_KEY_BYTES || public_key.first() != Some(&UNCOMPRESSED) {
+            return Err("the public key is not one of P-256".to_owned());
+        }
+        let terms = &grant.terms;
+        let member_name = terms.is_member.then(|| MEMBER_NAME.to_owned());
+        let names: Vec<String> = member_name.into_iter().chain(terms.hosts.iter().cloned()).collect();
+        let mut params = CertificateParams::new(names).map_err(not_signed)?;
+        params.distinguished_name = DistinguishedName::new();
+        params.distinguished_name.push(DnType::OrganizationalUnitName, grant.holder.unit());
+        params.distinguished_name.push(DnType::CommonName, terms.name.as_str());
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        params.extended_key_usages.extend(terms.is_member.then_some(ExtendedKeyUsagePurpose::ServerAuth));
+        params.use_authority_key_identifier_extension = true;
+        set_serial_and_dates(&mut params, now, grant.ends(now))?;
+        Ok(params.signed_by(&PublicKey(public_key), &self.issuer).map_err(not_signed)?.pem())
+    }
+}
+
+/// Makes a P-256 key, the one kind that all browsers and Redis clients accept and that is quick to make.
+pub(super) fn new_key() -> Result<KeyPair, String> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|error| format!("cannot make a key: {error}"))
+}
+
+/// An applicant's key.
+struct PublicKey<'a>(&'a [u8]);
+
+impl PublicKeyData for PublicKey<'_> {
+    fn der_bytes(&self) -> &[u8] {
+        self.0
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        &PKCS_ECDSA_P256_SHA256
+    }
+}
+
+/// An authority's name follows from its key, which tells it from others in the same file.
+fn name_of(key: &KeyPair) -> String {
+    format!("GTStore authority {}", hex(&Fingerprint::of(key.public_key_raw()).0[..8]))
+}
+
+fn params_of(key: &KeyPair) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, name_of(key));
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    params
+}
+
+fn set_serial_and_dates(params: &mut CertificateParams, now: WallMs, ends: WallMs) -> Result<(), String> {
+    let date = |ms: u64| {
+        let date = OffsetDateTime::from_unix_timestamp((ms / 1000).cast_signed());
+        date.map_err(|_| "this machine's clock is beyond the year 9999".to_owned())
+    };
+    let serial = random::id().map_err(|error| format!("no random numbers: {error}"))?;
+    params.serial_number = Some(serial.to_be_bytes().to_vec().into());
+    (params.not_before, params.not_after) = (date(now.0.saturating_sub(BACKDATE_MS))?, date(ends.0)?);
+    Ok(())
+}
+
+fn not_signed(error: rcgen::Error) -> String {
+    format!("cannot sign a certificate: {error}")
+}

@@ -1,0 +1,166 @@
+//! Writes a folder of certificates, so that a crash at any moment leaves a key and a certificate that belong together.
+//!
+//! ```text
+//! 1  key.pem.next    is written before the manager is asked, and used again if the reply is lost
+//! 2  cert.pem.next   is written; from here on the new pair counts
+//! 3  both are renamed; after a crash the next `Folder::open` does that
+//! ```
+
+use super::authority::new_key;
+use crate::certificate::{Certificate, MEMBER_NAME};
+use crate::shell::tls::{CA_FILE, CERT_FILE, KEY_FILE};
+use rcgen::KeyPair;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+const NEXT_KEY_FILE: &str = "key.pem.next";
+const NEXT_CERT_FILE: &str = "cert.pem.next";
+
+/// A folder that no other process changes meanwhile.
+pub(super) struct Folder {
+    dir: PathBuf,
+    _lock: File,
+}
+
+impl Folder {
+    /// Opens the folder, or makes it for its owner alone, and finishes a replacement that was cut off.
+    pub(super) fn open(dir: &Path) -> Result<Self, String> {
+        let lock = DirBuilder::new().recursive(true).mode(0o700).create(dir).and_then(|()| File::open(dir));
+        let lock = lock.map_err(|error| format!("cannot use the folder {}: {error}", dir.display()))?;
+        // Some network file systems have no locks. They matter only where processes share a folder.
+        let _ = lock.lock();
+        let folder = Self { dir: dir.to_owned(), _lock: lock };
+        folder.finish()?;
+        Ok(folder)
+    }
+
+    /// Its certificate, if it has one.
+    pub(super) fn certificate(&self) -> Result<Option<Certificate>, String> {
+        let path = self.dir.join(CERT_FILE);
+        if path.exists() { Ok(read_certificates(&path)?.into_iter().next()) } else { Ok(None) }
+    }
+
+    /// The public half of the key for the next certificate.
+    pub(super) fn next_key(&self) -> Result<Vec<u8>, String> {
+        let path = self.dir.join(NEXT_KEY_FILE);
+        if let Some(key) = read(&path).ok().and_then(|pem| KeyPair::from_pem(&pem).ok()) {
+            return Ok(key.public_key_raw().to_vec());
+        }
+        let key = new_key()?;
+        write(&path, &key.serialize_pem(), 0o600)?;
+        Ok(key.public_key_raw().to_vec())
+    }
+
+    /// Puts the certificate for [`next_key`](Self::next_key) in place, with that key and these authorities.
+    pub(super) fn install(&self, certificate: &str, authorities: &str) -> Result<Certificate, String> {
+        parse(authorities).map_err(|why| format!("the new authorities cannot be used: {why}"))?;
+        let new = parse(certificate).map_err(|why| format!("the new certificate cannot be used: {why}"))?;
+        write(&self.dir.join(CA_FILE), authorities, 0o644)?;
+        write(&self.dir.join(NEXT_CERT_FILE), certificate, 0o644)?;
+        self.finish()?;
+        new.into_iter().next().ok_or_else(|| "no certificate was signed".to_owned())
+    }
+
+    fn finish(&self) -> Result<(), String> {
+        if !self.dir.join(NEXT_CERT_FILE).exists() {
+            return Ok(());
+        }
+        for (next, file) in [(NEXT_KEY_FILE, KEY_FILE), (NEXT_CERT_FILE, CERT_FILE)] {
+            let (next, path) = (self.dir.join(next), self.dir.join(file));
+            if next.exists() {
+                rename(&next, &path)
+                    .map_err(|error| format!("cannot replace {}: {error}", path.display()))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Finishes a replacement that was cut off, and otherwise touches nothing.
+pub(in crate::shell) fn mend(dir: &Path) -> Result<(), String> {
+    if dir.join(NEXT_CERT_FILE).exists() { Folder::open(dir).map(drop) } else { Ok(()) }
+}
+
+/// The certificates in a PEM file; at least one.
+///
+/// # Errors
+/// The file cannot be read, or holds none.
+pub fn read_certificates(path: &Path) -> Result<Vec<Certificate>, String> {
+    parse(&read(path)?).map_err(|why| format!("{}: {why}", path.display()))
+}
+
+fn parse(pem: &str) -> Result<Vec<Certificate>, String> {
+    let mut all = Vec::new();
+    for der in CertificateDer::pem_slice_iter(pem.as_bytes()) {
+        all.push(Certificate::read(&der.map_err(|_| "its PEM is damaged")?, MEMBER_NAME)?);
+    }
+    if all.is_empty() { Err("it holds no certificate in PEM".to_owned()) } else { Ok(all) }
+}
+
+pub(super) fn read(path: &Path) -> Result<String, String> {
+    fs::read_to_string(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+}
+
+/// Replaces a file at once and durably. It has its `mode` before it has any content.
+pub(super) fn write(path: &Path, text: &str, mode: u32) -> Result<(), String> {
+    let draft = path.with_added_extension("tmp");
+    // A leftover would keep its own mode.
+    let _ = fs::remove_file(&draft);
+    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&draft);
+    file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()))
+        .and_then(|()| rename(&draft, path))
+        .map_err(|error| format!("cannot write {}: {error}", path.display()))
+}
+
+fn rename(source: &Path, target: &Path) -> io::Result<()> {
+    fs::rename(source, target)?;
+    File::open(target.with_file_name("."))?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shell::tls::Tls;
+
+    #[test]
+    fn a_crash_at_any_step_of_a_replacement_leaves_a_pair() {
+        let root = tempfile::tempdir().unwrap();
+        let [old, new] = ["old", "new"].map(|name| root.path().join(name));
+        for dir in [&old, &new] {
+            crate::shell::certs::init(dir, &[]).unwrap();
+        }
+        fs::write(old.join(CA_FILE), read(&old.join(CA_FILE)).unwrap() + &read(&new.join(CA_FILE)).unwrap())
+            .unwrap();
+        let next_key = (&new, KEY_FILE, NEXT_KEY_FILE);
+        let next_cert = (&new, CERT_FILE, NEXT_CERT_FILE);
+        for (at, (left, counts)) in [
+            (vec![next_key], &old),
+            (vec![next_key, next_cert], &new),
+            (vec![(&new, KEY_FILE, KEY_FILE), next_cert], &new),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            let dir = root.path().join(at.to_string());
+            fs::create_dir(&dir).unwrap();
+            let before = [CA_FILE, CERT_FILE, KEY_FILE].map(|file| (&old, file, file));
+            for (source, file, name) in before.into_iter().chain(left) {
+                fs::copy(source.join(file), dir.join(name)).unwrap();
+            }
+            let found = Folder::open(&dir).unwrap().certificate().unwrap();
+            assert_eq!(found, Folder::open(counts).unwrap().certificate().unwrap());
+            assert!(Tls::load(&dir, MEMBER_NAME).is_ok());
+        }
+    }
+
+    #[test]
+    fn a_second_attempt_offers_the_same_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let offer = || Folder::open(dir.path()).unwrap().next_key().unwrap();
+        assert_eq!(offer(), offer());
+    }
+}

@@ -1,0 +1,21 @@
+//! The cluster's own certificate authority. Its rules are in [`access::certs`](crate::access::certs).
+//!
+//! | module | owns |
+//! |---|---|
+//! | `authority` | the authority's key, and signing |
+//! | `init` | the folder of a new authority, with the certificates of its manager and first administrator |
+//! | `applicant` | joining and renewing; the manager's side is `access::issuer` |
+//! | `folder` | replacing a key and its certificate, so that a crash leaves a pair |
+//! | `renewal` | the thread by which a server renews |
+
+mod applicant;
+mod authority;
+mod folder;
+mod init;
+mod renewal;
+
+pub use applicant::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE, given_invitation, join, renew};
+pub use authority::AUTHORITY_KEY_FILE;
+pub use folder::read_certificates;
+pub use init::{ADMIN_FOLDER, init};
+pub(super) use {applicant::join_once, authority::Authority, folder::mend, renewal::Renewal};
