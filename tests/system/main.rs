@@ -12,6 +12,7 @@
 )]
 
 mod browser;
+mod certs;
 mod cli;
 mod common;
 mod copies;

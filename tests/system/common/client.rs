@@ -2,6 +2,7 @@
 
 use super::{PATIENCE, wait_until};
 use bytes::Bytes;
+use gtstore::client::Credentials;
 use gtstore::limits::REQUEST_TTL_MS;
 use gtstore::shell::clock;
 use gtstore::shell::net::{Net, NetEvent};
@@ -32,13 +33,25 @@ pub struct Client {
 impl Client {
     /// A client of the server at this address.
     pub fn of(addr: &str) -> Self {
+        Self::with(addr, Credentials::default())
+    }
+
+    /// One that has these credentials.
+    pub fn with(addr: &str, credentials: Credentials) -> Self {
         let id = ClientId(random::id().unwrap());
-        Self { id, ..Self::saying(addr, Hello::new(Role::Client(id), ClusterId(0), Incarnation(0))) }
+        let hello = Hello::new(Role::Client(id), ClusterId(0), Incarnation(0));
+        Self { id, ..Self::saying_with(addr, hello, credentials) }
     }
 
     /// One that says Hello in its own way.
     pub fn saying(addr: &str, hello: Hello) -> Self {
+        Self::saying_with(addr, hello, Credentials::default())
+    }
+
+    /// One that says Hello in its own way, and has these credentials.
+    pub fn saying_with(addr: &str, hello: Hello, credentials: Credentials) -> Self {
         let mut net = Net::new().unwrap();
+        net.set_credentials(credentials);
         let conn = net.dial(addr, hello);
         Self { id: ClientId(0), net, conn, asked: 0, writes: 0, came: VecDeque::new(), closed: None }
     }

@@ -2,11 +2,12 @@
 
 use super::client::Client;
 use super::process::Server;
+use super::secure::{gtstore, printed, text};
 use super::wait_until;
-use gtstore::client::{Store, StoreOptions, Target};
+use gtstore::client::{Credentials, Store, StoreOptions, Target};
 use gtstore::ring::{Conflict, Durability, KeyspaceSettings, MemberState};
 use gtstore::wire::client::{ClientReply, ClientRequest, ClusterStatus};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -19,6 +20,8 @@ pub struct Cluster {
     pub manager: Server,
     /// The storage nodes. The first to be started is not always node 1.
     pub nodes: Vec<Server>,
+    /// What its stores log in with.
+    pub credentials: Credentials,
     rep: usize,
     /// Dropped last: after the processes.
     dir: TempDir,
@@ -40,18 +43,61 @@ impl Cluster {
         Self::made(nodes, rep, sectors, manager_args, &[])
     }
 
+    /// A closed one, with certificates of its own authority. Its stores log in as the administrator.
+    pub fn secure(nodes: usize, rep: usize) -> Self {
+        Self::with_certificates(nodes, rep, |dir| {
+            printed(gtstore(&[], &["certs", "init", text(&dir.join("tls-manager"))], ""));
+        })
+    }
+
+    /// A closed one, for which `make` puts the folders of [`tls`](Self::tls) into a directory.
+    pub fn with_certificates(nodes: usize, rep: usize, make: impl FnOnce(&Path)) -> Self {
+        let mut cluster = Self::unstarted(rep, SECTORS, &[]);
+        make(cluster.dir.path());
+        let tls = cluster.tls("manager");
+        cluster.manager.add_args(&["--tls", text(&tls)]);
+        cluster.log_in();
+        cluster.start_all();
+        for _ in 0..nodes {
+            cluster.add_secure_node(&[]);
+        }
+        cluster.settle();
+        cluster
+    }
+
     fn made(nodes: usize, rep: usize, sectors: usize, manager_args: &[&str], node_args: &[&str]) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let (rep_arg, sectors_arg) = (rep.to_string(), sectors.to_string());
-        let args = [&["--rep", &rep_arg, "--sectors", &sectors_arg], manager_args].concat();
-        let mut manager = Server::manager(&dir.path().join("manager"), &args);
-        manager.start(None);
-        let mut cluster = Self { manager, nodes: Vec::new(), rep, dir };
+        let mut cluster = Self::unstarted(rep, sectors, manager_args);
+        cluster.start_all();
         for _ in 0..nodes {
             cluster.add_node(node_args);
         }
         cluster.settle();
         cluster
+    }
+
+    fn unstarted(rep: usize, sectors: usize, manager_args: &[&str]) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let (rep_arg, sectors_arg) = (rep.to_string(), sectors.to_string());
+        let args = [&["--rep", &rep_arg, "--sectors", &sectors_arg], manager_args].concat();
+        let manager = Server::manager(&dir.path().join("manager"), &args);
+        Self { manager, nodes: Vec::new(), credentials: Credentials::default(), rep, dir }
+    }
+
+    /// A path in its directory.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    /// From now on its stores log in with the administrator's present certificate.
+    pub fn log_in(&mut self) {
+        self.credentials = Credentials::from_dir(self.admin()).unwrap();
+    }
+
+    /// Starts one more storage node of a closed cluster. It is invited, unless its folder is there.
+    pub fn add_secure_node(&mut self, args: &[&str]) {
+        let name = format!("node-{}", self.nodes.len());
+        let tls = if self.tls(&name).exists() { self.tls(&name) } else { self.certify("node", &name) };
+        self.add_node(&[&["--tls", text(&tls)], args].concat());
     }
 
     /// Starts one more storage node.
@@ -96,13 +142,19 @@ impl Cluster {
     pub fn settle(&self) -> ClusterStatus {
         let servers = self.nodes.iter().chain([&self.manager]).filter(|server| server.is_started());
         let views = wait_until("a settled cluster", || {
-            let views: Option<Vec<_>> = servers.clone().map(|server| status_of(&server.addr())).collect();
+            let views: Option<Vec<_>> =
+                servers.clone().map(|server| self.status_of(&server.addr())).collect();
             views
                 .filter(|views| views.iter().all(|view| self.is_settled(view)))
                 .filter(|views| views.iter().all(|view| view.epoch == views[0].epoch))
         });
         // The manager's view, if it runs: it alone knows every node's load.
         views.into_iter().next_back().unwrap()
+    }
+
+    /// Like [`status_of`], with the cluster's credentials.
+    pub fn status_of(&self, addr: &str) -> Option<ClusterStatus> {
+        status_for(Client::with(addr, self.credentials.clone()))
     }
 
     fn is_settled(&self, view: &ClusterStatus) -> bool {
@@ -124,13 +176,14 @@ impl Cluster {
         let count = addrs.len();
         addrs.rotate_left(at % count);
         addrs.push(self.manager.addr());
-        Store::open(StoreOptions::new(&addrs.join(","))).unwrap()
+        Store::open_with(StoreOptions::new(&addrs.join(",")), self.credentials.clone()).unwrap()
     }
 
     /// A store of a keyspace, that begins with this node.
     pub fn store_in(&self, keyspace: &str, at: usize) -> Store {
         let options = self.store_from(at).options().clone();
-        Store::open(StoreOptions { keyspace: keyspace.to_owned(), ..options }).unwrap()
+        Store::open_with(StoreOptions { keyspace: keyspace.to_owned(), ..options }, self.credentials.clone())
+            .unwrap()
     }
 
     /// Makes a keyspace of all the cluster's copies and a majority, and waits until every node knows it.
@@ -158,7 +211,11 @@ impl Cluster {
 
 /// The cluster as the server at this address sees it; none if it does not answer.
 pub fn status_of(addr: &str) -> Option<ClusterStatus> {
-    match Client::of(addr).ask(&ClientRequest::Status) {
+    status_for(Client::of(addr))
+}
+
+fn status_for(mut client: Client) -> Option<ClusterStatus> {
+    match client.ask(&ClientRequest::Status) {
         Ok(ClientReply::Status(status)) => Some(status),
         Ok(other) => panic!("{other:?}"),
         Err(_) => None,

@@ -55,6 +55,11 @@ impl Ledger {
         Self { is_one_copy: false, ..Self::new(store, name, keys, seed) }
     }
 
+    /// Goes on with another store.
+    pub fn go_on_with(&mut self, store: Store) {
+        self.store = store;
+    }
+
     fn key(&self, at: usize) -> String {
         format!("{}:{at}", self.name)
     }

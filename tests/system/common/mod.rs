@@ -9,6 +9,7 @@ pub mod ledger;
 pub mod preload;
 pub mod process;
 pub mod proxy;
+pub mod secure;
 
 use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};

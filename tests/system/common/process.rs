@@ -186,6 +186,11 @@ impl Server {
         self.wrapper_len = wrapper.len();
     }
 
+    /// Adds arguments for its next starts.
+    pub fn add_args(&mut self, args: &[&str]) {
+        self.command.extend(args.iter().map(|&word| word.to_owned()));
+    }
+
     /// Where it listens, or would.
     pub fn addr(&self) -> String {
         self.port.addr()

@@ -1,0 +1,129 @@
+//! An open cluster becomes a closed one while it serves, by the steps of `docs/security.md`.
+
+use super::{give, shown};
+use crate::common::cluster::{Cluster, status_of};
+use crate::common::ledger::Ledger;
+use crate::common::process::Server;
+use crate::common::secure::{complaint, gtstore, printed, text};
+use crate::common::{Stop, wait_until};
+use gtstore::client::{Credentials, Store, StoreOptions};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+const NODES: usize = 5;
+const WRITERS: usize = 3;
+const KEYS: usize = 200;
+/// Writes that each writer has in flight.
+const AT_ONCE: usize = 8;
+
+/// What the test shares with its writers.
+#[derive(Default)]
+struct Load {
+    stop: Stop,
+    /// Set when the writers are to log in.
+    credentials: OnceLock<Credentials>,
+    rounds: [AtomicU64; WRITERS],
+}
+
+impl Load {
+    /// Writes and reads until it is stopped, and fails at the first request that does. Returns the number of requests.
+    fn write(&self, writer: usize, options: &StoreOptions) -> u64 {
+        let store = Store::open(options.clone()).unwrap();
+        let mut ledger = Ledger::of_copies(store, &format!("w{writer}"), KEYS, writer as u64);
+        let mut is_logged_in = false;
+        while !self.stop.is_set() {
+            if let Some(credentials) = self.credentials.get().filter(|_| !is_logged_in) {
+                ledger.go_on_with(Store::open_with(options.clone(), credentials.clone()).unwrap());
+                is_logged_in = true;
+            }
+            assert_eq!(ledger.write(AT_ONCE), AT_ONCE as u64, "{:?}", ledger.refusal);
+            ledger.read_one().unwrap();
+            self.rounds[writer].fetch_add(1, Relaxed);
+        }
+        self.rounds[writer].load(Relaxed) * (AT_ONCE as u64 + 1) + ledger.check()
+    }
+
+    /// Waits until every writer has begun and ended a few rounds.
+    fn wait_served(&self) {
+        for rounds in &self.rounds {
+            let before = rounds.load(Relaxed);
+            wait_until("a writer's progress", || (rounds.load(Relaxed) > before + 3).then_some(()));
+        }
+    }
+}
+
+fn stop(server: &mut Server) {
+    server.process().signal("TERM");
+    assert!(server.process().wait().success());
+    server.kill();
+}
+
+#[test]
+fn five_nodes_under_load_are_closed_and_renew_their_certificates_without_losing_a_request() {
+    let (mut cluster, load) = (Cluster::new(NODES, 3), Load::default());
+    let options = cluster.store().options().clone();
+    let requests: u64 = std::thread::scope(|scope| {
+        let (load, options, stopping) = (&load, &options, load.stop.guard());
+        let writers: Vec<_> =
+            (0..WRITERS).map(|writer| scope.spawn(move || load.write(writer, options))).collect();
+        load.wait_served();
+        close(&mut cluster, load);
+        renew(&mut cluster);
+        load.wait_served();
+        drop(stopping);
+        writers.into_iter().map(|writer| writer.join().unwrap()).sum()
+    });
+    println!("{requests} requests, 0 lost");
+}
+
+fn close(cluster: &mut Cluster, load: &Load) {
+    let tls = cluster.tls("manager");
+    printed(gtstore(&[], &["certs", "init", text(&tls)], ""));
+    stop(&mut cluster.manager);
+    cluster.manager.add_args(&["--tls", text(&tls)]);
+    cluster.start_all();
+    for at in 0..NODES {
+        cluster.settle();
+        complaint(cluster.run(&["security", "close"]));
+        let name = format!("node-{at}");
+        let (invitation, tls) = (cluster.ok(&["certs", "invite", "node", &name]), cluster.tls(&name));
+        let node = &mut cluster.nodes[at];
+        stop(node);
+        node.add_args(&["--tls", text(&tls)]);
+        give(node, &invitation);
+        cluster.start_node(at);
+        load.wait_served();
+    }
+    cluster.settle();
+    cluster.ok(&["user", "add", "shop", "--write", "default/*", "--read", "default/*"]);
+    load.credentials.set(Credentials::from_dir(cluster.certify("user", "shop")).unwrap()).unwrap();
+    load.wait_served();
+    cluster.ok(&["security", "close", "--yes"]);
+    for server in cluster.nodes.iter().chain([&cluster.manager]) {
+        assert!(status_of(&server.addr()).is_none(), "an anonymous client is served");
+    }
+    load.wait_served();
+}
+
+fn renew(cluster: &mut Cluster) {
+    let names = (0..NODES).map(|at| format!("node-{at}")).chain(["manager".to_owned()]);
+    let dirs: Vec<_> = names.map(|name| cluster.tls(&name)).collect();
+    let pair =
+        |dir: &std::path::Path| (shown(dir, "fingerprint"), std::fs::read(dir.join("key.pem")).unwrap());
+    let before: Vec<_> = dirs.iter().map(|dir| pair(dir)).collect();
+    cluster.ok(&["certs", "renew"]);
+    for server in cluster.nodes.iter_mut().chain([&mut cluster.manager]) {
+        server.process().logged.after("has renewed its certificate");
+    }
+    for (dir, (certificate, key)) in dirs.iter().zip(before) {
+        assert!(pair(dir).0 != certificate && pair(dir).1 != key, "{}", dir.display());
+    }
+    for dir in [cluster.admin(), cluster.tls("shop")] {
+        cluster.ok(&["certs", "renew", text(&dir)]);
+    }
+    // A restart makes new links, which use the new certificates.
+    stop(&mut cluster.nodes[0]);
+    cluster.start_node(0);
+    cluster.log_in();
+    cluster.settle();
+}

@@ -1,0 +1,19 @@
+//! `gtstore dev --secure`.
+
+use crate::common::secure::{complaint, gtstore, printed, text};
+
+#[test]
+fn a_secure_dev_cluster_is_closed_and_stays_so() {
+    let dir = tempfile::tempdir().unwrap();
+    let dev = |options: &[&str], script: &str| {
+        let args = ["dev", "--any-ports", "--nodes", "1", "--data-dir", text(dir.path())];
+        gtstore(&[], &[&args, options].concat(), script)
+    };
+    let first = printed(dev(&["--secure"], "put k hello\nwhoami\nsecurity status\nadd\n"));
+    for said in ["GTSTORE_TLS=", "https://", "admin", "closed", "node 2 has joined"] {
+        assert!(first.contains(said), "{said}: {first}");
+    }
+    assert!(printed(dev(&[], "get k\nrestart 1\ncerts list\n")).contains("\nhello\n"));
+    std::fs::remove_dir_all(dir.path().join("tls")).unwrap();
+    assert!(complaint(dev(&[], "get k\n")).contains("--tls"));
+}
