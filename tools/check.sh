@@ -6,6 +6,8 @@
 #   tools/check.sh --seeds N  also N seeds of the simulator in a release build (the tests run 300)
 set -euo pipefail
 cd "$(dirname "$0")/.."
+# The tests start clusters of their own, which the user's login does not fit.
+unset GTSTORE_CONFIG GTSTORE_TLS GTSTORE_USER GTSTORE_TOKEN
 
 seeds=0
 test=yes

@@ -58,7 +58,8 @@ until grep -q manager "$work/cluster"; do
   sleep 0.1
 done
 GTSTORE_MANAGER=$(sed 's/.*"manager":"\([^"]*\)".*/\1/' "$work/cluster")
-export GTSTORE_MANAGER
+export GTSTORE_MANAGER GTSTORE_TLS=off
+unset GTSTORE_USER GTSTORE_TOKEN
 "$bin/gtstore" keyspace create os --durability os >/dev/null
 "$bin/gtstore" keyspace create siblings --durability os --conflict siblings >/dev/null
 # train KEYSPACE ARGS: a few timeouts do not harm the profile.

@@ -16,6 +16,7 @@ mod certs;
 mod cli;
 mod common;
 mod copies;
+mod encryption;
 mod faults;
 mod health;
 mod http;

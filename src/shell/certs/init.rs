@@ -35,7 +35,10 @@ pub fn init(dir: &Path, hosts: &[String]) -> Result<Vec<(PathBuf, Certificate)>,
                 ));
             }
             (None, true) => {
-                return Err(format!("{} has an authority's key, but its {CA_FILE} is missing", dir.display()));
+                return Err(format!(
+                    "{} has an authority's key, but its {CA_FILE} is missing",
+                    dir.display()
+                ));
             }
             (None, false) => {
                 let authority = Authority::create(dir, now)?;

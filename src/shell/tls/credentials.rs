@@ -116,7 +116,8 @@ impl Credentials {
         }
         if self.would_expose_login() {
             return Err(usage(format!(
-                "a password or token is not sent without encryption; begin with the cluster's {CA_FILE}, or call allow_plain"
+                "a password or token is not sent without encryption; \
+                 begin with the cluster's {CA_FILE}, or call allow_plain"
             )));
         }
         Ok(())

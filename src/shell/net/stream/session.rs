@@ -11,8 +11,8 @@ use rustls::Connection;
 use std::cell::RefCell;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 
-/// Least and most bytes asked of the socket at once. In between it is what the caller has room for, so that little stays
-/// undecrypted. rustls itself would always ask for the least.
+/// Least and most bytes asked of the socket at once. In between it is what the caller has room for, so that little
+/// stays undecrypted. rustls itself would always ask for the least.
 const RECORDS_BYTES: (usize, usize) = (4 << 10, 64 << 10);
 
 thread_local! {
