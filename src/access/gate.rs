@@ -6,7 +6,7 @@
 use super::audit::Entry;
 use super::caller::{Caller, Line, Principal, Refusal, Reports};
 use super::hashes::{Digest, PasswordHash};
-use super::list::{AccessList, Mode};
+use super::list::AccessList;
 use super::meter::Meter;
 use super::rights::Limits;
 use super::user::Token;
@@ -159,10 +159,6 @@ impl Gate {
         if list.is_awaited() {
             return Err(Refusal::NotReady);
         }
-        if list.mode == Mode::Open {
-            // The manager runs without --tls, so there are no users to tell apart.
-            return Ok((Principal::Anonymous, None));
-        }
         if !evidence.line.is_encrypted && !list.mode.allows_plain() {
             return Err(Refusal::NeedsTls);
         }
@@ -184,5 +180,77 @@ impl Gate {
             (Shown::Nothing, None) => return Ok((Principal::Anonymous, None)),
         };
         Ok((Principal::User(Arc::clone(user)), ends))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::access::{ADMIN, Keys, Mode, Need, Role};
+    use crate::certificate::Fingerprint;
+    use crate::types::ClusterId;
+
+    const NOW: WallMs = WallMs(1000);
+
+    fn gate(list: AccessList) -> Gate {
+        let mut gate = Gate::new(drop);
+        gate.set_list(Arc::new(list));
+        gate
+    }
+
+    /// A connection with TLS and a certificate of this name, or with neither.
+    fn evidence(name: Option<&str>, login: Shown) -> Evidence {
+        let certificate = name.map(|name| Certificate {
+            name: name.to_owned(),
+            holder: None,
+            is_member: name == "server",
+            hosts: Vec::new(),
+            begins: WallMs(0),
+            ends: WallMs(2000),
+            fingerprint: Fingerprint([0; 32]),
+        });
+        let line =
+            Line { peer: ([192, 0, 2, 1], 1).into(), protocol: "native", is_encrypted: name.is_some() };
+        Evidence { line, certificate: certificate.map(Arc::new), login }
+    }
+
+    /// Whether it may write everything, and whether it may manage users.
+    fn may(gate: &Gate, evidence: &Evidence, wall: WallMs) -> (bool, bool) {
+        let (caller, _) = gate.judge(evidence, wall);
+        (caller.meets(Need::Write(Keys::All)), caller.meets(Need::Role(Role::Admin)))
+    }
+
+    #[test]
+    fn in_every_mode_only_a_logged_in_administrator_manages_users() {
+        let (out, serves, manages) = ((false, false), (true, false), (true, true));
+        let first = |mode| AccessList::first(ClusterId(1), mode, 1);
+        let wrong = || Shown::Token(Digest::of(&Secret::new("wrong")));
+        let shown = [
+            evidence(None, Shown::Nothing),
+            evidence(None, wrong()),
+            evidence(Some("server"), Shown::Nothing),
+            evidence(Some(ADMIN), Shown::Nothing),
+            evidence(Some(ADMIN), wrong()),
+            evidence(Some("stranger"), Shown::Nothing),
+        ];
+        for (list, wanted) in [
+            (AccessList::awaited(), [out, out, serves, out, out, out]),
+            (first(Mode::Mixed), [serves, out, serves, manages, out, out]),
+            (first(Mode::Closed { allows_plain: true }), [out, out, serves, manages, out, out]),
+            (first(Mode::CLOSED), [out, out, serves, manages, out, out]),
+        ] {
+            let gate = gate(list);
+            assert_eq!(shown.each_ref().map(|it| may(&gate, it, NOW)), wanted, "{}", gate.list.mode);
+        }
+    }
+
+    #[test]
+    fn a_session_ends_with_its_certificate() {
+        let gate = gate(AccessList::first(ClusterId(1), Mode::CLOSED, 1));
+        for name in [ADMIN, "server"] {
+            let evidence = evidence(Some(name), Shown::Nothing);
+            let ends = gate.judge(&evidence, NOW).1.unwrap();
+            assert_eq!((ends, may(&gate, &evidence, ends)), (WallMs(2000), (false, false)));
+        }
     }
 }

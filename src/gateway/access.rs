@@ -77,7 +77,12 @@ pub(super) fn admit(caller: &Caller, now: Instant, request: &Request, path: &[u8
     if need == Need::Nothing {
         return Ok(false);
     }
-    caller.permit(route, &[need]).map_err(|why| challenge(refused(&why), request))?;
+    // As in the native protocol, a rename needs all keys too.
+    let renames = need == Need::Role(Role::Keyspaces) && path.ends_with(b"/rename");
+    let needs = [need, Need::Read(Keys::All), Need::Write(Keys::All)];
+    caller
+        .permit(route, &needs[..if renames { 3 } else { 1 }])
+        .map_err(|why| challenge(refused(&why), request))?;
     row.ok_or_else(no_route)?;
     if let Some(at) = caller.wait(now) {
         let text = format!(

@@ -14,7 +14,6 @@ use crate::report::survey::{self, Roster};
 use crate::text::{from_hex, hex, json_bytes};
 use crate::types::{Instant, Key, Now, SectorId};
 use crate::wire::client::DumpEntry;
-use crate::wire::client::cursor::{position, veiled};
 use serde_json::{Map, Value};
 
 const KEYS_DEFAULT: u32 = 100;
@@ -94,11 +93,6 @@ impl Search {
     }
 
     fn tell(self, next: Cursor) -> Answered {
-        // The caller may have no right to keys without the prefix.
-        let next = next.map(|next| match position(next.clone()) {
-            (sector, tag, key) if !key.starts_with(&self.prefix) => veiled(sector, tag),
-            _ => next,
-        });
         let next = next.map(|(sector, key)| hex(&[&sector.0.to_be_bytes()[..], &key[..]].concat()));
         // Keys that only these nodes hold are missing.
         let silent: Vec<Value> = self.merge.failures().map(|(node, _)| node.0.into()).collect();

@@ -26,3 +26,4 @@ mod loopback;
 mod network;
 mod processes;
 mod redis;
+mod rights;

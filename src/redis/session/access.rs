@@ -5,7 +5,7 @@
 //! ```
 //! A session without a caller is of a server without `--tls`, and nothing here concerns it.
 
-use super::state::{Context, Session};
+use super::state::{Attempt, Context, Session};
 use crate::access::{Caller, Keys, Need, Refusal};
 use crate::redis::call::{Access, Call};
 use crate::redis::commands::scan::Scan;
@@ -15,15 +15,6 @@ use crate::redis::table::Right;
 use crate::wire::hello::Login;
 use bytes::Bytes;
 use smallvec::{SmallVec, smallvec};
-
-/// How far a session's login has come.
-#[derive(Debug, Default)]
-pub(super) enum Attempt {
-    #[default]
-    Idle,
-    Asked,
-    Answered(Result<(), Refusal>),
-}
 
 /// Passes the needs of a command to `decide`.
 pub(super) fn with_needs<T>(database: &Database, call: &Call, decide: impl FnOnce(&[Need<'_>]) -> T) -> T {

@@ -40,10 +40,9 @@ use crate::limits::{FRAME_BYTES_FREE, REDIS_HELD_BYTES_MAX};
 use crate::types::{ConnId, Instant, Now};
 use crate::wire::codec::Writer;
 use crate::wire::hello::Login;
-use access::Attempt;
 use bytes::BytesMut;
 use core::net::SocketAddr;
-use state::{Context, Session, Shared, Stage};
+use state::{Attempt, Context, Session, Shared, Stage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -1,12 +1,11 @@
 //! The state of one session, and the state that all sessions of a node share.
 
-use super::access::Attempt;
 use super::activity::Activity;
 use super::backlog::{Backlog, weight};
 use super::host::{Host, Options};
 use super::multi::Multi;
 use super::pipeline::Pipeline;
-use crate::access::{Caller, Keys, Need};
+use crate::access::{Caller, Keys, Need, Refusal};
 use crate::limits::{
     FRAME_BYTES_FREE, READ_BYTES_PER_TURN, REDIS_CORK_MS, REDIS_READ_AHEAD_BYTES_MAX,
     REQUESTS_PER_CONNECTION_PER_TURN,
@@ -121,6 +120,15 @@ pub(super) enum Stage {
     Ended,
     /// It is closed without regard to its replies.
     Killed,
+}
+
+/// How far a session's login has come.
+#[derive(Debug, Default)]
+pub(super) enum Attempt {
+    #[default]
+    Idle,
+    Asked,
+    Answered(Result<(), Refusal>),
 }
 
 /// What a client has chosen, and RESET undoes.

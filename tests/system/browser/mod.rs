@@ -4,6 +4,7 @@
 //! left in `target/tmp/page/`, to be looked at.
 
 mod driver;
+mod login;
 mod transactions;
 
 use crate::common::cluster::Cluster;

@@ -57,12 +57,18 @@ impl Http {
 
     /// One request and its answer. `lines` are further headers, each with its end.
     pub fn ask(&mut self, method: &str, target: &str, lines: &str, body: &[u8]) -> Answer {
+        self.try_ask(method, target, lines, body).unwrap()
+    }
+
+    /// The same, unless the other side closes the connection.
+    pub fn try_ask(&mut self, method: &str, target: &str, lines: &str, body: &[u8]) -> Option<Answer> {
         let length = body.len();
         let head = format!(
             "{method} {target} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n{lines}\r\n"
         );
-        self.send(&[head.as_bytes(), body].concat());
-        self.answer(method)
+        self.try_send(&[head.as_bytes(), body].concat()).ok()?;
+        self.stream.fill_buf().ok()?.first()?;
+        Some(self.answer(method))
     }
 
     /// Reads a value or whatever else there is.

@@ -1,6 +1,6 @@
 //! The Redis protocol, spoken to real processes.
 
-mod client;
+pub mod client;
 mod connections;
 mod differential;
 mod faults;

@@ -9,7 +9,7 @@ use crate::redis::resp::Protocol;
 use crate::redis::run::{DATABASES, Database};
 use crate::redis::session::access;
 use crate::redis::session::host::Host;
-use crate::redis::session::state::{Choices, Context, Session};
+use crate::redis::session::state::{Attempt, Choices, Context, Session};
 use crate::wire::hello::Login;
 use bytes::Bytes;
 
@@ -132,7 +132,7 @@ pub(in crate::redis::session) fn database(host: &dyn Host, word: &[u8]) -> Resul
 
 pub(super) fn reset(cx: &mut Context<'_>) -> Reply {
     (cx.session.choices, cx.session.multi) = (Choices::default(), None);
-    cx.session.attempt = access::Attempt::Idle;
+    cx.session.attempt = Attempt::Idle;
     cx.session.unwatch();
     cx.shared.activity.monitors.remove(&cx.session.conn);
     Reply::Status("RESET")

@@ -1,0 +1,62 @@
+//! What the audit says of changes, refusals, and the keys of a chosen keyspace.
+
+use super::{Closed, bearer};
+use crate::common::client::{terms, time_left};
+use gtstore::access::admin::Change;
+use gtstore::wire::client::DataRequest;
+use serde_json::Value;
+use std::os::unix::fs::PermissionsExt;
+
+/// Who, by which protocol, what, and to what.
+fn words(line: &Value) -> String {
+    ["user", "protocol", "action", "detail"].map(|field| line[field].as_str().unwrap()).join("; ")
+}
+
+#[test]
+fn the_audit_names_who_changed_who_was_refused_and_who_touched_a_chosen_keyspace() {
+    let mut closed = Closed::new();
+    let token = closed.user("ann", &["read *", "write KEYSPACE/ann:*", "role keyspaces"]);
+    closed.change(Change::Audit(vec!["KEYSPACE".to_owned()]));
+    let mut http = closed.web();
+    assert_eq!(http.ask("PUT", "/v1/keyspaces/carts", &bearer(&token), b"").status, 200);
+    assert_eq!(http.ask("GET", "/v1/kv/elsewhere", &bearer(&token), b"").status, 404);
+    assert_eq!(http.ask("PUT", "/v1/kv/ann:1?keyspace=KEYSPACE", &bearer(&token), b"the value").status, 200);
+    closed.native(&token).ask(&time_left(DataRequest::Get { terms: terms("KEYSPACE", "ann:2") })).unwrap();
+    let mut redis = closed.redis(&token);
+    assert_eq!(redis.ask("GET ann:3"), "nil");
+    (0..1000).for_each(|_| assert!(redis.ask("DEL bob").starts_with("-NOPERM")));
+
+    let (manager, node) = (&closed.cluster.manager, &closed.cluster.nodes[0]);
+    assert_eq!(
+        words(&manager.audited("changes", "create KEYSPACE")),
+        "admin; native; keyspace; create KEYSPACE"
+    );
+    assert_eq!(words(&node.audited("changes", "carts")), "ann; http; keyspace; PUT /v1/keyspaces/carts");
+    assert_eq!(
+        words(&node.audited("refusals", "bob")),
+        "ann; redis; del; ann lacks a right: write KEYSPACE/bob"
+    );
+
+    // A server that stops writes what it has only counted so far.
+    let node = &mut closed.cluster.nodes[0];
+    node.process().signal("TERM");
+    assert!(node.process().wait().success());
+    let lines = |trail: &str| -> Vec<Value> {
+        let path = node.dir.join(format!("audit/{trail}.jsonl"));
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        std::fs::read_to_string(path)
+            .unwrap()
+            .lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect()
+    };
+    let keys = [
+        "ann; http; put; write KEYSPACE/ann:1",
+        "ann; native; get; read KEYSPACE/ann:2",
+        "ann; redis; get; read KEYSPACE/ann:3",
+    ];
+    assert_eq!(lines("keys").iter().map(words).collect::<Vec<_>>(), keys);
+    let refusals = lines("refusals").into_iter().filter(|line| line["action"] == "del");
+    let counts: Vec<u64> = refusals.map(|line| line["count"].as_u64().unwrap()).collect();
+    assert!(counts.len() <= 8 && counts.iter().sum::<u64>() == 1000, "{counts:?}");
+}
