@@ -12,11 +12,21 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 impl Change {
-    /// Applies it. `nodes` are the cluster's members.
+    /// Applies it for the user `by`, whose right the caller has checked. `nodes` are the cluster's members.
     ///
     /// # Errors
     /// It breaks a rule. `list` may then be half changed, and must be discarded.
-    pub fn apply(&self, list: &mut AccessList, nodes: &[(NodeId, Link)], now: WallMs) -> Result<(), Refusal> {
+    pub fn apply(
+        &self,
+        list: &mut AccessList,
+        by: &User,
+        nodes: &[(NodeId, Link)],
+        now: WallMs,
+    ) -> Result<(), Refusal> {
+        // Rights are checked against the stored list. A user must not undo a demotion that waits for the disk.
+        if list.user(&by.name).is_none_or(|user| **user != *by) {
+            return Err(Refusal::NotYet("your user is being changed; try again".to_owned()));
+        }
         let bytes_before = encode(list).len();
         match self {
             Change::AddUser(user) => add_user(list, user)?,
@@ -30,7 +40,7 @@ impl Change {
                 list.users.retain(|user| user.name != *name);
                 list.tokens.retain(|token| token.user != *name);
                 list.certs.drop_user(name, now);
-                return check_admin(list);
+                return check_admin(list, by);
             }
             Change::AddToken { digest, user, note, lifetime_ms } => {
                 let expires = lifetime_ms.map(|ms| WallMs(now.0.saturating_add(ms)));
@@ -67,7 +77,7 @@ impl Change {
                 "the access list is full at {most}; drop users or revoke tokens"
             )));
         }
-        check_admin(list)
+        check_admin(list, by)
     }
 
     /// The command's name and what it has changed, for the audit.
@@ -187,13 +197,12 @@ fn add_token(list: &mut AccessList, token: Token) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn check_admin(list: &AccessList) -> Result<(), Refusal> {
-    if list.users.iter().any(|user| user.rights.has(Role::Admin)) {
+/// Checks that an administrator stays one. So there is always an administrator that is known to have a login.
+fn check_admin(list: &AccessList, by: &User) -> Result<(), Refusal> {
+    if !by.rights.has(Role::Admin) || list.user(&by.name).is_some_and(|user| user.rights.has(Role::Admin)) {
         return Ok(());
     }
-    Err(Refusal::Conflict(
-        "this is the last administrator; give another user the role admin first".to_owned(),
-    ))
+    Err(Refusal::Conflict("an administrator cannot drop or demote itself; log in as another one".to_owned()))
 }
 
 /// Checks that closing locks no member out.

@@ -6,6 +6,7 @@ use crate::access::{ADMIN, AccessList, Digest, Mode, PasswordHash, Pattern, Righ
 use crate::limits::access::{ACCESS_REQUEST_BYTES_MAX, PATTERNS_MAX};
 use crate::limits::{CARRIED_BYTES_MAX, KEY_BYTES_MAX};
 use crate::secret::Secret;
+use crate::text::hex;
 use crate::types::{ClusterId, NodeId, WallMs};
 use crate::wire::client::ClientRequest;
 
@@ -16,9 +17,17 @@ fn pattern(text: &str) -> Pattern {
     text.parse().unwrap()
 }
 
+fn admin() -> User {
+    User::new(1, ADMIN, Rights::admin())
+}
+
 fn apply(list: &mut AccessList, change: &Change) -> Result<(), Refusal> {
+    apply_as(list, &admin(), change)
+}
+
+fn apply_as(list: &mut AccessList, by: &User, change: &Change) -> Result<(), Refusal> {
     let mut changed = list.clone();
-    change.apply(&mut changed, &[], WallMs(1000))?;
+    change.apply(&mut changed, by, &[], WallMs(1000))?;
     *list = changed;
     Ok(())
 }
@@ -112,16 +121,18 @@ fn a_repeated_addition_changes_nothing_but_another_of_the_same_name_is_refused()
 }
 
 #[test]
-fn the_last_administrator_stays() {
+fn only_another_administrator_removes_one_and_two_cannot_remove_each_other() {
     let mut list = list_with_ann();
     let roles = |name: &str, roles| Change::SetUser {
         name: name.into(),
         edit: UserEdit { roles, ..UserEdit::default() },
     };
+    apply(&mut list, &roles("ann", Some(Rights::admin().roles))).unwrap();
     assert!(apply(&mut list, &Change::DropUser(ADMIN.into())).is_err());
     assert!(apply(&mut list, &roles(ADMIN, Some(Vec::new()))).is_err());
-    apply(&mut list, &roles("ann", Some(Rights::admin().roles))).unwrap();
-    apply(&mut list, &Change::DropUser(ADMIN.into())).unwrap();
+    let ann = User::clone(list.user("ann").unwrap());
+    apply_as(&mut list, &ann, &roles(ADMIN, Some(Vec::new()))).unwrap();
+    assert!(matches!(apply(&mut list, &Change::DropUser("ann".into())), Err(Refusal::NotYet(_))));
 }
 
 #[test]
@@ -135,6 +146,7 @@ fn closing_locks_no_node_out_unless_it_is_forced() {
         let mut list = AccessList::first(CLUSTER, Mode::Mixed, 1);
         let closed = Change::Close { allows_plain: false, is_forced }.apply(
             &mut list,
+            &admin(),
             &[(NodeId(1), link)],
             WallMs(0),
         );
@@ -165,8 +177,10 @@ fn a_request_is_read_as_written_and_a_costly_hash_is_not() {
 }
 
 #[test]
-fn any_damage_to_the_file_is_noticed() {
+fn the_file_keeps_its_format_and_any_damage_is_noticed() {
     let file = list_with_ann().to_file();
+    // Stored files must stay readable: a new layout needs a new magic.
+    assert_eq!((file.len(), hex(&file[file.len() - 4..]).as_str()), (307, "e04f085d"));
     assert_eq!(AccessList::from_file(&file), Ok(list_with_ann()));
     for at in 0..file.len() {
         let mut damaged = file.clone();

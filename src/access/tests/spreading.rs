@@ -14,7 +14,7 @@ use crate::access::copy::{self, NodeCopy};
 use crate::access::file::Start;
 use crate::access::registry::{Input, Origin, Output, Registry};
 use crate::access::sync::{ToManager, ToNode};
-use crate::access::{AccessList, Mode, Rights, User, Version};
+use crate::access::{ADMIN, AccessList, Mode, Rights, User, Version};
 use crate::limits::access::{ACCESS_ROLL_CALL_MS, ACCESS_STORE_RETRY_MS};
 use crate::mutant::{Mutant, Planted};
 use crate::sim::Rng;
@@ -147,7 +147,7 @@ impl World {
             0..50 => self.deliver(at)?,
             50..60 => self.finish_node_write(at, succeeds)?,
             60..70 => self.finish_manager_write(succeeds)?,
-            70..80 => self.change()?,
+            70..80 => self.change(false)?,
             80..88 => self.connect(at)?,
             88..90 => self.cut(at)?,
             90 => {
@@ -167,17 +167,17 @@ impl World {
         Ok(())
     }
 
-    fn change(&mut self) -> Checked {
+    fn change(&mut self, may_close: bool) -> Checked {
         let id = self.rng.any();
-        let name = (!self.rng.once_in(10)).then(|| format!("u{id}"));
+        let name = (!(may_close && self.rng.once_in(2))).then(|| format!("u{id}"));
         let change = match &name {
             Some(name) => Change::AddUser(User::new(id.into(), name, Rights::default())),
             None => Change::Close { allows_plain: false, is_forced: true },
         };
-        let mut out = Vec::new();
+        let (admin, mut out) = (User::new(1, ADMIN, Rights::admin()), Vec::new());
         let changed = self.registry.change(
             self.now,
-            |list| change.apply(list, &[], WallMs(0)).map(|()| name),
+            |list| change.apply(list, &admin, &[], WallMs(0)).map(|()| name),
             &mut out,
         );
         let is_roll_call = self.now < self.started.0.after_ms(ACCESS_ROLL_CALL_MS);
@@ -189,12 +189,17 @@ impl World {
         self.carry_out(out)
     }
 
-    /// The manager's directory is lost, or restored from a backup. Sometimes one node is away until the manager has
-    /// taken changes again. The confirmed changes are then only safe if that node has nothing newer than the others.
+    /// The manager's directory is lost, or restored from a backup. Its last change may have reached only the node
+    /// `away`, which sometimes stays away until the manager has taken changes again. Then one history is lost.
     fn lose_manager(&mut self, away: usize) -> Checked {
+        if self.rng.once_in(2) {
+            (0..NODES).filter(|&at| at != away).try_for_each(|at| self.cut(at))?;
+            self.change(true)?;
+            self.settle(away..away + 1)?;
+        }
         self.disk.file = self.backup.clone().filter(|_| self.rng.once_in(2));
         self.restart_manager();
-        self.change()?;
+        self.change(false)?;
         if !self.rng.once_in(4) {
             return self.settle(0..NODES);
         }
@@ -202,7 +207,7 @@ impl World {
         self.cut(away)?;
         self.settle((0..NODES).filter(|&at| at != away))?;
         self.now = self.now.after_ms(ACCESS_ROLL_CALL_MS);
-        (0..5).try_for_each(|_| self.change())?;
+        (0..5).try_for_each(|_| self.change(false))?;
         self.settle((0..NODES).filter(|&at| at != away))?;
         self.restart_manager();
         self.settle(0..NODES)

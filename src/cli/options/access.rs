@@ -58,6 +58,7 @@ impl AccessAction {
     }
 
     pub(crate) fn reads_stdin(&self) -> bool {
-        matches!(self, Self::AddUser { password, .. } | Self::Password { password, .. } if *password == PasswordSource::Stdin)
+        let (Self::AddUser { password, .. } | Self::Password { password, .. }) = self else { return false };
+        *password == PasswordSource::Stdin
     }
 }

@@ -169,7 +169,7 @@ fn a_slip_in_an_option_or_a_second_word_is_recognised() {
 
 #[test]
 fn every_command_that_takes_a_key_takes_it_escaped() {
-    for spec in commands::all().filter(|spec| spec.usage.starts_with("KEY")) {
+    for spec in commands::all().filter(|spec| spec.usage.split([' ', '.']).next() == Some("KEY")) {
         assert!(spec.options.iter().any(|option| option.long == "escaped"), "{}", spec.name);
     }
     assert_eq!(run(r"del --escaped a\xff\n").1, Command::Delete { key: Key::from(&b"a\xff\n"[..]) });

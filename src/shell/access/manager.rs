@@ -133,20 +133,20 @@ impl ManagerAccess {
         caller: &Arc<Caller>,
         change: &Change,
     ) -> Result<(), Refusal> {
-        let ((command, detail), caller) = (change.words(), Arc::clone(caller));
+        let by = caller
+            .user()
+            .ok_or_else(|| Refusal::Failed("only a user may change the access list".to_owned()))?;
+        let ((command, detail), author) = (change.words(), Arc::clone(caller));
         let then = move |net: &mut Net, outcome: Result<Version, Refusal>| {
             if outcome.is_ok() {
-                caller.changed(command, detail);
+                author.changed(command, detail);
             }
-            net.send(
-                conn,
-                request,
-                &outcome.map_or_else(AccessReply::Refused, AccessReply::Changed).message(),
-            );
+            let reply = outcome.map_or_else(AccessReply::Refused, AccessReply::Changed);
+            net.send(conn, request, &reply.message());
         };
         let nodes = self.standing().nodes;
         self.change(net, now.mono, |list| {
-            change.apply(list, &nodes, now.wall).map(|()| Box::new(then) as Then)
+            change.apply(list, by, &nodes, now.wall).map(|()| Box::new(then) as Then)
         })
     }
 
