@@ -27,3 +27,4 @@ mod network;
 mod processes;
 mod redis;
 mod rights;
+mod users;
