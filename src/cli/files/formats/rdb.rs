@@ -12,7 +12,7 @@ use crc::{CRC_64_REDIS, Crc, Digest};
 use std::io;
 use std::ops::RangeInclusive;
 
-/// From the first version that has a checksum to that of Redis 8.8. The last two only add types, and metadata of modules.
+/// From the first version that has a checksum to that of Redis 8.8. The last two only add kinds of data.
 const VERSIONS: RangeInclusive<u32> = 5..=14;
 const WAY_OUT: &str = "load it into Redis, and import what redis-dump writes";
 static CHECKSUM: Crc<u64> = Crc::<u64>::new(&CRC_64_REDIS);

@@ -72,6 +72,10 @@ impl Pair {
     /// Runs a command on both sides and compares the replies. Returns Redis'.
     pub fn run(&mut self, tally: &mut Tally, words: &[String]) -> Value {
         let name = name_of(words);
+        if name == "dbsize" {
+            // Redis counts a key that MSETEX has stored with an expiry in the past, until something looks at it.
+            self.clients[0].run("SCAN 0 COUNT 100000");
+        }
         let [theirs, ours] = if name.ends_with("scan") { self.scan(words) } else { self.both(words) };
         tally.note(format!("{}: {words:?} {:.200}", self.label, theirs.to_string()));
         match (&theirs, &ours) {
