@@ -58,10 +58,10 @@ impl Net {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
         match (&found.phase, opening) {
             (Phase::AwaitsHello, Opening::Hello(hello)) => {
-                self.take_hello(conn, (hello, None), request, events)
+                self.take_hello(conn, (hello, None), request, events);
             }
             (Phase::AwaitsHello, Opening::Login { hello, login }) => {
-                self.take_hello(conn, (hello, Some(login)), request, events)
+                self.take_hello(conn, (hello, Some(login)), request, events);
             }
             (Phase::AwaitsWelcome { hello }, Opening::Welcome(welcome)) => {
                 let hello = *hello;
