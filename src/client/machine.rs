@@ -28,6 +28,7 @@ mod time;
 use super::error::{CHECK_ADDRESS, Error, ErrorKind, Intent};
 use super::io::{Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, Target};
 use crate::clock::HybridClock;
+use crate::limits::tls::PASSWORD_WELCOME_MS;
 use crate::limits::{CLIENT_BYTES_MAX, CLIENT_CALLS_MAX, CLIENT_HOP_MS, REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
 use crate::machine::Machine;
 use crate::ring::Edit;
@@ -147,6 +148,11 @@ impl Client {
     /// export, which can wait longer than an interactive user.
     pub(crate) fn insist(&mut self, insists: bool) {
         self.insists = insists;
+    }
+
+    /// Waits longer for each Welcome, because the server checks a password first. A new dial would queue again.
+    pub(crate) fn allow_for_password(&mut self) {
+        self.servers.await_welcomes_for(PASSWORD_WELCOME_MS);
     }
 
     /// The highest stamp that the client has given a write, or has seen.

@@ -11,6 +11,9 @@ pub const STRANGER_TIMEOUT: Duration = Duration::from_secs(10);
 pub const HANDSHAKE_SHARE: u32 = 4;
 /// Longest time that one turn spends on accepted TLS handshakes: about five of them.
 pub const HANDSHAKE_TIME_PER_TURN: Duration = Duration::from_millis(1);
+/// How long a client that has sent a password waits for the Welcome, in milliseconds. A busy server checks passwords
+/// slowly. It is below [`HELLO_TIMEOUT`](super::HELLO_TIMEOUT), at which both sides give up.
+pub const PASSWORD_WELCOME_MS: u64 = 4500;
 /// Longest user name in a login, in bytes. With the secret it must fit into the frame of a Hello.
 pub const LOGIN_NAME_BYTES_MAX: usize = 256;
 /// Longest password or token, in bytes.

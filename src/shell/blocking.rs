@@ -33,6 +33,7 @@ use crate::ring::Table;
 use crate::types::{ClientId, Epoch, Key};
 use crate::wire::client::{ClientReply, ClientRequest, ContactInfo};
 use crate::wire::decode_table;
+use crate::wire::hello::Login;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -146,13 +147,16 @@ impl Store {
             |error: std::io::Error| Error::new(ErrorKind::Refused, format!("cannot make a client: {error}"));
         let id = ClientId(random::id().map_err(system)?);
         let seed = u64::try_from(id.0 & u128::from(u64::MAX)).unwrap_or(0);
-        let client = Client::new(Options {
+        let mut client = Client::new(Options {
             id,
             seeds: options.addrs.clone(),
             routing: options.routing,
             ttl_ms: options.timeout_ms,
             seed,
         });
+        if matches!(credentials.login(), Some(Login::Password { .. })) {
+            client.allow_for_password();
+        }
         let mut net = Net::new().map_err(system)?;
         net.set_credentials(credentials.clone());
         Ok(Self {

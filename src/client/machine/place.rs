@@ -250,9 +250,10 @@ impl Client {
                 now.mono
             }
         };
+        let overdue = since.after_ms(peer.welcome_ms);
         row.phase = Phase::Waiting { server, direct };
         let beside = self.servers.hedge_at(since);
-        let until = if beside > now.mono { beside } else { since.after_ms(CLIENT_HOP_MS) };
+        let until = if beside > now.mono { beside } else { overdue };
         row.wake = until.min(row.deadline);
         self.park(id, row);
     }

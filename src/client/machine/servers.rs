@@ -58,6 +58,8 @@ pub(crate) struct Peer {
     pub(crate) why: String,
     /// How the last dial ended.
     pub(crate) dial: Dial,
+    /// How long to wait for its Welcome, in milliseconds.
+    pub(crate) welcome_ms: u64,
     /// It is not chosen before this time.
     rests_until: Instant,
     /// Other servers are preferred until this time.
@@ -73,6 +75,8 @@ pub(crate) struct Peer {
 pub(crate) struct Servers {
     /// How long to wait for a Welcome before dialing another server too, in milliseconds.
     hedge_ms: u64,
+    /// The `welcome_ms` of every server.
+    welcome_ms: u64,
     peers: BTreeMap<ServerId, Peer>,
     by_addr: BTreeMap<String, ServerId>,
     last: u32,
@@ -83,7 +87,19 @@ impl Servers {
     /// hanging server leaves time to try a second one.
     pub(crate) fn new(ttl_ms: u32) -> Self {
         let hedge_ms = u64::from(ttl_ms / 3).clamp(1, CLIENT_HEDGE_MS);
-        Self { hedge_ms, peers: BTreeMap::new(), by_addr: BTreeMap::new(), last: 0 }
+        Self {
+            hedge_ms,
+            welcome_ms: CLIENT_HOP_MS,
+            peers: BTreeMap::new(),
+            by_addr: BTreeMap::new(),
+            last: 0,
+        }
+    }
+
+    /// Sets how long to wait for a Welcome, in milliseconds.
+    pub(crate) fn await_welcomes_for(&mut self, ms: u64) {
+        self.welcome_ms = ms;
+        self.peers.values_mut().for_each(|peer| peer.welcome_ms = ms);
     }
 
     /// When to try another server, if the one dialed at `since` has sent no Welcome.
@@ -109,6 +125,7 @@ impl Servers {
             probed: Instant(0),
             why: String::new(),
             dial: Dial::Well,
+            welcome_ms: self.welcome_ms,
             rests_until: Instant(0),
             doubted_until: Instant(0),
             failures: 0,
@@ -231,7 +248,7 @@ impl Peer {
     /// Whether the wait for its Welcome has timed out.
     pub(crate) fn is_overdue(&self, now: Now) -> bool {
         match self.link {
-            Link::Dialing { since, .. } => since.after_ms(CLIENT_HOP_MS) <= now.mono,
+            Link::Dialing { since, .. } => since.after_ms(self.welcome_ms) <= now.mono,
             Link::Down | Link::Up => false,
         }
     }

@@ -1,4 +1,4 @@
-//! Servers that refuse the client's login.
+//! Servers that refuse the client's login, or take long to check it.
 
 use super::*;
 
@@ -17,4 +17,17 @@ fn a_refused_login_ends_every_call_soon_and_is_not_called_an_outage() {
             assert!(world.dials["manager"] <= 3, "{:?}", world.dials);
         }
     }
+}
+
+#[test]
+fn a_server_that_checks_a_password_slowly_is_waited_for() {
+    let mut world = World::new(Routing::Forwarder);
+    world.client.allow_for_password();
+    world.mute = vec!["manager".to_owned()];
+    world.call(Call::Ask { to: Target::Any, request: ClientRequest::Contact });
+    world.pass_ms(CLIENT_HOP_MS + 500);
+    world.mute.clear();
+    let server = world.server("manager");
+    world.tell(Input::Welcomed { server, by: Server::Manager, cluster_id: ClusterId(1) });
+    assert!(world.outcome().is_ok() && world.hung_up.is_empty());
 }
