@@ -33,6 +33,8 @@ pub struct Certificate {
     pub ends: WallMs,
     /// The digest of the whole certificate.
     pub fingerprint: Fingerprint,
+    /// The digest of its public key.
+    pub key: Fingerprint,
 }
 
 /// The SHA-256 of a certificate in DER.
@@ -51,6 +53,15 @@ impl Certificate {
     }
 }
 
+impl Certificate {
+    /// What it is revoked by: its holder, or else an id of its key. The fingerprint would not do, since anybody can
+    /// turn an ECDSA signature into a second valid one.
+    #[must_use]
+    pub fn id(&self) -> Holder {
+        self.holder.unwrap_or(Holder::of(self.key))
+    }
+}
+
 impl Fingerprint {
     /// The fingerprint of a certificate in DER.
     #[must_use]
@@ -62,6 +73,12 @@ impl Fingerprint {
 }
 
 impl Holder {
+    /// The id that follows from the digest of an invitation's secret, or of a key.
+    #[must_use]
+    pub fn of(digest: Fingerprint) -> Self {
+        Self(digest.0.first_chunk().copied().map_or(0, u128::from_be_bytes))
+    }
+
     /// The organizational unit that names this holder in a subject.
     #[must_use]
     pub fn unit(self) -> String {

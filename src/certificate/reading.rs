@@ -17,6 +17,7 @@ const IP_ADDRESS: u64 = 7;
 struct Fields {
     validity: (WallMs, WallMs),
     subject: Vec<(ObjectIdentifier, TaggedDerValue)>,
+    key: Fingerprint,
     alt_names: Vec<TaggedDerValue>,
 }
 
@@ -26,7 +27,7 @@ impl Certificate {
     /// # Errors
     /// It is malformed, or its common name is ambiguous or cannot be printed.
     pub fn read(der: &[u8], member_name: &str) -> Result<Self, String> {
-        let Fields { validity: (begins, ends), subject, alt_names } =
+        let Fields { validity: (begins, ends), subject, key, alt_names } =
             yasna::parse_der(der, signed).map_err(|_| "it is not an X.509 certificate")?;
         let attributes = |kind: [u64; 4]| {
             let found = subject.iter().filter(move |(oid, _)| *oid.components() == kind);
@@ -42,7 +43,7 @@ impl Certificate {
         let (members, hosts): (Vec<_>, Vec<_>) =
             alt_names.iter().filter_map(host).partition(|host| host.eq_ignore_ascii_case(member_name));
         let (is_member, fingerprint) = (!members.is_empty(), Fingerprint::of(der));
-        Ok(Self { name: name.to_owned(), holder, is_member, hosts, begins, ends, fingerprint })
+        Ok(Self { name: name.to_owned(), holder, is_member, hosts, begins, ends, fingerprint, key })
     }
 }
 
@@ -63,9 +64,9 @@ fn fields(reader: BERReader<'_, '_>) -> ASN1Result<Fields> {
         }
         let validity = parts.next().read_sequence(|ends| Ok((time(ends.next())?, time(ends.next())?)))?;
         let subject = attributes(parts.next())?;
-        let _public_key = parts.next().read_der()?;
+        let key = Fingerprint::of(&parts.next().read_der()?);
         let alt_names = parts.read_optional(|part| part.read_tagged(Tag::context(3), alt_names))?;
-        Ok(Fields { validity, subject, alt_names: alt_names.unwrap_or_default() })
+        Ok(Fields { validity, subject, key, alt_names: alt_names.unwrap_or_default() })
     })
 }
 

@@ -1,6 +1,7 @@
 //! Caps and lifetimes of the certificate authority.
 
-const DAY_MS: u64 = 86_400_000;
+/// A day.
+pub const DAY_MS: u64 = 86_400_000;
 
 /// Lifetime of an authority. Replacing one takes a few steps, so it should be rare.
 pub const AUTHORITY_VALID_MS: u64 = 3650 * DAY_MS;
@@ -21,6 +22,8 @@ pub const ENDS_SOON_MS: u64 = 14 * DAY_MS;
 pub const HOLDERS_MAX: usize = 4096;
 /// Invitations that have not expired. More than the nodes that anybody starts within their hour.
 pub const INVITATIONS_MAX: usize = 1024;
+/// Certificates that one user's holder gets in a day. Each costs a sync on every server, and a line in the audit.
+pub const USER_RENEWALS_PER_DAY_MAX: u8 = 20;
 /// Dropped users whose old certificates are remembered as invalid. Beyond this the earliest is forgotten.
 pub const DROPPED_MAX: usize = 4096;
 /// Bytes of a certificate's common name (RFC 5280, `ub-common-name`).

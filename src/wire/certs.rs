@@ -10,7 +10,7 @@
 
 use super::field::{Clipped, List, Max};
 use super::layout::{enums, messages, structs};
-use crate::certificate::{Certificate, Fingerprint, Holder};
+use crate::certificate::{Fingerprint, Holder};
 use crate::limits::TEXT_BYTES_MAX;
 use crate::limits::certs::{
     COMMON_NAME_BYTES_MAX, HOLDERS_MAX, HOST_BYTES_MAX, HOSTS_MAX, INVITATIONS_MAX, PEM_BYTES_MAX,
@@ -19,7 +19,6 @@ use crate::limits::certs::{
 use crate::secret::Secret;
 use crate::types::WallMs;
 use bytes::Bytes;
-use std::fmt;
 
 /// The messages of an applicant's connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -97,22 +96,15 @@ pub struct Issued {
     pub ends: WallMs,
     /// Whether an administrator has asked it to renew, and it has not yet.
     pub must_renew: bool,
-}
-
-/// What a revocation recognises certificates by.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mark {
-    /// All certificates of this holder, renewed ones too.
-    Holder(Holder),
-    /// One certificate, of any authority.
-    Fingerprint(Fingerprint),
+    /// The day of its last certificate, counted from 1970, and how many it has got on that day.
+    pub signed: (u64, u8),
 }
 
 /// A revocation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Revoked {
-    /// The certificates that it applies to.
-    pub mark: Mark,
+    /// The [id](crate::certificate::Certificate::id) of the certificates that it applies to.
+    pub id: Holder,
     /// Their name; empty if it is not known.
     pub name: String,
     /// When the last of them ends, if that is known.
@@ -136,7 +128,7 @@ pub enum CertsRequest {
     /// Asks every server to renew its certificate now.
     Renew,
     /// Revokes certificates, or an invitation.
-    Revoke(Mark),
+    Revoke(Holder),
 }
 
 /// The manager's records, which are the reply to every [`CertsRequest`].
@@ -152,38 +144,12 @@ pub struct CertsReply {
     pub revoked: Vec<Revoked>,
 }
 
-impl Mark {
-    /// Whether it applies to a certificate.
-    #[must_use]
-    pub fn fits(self, certificate: &Certificate) -> bool {
-        match self {
-            Self::Holder(holder) => certificate.holder == Some(holder),
-            Self::Fingerprint(fingerprint) => certificate.fingerprint == fingerprint,
-        }
-    }
-}
-
-impl fmt::Display for Mark {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Holder(holder) => holder.fmt(f),
-            Self::Fingerprint(fingerprint) => fingerprint.fmt(f),
-        }
-    }
-}
-
 impl Invited {
     /// The holder that the invitation makes. The invited party can compute it too.
     #[must_use]
     pub fn holder(&self) -> Holder {
-        holder_of(self.digest)
+        Holder::of(self.digest)
     }
-}
-
-/// The holder that the invitation with this digest makes.
-#[must_use]
-pub fn holder_of(digest: Fingerprint) -> Holder {
-    Holder(digest.0.first_chunk().copied().map_or(0, u128::from_be_bytes))
 }
 
 /// The form of a certificate's name.
@@ -202,19 +168,18 @@ structs! {
     Application { invitation, is_member, hosts: Hosts, public_key: Max<PUBLIC_KEY_BYTES> }
     Terms { name: Name, is_member, hosts: Hosts, valid_ms }
     Invited { digest, terms, expires, used_by }
-    Issued { holder, name: Name, is_member, ends, must_renew }
-    Revoked { mark, name: Name, ends }
+    Issued { holder, name: Name, is_member, ends, must_renew, signed }
+    Revoked { id, name: Name, ends }
     CertsReply {
         authority, issued: List<HOLDERS_MAX>, invited: List<INVITATIONS_MAX>, revoked: List<HOLDERS_MAX>,
     }
 }
 
 enums! {
-    Mark, "mark" { 1 => Holder(holder), 2 => Fingerprint(fingerprint) }
     CertsRequest, "request about certificates" {
         1 => List,
         2 => Invite { digest, terms, within_ms },
         3 => Renew,
-        4 => Revoke(mark),
+        4 => Revoke(id),
     }
 }

@@ -8,7 +8,6 @@
 use crate::certificate::{Fingerprint, Holder};
 use crate::secret::Secret;
 use crate::text::{from_hex, hex};
-use crate::wire::certs::holder_of;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use std::str::FromStr;
@@ -49,7 +48,7 @@ impl Invitation {
     /// The holder in the certificate that it is good for.
     #[must_use]
     pub fn holder(&self) -> Holder {
-        holder_of(self.digest())
+        Holder::of(self.digest())
     }
 
     /// The text to hand over.

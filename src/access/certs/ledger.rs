@@ -6,17 +6,17 @@
 //!               +---- revoke ----+--> revoked
 //! ```
 //! A certificate need not be recorded to be valid: `certs init` and other authorities sign without the manager.
-//! Records that have ended are removed only to make room, so that a clock that jumps ahead revives nothing.
+//! Holders and revocations that have ended are removed only to make room, so that a clock that jumps ahead revives nothing.
 
 use super::invitation::digest_of;
 use crate::certificate::{Certificate, Fingerprint, Holder};
 use crate::limits::certs::{
-    AUTHORITY_VALID_MS, BACKDATE_MS, COMMON_NAME_BYTES_MAX, DROPPED_MAX, HOLDERS_MAX, HOST_BYTES_MAX,
-    HOSTS_MAX, INVITATIONS_MAX, VALID_MS_MIN,
+    AUTHORITY_VALID_MS, BACKDATE_MS, COMMON_NAME_BYTES_MAX, DAY_MS, DROPPED_MAX, HOLDERS_MAX, HOST_BYTES_MAX,
+    HOSTS_MAX, INVITATIONS_MAX, USER_RENEWALS_PER_DAY_MAX, VALID_MS_MIN,
 };
 use crate::secret::Secret;
 use crate::types::WallMs;
-use crate::wire::certs::{Application, CertsReply, Invited, Issued, Mark, Name, Revoked, Terms};
+use crate::wire::certs::{Application, CertsReply, Invited, Issued, Name, Revoked, Terms};
 use crate::wire::field::{List, Plain};
 use crate::wire::layout::structs;
 use rustls::pki_types::ServerName;
@@ -84,7 +84,8 @@ impl Ledger {
         if self.invited.iter().any(|invited| invited.digest == digest) {
             return Ok(());
         }
-        if !has_room(&mut self.invited, INVITATIONS_MAX, |invited| invited.expires <= now) {
+        self.invited.retain(|invited| invited.expires > now);
+        if self.invited.len() >= INVITATIONS_MAX {
             return Err(format!("{INVITATIONS_MAX} invitations have not expired yet, which is the limit"));
         }
         self.invited.push(Invited { digest, terms, expires, used_by: None });
@@ -102,34 +103,42 @@ impl Ledger {
         now: WallMs,
     ) -> Result<Grant, String> {
         let grant = self.decide(application, shown, now)?;
-        self.record(&grant, grant.ends(now), now)?;
+        let (issued, today) = (self.record(&grant, grant.ends(now), now)?, now.0 / DAY_MS);
+        let before = if issued.signed.0 == today { issued.signed.1 } else { 0 };
+        (issued.signed, issued.must_renew) = ((today, before.saturating_add(1)), false);
         for invited in self.invited.iter_mut().filter(|invited| invited.holder() == grant.holder) {
             invited.used_by.get_or_insert(Fingerprint::of(&application.public_key));
         }
         Ok(grant)
     }
 
-    /// Records a certificate that `certs init` has signed, unless it is known or refused, or there is no room.
+    /// Records a certificate that `certs init` has signed, unless it is refused or there is no room.
     pub fn adopt(&mut self, certificate: &Certificate, now: WallMs) {
-        let is_new =
-            |grant: &Grant| self.holder(grant.holder).is_none() && self.refusal(certificate).is_none();
-        if let Some(grant) = Grant::after(certificate).filter(is_new) {
+        if let Some(grant) = Grant::after(certificate).filter(|_| self.refusal(certificate).is_none()) {
             let _ = self.record(&grant, certificate.ends, now);
         }
     }
 
-    fn record(&mut self, grant: &Grant, ends: WallMs, now: WallMs) -> Result<(), String> {
+    fn record(&mut self, grant: &Grant, ends: WallMs, now: WallMs) -> Result<&mut Issued, String> {
         check_terms(&grant.terms)?;
-        if let Some(known) = self.issued.iter_mut().find(|issued| issued.holder == grant.holder) {
-            (known.ends, known.must_renew) = (known.ends.max(ends), false);
-            return Ok(());
+        if self.holder(grant.holder).is_none()
+            && has_room(&mut self.issued, HOLDERS_MAX, |issued| issued.ends < now)
+        {
+            let Terms { name, is_member, .. } = grant.terms.clone();
+            self.issued.push(Issued {
+                holder: grant.holder,
+                name,
+                is_member,
+                ends,
+                must_renew: false,
+                signed: (0, 0),
+            });
         }
-        if !has_room(&mut self.issued, HOLDERS_MAX, |issued| issued.ends < now) {
-            return Err(format!("{HOLDERS_MAX} holders have certificates, which is the limit"));
-        }
-        let Terms { name, is_member, .. } = grant.terms.clone();
-        self.issued.push(Issued { holder: grant.holder, name, is_member, ends, must_renew: false });
-        Ok(())
+        let issued = self.issued.iter_mut().find(|issued| issued.holder == grant.holder);
+        let issued =
+            issued.ok_or_else(|| format!("{HOLDERS_MAX} holders have certificates, which is the limit"))?;
+        issued.ends = issued.ends.max(ends);
+        Ok(issued)
     }
 
     /// Asks every server whose certificate has not ended to renew it.
@@ -143,8 +152,8 @@ impl Ledger {
     ///
     /// # Errors
     /// There are too many revocations.
-    pub fn revoke(&mut self, mark: Mark, now: WallMs) -> Result<(), String> {
-        if self.is_revoked(mark) {
+    pub fn revoke(&mut self, id: Holder, now: WallMs) -> Result<(), String> {
+        if self.is_revoked(id) {
             return Ok(());
         }
         if !has_room(&mut self.revoked, HOLDERS_MAX, |revoked| revoked.ends.is_some_and(|ends| ends < now)) {
@@ -152,15 +161,14 @@ impl Ledger {
                 "{HOLDERS_MAX} revocations are in force, which is the limit: replace the authority"
             ));
         }
-        let is_meant = |holder| mark == Mark::Holder(holder);
-        let invited = self.invited.extract_if(.., |invited| is_meant(invited.holder())).last();
-        let issued = self.issued.extract_if(.., |issued| is_meant(issued.holder)).last();
+        let invited = self.invited.extract_if(.., |invited| invited.holder() == id).last();
+        let issued = self.issued.extract_if(.., |issued| issued.holder == id).last();
         let (name, ends) = match (issued, invited) {
             (Some(issued), _) => (issued.name, Some(issued.ends)),
             (None, Some(invited)) => (invited.terms.name, Some(invited.expires)),
             (None, None) => (String::new(), None),
         };
-        self.revoked.push(Revoked { mark, name, ends });
+        self.revoked.push(Revoked { id, name, ends });
         Ok(())
     }
 
@@ -187,20 +195,28 @@ impl Ledger {
         shown: Option<&Certificate>,
         now: WallMs,
     ) -> Result<Grant, String> {
-        if let Some(secret) = &application.invitation {
-            return self.decide_invited(secret, application, now);
+        let grant = match (&application.invitation, shown) {
+            (Some(secret), _) => self.decide_invited(secret, application, now)?,
+            (None, Some(old)) => match self.refusal(old) {
+                Some(why) => return Err(why.to_owned()),
+                None => Grant::after(old)
+                    .ok_or("another authority has made this certificate, and must renew it")?,
+            },
+            (None, None) => return Err("neither an invitation nor a certificate was shown".to_owned()),
+        };
+        let most = (now.0 / DAY_MS, USER_RENEWALS_PER_DAY_MAX);
+        if self.holder(grant.holder).is_some_and(|issued| !issued.is_member && issued.signed == most) {
+            return Err(format!(
+                "a user's certificate is renewed at most {USER_RENEWALS_PER_DAY_MAX} times a day"
+            ));
         }
-        let old = shown.ok_or("neither an invitation nor a certificate was shown")?;
-        if let Some(why) = self.refusal(old) {
-            return Err(why.to_owned());
-        }
-        Ok(Grant::after(old).ok_or("another authority has made this certificate, and must renew it")?)
+        Ok(grant)
     }
 
     /// Why a certificate is refused although its signature and dates are good; `None` if it is accepted.
     #[must_use]
     pub fn refusal(&self, certificate: &Certificate) -> Option<&'static str> {
-        if self.revoked.iter().any(|revoked| revoked.mark.fits(certificate)) {
+        if self.is_revoked(certificate.id()) {
             return Some("the certificate is revoked");
         }
         // Dropping a user removes its holders, so a holder that is recorded is of the present user.
@@ -252,7 +268,7 @@ impl Ledger {
         if invited.expires <= now {
             return Err(format!("the invitation for '{name}' has expired"));
         }
-        if self.is_revoked(Mark::Holder(grant.holder)) {
+        if self.is_revoked(grant.holder) {
             return Err(format!("the invitation for '{name}' was revoked"));
         }
         match (grant.terms.is_member, application.is_member) {
@@ -268,8 +284,8 @@ impl Ledger {
         self.issued.iter().find(|issued| issued.holder == holder)
     }
 
-    fn is_revoked(&self, mark: Mark) -> bool {
-        self.revoked.iter().any(|revoked| revoked.mark == mark)
+    fn is_revoked(&self, id: Holder) -> bool {
+        self.revoked.iter().any(|revoked| revoked.id == id)
     }
 }
 

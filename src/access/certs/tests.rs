@@ -2,12 +2,11 @@
 
 use super::*;
 use crate::certificate::{Certificate, Fingerprint, Holder};
-use crate::limits::certs::{BACKDATE_MS, HOLDERS_MAX};
+use crate::limits::certs::{BACKDATE_MS, DAY_MS, HOLDERS_MAX, USER_RENEWALS_PER_DAY_MAX};
 use crate::types::WallMs;
-use crate::wire::certs::{Application, Mark, Terms};
+use crate::wire::certs::{Application, Terms};
 
 const NOW: WallMs = WallMs(1_800_000_000_000);
-const DAY_MS: u64 = 86_400_000;
 
 fn later(ms: u64) -> WallMs {
     WallMs(NOW.0 + ms)
@@ -38,6 +37,7 @@ fn signed(grant: &Grant, now: WallMs) -> Certificate {
         begins: WallMs(now.0 - BACKDATE_MS),
         ends: grant.ends(now),
         fingerprint: Fingerprint::of(format!("{grant:?}{now:?}").as_bytes()),
+        key: Fingerprint::of(format!("key of {grant:?}{now:?}").as_bytes()),
     }
 }
 
@@ -91,7 +91,7 @@ fn a_thief_cannot_renew_past_a_revocation() {
     let (stolen, other) = (join(&mut ledger, "n1", true, 1), join(&mut ledger, "n1", true, 2));
     let renewed = renew(&mut ledger, &stolen, later(5000)).unwrap();
     assert_eq!((renewed.ends, ledger.lasts_until(&stolen)), (later(5000 + DAY_MS), renewed.ends));
-    ledger.revoke(Mark::Holder(stolen.holder.unwrap()), NOW).unwrap();
+    ledger.revoke(stolen.id(), NOW).unwrap();
     for certificate in [&stolen, &renewed] {
         ledger.adopt(certificate, NOW);
         assert!(ledger.refusal(certificate).is_some() && renew(&mut ledger, certificate, NOW).is_err());
@@ -127,8 +127,38 @@ fn only_servers_are_asked_to_renew_and_only_until_they_have() {
 fn a_revocation_gives_way_only_after_its_certificates_have_ended() {
     let mut ledger = Ledger::default();
     let node = join(&mut ledger, "n1", true, 1);
-    ledger.revoke(Mark::Holder(node.holder.unwrap()), NOW).unwrap();
-    (1..HOLDERS_MAX).for_each(|id| ledger.revoke(Mark::Holder(Holder(id as u128)), NOW).unwrap());
-    assert!(ledger.revoke(Mark::Holder(Holder(0)), node.ends).is_err());
-    assert!(ledger.revoke(Mark::Holder(Holder(0)), later(2 * DAY_MS)).is_ok());
+    ledger.revoke(node.id(), NOW).unwrap();
+    (1..HOLDERS_MAX).for_each(|id| ledger.revoke(Holder(id as u128), NOW).unwrap());
+    assert!(ledger.revoke(Holder(0), node.ends).is_err());
+    assert!(ledger.revoke(Holder(0), later(2 * DAY_MS)).is_ok());
+}
+
+#[test]
+fn a_certificate_of_another_authority_stays_revoked_under_another_signature() {
+    let mut ledger = Ledger::default();
+    let stolen = Certificate { holder: None, ..join(&mut ledger, "ann", false, 1) };
+    ledger.revoke(stolen.id(), NOW).unwrap();
+    assert!(ledger.refusal(&Certificate { fingerprint: Fingerprint([0; 32]), ..stolen.clone() }).is_some());
+    assert!(ledger.refusal(&Certificate { key: Fingerprint([0; 32]), ..stolen }).is_none());
+}
+
+#[test]
+fn a_user_cannot_flood_the_list_with_renewals() {
+    let mut ledger = Ledger::default();
+    let user = join(&mut ledger, "ann", false, 1);
+    let renewals = (0..100).filter(|_| renew(&mut ledger, &user, NOW).is_ok()).count();
+    assert_eq!(renewals + 1, usize::from(USER_RENEWALS_PER_DAY_MAX));
+    assert!(renew(&mut ledger, &user, later(DAY_MS)).is_ok());
+}
+
+#[test]
+fn an_end_is_near_when_renewal_is_overdue_or_the_authority_ends() {
+    let own = Certificate { ends: later(90 * DAY_MS), ..join(&mut Ledger::default(), "n1", true, 1) };
+    let lasting = |days| Certificate { ends: later(days * DAY_MS), ..own.clone() };
+    let is_near = |own: &Certificate, authorities: &[Certificate], day| {
+        Expiry::of(own, authorities, later(day * DAY_MS)).is_near
+    };
+    assert!(!is_near(&own, &[lasting(1), lasting(900)], 75) && is_near(&own, &[lasting(900)], 76));
+    assert!(is_near(&own, &[lasting(30)], 26));
+    assert!(!is_near(&lasting(6), &[lasting(900)], 4) && is_near(&lasting(6), &[lasting(900)], 5));
 }

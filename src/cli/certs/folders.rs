@@ -10,6 +10,7 @@ use crate::cli::terminal;
 use crate::shell::certs::{self, ADMIN_FOLDER, AUTHORITY_KEY_FILE, INVITATION_VARIABLE};
 use crate::shell::config;
 use crate::shell::tls::{CA_FILE, CERT_FILE};
+use crate::text::escaped;
 use serde_json::Value;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -41,6 +42,7 @@ pub(super) fn join(
     format: Format,
     dir: Option<&str>,
     at: Option<&[String]>,
+    yes: bool,
 ) -> CommandResult {
     let mut invitation =
         certs::given_invitation().map_err(Failure::usage)?.map_or_else(read_invitation, Ok)?;
@@ -48,8 +50,13 @@ pub(super) fn join(
         invitation.managers = at.to_vec();
     }
     let dir = dir.map_or_else(|| usual_folder(&invitation), |dir| Ok(PathBuf::from(dir)))?;
-    if dir.join(AUTHORITY_KEY_FILE).exists() {
-        return Err(failed(format!("{} is a manager's folder: name another", dir.display())));
+    let old = certs::read_certificates(&dir.join(CERT_FILE)).unwrap_or_default();
+    if let Some(old) = old.first() {
+        let name = escaped(old.name.as_bytes());
+        terminal::confirm(
+            &format!("Replace the certificate of {name} in {}, and its key?", dir.display()),
+            yes,
+        )?;
     }
     let certificate = certs::join(&dir, &invitation, &[]).map_err(failed)?;
     tell(out, format, &dir, certificate)?;
@@ -122,7 +129,7 @@ fn print(out: &mut dyn Write, format: Format, all: &[(PathBuf, Certificate)]) ->
             ("file", path.display().to_string().into()),
             ("name", certificate.name.clone().into()),
             ("kind", kind.into()),
-            ("holder", certificate.holder.map(|holder| holder.to_string()).into()),
+            ("id", certificate.id().to_string().into()),
             ("hosts", certificate.hosts.clone().into()),
             ("begins", date(certificate.begins).into()),
             ("ends", date(certificate.ends).into()),
@@ -150,5 +157,5 @@ fn print(out: &mut dyn Write, format: Format, all: &[(PathBuf, Certificate)]) ->
 fn text(value: &Value) -> String {
     let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
     let items: Vec<&str> = items.iter().filter_map(Value::as_str).collect();
-    if items.is_empty() { "-".to_owned() } else { crate::text::escaped(items.join(",").as_bytes()) }
+    if items.is_empty() { "-".to_owned() } else { escaped(items.join(",").as_bytes()) }
 }

@@ -22,7 +22,9 @@ pub(super) fn run(
     let format = globals.format;
     match (action, store) {
         (CertsAction::Init { dir, hosts }, _) => folders::init(out, format, dir, hosts),
-        (CertsAction::Join { dir, at }, _) => folders::join(out, format, dir.as_deref(), at.as_deref()),
+        (CertsAction::Join { dir, at, yes }, _) => {
+            folders::join(out, format, dir.as_deref(), at.as_deref(), *yes)
+        }
         (CertsAction::Renew(dir), _) => folders::renew(out, globals, dir),
         (CertsAction::Show(path), _) => folders::show(out, format, path),
         (CertsAction::Invite(asked), Some(store)) => records::invite(store, out, format, asked),

@@ -3,6 +3,7 @@
 use super::{date, failed, kind};
 use crate::access::admin::{AccessReply, AccessRequest};
 use crate::access::certs::Invitation;
+use crate::certificate::Holder;
 use crate::cli::access::{self, Changed};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::interrupt;
@@ -15,7 +16,7 @@ use crate::shell::console::say;
 use crate::shell::random;
 use crate::text::human_span;
 use crate::types::WallMs;
-use crate::wire::certs::{CertsReply, CertsRequest, Mark};
+use crate::wire::certs::{CertsReply, CertsRequest};
 use serde_json::Value;
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -26,7 +27,7 @@ const RENEW_POLL: Duration = Duration::from_millis(50);
 
 /// One line of `certs list`.
 struct Record {
-    mark: Mark,
+    id: Holder,
     name: String,
     is_member: Option<bool>,
     state: &'static str,
@@ -122,12 +123,12 @@ pub(super) fn renew(store: &mut Store, out: &mut dyn Write, format: Format) -> C
 
 /// `certs revoke NAME|ID`.
 pub(super) fn revoke(store: &mut Store, out: &mut dyn Write, format: Format, which: &str) -> CommandResult {
-    let mark = find(&records(ask(store, CertsRequest::List)?), which)?;
-    let mut revoked = records(ask(store, CertsRequest::Revoke(mark))?);
-    revoked.retain(|record| record.mark == mark);
+    let id = find(&records(ask(store, CertsRequest::List)?), which)?;
+    let mut revoked = records(ask(store, CertsRequest::Revoke(id))?);
+    revoked.retain(|record| record.id == id);
     let done = match revoked.first().filter(|record| !record.name.is_empty()) {
-        Some(record) => format!("revoked {} ({mark})", record.name),
-        None => format!("revoked {mark}, of which the manager had no record"),
+        Some(record) => format!("revoked {} ({id})", record.name),
+        None => format!("revoked {id}, of which the manager had no record"),
     };
     // An administrator that has revoked its own certificate can ask nothing more.
     let version = access::standing(store).map(|standing| standing.version).unwrap_or_default();
@@ -140,24 +141,26 @@ fn ask(store: &mut Store, request: CertsRequest) -> Result<CertsReply, Failure> 
 }
 
 /// What a word stands for. A name must be that of one holder, since a revocation cannot be undone.
-fn find(records: &[Record], which: &str) -> Result<Mark, Failure> {
-    if let Ok(mark) = which.parse().map(Mark::Holder).or_else(|_| which.parse().map(Mark::Fingerprint)) {
-        return Ok(mark);
+fn find(records: &[Record], which: &str) -> Result<Holder, Failure> {
+    if let Ok(id) = which.parse() {
+        return Ok(id);
     }
     let named = || records.iter().filter(|record| record.name == which);
-    let live: Vec<Mark> =
-        named().filter(|record| record.state != "revoked").map(|record| record.mark).collect();
+    let live: Vec<Holder> = named()
+        .filter(|record| !matches!(record.state, "revoked" | "ended"))
+        .map(|record| record.id)
+        .collect();
     match (live.as_slice(), named().next()) {
-        ([mark], _) | ([], Some(Record { mark, .. })) => Ok(*mark),
+        ([id], _) | ([], Some(Record { id, .. })) => Ok(*id),
         ([], None) => {
             let text = format!(
                 "no certificate has the name '{which}'; see 'gtstore certs list'. For one of another authority, \
-                 give the fingerprint that 'gtstore certs show FILE' prints"
+                 give the id that 'gtstore certs show FILE' prints"
             );
             Err(Failure::new(Exit::NotFound, text))
         }
         (several, _) => {
-            let ids: Vec<String> = several.iter().map(Mark::to_string).collect();
+            let ids: Vec<String> = several.iter().map(Holder::to_string).collect();
             let text = format!("several have the name '{which}'; revoke each by its id: {}", ids.join(", "));
             Err(Failure::new(Exit::Conflict, text))
         }
@@ -167,7 +170,7 @@ fn find(records: &[Record], which: &str) -> Result<Mark, Failure> {
 fn records(reply: CertsReply) -> Vec<Record> {
     let now = Clock::start().now().wall;
     let issued = reply.issued.into_iter().map(|issued| Record {
-        mark: Mark::Holder(issued.holder),
+        id: issued.holder,
         name: issued.name,
         is_member: Some(issued.is_member),
         state: match (issued.ends <= now, issued.must_renew) {
@@ -178,14 +181,14 @@ fn records(reply: CertsReply) -> Vec<Record> {
         ends: Some(issued.ends),
     });
     let invited = reply.invited.into_iter().map(|invited| Record {
-        mark: Mark::Holder(invited.holder()),
+        id: invited.holder(),
         name: invited.terms.name,
         is_member: Some(invited.terms.is_member),
         state: "invited",
         ends: Some(invited.expires),
     });
     let revoked = reply.revoked.into_iter().map(|revoked| Record {
-        mark: revoked.mark,
+        id: revoked.id,
         name: revoked.name,
         is_member: None,
         state: "revoked",
@@ -201,7 +204,7 @@ fn print(out: &mut dyn Write, format: Format, records: &[Record]) -> CommandResu
             ("kind", record.is_member.map(|is_member| kind(is_member).to_owned())),
             ("state", Some(record.state.to_owned())),
             ("ends", record.ends.map(date)),
-            ("id", Some(record.mark.to_string())),
+            ("id", Some(record.id.to_string())),
         ]
     };
     if format == Format::Json {

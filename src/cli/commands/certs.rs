@@ -1,6 +1,6 @@
 //! Commands for certificates: table entries, argument parsers and help texts.
 
-use super::{Spec, value};
+use super::{Spec, YES, value};
 use crate::access::certs::check_host;
 use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
@@ -36,8 +36,14 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "certs join",
         usage: "[DIR]",
         summary: "get a certificate with an invitation",
-        options: &[value("at")],
-        parse: |given| Ok(Command::Certs(CertsAction::Join { dir: at_most_one(given)?, at: at(given)? })),
+        options: &[value("at"), YES],
+        parse: |given| {
+            Ok(Command::Certs(CertsAction::Join {
+                dir: at_most_one(given)?,
+                at: at(given)?,
+                yes: given.has("yes"),
+            }))
+        },
         help: CERTS_HELP,
     },
     Spec {
@@ -122,7 +128,7 @@ const CERTS_HELP: &str = "\
 gtstore certs init DIR [--host NAMES]
 gtstore certs invite node NAME [--host NAMES] [--valid 90d] [--expires 1h] [--at HOST:PORT]
 gtstore certs invite user NAME [--valid 365d] [--expires 1h] [--at HOST:PORT]
-gtstore certs join [DIR] [--at HOST:PORT]
+gtstore certs join [DIR] [--at HOST:PORT] [--yes]
 gtstore certs list
 gtstore certs renew [DIR]
 gtstore certs revoke NAME|ID
@@ -151,13 +157,14 @@ manager signs it: no key travels. A user must exist first ('gtstore user add').
 
 'join' reads the invitation from $GTSTORE_INVITATION, from the file $GTSTORE_INVITATION_FILE, or
 from standard input. Without DIR a user's certificate goes to the configuration folder, where
-later commands find it. A node needs no 'join': gtstore-storage reads the same variables.
+later commands find it. It asks before it replaces a certificate, or needs -y, --yes. A node needs
+no 'join': gtstore-storage reads the same variables.
 
 'renew' makes all servers renew now, and waits for them; exit code 4 if one has not. They also
 do so by themselves when a third of the time is left. 'renew DIR' renews a user's certificate.
 
 'revoke' ends a certificate with all its renewals, and their connections; or an invitation. ID
-is a holder, as 'list' and 'show' print it, or the fingerprint of another authority's certificate.
+is what 'list' and 'show' print. For a certificate of another authority it stands for the key.
 
 'invite', 'list', 'revoke', and 'renew' without DIR need an administrator and the manager.
 ";

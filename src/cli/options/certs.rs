@@ -13,12 +13,13 @@ pub(crate) enum CertsAction {
     Join {
         dir: Option<String>,
         at: Option<Vec<String>>,
+        yes: bool,
     },
     List,
     /// `certs renew DIR`.
     Renew(String),
     RenewAll,
-    /// A name, a holder or a fingerprint.
+    /// A name or an id.
     Revoke(String),
     /// A folder or a file.
     Show(String),

@@ -10,7 +10,7 @@ use crate::access::caller::Caller;
 use crate::access::certs::Grant;
 use crate::access::registry::{AWAITED, NO_USERS};
 use crate::access::{AccessList, Version};
-use crate::certificate::Certificate;
+use crate::certificate::{Certificate, Holder};
 use crate::shell::audit;
 use crate::shell::certs::{ADMIN_FOLDER, Authority, read_certificates};
 use crate::shell::net::{Net, Proof};
@@ -18,7 +18,7 @@ use crate::shell::tls::{CERT_FILE, Tls};
 use crate::text::utc;
 use crate::types::{ConnId, Now, RequestId, WallMs};
 use crate::wire::Message;
-use crate::wire::certs::{Application, Applying, CertsRequest, Mark, holder_of};
+use crate::wire::certs::{Application, Applying, CertsRequest};
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
 use std::sync::Arc;
@@ -143,24 +143,24 @@ fn carry_out(
             }
             let expires = WallMs(now.0.saturating_add(*within_ms));
             list.certs.invite(*digest, terms.clone(), expires, now).map_err(Refusal::Invalid)?;
-            let detail = format!("{} {} {}", kind(terms.is_member), terms.name, holder_of(*digest));
+            let detail = format!("{} {} {}", kind(terms.is_member), terms.name, Holder::of(*digest));
             Some(Entry::changed("certs invite").detail(detail))
         }
         CertsRequest::Renew => {
             list.certs.ask_to_renew(now);
             Some(Entry::changed("certs renew").detail("all servers"))
         }
-        CertsRequest::Revoke(mark) => {
-            check_not_own(&tls.certificate(), *mark)?;
-            list.certs.revoke(*mark, now).map_err(Refusal::Conflict)?;
-            Some(Entry::changed("certs revoke").detail(mark))
+        CertsRequest::Revoke(id) => {
+            check_not_own(&tls.certificate(), *id)?;
+            list.certs.revoke(*id, now).map_err(Refusal::Conflict)?;
+            Some(Entry::changed("certs revoke").detail(id))
         }
     })
 }
 
 /// Nodes would end their links to the manager, and never hear from it again.
-fn check_not_own(own: &Certificate, mark: Mark) -> Result<(), Refusal> {
-    if !mark.fits(own) {
+fn check_not_own(own: &Certificate, id: Holder) -> Result<(), Refusal> {
+    if own.id() != id {
         return Ok(());
     }
     let text = "the manager uses that certificate. Give it another first: remove cert.pem from its folder, and run \

@@ -2,6 +2,7 @@
 //!
 //! Everything here blocks. It runs in the command line, before a server's loop, or on the thread of `renewal`.
 
+use super::authority::AUTHORITY_KEY_FILE;
 use super::folder::{Folder, mend, read};
 use crate::access::certs::{Invitation, check_host};
 use crate::certificate::Certificate;
@@ -65,6 +66,9 @@ pub(in crate::shell) fn join_once(
 /// # Errors
 /// The folder cannot be written, no manager of the invitation's authority answers, or it refuses.
 pub fn join(dir: &Path, invitation: &Invitation, hosts: &[String]) -> Result<Certificate, String> {
+    if dir.join(AUTHORITY_KEY_FILE).exists() {
+        return Err(format!("{} is a manager's folder: name another", dir.display()));
+    }
     let folder = Folder::open(dir)?;
     let valid = hosts.iter().filter(|host| check_host(host).is_ok()).cloned();
     let application = Application {

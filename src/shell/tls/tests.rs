@@ -22,6 +22,7 @@ fn a_certificate_tells_its_name_holder_hosts_and_validity() {
         begins: WallMs(1_577_836_800_000),
         ends: WallMs(2_840_140_800_000),
         fingerprint: Fingerprint::of(signed.der()),
+        key: Fingerprint::of(&rcgen::PublicKeyData::subject_public_key_info(&key)),
     };
     assert_eq!(expected.fingerprint.to_string().parse(), Ok(expected.fingerprint));
     assert_eq!(Certificate::read(signed.der(), MEMBER_NAME), Ok(expected));

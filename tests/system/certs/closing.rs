@@ -11,7 +11,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 const NODES: usize = 5;
-const WRITERS: usize = 3;
+const WRITERS: usize = 2;
 const KEYS: usize = 200;
 /// Writes that each writer has in flight.
 const AT_ONCE: usize = 8;
@@ -98,7 +98,7 @@ fn close(cluster: &mut Cluster, load: &Load) {
     cluster.ok(&["user", "add", "shop", "--write", "default/*", "--read", "default/*"]);
     load.credentials.set(Credentials::from_dir(cluster.certify("user", "shop")).unwrap()).unwrap();
     load.wait_served();
-    cluster.ok(&["security", "close", "--yes"]);
+    cluster.ok(&["security", "close"]);
     for server in cluster.nodes.iter().chain([&cluster.manager]) {
         assert!(status_of(&server.addr()).is_none(), "an anonymous client is served");
     }

@@ -37,7 +37,7 @@ fn a_members_certificate_that_is_stolen_and_revoked_is_refused_in_both_direction
     let loot = cluster.tls("thief");
     copy(&cluster.tls("node-2"), &loot);
     cluster.ok(&["certs", "renew", text(&loot)]);
-    let (manager, holder) = (cluster.manager.addr(), shown(&loot, "holder"));
+    let (manager, holder) = (cluster.manager.addr(), shown(&loot, "id"));
     printed(gtstore(&[], &["status", "--tls", text(&loot), "-m", &manager], ""));
 
     cluster.ok(&["certs", "revoke", "node-2"]);
@@ -66,7 +66,7 @@ fn a_members_certificate_that_is_stolen_and_revoked_is_refused_in_both_direction
     give(&mut cluster.nodes[2], &invitation);
     cluster.start_node(2);
     cluster.settle();
-    assert_ne!(shown(&cluster.tls("node-2"), "holder"), holder);
+    assert_ne!(shown(&cluster.tls("node-2"), "id"), holder);
 }
 
 #[test]
@@ -75,7 +75,8 @@ fn a_foreign_node_is_refused() {
     let (manager, dir) = (cluster.manager.addr(), cluster.tls("foreign"));
     printed(gtstore(&[], &["certs", "init", text(&dir)], ""));
     // It trusts the cluster, whose authority is no secret.
-    std::fs::copy(cluster.admin().join("ca.pem"), dir.join("ca.pem")).unwrap();
+    let both = [&dir, &cluster.admin()].map(|dir| std::fs::read(dir.join("ca.pem")).unwrap());
+    std::fs::write(dir.join("ca.pem"), both.concat()).unwrap();
     let mut foreign = stranger(&cluster, "foreign");
     foreign.start(Some(&manager));
     cluster.manager.audited("refusals", "\"handshake\"");

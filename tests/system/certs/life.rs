@@ -5,6 +5,7 @@ use crate::common::cluster::Cluster;
 use crate::common::process::Server;
 use crate::common::secure::{complaint, gtstore, printed, text};
 use crate::common::wait_until;
+use crate::http::http;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
@@ -62,11 +63,13 @@ fn a_user_joins_without_naming_a_folder_and_its_certificate_ends_with_the_user()
     printed(ann(&["certs", "join"], &cluster.ok(&["certs", "invite", "user", "ann"])));
     printed(ann(&["certs", "renew", text(&config.join("tls"))], ""));
     assert!(printed(ann(&["whoami"], "")).contains("ann"));
+    let second = cluster.ok(&["certs", "invite", "user", "ann"]);
+    assert!(complaint(ann(&["certs", "join"], &second)).contains("--yes"));
     for command in ["list", "renew", "revoke admin", "invite node mine", "invite user admin"] {
         let args: Vec<&str> = ["certs"].into_iter().chain(command.split(' ')).collect();
         assert!(complaint(ann(&args, "")).contains("admin"), "{command}");
     }
-    cluster.ok(&["user", "drop", "ann", "--yes"]);
+    cluster.ok(&["user", "drop", "ann"]);
     cluster.ok(&["user", "add", "ann"]);
     assert!(complaint(ann(&["whoami"], "")).contains("dropped"));
     assert!(complaint(ann(&["certs", "renew", text(&config.join("tls"))], "")).contains("dropped"));
@@ -76,6 +79,10 @@ fn a_user_joins_without_naming_a_folder_and_its_certificate_ends_with_the_user()
 fn a_server_renews_by_itself_and_health_tells_of_a_near_end() {
     let mut cluster = Cluster::secure(1, 1);
     cluster.ok(&["health"]);
+    cluster.ok(&["security", "open", "--yes"]);
+    let metrics = http(&mut cluster.manager).get("/metrics").text();
+    let left = metrics.lines().find_map(|line| line.strip_prefix("gtstore_certificate_left_seconds "));
+    assert_eq!(left.unwrap().parse::<u64>().unwrap().div_ceil(86_400), 90);
     add_invited(&mut cluster, "brief", &["--valid", "6s"]);
     let health = String::from_utf8(cluster.run(&["health", "-o", "plain"]).stdout).unwrap();
     assert!(health.contains("certificate\t2\t"), "{health}");
@@ -130,10 +137,10 @@ fn init_replaces_nothing_but_what_is_lost() {
     assert!(printed(init(&dir)).contains("nothing was changed"));
     assert!(complaint(init(&admin)).contains("no ca-key.pem"));
     assert!(complaint(cluster.run(&["certs", "revoke", "manager"])).contains("certs init"));
-    let lost = shown(&admin, "holder");
+    let lost = shown(&admin, "id");
     fs::rename(&admin, cluster.tls("lost")).unwrap();
     printed(init(&dir));
     cluster.ok(&["certs", "revoke", &lost]);
     assert!(complaint(cluster.run_as(&cluster.tls("lost"), &["whoami"], "")).contains("revoked"));
-    assert!(cluster.ok(&["certs", "list"]).contains(&shown(&admin, "holder")));
+    assert!(cluster.ok(&["certs", "list"]).contains(&shown(&admin, "id")));
 }

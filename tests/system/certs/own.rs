@@ -7,7 +7,7 @@ use crate::common::{block_of, installed};
 use std::process::Command;
 
 #[test]
-fn certificates_made_with_openssl_serve_and_are_revoked_by_their_fingerprint() {
+fn certificates_made_with_openssl_serve_and_are_revoked_by_their_key() {
     if installed("openssl").is_none() {
         return;
     }
@@ -22,7 +22,7 @@ fn certificates_made_with_openssl_serve_and_are_revoked_by_their_fingerprint() {
     complaint(cluster.run_as(&ann, &["put", "k", "v"], ""));
     cluster.ok(&["user", "add", "ann", "--write", "default/*"]);
     assert!(cluster.run_as(&ann, &["put", "k", "v"], "").status.success());
-    cluster.ok(&["certs", "revoke", &shown(&ann, "fingerprint")]);
+    cluster.ok(&["certs", "revoke", &shown(&ann, "id")]);
     assert!(complaint(cluster.run_as(&ann, &["put", "k", "v"], "")).contains("revoked"));
     assert!(complaint(cluster.run(&["certs", "invite", "node", "n3"])).contains("cannot sign"));
 }
