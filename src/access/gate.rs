@@ -208,6 +208,7 @@ mod tests {
             begins: WallMs(0),
             ends: WallMs(2000),
             fingerprint: Fingerprint([0; 32]),
+            key: Fingerprint([0; 32]),
         });
         let line =
             Line { peer: ([192, 0, 2, 1], 1).into(), protocol: "native", is_encrypted: name.is_some() };

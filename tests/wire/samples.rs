@@ -3,6 +3,7 @@
 //! Each family's `name` matches its enum without a catch-all: a new variant does not compile
 //! until it is named here, and [`all`] fails until it has a sample.
 
+mod certs;
 mod manager;
 mod peer;
 mod steps;
@@ -19,6 +20,7 @@ use gtstore::types::{
     OpId, RequestId, Room, SectorId, Stamp, WallMs,
 };
 use gtstore::version::{Content, Context, Object, Sibling, VersionVector};
+use gtstore::wire::certs::Applying;
 use gtstore::wire::client::{
     ClientReply, ClientRequest, ClusterCommand, ClusterPlan, ClusterStatus, ContactInfo, DataReply,
     DataRequest, DataResult, DumpEntry, FigureStep, Figures, HintStatus, NodeStatus, PlanRow, ProcessFigures,
@@ -107,6 +109,7 @@ macro_rules! family {
 }
 
 family!(Opening { Hello, Login, Welcome, Refused });
+family!(Applying { Apply, Issued, Refused });
 family!(ClientRequest {
     Data,
     Contact,
@@ -206,6 +209,7 @@ pub fn all() -> Vec<Sample> {
     samples_of(peer::replies(), &mut out);
     samples_of(manager::to_manager(), &mut out);
     samples_of(manager::from_manager(), &mut out);
+    samples_of(certs::applying(), &mut out);
     out
 }
 
@@ -423,6 +427,7 @@ fn openings() -> Vec<(&'static str, Opening)> {
         ("auth", refused(RefusalCause::Auth)),
         ("role", refused(RefusalCause::Role)),
         ("full", refused(RefusalCause::Full)),
+        ("applicant", hello(Role::Applicant)),
         ("password", login(Login::Password { user: "ann".to_owned(), password: Secret::new("sesame") })),
         ("token", login(Login::Token(Secret::new("ticket")))),
     ]

@@ -155,6 +155,18 @@ tests:
         exp_samples: [{labels: '{alertname="GTStoreManagerClockDiffers",gtstore_cluster="a"}', value: 1}]
       - {eval_time: 6m, expr: *firing, exp_samples: []}
 
+  - name: a certificate ends soon, and is renewed
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_certificate_left_seconds{job="kv",instance="a1"}', values: '1209660 1209600 1209540 7776000x5'}
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing, exp_samples: []}
+      - eval_time: 2m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreCertificateEnds",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 3m, expr: *firing, exp_samples: []}
+
   - name: lines of the log are dropped
     interval: 1m
     input_series:

@@ -97,6 +97,14 @@ groups:
         annotations:
           summary: "The manager's clock is {{ $value | humanizeDuration }} off the cluster's"
           description: "Check that machine's time service."
+      - alert: GTStoreCertificateEnds
+        expr: |
+          (gtstore_certificate_left_seconds < 14 * 86400)
+          * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }}, or its authority, ends in {{ $value | humanizeDuration }}"
+          description: "Nobody accepts the server after that. Run gtstore certs renew, or replace your own certificate."
       - alert: GTStoreLogLinesDropped
         expr: |
           (increase(gtstore_log_lines_dropped_total[5m]) > 0)

@@ -13,7 +13,8 @@ fn a_certificate_tells_its_name_holder_hosts_and_validity() {
     params.distinguished_name.push(DnType::OrganizationalUnitName, Holder(7).unit());
     // From 2050 on, a time has another encoding.
     (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2060, 1, 1));
-    let signed = Authority::new().sign(&params).0;
+    let (signed, key) = Authority::new().sign(&params);
+    let key = rcgen::KeyPair::from_pem(&key).unwrap();
     let expected = Certificate {
         name: "node 1".to_owned(),
         holder: Some(Holder(7)),

@@ -44,7 +44,7 @@ fn a_members_certificate_that_is_stolen_and_revoked_is_refused_in_both_direction
     assert_eq!(cluster.manager.audited("changes", "certs revoke")["user"], "admin");
     for node in &mut cluster.nodes[..2] {
         // Its own links to the revoked node end, and so do that node's links to it.
-        node.process().logged.after("revoked");
+        node.process().logged.after("its certificate is revoked; trying again");
         node.audited("refusals", "revoked");
     }
     wait_until("the revoked node to be down", || {

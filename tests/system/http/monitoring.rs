@@ -36,7 +36,8 @@ fn check(args: &[&str], text: &str) {
 
 #[test]
 fn alerts_and_dashboard_speak_of_figures_that_there_are() {
-    let mut cluster = Cluster::new(1, 1);
+    let mut cluster = Cluster::secure(1, 1);
+    cluster.ok(&["security", "open", "--yes"]);
     let Cluster { manager, nodes, .. } = &mut cluster;
     let mut told = String::new();
     for server in [&mut nodes[0], manager] {
