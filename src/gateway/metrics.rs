@@ -7,13 +7,14 @@ use super::http::Response;
 use super::params::Params;
 use super::troubles::Troubles;
 use super::{Answered, Gateway, Next};
-use crate::access::admin::{AccessReply, AccessRequest, Posture};
+use crate::access::admin::Posture;
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::histogram::{Histogram, end_us};
 use crate::node::{DiskFigures, NodeMetrics, StrongCounts};
 use crate::redis::session;
 use crate::report::quorum::{unserved, without_majority, without_quorum};
 use crate::report::readiness::{Facts, Verdict};
+use crate::report::survey;
 use crate::types::{ClusterId, NodeId, Room, WallMs};
 use crate::wire::Backlog;
 use crate::wire::client::{
@@ -35,7 +36,7 @@ fn collect(facts: Facts, verdict: Verdict) -> Answered {
         own(ClientRequest::Figures { since: WallMs(u64::MAX) }),
         own(ClientRequest::Hints),
         own(ClientRequest::Transfers),
-        own(AccessRequest::Posture.message()),
+        survey::posture().call(Target::Any),
     ];
     Ok(Next::Ask(
         calls,
@@ -56,7 +57,7 @@ fn collect(facts: Facts, verdict: Verdict) -> Answered {
                     Ok(Answer::Told(ClientReply::Figures(figures))) => text.figures(&figures),
                     Ok(Answer::Told(ClientReply::Hints(hints))) => text.hints(&facts.status, &hints),
                     Ok(Answer::Told(ClientReply::Transfers(copies))) => text.transfers(&copies),
-                    Ok(Answer::Told(reply @ ClientReply::Data(_))) => text.certificate(&reply),
+                    Ok(Answer::Found { .. }) => text.certificate(survey::posture().read(outcome).ok()),
                     // The manager holds no keys, so it has no request metrics, hints or transfers.
                     Outcome::Ok(_) | Outcome::Err(_) => {}
                 }
@@ -122,8 +123,8 @@ impl Text {
         self.one("gtstore_log_lines_dropped_total", "counter", help, gateway.log_lines_dropped);
     }
 
-    fn certificate(&mut self, reply: &ClientReply) {
-        if let Some(AccessReply::Posture(Posture { expiry: Some(expiry), .. })) = AccessReply::of(reply) {
+    fn certificate(&mut self, posture: Option<Posture>) {
+        if let Some(expiry) = posture.and_then(|posture| posture.expiry) {
             let help = "Time until this server's certificate ends, or its authority if that ends first.";
             self.one("gtstore_certificate_left_seconds", "gauge", help, expiry.left_s);
         }

@@ -15,8 +15,9 @@ use crate::ring::Table;
 use crate::text::host_of;
 use crate::types::{Epoch, Key, NodeId, SectorId, WallMs};
 use crate::wire::client::{
-    ClientReply, ClientRequest, ClusterStatus, Figures, HintStatus, InDoubt, NodeStatus, ProcessFigures,
-    RepairStatus, SectorLoad, TransactionCall, TransactionReply, TransferStatus, http_addr,
+    ClientReply, ClientRequest, ClusterStatus, DataReply, DataResult, Figures, HintStatus, InDoubt,
+    NodeStatus, ProcessFigures, RepairStatus, SectorLoad, TransactionCall, TransactionReply, TransferStatus,
+    http_addr,
 };
 use crate::wire::{SelfReport, decode_table};
 use core::net::SocketAddr;
@@ -60,7 +61,12 @@ impl<T> Question<T> {
         let value = match outcome.map_err(|error| error.to_string())? {
             Answer::Told(ClientReply::Error(text)) => return Err(text),
             Answer::Told(reply) => (self.extract)(reply),
-            Answer::Stored { .. } | Answer::Found { .. } | Answer::Missing { .. } => None,
+            // The gateway's calls to its own server unpack a reply about access like that of a read.
+            Answer::Found { values, context, by } => (self.extract)(ClientReply::Data(DataReply {
+                by,
+                result: DataResult::Found { values, context },
+            })),
+            Answer::Stored { .. } | Answer::Missing { .. } => None,
         };
         value.ok_or_else(|| "its reply does not match the request".to_owned())
     }

@@ -6,7 +6,7 @@
 //!               +---- revoke ----+--> revoked
 //! ```
 //! A certificate need not be recorded to be valid: `certs init` and other authorities sign without the manager.
-//! Holders and revocations that have ended are removed only to make room, so that a clock that jumps ahead revives nothing.
+//! Ended holders and revocations are removed only to make room, so that a clock that jumps ahead revives nothing.
 
 use super::invitation::digest_of;
 use crate::certificate::{Certificate, Fingerprint, Holder};

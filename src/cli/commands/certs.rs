@@ -126,7 +126,8 @@ fn hosts(given: &Arguments<'_>) -> Result<Vec<String>, Failure> {
 
 const CERTS_HELP: &str = "\
 gtstore certs init DIR [--host NAMES]
-gtstore certs invite node NAME [--host NAMES] [--valid 90d] [--expires 1h] [--at HOST:PORT]
+gtstore certs invite node NAME [--host NAMES] [--valid 90d] [--expires 1h]
+                               [--at HOST:PORT]
 gtstore certs invite user NAME [--valid 365d] [--expires 1h] [--at HOST:PORT]
 gtstore certs join [DIR] [--at HOST:PORT] [--yes]
 gtstore certs list
@@ -139,7 +140,7 @@ A closed cluster, in four lines:
   gtstore certs init tls
   gtstore-manager --tls tls &
   export GTSTORE_TLS=tls/admin
-  GTSTORE_INVITATION=$(gtstore certs invite node n1) gtstore-storage --tls tls-n1 &
+  GTSTORE_INVITATION=$(gtstore certs invite node n1) gtstore-storage --tls n1 &
 
 'init' makes an authority in DIR, the manager's certificate beside it, and in DIR/admin that of
 the first administrator. Run again, it replaces only a certificate that is missing or has ended,

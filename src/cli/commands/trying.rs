@@ -143,7 +143,7 @@ the strong keyspace that -k names, or else in 'sharded', which is made if it is 
 
 const DEV_HELP: &str = concat!(
     "\
-gtstore dev [--nodes N] [--rep N] [--data-dir DIR] [--secure] [--no-shell] [OPTIONS]
+gtstore dev [--nodes N] [--rep N] [--data-dir DIR] [--secure] [OPTIONS]
 
 Starts a manager and storage nodes on this machine, waits until they serve, and opens a prompt
 (see 'gtstore help shell'). Beside all other commands it has:

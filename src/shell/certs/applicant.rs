@@ -102,7 +102,8 @@ pub(super) fn renew_by(
         folder.certificate()?.ok_or_else(|| format!("{} has no certificate to renew", dir.display()))?;
     if old.ends <= Clock::start().now().wall {
         return Err(format!(
-            "the certificate in {} has ended: it takes a new invitation, or 'gtstore certs init' in the manager's folder",
+            "the certificate in {} has ended: it takes a new invitation, or 'gtstore certs init' in the manager's \
+             folder",
             dir.display()
         ));
     }

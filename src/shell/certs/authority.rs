@@ -1,6 +1,6 @@
 //! The authority's key, and the certificates that it signs. The key is read for each use, and never sent.
 
-use super::folder::{read, read_certificates, write};
+use super::folder::{new_key, read, read_certificates, write};
 use crate::access::certs::Grant;
 use crate::certificate::{Certificate, Fingerprint, MEMBER_NAME};
 use crate::limits::certs::{AUTHORITY_VALID_MS, BACKDATE_MS, PUBLIC_KEY_BYTES};
@@ -85,11 +85,6 @@ impl Authority {
         set_serial_and_dates(&mut params, now, grant.ends(now))?;
         Ok(params.signed_by(&PublicKey(public_key), &self.issuer).map_err(not_signed)?.pem())
     }
-}
-
-/// Makes a P-256 key, the one kind that all browsers and Redis clients accept and that is quick to make.
-pub(super) fn new_key() -> Result<KeyPair, String> {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|error| format!("cannot make a key: {error}"))
 }
 
 /// An applicant's key.

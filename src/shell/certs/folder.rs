@@ -6,10 +6,9 @@
 //! 3  both are renamed; after a crash the next `Folder::open` does that
 //! ```
 
-use super::authority::new_key;
 use crate::certificate::{Certificate, MEMBER_NAME};
 use crate::shell::tls::{CA_FILE, CERT_FILE, KEY_FILE};
-use rcgen::KeyPair;
+use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -78,6 +77,11 @@ impl Folder {
         }
         Ok(())
     }
+}
+
+/// Makes a P-256 key, the one kind that all browsers and Redis clients accept and that is quick to make.
+pub(super) fn new_key() -> Result<KeyPair, String> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|error| format!("cannot make a key: {error}"))
 }
 
 /// Finishes a replacement that was cut off, and otherwise touches nothing.
