@@ -104,6 +104,12 @@ pub(super) fn admit(caller: &Caller, now: Instant, request: &Request, path: &[u8
     Ok(true)
 }
 
+/// The page's files need no login, since they hold its form. They need TLS wherever the login does.
+pub(super) fn admit_to_page(caller: &Caller) -> Result<(), Response> {
+    let is_safe = caller.line().is_encrypted || caller.list().mode.allows_plain();
+    if is_safe { Ok(()) } else { Err(refused(&Refusal::NeedsTls)) }
+}
+
 /// Checks the calls of one step. If one is refused, none is made.
 pub(super) fn permit(caller: &Caller, now: Instant, calls: &[Call]) -> Result<(), Response> {
     let permit = |call: &Call| match call {

@@ -12,10 +12,13 @@ pub const SESSION_LOOK_MS: u64 = 250;
 pub const PASSWORD_CHECKS_MAX: usize = 64;
 /// Most of them from one host, so that a host which guesses leaves room for the others.
 pub const PASSWORD_CHECKS_PER_HOST_MAX: usize = 8;
-/// After a wrong password the thread rests this many times as long as the check took. So guessing gets at most a
-/// quarter of one processor.
+/// After a wrong password a thread rests this many times as long as the check took. So guesses get at most a
+/// quarter of its time.
 pub const WRONG_PASSWORD_REST_TIMES: u32 = 3;
 /// Cap on that rest in milliseconds. On a busy machine a check takes long because it waits for a processor.
 pub const WRONG_PASSWORD_REST_MS_MAX: u64 = 100;
-/// How much the thread that checks passwords yields: on a busy processor it gets a tenth of the loop's share.
-pub const PASSWORD_THREAD_NICE: i32 = 10;
+/// How much the thread for the hosts that guess yields: on a busy processor it gets a tenth of the loop's share.
+pub const GUESSES_NICE: i32 = 10;
+/// Most hosts that are remembered for a wrong password. Each login searches them. A forgotten one is checked at the
+/// usual priority once more.
+pub const GUESSERS_MAX: usize = 256;

@@ -50,6 +50,7 @@ use conn::{Budget, Conn, Phase};
 use dialing::Race;
 use listener::{Listener, Speaks};
 use lobby::Lobby;
+pub(super) use lobby::host;
 use mio::event::Source;
 use mio::{Events, Interest, Poll, Token};
 use names::Names;

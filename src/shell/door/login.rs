@@ -1,17 +1,17 @@
 //! From a Hello, an `Authorization` header or AUTH to a session's caller.
 //!
 //! ```text
-//! hello, http, redis --> log_in --a password--> the thread --> take_checked --> settle
+//! hello, http, redis --> log_in --a password--> its thread --> take_checked --> settle
 //!                          '-------------anything else---------------------------^
 //! ```
 
-use super::passwords::Checked;
+use super::passwords::Check;
 use super::{Door, Kind, Waiting};
 use crate::access::audit::Entry;
 use crate::access::{Digest, Evidence, Principal, Refusal, Shown, login_of};
 use crate::gateway::http::Header;
 use crate::secret::Secret;
-use crate::shell::net::{Net, NetEvent};
+use crate::shell::net::{Net, NetEvent, host};
 use crate::text::from_base64;
 use crate::types::{ConnId, Now};
 use crate::wire::hello::{Login, Role};
@@ -75,12 +75,13 @@ impl Door {
             Some(Login::Password { .. }) if !self.gate.takes_password(&session.evidence, now.wall) => {
                 Shown::Refused(Refusal::WrongLogin)
             }
-            Some(Login::Password { user, password }) => {
-                let known = self.gate.list().user(&user).cloned();
-                match passwords.submit((conn, session.evidence.line.peer.ip()), (user, known), password) {
-                    true => return,
-                    false => Shown::Refused(Refusal::Busy),
+            Some(Login::Password { user: name, password }) => {
+                let (host, user) = (host(session.evidence.line.peer), self.gate.list().user(&name).cloned());
+                let check = Check { host, name, user, password, conns: vec![conn] };
+                for conn in passwords.submit(check, |conn| net.proof(conn).is_some()) {
+                    self.settle(net, now, conn, Shown::Refused(Refusal::Busy), None);
                 }
+                return;
             }
         };
         self.settle(net, now, conn, shown, None);
@@ -88,8 +89,8 @@ impl Door {
 
     /// Settles the logins whose passwords are checked.
     pub(super) fn take_checked(&mut self, net: &mut Net, now: Now) {
-        while let Some(Checked { conns, user, is_right }) =
-            self.passwords.as_mut().and_then(|it| it.take_checked())
+        while let Some((Check { conns, user, .. }, is_right)) =
+            self.passwords.as_mut().and_then(|it| it.take_checked(|conn| net.proof(conn).is_some()))
         {
             let proved = user.as_ref().filter(|_| is_right).and_then(|user| Some((user.id, user.password?)));
             let shown = proved

@@ -5,13 +5,13 @@
 //! poll --> Door::screen --> the event loop      native requests that pass are permitted already
 //!            |      ^                           HTTP and Redis take a Caller, and ask it themselves
 //!            v      |
-//!          the thread that checks passwords
+//!          the threads that check passwords
 //! ```
 //! | file | owns |
 //! |---|---|
 //! | `login` | from a Hello, a header or AUTH to a session's caller |
 //! | `frames` | the requests of native clients |
-//! | `passwords` | the queue of passwords, and its thread |
+//! | `passwords` | the queue of passwords, and its threads |
 
 mod frames;
 mod login;
@@ -92,13 +92,13 @@ struct Waiting {
 }
 
 impl Door {
-    /// Opens the audit in `data_dir` and starts the thread, if `net` has TLS. No client gets in before
+    /// Opens the audit in `data_dir` and starts the threads, if `net` has TLS. No client gets in before
     /// [`set_list`](Self::set_list).
     pub(super) fn start(net: &Net, data_dir: &Path, holds_keys: bool) -> Result<Self, String> {
         let start = |_| {
             audit::start(data_dir)?;
-            Passwords::start(net.waker())
-                .map_err(|error| format!("cannot start the thread for passwords: {error}"))
+            Passwords::start(&net.waker())
+                .map_err(|error| format!("cannot start the threads for passwords: {error}"))
         };
         Ok(Self {
             passwords: net.tls().map(start).transpose()?,

@@ -148,7 +148,9 @@ fn without_tls_only_the_health_checks_answer_and_with_it_a_certificate_is_a_logi
     closed.change(Change::Close { allows_plain: false, is_forced: false });
     let mut http = closed.web();
     assert_eq!([http.get("/healthz").status, http.get("/readyz").status], [200, 200]);
-    assert_eq!(http.ask("GET", "/v1/about", &bearer(&token), b"").json()["code"], "tls_needed");
+    for path in ["/v1/about", "/", "/ui/login.js"] {
+        assert_eq!(http.ask("GET", path, &bearer(&token), b"").json()["code"], "tls_needed", "{path}");
+    }
     let mut redis = Redis::connect(&closed.redis).unwrap();
     assert!(redis.ask(&format!("AUTH {token}")).contains("TLS") && redis.ask("PING").starts_with("-NOAUTH"));
     assert!(closed.native(&token).ask(&ClientRequest::Status).unwrap_err().contains("TLS"));
@@ -165,6 +167,12 @@ fn without_tls_only_the_health_checks_answer_and_with_it_a_certificate_is_a_logi
     assert!(
         put("ann:1").contains("stored") && put("bob:1").contains("ann lacks a right: write default/bob:1")
     );
+    let page = Command::new(&curl)
+        .env_clear()
+        .args(["-s", "--cacert", text(&ca)])
+        .arg(format!("https://{}/", closed.http[0]))
+        .output();
+    assert!(printed(page.unwrap()).contains("id=\"login\""), "with TLS the page needs no login");
     let (host, port) = closed.redis.split_once(':').unwrap();
     let set = |key| run(&redis_cli, &["--tls", "-h", host, "-p", port, "SET", key, "x"]);
     assert_eq!([set("ann:1"), set("bob:1")], ["OK", "NOPERM ann lacks a right: write redis-0/bob:1"]);
