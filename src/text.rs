@@ -4,6 +4,9 @@ use crate::client::Context;
 use crate::types::WallMs;
 use crate::wire::codec::{Reader, Writer};
 use crate::wire::{decode_context, encode_context};
+use base64::Engine;
+use base64::alphabet::STANDARD;
+use base64::engine::general_purpose::{GeneralPurpose, PAD};
 use bytes::Bytes;
 use serde_json::{Map, Value};
 use std::fmt::Write as _;
@@ -105,43 +108,17 @@ pub(crate) fn context_from_hex(text: &str) -> Option<Context> {
     Some(context)
 }
 
-const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+/// Base64 with padding (RFC 4648, section 4). Unused bits of the last letter are not checked.
+const BASE64: GeneralPurpose = GeneralPurpose::new(&STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
-/// Base64 with padding (RFC 4648, section 4).
+/// Bytes as [`BASE64`].
 pub(crate) fn base64(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let group = chunk.iter().fold(0u32, |group, &byte| group << 8 | u32::from(byte));
-        let group = group << (8 * (3 - chunk.len()));
-        for at in 0..4 {
-            let sextet = (group >> (18 - 6 * at)) & 63;
-            text.push(if at <= chunk.len() { char::from(BASE64[sextet as usize]) } else { '=' });
-        }
-    }
-    text
+    BASE64.encode(bytes)
 }
 
 /// Base64 back to bytes; padding is required.
 pub(crate) fn from_base64(text: &str) -> Option<Vec<u8>> {
-    let text = text.as_bytes();
-    if !text.len().is_multiple_of(4) {
-        return None;
-    }
-    let mut bytes = Vec::with_capacity(text.len() / 4 * 3);
-    for (at, chunk) in text.chunks(4).enumerate() {
-        let padding = chunk.iter().rev().take_while(|&&byte| byte == b'=').count();
-        if padding > 2 || (padding > 0 && (at + 1) * 4 != text.len()) {
-            return None;
-        }
-        let mut group = 0u32;
-        for &byte in &chunk[..4 - padding] {
-            let sextet = BASE64.iter().position(|&letter| letter == byte)?;
-            group = group << 6 | u32::try_from(sextet).ok()?;
-        }
-        group <<= 6 * padding;
-        bytes.extend_from_slice(&group.to_be_bytes()[1..4 - padding]);
-    }
-    Some(bytes)
+    BASE64.decode(text).ok()
 }
 
 /// Puts bytes into a JSON object: as `name` if they are UTF-8, else as `name_base64`.
