@@ -21,6 +21,7 @@ use crate::types::{OpId, Stamp};
 use crate::wire::client::{Reason, TransactionCall, TransactionId, TransactionReply, WriteRef};
 use crate::wire::peer::{Address, End, Prepared, Run, Step, StepReply, Trial, Verdict};
 use bytes::Bytes;
+use ring::digest::{SHA256, digest};
 use std::sync::Arc;
 use twox_hash::XxHash3_64;
 
@@ -405,9 +406,11 @@ fn trials(replies: Vec<StepReply>) -> Result<Vec<Trial>, Reason> {
     replies.into_iter().map(trial).collect()
 }
 
-/// All attempts of a request get the same id, and so the same record.
+/// All attempts of a request get the same id, and so the same record. The hash is cryptographic, or a user who has
+/// seen an id could find a request that has it too, and be given the stored reply with its values.
 fn id_of(op: OpId, seed: u64, home: &Address) -> TransactionId {
     let name = [op.client.0, u128::from(op.seq) << 64 | u128::from(seed)].map(u128::to_le_bytes);
-    let [high, low] = [1, 2].map(|half| XxHash3_64::oneshot_with_seed(half, name.as_flattened()));
-    TransactionId::new(u128::from(high) << 64 | u128::from(low), home.keyspace, tag_beside(&home.key))
+    let hash = digest(&SHA256, name.as_flattened());
+    let bits = hash.as_ref().first_chunk().copied().map_or(0, u128::from_le_bytes);
+    TransactionId::new(bits, home.keyspace, tag_beside(&home.key))
 }
