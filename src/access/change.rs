@@ -4,7 +4,7 @@ use super::admin::{Change, Link, Refusal, UserEdit, encode};
 use super::hashes::Digest;
 use super::list::{AccessList, Mode};
 use super::rights::{Role, is_keyspace_name};
-use super::user::{Token, User};
+use super::user::{ADMIN, Token, User};
 use crate::limits::access::{ACCESS_LIST_BYTES_MAX, TOKENS_MAX, USERS_MAX};
 use crate::text::{human_bytes, human_span};
 use crate::types::{NodeId, WallMs};
@@ -197,8 +197,13 @@ fn add_token(list: &mut AccessList, token: Token) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Checks that an administrator stays one. So there is always an administrator that is known to have a login.
+/// Checks that an administrator stays one, and that [`ADMIN`] does: the authority's key is then always a way back in.
 fn check_admin(list: &AccessList, by: &User) -> Result<(), Refusal> {
+    if !list.user(ADMIN).is_some_and(|user| user.rights.has(Role::Admin)) {
+        return Err(Refusal::Conflict(format!(
+            "the user {ADMIN} cannot be dropped or demoted; to end its logins, revoke its certificates and tokens"
+        )));
+    }
     if !by.rights.has(Role::Admin) || list.user(&by.name).is_some_and(|user| user.rights.has(Role::Admin)) {
         return Ok(());
     }

@@ -5,12 +5,13 @@
 //! 3. Only then is it in force, pushed and acknowledged: a manager that forgot a version would reuse its number.
 //!
 //! The manager's directory may be new or an old backup. So after a start it takes a newer list from a node, until every
-//! member has shown that it has none. From then on no node can change the list, not even with a stolen certificate.
+//! member has shown that it has none, or for ten minutes after the first has. From then on no node can change the list,
+//! not even with a stolen certificate.
 
 use super::admin::{Link, Refusal, Standing};
 use super::list::{AccessList, Mode, Version};
 use super::sync::{ToManager, ToNode};
-use crate::limits::access::{ACCESS_ROLL_CALL_MS, ACCESS_WAITING_MAX};
+use crate::limits::access::{ACCESS_RECOVERY_MS, ACCESS_ROLL_CALL_MS, ACCESS_WAITING_MAX};
 use crate::mutant::{Mutant, Planted};
 use crate::types::{ClusterId, ConnId, Instant, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,6 +58,8 @@ pub enum Output<W> {
     Done(W, Result<Version, Refusal>),
     /// The newer list of the node on this connection replaces the manager's.
     Recovered(ConnId, Version),
+    /// The node on this connection has a newer list, which comes too late to be taken. It ignores the manager's.
+    Diverged(ConnId),
 }
 
 /// The manager's list, and who holds it.
@@ -73,7 +76,7 @@ pub struct Registry<W> {
     origin: Origin,
     members: BTreeSet<NodeId>,
     links: BTreeMap<ConnId, NodeLink>,
-    /// Present after a start, until every member has shown that it has no newer list.
+    /// Present after a start, while a node's newer list is taken.
     recovery: Option<Recovery>,
 }
 
@@ -92,6 +95,8 @@ struct Recovery {
     until: Instant,
     /// The members that have shown that they have no newer list.
     heard: BTreeSet<NodeId>,
+    /// When it ends although members are missing; none until one is heard.
+    ends: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -119,8 +124,9 @@ impl<W> Registry<W> {
         members: BTreeSet<NodeId>,
         planted: Planted,
     ) -> Self {
-        let recovery = Recovery { until: now.after_ms(ACCESS_ROLL_CALL_MS), heard: BTreeSet::new() };
-        let recovery = (!members.is_empty() || list.is_awaited()).then_some(recovery);
+        // Even without members: the table may be from a backup too.
+        let recovery =
+            Some(Recovery { until: now.after_ms(ACCESS_ROLL_CALL_MS), heard: BTreeSet::new(), ends: None });
         let stored = Arc::new(list);
         let (latest, waiting, links) = (Arc::clone(&stored), Vec::new(), BTreeMap::new());
         Self { planted, stored, latest, storing: None, waiting, origin, members, links, recovery }
@@ -128,6 +134,7 @@ impl<W> Registry<W> {
 
     /// Handles one event.
     pub fn handle(&mut self, now: Instant, input: Input, out: &mut Vec<Output<W>>) {
+        self.end_recovery(now);
         match input {
             Input::Opened { conn, is_certified } => {
                 self.links.insert(conn, NodeLink { is_certified, node: None, holds: None });
@@ -143,7 +150,7 @@ impl<W> Registry<W> {
             Input::Members(members) => self.members = members,
             Input::Stored(outcome) => self.on_stored(outcome, out),
         }
-        self.work(out);
+        self.work(now, out);
     }
 
     /// Changes the list. `edit` returns the waiter, which comes back in [`Output::Done`].
@@ -170,8 +177,20 @@ impl<W> Registry<W> {
         if self.planted.is(Mutant::AnswerUnstoredList) {
             out.extend(self.waiting.drain(..).map(|(version, waiter)| Output::Done(waiter, Ok(version))));
         }
-        self.work(out);
+        self.work(now, out);
         Ok(())
+    }
+
+    /// Checks that the list is not known only from the manager's own disk. Changes that no administrator has asked for
+    /// wait for that: they would let a list from a backup outrank the nodes' newer one.
+    ///
+    /// # Errors
+    /// No member has shown yet that it has no newer list.
+    pub fn check_heard(&self) -> Result<(), Refusal> {
+        if self.members.is_empty() || self.recovery.as_ref().is_none_or(|recovery| recovery.ends.is_some()) {
+            return Ok(());
+        }
+        Err(Refusal::NotYet("no node has connected with a certificate since the manager's start".to_owned()))
     }
 
     /// The list in force.
@@ -227,6 +246,7 @@ impl<W> Registry<W> {
                 if current > latest && takes_lists && !self.planted.is(Mutant::NeverFetchList) {
                     out.push(Output::Node(conn, ToNode::Fetch));
                 }
+                out.extend((current > latest && !takes_lists).then_some(Output::Diverged(conn)));
             }
             ToManager::List(list) => {
                 let is_ours = list.cluster_id == self.origin.cluster_id && list.mode != Mode::Open;
@@ -266,8 +286,8 @@ impl<W> Registry<W> {
         out.extend(self.waiting.drain(..).map(|(_, waiter)| Output::Done(waiter, Err(refusal.clone()))));
     }
 
-    /// Does whatever the state calls for: stores, pushes, answers, and ends the recovery.
-    fn work(&mut self, out: &mut Vec<Output<W>>) {
+    /// Does whatever the state calls for: stores, pushes and answers.
+    fn work(&mut self, now: Instant, out: &mut Vec<Output<W>>) {
         if self.storing.is_none() && !Arc::ptr_eq(&self.latest, &self.stored) {
             self.storing = Some(Arc::clone(&self.latest));
             out.push(Output::Store(Arc::clone(&self.latest)));
@@ -281,11 +301,18 @@ impl<W> Registry<W> {
             }
             if let (Some(recovery), Some(node), Some(_)) = (&mut self.recovery, link.node, version) {
                 recovery.heard.insert(node);
+                recovery.ends.get_or_insert(now.after_ms(ACCESS_RECOVERY_MS));
             }
         }
         let done = self.waiting.extract_if(.., |(awaited, _)| Some(*awaited) <= version);
         out.extend(done.map(|(awaited, waiter)| Output::Done(waiter, Ok(awaited))));
-        self.recovery.take_if(|recovery| version.is_some() && self.members.is_subset(&recovery.heard));
+    }
+
+    /// The roll call is waited out in any case, since an old table lacks the members that have joined since.
+    fn end_recovery(&mut self, now: Instant) {
+        self.recovery.take_if(|Recovery { until, heard, ends }| {
+            ends.is_some_and(|ends| now >= ends || (now >= *until && self.members.is_subset(heard)))
+        });
     }
 
     fn version_of(&self, list: &AccessList) -> Option<Version> {

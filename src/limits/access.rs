@@ -19,6 +19,9 @@ pub const ACCESS_WAITING_MAX: usize = 1024;
 /// Longest time after its start that the manager waits for a node's newer list before it changes its own. Nodes redial
 /// within about a second.
 pub const ACCESS_ROLL_CALL_MS: u64 = 3000;
+/// Longest time after the first member has connected that the manager takes a node's newer list. Otherwise one dead
+/// member would let a stolen certificate replace the list at any time.
+pub const ACCESS_RECOVERY_MS: u64 = 10 * 60 * 1000;
 /// Pause before a node tries again to store a list that its disk refused.
 pub const ACCESS_STORE_RETRY_MS: u64 = 1000;
 /// How long a command waits for all nodes to confirm a change before it names those that have not.

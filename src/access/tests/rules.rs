@@ -121,18 +121,21 @@ fn a_repeated_addition_changes_nothing_but_another_of_the_same_name_is_refused()
 }
 
 #[test]
-fn only_another_administrator_removes_one_and_two_cannot_remove_each_other() {
+fn only_another_administrator_removes_one_and_nobody_removes_the_first() {
     let mut list = list_with_ann();
     let roles = |name: &str, roles| Change::SetUser {
         name: name.into(),
         edit: UserEdit { roles, ..UserEdit::default() },
     };
     apply(&mut list, &roles("ann", Some(Rights::admin().roles))).unwrap();
-    assert!(apply(&mut list, &Change::DropUser(ADMIN.into())).is_err());
-    assert!(apply(&mut list, &roles(ADMIN, Some(Vec::new()))).is_err());
     let ann = User::clone(list.user("ann").unwrap());
-    apply_as(&mut list, &ann, &roles(ADMIN, Some(Vec::new()))).unwrap();
-    assert!(matches!(apply(&mut list, &Change::DropUser("ann".into())), Err(Refusal::NotYet(_))));
+    for name in [ADMIN, "ann"] {
+        assert!(apply_as(&mut list, &ann, &Change::DropUser(name.into())).is_err());
+        assert!(apply_as(&mut list, &ann, &roles(name, Some(Vec::new()))).is_err());
+    }
+    apply(&mut list, &roles("ann", Some(Vec::new()))).unwrap();
+    let undo = roles("ann", Some(Rights::admin().roles));
+    assert!(matches!(apply_as(&mut list, &ann, &undo), Err(Refusal::NotYet(_))));
 }
 
 #[test]

@@ -15,7 +15,7 @@ use crate::access::file::Start;
 use crate::access::registry::{Input, Origin, Output, Registry};
 use crate::access::sync::{ToManager, ToNode};
 use crate::access::{ADMIN, AccessList, Mode, Rights, User, Version};
-use crate::limits::access::{ACCESS_ROLL_CALL_MS, ACCESS_STORE_RETRY_MS};
+use crate::limits::access::{ACCESS_RECOVERY_MS, ACCESS_ROLL_CALL_MS, ACCESS_STORE_RETRY_MS};
 use crate::mutant::{Mutant, Planted};
 use crate::sim::Rng;
 use crate::types::{ClusterId, ConnId, Instant, NodeId, WallMs};
@@ -90,14 +90,20 @@ fn node_id(at: usize) -> NodeId {
     NodeId(at as u32 + 1)
 }
 
-fn start_manager(now: Instant, disk: &Disk, author: u64, planted: Planted) -> Registry<Option<String>> {
+/// Starts a manager whose table has the first `members` nodes.
+fn start_manager(
+    now: Instant,
+    disk: &Disk,
+    (author, members): (u64, usize),
+    planted: Planted,
+) -> Registry<Option<String>> {
     let start = Start { cluster_id: CLUSTER, has_members: true, has_tls: true, author };
     let list = AccessList::for_manager(disk.file.clone(), start).unwrap();
     Registry::new(
         now,
         list,
         Origin { cluster_id: CLUSTER, author },
-        (0..NODES).map(node_id).collect(),
+        (0..members).map(node_id).collect(),
         planted,
     )
 }
@@ -116,7 +122,7 @@ impl World {
             planted,
             now,
             conns: 0,
-            registry: start_manager(now, &disk, 1, planted),
+            registry: start_manager(now, &disk, (1, NODES), planted),
             disk,
             nodes: (0..NODES).map(|_| start_node(first.clone(), planted)).collect(),
             backup: first,
@@ -215,7 +221,7 @@ impl World {
 
     fn restart_manager(&mut self) {
         self.disk.finish(self.rng.once_in(2));
-        self.registry = start_manager(self.now, &self.disk, self.rng.any(), self.planted);
+        self.registry = start_manager(self.now, &self.disk, (self.rng.any(), NODES), self.planted);
         self.nodes.iter_mut().for_each(|node| node.wire = None);
         self.acknowledged.clear();
         self.started = (self.now, BTreeSet::new());
@@ -224,6 +230,7 @@ impl World {
     /// A stranger offers a list of its own: without a certificate, or with a stolen one once all nodes were heard.
     fn offer_forged(&mut self) -> Checked {
         let (conn, is_certified) = (self.next_conn(), self.started.1.len() == NODES);
+        self.now = self.now.after_ms(if is_certified { ACCESS_ROLL_CALL_MS } else { 0 });
         let version = Version { era: 9, number: 9, author: 9 };
         let forged = Arc::new(AccessList { version, ..AccessList::first(CLUSTER, Mode::Mixed, 9) });
         let mut out = Vec::new();
@@ -354,7 +361,7 @@ impl World {
                     ensure(is_stored, "a change was acknowledged before it was stored")?;
                     self.acknowledged.push((version, name));
                 }
-                Output::Done(..) | Output::Recovered(..) => {}
+                Output::Done(..) | Output::Recovered(..) | Output::Diverged(_) => {}
             }
         }
         Ok(())
@@ -368,6 +375,40 @@ fn first_failure(planted: Planted) -> Option<(u64, String)> {
 #[test]
 fn the_list_reaches_every_node_and_outlives_the_manager() {
     assert_eq!(first_failure(Planted::NONE), None);
+}
+
+/// A world whose last node alone has a newer list than the manager, which has just started with this many members.
+fn restored(members: usize) -> (World, Version) {
+    let (mut world, last) = (World::new(0, Planted::NONE), NODES - 1);
+    world.now = world.now.after_ms(ACCESS_ROLL_CALL_MS);
+    world.change(false).and_then(|()| world.settle(last..NODES)).and_then(|()| world.cut(last)).unwrap();
+    let newest = world.registry.list().version;
+    world.disk.file = world.backup.clone();
+    world.registry = start_manager(world.now, &world.disk, (2, members), Planted::NONE);
+    (world, newest)
+}
+
+#[test]
+fn a_backup_from_before_a_node_has_joined_takes_that_nodes_list() {
+    for members in 0..NODES {
+        let (mut world, newest) = restored(members);
+        world.settle(0..members).and_then(|()| world.settle(0..NODES)).unwrap();
+        assert_eq!(world.registry.list().version, newest, "{members} members in the backup");
+    }
+}
+
+#[test]
+fn renewals_wait_for_the_first_node_and_a_missing_one_keeps_the_list_open_for_a_limited_time() {
+    let (mut world, newest) = restored(NODES);
+    world.now = world.now.after_ms(2 * ACCESS_RECOVERY_MS);
+    assert!(world.registry.check_heard().is_err());
+    world.settle(0..1).unwrap();
+    assert!(world.registry.check_heard().is_ok());
+    world.now = world.now.after_ms(ACCESS_RECOVERY_MS);
+    world.settle(0..NODES).unwrap();
+    let standing = world.registry.standing();
+    assert!(standing.version < newest);
+    assert_eq!(standing.unconfirmed(standing.version).len(), 1);
 }
 
 #[test]

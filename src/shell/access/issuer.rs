@@ -67,6 +67,9 @@ impl ManagerAccess {
         let shown = proof.certificate.as_deref();
         // A stranger must not cost a look at the disk, or a copy of the list.
         self.list().certs.decide(application, shown, now.wall).map_err(Refusal::Conflict)?;
+        if application.invitation.is_none() {
+            self.check_heard()?;
+        }
         let authority = Authority::load(tls.dir()).map_err(Refusal::Failed)?;
         self.change(net, now.mono, |list| {
             let grant = list.certs.grant(application, shown, now.wall).map_err(Refusal::Conflict)?;

@@ -150,6 +150,11 @@ impl ManagerAccess {
         })
     }
 
+    /// See [`Registry::check_heard`].
+    pub(super) fn check_heard(&self) -> Result<(), Refusal> {
+        self.registry.check_heard()
+    }
+
     /// The list in force.
     pub(in crate::shell) fn list(&self) -> &Arc<AccessList> {
         self.registry.list()
@@ -172,6 +177,11 @@ impl ManagerAccess {
                 // A closed connection is not an error.
                 Output::Node(conn, message) => drop(net.send(conn, RequestId(0), &message)),
                 Output::Done(then, outcome) => then(net, outcome),
+                Output::Diverged(conn) => log::error!(
+                    "the node at {} has a newer access list than the manager, and keeps it. Restart the manager to take \
+                     that list, or remove the node's file `access` to discard it",
+                    net.peer_addr(conn).map_or_else(String::new, |addr| addr.ip().to_string())
+                ),
                 Output::Recovered(conn, version) => {
                     let detail =
                         format!("version {} of the access list was taken from a node", version.number);

@@ -106,9 +106,10 @@ impl ManagerAccess {
             (AccessRequest::Tokens, Some(_)) => {
                 return Some(AccessReply::Tokens(list.tokens.iter().map(Into::into).collect()));
             }
-            (AccessRequest::OwnPassword(hash), Some(caller)) => {
-                own_password(caller, *hash).and_then(|change| self.change_for(net, now, to, caller, &change))
-            }
+            (AccessRequest::OwnPassword(hash), Some(caller)) => self
+                .check_heard()
+                .and_then(|()| own_password(caller, *hash))
+                .and_then(|change| self.change_for(net, now, to, caller, &change)),
             (AccessRequest::Change(change), Some(caller)) => self.change_for(net, now, to, caller, change),
             (AccessRequest::Certs(asked), Some(caller)) => self.administer(net, now, to, caller, asked),
         };
