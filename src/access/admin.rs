@@ -117,7 +117,12 @@ pub enum AccessReply {
     /// The request was not carried out.
     Refused(Refusal),
     /// To `Certs`, once it is durable.
-    Certs(CertsReply),
+    Certs {
+        /// The records.
+        reply: CertsReply,
+        /// The version of the list that has them.
+        version: Version,
+    },
 }
 
 /// Why a request was not carried out.
@@ -241,7 +246,7 @@ enums! {
         5 => Tokens(tokens: List<TOKENS_MAX>),
         6 => Changed(version),
         7 => Refused(refusal),
-        8 => Certs(reply),
+        8 => Certs { reply, version },
     }
     Refusal, "access refusal" {
         1 => Invalid(text: Text), 2 => Missing(text: Text), 3 => Conflict(text: Text), 4 => NotYet(text: Text),

@@ -1,6 +1,6 @@
 //! How long a server's certificate still lasts, for `health` and the metrics.
 
-use crate::certificate::Certificate;
+use crate::certificate::{Certificate, Fingerprint, Holder};
 use crate::limits::certs::ENDS_SOON_MS;
 use crate::types::WallMs;
 use crate::wire::layout::structs;
@@ -12,10 +12,12 @@ pub struct Expiry {
     pub left_s: u64,
     /// Whether somebody should act.
     pub is_near: bool,
+    /// The holder and the fingerprint of the certificate in use, if the cluster's authority renews it.
+    pub renewable: Option<(Holder, Fingerprint)>,
 }
 
 structs! {
-    Expiry { left_s, is_near }
+    Expiry { left_s, is_near, renewable }
 }
 
 impl Expiry {
@@ -27,6 +29,7 @@ impl Expiry {
         let left_ms = first.ends.0.saturating_sub(now.0);
         // Short-lived certificates are renewed with a third left, so that is no cause for alarm.
         let soon_ms = ENDS_SOON_MS.min(first.ends.0.saturating_sub(first.begins.0) / 6);
-        Self { left_s: left_ms / 1000, is_near: left_ms <= soon_ms }
+        let renewable = own.holder.map(|holder| (holder, own.fingerprint));
+        Self { left_s: left_ms / 1000, is_near: left_ms <= soon_ms, renewable }
     }
 }

@@ -220,7 +220,11 @@ impl Ledger {
             return Some("the certificate is revoked");
         }
         // Dropping a user removes its holders, so a holder that is recorded is of the present user.
-        if certificate.is_member || certificate.holder.is_some_and(|holder| self.holder(holder).is_some()) {
+        if let Some(issued) = certificate.holder.and_then(|holder| self.holder(holder)) {
+            let is_its = issued.name == certificate.name && issued.is_member == certificate.is_member;
+            return (!is_its).then_some("the certificate has the id of another holder");
+        }
+        if certificate.is_member {
             return None;
         }
         let ends_it = |(name, at): &(String, WallMs)| *name == certificate.name && certificate.begins <= *at;

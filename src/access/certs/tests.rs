@@ -162,3 +162,23 @@ fn an_end_is_near_when_renewal_is_overdue_or_the_authority_ends() {
     assert!(is_near(&own, &[lasting(30)], 26));
     assert!(!is_near(&lasting(6), &[lasting(900)], 4) && is_near(&lasting(6), &[lasting(900)], 5));
 }
+
+#[test]
+fn a_forged_certificate_cannot_hide_behind_the_id_of_another() {
+    let mut ledger = Ledger::default();
+    let ann = join(&mut ledger, "ann", false, 1);
+    for forged in
+        [Certificate { name: "admin".to_owned(), ..ann.clone() }, Certificate { is_member: true, ..ann }]
+    {
+        assert!(ledger.refusal(&forged).is_some() && renew(&mut ledger, &forged, NOW).is_err());
+    }
+}
+
+#[test]
+fn a_holder_that_init_has_signed_for_again_is_asked_to_renew() {
+    let mut ledger = Ledger::default();
+    let manager = Certificate { ends: later(3 * DAY_MS), ..join(&mut ledger, "manager", true, 1) };
+    ledger.adopt(&manager, later(2 * DAY_MS));
+    ledger.ask_to_renew(later(2 * DAY_MS));
+    assert!(ledger.must_renew(&manager));
+}

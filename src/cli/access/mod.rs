@@ -5,6 +5,8 @@ mod security;
 mod tokens;
 mod users;
 
+pub(super) use security::postures;
+
 use super::exit::{CommandResult, Exit, Failure};
 use super::interrupt;
 use super::options::{AccessAction, Format};
@@ -137,8 +139,7 @@ fn change(store: &mut Store, change: Change) -> Result<Changed, Failure> {
     Ok(Changed::confirm(store, version))
 }
 
-/// Asks the manager which list each node holds.
-pub(super) fn standing(store: &mut Store) -> Result<Standing, Failure> {
+fn standing(store: &mut Store) -> Result<Standing, Failure> {
     let reply = ask(store, &Target::Manager, &AccessRequest::Standing)?;
     if let AccessReply::Standing(standing) = reply { Ok(standing) } else { Err(unexpected()) }
 }

@@ -81,7 +81,7 @@ pub(super) fn open(store: &mut Store, format: Format, out: &mut dyn Write, yes: 
 }
 
 /// Asks the manager and every node how it guards its ports.
-fn postures(store: &mut Store) -> Result<Replies<Posture>, Failure> {
+pub(in crate::cli) fn postures(store: &mut Store) -> Result<Replies<Posture>, Failure> {
     let status = ask_status(store)?;
     let mut postures = ask_members(store, &status, survey::posture);
     postures.insert(MANAGER, ask_one(store, Target::Manager, &survey::posture()));

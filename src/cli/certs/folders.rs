@@ -9,6 +9,7 @@ use crate::cli::output::{object, plain, print_json};
 use crate::cli::terminal;
 use crate::shell::certs::{self, ADMIN_FOLDER, AUTHORITY_KEY_FILE, INVITATION_VARIABLE};
 use crate::shell::config;
+use crate::shell::console::say;
 use crate::shell::tls::{CA_FILE, CERT_FILE};
 use crate::text::escaped;
 use serde_json::Value;
@@ -16,16 +17,28 @@ use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 /// `certs init DIR`.
-pub(super) fn init(out: &mut dyn Write, format: Format, dir: &str, hosts: &[String]) -> CommandResult {
-    let made = certs::init(Path::new(dir), hosts).map_err(failed)?;
+pub(super) fn init(
+    out: &mut dyn Write,
+    format: Format,
+    dir: &str,
+    hosts: &[String],
+    admin: bool,
+) -> CommandResult {
+    let made = certs::init(Path::new(dir), hosts, admin).map_err(failed)?;
     if format != Format::Table {
         return print(out, format, &made);
     }
     if made.is_empty() {
-        return Ok(writeln!(out, "OK, {dir} has an authority and both certificates; nothing was changed")?);
+        return Ok(writeln!(
+            out,
+            "OK, {dir} has an authority and the manager's certificate; nothing was changed"
+        )?);
     }
     for (path, certificate) in &made {
         writeln!(out, "Wrote {}: {}, until {}", path.display(), certificate.name, date(certificate.ends))?;
+    }
+    if !made.iter().any(|(path, _)| path.ends_with(CA_FILE)) {
+        return Ok(());
     }
     let [key, admin] = [AUTHORITY_KEY_FILE, ADMIN_FOLDER].map(|name| Path::new(dir).join(name));
     let (key, admin) = (key.display(), admin.display());
@@ -92,7 +105,15 @@ fn usual_folder(invitation: &Invitation) -> Result<PathBuf, Failure> {
 
 /// `certs renew DIR`.
 pub(super) fn renew(out: &mut dyn Write, globals: &Globals, dir: &str) -> CommandResult {
+    let authorities = || certs::read_certificates(&Path::new(dir).join(CA_FILE)).map_err(failed);
+    let before = authorities()?;
     let certificate = certs::renew(Path::new(dir), &globals.store.addrs).map_err(failed)?;
+    for new in authorities()?.iter().filter(|authority| !before.contains(authority)) {
+        say(format_args!(
+            "warning: {dir} now also trusts {}; check that with your administrator",
+            new.fingerprint
+        ));
+    }
     tell(out, globals.format, Path::new(dir), certificate)
 }
 

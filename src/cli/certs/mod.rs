@@ -21,7 +21,7 @@ pub(super) fn run(
 ) -> CommandResult {
     let format = globals.format;
     match (action, store) {
-        (CertsAction::Init { dir, hosts }, _) => folders::init(out, format, dir, hosts),
+        (CertsAction::Init { dir, hosts, admin }, _) => folders::init(out, format, dir, hosts, *admin),
         (CertsAction::Join { dir, at, yes }, _) => {
             folders::join(out, format, dir.as_deref(), at.as_deref(), *yes)
         }

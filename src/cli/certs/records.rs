@@ -1,24 +1,29 @@
 //! `certs invite`, `list`, `renew` and `revoke`: the commands about the manager's records.
 
 use super::{date, failed, kind};
+use crate::access::Version;
 use crate::access::admin::{AccessReply, AccessRequest};
 use crate::access::certs::Invitation;
-use crate::certificate::Holder;
+use crate::certificate::{Fingerprint, Holder};
 use crate::cli::access::{self, Changed};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::interrupt;
 use crate::cli::options::{Format, Invite};
 use crate::cli::output::{cell, object, print_json, print_rows};
 use crate::client::{Store, Target};
-use crate::shell::certs::INVITATION_VARIABLE;
+use crate::report::survey::answered;
+use crate::shell::certs::{self, INVITATION_VARIABLE};
 use crate::shell::clock::Clock;
 use crate::shell::console::say;
 use crate::shell::random;
+use crate::shell::tls::CERT_FILE;
 use crate::text::human_span;
 use crate::types::WallMs;
 use crate::wire::certs::{CertsReply, CertsRequest};
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// How long `renew` waits after the last server that renewed. A running one takes milliseconds.
@@ -91,16 +96,24 @@ pub(super) fn list(store: &mut Store, out: &mut dyn Write, format: Format) -> Co
     print(out, format, &records(ask(store, CertsRequest::List)?))
 }
 
-/// `certs renew`.
+/// `certs renew`. A server has renewed once it is seen to use another certificate, not when the manager has signed one.
 pub(super) fn renew(store: &mut Store, out: &mut dyn Write, format: Format) -> CommandResult {
-    let waiting = |reply: &CertsReply| reply.issued.iter().filter(|issued| issued.must_renew).count();
-    let (mut reply, mut progress) = (ask(store, CertsRequest::Renew)?, Instant::now());
-    while waiting(&reply) > 0 && progress.elapsed() < RENEW_PATIENCE {
-        interrupt::sleep(RENEW_POLL)?;
-        let before = std::mem::replace(&mut reply, ask(store, CertsRequest::List)?);
-        if waiting(&reply) < waiting(&before) {
-            progress = Instant::now();
+    let mut old = in_use(store)?;
+    let mut reply = ask(store, CertsRequest::Renew)?;
+    let (mut fewest, mut progress) = (usize::MAX, Instant::now());
+    loop {
+        let new = in_use(store)?;
+        old.retain(|holder, certificate| new.get(holder).is_none_or(|now| now == certificate));
+        reply.issued.iter_mut().for_each(|issued| issued.must_renew |= old.contains_key(&issued.holder));
+        let waiting = reply.issued.iter().filter(|issued| issued.must_renew).count();
+        if waiting < fewest {
+            (fewest, progress) = (waiting, Instant::now());
         }
+        if waiting == 0 || progress.elapsed() > RENEW_PATIENCE {
+            break;
+        }
+        interrupt::sleep(RENEW_POLL)?;
+        reply = ask(store, CertsRequest::List)?;
     }
     let mut servers = records(reply);
     servers.retain(|record| record.is_member == Some(true) && matches!(record.state, "valid" | "renewing"));
@@ -121,29 +134,48 @@ pub(super) fn renew(store: &mut Store, out: &mut dyn Write, format: Format) -> C
     Err(Failure::new(Exit::Unavailable, text))
 }
 
-/// `certs revoke NAME|ID`.
+/// The certificates of the cluster's authority that the servers which answer use.
+fn in_use(store: &mut Store) -> Result<BTreeMap<Holder, Fingerprint>, Failure> {
+    Ok(answered(&access::postures(store)?).filter_map(|(_, posture)| posture.expiry?.renewable).collect())
+}
+
+/// `certs revoke NAME|ID|PATH`.
 pub(super) fn revoke(store: &mut Store, out: &mut dyn Write, format: Format, which: &str) -> CommandResult {
     let id = find(&records(ask(store, CertsRequest::List)?), which)?;
-    let mut revoked = records(ask(store, CertsRequest::Revoke(id))?);
+    let (reply, version) = change(store, CertsRequest::Revoke(id))?;
+    let mut revoked = records(reply);
     revoked.retain(|record| record.id == id);
     let done = match revoked.first().filter(|record| !record.name.is_empty()) {
         Some(record) => format!("revoked {} ({id})", record.name),
         None => format!("revoked {id}, of which the manager had no record"),
     };
-    // An administrator that has revoked its own certificate can ask nothing more.
-    let version = access::standing(store).map(|standing| standing.version).unwrap_or_default();
     Changed::confirm(store, version).print(out, format, &done)
 }
 
 fn ask(store: &mut Store, request: CertsRequest) -> Result<CertsReply, Failure> {
+    change(store, request).map(|(reply, _)| reply)
+}
+
+/// The records after a request, and the version of the access list that has them.
+fn change(store: &mut Store, request: CertsRequest) -> Result<(CertsReply, Version), Failure> {
     let reply = access::ask(store, &Target::Manager, &AccessRequest::Certs(request))?;
-    if let AccessReply::Certs(reply) = reply { Ok(reply) } else { Err(access::unexpected()) }
+    if let AccessReply::Certs { reply, version } = reply {
+        Ok((reply, version))
+    } else {
+        Err(access::unexpected())
+    }
 }
 
 /// What a word stands for. A name must be that of one holder, since a revocation cannot be undone.
 fn find(records: &[Record], which: &str) -> Result<Holder, Failure> {
     if let Ok(id) = which.parse() {
         return Ok(id);
+    }
+    if which.contains('/') && Path::new(which).exists() {
+        let file = if Path::new(which).is_dir() { Path::new(which).join(CERT_FILE) } else { which.into() };
+        if let Some(certificate) = certs::read_certificates(&file).map_err(failed)?.first() {
+            return Ok(certificate.id());
+        }
     }
     let named = || records.iter().filter(|record| record.name == which);
     let live: Vec<Holder> = named()
@@ -154,8 +186,8 @@ fn find(records: &[Record], which: &str) -> Result<Holder, Failure> {
         ([id], _) | ([], Some(Record { id, .. })) => Ok(*id),
         ([], None) => {
             let text = format!(
-                "no certificate has the name '{which}'; see 'gtstore certs list'. For one of another authority, \
-                 give the id that 'gtstore certs show FILE' prints"
+                "no certificate has the name '{which}'; see 'gtstore certs list'. Or give a \
+                 certificate's path, as ./cert.pem. A fingerprint will not do"
             );
             Err(Failure::new(Exit::NotFound, text))
         }

@@ -1,6 +1,6 @@
 //! Commands for certificates: table entries, argument parsers and help texts.
 
-use super::{Spec, YES, value};
+use super::{Spec, YES, flag, value};
 use crate::access::certs::check_host;
 use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
@@ -17,10 +17,10 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "certs init",
         usage: "DIR",
         summary: "make an authority for a new manager",
-        options: &[value("host")],
+        options: &[value("host"), flag("admin")],
         parse: |given| {
             let [dir] = given.exactly()?;
-            Ok(Command::Certs(CertsAction::Init { dir, hosts: hosts(given)? }))
+            Ok(Command::Certs(CertsAction::Init { dir, hosts: hosts(given)?, admin: given.has("admin") }))
         },
         help: CERTS_HELP,
     },
@@ -66,7 +66,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     },
     Spec {
         name: "certs revoke",
-        usage: "NAME|ID",
+        usage: "NAME|ID|PATH",
         summary: "shut a certificate out, at once and for good",
         options: &[],
         parse: |given| given.exactly().map(|[which]| Command::Certs(CertsAction::Revoke(which))),
@@ -125,14 +125,14 @@ fn hosts(given: &Arguments<'_>) -> Result<Vec<String>, Failure> {
 }
 
 const CERTS_HELP: &str = "\
-gtstore certs init DIR [--host NAMES]
+gtstore certs init DIR [--host NAMES] [--admin]
 gtstore certs invite node NAME [--host NAMES] [--valid 90d] [--expires 1h]
                                [--at HOST:PORT]
 gtstore certs invite user NAME [--valid 365d] [--expires 1h] [--at HOST:PORT]
 gtstore certs join [DIR] [--at HOST:PORT] [--yes]
 gtstore certs list
 gtstore certs renew [DIR]
-gtstore certs revoke NAME|ID
+gtstore certs revoke NAME|ID|PATH
 gtstore certs show DIR|FILE
 
 A closed cluster, in four lines:
@@ -143,8 +143,8 @@ A closed cluster, in four lines:
   GTSTORE_INVITATION=$(gtstore certs invite node n1) gtstore-storage --tls n1 &
 
 'init' makes an authority in DIR, the manager's certificate beside it, and in DIR/admin that of
-the first administrator. Run again, it replaces only a certificate that is missing or has ended,
-or the manager's if it lacks a name of --host.
+the first administrator. Run again, it replaces the manager's certificate if that is missing,
+has ended, or lacks a name of --host. With --admin it also replaces a missing or ended DIR/admin.
 
 'invite' prints an invitation. It is a secret, and works once. Its receiver makes a key, and the
 manager signs it: no key travels. A user must exist first ('gtstore user add').
@@ -165,7 +165,8 @@ no 'join': gtstore-storage reads the same variables.
 do so by themselves when a third of the time is left. 'renew DIR' renews a user's certificate.
 
 'revoke' ends a certificate with all its renewals, and their connections; or an invitation. ID
-is what 'list' and 'show' print. For a certificate of another authority it stands for the key.
+is what 'list' and 'show' print. PATH is a certificate or its folder, with a slash in it. Of
+another authority's certificate, the key is revoked.
 
 'invite', 'list', 'revoke', and 'renew' without DIR need an administrator and the manager.
 ";

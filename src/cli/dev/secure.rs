@@ -32,7 +32,7 @@ impl Secure {
                 Err(Failure::usage_of("dev", &text))
             }
             (true, ..) | (false, true, true) => {
-                certs::init(&folder, &[]).map_err(failed)?;
+                certs::init(&folder, &[], true).map_err(failed)?;
                 Ok(Some(Self(folder)))
             }
         }

@@ -8,6 +8,8 @@ pub(crate) enum CertsAction {
     Init {
         dir: String,
         hosts: Vec<String>,
+        /// Whether a later run signs for the administrator too.
+        admin: bool,
     },
     Invite(Invite),
     Join {
@@ -19,7 +21,7 @@ pub(crate) enum CertsAction {
     /// `certs renew DIR`.
     Renew(String),
     RenewAll,
-    /// A name or an id.
+    /// A name, an id or a path.
     Revoke(String),
     /// A folder or a file.
     Show(String),

@@ -122,10 +122,16 @@ impl ManagerAccess {
             }
             let entry = carry_out(list, &tls, asked, now.wall)?;
             let caller = Arc::clone(caller);
-            let reply = AccessReply::Certs(list.certs.reply(authority.ok(), now.wall));
+            let reply = list.certs.reply(authority.ok(), now.wall);
             Ok(Box::new(move |net: &mut Net, outcome: Result<Version, Refusal>| {
                 entry.into_iter().filter(|_| outcome.is_ok()).for_each(|entry| caller.audit(entry));
-                net.send(conn, request, &outcome.map_or_else(AccessReply::Refused, |_| reply).message());
+                net.send(
+                    conn,
+                    request,
+                    &outcome
+                        .map_or_else(AccessReply::Refused, |version| AccessReply::Certs { reply, version })
+                        .message(),
+                );
             }) as Then)
         })
     }

@@ -1,6 +1,6 @@
 //! The authority's key, and the certificates that it signs. The key is read for each use, and never sent.
 
-use super::folder::{new_key, read, read_certificates, write};
+use super::folder::{key_in, read, read_certificates, write};
 use crate::access::certs::Grant;
 use crate::certificate::{Certificate, Fingerprint, MEMBER_NAME};
 use crate::limits::certs::{AUTHORITY_VALID_MS, BACKDATE_MS, PUBLIC_KEY_BYTES};
@@ -28,13 +28,12 @@ pub(in crate::shell) struct Authority {
 }
 
 impl Authority {
-    /// Makes an authority in a folder that has none.
+    /// Makes an authority in a folder that has none. A key that a crash has left there is used.
     pub(super) fn create(dir: &Path, now: WallMs) -> Result<Self, String> {
-        let key = new_key()?;
+        let key = key_in(&dir.join(AUTHORITY_KEY_FILE))?;
         let mut params = params_of(&key);
         set_serial_and_dates(&mut params, now, WallMs(now.0 + AUTHORITY_VALID_MS))?;
         let certificate = params.self_signed(&key).map_err(not_signed)?;
-        write(&dir.join(AUTHORITY_KEY_FILE), &key.serialize_pem(), 0o600)?;
         write(&dir.join(CA_FILE), &certificate.pem(), 0o644)?;
         Self::load(dir)
     }
@@ -48,8 +47,7 @@ impl Authority {
                 key_path.display()
             ));
         }
-        let key = KeyPair::from_pem(&read(&key_path)?)
-            .map_err(|_| format!("{} holds no key that can be used", key_path.display()))?;
+        let key = key_in(&key_path)?;
         let name = name_of(&key);
         let certificate = read_certificates(&ca_path)?.into_iter().find(|authority| authority.name == name);
         let certificate = certificate.ok_or_else(|| {

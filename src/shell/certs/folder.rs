@@ -7,7 +7,7 @@
 //! ```
 
 use crate::certificate::{Certificate, MEMBER_NAME};
-use crate::shell::tls::{CA_FILE, CERT_FILE, KEY_FILE};
+use crate::shell::tls::{CA_FILE, CERT_FILE, Credentials, KEY_FILE};
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -45,19 +45,16 @@ impl Folder {
 
     /// The public half of the key for the next certificate.
     pub(super) fn next_key(&self) -> Result<Vec<u8>, String> {
-        let path = self.dir.join(NEXT_KEY_FILE);
-        if let Some(key) = read(&path).ok().and_then(|pem| KeyPair::from_pem(&pem).ok()) {
-            return Ok(key.public_key_raw().to_vec());
-        }
-        let key = new_key()?;
-        write(&path, &key.serialize_pem(), 0o600)?;
-        Ok(key.public_key_raw().to_vec())
+        Ok(key_in(&self.dir.join(NEXT_KEY_FILE))?.public_key_raw().to_vec())
     }
 
     /// Puts the certificate for [`next_key`](Self::next_key) in place, with that key and these authorities.
     pub(super) fn install(&self, certificate: &str, authorities: &str) -> Result<Certificate, String> {
         parse(authorities).map_err(|why| format!("the new authorities cannot be used: {why}"))?;
         let new = parse(certificate).map_err(|why| format!("the new certificate cannot be used: {why}"))?;
+        let key = read(&self.dir.join(NEXT_KEY_FILE))?;
+        Credentials::from_pem(authorities.as_bytes(), Some((certificate.as_bytes(), key.as_bytes())))
+            .map_err(|error| format!("the new certificate cannot be used: {}", error.text))?;
         write(&self.dir.join(CA_FILE), authorities, 0o644)?;
         write(&self.dir.join(NEXT_CERT_FILE), certificate, 0o644)?;
         self.finish()?;
@@ -79,9 +76,15 @@ impl Folder {
     }
 }
 
-/// Makes a P-256 key, the one kind that all browsers and Redis clients accept and that is quick to make.
-pub(super) fn new_key() -> Result<KeyPair, String> {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|error| format!("cannot make a key: {error}"))
+/// The key in a file. If there is no such file, it gets a P-256 key: all browsers and Redis clients accept that kind.
+pub(super) fn key_in(path: &Path) -> Result<KeyPair, String> {
+    if path.exists() {
+        return KeyPair::from_pem(&read(path)?)
+            .map_err(|_| format!("{} holds no key that can be used", path.display()));
+    }
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
+        .map_err(|error| format!("cannot make a key: {error}"))?;
+    write(path, &key.serialize_pem(), 0o600).map(|()| key)
 }
 
 /// Finishes a replacement that was cut off, and otherwise touches nothing.
@@ -135,7 +138,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let [old, new] = ["old", "new"].map(|name| root.path().join(name));
         for dir in [&old, &new] {
-            crate::shell::certs::init(dir, &[]).unwrap();
+            crate::shell::certs::init(dir, &[], false).unwrap();
         }
         fs::write(old.join(CA_FILE), read(&old.join(CA_FILE)).unwrap() + &read(&new.join(CA_FILE)).unwrap())
             .unwrap();
@@ -159,6 +162,17 @@ mod tests {
             assert_eq!(found, Folder::open(counts).unwrap().certificate().unwrap());
             assert!(Tls::load(&dir, MEMBER_NAME).is_ok());
         }
+    }
+
+    #[test]
+    fn a_certificate_for_another_key_replaces_nothing() {
+        let dir = tempfile::tempdir().unwrap();
+        crate::shell::certs::init(dir.path(), &[], false).unwrap();
+        let [ca, other] = [CA_FILE, "admin/cert.pem"].map(|file| read(&dir.path().join(file)).unwrap());
+        let folder = Folder::open(dir.path()).unwrap();
+        folder.next_key().unwrap();
+        assert!(folder.install(&other, &ca).is_err());
+        assert!(Tls::load(dir.path(), MEMBER_NAME).is_ok());
     }
 
     #[test]

@@ -16,15 +16,16 @@ use std::path::{Path, PathBuf};
 /// The first administrator's name, and that of its folder inside the manager's.
 pub const ADMIN_FOLDER: &str = "admin";
 
-/// Makes what the folder lacks: the authority, the manager's certificate, and the administrator's. A certificate is
-/// also replaced if it has ended, or lacks one of `hosts`. Returns the files of the certificates that it has signed.
+/// Makes what the folder lacks: the authority, and the manager's certificate. That is also replaced if it has ended, or
+/// lacks one of `hosts`. The administrator's may have been moved to a safer place, so it is made only with the
+/// authority, or for `admin`. Returns the files of the certificates that it has signed.
 ///
 /// # Errors
 /// The folder cannot be written, or has certificates of another authority.
-pub fn init(dir: &Path, hosts: &[String]) -> Result<Vec<(PathBuf, Certificate)>, String> {
+pub fn init(dir: &Path, hosts: &[String], admin: bool) -> Result<Vec<(PathBuf, Certificate)>, String> {
     let (manager, now) = (Folder::open(dir)?, Clock::start().now().wall);
     let has = |file: &str| dir.join(file).exists();
-    let mut made = Vec::new();
+    let (mut made, is_new) = (Vec::new(), !has(CA_FILE));
     let authority =
         match ([CA_FILE, CERT_FILE, KEY_FILE].into_iter().find(|file| has(file)), has(AUTHORITY_KEY_FILE)) {
             (Some(_), true) => Authority::load(dir)?,
@@ -34,13 +35,7 @@ pub fn init(dir: &Path, hosts: &[String]) -> Result<Vec<(PathBuf, Certificate)>,
                     "{dir} has a {file} but no {AUTHORITY_KEY_FILE}: name a new folder, or the manager's"
                 ));
             }
-            (None, true) => {
-                return Err(format!(
-                    "{} has an authority's key, but its {CA_FILE} is missing",
-                    dir.display()
-                ));
-            }
-            (None, false) => {
+            (None, _) => {
                 let authority = Authority::create(dir, now)?;
                 made.push((dir.join(CA_FILE), authority.certificate.clone()));
                 authority
@@ -50,6 +45,9 @@ pub fn init(dir: &Path, hosts: &[String]) -> Result<Vec<(PathBuf, Certificate)>,
         Terms { name: "manager".to_owned(), is_member: true, hosts: own_hosts(), valid_ms: MEMBER_VALID_MS };
     let signed = provide(&authority, &manager, (terms, hosts), now)?;
     made.extend(signed.map(|certificate| (dir.join(CERT_FILE), certificate)));
+    if !is_new && !admin {
+        return Ok(made);
+    }
     let dir = dir.join(ADMIN_FOLDER);
     let terms =
         Terms { name: ADMIN_FOLDER.to_owned(), is_member: false, hosts: Vec::new(), valid_ms: USER_VALID_MS };

@@ -78,7 +78,11 @@ fn attempt(tls: &Tls, managers: &[String], list: &Arc<AccessList>) -> bool {
         net.set_tls(tls.clone());
         distrust_revoked(net, list);
     };
+    let before = tls.authorities();
     let renewed = renew_by(tls.dir(), managers, secure).and_then(|new| tls.reload().map(|()| new));
+    for new in tls.authorities().iter().filter(|authority| !before.contains(authority)) {
+        log::warn!("now also trusts the authority {}, from the manager's ca.pem", new.fingerprint);
+    }
     match &renewed {
         Ok(new) => log::info!("has renewed its certificate, until {}", utc(new.ends.0)),
         Err(why) => {

@@ -112,9 +112,6 @@ fn renew(cluster: &mut Cluster) {
         |dir: &std::path::Path| (shown(dir, "fingerprint"), std::fs::read(dir.join("key.pem")).unwrap());
     let before: Vec<_> = dirs.iter().map(|dir| pair(dir)).collect();
     cluster.ok(&["certs", "renew"]);
-    for server in cluster.nodes.iter_mut().chain([&mut cluster.manager]) {
-        server.process().logged.after("has renewed its certificate");
-    }
     for (dir, (certificate, key)) in dirs.iter().zip(before) {
         assert!(pair(dir).0 != certificate && pair(dir).1 != key, "{}", dir.display());
     }

@@ -83,7 +83,7 @@ fn a_server_renews_by_itself_and_health_tells_of_a_near_end() {
     let metrics = http(&mut cluster.manager).get("/metrics").text();
     let left = metrics.lines().find_map(|line| line.strip_prefix("gtstore_certificate_left_seconds "));
     assert_eq!(left.unwrap().parse::<u64>().unwrap().div_ceil(86_400), 90);
-    add_invited(&mut cluster, "brief", &["--valid", "6s"]);
+    add_invited(&mut cluster, "brief", &["--valid", "12s"]);
     let health = String::from_utf8(cluster.run(&["health", "-o", "plain"]).stdout).unwrap();
     assert!(health.contains("certificate\t2\t"), "{health}");
     let (dir, logged) = (cluster.tls("brief"), cluster.nodes[1].process().logged.clone());
@@ -94,6 +94,16 @@ fn a_server_renews_by_itself_and_health_tells_of_a_near_end() {
 }
 
 #[test]
+fn renew_names_a_server_that_has_got_a_certificate_but_does_not_use_it() {
+    let cluster = Cluster::secure(1, 1);
+    // The draft of ca.pem cannot be written, which shows only after the manager has signed.
+    fs::create_dir(cluster.tls("node-0").join("ca.pem.tmp")).unwrap();
+    let renewed = cluster.run(&["certs", "renew"]);
+    assert_eq!(renewed.status.code(), Some(4));
+    assert!(complaint(renewed).contains("not renewed yet: node-0."));
+}
+
+#[test]
 fn the_authority_is_replaced_while_the_cluster_runs() {
     let mut cluster = Cluster::secure(2, 2);
     let (dir, new, admin) = (cluster.tls("manager"), cluster.tls("new"), cluster.admin());
@@ -101,23 +111,18 @@ fn the_authority_is_replaced_while_the_cluster_runs() {
     cluster.ok(&["certs", "revoke", "left-behind"]);
     printed(gtstore(&[], &["certs", "init", text(&new)], ""));
     let [old_ca, new_ca] = [&dir, &new].map(|dir| fs::read_to_string(dir.join("ca.pem")).unwrap());
-    let mut rounds = 0;
-    let mut renew_all = |cluster: &mut Cluster| {
-        cluster.ok(&["certs", "renew", text(&admin)]);
+    let renew_all = |cluster: &Cluster| {
+        let warned = cluster.run(&["certs", "renew", text(&admin)]);
+        assert!(warned.status.success(), "{warned:?}");
         cluster.ok(&["certs", "renew"]);
-        rounds += 1;
-        for server in cluster.nodes.iter_mut().chain([&mut cluster.manager]) {
-            wait_until("a renewal", || {
-                (server.process().logged.with("has renewed").len() >= rounds).then_some(())
-            });
-        }
+        String::from_utf8(warned.stderr).unwrap()
     };
     fs::write(dir.join("ca.pem"), old_ca + &new_ca).unwrap();
-    renew_all(&mut cluster);
+    assert!(renew_all(&cluster).contains("now also trusts"));
     fs::copy(new.join("ca-key.pem"), dir.join("ca-key.pem")).unwrap();
-    renew_all(&mut cluster);
+    assert_eq!(renew_all(&cluster), "");
     fs::write(dir.join("ca.pem"), &new_ca).unwrap();
-    renew_all(&mut cluster);
+    assert_eq!(renew_all(&cluster), "");
 
     assert_eq!(fs::read_to_string(cluster.tls("node-1").join("ca.pem")).unwrap(), new_ca);
     cluster.kill_all();
@@ -135,12 +140,18 @@ fn init_replaces_nothing_but_what_is_lost() {
     let (dir, admin) = (cluster.tls("manager"), cluster.admin());
     let init = |dir| gtstore(&[], &["certs", "init", text(dir)], "");
     assert!(printed(init(&dir)).contains("nothing was changed"));
+    let cut_off = cluster.tls("cut-off");
+    fs::create_dir(&cut_off).unwrap();
+    fs::copy(dir.join("ca-key.pem"), cut_off.join("ca-key.pem")).unwrap();
+    printed(gtstore(&[], &["certs", "init", text(&cut_off)], ""));
     assert!(complaint(init(&admin)).contains("no ca-key.pem"));
     assert!(complaint(cluster.run(&["certs", "revoke", "manager"])).contains("certs init"));
     let lost = shown(&admin, "id");
     fs::rename(&admin, cluster.tls("lost")).unwrap();
-    printed(init(&dir));
-    cluster.ok(&["certs", "revoke", &lost]);
+    printed(gtstore(&[], &["certs", "init", text(&dir), "--host", "m1.example"], ""));
+    assert!(!admin.exists(), "one that was moved away is made again only on request");
+    printed(gtstore(&[], &["certs", "init", text(&dir), "--admin"], ""));
+    assert!(cluster.ok(&["certs", "revoke", text(&cluster.tls("lost"))]).contains(&lost));
     assert!(complaint(cluster.run_as(&cluster.tls("lost"), &["whoami"], "")).contains("revoked"));
     assert!(cluster.ok(&["certs", "list"]).contains(&shown(&admin, "id")));
 }
