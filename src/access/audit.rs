@@ -10,11 +10,13 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-/// The three trails. Each has its own file and its own cap, so that refusals cannot push changes out.
+/// The trails. Each has its own file and its own cap, so that none can push out the lines of another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Trail {
-    /// Changes of the cluster, its keyspaces, users and certificates.
+    /// Changes of users, tokens, certificates and the mode.
     Changes,
+    /// Changes of keyspaces and the membership, repairs and faults.
+    Cluster,
     /// Connections, logins and requests that were refused.
     Refusals,
     /// Reads and writes in the audited keyspaces.
@@ -23,13 +25,14 @@ pub enum Trail {
 
 impl Trail {
     /// Every trail, at the position of its discriminant.
-    pub const ALL: [Self; 3] = [Self::Changes, Self::Refusals, Self::Keys];
+    pub const ALL: [Self; 4] = [Self::Changes, Self::Cluster, Self::Refusals, Self::Keys];
 
     /// The name of its file, without the extension.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Changes => "changes",
+            Self::Cluster => "cluster",
             Self::Refusals => "refusals",
             Self::Keys => "keys",
         }
@@ -42,7 +45,8 @@ pub struct Entry {
     /// Where it is written.
     pub trail: Trail,
     action: &'static str,
-    user: Option<String>,
+    /// Who asked, if that is known.
+    pub user: Option<String>,
     from: Option<SocketAddr>,
     protocol: Option<&'static str>,
     detail: String,
@@ -51,10 +55,16 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// A change. `action` is like the command that makes it, as in `user add`.
+    /// A change of the access list. `action` is like the command that makes it, as in `user add`.
     #[must_use]
     pub fn changed(action: &'static str) -> Self {
         Self::new(Trail::Changes, action)
+    }
+
+    /// A change of the cluster.
+    #[must_use]
+    pub fn changed_cluster(action: &'static str) -> Self {
+        Self::new(Trail::Cluster, action)
     }
 
     /// A refusal of `action`, with its reason.
@@ -69,10 +79,11 @@ impl Entry {
         Self::new(Trail::Keys, action)
     }
 
-    /// Stands for `count` entries that could not be written.
+    /// Stands for `count` entries of a user that could not be written.
     #[must_use]
-    pub fn lost(trail: Trail, count: u64) -> Self {
+    pub fn lost(trail: Trail, user: Option<String>, count: u64) -> Self {
         Self {
+            user,
             count,
             ..Self::new(trail, "entries lost").detail("the disk took them too slowly, or not at all")
         }

@@ -9,8 +9,10 @@ use super::meter::Meter;
 use super::need::{Keys, Need};
 use super::rights::{Rights, Role};
 use super::user::User;
+use crate::limits::audit::AUDIT_KEYS_MAX;
 use crate::types::Instant;
 use core::net::SocketAddr;
+use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -136,18 +138,31 @@ impl Caller {
         if self.list.audited.is_empty() {
             return;
         }
-        for need in needs {
-            if let Need::Read(keys) | Need::Write(keys) = need
-                && (*keys == Keys::All || self.list.audits(keys.keyspace()))
-            {
+        let is_audited = |need: &&Need<'_>| match need {
+            Need::Read(keys) | Need::Write(keys) => *keys == Keys::All || self.list.audits(keys.keyspace()),
+            Need::Nothing | Need::Login | Need::Role(_) => false,
+        };
+        let (mut listed, mut more) = (BTreeSet::new(), 0);
+        for need in needs.iter().filter(is_audited) {
+            if listed.len() >= AUDIT_KEYS_MAX {
+                more += usize::from(!listed.contains(need));
+            } else if listed.insert(need) {
                 self.audit(Entry::accessed(action).detail(need));
             }
         }
+        if more > 0 {
+            self.audit(Entry::accessed(action).detail(format_args!("and {more} more keys")));
+        }
     }
 
-    /// Audits a change that it has asked for, and was allowed.
+    /// Audits its change of the access list.
     pub fn changed(&self, action: &'static str, detail: impl Display) {
         self.audit(Entry::changed(action).detail(detail));
+    }
+
+    /// Audits a change of the cluster that it has asked for, and was allowed.
+    pub fn changed_cluster(&self, action: &'static str, detail: impl Display) {
+        self.audit(Entry::changed_cluster(action).detail(detail));
     }
 
     /// Audits an entry under its name and address.

@@ -8,6 +8,7 @@ use super::caller::{Caller, Refusal};
 use super::need::{Keys, Need};
 use super::rights::Role;
 use crate::ring::{Edit, Table};
+use crate::version::Context;
 use crate::wire::SelfReport;
 use crate::wire::client::{
     Action, ClientRequest, ClusterCommand, Command, Condition, RequestRef, Transaction, TransactionCall,
@@ -22,7 +23,7 @@ pub(crate) fn permit_data(caller: &Caller, request: &RequestRef<'_>) -> Result<(
     let keys = Keys::One(request.keyspace, request.key);
     match &request.write {
         None => caller.permit("get", &[Need::Read(keys)]),
-        Some(write) => permit_write(caller, keys, request.quorum, write.value),
+        Some(write) => permit_write(caller, keys, request.quorum, write.value, write.context.as_deref()),
     }
 }
 
@@ -32,11 +33,15 @@ pub(crate) fn permit_write(
     keys: Keys<'_>,
     quorum: u8,
     value: Option<&[u8]>,
+    context: Option<&Context>,
 ) -> Result<(), Refusal> {
     let (read, write) = (Need::Read(keys), Need::Write(keys));
+    // A strong key's context is a condition on its version.
+    let is_conditional = context.is_some_and(|context| context.version().is_some());
+    let plain = &[write, read][..if is_conditional { 2 } else { 1 }];
     let encoded = match value {
-        None => return caller.permit("delete", &[write]),
-        Some(_) if quorum != Command::QUORUM => return caller.permit("put", &[write]),
+        None => return caller.permit("delete", plain),
+        Some(_) if quorum != Command::QUORUM => return caller.permit("put", plain),
         Some(encoded) => Bytes::copy_from_slice(encoded),
     };
     if TransactionCall::is_in(&encoded) {
@@ -47,7 +52,7 @@ pub(crate) fn permit_write(
         return caller.permit("command", &[write, read]);
     };
     let (writes, reads) = effects(&action);
-    match (writes, reads || condition != Condition::Always) {
+    match (writes, reads || is_conditional || condition != Condition::Always) {
         (false, _) => caller.permit("command", &[read]),
         (true, false) => caller.permit("command", &[write]),
         (true, true) => caller.permit("command", &[write, read]),
@@ -58,9 +63,10 @@ pub(crate) fn permit_write(
 fn effects(action: &Action) -> (bool, bool) {
     match action {
         Action::Ttl => (false, true),
-        Action::Put(_) | Action::Delete | Action::Expire(_) | Action::Persist => (true, false),
+        Action::Put(_) | Action::Delete => (true, false),
+        Action::Add(_) | Action::Append(_) | Action::Expire(_) | Action::Persist => (true, true),
         // Whether Redis commands write is only the client's claim.
-        Action::Add(_) | Action::Append(_) | Action::Redis { .. } => (true, true),
+        Action::Redis { .. } => (true, true),
     }
 }
 

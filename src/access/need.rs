@@ -6,7 +6,7 @@ use crate::text::escaped;
 use std::fmt;
 
 /// One thing that a request needs. A request may have several.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Need<'a> {
     /// It is answered before a login.
     Nothing,
@@ -21,7 +21,7 @@ pub enum Need<'a> {
 }
 
 /// The keys that a request is about. An empty keyspace is `default`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Keys<'a> {
     /// A keyspace and a key.
     One(&'a str, &'a [u8]),

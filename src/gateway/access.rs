@@ -9,7 +9,7 @@ use super::problem::{json_problem, no_route, problem};
 use super::{Answered, Next};
 use crate::access::{Caller, Keys, Need, Refusal, Role, native};
 use crate::client::{Call, Item};
-use crate::text::escaped;
+use crate::ring::Table;
 use crate::types::Instant;
 
 const LOGIN: Need<'_> = Need::Login;
@@ -93,14 +93,6 @@ pub(super) fn admit(caller: &Caller, now: Instant, request: &Request, path: &[u8
         return Err(problem(429, "over_limit", &text));
     }
     caller.charge(now, 1, request.target().len() + request.body.len());
-    let change = match need {
-        Need::Role(Role::Keyspaces) => "keyspace",
-        Need::Role(Role::Cluster) => "cluster",
-        Need::Role(Role::Faults) => "faults",
-        _ => return Ok(true),
-    };
-    let (method, target) = (format!("{:?}", request.method).to_uppercase(), escaped(&request.target()));
-    caller.changed(change, format!("{method} {target} {}", escaped(&request.body)).trim_end());
     Ok(true)
 }
 
@@ -114,11 +106,18 @@ pub(super) fn admit_to_page(caller: &Caller) -> Result<(), Response> {
 pub(super) fn permit(caller: &Caller, now: Instant, calls: &[Call]) -> Result<(), Response> {
     let permit = |call: &Call| match call {
         Call::Get { item } => caller.permit("get", &[Need::Read(keys(item))]),
-        Call::Put { item, value, .. } => native::permit_write(caller, keys(item), item.quorum, Some(value)),
-        Call::Delete { item, .. } => native::permit_write(caller, keys(item), item.quorum, None),
+        Call::Put { item, value, context } => {
+            native::permit_write(caller, keys(item), item.quorum, Some(value), context.as_ref())
+        }
+        Call::Delete { item, context } => {
+            native::permit_write(caller, keys(item), item.quorum, None, context.as_ref())
+        }
         Call::Ask { request, .. } => native::permit(caller, request),
     };
     calls.iter().try_for_each(permit).map_err(|why| refused(&why))?;
+    // A keyspace's change is audited where its name is known.
+    let changes = calls.iter().filter_map(|call| change(call, None)).filter(|change| change.0 != "keyspace");
+    changes.for_each(|(action, detail)| caller.changed_cluster(action, detail));
     // Each operation of a batch counts as a request.
     caller.charge(now, calls.iter().filter(|call| super::is_about_key(call)).count().saturating_sub(1), 0);
     Ok(())
@@ -131,6 +130,11 @@ pub(super) fn before_writing(items: Vec<Item>, next: Next) -> Answered {
         caller.map_or(Ok(()), |caller| caller.require("write", &needs)).map_err(|why| refused(&why))?;
         Ok(next)
     })
+}
+
+/// The audit's action and detail for a call that changes the cluster.
+pub(super) fn change(call: &Call, table: Option<&Table>) -> Option<(&'static str, String)> {
+    if let Call::Ask { request, .. } = call { native::change(request, table) } else { None }
 }
 
 fn keys(item: &Item) -> Keys<'_> {

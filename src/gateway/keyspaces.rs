@@ -5,7 +5,7 @@ use super::http::{Method, Request, Response};
 use super::keys::json;
 use super::params::Params;
 use super::problem::{failed, problem, wrong};
-use super::{Answered, Next};
+use super::{Answered, Next, access};
 use crate::client::keyspaces::KeyspaceCall;
 use crate::client::{Conflict, Durability, Error, KeyspaceInfo, KeyspaceSettings, Target};
 use crate::limits::REPLICAS_MAX;
@@ -85,8 +85,15 @@ fn change(
 ) -> Answered {
     params.finish()?;
     ask_table_of(Target::Manager, move |_, _, table| {
-        let call = plan(table).map_err(|error| failed(&error))?;
-        Next::ask(call.call(), 0, move |_, _, outcome| respond(call.finish(outcome)))
+        let call = plan(table.clone()).map_err(|error| failed(&error))?;
+        let change = access::change(&call.call(), Some(&table));
+        Next::with_caller(move |caller| {
+            caller
+                .zip(change)
+                .into_iter()
+                .for_each(|(caller, (action, detail))| caller.changed_cluster(action, detail));
+            Next::ask(call.call(), 0, move |_, _, outcome| respond(call.finish(outcome)))
+        })
     })
 }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// Size at which an audit file is replaced by an empty one: some 40,000 lines. One older file is kept, so the three
-/// trails take at most 48 MiB.
+/// Size at which an audit file is replaced by an empty one: some 40,000 lines. One older file is kept, so the four
+/// trails take at most 64 MiB.
 pub const AUDIT_FILE_BYTES_MAX: u64 = 8 << 20;
 /// Most entries of one trail that wait for the disk. Further ones are counted as lost, since the loop must not wait.
 pub const AUDIT_QUEUE_MAX: usize = 16_384;
@@ -15,3 +15,5 @@ pub const AUDIT_PERIOD: Duration = Duration::from_secs(10);
 pub const AUDIT_REFUSALS_MAX: usize = 64;
 /// How long entries are collected for one write, so that a busy keyspace does not wake the thread for each.
 pub const AUDIT_BATCH: Duration = Duration::from_millis(20);
+/// Most keys of one request that get a line each. One Redis command may name enough to fill a queue and a file.
+pub const AUDIT_KEYS_MAX: usize = 256;

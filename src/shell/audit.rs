@@ -1,7 +1,7 @@
 //! The audit trail's files, and the thread that writes them. [`record`] never waits for the disk.
 //!
 //! ```text
-//! DATA_DIR/audit/changes.jsonl   refusals.jsonl   keys.jsonl      and one older file of each: changes.1.jsonl
+//! DATA_DIR/audit/changes.jsonl  cluster.jsonl  refusals.jsonl  keys.jsonl    and one older of each: keys.1.jsonl
 //! ```
 //! The process has one audit, as it has one log. Until [`start`], and so in an open cluster, entries are dropped.
 
@@ -10,6 +10,7 @@ use crate::access::audit::{Entry, Repeats, Trail};
 use crate::limits::LOG_DRAIN_WITHIN;
 use crate::limits::audit::{AUDIT_BATCH, AUDIT_FILE_BYTES_MAX, AUDIT_PERIOD, AUDIT_QUEUE_MAX};
 use crate::types::WallMs;
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -37,8 +38,8 @@ struct State {
 #[derive(Default)]
 struct Queue {
     entries: Vec<(WallMs, Entry)>,
-    /// Entries that were lost, and of which the file does not tell yet.
-    lost: u64,
+    /// Entries that were lost, and of which the file does not tell yet, by their user.
+    lost: BTreeMap<Option<String>, u64>,
 }
 
 /// Starts the audit in a data directory, unless it runs already.
@@ -83,7 +84,7 @@ impl State {
         if queue.entries.len() < AUDIT_QUEUE_MAX {
             queue.entries.push((wall(), entry));
         } else {
-            queue.lost += 1;
+            *queue.lost.entry(entry.user).or_default() += 1;
         }
         self.is_busy = true;
     }
@@ -112,8 +113,7 @@ impl Audit {
             let queues = std::mem::take(&mut state.queues);
             drop(state);
             for (trail, queue) in Trail::ALL.into_iter().zip(queues) {
-                let lost = self.store(trail, &queue);
-                self.lock().queues[trail as usize].lost += lost;
+                self.store(trail, queue);
             }
             std::thread::sleep(AUDIT_BATCH);
             let mut state = self.lock();
@@ -122,19 +122,19 @@ impl Audit {
         }
     }
 
-    /// Writes a queue. Returns the number of lost entries of which the file still does not tell.
-    fn store(&self, trail: Trail, queue: &Queue) -> u64 {
-        let loss = (queue.lost > 0).then(|| (wall(), Entry::lost(trail, queue.lost)));
+    /// Writes a queue. If that fails, its entries are counted as lost.
+    fn store(&self, trail: Trail, Queue { entries, lost }: Queue) {
+        let loss =
+            |(user, &count): (&Option<String>, _)| Entry::lost(trail, user.clone(), count).line(wall());
         let lines: String =
-            queue.entries.iter().chain(&loss).map(|(time, entry)| entry.line(*time)).collect();
-        if lines.is_empty() {
-            return 0;
-        }
-        match append(&self.folder, trail, &lines, AUDIT_FILE_BYTES_MAX) {
-            Ok(()) => 0,
-            Err(error) => {
-                log::warn!("the audit in {} cannot be written: {error}", self.folder.display());
-                queue.lost + queue.entries.len() as u64
+            entries.iter().map(|(time, entry)| entry.line(*time)).chain(lost.iter().map(loss)).collect();
+        if !lines.is_empty()
+            && let Err(error) = append(&self.folder, trail, &lines, AUDIT_FILE_BYTES_MAX)
+        {
+            log::warn!("the audit in {} cannot be written: {error}", self.folder.display());
+            let mut state = self.lock();
+            for (user, count) in entries.into_iter().map(|(_, entry)| (entry.user, 1)).chain(lost) {
+                *state.queues[trail as usize].lost.entry(user).or_default() += count;
             }
         }
     }
@@ -155,7 +155,7 @@ fn append(folder: &Path, trail: Trail, mut lines: &str, bytes_max: u64) -> io::R
             // Half a line would spoil the next one.
             return file.set_len(size).and(Err(error));
         }
-        if trail == Trail::Changes {
+        if matches!(trail, Trail::Changes | Trail::Cluster) {
             file.sync_data()?;
         }
         if later.is_empty() {

@@ -371,6 +371,11 @@ impl Process {
 
     /// Feeds the manager one input and executes its outputs in order.
     fn handle(&mut self, now: Now, input: Input) -> Result<(), String> {
+        if let Input::Node { conn, message: NodeToManager::WantKeyspace { name, .. } } = &input
+            && let Some(caller) = self.door.caller(*conn)
+        {
+            caller.changed_cluster("keyspace", format_args!("create {name}, which a Redis client uses"));
+        }
         if let Input::Client { conn, request, message: ClientRequest::Process } = input {
             let message = ClientReply::Process(Box::new(self.server.figures()));
             self.reply(now, conn, request, message);

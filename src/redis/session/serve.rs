@@ -143,11 +143,11 @@ fn begin(cx: &mut Context<'_>, call: &Call) {
     cx.shared.activity.begin(cx.now, (&cx.session.choices.database, cx.session.peer), call);
     if let Some(caller) = &cx.session.caller {
         access::with_needs(cx.session.next_database(), call, |needs| caller.note(call.spec.name, needs));
-        caller.charge(cx.now.mono, 1, call.args.iter().map(Bytes::len).sum());
+        caller.charge(cx.now.mono, call.keys().count().max(1), call.args.iter().map(Bytes::len).sum());
         if let Right::Role(Role::Cluster) = call.spec.right
             && call.spec.name != "client|list"
         {
-            caller.changed("redis", call.spec.name.replace('|', " "));
+            caller.changed_cluster("redis", call.spec.name.replace('|', " "));
         }
     }
 }

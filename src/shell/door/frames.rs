@@ -57,6 +57,9 @@ impl Door {
         if let ClientReply::Data(DataReply { result: DataResult::Found { values, .. }, .. }) = reply {
             self.charge(now, conn, values.iter().map(|version| version.value.len()).sum());
         }
+        if let ClientReply::Dump { entries, .. } = reply {
+            self.charge(now, conn, entries.iter().map(|entry| entry.key.len()).sum());
+        }
         // A released client cannot log in, and would misread a veiled cursor.
         let is_anonymous = self.sessions.get(&conn)?.caller.is_anonymous();
         veil_page(reply).filter(|_| !is_anonymous)
@@ -98,8 +101,8 @@ fn screen_data(
     Ok(())
 }
 
-/// Screens any other request. It counts against the limits, but is not refused for them: clients need the table and the
-/// status to route at all.
+/// Screens any other request. It counts against the limits, but only a listing is refused for them: clients need the
+/// table and the status to route at all.
 fn screen_other(
     net: &mut Net,
     now: Instant,
@@ -108,12 +111,18 @@ fn screen_other(
     passed: &mut Vec<NetEvent>,
 ) -> Result<(), DecodeError> {
     let request = ClientRequest::decode(frame.kind, frame.body.clone())?;
+    // The requests that only travel as a dump have a keyspace whose name is invalid.
+    let is_listing = matches!(&request, ClientRequest::Dump { keyspace, .. } if !keyspace.starts_with('/'));
+    if is_listing && caller.wait(now).is_some() {
+        net.send(conn, frame.request, &ClientReply::Error(Reason::OVER_LIMIT.to_string()));
+        return Ok(());
+    }
     match native::permit(caller, &request) {
         Ok(()) => {
             caller.charge(now, 1, frame.body.len());
             native::change(&request, table)
                 .into_iter()
-                .for_each(|(action, detail)| caller.changed(action, detail));
+                .for_each(|(action, detail)| caller.changed_cluster(action, detail));
             passed.push(NetEvent::Frame { conn, frame });
         }
         Err(why) => drop(net.send(conn, frame.request, &ClientReply::Error(why.to_string()))),

@@ -151,6 +151,8 @@ impl Door {
                 let Some(Waiting { mut request, is_head }) = waiting.take() else { return };
                 if is_logged_in || (is_head && refusal.is_none()) {
                     net.admit(conn);
+                } else {
+                    net.dismiss(conn);
                 }
                 // After an admitted head the whole request follows. The body of a refused one is never read.
                 if !is_head || refusal.is_some() {
@@ -161,6 +163,8 @@ impl Door {
             (Kind::Redis, refusal) => {
                 if is_logged_in {
                     net.admit(conn);
+                } else {
+                    net.dismiss(conn);
                 }
                 self.news.answers.push((conn, refusal.map_or_else(|| Ok(Arc::clone(&session.caller)), Err)));
             }

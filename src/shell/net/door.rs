@@ -58,6 +58,14 @@ impl Net {
         }
     }
 
+    /// Undoes [`admit`](Self::admit) for an HTTP or Redis connection that is no longer logged in.
+    pub fn dismiss(&mut self, conn: ConnId) {
+        let Some(found) = lookup(&mut self.conns, conn) else { return };
+        if std::mem::take(&mut found.is_admitted) && self.security.is_closed {
+            self.hold(conn);
+        }
+    }
+
     /// Refuses a waiting Hello for good: a client does not dial again for the same call. Raises no event.
     pub fn turn_away(&mut self, conn: ConnId, text: impl Into<String>) {
         self.refuse_knock(conn, Refused { cause: RefusalCause::Auth, text: text.into() });

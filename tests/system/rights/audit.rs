@@ -28,10 +28,10 @@ fn the_audit_names_who_changed_who_was_refused_and_who_touched_a_chosen_keyspace
 
     let (manager, node) = (&closed.cluster.manager, &closed.cluster.nodes[0]);
     assert_eq!(
-        words(&manager.audited("changes", "create KEYSPACE")),
+        words(&manager.audited("cluster", "create KEYSPACE")),
         "admin; native; keyspace; create KEYSPACE"
     );
-    assert_eq!(words(&node.audited("changes", "carts")), "ann; http; keyspace; PUT /v1/keyspaces/carts");
+    assert_eq!(words(&node.audited("cluster", "carts")), "ann; http; keyspace; create carts");
     assert_eq!(
         words(&node.audited("refusals", "bob")),
         "ann; redis; del; ann lacks a right: write KEYSPACE/bob"
@@ -59,4 +59,25 @@ fn the_audit_names_who_changed_who_was_refused_and_who_touched_a_chosen_keyspace
     let refusals = lines("refusals").into_iter().filter(|line| line["action"] == "del");
     let counts: Vec<u64> = refusals.map(|line| line["count"].as_u64().unwrap()).collect();
     assert!(counts.len() <= 8 && counts.iter().sum::<u64>() == 1000, "{counts:?}");
+}
+
+#[test]
+fn repeats_hide_no_key_a_wrong_method_is_no_change_and_a_database_that_appears_is_one() {
+    let mut closed = Closed::new();
+    let token = closed.user("ann", &["read *", "role faults"]);
+    closed.change(Change::Audit(vec!["KEYSPACE".to_owned()]));
+    assert_eq!(closed.web().ask("FOO", "/kill", &bearer(&token), b"anything").status, 405);
+    let mut redis = closed.redis(&token);
+    let keys = (0..2000).map(|_| "padding".to_owned()).chain((0..300).map(|at| format!("key{at}")));
+    redis.call(&["MGET".to_owned()].into_iter().chain(keys).collect::<Vec<_>>()).unwrap();
+    assert_eq!([redis.ask("SELECT 9"), redis.ask("GET x")], ["OK", "nil"]);
+
+    let (manager, node) = (&closed.cluster.manager, &closed.cluster.nodes[0]);
+    assert_eq!(manager.audited("cluster", "create redis-9")["user"], "(member)");
+    node.audited("keys", "KEYSPACE/key254");
+    assert_eq!(words(&node.audited("keys", "more keys")), "ann; redis; mget; and 45 more keys");
+    let lines = |trail| {
+        std::fs::read_to_string(node.dir.join(format!("audit/{trail}.jsonl"))).unwrap().lines().count()
+    };
+    assert_eq!(["keys", "cluster", "changes"].map(lines), [257, 0, 0]);
 }

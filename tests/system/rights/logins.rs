@@ -9,6 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use gtstore::access::admin::{Change, UserEdit};
 use gtstore::client::Credentials;
+use gtstore::limits::tls::STRANGER_TIMEOUT;
 use gtstore::wire::client::{ClientReply, ClientRequest};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -176,4 +177,19 @@ fn without_tls_only_the_health_checks_answer_and_with_it_a_certificate_is_a_logi
     let (host, port) = closed.redis.split_once(':').unwrap();
     let set = |key| run(&redis_cli, &["--tls", "-h", host, "-p", port, "SET", key, "x"]);
     assert_eq!([set("ann:1"), set("bob:1")], ["OK", "NOPERM ann lacks a right: write redis-0/bob:1"]);
+}
+
+#[test]
+fn a_connection_that_has_logged_out_has_a_strangers_time_again() {
+    let mut closed = Closed::new();
+    let token = closed.user("ann", &["read *"]);
+    let (mut redis, mut kept, mut http) = (closed.redis(&token), closed.redis(&token), closed.web());
+    assert_eq!(redis.ask("RESET"), "RESET");
+    assert_eq!(
+        [&*bearer(&token), ""].map(|login| http.ask("GET", "/v1/about", login, b"").status),
+        [200, 401]
+    );
+    let start = Instant::now();
+    assert!(redis.receive().is_err() && http.is_closed() && start.elapsed() < 2 * STRANGER_TIMEOUT);
+    assert_eq!(kept.ask("PING"), "PONG");
 }

@@ -172,3 +172,31 @@ fn a_redis_client_over_its_rate_is_slowed_and_loses_nothing() {
     assert!((0..200).all(|_| redis.receive().unwrap().to_string() == "OK"));
     assert!(start.elapsed() >= Duration::from_secs(1), "200 at 100 a second, of which 100 at once");
 }
+
+#[test]
+fn each_key_of_a_command_and_the_keys_of_a_listing_count_against_the_limits() {
+    let mut closed = Closed::new();
+    let keys = mixed_keys();
+    closed.cluster.store().put_many(keys.iter().map(|key| (key, "x")));
+    let ann = closed.limited_user("ann", &["read *"], Limits { requests_per_s: Some(2), bytes_per_s: None });
+    closed.redis(&ann).run(&format!("MGET {}", keys.join(" ")));
+    assert_eq!(closed.web().ask("GET", "/v1/kv/k", &bearer(&ann), b"").json()["code"], "over_limit");
+
+    let bob = closed.limited_user("bob", &["read *"], Limits { requests_per_s: None, bytes_per_s: Some(50) });
+    let (mut native, list) = (
+        closed.native(&bob),
+        ClientRequest::Dump { keyspace: String::new(), prefix: "".into(), after: None },
+    );
+    assert!(matches!(native.ask(&list), Ok(ClientReply::Dump { .. })));
+    assert_eq!(native.ask(&list), Ok(ClientReply::Error(Reason::OVER_LIMIT.to_string())));
+}
+
+#[test]
+fn a_put_with_a_strong_keys_context_tests_its_version_and_so_needs_to_read() {
+    let mut closed = Closed::new();
+    let token = closed.user("ann", &["write *"]);
+    let mut http = closed.web();
+    let mut put = |more: &str| http.ask("PUT", "/v1/kv/k?keyspace=KEYSPACE", &(bearer(&token) + more), b"x");
+    let context = put("").header("X-GTStore-Context").unwrap();
+    assert_eq!(put(&format!("X-GTStore-Context: {context}\r\n")).json()["needs"], "read KEYSPACE/k");
+}
