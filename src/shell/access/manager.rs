@@ -178,8 +178,8 @@ impl ManagerAccess {
                 Output::Node(conn, message) => drop(net.send(conn, RequestId(0), &message)),
                 Output::Done(then, outcome) => then(net, outcome),
                 Output::Diverged(conn) => log::error!(
-                    "the node at {} has a newer access list than the manager, and keeps it. Restart the manager to take \
-                     that list, or remove the node's file `access` to discard it",
+                    "the node at {} has a newer access list than the manager, and keeps it. Restart the manager to \
+                     take that list, or remove the node's file `access` to discard it",
                     net.peer_addr(conn).map_or_else(String::new, |addr| addr.ip().to_string())
                 ),
                 Output::Recovered(conn, version) => {

@@ -7,12 +7,14 @@ use crate::common::process::Server;
 use crate::common::secure::{complaint, gtstore, printed, text};
 use crate::common::{Stop, wait_until};
 use gtstore::client::{Credentials, Store, StoreOptions};
+use gtstore::ring::Durability;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 const NODES: usize = 5;
 const WRITERS: usize = 2;
 const KEYS: usize = 200;
+const COUNTERS: u64 = 20;
 /// Writes that each writer has in flight.
 const AT_ONCE: usize = 8;
 
@@ -22,7 +24,8 @@ struct Load {
     stop: Stop,
     /// Set when the writers are to log in.
     credentials: OnceLock<Credentials>,
-    rounds: [AtomicU64; WRITERS],
+    /// Of each writer, and last of the counter.
+    rounds: [AtomicU64; WRITERS + 1],
 }
 
 impl Load {
@@ -43,6 +46,23 @@ impl Load {
         self.rounds[writer].load(Relaxed) * (AT_ONCE as u64 + 1) + ledger.check()
     }
 
+    /// Likewise increments counters of a strong keyspace, so that a request which is applied twice shows too.
+    fn count(&self, options: &StoreOptions) -> u64 {
+        let options = StoreOptions { keyspace: "counters".to_owned(), ..options.clone() };
+        let (mut store, mut is_logged_in) = (Store::open(options.clone()).unwrap(), false);
+        while !self.stop.is_set() {
+            if let Some(credentials) = self.credentials.get().filter(|_| !is_logged_in) {
+                (store, is_logged_in) =
+                    (Store::open_with(options.clone(), credentials.clone()).unwrap(), true);
+            }
+            let round = self.rounds[WRITERS].load(Relaxed);
+            let sum = store.increment(format!("c{}", round % COUNTERS), 1).unwrap();
+            assert_eq!(sum.cast_unsigned(), round / COUNTERS + 1);
+            self.rounds[WRITERS].fetch_add(1, Relaxed);
+        }
+        self.rounds[WRITERS].load(Relaxed)
+    }
+
     /// Waits until every writer has begun and ended a few rounds.
     fn wait_served(&self) {
         for rounds in &self.rounds {
@@ -61,11 +81,13 @@ fn stop(server: &mut Server) {
 #[test]
 fn five_nodes_under_load_are_closed_and_renew_their_certificates_without_losing_a_request() {
     let (mut cluster, load) = (Cluster::new(NODES, 3), Load::default());
+    cluster.create_strong("counters", Durability::Sync);
     let options = cluster.store().options().clone();
     let requests: u64 = std::thread::scope(|scope| {
         let (load, options, stopping) = (&load, &options, load.stop.guard());
-        let writers: Vec<_> =
+        let mut writers: Vec<_> =
             (0..WRITERS).map(|writer| scope.spawn(move || load.write(writer, options))).collect();
+        writers.push(scope.spawn(move || load.count(options)));
         load.wait_served();
         close(&mut cluster, load);
         renew(&mut cluster);
@@ -95,7 +117,7 @@ fn close(cluster: &mut Cluster, load: &Load) {
         load.wait_served();
     }
     cluster.settle();
-    cluster.ok(&["user", "add", "shop", "--write", "default/*", "--read", "default/*"]);
+    cluster.ok(&["user", "add", "shop", "--write", "default/*,counters/*", "--read", "default/*,counters/*"]);
     load.credentials.set(Credentials::from_dir(cluster.certify("user", "shop")).unwrap()).unwrap();
     load.wait_served();
     cluster.ok(&["security", "close"]);
