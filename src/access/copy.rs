@@ -66,7 +66,7 @@ impl NodeCopy {
                 out.push(self.holds());
             }
             Input::Manager(ToNode::Fetch) => {
-                out.push(Output::Manager(ToManager::List(Arc::clone(&self.current))))
+                out.push(Output::Manager(ToManager::List(Arc::clone(&self.current))));
             }
             Input::Manager(ToNode::List(list)) => {
                 let is_newer = Some(list.version) > self.version_of(&self.current)

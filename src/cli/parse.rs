@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Parsed {
     /// Run this command.
-    Run(Globals, Box<Command>),
+    Run(Box<Globals>, Box<Command>),
     /// Print the help of this command, or of all.
     Help(Option<String>),
     /// Print the version.
@@ -66,7 +66,7 @@ pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Fail
         globals.store.r = replicas(&given, "r")?.unwrap_or(globals.store.r);
         globals.store.w = replicas(&given, "w")?.unwrap_or(globals.store.w);
     }
-    Ok(Parsed::Run(globals, Box::new(command)))
+    Ok(Parsed::Run(Box::new(globals), Box::new(command)))
 }
 
 /// Options may precede the command, so `getopts` has to know those of all commands.

@@ -492,7 +492,7 @@ impl Machine for Gateway {
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::Asked { conn, caller, request, waited_us } => {
-                self.asked(now, (conn, caller, waited_us), request, out)
+                self.asked(now, (conn, caller, waited_us), request, out);
             }
             Input::Gone { conn } => self.events.gone(conn),
             Input::Told { request, message } => self.told(now, request.0, message, out),

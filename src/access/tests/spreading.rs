@@ -328,10 +328,10 @@ impl World {
         for output in out {
             match output {
                 copy::Output::Store(list) => {
-                    ensure(node.disk.writing.replace(list).is_none(), "two writes at once")?
+                    ensure(node.disk.writing.replace(list).is_none(), "two writes at once")?;
                 }
                 copy::Output::Manager(message) => {
-                    node.wire.iter_mut().for_each(|wire| wire.up.push_back(message.clone()))
+                    node.wire.iter_mut().for_each(|wire| wire.up.push_back(message.clone()));
                 }
             }
         }
@@ -348,7 +348,7 @@ impl World {
         for output in out {
             match output {
                 Output::Store(list) => {
-                    ensure(self.disk.writing.replace(list).is_none(), "two writes at once")?
+                    ensure(self.disk.writing.replace(list).is_none(), "two writes at once")?;
                 }
                 Output::Node(conn, message) => {
                     let wires = self.nodes.iter_mut().filter_map(|node| node.wire.as_mut());

@@ -92,7 +92,7 @@ pub(super) fn whoami(store: &mut Store, format: Format, out: &mut dyn Write) -> 
             print_rows(out, format, &HEADINGS, &[3, 4], vec![row(&user, format)])?;
         }
         (Format::Table, None) if proved_by == "certificate" => {
-            writeln!(out, "You have a server's certificate.")?
+            writeln!(out, "You have a server's certificate.")?;
         }
         (Format::Table, None) => writeln!(out, "You are not logged in, {tls}. The server lets anybody in.")?,
     }

@@ -14,7 +14,7 @@ fn parsed(line: &str) -> Result<Parsed, Failure> {
 
 fn run(line: &str) -> (Globals, Command) {
     match parsed(line).unwrap() {
-        Parsed::Run(globals, command) => (globals, *command),
+        Parsed::Run(globals, command) => (*globals, *command),
         other => panic!("{other:?}"),
     }
 }

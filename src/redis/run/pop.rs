@@ -92,7 +92,7 @@ impl Pop {
             match (self.keys.len(), self.call.spec.name, self.call.keys().count()) {
                 (1, ..) => {}
                 (_, "blmpop" | "bzmpop", named) => {
-                    drop(pop.args.splice(2..3 + named, ["1".into(), key.clone()]))
+                    drop(pop.args.splice(2..3 + named, ["1".into(), key.clone()]));
                 }
                 (_, _, named) => drop(pop.args.splice(1..=named, [key.clone()])),
             }

@@ -52,7 +52,7 @@ impl ListFile {
     pub(super) fn outcome(&self) -> Option<Result<(), String>> {
         let outcome = self.outcomes.1.try_recv().ok()?.map_err(|error| error.to_string());
         Some(outcome.inspect_err(|error| {
-            log::error!("cannot store the access list in {}: {error}", self.dir.display())
+            log::error!("cannot store the access list in {}: {error}", self.dir.display());
         }))
     }
 

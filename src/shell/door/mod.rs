@@ -139,10 +139,10 @@ impl Door {
         for event in events.drain(..) {
             match event {
                 NetEvent::Frame { conn, frame } => {
-                    self.screen_frame(net, now, table, (conn, frame), &mut passed)
+                    self.screen_frame(net, now, table, (conn, frame), &mut passed);
                 }
                 NetEvent::Door(DoorEvent::Hello { conn, hello, login }) => {
-                    self.hello(net, now, conn, hello.role, login)
+                    self.hello(net, now, conn, hello.role, login);
                 }
                 NetEvent::Door(DoorEvent::Head { conn, request }) => {
                     self.http(net, now, conn, Waiting { request, is_head: true });

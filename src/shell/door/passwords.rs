@@ -175,10 +175,12 @@ fn verify(questions: &Receiver<(PasswordHash, Secret)>, answers: &Sender<bool>, 
 mod tests {
     use super::*;
 
+    type Thread = (Receiver<(PasswordHash, Secret)>, Sender<bool>);
+
     /// The queue, with the test in the place of both threads.
     struct Bench {
         passwords: Passwords,
-        threads: [(Receiver<(PasswordHash, Secret)>, Sender<bool>); 2],
+        threads: [Thread; 2],
         /// Connections below this have closed.
         first_open: u64,
     }

@@ -137,7 +137,7 @@ impl Redis {
     pub(super) fn hear(&mut self, now: Now, door: &Door, conn: ConnId, event: RedisEvent) {
         match event {
             RedisEvent::Accepted { peer, local } => {
-                self.sessions.open(now.mono, conn, (peer, local), door.caller(conn))
+                self.sessions.open(now.mono, conn, (peer, local), door.caller(conn));
             }
             RedisEvent::Bytes(bytes) => self.sessions.receive(conn, bytes),
             RedisEvent::Ended => self.sessions.end_input(conn),

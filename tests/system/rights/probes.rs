@@ -29,7 +29,7 @@ pub struct Probe {
 
 #[derive(Clone)]
 pub enum Request {
-    Native(ClientRequest),
+    Native(Box<ClientRequest>),
     /// Method, target and body.
     Http(&'static str, &'static str, &'static str),
     Redis(Vec<String>),
@@ -43,17 +43,19 @@ pub fn all() -> Vec<Probe> {
             |&is_for_manager| Probe { name: name.to_owned(), request: request.clone(), is_for_manager };
         probes.extend(servers.iter().map(probe));
     };
-    data().into_iter().for_each(|(name, request)| add(name, Request::Native(request), &[false, true]));
+    data().into_iter().for_each(|(name, request)| add(name, Request::Native(request.into()), &[false, true]));
     let others = others();
     let kinds: BTreeSet<_> = others.iter().map(name).collect();
     assert_eq!(kinds.len(), NAMES, "each name has a request");
-    others.into_iter().for_each(|request| add(name(&request), Request::Native(request), &[false, true]));
+    others
+        .into_iter()
+        .for_each(|request| add(name(&request), Request::Native(request.into()), &[false, true]));
     for (name, edit) in [
         ("delete a keyspace", Edit::Delete),
         ("change a keyspace", Edit::Set(KeyspaceSettings::majority(1))),
         ("rename a keyspace", Edit::Rename("new".to_owned())),
     ] {
-        add(name, Request::Native(edit.request(KeyspaceId(999))), &[true]);
+        add(name, Request::Native(edit.request(KeyspaceId(999)).into()), &[true]);
     }
     assert_eq!(ROUTES.iter().map(route).collect::<BTreeSet<_>>(), documented_routes());
     for &(method, target, body) in ROUTES {
@@ -290,7 +292,7 @@ fn words(spec: &Spec) -> Vec<String> {
     match spec.keys {
         Keys::None => {}
         Keys::Range { first, last, .. } if i16::from(first) == i16::from(last) => {
-            fill_to(first.into(), &["KEY"])
+            fill_to(first.into(), &["KEY"]);
         }
         Keys::Range { first, step: 1, .. } => fill_to(first.into(), &["KEY", "KEY2"]),
         Keys::Range { first, .. } => fill_to(first.into(), &["KEY", "x", "KEY2", "x"]),

@@ -198,7 +198,9 @@ fn every_request_is_answered_with_the_rights_that_the_page_names_and_never_witho
 
 /// A table for each protocol. Requests with equal needs share a row.
 fn tables(rows: &[(&Probe, bool, Vec<String>)]) -> String {
-    let mut sections: [(&str, Vec<(String, Vec<&str>)>); 3] =
+    /// Needs, and the requests that have them.
+    type Row<'a> = (String, Vec<&'a str>);
+    let mut sections: [(&str, Vec<Row<'_>>); 3] =
         [("Native messages", Vec::new()), ("HTTP routes", Vec::new()), ("Redis commands", Vec::new())];
     for (probe, is_free, needs) in rows {
         let quoted: Vec<String> = needs.iter().map(|need| format!("`{need}`")).collect();
