@@ -5,7 +5,7 @@
 //! | `list`, `user`, `rights`, `hashes` | the access list and its parts |
 //! | [`admin`], `change` | requests about the list, and the rules for changing it |
 //! | [`registry`], [`copy`], [`sync`] | the manager's list, a node's copy, and the messages between them |
-//! | [`file`] | the list on a disk, and which list a server starts with |
+//! | [`file`](mod@file) | the list on a disk, and which list a server starts with |
 //! | [`certs`] | the record of certificates and invitations |
 //! | `need`, [`caller`], `meter` | the guard: what a request needs, whether its caller has it, and its limits |
 //! | `gate` | from a certificate or a login to a caller |
