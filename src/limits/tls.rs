@@ -7,6 +7,14 @@ use std::time::Duration;
 pub const STRANGER_BYTES_MAX: usize = 16 << 10;
 /// How long an HTTP or Redis connection may take to log in, its TLS handshake included.
 pub const STRANGER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Applicants for certificates get places of their own: one for this many of clients. Each stays for one round trip.
+pub const APPLICANT_SHARE: usize = 4;
+/// Strangers may hold one in this many HTTP places at the cost of idle connections that have logged in. Without a
+/// share, newcomers to a full server would close each other before their logins.
+pub const HTTP_STRANGER_SHARE: usize = 8;
+/// Bytes buffered by all HTTP connections above which a stranger's response is not kept if its socket does not take
+/// it. The other half is for those that have logged in.
+pub const HTTP_STRANGER_BYTES_MAX: usize = super::HTTP_BYTES_MAX / 2;
 /// While the loop has other work, accepted TLS handshakes get one part in this many of its time.
 pub const HANDSHAKE_SHARE: u32 = 4;
 /// Longest time that one turn spends on accepted TLS handshakes: about five of them.
@@ -22,5 +30,7 @@ pub const SECRET_BYTES_MAX: usize = 512;
 pub const PEM_BYTES_MAX: u64 = 1 << 20;
 /// Most authorities that a server sends with its certificate. More would not fit into a handshake.
 pub const AUTHORITIES_SENT_MAX: usize = 4;
+/// Interval at which a server checks that the certificates of its open connections are still good.
+pub const TRUST_SWEEP_EVERY: Duration = Duration::from_millis(500);
 /// Interval at which a server looks for new certificates in its folder.
 pub const TLS_RELOAD_EVERY: Duration = Duration::from_secs(1);

@@ -32,6 +32,7 @@ mod socket;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod trust;
 mod web;
 mod web_state;
 mod writing;
@@ -350,6 +351,7 @@ impl Net {
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => return Err(error),
         }
+        self.sweep_certificates(events);
         self.accept_ready();
         self.readmit();
         let mut ready = std::mem::take(&mut self.ready);
@@ -394,6 +396,7 @@ impl Net {
             .chain(self.races.iter().filter_map(Race::due))
             .chain(self.web_due())
             .chain(self.lobby.due())
+            .chain(self.trust_due())
             .chain(self.room.due())
             .chain(self.room.unread_due())
             .min()

@@ -15,6 +15,7 @@ pub(super) mod testing;
 mod tests;
 
 pub use credentials::Credentials;
+pub(super) use folder::Side;
 pub use folder::Tls;
 pub use pem::{CA_FILE, CERT_FILE, KEY_FILE};
 #[cfg(feature = "programs")]

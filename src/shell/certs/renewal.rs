@@ -95,7 +95,9 @@ fn attempt(tls: &Tls, managers: &[String], list: &Arc<AccessList>) -> bool {
 
 fn distrust_revoked(net: &mut Net, list: &Arc<AccessList>) {
     let list = Arc::clone(list);
-    net.distrust(move |certificate| list.certs.refusal(certificate).is_some());
+    net.trust_until(move |certificate| {
+        list.certs.refusal(certificate).is_none().then(|| list.certs.lasts_until(certificate))
+    });
 }
 
 fn is_due(certificate: &Certificate) -> bool {

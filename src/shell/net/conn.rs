@@ -12,7 +12,7 @@
 use super::lobby::Quota;
 use super::redis_state::{Flow, Redis};
 use super::stream::{Reading, Stream};
-use super::web_state::Web;
+use super::web_state::{State, Web};
 use crate::certificate::Certificate;
 use crate::limits::certs::APPLICATION_BYTES_MAX;
 use crate::limits::tls::{STRANGER_BYTES_MAX, STRANGER_TIMEOUT};
@@ -45,6 +45,8 @@ pub(super) struct Conn {
     pub(super) peer: SocketAddr,
     /// The peer's verified certificate. Only servers read it.
     pub(super) certificate: Option<Arc<Certificate>>,
+    /// The removals of authorities that the certificate was verified after: see [`Trust`](super::trust::Trust).
+    pub(super) removals: u64,
     /// Its limits, while it is in the lobby.
     pub(super) stranger: Option<Stranger>,
     /// The caller has let it in.
@@ -221,6 +223,7 @@ impl Conn {
             stream,
             peer,
             certificate: None,
+            removals: 0,
             stranger: None,
             is_admitted: false,
             phase,
@@ -284,7 +287,8 @@ impl Conn {
     /// Reads once, within the budget and a stranger's limit.
     #[inline]
     pub(super) fn receive<'a>(&mut self, scratch: &'a mut [u8], budget: &mut Budget) -> Received<'a> {
-        let allowed = self.stranger.as_ref().map_or(usize::MAX, |stranger| stranger.bytes);
+        let limited = self.stranger.as_ref().filter(|_| !self.discards_input());
+        let allowed = limited.map_or(usize::MAX, |stranger| stranger.bytes);
         let room = scratch.len().min(budget.bytes).min(allowed);
         if room == 0 {
             return if allowed == 0 { Received::Capped } else { Received::Spent };
@@ -294,7 +298,7 @@ impl Conn {
             Ok(Some(Reading { count, cost, has_more })) => {
                 budget.bytes = budget.bytes.saturating_sub(cost);
                 if let Some(stranger) = &mut self.stranger {
-                    stranger.bytes -= count;
+                    stranger.bytes = stranger.bytes.saturating_sub(count);
                 }
                 self.readable = has_more || self.is_ending;
                 Received::Bytes(space.get(..count).unwrap_or_default())
@@ -306,6 +310,12 @@ impl Conn {
             }
             Err(error) => Received::Broken(error),
         }
+    }
+
+    /// Whether the last reply is queued. A client that is still sending gets to read it only if its input is taken.
+    fn discards_input(&self) -> bool {
+        matches!(&self.phase, Phase::Web(web) if web.state == State::Ends)
+            || matches!(&self.phase, Phase::Redis(redis) if redis.flow == Flow::Ends)
     }
 
     /// Queues a message.
@@ -410,7 +420,7 @@ impl Conn {
         match &self.phase {
             Phase::AwaitsHello | Phase::AwaitsWelcome { .. } | Phase::Asking { .. } => true,
             Phase::Serving { .. } => self.queued() <= REPLY_BYTES_HIGH,
-            Phase::Web(web) => web.may_read(self.queued()),
+            Phase::Web(web) => web.may_read(self.queued(), self.stranger.is_some()),
             Phase::Redis(redis) => redis.may_read(),
             Phase::Connecting { .. } | Phase::Knocks { .. } | Phase::Held { .. } | Phase::Closing => false,
         }

@@ -110,6 +110,16 @@ impl Net {
         self.lobby.enter(quota, found.peer, conn);
     }
 
+    /// Moves a stranger to the applicants' quota. If that is full, another applicant must go.
+    pub(super) fn seat_applicant(&mut self, conn: ConnId) {
+        if self.lobby.count(Quota::Applicant) >= self.places.applicants_max() {
+            self.evict_stranger(&[Quota::Applicant]);
+        }
+        let Some(Conn { stranger: Some(stranger), peer, .. }) = lookup(&mut self.conns, conn) else { return };
+        self.lobby.leave(std::mem::replace(&mut stranger.quota, Quota::Applicant), *peer, conn);
+        self.lobby.enter(Quota::Applicant, *peer, conn);
+    }
+
     /// Lifts a stranger's limits.
     pub(super) fn release(&mut self, conn: ConnId) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
@@ -143,7 +153,7 @@ impl Net {
         }
     }
 
-    fn conns_where(&self, is_meant: impl Fn(&Conn) -> bool) -> Vec<ConnId> {
+    pub(super) fn conns_where(&self, is_meant: impl Fn(&Conn) -> bool) -> Vec<ConnId> {
         self.open_conns().filter(|(_, conn)| is_meant(conn)).map(|(id, _)| id).collect()
     }
 }

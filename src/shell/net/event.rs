@@ -86,7 +86,7 @@ pub enum DoorEvent {
         /// The request, with an empty body.
         request: Request,
     },
-    /// A TLS handshake has failed over the peer's certificate.
+    /// A TLS handshake has failed over the peer's certificate, or a connection has been ended over it.
     Untrusted {
         /// The peer's address.
         peer: SocketAddr,

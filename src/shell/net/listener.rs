@@ -94,7 +94,9 @@ impl Net {
     }
 
     fn take_in(&mut self, socket: TcpStream, peer: SocketAddr) {
-        if self.places.are_all_taken() && !self.evict_stranger(&[Quota::Native, Quota::Redis]) {
+        if self.places.are_all_taken()
+            && !self.evict_stranger(&[Quota::Native, Quota::Redis, Quota::Applicant])
+        {
             let why = format!("{} connections are open, which is the limit", self.places.accepted);
             return self.warnings.warn_closed(peer, &why);
         }

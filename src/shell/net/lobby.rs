@@ -19,12 +19,14 @@ pub(super) enum Quota {
     Native,
     Http,
     Redis,
+    /// Welcomed as an applicant for a certificate, which never logs in.
+    Applicant,
 }
 
 #[derive(Debug)]
 pub(super) struct Lobby {
     /// Indexed by [`Quota`].
-    strangers: [ByHost; 3],
+    strangers: [ByHost; 4],
     /// Handshakes whose sockets have bytes.
     handshakes: ByHost,
     /// The host that was served last.
@@ -90,6 +92,10 @@ impl Lobby {
     pub(super) fn first_to_go(&self, quotas: &[Quota]) -> Option<ConnId> {
         let hosts = quotas.iter().flat_map(|&quota| self.strangers[quota as usize].values());
         hosts.max_by_key(|conns| (conns.len(), std::cmp::Reverse(conns.first())))?.first().copied()
+    }
+
+    pub(super) fn count(&self, quota: Quota) -> usize {
+        self.strangers[quota as usize].values().map(BTreeSet::len).sum()
     }
 
     pub(super) fn strangers(&self) -> impl Iterator<Item = ConnId> {

@@ -8,7 +8,9 @@ use crate::shell::clock;
 use crate::types::{ConnId, RequestId};
 use crate::wire::Message;
 use crate::wire::frame::{Frame, FrameError};
-use crate::wire::hello::{Hello, Identity, Login, Opening, RefusalCause, Refused, Welcome, clusters_meet};
+use crate::wire::hello::{
+    Hello, Identity, Login, Opening, RefusalCause, Refused, Role, Welcome, clusters_meet,
+};
 use mio::net::TcpStream;
 use std::io::{self, ErrorKind};
 use std::time::Instant;
@@ -114,7 +116,12 @@ impl Net {
         request: RequestId,
         events: &mut Vec<NetEvent>,
     ) {
-        if self.security.tls.is_none() {
+        if matches!(hello.role, Role::Applicant)
+            && self.find(conn).is_some_and(|found| !found.stream.is_encrypted())
+        {
+            let text = "certificates are given only over TLS".to_owned();
+            self.refuse(conn, request, &hello, Refused { cause: RefusalCause::Auth, text });
+        } else if self.security.tls.is_none() {
             self.answer_hello(conn, hello, request, events);
         } else if let Some(found) = lookup(&mut self.conns, conn) {
             found.phase = Phase::Knocks { hello, request };
@@ -141,6 +148,9 @@ impl Net {
             Ok(welcome) => {
                 found.phase = Phase::Serving { role: hello.role };
                 self.places.take(hello.role);
+                if matches!(hello.role, Role::Applicant) {
+                    self.seat_applicant(conn);
+                }
                 self.send(conn, request, &Opening::Welcome(welcome));
                 lookup(&mut self.conns, conn)
                     .into_iter()

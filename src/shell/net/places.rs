@@ -2,7 +2,10 @@
 //!
 //! Clients may stay connected indefinitely, and after a restart thousands reconnect before the first node does. So
 //! clients are capped and nodes have a reserve: a node that its peers cannot reach is effectively down.
+//!
+//! Anybody may be an applicant, so those take from neither quota. The [lobby](super::lobby) counts them.
 
+use crate::limits::tls::APPLICANT_SHARE;
 use crate::limits::{CONNECTIONS_MAX, NODE_CONNECTIONS_MAX};
 use crate::wire::hello::{RefusalCause, Refused, Role};
 
@@ -52,10 +55,16 @@ impl Places {
         self.clients + self.redis < self.clients_max - self.clients_max / 16 && !self.are_all_taken()
     }
 
+    /// Most applicants at a time.
+    pub(super) fn applicants_max(&self) -> usize {
+        self.clients_max / APPLICANT_SHARE
+    }
+
     /// Checks that the quota admits another connection of this role.
     pub(super) fn check(&self, role: Role) -> Result<(), Refused> {
         let (taken, most) = match role {
-            Role::Client(_) | Role::Applicant => (self.clients + self.redis, self.clients_max),
+            Role::Applicant => return Ok(()),
+            Role::Client(_) => (self.clients + self.redis, self.clients_max),
             Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => {
                 (self.clients + self.redis + self.nodes, self.clients_max + self.nodes_max)
             }
@@ -69,18 +78,23 @@ impl Places {
 
     /// Counts a connection that has completed its handshake.
     pub(super) fn take(&mut self, role: Role) {
-        *self.taken(role) += 1;
+        if let Some(taken) = self.taken(role) {
+            *taken += 1;
+        }
     }
 
     /// Releases a closed connection's share of the quota.
     pub(super) fn leave(&mut self, role: Role) {
-        *self.taken(role) -= 1;
+        if let Some(taken) = self.taken(role) {
+            *taken -= 1;
+        }
     }
 
-    fn taken(&mut self, role: Role) -> &mut usize {
+    fn taken(&mut self, role: Role) -> Option<&mut usize> {
         match role {
-            Role::Client(_) | Role::Applicant => &mut self.clients,
-            Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => &mut self.nodes,
+            Role::Client(_) => Some(&mut self.clients),
+            Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => Some(&mut self.nodes),
+            Role::Applicant => None,
         }
     }
 }

@@ -59,7 +59,7 @@ impl Net {
 
     pub(super) fn take_in_redis(&mut self, mut socket: TcpStream, peer: SocketAddr) {
         if self.places.are_all_taken() {
-            self.evict_stranger(&[Quota::Native, Quota::Redis]);
+            self.evict_stranger(&[Quota::Native, Quota::Redis, Quota::Applicant]);
         }
         if !self.places.admits_redis() && !self.evict_stranger(&[Quota::Redis]) {
             // The socket is closed whether or not it takes this.

@@ -6,6 +6,7 @@
 use super::conn::{Conn, Phase};
 use super::event::{DoorEvent, Proof};
 use super::stream::Failure;
+use super::trust::Trust;
 use super::{Net, NetEvent, lookup};
 use crate::certificate::Certificate;
 use crate::shell::tls::{Credentials, Tls};
@@ -13,11 +14,6 @@ use crate::types::ConnId;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
-
-const REVOKED: &str = "its certificate is revoked";
-
-/// Says whether a server's certificate is revoked.
-type IsRevoked = dyn Fn(&Certificate) -> bool + Send + Sync;
 
 /// How a process encrypts, and whom it trusts.
 #[derive(Default)]
@@ -28,7 +24,7 @@ pub(super) struct Security {
     credentials: Credentials,
     /// The cluster asks for logins.
     pub(super) is_closed: bool,
-    is_revoked: Option<Box<IsRevoked>>,
+    pub(super) trust: Trust,
 }
 
 impl Security {
@@ -44,15 +40,13 @@ impl Security {
 
     /// Reads the certificate that the handshake has verified, if this is a server. A dialed peer must be a member.
     fn identify(&self, conn: &Conn) -> Result<Option<Certificate>, String> {
-        let (Some(tls), Some(der)) = (&self.tls, conn.stream.certificate()) else { return Ok(None) };
+        let (Some(tls), Some(der)) = (&self.tls, conn.stream.chain().first()) else { return Ok(None) };
         let certificate = Certificate::read(der, tls.member_name())
             .map_err(|why| format!("its certificate cannot be used: {why}"))?;
         if conn.is_dialed && !certificate.is_member {
             return Err(format!("its certificate lacks the member name {}", tls.member_name()));
         }
-        if conn.is_dialed && self.is_revoked.as_ref().is_some_and(|is_revoked| is_revoked(&certificate)) {
-            return Err(REVOKED.to_owned());
-        }
+        self.trust.check(tls, conn, &certificate)?;
         Ok(Some(certificate))
     }
 }
@@ -76,12 +70,6 @@ impl Net {
     /// Sets what a client dials with.
     pub fn set_credentials(&mut self, credentials: Credentials) {
         self.security.credentials = credentials;
-    }
-
-    /// Ends the dialed connections to servers whose certificate is revoked, and fails later dials to them.
-    pub fn distrust(&mut self, is_revoked: impl Fn(&Certificate) -> bool + Send + Sync + 'static) {
-        self.end_all(&REVOKED, |conn| conn.is_dialed && conn.certificate.as_deref().is_some_and(&is_revoked));
-        self.security.is_revoked = Some(Box::new(is_revoked));
     }
 
     /// The server's keys, if it has TLS.

@@ -20,7 +20,8 @@ const SLOT_BITS: u32 = 20;
 const _: () = assert!(usize::BITS >= 64, "a mio token must hold a connection's 64-bit id");
 
 impl Net {
-    pub(super) fn add(&mut self, conn: Conn) -> io::Result<ConnId> {
+    pub(super) fn add(&mut self, mut conn: Conn) -> io::Result<ConnId> {
+        conn.removals = self.security.trust.removals;
         let id = self.reserve()?;
         match self.install(id, conn) {
             Ok(()) => Ok(id),

@@ -15,6 +15,7 @@ pub(super) use session::Reading;
 use crate::shell::tls::Tls;
 use mio::net::TcpStream;
 use rustls::ClientConnection;
+use rustls::pki_types::CertificateDer;
 use session::Session;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::Shutdown;
@@ -147,11 +148,11 @@ impl Stream {
         }
     }
 
-    /// The certificate, in DER, whose key the peer has proved to hold.
-    pub(super) fn certificate(&self) -> Option<&[u8]> {
+    /// The certificates that the peer has shown. It has proved to hold the key of the first.
+    pub(super) fn chain(&self) -> &[CertificateDer<'static>] {
         match &self.layer {
-            Layer::Encrypted(session) => session.certificate(),
-            Layer::Plain | Layer::Undecided | Layer::Handshake(_) => None,
+            Layer::Encrypted(session) => session.chain(),
+            Layer::Plain | Layer::Undecided | Layer::Handshake(_) => &[],
         }
     }
 }

@@ -2,7 +2,9 @@
 
 mod crowds;
 mod names;
+mod strangers;
 mod tls;
+mod trust;
 
 use super::*;
 use crate::gateway::http::{Fault, Response};

@@ -17,6 +17,7 @@ use super::lobby::Quota;
 use super::web_state::{State, Web};
 use super::{DoorEvent, Net, NetEvent, lookup};
 use crate::gateway::http::{Decoder, Fault, Part, Request, Response};
+use crate::limits::tls::{HTTP_STRANGER_BYTES_MAX, HTTP_STRANGER_SHARE};
 use crate::limits::{
     HTTP_BYTES_MAX, HTTP_HEAD_BYTES_MAX, HTTP_LINGER, HTTP_REQUEST_TIMEOUT, HTTP_STREAM_BYTES_MAX,
 };
@@ -37,7 +38,7 @@ impl Net {
     }
 
     pub(super) fn take_in_web(&mut self, socket: TcpStream, peer: SocketAddr) {
-        if self.webs >= self.webs_max && !self.evict_stranger(&[Quota::Http]) && !self.close_idlest() {
+        if self.webs >= self.webs_max && !self.free_web_place() {
             let why = format!("{} HTTP connections are open, which is the limit", self.webs);
             return self.warnings.warn_closed(peer, &why);
         }
@@ -47,12 +48,21 @@ impl Net {
         }
     }
 
-    /// Closes the longest-idle connection, so that idle clients cannot lock others out. Returns false if none is idle.
+    /// Closes a stranger if those hold more than their share, else the longest-idle connection. Returns false if there
+    /// is neither.
+    fn free_web_place(&mut self) -> bool {
+        let is_within_share = self.lobby.count(Quota::Http) <= self.webs_max / HTTP_STRANGER_SHARE;
+        (is_within_share && self.close_idlest()) || self.evict_stranger(&[Quota::Http])
+    }
+
+    /// Closes the longest-idle connection that is no stranger, so that idle clients cannot lock others out. Returns
+    /// false if there is none.
     fn close_idlest(&mut self) -> bool {
         let idle = self.open_conns().filter_map(|(id, conn)| {
             let Phase::Web(web) = &conn.phase else { return None };
             let is_between = web.state == State::Listens && !web.decoder.has_begun();
-            (is_between && conn.queued() == 0 && !conn.readable).then_some((web.idle_since, id))
+            let is_idle = is_between && conn.queued() == 0 && !conn.readable;
+            (is_idle && conn.stranger.is_none()).then_some((web.idle_since, id))
         });
         let idlest = idle.min().map(|(_, id)| id);
         idlest.is_some_and(|conn| self.remove(conn).is_some())
@@ -177,8 +187,6 @@ impl Net {
         };
         web.asked_bytes = 0;
         response.write(&mut found.writer);
-        // A probe of `/healthz` may keep its connection, and never logs in.
-        found.stranger = found.stranger.take().map(|stranger| Stranger::new(stranger.quota));
         let is_last = response.closes || response.streams || has_unread_body;
         web.state = match (response.streams && !response.head_only, is_last) {
             (true, _) => State::Streams,
@@ -224,7 +232,15 @@ impl Net {
             web.due = Some(now + HTTP_LINGER);
             found.stream.end_writing();
         }
+        if written > 0 && queued == 0 && matches!(web.state, State::Listens | State::Ends) {
+            // A probe of `/healthz` may keep its connection, and never logs in.
+            found.stranger = found.stranger.take().map(|stranger| Stranger::new(stranger.quota));
+        }
+        let is_stranger_behind = found.stranger.is_some() && queued > 0;
         self.weigh_web(conn);
+        if is_stranger_behind && self.web_bytes > HTTP_STRANGER_BYTES_MAX {
+            self.end(conn, &"it has not logged in, and does not read its answers");
+        }
     }
 
     /// Closes timed-out connections. One with a partial request gets an error response first.

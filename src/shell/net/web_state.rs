@@ -85,9 +85,11 @@ impl Web {
         }
     }
 
-    /// Whether to read with `queued` bytes unsent. A client that does not read its responses gets no more.
-    pub(super) fn may_read(&self, queued: usize) -> bool {
+    /// Whether to read with `queued` bytes unsent. A client that does not read its responses gets no more. A stranger
+    /// gets one at a time.
+    pub(super) fn may_read(&self, queued: usize, is_stranger: bool) -> bool {
         match self.state {
+            State::Listens if is_stranger => queued == 0,
             State::Listens => queued <= REPLY_BYTES_HIGH,
             State::Streams | State::Ends => true,
             State::Knocks { .. } | State::Answers => false,

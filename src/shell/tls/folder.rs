@@ -7,7 +7,8 @@ use super::pem::{self, CA_FILE, CERT_FILE, KEY_FILE};
 use crate::certificate::Certificate;
 use crate::limits::tls::{AUTHORITIES_SENT_MAX, TLS_RELOAD_EVERY};
 use rustls::client::danger::ServerCertVerifier;
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::{ServerConfig, ServerConnection};
@@ -44,6 +45,24 @@ struct Keys {
     dialing: Credentials,
     certificate: Arc<Certificate>,
     authorities: Vec<Certificate>,
+    verifier: Verifier,
+    /// The number of reloads so far that have removed an authority.
+    removals: u64,
+}
+
+/// Verifies chains as a handshake does.
+struct Verifier {
+    roots: Vec<CertificateDer<'static>>,
+    member_name: ServerName<'static>,
+    of_servers: Arc<dyn ServerCertVerifier>,
+    of_clients: Arc<dyn ClientCertVerifier>,
+}
+
+/// The side of a connection on which a certificate is shown.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::shell) enum Side {
+    Server,
+    Client,
 }
 
 impl Tls {
@@ -81,8 +100,10 @@ impl Tls {
         let mut current = lock(&self.0.files);
         let files = Files::read(self.dir())?;
         if files != *current {
-            let keys = Keys::new(&files, self.member_name())?;
+            let (mut keys, old) = (Keys::new(&files, self.member_name())?, self.keys());
             keys.check_validity()?;
+            let removes = old.verifier.roots.iter().any(|root| !keys.verifier.roots.contains(root));
+            keys.removals = old.removals + u64::from(removes);
             log::info!(
                 "new files in {} are in use: certificate {}",
                 self.dir().display(),
@@ -129,6 +150,21 @@ impl Tls {
         ServerConnection::new(Arc::clone(&self.keys().accepting))
     }
 
+    /// The number of reloads so far that have removed an authority. Earlier handshakes may have relied on it.
+    pub(in crate::shell) fn removals(&self) -> u64 {
+        self.keys().removals
+    }
+
+    /// Whether an authority that is trusted now has signed `chain`, which begins with `certificate`.
+    pub(in crate::shell) fn trusts(
+        &self,
+        side: Side,
+        certificate: &Certificate,
+        chain: &[CertificateDer<'_>],
+    ) -> bool {
+        self.keys().verifier.verify(side, certificate, chain).is_ok()
+    }
+
     fn keys(&self) -> Arc<Keys> {
         Arc::clone(&lock(&self.0.keys))
     }
@@ -154,7 +190,7 @@ impl Keys {
     fn new(files: &Files, member_name: &str) -> Result<Self, String> {
         let authorities = pem::certificates(&files.ca, CA_FILE)?;
         let identity = pem::identity(&files.cert, &files.key)?;
-        let (own, others) = identity.cert.split_first().ok_or("there is no certificate")?;
+        let own = identity.cert.first().ok_or("there is no certificate")?;
         let certificate = Certificate::read(own, member_name).map_err(|why| format!("{CERT_FILE}: {why}"))?;
         if !certificate.is_member {
             return Err(format!(
@@ -168,15 +204,18 @@ impl Keys {
             .allow_unauthenticated()
             .build()
             .map_err(|error| format!("{CA_FILE} cannot be used: {error}"))?;
+        let verifier = Verifier {
+            roots: authorities.clone(),
+            member_name: pem::server_name(member_name)?,
+            of_servers: of_servers.clone(),
+            of_clients: Arc::clone(&of_clients),
+        };
         // What the other members would refuse is better found here. `check_validity` is about the time.
-        let at_ms = now_ms().min(certificate.ends.0).max(certificate.begins.0);
-        let at = UnixTime::since_unix_epoch(Duration::from_millis(at_ms));
-        of_servers
-            .verify_server_cert(own, others, &pem::server_name(member_name)?, &[], at)
-            .and_then(|_| of_clients.verify_client_cert(own, others, at))
-            .map_err(|error| {
+        for side in [Side::Server, Side::Client] {
+            verifier.verify(side, &certificate, &identity.cert).map_err(|error| {
                 format!("{CERT_FILE} must be signed by an authority in {CA_FILE}, for servers and clients: {error}")
             })?;
+        }
 
         // One who joins by invitation knows the authority only by its fingerprint.
         let mut presented = identity.clone();
@@ -198,6 +237,8 @@ impl Keys {
                 .iter()
                 .filter_map(|der| Certificate::read(der, member_name).ok())
                 .collect(),
+            verifier,
+            removals: 0,
         })
     }
 
@@ -206,6 +247,26 @@ impl Keys {
             now if now < self.certificate.begins.0 => Err(format!("{CERT_FILE} is not valid yet")),
             now if now > self.certificate.ends.0 => Err(format!("{CERT_FILE} has expired")),
             _ => Ok(()),
+        }
+    }
+}
+
+impl Verifier {
+    /// Verifies everything but the dates of `certificate`, with which `chain` begins.
+    fn verify(
+        &self,
+        side: Side,
+        certificate: &Certificate,
+        chain: &[CertificateDer<'_>],
+    ) -> Result<(), rustls::Error> {
+        let (own, others) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
+        let at_ms = now_ms().min(certificate.ends.0).max(certificate.begins.0);
+        let at = UnixTime::since_unix_epoch(Duration::from_millis(at_ms));
+        match side {
+            Side::Server => {
+                self.of_servers.verify_server_cert(own, others, &self.member_name, &[], at).map(drop)
+            }
+            Side::Client => self.of_clients.verify_client_cert(own, others, at).map(drop),
         }
     }
 }

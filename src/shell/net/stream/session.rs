@@ -8,6 +8,7 @@ use super::failure::Failure;
 use crate::limits::tls::STRANGER_BYTES_MAX;
 use mio::net::TcpStream;
 use rustls::Connection;
+use rustls::pki_types::CertificateDer;
 use std::cell::RefCell;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 
@@ -156,8 +157,8 @@ impl Session {
         self.tls.wants_write()
     }
 
-    pub(super) fn certificate(&self) -> Option<&[u8]> {
-        self.tls.peer_certificates()?.first().map(|der| &der[..])
+    pub(super) fn chain(&self) -> &[CertificateDer<'static>] {
+        self.tls.peer_certificates().unwrap_or_default()
     }
 
     fn process(&mut self, socket: &mut TcpStream) -> Result<(), Failure> {

@@ -9,17 +9,17 @@ use crate::shell::tls::testing::{Authority, subject};
 use crate::wire::hello::{DENIED, Login};
 use rustls::{ClientConnection, StreamOwned};
 
-const LOOPBACK: &str = "127.0.0.1:0";
+pub(super) const LOOPBACK: &str = "127.0.0.1:0";
 
 impl Side {
     /// A closed server. Its folder is gone, so it keeps its certificate.
-    fn member(authority: &Authority) -> (Self, SocketAddr) {
+    pub(super) fn member(authority: &Authority) -> (Self, SocketAddr) {
         let (mut side, addr) = Self::listener();
         side.net.set_tls(authority.member("node").0);
         (side, addr)
     }
 
-    fn client(credentials: Credentials, addr: SocketAddr) -> (Self, ConnId) {
+    pub(super) fn client(credentials: Credentials, addr: SocketAddr) -> (Self, ConnId) {
         let mut side = Self::new();
         side.net.set_credentials(credentials);
         let conn = side.net.dial(&addr.to_string(), client_hello());
@@ -27,7 +27,7 @@ impl Side {
     }
 
     /// Takes the first event at the door.
-    fn at_door(&mut self) -> Option<DoorEvent> {
+    pub(super) fn at_door(&mut self) -> Option<DoorEvent> {
         let at = self.seen.iter().position(|event| matches!(event, NetEvent::Door(_)))?;
         if let NetEvent::Door(event) = self.seen.remove(at) { Some(event) } else { None }
     }
@@ -40,7 +40,11 @@ impl Side {
     }
 
     /// Polls until `find` returns something.
-    fn wait_for<T>(&mut self, other: &mut Side, mut find: impl FnMut(&mut Side) -> Option<T>) -> T {
+    pub(super) fn wait_for<T>(
+        &mut self,
+        other: &mut Side,
+        mut find: impl FnMut(&mut Side) -> Option<T>,
+    ) -> T {
         let mut found = None;
         until(self, other, "it is found", |side, _| {
             found = find(side);
@@ -49,12 +53,12 @@ impl Side {
         found.unwrap()
     }
 
-    fn wait_for_close(&mut self, other: &mut Side) -> String {
+    pub(super) fn wait_for_close(&mut self, other: &mut Side) -> String {
         self.wait_for(other, |side| side.closed().first().map(|closed| closed.1.to_owned()))
     }
 
     /// Admits the next Hello, and waits until the client is welcomed.
-    fn let_in(&mut self, client: &mut Side) -> (ConnId, Option<Login>) {
+    pub(super) fn let_in(&mut self, client: &mut Side) -> (ConnId, Option<Login>) {
         let DoorEvent::Hello { conn, login, .. } = self.wait_for(client, Side::at_door) else {
             panic!("no Hello")
         };
@@ -66,7 +70,7 @@ impl Side {
 }
 
 /// Runs a blocking TLS client on a thread of its own.
-fn speak<T: Send + 'static>(
+pub(super) fn speak<T: Send + 'static>(
     authority: &Authority,
     addr: SocketAddr,
     talk: impl FnOnce(StreamOwned<ClientConnection, Plain>) -> T + Send + 'static,
@@ -191,21 +195,6 @@ fn a_server_dials_without_tls_only_while_its_cluster_is_open() {
     assert!(!member.net.proof(conn).unwrap().is_encrypted);
     member.net.set_closed(true);
     assert!(member.wait_for_close(&mut plain).contains("has no TLS"));
-}
-
-#[test]
-fn a_revoked_server_loses_its_links_and_gets_no_new_ones() {
-    let authority = Authority::new();
-    let ((mut revoked, addr), (mut member, _)) = (Side::member(&authority), Side::member(&authority));
-    member.net.dial(&addr.to_string(), client_hello());
-    revoked.let_in(&mut member);
-    let fingerprint = revoked.net.tls().unwrap().certificate().fingerprint;
-    member.net.distrust(move |certificate| certificate.fingerprint == fingerprint);
-    assert!(member.wait_for_close(&mut revoked).contains("revoked"));
-    member.seen.clear();
-    member.net.dial(&addr.to_string(), client_hello());
-    assert!(member.wait_for_close(&mut revoked).contains("revoked"));
-    assert!(revoked.at_door().is_none());
 }
 
 #[test]
