@@ -13,10 +13,10 @@ pub const PASSWORD_CHECKS_MAX: usize = 64;
 /// Most of them from one host, so that a host which guesses leaves room for the others.
 pub const PASSWORD_CHECKS_PER_HOST_MAX: usize = 8;
 /// After a wrong password a thread rests this many times as long as the check took. So guesses get at most a
-/// quarter of its time.
-pub const WRONG_PASSWORD_REST_TIMES: u32 = 3;
+/// tenth of its time.
+pub const WRONG_PASSWORD_REST_TIMES: u32 = 9;
 /// Cap on that rest in milliseconds. On a busy machine a check takes long because it waits for a processor.
-pub const WRONG_PASSWORD_REST_MS_MAX: u64 = 100;
+pub const WRONG_PASSWORD_REST_MS_MAX: u64 = 300;
 /// How much the thread for the hosts that guess yields: on a busy processor it gets a tenth of the loop's share.
 pub const GUESSES_NICE: i32 = 10;
 /// Most hosts that are remembered for a wrong password. Each login searches them. A forgotten one is checked at the

@@ -4,6 +4,7 @@ use crate::limits::tls::PEM_BYTES_MAX;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::CryptoProvider;
+use rustls::crypto::ring::kx_group;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -20,9 +21,11 @@ pub const CERT_FILE: &str = "cert.pem";
 /// The private key of the own certificate.
 pub const KEY_FILE: &str = "key.pem";
 
+/// Without the key exchange on P-384. It takes a millisecond of the loop, and any stranger could ask for it.
 #[allow(deprecated, reason = "ring has no post-quantum key exchange, as docs/encryption.md says")]
 pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1];
+    Arc::new(CryptoProvider { kx_groups, ..rustls::crypto::ring::default_provider() })
 }
 
 /// Reads one file of a folder.
