@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # The tests start clusters of their own, which the user's login does not fit.
-unset GTSTORE_CONFIG GTSTORE_TLS GTSTORE_USER GTSTORE_TOKEN
+unset GTSTORE_CONFIG GTSTORE_TLS GTSTORE_USER GTSTORE_PASSWORD GTSTORE_TOKEN GTSTORE_MEMBER_NAME GTSTORE_ALLOW_PLAIN
 
 seeds=0
 test=yes

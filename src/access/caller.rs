@@ -11,6 +11,7 @@ use super::rights::{Rights, Role};
 use super::user::User;
 use crate::limits::audit::AUDIT_KEYS_MAX;
 use crate::types::Instant;
+use crate::wire::hello::LACKS_RIGHT;
 use core::net::SocketAddr;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
@@ -278,11 +279,13 @@ impl Display for Refusal {
         f.write_str(match self {
             Self::NoLogin => "the cluster is closed: log in with a password, a token or a certificate",
             Self::WrongLogin => "the user, password or token is wrong, or has ended",
-            Self::NeedsTls => "the cluster is closed: connect with TLS, and log in",
+            Self::NeedsTls => {
+                "the cluster is closed: connect with TLS, and log in; see `gtstore help security`"
+            }
             Self::Certificate(why) => why,
             Self::NotReady => "this server has not received the access list yet; try again, and see its log",
             Self::Busy => "too many passwords wait to be checked; try again, or use a token",
-            Self::Lacks { user, need } => return write!(f, "{user} lacks a right: {need}"),
+            Self::Lacks { user, need } => return write!(f, "{user}{LACKS_RIGHT}{need}"),
         })
     }
 }

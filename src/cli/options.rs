@@ -269,7 +269,6 @@ impl Command {
     /// Whether the command takes its data from standard input.
     pub(crate) fn reads_stdin(&self) -> bool {
         matches!(self, Command::PutFile { path, .. } if path == "-")
-            || matches!(self, Command::Access(action) if action.reads_stdin())
             || matches!(self, Command::Certs(CertsAction::Join { .. }))
             || matches!(self, Command::Import(import) if import.files.iter().any(|file| file == "-"))
     }

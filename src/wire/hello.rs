@@ -32,6 +32,8 @@ const CAPABILITIES: u64 = PACKS;
 
 /// Marks the text of a failed dial that a repeat cannot mend: a wrong login, or a certificate that is not trusted.
 pub const DENIED: &str = "access denied";
+/// Stands between the user and the right in the refusal of a request, which has no code of its own.
+pub const LACKS_RIGHT: &str = " lacks a right: ";
 
 /// What a connection is for. Requests go one way only: from the dialer to the listener.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

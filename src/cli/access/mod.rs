@@ -11,14 +11,16 @@ use super::exit::{CommandResult, Exit, Failure};
 use super::interrupt;
 use super::options::{AccessAction, Format};
 use super::output::{object, print_json};
-use crate::access::Version;
 use crate::access::admin::{AccessReply, AccessRequest, Change, Link, Refusal, Standing};
+use crate::access::{Pattern, Version};
 use crate::client::{Store, Target};
 use crate::limits::access::{ACCESS_CONFIRM_MS, ACCESS_ROLL_CALL_MS};
+use crate::redis::run::Database;
 use crate::shell::console::say;
 use crate::shell::random;
 use crate::types::NodeId;
 use serde_json::{Map, Value};
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
@@ -32,6 +34,7 @@ pub(super) fn run(
     out: &mut dyn Write,
     action: &AccessAction,
 ) -> CommandResult {
+    warn_of_missing_keyspaces(store, action);
     match action {
         AccessAction::WhoAmI => users::whoami(store, format, out),
         AccessAction::AddUser { name, edit, password } => {
@@ -51,6 +54,22 @@ pub(super) fn run(
         }
         AccessAction::Open { yes } => security::open(store, format, out, *yes),
         AccessAction::Change(asked, done) => change(store, asked.clone())?.print(out, format, done),
+    }
+}
+
+/// Rights and the audit may name a keyspace that is created later, but more often its name is misspelt.
+fn warn_of_missing_keyspaces(store: &mut Store, action: &AccessAction) {
+    let mut names: BTreeSet<&str> = match action {
+        AccessAction::AddUser { edit, .. } | AccessAction::Change(Change::SetUser { edit, .. }, _) => {
+            edit.read.iter().chain(&edit.write).flatten().filter_map(Pattern::keyspace).collect()
+        }
+        AccessAction::Change(Change::Audit(keyspaces), _) => keyspaces.iter().map(String::as_str).collect(),
+        _ => return,
+    };
+    names.retain(|name| !matches!(Database::named(name), Database::Numbered(_)));
+    let Some(Ok(table)) = (!names.is_empty()).then(|| store.table(Target::Manager)) else { return };
+    for name in names.into_iter().filter(|name| table.keyspace(name).is_none()) {
+        say(format_args!("gtstore: there is no keyspace {name:?} yet; see `gtstore keyspace list`"));
     }
 }
 

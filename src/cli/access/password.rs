@@ -18,6 +18,7 @@ pub(super) fn new_hash(source: PasswordSource, prompt: &str) -> Result<Option<Pa
             if line.is_empty() {
                 return Ok(None);
             }
+            checked(&line)?;
             if terminal::read_hidden("Once more: ")? != line {
                 return Err(Failure::new(Exit::Error, "the two passwords differ; nothing was changed"));
             }
@@ -25,13 +26,16 @@ pub(super) fn new_hash(source: PasswordSource, prompt: &str) -> Result<Option<Pa
         }
         PasswordSource::Stdin | PasswordSource::Terminal | PasswordSource::Nowhere => return Ok(None),
     };
-    let fits = |text: &&str| text.chars().count() >= PASSWORD_CHARS_MIN && text.len() <= PASSWORD_BYTES_MAX;
-    let text =
-        str::from_utf8(line.strip_suffix(b"\r").unwrap_or(&line)).ok().filter(fits).ok_or_else(|| {
-            let rule =
-                format!("at least {PASSWORD_CHARS_MIN} characters, and at most {PASSWORD_BYTES_MAX} bytes");
-            Failure::new(Exit::Usage, format!("a password is text of {rule}; nothing was changed"))
-        })?;
-    let hash = PasswordHash::new(&Secret::new(text), random_bits()?, PASSWORD_COST);
+    let hash = PasswordHash::new(&Secret::new(checked(&line)?), random_bits()?, PASSWORD_COST);
     hash.map(Some).ok_or_else(|| Failure::new(Exit::Error, "the password cannot be hashed"))
+}
+
+/// The password in a line, if it is of a valid length.
+fn checked(line: &[u8]) -> Result<&str, Failure> {
+    let fits = |text: &&str| text.chars().count() >= PASSWORD_CHARS_MIN && text.len() <= PASSWORD_BYTES_MAX;
+    str::from_utf8(line.strip_suffix(b"\r").unwrap_or(line)).ok().filter(fits).ok_or_else(|| {
+        let rule =
+            format!("at least {PASSWORD_CHARS_MIN} characters, and at most {PASSWORD_BYTES_MAX} bytes");
+        Failure::new(Exit::Usage, format!("a password is text of {rule}; nothing was changed"))
+    })
 }

@@ -28,7 +28,9 @@ use std::time::{Duration, Instant};
 
 /// How long `renew` waits after the last server that renewed. A running one takes milliseconds.
 const RENEW_PATIENCE: Duration = Duration::from_secs(5);
-const RENEW_POLL: Duration = Duration::from_millis(50);
+/// How long `invite` waits for a manager that does not answer yet.
+const START_PATIENCE: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(50);
 
 /// One line of `certs list`.
 struct Record {
@@ -75,7 +77,7 @@ pub(super) fn invite(
 
 /// Has the manager record an invitation. Its secret is made here, and the manager learns only the hash.
 pub(in crate::cli) fn new_invitation(store: &mut Store, asked: &Invite) -> Result<Invitation, Failure> {
-    let authority = ask(store, CertsRequest::List)?.authority.ok_or_else(|| {
+    let authority = list_once_started(store)?.authority.ok_or_else(|| {
         failed(
             "the manager cannot sign certificates: its --tls folder has no authority of 'gtstore certs init'",
         )
@@ -89,6 +91,19 @@ pub(in crate::cli) fn new_invitation(store: &mut Store, asked: &Invite) -> Resul
     let (digest, terms) = (invitation.digest(), asked.terms.clone());
     ask(store, CertsRequest::Invite { digest, terms, within_ms: asked.within_ms })?;
     Ok(invitation)
+}
+
+/// The records. A script may have started the manager in the line before.
+fn list_once_started(store: &mut Store) -> Result<CertsReply, Failure> {
+    let until = Instant::now() + START_PATIENCE;
+    loop {
+        match ask(store, CertsRequest::List) {
+            Err(failure) if failure.exit == Exit::Unavailable && Instant::now() < until => {
+                interrupt::sleep(POLL)?
+            }
+            listed => return listed,
+        }
+    }
 }
 
 /// `certs list`.
@@ -112,7 +127,7 @@ pub(super) fn renew(store: &mut Store, out: &mut dyn Write, format: Format) -> C
         if waiting == 0 || progress.elapsed() > RENEW_PATIENCE {
             break;
         }
-        interrupt::sleep(RENEW_POLL)?;
+        interrupt::sleep(POLL)?;
         reply = ask(store, CertsRequest::List)?;
     }
     let mut servers = records(reply);
@@ -178,12 +193,14 @@ fn find(records: &[Record], which: &str) -> Result<Holder, Failure> {
         }
     }
     let named = || records.iter().filter(|record| record.name == which);
-    let live: Vec<Holder> = named()
-        .filter(|record| !matches!(record.state, "revoked" | "ended"))
-        .map(|record| record.id)
-        .collect();
+    let mut live: Vec<&Record> =
+        named().filter(|record| !matches!(record.state, "revoked" | "ended")).collect();
+    // After a theft it is the certificate that is meant.
+    if live.iter().any(|record| record.state != "invited") {
+        live.retain(|record| record.state != "invited");
+    }
     match (live.as_slice(), named().next()) {
-        ([id], _) | ([], Some(Record { id, .. })) => Ok(*id),
+        (&[record], _) | ([], Some(record)) => Ok(record.id),
         ([], None) => {
             let text = format!(
                 "no certificate has the name '{which}'; see 'gtstore certs list'. Or give a \
@@ -192,7 +209,7 @@ fn find(records: &[Record], which: &str) -> Result<Holder, Failure> {
             Err(Failure::new(Exit::NotFound, text))
         }
         (several, _) => {
-            let ids: Vec<String> = several.iter().map(Holder::to_string).collect();
+            let ids: Vec<String> = several.iter().map(|record| record.id.to_string()).collect();
             let text = format!("several have the name '{which}'; revoke each by its id: {}", ids.join(", "));
             Err(Failure::new(Exit::Conflict, text))
         }

@@ -139,7 +139,7 @@ A closed cluster, in four lines:
 
   gtstore certs init tls
   gtstore-manager --tls tls &
-  export GTSTORE_TLS=tls/admin
+  export GTSTORE_TLS=$PWD/tls/admin
   GTSTORE_INVITATION=$(gtstore certs invite node n1) gtstore-storage --tls n1 &
 
 'init' makes an authority in DIR, the manager's certificate beside it, and in DIR/admin that of

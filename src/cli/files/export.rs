@@ -13,6 +13,7 @@ use crate::client::{Error, ListedKey, Listing, Reason, Store};
 use crate::shell::blocking::{IN_FLIGHT, IN_FLIGHT_BYTES};
 use crate::shell::console::say;
 use crate::text::quoted;
+use crate::wire::hello::LACKS_RIGHT;
 use std::io::{self, IsTerminal, Write};
 
 /// Keys an export reads at once.
@@ -88,6 +89,9 @@ pub(crate) fn export(
         print_json(out, line)?;
     }
     let (exit, why) = match (tally.gap, tally.exit) {
+        (Some(gap), _) if gap.contains(LACKS_RIGHT) => {
+            return Err(Failure::new(Exit::Error, format!("refused: {gap}{kept}")));
+        }
         (Some(gap), _) => (Exit::Unavailable, gap),
         // Such as a Redis collection. The cluster is well, and each key's message has the cause.
         (None, Some(Exit::Usage)) => {

@@ -56,9 +56,4 @@ impl AccessAction {
             Self::WhoAmI | Self::ListUsers | Self::ListTokens | Self::Status | Self::CreateToken { .. }
         )
     }
-
-    pub(crate) fn reads_stdin(&self) -> bool {
-        let (Self::AddUser { password, .. } | Self::Password { password, .. }) = self else { return false };
-        *password == PasswordSource::Stdin
-    }
 }

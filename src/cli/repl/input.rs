@@ -83,8 +83,16 @@ impl Input {
     }
 }
 
+/// Whether a line has a token, an invitation, or a password where one might try it. It then stays out of the history.
+fn may_hold_secret(line: &str) -> bool {
+    let words: Vec<&str> = line.split_whitespace().collect();
+    let is_secret = |word: &&str| ["gts_", "gtsi_", "--password"].iter().any(|start| word.starts_with(start));
+    words.iter().any(is_secret) || matches!(words[..], ["user", "passwd", _, _, ..])
+}
+
 fn edit(editor: &mut Editor<Words, DefaultHistory>, prompt: &str) -> Result<Typed, Failure> {
     match editor.readline(prompt) {
+        Ok(line) if may_hold_secret(&line) => Ok(Typed::Line(line)),
         Ok(line) => {
             let _ = editor.add_history_entry(line.as_str());
             // At once, so that the history outlasts a closed terminal.

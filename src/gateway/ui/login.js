@@ -45,6 +45,7 @@ export function watchLogin(done) {
     if (!box.hidden) return;
     told.replaceChildren(...(code === "login_needed" ? [] : [notice("warn", `Not logged in: ${detail}.`)]));
     // Without TLS the server would refuse the password, after it has crossed the network.
+    document.getElementById("user").replaceChildren();
     box.replaceChildren(el("h1", null, "Log in"), told, ...(code === "tls_needed" ? [] : [form]));
     [box.hidden, main.hidden] = [false, true];
     user.focus();

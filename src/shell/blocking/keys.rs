@@ -8,6 +8,7 @@ use crate::client::{
 };
 use crate::limits::KEY_BYTES_MAX;
 use crate::ring::Table;
+use crate::wire::hello::LACKS_RIGHT;
 use std::collections::BTreeMap;
 
 /// The iterator of [`Store::keys`]. It ends after an error.
@@ -105,7 +106,7 @@ impl Listing {
     /// the listing.
     ///
     /// # Errors
-    /// In place of the end, if keys may have been missed. The listing has then ended.
+    /// In place of the end, if keys may have been missed or the user may not list them. The listing has then ended.
     pub fn next_page(&mut self, store: &mut Store) -> Result<Option<Vec<ListedKey>>, Error> {
         let Some(mut merge) = self.merge.take() else { return Ok(None) };
         let wanted = merge.wanted();
@@ -119,7 +120,10 @@ impl Listing {
         };
         let pages = store.many(&wanted, dump, |answer| page(told(answer)?));
         for (node, page) in wanted.into_keys().zip(pages) {
-            merge.add(node, page.map_err(|error| error.text));
+            match page {
+                Err(error) if error.text.contains(LACKS_RIGHT) => return Err(error),
+                page => merge.add(node, page.map_err(|error| error.text)),
+            }
         }
         let keys = existing(&mut merge, store);
         self.merge = Some(merge);

@@ -117,7 +117,18 @@ impl Settings {
     /// Readies the folder of `--tls`, with the invitation if there is one.
     pub(super) fn get_certificate(&self) -> Result<(), String> {
         let Some(dir) = &self.tls.dir else { return Ok(()) };
-        let Some(invitation) = &self.invitation else { return certs::mend(dir) };
+        let Some(invitation) = &self.invitation else {
+            certs::mend(dir)?;
+            return dir.join(tls::CERT_FILE).exists().then_some(()).ok_or_else(|| {
+                format!(
+                    "--tls: {} has no {}. For a node's first start, put what `gtstore certs invite node NAME` prints \
+                     into ${}",
+                    dir.display(),
+                    tls::CERT_FILE,
+                    certs::INVITATION_VARIABLE
+                )
+            });
+        };
         let addrs = [self.advertised(self.listen), self.advertised_to_clients(self.listen)];
         let hosts = addrs.iter().map(|addr| host_of(addr).trim_matches(['[', ']']).to_lowercase());
         certs::join_once(dir, invitation, &self.managers, &hosts.collect::<Vec<_>>())

@@ -34,6 +34,9 @@ pub(super) fn read(dir: &Path, file: &str) -> Result<Vec<u8>, String> {
     match File::open(&path).and_then(|file| file.take(PEM_BYTES_MAX + 1).read_to_end(&mut bytes)) {
         Ok(count) if count as u64 <= PEM_BYTES_MAX => Ok(bytes),
         Ok(_) => Err(format!("{} has more than {PEM_BYTES_MAX} bytes", path.display())),
+        Err(_) if dir.is_file() => {
+            Err(format!("{} is a file; name the folder that has {file}", dir.display()))
+        }
         Err(error) => Err(format!("cannot read {}: {error}", path.display())),
     }
 }

@@ -24,6 +24,15 @@ fn a_user_is_added_changed_and_dropped() {
     printed(ann(&["put", "ann:1", "apples"]));
     assert!(complaint(ann(&["put", "bob:1", "pears"])).contains("write default/bob:1"));
 
+    let misspelt = cluster.run(&["user", "set", "ann", "--read", "default/ann:*,cart/*,redis-3/*"]);
+    assert_eq!(String::from_utf8_lossy(&misspelt.stderr).matches("there is no keyspace").count(), 1);
+    for listing in [&["keys"][..], &["export", "-"]] {
+        let refused = ann(listing);
+        assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+        assert!(complaint(refused).contains("refused: ann lacks a right: read default/*"));
+    }
+
+    cluster.ok(&["user", "set", "ann", "--read", "default/*"]);
     cluster.ok(&["user", "set", "ann", "--write", "none", "--role", "keyspaces", "--bytes-per-s", "1MiB"]);
     assert!(complaint(ann(&["put", "ann:1", "plums"])).contains("write default/ann:1"));
     let listed = json!({
