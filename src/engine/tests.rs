@@ -686,3 +686,15 @@ fn a_log_full_of_values_whose_time_is_long_over_shrinks_to_their_names() {
     assert!(log_bytes(&bench) < before / 5, "{} of {before} bytes", log_bytes(&bench));
     assert_eq!(bench.engine.count(SHARD), KEYS, "that a key goes is for all of its owners to say");
 }
+
+#[test]
+fn an_idle_node_gives_a_deleted_keyspace_back_although_its_last_turn_had_begun_a_batch() {
+    let settings = EngineSettings { segment_bytes: 1 << 20, garbage_bytes: 1 << 20, ..settings() };
+    let mut bench = Bench::open_with(SimDisk::default(), settings);
+    let deleted = (KeyspaceId(1), SectorId(0));
+    bench.write(deleted, "large", 1, Content::Value(vec![7; 100_000].into()));
+    bench.engine.drop_keyspace(deleted.0, 8);
+    bench.turns(20);
+    let (bytes, _) = bench.engine.segments.totals();
+    assert!(bytes < 1000, "the log has {bytes} bytes");
+}

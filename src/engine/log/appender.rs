@@ -123,6 +123,11 @@ impl Appender {
         self.is_sealed = true;
     }
 
+    /// Whether a [seal](Self::seal) still waits for the next batch.
+    pub(crate) fn is_sealed(&self) -> bool {
+        self.is_sealed
+    }
+
     /// Log position after the last record.
     pub(crate) fn end(&self) -> u64 {
         self.next_position

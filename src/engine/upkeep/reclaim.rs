@@ -95,13 +95,20 @@ impl Engine {
                 if live < bytes / 4 * 3 && bytes >= self.settings.segment_bytes / 1024 {
                     self.log.seal();
                 }
-                self.append(&Record::Batch { watermark: self.log.watermark() }, true);
-                self.reclaim.phase = Phase::Compacting { garbage_bytes, sealed: self.log.last_record() };
+                self.sync_seal(garbage_bytes);
             }
+            // The record has joined a batch that was begun before the seal, and an idle node writes no other.
+            Phase::Compacting { garbage_bytes, .. } if self.log.is_sealed() => self.sync_seal(garbage_bytes),
             Phase::Compacting { sealed, .. } if self.is_durable(sealed, Durability::Sync) => {
                 self.reclaim.phase = Phase::Idle;
             }
             Phase::Idle | Phase::Freeing { .. } | Phase::Compacting { .. } => {}
         }
+    }
+
+    /// Appends a record, which begins the next segment if the open one is sealed, and waits for its sync.
+    fn sync_seal(&mut self, garbage_bytes: u64) {
+        self.append(&Record::Batch { watermark: self.log.watermark() }, true);
+        self.reclaim.phase = Phase::Compacting { garbage_bytes, sealed: self.log.last_record() };
     }
 }
