@@ -144,8 +144,10 @@ fn run(manager: &str, args: &[&str], input: &[u8]) -> Output {
     child.wait_with_output().unwrap()
 }
 
+#[track_caller]
 fn code(output: &Output) -> i32 {
-    output.status.code().unwrap()
+    let Some(code) = output.status.code() else { panic!("ended by a signal: {output:?}") };
+    code
 }
 
 fn text(bytes: &[u8]) -> String {
