@@ -1,9 +1,9 @@
 //! Locks: `gtstore lock`, and the library's.
 
-use super::{Dev, GTSTORE, code, is_running, kill, run, text};
+use super::{Dev, GTSTORE, code, is_running, job, kill, run, text};
 use crate::common::wait_until;
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -27,8 +27,7 @@ impl Held {
         let lease = format!("{}s", lease.as_secs());
         let args =
             ["-m", dev.manager(), "-k", "s", "lock", "job", "--lease", &lease, "--", "sh", "-c", &script];
-        let mut child =
-            Command::new(GTSTORE).args(args).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let mut child = job().args(args).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let line = BufReader::new(child.stdout.take().unwrap()).lines().next().unwrap().unwrap();
         let pids: Vec<u64> = line.split(' ').map(|pid| pid.parse().unwrap()).collect();
         Self { child, holder: pids[0], command: pids[1], orphan: pids[2] }

@@ -24,6 +24,7 @@ use crate::common::cluster::status_of;
 use crate::common::process::Port;
 use crate::common::wait_until;
 use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -130,8 +131,18 @@ fn kill(signal: &str, pid: u64) {
     let _ = Command::new("sh").args(["-c", &format!("kill -{signal} {pid}")]).status();
 }
 
+/// `gtstore` in a process group of its own, as a shell starts it.
+///
+/// The command under `gtstore lock` has its parent in another group. When it ends in a group that no shell controls,
+/// the kernel sends SIGHUP to that group if a member is stopped, as those of other tests may be.
+fn job() -> Command {
+    let mut command = Command::new(GTSTORE);
+    command.process_group(0);
+    command
+}
+
 fn run(manager: &str, args: &[&str], input: &[u8]) -> Output {
-    let mut child = Command::new(GTSTORE)
+    let mut child = job()
         .args(args)
         .env("GTSTORE_MANAGER", manager)
         .stdin(Stdio::piped())
