@@ -99,7 +99,7 @@ fn list_once_started(store: &mut Store) -> Result<CertsReply, Failure> {
     loop {
         match ask(store, CertsRequest::List) {
             Err(failure) if failure.exit == Exit::Unavailable && Instant::now() < until => {
-                interrupt::sleep(POLL)?
+                interrupt::sleep(POLL)?;
             }
             listed => return listed,
         }
