@@ -63,7 +63,7 @@ pub const DIFFERENCES: &[Difference] = &[
     Difference {
         reason: "the reply describes the server, its clients or its commands",
         commands: "hello info time client|id client|info client|list command command|count command|docs \
-                   command|info command|list slowlog|get slowlog|len module|list object|help",
+                   command|info command|list slowlog|get slowlog|len module|list object|help acl|list",
         explains: is_same_type,
     },
     Difference {
