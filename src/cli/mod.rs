@@ -66,6 +66,7 @@ use screen::Screen;
 use std::io::{IsTerminal, Write};
 use std::path::Path;
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 use stdout::{Messages, Stdout};
 
 /// The program's entry point. Invoked as `gtstore-manager` or `gtstore-storage` it runs that server, so `gtstore
@@ -138,6 +139,9 @@ fn start(config: &Config, globals: &Globals, command: &Command, out: &mut dyn Wr
     }
     log_in(config, &globals.login)?;
     let mut store = interrupt::open_store(globals.store.clone())?;
+    if matches!(command, Command::Certs(options::CertsAction::Invite(_))) {
+        wait_for_start(&mut store)?;
+    }
     // A watch outlasts a cluster that does not answer.
     if *command != Command::HealthWatch {
         meet(&mut store)?;
@@ -168,6 +172,15 @@ fn log_in(config: &Config, choice: &Choice) -> CommandResult {
     };
     let chosen = config.credentials(choice, ask);
     credentials::set(chosen.map_err(|why| cancelled.unwrap_or_else(|| Failure::usage(why)))?);
+    Ok(())
+}
+
+/// Waits a moment for a manager that a script has started in the line before.
+fn wait_for_start(store: &mut Store) -> CommandResult {
+    let until = Instant::now() + Duration::from_secs(3);
+    while store.contact().is_err_and(|error| error.kind == ErrorKind::Failed) && Instant::now() < until {
+        interrupt::sleep(Duration::from_millis(50))?;
+    }
     Ok(())
 }
 

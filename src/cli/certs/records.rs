@@ -28,9 +28,7 @@ use std::time::{Duration, Instant};
 
 /// How long `renew` waits after the last server that renewed. A running one takes milliseconds.
 const RENEW_PATIENCE: Duration = Duration::from_secs(5);
-/// How long `invite` waits for a manager that does not answer yet.
-const START_PATIENCE: Duration = Duration::from_secs(3);
-const POLL: Duration = Duration::from_millis(50);
+const RENEW_POLL: Duration = Duration::from_millis(50);
 
 /// One line of `certs list`.
 struct Record {
@@ -77,7 +75,7 @@ pub(super) fn invite(
 
 /// Has the manager record an invitation. Its secret is made here, and the manager learns only the hash.
 pub(in crate::cli) fn new_invitation(store: &mut Store, asked: &Invite) -> Result<Invitation, Failure> {
-    let authority = list_once_started(store)?.authority.ok_or_else(|| {
+    let authority = ask(store, CertsRequest::List)?.authority.ok_or_else(|| {
         failed(
             "the manager cannot sign certificates: its --tls folder has no authority of 'gtstore certs init'",
         )
@@ -91,19 +89,6 @@ pub(in crate::cli) fn new_invitation(store: &mut Store, asked: &Invite) -> Resul
     let (digest, terms) = (invitation.digest(), asked.terms.clone());
     ask(store, CertsRequest::Invite { digest, terms, within_ms: asked.within_ms })?;
     Ok(invitation)
-}
-
-/// The records. A script may have started the manager in the line before.
-fn list_once_started(store: &mut Store) -> Result<CertsReply, Failure> {
-    let until = Instant::now() + START_PATIENCE;
-    loop {
-        match ask(store, CertsRequest::List) {
-            Err(failure) if failure.exit == Exit::Unavailable && Instant::now() < until => {
-                interrupt::sleep(POLL)?;
-            }
-            listed => return listed,
-        }
-    }
 }
 
 /// `certs list`.
@@ -127,7 +112,7 @@ pub(super) fn renew(store: &mut Store, out: &mut dyn Write, format: Format) -> C
         if waiting == 0 || progress.elapsed() > RENEW_PATIENCE {
             break;
         }
-        interrupt::sleep(POLL)?;
+        interrupt::sleep(RENEW_POLL)?;
         reply = ask(store, CertsRequest::List)?;
     }
     let mut servers = records(reply);
