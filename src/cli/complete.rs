@@ -8,7 +8,7 @@ use super::exit::CommandResult;
 use super::options::Globals;
 use super::{arguments, help, words};
 use crate::client::{Store, StoreOptions};
-use crate::limits::HINT_TIMEOUT_MS;
+use crate::limits::cli::HINT_TIMEOUT_MS;
 use crate::shell::args;
 use std::io::Write;
 

@@ -6,7 +6,7 @@
 use super::credentials;
 use super::exit::{CommandResult, Exit, Failure};
 use crate::client::{Store, StoreOptions};
-use crate::limits::INTERRUPT_POLL;
+use crate::limits::cli::INTERRUPT_POLL;
 use crate::shell::process::heeded;
 use signal_hook::consts::SIGINT;
 use std::io::{self, Write};

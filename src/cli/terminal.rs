@@ -3,7 +3,7 @@
 use super::exit::{CommandResult, Exit, Failure};
 use super::interrupt;
 use super::screen::Screen;
-use crate::limits::{INTERRUPT_POLL, TYPED_LINE_BYTES_MAX};
+use crate::limits::cli::{INTERRUPT_POLL, TYPED_LINE_BYTES_MAX};
 use crate::shell::console::{say, show};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, OFlags, fcntl_getfl, fstat, stat};

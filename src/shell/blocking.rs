@@ -27,7 +27,8 @@ use crate::client::{
     Answer, Call, CallId, Client, Command, Context, Entry, Error, ErrorKind, Input, IntoValue, Item, Options,
     Outcome, Output, Routing, Target, Written,
 };
-use crate::limits::{INTERRUPT_POLL, REQUEST_TTL_MS};
+use crate::limits::REQUEST_TTL_MS;
+use crate::limits::cli::INTERRUPT_POLL;
 use crate::machine::Machine;
 use crate::ring::Table;
 use crate::types::{ClientId, Epoch, Key};

@@ -4,7 +4,7 @@ use crate::cli::ask::ask_table;
 use crate::cli::exit::Failure;
 use crate::cli::interrupt;
 use crate::client::StoreOptions;
-use crate::limits::HINT_TIMEOUT_MS;
+use crate::limits::cli::HINT_TIMEOUT_MS;
 use crate::ring::Durability;
 
 /// The warning, or `None` if nothing would be lost.

@@ -3,7 +3,7 @@
 use crate::cli::ask::ask_status;
 use crate::cli::screen::Screen;
 use crate::client::{Store, StoreOptions};
-use crate::limits::HINT_TIMEOUT_MS;
+use crate::limits::cli::HINT_TIMEOUT_MS;
 use crate::shell::console::say;
 use std::net::TcpListener;
 

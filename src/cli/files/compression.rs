@@ -1,7 +1,7 @@
 //! gzip and zstd, both ways. Import goes by a file's first bytes, export by its name.
 
 use super::record::refusal;
-use crate::limits::IMPORT_ZSTD_WINDOW_BYTES_MAX;
+use crate::limits::cli::IMPORT_ZSTD_WINDOW_BYTES_MAX;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};

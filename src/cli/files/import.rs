@@ -12,7 +12,7 @@ use crate::cli::output::{object, print_json};
 use crate::cli::progress::Progress;
 use crate::cli::{interrupt, terminal};
 use crate::client::Store;
-use crate::limits::INTERRUPT_POLL;
+use crate::limits::cli::INTERRUPT_POLL;
 use crate::shell::console::say;
 use crate::text::{escaped, human_span, json_bytes, quoted};
 use serde_json::{Map, Value};

@@ -4,7 +4,7 @@ use super::FAILURES_TOLD;
 use super::record::{Lifetime, Place, Record};
 use crate::cli::exit::{CommandResult, Exit, Failure, exit_of};
 use crate::client::{Call, CallId, Context, Error, ErrorKind, Item, Outcome, Store};
-use crate::limits::IMPORT_IN_FLIGHT;
+use crate::limits::cli::IMPORT_IN_FLIGHT;
 use crate::ring::Conflict;
 use crate::shell::blocking::{IN_FLIGHT_BYTES, entry, written};
 use crate::shell::clock::Clock;

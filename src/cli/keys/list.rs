@@ -7,7 +7,7 @@ use crate::cli::options::{Format, Globals};
 use crate::cli::output::{object, print_json};
 use crate::cli::screen::Screen;
 use crate::client::{Key, Store};
-use crate::limits::KEYS_SORTED_MAX;
+use crate::limits::cli::KEYS_SORTED_MAX;
 use crate::ring::Keyspace;
 use crate::shell::console::say;
 use crate::text::{escaped, json_bytes, quoted};

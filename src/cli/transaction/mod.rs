@@ -14,7 +14,7 @@ use super::output::{object, plain, print_json, table};
 use crate::client::{
     Action, Key, Op, OpResult, Results, Store, Transaction, TransactionCall, TransactionReply,
 };
-use crate::limits::IMPORT_LINE_BYTES_MAX;
+use crate::limits::cli::IMPORT_LINE_BYTES_MAX;
 use crate::report;
 use crate::shell::console::say;
 use crate::text::{escaped, json_bytes, quoted};

@@ -4,7 +4,7 @@
 
 use super::input::{Input, check_length};
 use crate::cli::files::record::refusal_at;
-use crate::limits::IMPORT_COLUMNS_MAX;
+use crate::limits::cli::IMPORT_COLUMNS_MAX;
 use crate::text::{EXPIRY, quoted};
 use crate::types::WallMs;
 use csv_core::{ReadFieldResult, ReaderBuilder, Terminator};

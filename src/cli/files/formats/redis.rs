@@ -5,7 +5,7 @@
 
 use super::input::{Input, Sample, check_length};
 use crate::cli::files::record::{Lifetime, Parsed, Record, Sink, Unit, refusal};
-use crate::limits::IMPORT_COLUMNS_MAX;
+use crate::limits::cli::IMPORT_COLUMNS_MAX;
 use crate::text::{from_hex, quoted};
 use crate::types::WallMs;
 use std::io;

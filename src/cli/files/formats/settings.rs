@@ -6,7 +6,7 @@ use super::input::{Input, Sample};
 use super::{env, ini, properties, toml, yaml};
 use crate::cli::files::record::{Sink, refusal};
 use crate::cli::options::Syntax;
-use crate::limits::IMPORT_SETTINGS_BYTES_MAX;
+use crate::limits::cli::IMPORT_SETTINGS_BYTES_MAX;
 use std::io;
 
 /// What a line outside any value looks like.

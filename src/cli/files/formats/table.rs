@@ -4,7 +4,7 @@ use super::csv::{self, Cells};
 use super::input::{Input, is_blank};
 use super::tsv::{self, Backslash};
 use crate::cli::files::record::{Lifetime, Parsed, Record, Sink, Unit, listed};
-use crate::limits::IMPORT_COLUMNS_MAX;
+use crate::limits::cli::IMPORT_COLUMNS_MAX;
 use crate::text::{quoted, unescaped};
 use std::io;
 

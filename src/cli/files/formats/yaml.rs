@@ -3,7 +3,8 @@
 //! Aliases are refused: a few lines of them can stand for gigabytes.
 
 use crate::cli::files::record::{Record, Sink, refusal_at};
-use crate::limits::{IMPORT_DEPTH_MAX, KEY_BYTES_MAX};
+use crate::limits::KEY_BYTES_MAX;
+use crate::limits::cli::IMPORT_DEPTH_MAX;
 use crate::text::quoted;
 use serde_json::{Number, Value};
 use std::io;

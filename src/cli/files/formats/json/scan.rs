@@ -3,7 +3,8 @@
 
 use crate::cli::files::formats::input::Input;
 use crate::cli::files::record::refusal_at;
-use crate::limits::{IMPORT_COLUMNS_MAX, VALUE_BYTES_MAX};
+use crate::limits::VALUE_BYTES_MAX;
+use crate::limits::cli::IMPORT_COLUMNS_MAX;
 use serde_json::Value;
 use std::borrow::Cow;
 use std::io;
