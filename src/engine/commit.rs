@@ -94,6 +94,12 @@ impl Engine {
         self.log.last_request()
     }
 
+    /// The oldest disk request that is not synced, if there is one.
+    #[must_use]
+    pub fn oldest_unsynced(&self) -> Option<Ticket> {
+        self.log.oldest_unsynced()
+    }
+
     /// The log position up to which everything is durable. Recovery finds at least this much.
     #[must_use]
     pub fn durable_position(&self) -> u64 {

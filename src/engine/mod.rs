@@ -42,6 +42,7 @@ mod usage;
 mod write;
 
 pub use index::HashedKey;
+pub use index::census::FIRST_UNCOUNTED;
 pub use index::outline::{CacheSlot, Kind, Location, Outline, Stored};
 pub use index::prefetch::Prefetch;
 pub use index::tree::LEAVES;

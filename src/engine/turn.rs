@@ -22,6 +22,7 @@ impl Engine {
             }
         });
         self.index.evict(self.log.written_position(), CACHE_CHUNKS_PER_TURN);
+        self.index.follow_clock(now.wall);
         self.build_indexes();
         self.apply_moves();
         if self.past.look(now) {

@@ -54,6 +54,12 @@ impl Engine {
         self.index.size()
     }
 
+    /// The keys that can be read, and those that are deleted or expired and not reaped yet. Hints are in neither.
+    #[must_use]
+    pub fn key_counts(&self) -> (u64, u64) {
+        self.index.key_counts()
+    }
+
     /// Statistics for status output and monitoring.
     #[must_use]
     pub fn figures(&self) -> Figures {

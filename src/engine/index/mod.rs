@@ -5,6 +5,7 @@
 
 mod arena;
 mod cache;
+pub(super) mod census;
 mod entry;
 #[cfg(test)]
 mod footprint;
@@ -15,6 +16,7 @@ pub(super) mod tree;
 
 use self::arena::{Arena, Handle};
 use self::cache::{Cache, Owners, PINNED, Pinned};
+use self::census::{Census, Expiry};
 use self::entry::{Actors, Entry};
 use self::outline::{CacheSlot, Kind, Location, Outline, Stored};
 use self::shelf::{Shelf, tag_in};
@@ -80,8 +82,9 @@ pub(super) struct Index {
     packed: Vec<u8>,
     keys: u64,
     bytes: u64,
+    census: Census,
     /// Dropped shelves whose entries are not freed yet.
-    dropped: Vec<Shelf>,
+    dropped: Vec<(KeyspaceId, Shelf)>,
     /// Set once the arena had no space for an entry.
     is_full: bool,
 }
@@ -97,6 +100,7 @@ impl Index {
             packed: Vec::new(),
             keys: 0,
             bytes: 0,
+            census: Census::default(),
             dropped: Vec::new(),
             is_full: false,
         }
@@ -167,6 +171,8 @@ impl Index {
         let (keys, bytes) = weight(key, after.1);
         self.keys = self.keys + keys - old_keys;
         self.bytes = self.bytes + bytes - old_bytes;
+        let expiry = before.map(|before| Expiry::of(before.siblings()));
+        self.census.note(spot.shard.0, expiry, Some(Expiry::of(after.1)));
         self.swap(spot, old_hash, hash_of_parts(spot.tag, after));
     }
 
@@ -372,10 +378,10 @@ impl Index {
         let Some(handle) = spot.handle else { return };
         self.swap(spot, hash_of(spot.tag, outline), 0);
         shelf_mut(&mut self.shelves, shard).remove(spot.tag, handle);
-        self.forget(handle, key, outline);
+        self.forget(handle, (shard.0, key), outline);
     }
 
-    fn forget(&mut self, handle: Handle, key: &[u8], outline: &Outline) {
+    fn forget(&mut self, handle: Handle, (keyspace, key): (KeyspaceId, &[u8]), outline: &Outline) {
         for held in outline.siblings() {
             self.drop_value(&held.content);
         }
@@ -383,13 +389,14 @@ impl Index {
         let (keys, bytes) = weight(key, outline.siblings());
         self.keys -= keys;
         self.bytes -= bytes;
+        self.census.note(keyspace, Some(Expiry::of(outline.siblings())), None);
     }
 
     /// Drops a shard. Its keys disappear at once; [`clear_dropped`](Self::clear_dropped) frees their memory.
     pub(super) fn drop_shelf(&mut self, shard: Shard) {
         let shelf = std::mem::take(shelf_mut(&mut self.shelves, shard));
         if !shelf.is_empty() {
-            self.dropped.push(shelf);
+            self.dropped.push((shard.0, shelf));
         }
     }
 
@@ -411,8 +418,8 @@ impl Index {
     /// Frees at most `keys_max` entries of dropped shelves, passing each outline to `show`.
     pub(super) fn clear_dropped(&mut self, keys_max: usize, mut show: impl FnMut(&Outline)) {
         for _ in 0..keys_max {
-            let Some(shelf) = self.dropped.last_mut() else { return };
-            let last = shelf.pop();
+            let Some((keyspace, shelf)) = self.dropped.last_mut() else { return };
+            let (keyspace, last) = (*keyspace, shelf.pop());
             if shelf.is_empty() {
                 self.dropped.pop();
             }
@@ -420,7 +427,7 @@ impl Index {
             let entry = Entry::new(self.arena.get(handle));
             let (key, outline) = (Key::copy_from_slice(entry.key()), entry.outline(&self.actors));
             show(&outline);
-            self.forget(handle, &key, &outline);
+            self.forget(handle, (keyspace, &key), &outline);
         }
     }
 
@@ -429,9 +436,20 @@ impl Index {
         (self.keys, self.bytes)
     }
 
+    /// Counts the keys that have expired by `now` as dead.
+    pub(super) fn follow_clock(&mut self, now: WallMs) {
+        self.census.follow(now);
+    }
+
+    /// The keys that can be read, and those that are deleted or expired. Hints are in neither.
+    pub(super) fn key_counts(&self) -> (u64, u64) {
+        self.census.counts()
+    }
+
     /// Bytes of memory used by shelves, entries and values.
     pub(super) fn memory_bytes(&self) -> usize {
-        let shelves: usize = self.shelves.values().flatten().chain(&self.dropped).map(Shelf::bytes).sum();
+        let dropped = self.dropped.iter().map(|(_, shelf)| shelf);
+        let shelves: usize = self.shelves.values().flatten().chain(dropped).map(Shelf::bytes).sum();
         shelves + self.arena.bytes() + self.cache.bytes() + self.cache.pinned_bytes()
     }
 

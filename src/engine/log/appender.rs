@@ -149,6 +149,11 @@ impl Appender {
         self.watermark
     }
 
+    /// The oldest request that is not synced.
+    pub(crate) fn oldest_unsynced(&self) -> Option<Ticket> {
+        self.unsynced.front().map(|&(ticket, _)| ticket)
+    }
+
     /// The turn's records as one disk request, if there are any.
     pub(crate) fn take_batch(&mut self) -> Option<DiskRequest> {
         if self.batch.is_empty() {

@@ -1,0 +1,134 @@
+//! Counts the keys that can be read, and those that are deleted or expired, without looking at them.
+//!
+//! Keys that expire are counted by the second in which they do. A cursor follows the wall clock through those seconds,
+//! in both directions, so a key is counted as dead at most a second after its expiry.
+
+use super::outline::{Kind, Stored};
+use crate::limits::SWEEP_KEYS_PER_TURN;
+use crate::types::{KeyspaceId, WallMs};
+use crate::version::Sibling;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::ops::Bound::{Excluded, Included};
+
+/// Keyspace numbers from here on hold hints, which are no keys of this node.
+pub const FIRST_UNCOUNTED: KeyspaceId = KeyspaceId(0x4000);
+
+/// The second from which a key cannot be read.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Expiry(u32);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Census {
+    live: u64,
+    dead: u64,
+    /// The number of keys that expire in each second, past ones included.
+    expiring: BTreeMap<u32, u32>,
+    /// Keys that expire up to this second are counted as dead.
+    cursor: u32,
+}
+
+impl Expiry {
+    const DELETED: Self = Self(0);
+    const NEVER: Self = Self(u32::MAX);
+
+    /// When the last value of an object expires.
+    #[inline(always)]
+    pub(super) fn of(siblings: &[Sibling<Stored>]) -> Self {
+        let expiry = |sibling: &Sibling<Stored>| match (sibling.content.kind, sibling.expiry) {
+            (Kind::Tombstone | Kind::Emptied, _) | (Kind::Value(_), Some(WallMs::DELETED)) => Self::DELETED,
+            (Kind::Value(_), None) => Self::NEVER,
+            (Kind::Value(_), Some(at)) => u32::try_from(at.0.div_ceil(1000)).map_or(Self::NEVER, Self),
+        };
+        siblings.iter().map(expiry).max().unwrap_or(Self::DELETED)
+    }
+}
+
+impl Census {
+    /// A key has changed. `None` stands for a key that is not stored.
+    #[inline(always)]
+    pub(super) fn note(&mut self, keyspace: KeyspaceId, before: Option<Expiry>, after: Option<Expiry>) {
+        if before != after && keyspace < FIRST_UNCOUNTED {
+            before.into_iter().for_each(|expiry| self.remove(expiry));
+            after.into_iter().for_each(|expiry| self.add(expiry));
+        }
+    }
+
+    /// Moves the cursor towards `now`, by a bounded number of steps.
+    pub(super) fn follow(&mut self, now: WallMs) {
+        let now = u32::try_from(now.0 / 1000).unwrap_or(u32::MAX).min(Expiry::NEVER.0 - 1);
+        for _ in 0..SWEEP_KEYS_PER_TURN {
+            if now == self.cursor {
+                return;
+            }
+            let mut between =
+                self.expiring.range((Excluded(now.min(self.cursor)), Included(now.max(self.cursor))));
+            let is_forward = now > self.cursor;
+            match if is_forward { between.next() } else { between.next_back() } {
+                None => self.cursor = now,
+                Some((&second, &keys)) if is_forward => {
+                    (self.live, self.dead) = (self.live - u64::from(keys), self.dead + u64::from(keys));
+                    self.cursor = second;
+                }
+                Some((&second, &keys)) => {
+                    (self.live, self.dead) = (self.live + u64::from(keys), self.dead - u64::from(keys));
+                    self.cursor = second - 1;
+                }
+            }
+        }
+    }
+
+    /// The keys that can be read, and those that are deleted or expired.
+    pub(super) fn counts(&self) -> (u64, u64) {
+        (self.live, self.dead)
+    }
+
+    fn add(&mut self, expiry: Expiry) {
+        *self.count_of(expiry) += 1;
+        if expiry != Expiry::DELETED && expiry != Expiry::NEVER {
+            *self.expiring.entry(expiry.0).or_default() += 1;
+        }
+    }
+
+    fn remove(&mut self, expiry: Expiry) {
+        *self.count_of(expiry) -= 1;
+        if let Entry::Occupied(mut keys) = self.expiring.entry(expiry.0) {
+            *keys.get_mut() -= 1;
+            if *keys.get() == 0 {
+                keys.remove();
+            }
+        }
+    }
+
+    fn count_of(&mut self, expiry: Expiry) -> &mut u64 {
+        if expiry.0 <= self.cursor { &mut self.dead } else { &mut self.live }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn expiry() -> impl Strategy<Value = Option<Expiry>> {
+        prop::option::of(prop_oneof![(0_u32..20).prop_map(Expiry), Just(Expiry::NEVER)])
+    }
+
+    proptest! {
+        #[test]
+        fn the_counts_follow_the_keys_and_a_clock_that_goes_both_ways(
+            steps in prop::collection::vec((0_usize..8, expiry(), 0_u32..25), 1..100),
+        ) {
+            let (mut census, mut keys) = (Census::default(), [None; 8]);
+            for (key, after, second) in steps {
+                census.note(KeyspaceId(0), std::mem::replace(&mut keys[key], after), after);
+                census.note(FIRST_UNCOUNTED, None, after);
+                census.follow(WallMs(u64::from(second) * 1000));
+                let (dead, live): (Vec<&Expiry>, Vec<_>) = keys.iter().flatten().partition(|key| key.0 <= second);
+                prop_assert_eq!(census.counts(), (live.len() as u64, dead.len() as u64));
+                prop_assert!(census.expiring.len() <= keys.len());
+            }
+        }
+    }
+}
