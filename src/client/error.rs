@@ -93,6 +93,15 @@ impl Error {
             (_, Reason::HELD) => {
                 TransactionId::in_trace(&by.trace).map_or_else(|| reason.to_string(), held_by)
             }
+            (Intent::Read | Intent::WriteUnapplied, Reason::NoQuorum)
+                if by.slots > 0 && by.answered >= by.needed =>
+            {
+                let unwritten = if intent == Intent::Read { "" } else { "; nothing was written" };
+                format!(
+                    "too few of them can vouch for the key: one that may have lost writes waits for the owners that \
+                     are down, and one with a stalled disk cannot vote{unwritten}; see `gtstore health`"
+                )
+            }
             (Intent::Read, Reason::NoQuorum) => {
                 "too few owners of the key could be reached; see `gtstore health`".to_owned()
             }
@@ -193,7 +202,9 @@ impl fmt::Display for Error {
     /// `failed: 1 of 3 replicas answered, 2 needed: too few owners ...; see ...`
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.kind)?;
-        if self.slots > 0 {
+        if self.slots > 0 && self.answered >= self.needed && self.reason == Some(Reason::NoQuorum) {
+            write!(f, "{} of {} replicas are up: ", self.answered, self.slots)?;
+        } else if self.slots > 0 {
             write!(f, "{} of {} replicas answered, {} needed: ", self.answered, self.slots, self.needed)?;
         }
         f.write_str(&self.text)
@@ -216,6 +227,13 @@ mod tests {
             "failed: 1 of 3 replicas answered, 2 needed: too few owners of the key could be \
              reached; nothing was written; see `gtstore health`"
         );
+    }
+
+    #[test]
+    fn owners_that_are_up_and_do_not_vote_are_not_said_to_be_out_of_reach() {
+        let by = Provenance { answered: 2, needed: 2, slots: 3, ..Provenance::default() };
+        let text = Error::refused(Intent::Read, Reason::NoQuorum, &by).to_string();
+        assert!(text.starts_with("failed: 2 of 3 replicas are up: too few of them can vouch"), "{text}");
     }
 
     #[test]
