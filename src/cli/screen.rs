@@ -31,6 +31,7 @@ pub(crate) enum Style {
     Heading = 1,
     Bad = 31,
     Good = 32,
+    Warning = 33,
 }
 
 impl Screen {

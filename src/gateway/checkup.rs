@@ -1,7 +1,7 @@
 //! `/v1/cluster/health`, `/healthz`, `/readyz`: cluster health, liveness and readiness.
 
 use super::ask::{ask_each, ask_status, ask_table};
-use super::http::Response;
+use super::http::{Method, Request, Response};
 use super::keys::json;
 use super::params::Params;
 use super::{Answered, Gateway, Next};
@@ -11,25 +11,40 @@ use crate::limits::READY_MANAGER_WAIT_MS;
 use crate::report::checkup::Checkup;
 use crate::report::json::object;
 use crate::report::readiness::{Facts, Verdict};
-use crate::report::survey::{self, Prepared, REPLY_TIMEOUT_MS, RollCall, Roster, Survey};
+use crate::report::survey::{self, Listing, Prepared, REPLY_TIMEOUT_MS, RollCall, Roster, Survey};
 use crate::ring::Table;
 use crate::types::{NodeId, Now};
 use crate::wire::client::ClusterStatus;
 
+/// How a survey ends.
+struct Ending {
+    listing: Listing,
+    then: Box<dyn FnOnce(Checkup) -> Answered + Send>,
+}
+
 /// `GET /v1/cluster/health`: what `gtstore health` says.
 pub(super) fn health(params: Params) -> Answered {
     params.finish()?;
+    ask_checkup(Listing::Always, |checkup| Ok(Next::Respond(json(200, checkup.json()))))
+}
+
+/// Surveys the nodes and the manager, and continues with the diagnosis.
+pub(super) fn ask_checkup(
+    listing: Listing,
+    then: impl FnOnce(Checkup) -> Answered + Send + 'static,
+) -> Answered {
+    let ending = Ending { listing, then: Box::new(then) };
     ask_status(|_, _, status| {
         if !status.serving {
-            return ask_nodes(status, None);
+            return ask_nodes(status, None, ending);
         }
-        ask_table(move |_, _, table| ask_nodes(status, Some(table)))
+        ask_table(move |_, _, table| ask_nodes(status, Some(table), ending))
     })
 }
 
-fn ask_nodes(status: ClusterStatus, table: Option<Table>) -> Answered {
+fn ask_nodes(status: ClusterStatus, table: Option<Table>, ending: Ending) -> Answered {
     if status.nodes.is_empty() {
-        return respond(Survey { status, table, ..Survey::default() });
+        return ending.with(&Survey { status, table, ..Survey::default() });
     }
     let roster = Roster::all(&status);
     ask_each(
@@ -43,72 +58,108 @@ fn ask_nodes(status: ClusterStatus, table: Option<Table>) -> Answered {
                 |_| survey::hints(),
                 move |_, _, hints| {
                     present.skip_silent(&hints);
-                    ask_reports(present, Survey::new(status, table, roll_call, hints))
+                    ask_reports(present, Survey::new(status, table, roll_call, hints), ending)
                 },
             )
         },
     )
 }
 
-fn ask_reports(mut present: Roster, nodes: Survey) -> Answered {
+fn ask_reports(mut present: Roster, nodes: Survey, ending: Ending) -> Answered {
     ask_each(
         &present.clone(),
         |_| survey::self_report(),
         move |_, _, reports| {
             present.skip_silent(&reports);
-            ask_postures(&present, Survey { reports, ..nodes })
+            ask_postures(&present, Survey { reports, ..nodes }, ending)
         },
     )
 }
 
-fn ask_postures(present: &Roster, nodes: Survey) -> Answered {
-    ask_each(present, |_| survey::posture(), move |_, _, postures| ask_manager(Survey { postures, ..nodes }))
+fn ask_postures(present: &Roster, nodes: Survey, ending: Ending) -> Answered {
+    ask_each(
+        present,
+        |_| survey::posture(),
+        move |_, _, postures| ask_manager(Survey { postures, ..nodes }, ending),
+    )
 }
 
-fn ask_manager(mut survey: Survey) -> Answered {
+fn ask_manager(mut survey: Survey, ending: Ending) -> Answered {
     let (status, posture) = (survey::status(), survey::posture());
     let calls = vec![status.call(Target::Manager), posture.call(Target::Manager)];
     let finish = move |_: &mut Gateway, _, outcomes: Vec<Outcome>| {
         let mut outcomes = outcomes.into_iter();
         survey.manager = outcomes.next().map(|outcome| status.read(outcome));
         survey.postures.extend(outcomes.next().map(|outcome| (NodeId(0), posture.read(outcome))));
-        ask_prepared(survey)
+        ask_dials(survey, ending)
     };
     Ok(Next::Ask(calls, REPLY_TIMEOUT_MS, Box::new(finish)))
 }
 
-fn ask_prepared(mut survey: Survey) -> Answered {
-    let Some(call) = survey.call_for_prepared() else { return respond(survey) };
+fn ask_dials(mut survey: Survey, ending: Ending) -> Answered {
+    ask_each(
+        &survey.unheard(),
+        |_| survey::process(),
+        move |_, _, processes| {
+            survey.read_dials(processes);
+            ask_prepared(survey, ending)
+        },
+    )
+}
+
+fn ask_prepared(mut survey: Survey, ending: Ending) -> Answered {
+    let Some(call) = survey.call_for_prepared(ending.listing) else { return ending.with(&survey) };
     Next::with_caller(|caller| {
         if caller.is_some_and(|caller| !caller.meets(Need::Role(Role::Transactions))) {
-            return respond(Survey { prepared: Prepared(None), ..survey });
+            return ending.with(&Survey { prepared: Prepared(None), ..survey });
         }
         Next::ask(call, REPLY_TIMEOUT_MS, move |_, _, outcome| {
             survey.read_prepared(outcome);
-            respond(survey)
+            ending.with(&survey)
         })
     })
 }
 
-fn respond(survey: Survey) -> Answered {
-    Ok(Next::Respond(json(200, Checkup::of(survey).json())))
+impl Ending {
+    fn with(self, survey: &Survey) -> Answered {
+        (self.then)(Checkup::of(survey))
+    }
+}
+
+/// The response to a probe that comes before the node has read its log back; `None` for any other request.
+#[must_use]
+pub fn answer_while_recovering(request: &Request) -> Option<Response> {
+    let response = match (request.method, &request.target()[..]) {
+        (Method::Get | Method::Head | Method::Options, b"/healthz") | (Method::Options, b"/") => ok(),
+        (Method::Get | Method::Head | Method::Options, b"/readyz") => {
+            readiness(Verdict { reasons: vec!["this node is reading its log back".to_owned()], note: None })
+        }
+        _ => return None,
+    };
+    Some(Response { head_only: request.method == Method::Head, closes: !request.keeps, ..response })
+}
+
+fn ok() -> Response {
+    Response::new(200, "text/plain; charset=utf-8", "ok\n")
+}
+
+fn readiness(Verdict { reasons, note }: Verdict) -> Response {
+    let is_ready = reasons.is_empty();
+    let mut body = object([("ready", is_ready.into()), ("reasons", reasons.into())]);
+    body.extend(note.map(|note| ("note".to_owned(), note.into())));
+    json(if is_ready { 200 } else { 503 }, body)
 }
 
 /// `GET /healthz`: succeeds whenever the process can respond.
 pub(super) fn alive(params: Params) -> Answered {
     params.finish()?;
-    Ok(Next::Respond(Response::new(200, "text/plain; charset=utf-8", "ok\n")))
+    Ok(Next::Respond(ok()))
 }
 
 /// `GET /readyz`: whether this process should be sent requests, and if not, why.
 pub(super) fn ready(params: Params) -> Answered {
     params.finish()?;
-    ask_readiness(|_, Verdict { reasons, note }| {
-        let is_ready = reasons.is_empty();
-        let mut body = object([("ready", is_ready.into()), ("reasons", reasons.into())]);
-        body.extend(note.map(|note| ("note".to_owned(), note.into())));
-        Ok(Next::Respond(json(if is_ready { 200 } else { 503 }, body)))
-    })
+    ask_readiness(|_, verdict| Ok(Next::Respond(readiness(verdict))))
 }
 
 /// Gathers the facts about this process, and continues with them and its readiness.

@@ -2,7 +2,7 @@
 //!
 //! Metrics have base units, a common prefix and a help text. Process metrics use the standard `process_` names.
 
-use super::checkup::ask_readiness;
+use super::checkup::{ask_checkup, ask_readiness};
 use super::http::Response;
 use super::params::Params;
 use super::troubles::Troubles;
@@ -12,24 +12,26 @@ use crate::client::{Answer, Call, Outcome, Target};
 use crate::histogram::{Histogram, end_us};
 use crate::node::{DiskFigures, NodeMetrics, StrongCounts};
 use crate::redis::session;
-use crate::report::quorum::{unserved, without_majority, without_quorum};
+use crate::report::checkup::{Checkup, State};
 use crate::report::readiness::{Facts, Verdict};
-use crate::report::survey;
+use crate::report::survey::{self, Listing};
 use crate::types::{ClusterId, NodeId, Room, WallMs};
-use crate::wire::Backlog;
 use crate::wire::client::{
     ClientReply, ClientRequest, ClusterStatus, Figures, HintStatus, ProcessFigures, TransferStatus,
 };
+use crate::wire::{Backlog, Condition};
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
 
 /// `GET /metrics`.
 pub(super) fn metrics(params: Params) -> Answered {
     params.finish()?;
-    ask_readiness(collect)
+    ask_checkup(Listing::IfOverdue, |checkup| {
+        ask_readiness(|facts, verdict| collect(checkup, facts, verdict))
+    })
 }
 
-fn collect(facts: Facts, verdict: Verdict) -> Answered {
+fn collect(checkup: Checkup, facts: Facts, verdict: Verdict) -> Answered {
     let own = |request| Call::Ask { to: Target::Any, request };
     let calls = vec![
         own(ClientRequest::Process),
@@ -48,6 +50,7 @@ fn collect(facts: Facts, verdict: Verdict) -> Answered {
             gateway.redis_metrics.iter().for_each(|redis| text.redis(redis));
             text.identity(&facts.status, gateway.options.holds_keys);
             text.status(&facts.status);
+            text.checkup(&checkup, facts.table.is_some());
             text.readiness(&facts, &verdict);
             for outcome in outcomes {
                 match outcome {
@@ -227,7 +230,7 @@ impl Text {
             "Sectors that this node has a copy of, by its role in them; damaged ones are in quarantine.";
         self.by("gtstore_sectors", "gauge", help, "role", roles);
         let vitals = &own.vitals;
-        self.one("gtstore_keys", "gauge", "Keys held, tombstones not counted.", vitals.keys);
+        self.one("gtstore_keys", "gauge", "Keys held that are neither deleted nor expired.", vitals.keys);
         self.one("gtstore_stored_bytes", "gauge", "Bytes of keys and values held.", vitals.bytes);
         self.one("gtstore_requests_in_hand", "gauge", "Requests that are being worked on.", vitals.pending);
         let help = "Copies of sectors that differ from another owner's, or are yet to be compared.";
@@ -247,19 +250,47 @@ impl Text {
         self.one("gtstore_disk_reserve_bytes", "gauge", help, disk.reserve);
     }
 
-    fn readiness(&mut self, Facts { status, table, report, .. }: &Facts, verdict: &Verdict) {
+    /// The diagnosis of the cluster, which `gtstore health` shows too.
+    fn checkup(&mut self, checkup: &Checkup, has_table: bool) {
+        let states = State::ALL.map(|state| (state.word(), u8::from(state == checkup.state())));
+        let help = "1 for the cluster's state: healthy, degraded (all keys are served) or unavailable (some are not).";
+        self.by("gtstore_health", "gauge", help, "state", states);
+        let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
+        checkup.findings.iter().for_each(|finding| *kinds.entry(finding.kind()).or_default() += 1);
+        self.by("gtstore_findings", "gauge", "Findings of `gtstore health`, by kind.", "kind", kinds);
+        let help = "Groups of nodes that do not hear each other; 1 unless the cluster is split.";
+        self.one("gtstore_sides", "gauge", help, checkup.sides.len());
+        let best = &checkup.best;
+        let rows = [
+            ("gtstore_sectors_without_quorum", "strict reads and writes are refused", &best.no_quorum),
+            ("gtstore_sectors_unserved", "eventual keys are refused even with fallbacks", &best.unserved),
+            (
+                "gtstore_sectors_without_majority",
+                "strong keys have no majority that votes",
+                &best.no_majority,
+            ),
+            ("gtstore_sectors_unwritable", "too few disks take puts", &best.unwritable),
+        ];
+        for (name, what, keys) in rows.into_iter().filter(|_| has_table) {
+            let help =
+                format!("Sectors in which {what}; in a split cluster, on the side that refuses least.");
+            self.one(name, "gauge", &help, keys.sectors.len());
+        }
+    }
+
+    fn condition(&mut self, condition: &Condition) {
+        let help = "Deleted and expired keys that this node holds until they are reaped.";
+        self.one("gtstore_dead_keys", "gauge", help, condition.dead_keys);
+        let help = "Time for which no sync has finished although writes wait; 0 below five seconds.";
+        self.one("gtstore_disk_stall_seconds", "gauge", help, condition.disk_stall_ms as f64 / 1e3);
+    }
+
+    fn readiness(&mut self, Facts { report, .. }: &Facts, verdict: &Verdict) {
         let is_ready = u8::from(verdict.reasons.is_empty());
         self.one("gtstore_ready", "gauge", "Whether /readyz answers 200.", is_ready);
-        if let Some(table) = table {
-            let help = "Sectors with too few owners up for strict reads and writes, as this process sees it.";
-            self.one("gtstore_sectors_without_quorum", "gauge", help, without_quorum(status, table).count());
-            let help = "Sectors that cannot be read or written even with fallbacks, as this process sees it.";
-            self.one("gtstore_sectors_unserved", "gauge", help, unserved(status, table));
-            let help = "Sectors whose strong keys have no majority of owners up, as this process sees it.";
-            self.one("gtstore_sectors_without_majority", "gauge", help, without_majority(status, table));
-        }
         let Some(report) = report else { return };
         self.reaping(&report.backlog);
+        self.condition(&report.condition);
         for (name, whose, offset_ms) in [
             ("gtstore_clock_offset_seconds", "This node's", report.clock_offset_ms),
             ("gtstore_manager_clock_offset_seconds", "The manager's", report.manager_clock_offset_ms),

@@ -66,6 +66,7 @@ mod troubles;
 mod ui;
 mod upload;
 
+pub use checkup::answer_while_recovering;
 pub use compat::{Compat, Role};
 pub use cors::Origins;
 pub use guard::Hosts;

@@ -172,8 +172,8 @@ impl Node {
             ClientRequest::Transfers => ClientReply::Transfers(Vec::new()),
             ClientRequest::Heat => ClientReply::Heat { over_ms: 1000, sectors: Vec::new() },
             ClientRequest::Figures { .. } => ClientReply::Figures(Box::<Figures>::default()),
-            ClientRequest::Dump { .. } if *request == SelfReport::request() => {
-                SelfReport::default().to_reply()
+            ClientRequest::Dump { prefix, .. } if *request == SelfReport::request() => {
+                SelfReport::default().to_reply(prefix)
             }
             ClientRequest::Dump { after, .. } if self == Node::HoldsOneBehindMany => {
                 if after.as_ref().is_none_or(|(sector, _)| sector.0 < 50) {

@@ -11,6 +11,10 @@ use crate::wire::{Vitals, decode_table};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Time after which a node's report shows whether a peer has fallen silent, in milliseconds: the failure detector's
+/// verdict, and a report.
+const VERDICT_MS: u64 = 4000;
+
 /// Member connections and the latest report from each.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Members {
@@ -25,6 +29,7 @@ pub(super) struct Seen {
     conn: Option<ConnId>,
     /// The epoch that the node joined with, or that was last sent on this connection.
     told: Epoch,
+    joined: Instant,
     heard: Instant,
     /// Whether the node has sent a report since it joined.
     has_reported: bool,
@@ -95,6 +100,13 @@ impl Members {
     /// Whether `node` has not reported `other` as silent.
     pub(super) fn may_hear(&self, node: NodeId, other: NodeId) -> bool {
         self.seen.get(&node).is_none_or(|seen| !seen.silent.contains(&other))
+    }
+
+    /// Whether `node` is up and has heard `other` well after the manager last did.
+    pub(super) fn still_hears(&self, node: NodeId, other: NodeId, now: Instant) -> bool {
+        let since = self.heard(other).unwrap_or_default();
+        let is_later = |seen: &Seen| seen.heard >= since.max(seen.joined).after_ms(VERDICT_MS);
+        self.is_up(node, now) && self.may_hear(node, other) && self.seen.get(&node).is_some_and(is_later)
     }
 
     /// The lowest epoch that a connected node has durably; none if no node is connected.
@@ -272,6 +284,7 @@ impl Manager {
         let seen = Seen {
             conn: Some(conn),
             told: join.epoch,
+            joined: now.mono,
             heard: now.mono,
             has_reported: false,
             vitals: Vitals { epoch: join.epoch, ..Vitals::default() },

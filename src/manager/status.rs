@@ -11,6 +11,9 @@ use crate::wire::client::{
 };
 use crate::wire::client_table;
 
+/// A table that is not durable after this time means that the disk is stalled, in milliseconds.
+const STALL_MS: u64 = 5000;
+
 impl Manager {
     pub(super) fn on_client(
         &mut self,
@@ -89,6 +92,17 @@ impl Manager {
         ClientReply::Contact(ContactInfo { client_number: self.contacts, stamp, nodes })
     }
 
+    /// A node that only its peers hear is cut off, not down.
+    fn health_of(&self, node: NodeId, now: Instant) -> Health {
+        if self.members.is_up(node, now) {
+            Health::Up
+        } else if self.table.present().any(|(other, _)| self.members.still_hears(other, node, now)) {
+            Health::CutOff
+        } else {
+            Health::Down
+        }
+    }
+
     fn status(&self, now: Now) -> ClusterStatus {
         let table = &self.table;
         let small = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
@@ -101,7 +115,7 @@ impl Manager {
                 addr: member.addr.clone(),
                 zone: member.zone.clone(),
                 state: member.state,
-                health: if self.members.is_up(id, now.mono) { Health::Up } else { Health::Down },
+                health: self.health_of(id, now.mono),
                 sectors: (small(held), small(first)),
                 incarnation: Incarnation(seen.map_or(0, |seen| seen.starts)),
                 vitals: seen.map(|seen| seen.vitals).unwrap_or_default(),
@@ -115,7 +129,8 @@ impl Manager {
             sectors: small(table.sectors.len()),
             serving: table.is_serving(),
             moving: small(table.sectors.iter().filter(|sector| sector.is_moving()).count()),
-            held_up: self.is_disk_full && self.storing.is_some(),
+            held_up: self.storing.is_some()
+                && (self.is_disk_full || now.mono >= self.epoch_at.after_ms(STALL_MS)),
             nodes: table.present().map(row).collect(),
         }
     }

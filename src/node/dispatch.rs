@@ -70,8 +70,8 @@ impl Node {
             ClientRequest::Contact => self.contact(),
             ClientRequest::Table { known } => self.table_since(known),
             ClientRequest::Status => ClientReply::Status(self.cluster_status()),
-            ClientRequest::Dump { keyspace, .. } if keyspace == SelfReport::KEYSPACE => {
-                self.self_report().to_reply()
+            ClientRequest::Dump { keyspace, prefix, .. } if keyspace == SelfReport::KEYSPACE => {
+                self.self_report().to_reply(&prefix)
             }
             ClientRequest::Dump { keyspace, prefix, after } => self.dump(&keyspace, &prefix, after),
             ClientRequest::Transfers => ClientReply::Transfers(self.upkeep.transfers.status()),

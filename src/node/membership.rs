@@ -131,6 +131,7 @@ impl Node {
     /// Tells the manager this node's vitals and disk space, the peers that it does not hear, and its finished streams.
     pub(super) fn report(&mut self) {
         self.report_at = self.env.now().after_ms(REPORT_MS);
+        self.sample_lasting();
         if !self.is_manager_up || self.env.me() == NodeId(0) {
             return;
         }

@@ -23,6 +23,7 @@ mod faults;
 pub mod identity;
 mod intake;
 pub mod io;
+mod lasting;
 mod leave;
 mod membership;
 mod options;
@@ -59,6 +60,7 @@ use drain::Drain;
 use env::Env;
 use faults::Faults;
 use io::{Input, Output};
+use lasting::Lasting;
 use leave::Departure;
 use peers::{Incarnations, Peers};
 use pending::Owner;
@@ -79,6 +81,7 @@ pub struct Node {
     stage: Stage,
     departure: Departure,
     drain: Drain,
+    lasting: Lasting,
     is_manager_up: bool,
     /// When the next report to the manager is due.
     report_at: Instant,
@@ -112,6 +115,7 @@ impl Node {
             stage: Stage::Opened,
             departure: Departure::default(),
             drain: Drain::default(),
+            lasting: Lasting::default(),
             is_manager_up: false,
             report_at: Instant::default(),
             clients: 0,

@@ -3,10 +3,10 @@
 use super::env::Env;
 use super::io::Lane;
 use super::peers::RedisPort;
-use super::replica::Owed;
+use super::replica::{FIRST_SHELF, Owed};
 use super::view::Shared;
 use super::{DiskFigures, Node, StrongCounts};
-use crate::engine::{Kind, Outline};
+use crate::engine::{FIRST_UNCOUNTED, Kind, Outline};
 use crate::limits::{DUMP_BYTES_MAX, DUMP_ENTRIES_MAX, DUMP_LOOKED_MAX};
 use crate::register;
 use crate::ring::Slot;
@@ -16,7 +16,9 @@ use crate::wire::client::{
 };
 use crate::wire::client_table;
 use crate::wire::peer::Heartbeat;
-use crate::wire::{Backlog, SelfReport, Vitals};
+use crate::wire::{Backlog, Condition, SelfReport, Vitals};
+
+const _: () = assert!(FIRST_SHELF.0.0 == FIRST_UNCOUNTED.0, "the engine must not count hints as keys");
 
 /// What `/metrics` reports of a node beyond what the client protocol carries.
 #[derive(Clone, Copy, Debug)]
@@ -86,7 +88,6 @@ impl Node {
 
     pub(super) fn vitals(&self) -> Vitals {
         let (Env { base, replica, traffic, .. }, anti_entropy) = (&self.env, &self.upkeep.anti_entropy);
-        let (size, hints) = (replica.engine.size(), replica.ledger.in_engine());
         let sectors = self.table().map_or(0, |table| table.sectors.len());
         let uncompared = replica
             .trust
@@ -96,8 +97,8 @@ impl Node {
             .max(anti_entropy.sectors_uncompared(&self.env));
         Vitals {
             epoch: base.view.epoch(),
-            keys: size.0.saturating_sub(hints.0),
-            bytes: size.1.saturating_sub(hints.1),
+            keys: replica.engine.key_counts().0,
+            bytes: replica.engine.size().1.saturating_sub(replica.ledger.engine_bytes()),
             pending: u32::try_from(base.pending.owed()).unwrap_or(u32::MAX),
             hint_bytes: replica.ledger.bytes(),
             damaged: u16::try_from(replica.engine.quarantined_sectors(sectors)).unwrap_or(u16::MAX),
@@ -130,6 +131,20 @@ impl Node {
             too_far: peers.too_far(),
             clock_offset_ms: peers.clocks.own_offset_ms(base.now),
             manager_clock_offset_ms: peers.clocks.manager_offset_ms(base.now),
+            condition: self.condition(),
+        }
+    }
+
+    fn condition(&self) -> Condition {
+        let Env { base, replica, .. } = &self.env;
+        let is_withheld = |&shard: &Shard| replica.withholds(shard) && base.view.owns(shard);
+        Condition {
+            dead_keys: replica.engine.key_counts().1,
+            disk_stall_ms: self.lasting.disk_stall_ms(),
+            backlog_ms: self.lasting.backlog_ms,
+            prepared_age_ms: self.strong_counts().prepared_age_ms,
+            learning: replica.voter.learning.iter().copied().collect(),
+            withheld: replica.unhealed().filter(is_withheld).collect(),
         }
     }
 

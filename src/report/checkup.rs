@@ -1,11 +1,12 @@
-//! The result of a health check, for `gtstore health` and `/v1/cluster/health`.
+//! The result of a health check, for `health`, `status`, `/v1/cluster/health`, `/metrics` and the page.
 
-use super::diagnosis::{diagnose, repairs};
-use super::finding::{Finding, describe, explain, names};
-use super::json::json_checkup;
+use super::diagnosis::{Diagnosis, diagnose, repairs};
+use super::finding::{Finding, MANAGER, describe, listed, names, what_to_do};
+use super::json::{json_finding, json_side, object};
+use super::service::Side;
 use super::survey::{Survey, answered};
 use super::transaction::in_doubt;
-use crate::types::NodeId;
+use crate::types::{Health, NodeId};
 use crate::wire::client::{ClusterStatus, InDoubt};
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
@@ -13,10 +14,47 @@ use std::collections::BTreeSet;
 /// Most prepared transactions that the report describes.
 const PREPARED_SHOWN: usize = 10;
 
+/// The effect of a cluster's problems on its clients.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum State {
+    /// There is no finding.
+    Healthy,
+    /// There are findings, and all keys are served.
+    Degraded,
+    /// Some keys are refused.
+    Unavailable,
+}
+
+impl State {
+    pub(crate) const ALL: [Self; 3] = [State::Healthy, State::Degraded, State::Unavailable];
+
+    /// The stable name in JSON and in metrics.
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            State::Healthy => "healthy",
+            State::Degraded => "degraded",
+            State::Unavailable => "unavailable",
+        }
+    }
+
+    /// The word that a report begins with.
+    pub(crate) fn heading(self) -> &'static str {
+        match self {
+            State::Healthy => "Healthy",
+            State::Degraded => "Degraded",
+            State::Unavailable => "Unavailable",
+        }
+    }
+}
+
 /// The findings of a survey, and the background work in progress.
 pub(crate) struct Checkup {
-    status: ClusterStatus,
-    findings: Vec<Finding>,
+    /// The view of the server that was asked first. A node that has answered is not down in it.
+    pub(crate) status: ClusterStatus,
+    pub(crate) findings: Vec<Finding>,
+    /// See [`Diagnosis`].
+    pub(crate) sides: Vec<Side>,
+    pub(crate) best: Side,
     /// Sector copies that await comparison or repair.
     repairs: u64,
     /// The prepared transactions, oldest first; `None` if they could not be listed.
@@ -26,17 +64,63 @@ pub(crate) struct Checkup {
 }
 
 impl Checkup {
-    pub(crate) fn of(survey: Survey) -> Self {
-        let (findings, repairs) = (diagnose(&survey), repairs(&survey));
+    pub(crate) fn of(survey: &Survey) -> Self {
+        let Diagnosis { findings, sides, best } = diagnose(survey);
+        let mut status = survey.status.clone();
+        for row in status.nodes.iter_mut().filter(|row| survey.views.contains_key(&row.node)) {
+            if survey.status.observer == MANAGER {
+                row.health = row.health.min(Health::CutOff);
+            }
+        }
         let open = answered(&survey.postures)
             .filter(|(_, posture)| posture.is_exposed)
             .map(|(node, _)| node)
             .collect();
-        Self { findings, repairs, prepared: survey.prepared.0, status: survey.status, open }
+        Self {
+            status,
+            findings,
+            sides,
+            best,
+            repairs: repairs(survey),
+            prepared: survey.prepared.0.clone(),
+            open,
+        }
     }
 
-    pub(crate) fn is_well(&self) -> bool {
-        self.findings.is_empty()
+    pub(crate) fn state(&self) -> State {
+        if self.findings.is_empty() {
+            State::Healthy
+        } else if self.findings.iter().any(Finding::is_outage) {
+            State::Unavailable
+        } else {
+            State::Degraded
+        }
+    }
+
+    /// The effect in a sentence, and the findings that it leaves to be listed.
+    fn summary(&self) -> (String, &[Finding]) {
+        match (self.state(), self.findings.as_slice()) {
+            (_, []) => (self.all_is_well(), &[]),
+            (State::Unavailable, [first, rest @ ..]) => (format!("{}.", first.text()), rest),
+            (_, [split @ Finding::Split { .. }, rest @ ..]) => {
+                (format!("all keys are served, but {}.", split.text()), rest)
+            }
+            (_, all) => ("all keys are served.".to_owned(), all),
+        }
+    }
+
+    /// The first line of a report: the state, and the effect.
+    pub(crate) fn headline(&self) -> String {
+        let stop = if self.state() == State::Healthy { '.' } else { ':' };
+        format!("{}{stop} {}", self.state().heading(), self.summary().0)
+    }
+
+    /// The findings that the headline leaves out, and what to do. Empty if the cluster is healthy.
+    pub(crate) fn causes(&self) -> String {
+        if self.findings.is_empty() {
+            return String::new();
+        }
+        format!("{}\n{}\n", listed(self.summary().1), what_to_do(&self.findings))
     }
 
     /// Clauses about moves, repairs and transactions in progress; empty if there are none.
@@ -68,8 +152,7 @@ impl Checkup {
     }
 
     pub(crate) fn report(&self) -> String {
-        let verdict = explain(&self.findings).unwrap_or_else(|| self.all_is_well());
-        verdict + "\n" + &self.prepared_report() + &self.open_report()
+        self.headline() + "\n" + &self.causes() + &self.prepared_report() + &self.open_report()
     }
 
     fn open_report(&self) -> String {
@@ -100,11 +183,7 @@ impl Checkup {
     }
 
     pub(crate) fn one_line(&self) -> String {
-        if self.is_well() {
-            return self.all_is_well();
-        }
-        let found: Vec<String> = self.findings.iter().map(Finding::text).collect();
-        found.join(" | ")
+        self.summary().1.iter().fold(self.headline(), |line, finding| line + " | " + &finding.text())
     }
 
     /// One row per finding: kind, node, count and text.
@@ -117,8 +196,24 @@ impl Checkup {
         self.findings.iter().map(row).collect()
     }
 
+    /// The state, its summary and the findings.
+    pub(crate) fn json_verdict(&self) -> Map<String, Value> {
+        object([
+            ("well", self.findings.is_empty().into()),
+            ("state", self.state().word().into()),
+            ("summary", self.summary().0.into()),
+            ("findings", self.findings.iter().map(json_finding).collect()),
+            ("sides", self.sides.iter().map(json_side).collect()),
+        ])
+    }
+
     pub(crate) fn json(&self) -> Map<String, Value> {
-        let mut json = json_checkup(&self.status, &self.findings, self.repairs);
+        let mut json = self.json_verdict();
+        json.append(&mut object([
+            ("nodes", self.status.nodes.len().into()),
+            ("moving", self.status.moving.into()),
+            ("repairs", self.repairs.into()),
+        ]));
         let prepared = self.prepared.as_ref().map(|all| all.iter().map(in_doubt).collect::<Value>());
         json.insert("prepared".to_owned(), prepared.into());
         json.insert("open".to_owned(), self.open.iter().map(|node| node.0).collect());

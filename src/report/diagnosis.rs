@@ -1,7 +1,7 @@
-//! Derives findings from a survey, or from a single status.
+//! Derives findings from a survey: first the keys that are refused, then the causes.
 
-use super::finding::{Debt, Finding, MANAGER, Sight, WaitsFor};
-use super::quorum::{is_served, without_majority, without_quorum};
+use super::finding::{Debt, Finding, Holdup, MANAGER, Sight, WaitsFor};
+use super::service::{Side, sides};
 use super::standing::joined;
 use super::survey::{Replies, Survey, answered};
 use crate::limits::{CLOCK_OFFSET_MS_MAX, PREPARED_OVERDUE_MS};
@@ -11,14 +11,86 @@ use crate::wire::SelfReport;
 use crate::wire::client::{ClusterStatus, NodeStatus};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// All problems that a survey shows, the worst first within a kind.
-pub(crate) fn diagnose(survey: &Survey) -> Vec<Finding> {
+/// A reaping backlog that no absent member explains is a finding from this many keys and this age on, in milliseconds.
+/// A few keys miss a round now and then, and so do all of a sector while it moves.
+const BACKLOG_KEYS_MIN: u64 = 100;
+const BACKLOG_MS_MIN: u64 = 30_000;
+
+/// What a survey shows.
+#[derive(Debug)]
+pub(crate) struct Diagnosis {
+    /// All problems: refused keys first, then their causes.
+    pub(crate) findings: Vec<Finding>,
+    /// The groups of nodes that hear each other: one, unless the cluster is split.
+    pub(crate) sides: Vec<Side>,
+    /// The side that refuses least. Clients leave a node that cannot serve them, so it stands for the cluster.
+    pub(crate) best: Side,
+}
+
+pub(crate) fn diagnose(survey: &Survey) -> Diagnosis {
+    let sights: Vec<Sight> = survey.status.nodes.iter().map(|node| sight(survey, node.node)).collect();
+    let is_up = |node: &NodeId| sights.iter().any(|sight| sight.node == *node && sight.is_up());
+    let no_room: BTreeMap<NodeId, Room> = no_room(survey).filter(|(node, _)| is_up(node)).collect();
+    let sides = sides(survey, &no_room);
+    let best = sides.iter().min_by_key(|side| (side.refused(), side.no_quorum.sectors.len()));
+    let best = best.cloned().unwrap_or_default();
     let mut findings = Vec::from_iter(not_serving(&survey.status, survey.table.as_ref()));
-    let status = data_path_view(survey);
-    let no_quorum = survey.table.as_ref().and_then(|table| no_quorum(&status, table));
-    let is_refused = |finding: &Finding| !matches!(finding, Finding::NoQuorum { stood_in: true, .. });
-    findings.extend(no_quorum.clone().filter(is_refused));
-    findings.extend(no_majority(&status, survey.table.as_ref()));
+    findings.extend((sides.len() > 1).then(|| Finding::Split { sides: sides.clone() }));
+    findings.extend(refusals(&best));
+    findings.extend(learners(survey, &sides));
+    findings.extend(stalled_disks(&survey.reports));
+    findings.extend(causes(survey, sights, (&sides, &best), &no_room));
+    Diagnosis { findings, sides, best }
+}
+
+fn refusals(side: &Side) -> impl Iterator<Item = Finding> {
+    let all = [
+        Finding::NoQuorum { keys: side.unserved.clone(), stood_in: false },
+        Finding::NoMajority { keys: side.no_majority.clone() },
+        Finding::NoWrites { keys: side.unwritable.clone() },
+    ];
+    all.into_iter().filter(|finding| finding.count() > Some(0))
+}
+
+/// The sectors that only fallbacks keep served.
+fn stood_in(side: &Side) -> Option<Finding> {
+    let mut keys = side.no_quorum.clone();
+    keys.sectors = &keys.sectors - &side.unserved.sectors;
+    (!keys.sectors.is_empty()).then_some(Finding::NoQuorum { keys, stood_in: true })
+}
+
+/// The learners that wait for an owner that is not on their side.
+fn learners(survey: &Survey, sides: &[Side]) -> Option<Finding> {
+    let table = survey.table.as_ref()?;
+    let (mut nodes, mut awaited) = (BTreeSet::new(), BTreeSet::new());
+    for (node, report) in answered(&survey.reports) {
+        let Some(side) = sides.iter().find(|side| side.nodes.contains(&node)) else { continue };
+        let learning = &report.condition.learning;
+        let copies =
+            learning.keyspaces.iter().filter_map(|id| Some(table.keyspaces.get(id)?.settings.n)).max();
+        let sectors = learning.sectors.iter().filter_map(|sector| table.sectors.get(usize::from(sector.0)));
+        let owners = sectors.flat_map(|sector| sector.nodes(copies.unwrap_or(0).into()));
+        for absent in owners.filter(|&owner| !side.nodes.contains(&owner) && !table.is_lost(owner)) {
+            nodes.insert(node);
+            awaited.insert(absent);
+        }
+    }
+    (!nodes.is_empty()).then_some(Finding::Learners { nodes, awaited })
+}
+
+fn stalled_disks(reports: &Replies<SelfReport>) -> impl Iterator<Item = Finding> {
+    let stalls = answered(reports).map(|(node, report)| (node, report.condition.disk_stall_ms));
+    stalls.filter(|&(_, ms)| ms > 0).map(|(node, ms)| Finding::DiskStalled { node, ms })
+}
+
+/// The remaining findings, the worst first.
+fn causes(
+    survey: &Survey,
+    mut sights: Vec<Sight>,
+    (sides, best): (&[Side], &Side),
+    no_room: &BTreeMap<NodeId, Room>,
+) -> Vec<Finding> {
+    let mut findings = Vec::new();
     if let Some(Err(why)) = &survey.manager {
         findings.push(Finding::NoManager { why: why.clone() });
     }
@@ -27,25 +99,23 @@ pub(crate) fn diagnose(survey: &Survey) -> Vec<Finding> {
     }
     // The manager sees all nodes up, since they dial it.
     findings.extend(shared_addresses(survey.manager.iter().flatten().next().unwrap_or(&survey.status)));
-    let mut sights: Vec<Sight> = survey.status.nodes.iter().map(|node| sight(survey, node.node)).collect();
     findings.extend(manager_cut_off(survey, &mut sights));
     let up: BTreeSet<NodeId> = sights.iter().filter(|sight| sight.is_up()).map(|sight| sight.node).collect();
     let given_up: BTreeMap<NodeId, u16> = given_up(&survey.status).collect();
-    let is_amiss = |sight: &Sight| !sight.is_well() && !given_up.contains_key(&sight.node);
-    findings.extend(sights.into_iter().filter(is_amiss).map(Finding::Node));
+    sights.retain(|sight| !given_up.contains_key(&sight.node));
+    findings.extend(sights.into_iter().filter_map(|sight| unreached(survey, sight, sides)));
     findings.extend(given_up.iter().map(|(&node, &sectors)| Finding::GivenUp { node, sectors }));
     findings.extend(survey.table.iter().flat_map(|table| copies(table.n, &table.sectors, &up)));
-    findings.extend(no_quorum.filter(|finding| !is_refused(finding)));
-    let no_room: BTreeMap<NodeId, Room> = no_room(survey).filter(|entry| up.contains(&entry.0)).collect();
+    findings.extend(stood_in(best));
     findings.extend(no_room.iter().map(|(&node, &room)| Finding::NoRoom { node, room }));
-    findings.extend(owed(survey, &no_room, &up));
+    findings.extend(owed(survey, no_room, &up));
     findings.extend(lacking(survey));
     findings.extend(self_reports(survey).filter_map(damaged));
     findings.extend(fresh_reports(survey).filter_map(forgetful));
     findings.extend(fresh_reports(survey).filter_map(overloaded));
     findings.extend(in_doubt(survey));
     findings.extend(too_far(&survey.reports));
-    findings.extend(unreaped(&survey.reports));
+    findings.extend(unreaped(survey, &up));
     findings.extend(clocks(&survey.reports));
     findings.extend(ending_certificates(survey));
     findings
@@ -58,17 +128,21 @@ fn ending_certificates(survey: &Survey) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// The status by which quorums are judged. The manager is not on the data path, so a node that it does not hear counts
-/// as up if it answers and another node hears it.
-fn data_path_view(survey: &Survey) -> ClusterStatus {
-    let mut status = survey.status.clone();
-    for row in status.nodes.iter_mut().filter(|_| survey.status.observer == MANAGER) {
-        let Sight { answers, seen, .. } = sight(survey, row.node);
-        if answers && (survey.views.len() == 1 || seen.contains_key(&Health::Up)) {
-            row.health = Health::Up;
-        }
+/// What is wrong with the links to a node, beyond a split.
+fn unreached(survey: &Survey, mut sight: Sight, sides: &[Side]) -> Option<Finding> {
+    let node = sight.node;
+    if let Some(side) = sides.iter().find(|side| sides.len() > 1 && side.nodes.contains(&node)) {
+        sight.keep_observers(|observer| observer == MANAGER || side.nodes.contains(&observer));
     }
-    status
+    let mut deaf =
+        sight.seen.iter().filter(|(health, _)| !health.is_up()).flat_map(|(_, observers)| observers);
+    if sight.is_well() {
+        None
+    } else if sight.answers && deaf.all(|&observer| observer == MANAGER) {
+        Some(Finding::Unheard { node, dials: survey.dials.get(&node).cloned() })
+    } else {
+        Some(Finding::Node(sight))
+    }
 }
 
 /// If the manager hears no node although some answer, that is one problem, and its opinion of them does not count.
@@ -77,17 +151,13 @@ fn manager_cut_off(survey: &Survey, sights: &mut [Sight]) -> Option<Finding> {
     if survey.views.is_empty() || !is_lone_manager(manager) {
         return None;
     }
-    for sight in sights {
-        sight.seen.retain(|_, observers| {
-            observers.remove(&MANAGER);
-            !observers.is_empty()
-        });
-    }
-    Some(Finding::ManagerCutOff { nodes: survey.views.keys().copied().collect() })
+    sights.iter_mut().for_each(|sight| sight.keep_observers(|observer| observer != MANAGER));
+    let (nodes, dials) = (survey.views.keys().copied().collect(), survey.dials.values().cloned().collect());
+    Some(Finding::ManagerCutOff { nodes, dials })
 }
 
 /// Whether a status is that of a manager which has members and hears none.
-pub(crate) fn is_lone_manager(status: &ClusterStatus) -> bool {
+fn is_lone_manager(status: &ClusterStatus) -> bool {
     status.observer == MANAGER
         && !status.nodes.is_empty()
         && !status.nodes.iter().any(|row| row.health.is_up())
@@ -101,19 +171,40 @@ fn too_far(reports: &Replies<SelfReport>) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// The keys that reaping has to leave, if members are the reason.
-pub(crate) fn unreaped(reports: &Replies<SelfReport>) -> Option<Finding> {
-    let backlogs =
-        || answered(reports).map(|(_, report)| &report.backlog).filter(|backlog| backlog.waiting > 0);
-    let keys = backlogs().fold(0, |sum: u64, backlog| sum.saturating_add(backlog.waiting));
-    let mut members: BTreeSet<NodeId> = backlogs().flat_map(|backlog| &backlog.awaited).copied().collect();
-    let is_excluded = members.is_empty();
-    members.extend(backlogs().flat_map(|backlog| &backlog.excluded));
-    (!members.is_empty()).then_some(Finding::Unreaped { keys, members, is_excluded })
+/// The keys that reaping has to leave, and why.
+fn unreaped(survey: &Survey, up: &BTreeSet<NodeId>) -> Option<Finding> {
+    let reports =
+        || answered(&survey.reports).map(|(_, report)| report).filter(|report| report.backlog.waiting > 0);
+    let age_ms = reports().map(|report| report.condition.backlog_ms).max()?;
+    let keys = reports().fold(0, |sum: u64, report| sum.saturating_add(report.backlog.waiting));
+    let awaited: BTreeSet<NodeId> = reports().flat_map(|report| &report.backlog.awaited).copied().collect();
+    let excluded: BTreeSet<NodeId> = reports().flat_map(|report| &report.backlog.excluded).copied().collect();
+    let stuck = survey.table.as_ref().map(|table| absent_movers(table, up)).unwrap_or_default();
+    let cause = if !stuck.is_empty() && awaited.is_subset(&stuck) {
+        Holdup::StuckMoves(stuck)
+    } else if !awaited.is_empty() {
+        Holdup::Members(&awaited | &excluded)
+    } else if !excluded.is_empty() {
+        Holdup::Excluded(excluded)
+    } else if keys < BACKLOG_KEYS_MIN || age_ms < BACKLOG_MS_MIN {
+        return None;
+    } else if survey.status.moving > 0 {
+        Holdup::Moves
+    } else {
+        Holdup::Unknown
+    };
+    Some(Finding::Unreaped { keys, cause })
+}
+
+/// The nodes that are down, and that a moving slot waits for.
+fn absent_movers(table: &Table, up: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+    let slots = table.sectors.iter().flat_map(|sector| &sector.slots);
+    let movers = slots.filter(|slot| matches!(slot, Slot::Moving { .. })).flat_map(Slot::nodes);
+    movers.filter(|&node| !up.contains(&node) && !table.is_lost(node)).collect()
 }
 
 /// The clocks that are far from the cluster's, the manager's last.
-pub(crate) fn clocks(reports: &Replies<SelfReport>) -> impl Iterator<Item = Finding> {
+fn clocks(reports: &Replies<SelfReport>) -> impl Iterator<Item = Finding> {
     let nodes = answered(reports).filter_map(|(node, report)| Some((node, report.clock_offset_ms?)));
     let all = nodes.chain(manager_clock_offset_ms(reports).map(|offset_ms| (MANAGER, offset_ms)));
     all.filter(|clock| clock.1.unsigned_abs() > CLOCK_OFFSET_MS_MAX)
@@ -133,32 +224,6 @@ fn in_doubt(survey: &Survey) -> Option<Finding> {
     Some(Finding::InDoubt { overdue: overdue.count(), oldest })
 }
 
-/// The problems that one server's status shows, without asking any other server.
-pub(crate) fn diagnose_status(status: &ClusterStatus, table: Option<&Table>) -> Vec<Finding> {
-    let mut findings = Vec::from_iter(not_serving(status, table));
-    findings.extend(no_majority(status, table));
-    findings.extend(shared_addresses(status));
-    findings.extend(given_up(status).map(|(node, sectors)| Finding::GivenUp { node, sectors }));
-    for row in &status.nodes {
-        let (node, room) = (row.node, row.vitals.room);
-        // An evicted node is expected to be down.
-        if status.serving
-            && row.state != MemberState::Lost
-            && matches!(row.health, Health::Down | Health::CutOff)
-        {
-            let seen = BTreeMap::from([(row.health, BTreeSet::from([status.observer]))]);
-            // A node that is cut off from the observer still answers other nodes.
-            let answers = row.health == Health::CutOff;
-            findings.push(Finding::Node(Sight { node, answers, replaced_by: None, seen }));
-        }
-        if row.health.is_up() && room != Room::Enough {
-            findings.push(Finding::NoRoom { node, room });
-        }
-        findings.extend(damaged(row).into_iter().chain(overloaded(row)));
-    }
-    findings
-}
-
 /// The damaged logs that one server's status shows.
 pub(crate) fn diagnose_damage(status: &ClusterStatus) -> Vec<Finding> {
     status.nodes.iter().filter_map(damaged).collect()
@@ -167,18 +232,6 @@ pub(crate) fn diagnose_damage(status: &ClusterStatus) -> Vec<Finding> {
 fn not_serving(status: &ClusterStatus, table: Option<&Table>) -> Option<Finding> {
     let needed = table.map_or(status.n.into(), |table| table.members_min).into();
     (!status.serving).then(|| Finding::NotServing { members: joined(status), needed })
-}
-
-/// Uses the view of the server that was asked first; others may reach more owners.
-fn no_quorum(status: &ClusterStatus, table: &Table) -> Option<Finding> {
-    let sectors = without_quorum(status, table).count();
-    let stood_in = is_served(status, table);
-    (sectors > 0).then_some(Finding::NoQuorum { sectors, observer: status.observer, stood_in })
-}
-
-fn no_majority(status: &ClusterStatus, table: Option<&Table>) -> Option<Finding> {
-    let sectors = without_majority(status, table?);
-    (sectors > 0).then_some(Finding::NoMajority { sectors })
 }
 
 fn shared_addresses(status: &ClusterStatus) -> impl Iterator<Item = Finding> {

@@ -3,6 +3,7 @@
 //! Bytes that are not UTF-8 appear as `NAME_base64` instead of `NAME`. A context is opaque hex.
 
 use super::finding::Finding;
+use super::service::{Keys, Side};
 use super::standing::state_letters;
 use super::status::Known;
 use super::survey::{Replies, answered, silent};
@@ -288,23 +289,30 @@ fn json_step(step: &TraceStep) -> Value {
     .into()
 }
 
-/// The findings of a health check, and the background work in progress.
-pub(crate) fn json_checkup(status: &ClusterStatus, findings: &[Finding], repairs: u64) -> Map<String, Value> {
-    let finding = |finding: &Finding| -> Value {
-        object([
-            ("kind", finding.kind().into()),
-            ("node", finding.node().map(|node| node.0).into()),
-            ("count", finding.count().into()),
-            ("text", finding.text().into()),
-            ("advice", finding.advice().into()),
-        ])
-        .into()
+/// One problem of a cluster.
+pub(super) fn json_finding(finding: &Finding) -> Value {
+    object([
+        ("kind", finding.kind().into()),
+        ("node", finding.node().map(|node| node.0).into()),
+        ("count", finding.count().into()),
+        ("text", finding.text().into()),
+        ("advice", finding.advice().into()),
+    ])
+    .into()
+}
+
+/// Nodes that hear each other, and what they refuse.
+pub(super) fn json_side(side: &Side) -> Value {
+    let keys = |keys: &Keys| -> Value {
+        let keyspaces = keys.keyspaces.iter().map(String::as_str).collect();
+        object([("sectors", keys.sectors.len().into()), ("keyspaces", keyspaces)]).into()
     };
     object([
-        ("well", findings.is_empty().into()),
-        ("nodes", status.nodes.len().into()),
-        ("moving", status.moving.into()),
-        ("repairs", repairs.into()),
-        ("findings", findings.iter().map(finding).collect::<Vec<_>>().into()),
+        ("nodes", side.nodes.iter().map(|node| node.0).collect()),
+        ("without_majority", keys(&side.no_majority)),
+        ("unserved", keys(&side.unserved)),
+        ("without_quorum", keys(&side.no_quorum)),
+        ("unwritable", keys(&side.unwritable)),
     ])
+    .into()
 }

@@ -5,8 +5,9 @@
 //! | module | owns |
 //! |---|---|
 //! | `survey` | which nodes are asked what, and how replies are read |
+//! | `sides`, `service` | the sides of a partition, and the keys that each refuses |
 //! | `diagnosis`, `finding`, `checkup` | detecting problems; their text and advice; the health report |
-//! | `status`, `standing`, `quorum` | reading one status: vitals, member states, quorums |
+//! | `status`, `standing`, `quorum` | reading one status: vitals, member states, a quorum |
 //! | `readiness` | whether one process is ready |
 //! | `heat`, `tally`, `ranges` | load per sector; progress of moves; the table as ranges |
 //! | `json`, `transaction` | the JSON forms |
@@ -19,6 +20,8 @@ pub(crate) mod json;
 pub(crate) mod quorum;
 pub(crate) mod ranges;
 pub(crate) mod readiness;
+pub(crate) mod service;
+mod sides;
 pub(crate) mod standing;
 pub(crate) mod status;
 pub(crate) mod survey;

@@ -56,7 +56,8 @@ impl Readiness {
         let unready = |reasons| Verdict { reasons, note: None };
         let status = &facts.status;
         let Some(report) = &facts.report else {
-            let full = status.held_up.then(|| "it cannot store its table: its disk is full".to_owned());
+            let full =
+                status.held_up.then(|| "it cannot store its table: its disk is full or stalled".to_owned());
             return unready([facts.cannot_serve(), full, old_table(status)].into_iter().flatten().collect());
         };
         if status.observer == NodeId(0) {

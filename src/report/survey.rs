@@ -8,9 +8,11 @@
 //! Only a status reply names its sender. A [`RollCall`] uses that to find out which member is really there;
 //! [`Roster::presumed`] guesses instead, and saves a round trip.
 
+use super::finding::Dial;
 use crate::access::admin::{AccessReply, AccessRequest, Posture};
 pub(crate) use crate::client::listing::Page;
 use crate::client::{Answer, Call, Outcome, Target};
+use crate::limits::PREPARED_OVERDUE_MS;
 use crate::ring::Table;
 use crate::text::host_of;
 use crate::types::{Epoch, Key, NodeId, SectorId, WallMs};
@@ -290,10 +292,20 @@ pub(crate) struct Survey {
     pub(crate) reports: Replies<SelfReport>,
     /// The manager's view, or why it did not reply; `None` if there was no manager to ask.
     pub(crate) manager: Option<Result<ClusterStatus, String>>,
+    /// Where the nodes that the manager does not hear look for it.
+    pub(crate) dials: BTreeMap<NodeId, Dial>,
     /// How each node guards its ports, and the manager as node 0.
     pub(crate) postures: Replies<Posture>,
     /// The prepared transactions, oldest first.
     pub(crate) prepared: Prepared,
+}
+
+/// When a survey lists the prepared transactions, which takes a scan of the cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Listing {
+    Always,
+    /// Only if a node reports one that is a finding.
+    IfOverdue,
 }
 
 /// The prepared transactions; `None` if the cluster did not list them. By default there are none.
@@ -325,10 +337,28 @@ impl Survey {
         }
     }
 
-    /// The call that lists the prepared transactions, if the cluster can have any.
-    pub(crate) fn call_for_prepared(&self) -> Option<Call> {
+    /// The nodes that have reported, and that the manager does not hear. They are asked for their [`process`].
+    pub(crate) fn unheard(&self) -> Roster {
+        let manager = self.manager.iter().flatten().flat_map(|status| &status.nodes);
+        let unheard = |node| manager.clone().any(|row| row.node == node && !row.health.is_up());
+        Roster::all(&self.status).only(|node| matches!(self.reports.get(&node), Some(Ok(_))) && unheard(node))
+    }
+
+    /// Reads their replies.
+    pub(crate) fn read_dials(&mut self, processes: Replies<Box<ProcessFigures>>) {
+        let dial = |(node, process): (NodeId, Box<ProcessFigures>)| {
+            (node, Dial { addr: process.manager, trouble: process.manager_trouble })
+        };
+        self.dials = successes(processes).into_iter().map(dial).collect();
+    }
+
+    /// The call that lists the prepared transactions, if the cluster can have any and they are wanted.
+    pub(crate) fn call_for_prepared(&self, listing: Listing) -> Option<Call> {
         let has_strong = self.table.as_ref()?.keyspaces.keys().any(|id| id.is_strong());
-        TransactionCall::List.call("").ok().filter(|_| has_strong && self.status.serving)
+        let is_wanted = listing == Listing::Always
+            || answered(&self.reports)
+                .any(|(_, report)| report.condition.prepared_age_ms > PREPARED_OVERDUE_MS);
+        TransactionCall::List.call("").ok().filter(|_| has_strong && self.status.serving && is_wanted)
     }
 
     /// Reads the outcome of that call.

@@ -61,6 +61,6 @@ pub use frame::pack;
 pub(crate) use object::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};
 pub use object::{decode_context, decode_object, encode_context, encode_object, object_bytes};
 pub use revisions::client_table;
-pub use self_report::SelfReport;
+pub use self_report::{Condition, SelfReport, Shards};
 pub use table::{decode_table, encode_table};
 pub use vitals::Vitals;

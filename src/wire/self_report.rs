@@ -1,16 +1,18 @@
-//! What a node knows about its own readiness, clock and reaping, for `/readyz`, `/metrics`, `health` and `status`.
+//! What a node knows about its readiness, clock, disk and reaping, for `/readyz`, `/metrics`, `health` and `status`.
 //!
 //! Programs match on the client's enums, so the report has no variants of its own there. It is requested as a dump of a
-//! keyspace whose name is invalid, and returned in the reply that carries opaque bytes.
+//! keyspace whose name is invalid, and returned in the reply that carries opaque bytes. Older programs refuse a
+//! report with its [`Condition`], so the request says whether that is wanted.
 
 use super::Backlog;
 use super::client::{ClientReply, ClientRequest};
 use super::codec::{Reader, Writer};
 use super::field::{Field, List};
 use super::layout::structs;
-use crate::limits::MEMBERS_MAX;
-use crate::types::NodeId;
+use crate::limits::{KEYSPACES_MAX, MEMBERS_MAX, SECTORS_MAX};
+use crate::types::{KeyspaceId, NodeId, SectorId, Shard};
 use bytes::Bytes;
+use std::collections::BTreeSet;
 
 /// A node's report on itself.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -29,31 +31,86 @@ pub struct SelfReport {
     pub manager_clock_offset_ms: Option<i64>,
     /// The state of reaping in the shards that it leads.
     pub backlog: Backlog,
+    /// What keeps it from serving, or will.
+    pub condition: Condition,
+}
+
+/// The part of a report that older programs do not know.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Condition {
+    /// Deleted and expired keys that it holds.
+    pub dead_keys: u64,
+    /// For how long no sync has finished although writes wait, in milliseconds; 0 unless that counts as a stall.
+    pub disk_stall_ms: u64,
+    /// For how long reaping has had a backlog, in milliseconds.
+    pub backlog_ms: u64,
+    /// The age of the oldest prepared transaction that it reports, in milliseconds.
+    pub prepared_age_ms: u64,
+    /// The strong shards in which it does not vote, because it may have lost writes.
+    pub learning: Shards,
+    /// The shards that it does not serve, because they are damaged or outdated.
+    pub withheld: Shards,
+}
+
+/// A set of shards, widened to each of its keyspaces in each of its sectors so that it stays small.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Shards {
+    /// In ascending order.
+    pub keyspaces: Vec<KeyspaceId>,
+    /// In ascending order.
+    pub sectors: Vec<SectorId>,
 }
 
 structs! {
     SelfReport {
         is_stopping, awaited: List<MEMBERS_MAX>, learners, too_far: List<MEMBERS_MAX>, clock_offset_ms,
-        manager_clock_offset_ms, backlog,
+        manager_clock_offset_ms, backlog, condition,
+    }
+    Condition { dead_keys, disk_stall_ms, backlog_ms, prepared_age_ms, learning, withheld }
+    Shards { keyspaces: List<KEYSPACES_MAX>, sectors: List<SECTORS_MAX> }
+}
+
+impl Shards {
+    /// Whether the set has a shard.
+    #[must_use]
+    pub fn contains(&self, (keyspace, sector): Shard) -> bool {
+        self.keyspaces.binary_search(&keyspace).is_ok() && self.sectors.binary_search(&sector).is_ok()
+    }
+}
+
+impl FromIterator<Shard> for Shards {
+    fn from_iter<I: IntoIterator<Item = Shard>>(shards: I) -> Self {
+        let (keyspaces, sectors): (BTreeSet<_>, BTreeSet<_>) = shards.into_iter().unzip();
+        Self { keyspaces: keyspaces.into_iter().collect(), sectors: sectors.into_iter().collect() }
     }
 }
 
 impl SelfReport {
     /// The keyspace name that asks for the report.
     pub const KEYSPACE: &str = "/self";
+    /// The prefix that asks for the condition, too.
+    const WITH_CONDITION: &[u8] = b"condition";
 
     /// The request for a node's report.
     #[must_use]
     pub fn request() -> ClientRequest {
-        ClientRequest::Dump { keyspace: Self::KEYSPACE.to_owned(), prefix: Bytes::new(), after: None }
+        let prefix = Bytes::from_static(Self::WITH_CONDITION);
+        ClientRequest::Dump { keyspace: Self::KEYSPACE.to_owned(), prefix, after: None }
     }
 
-    /// The reply that carries this report.
+    /// The reply to a request with this prefix.
     #[must_use]
-    pub fn to_reply(&self) -> ClientReply {
+    pub fn to_reply(&self, prefix: &[u8]) -> ClientReply {
         let mut out = Writer::default();
+        let mut condition = Writer::default();
         self.write(&mut out);
-        ClientReply::Table(out.into_bytes())
+        if prefix != Self::WITH_CONDITION {
+            self.condition.write(&mut condition);
+        }
+        // The condition is the last field.
+        let mut bytes = out.into_bytes();
+        bytes.truncate(bytes.len() - condition.into_bytes().len());
+        ClientReply::Table(bytes)
     }
 
     /// The report in a reply, if there is one.
@@ -73,11 +130,22 @@ mod tests {
     #[test]
     fn a_report_is_read_as_written_and_a_truncated_one_is_refused() {
         let (awaited, clock_offset_ms) = (vec![NodeId(2), NodeId(7)], Some(-10_800_000));
-        let report = SelfReport { awaited, learners: 3, clock_offset_ms, ..SelfReport::default() };
-        let ClientReply::Table(bytes) = report.to_reply() else { panic!("another reply") };
+        let learning = Shards::from_iter([(KeyspaceId(9), SectorId(4)), (KeyspaceId(9), SectorId(1))]);
+        let condition = Condition { dead_keys: 5, learning, ..Condition::default() };
+        let report = SelfReport { awaited, learners: 3, clock_offset_ms, condition, ..SelfReport::default() };
+        let ClientReply::Table(bytes) = report.to_reply(SelfReport::WITH_CONDITION) else {
+            panic!("another reply")
+        };
         for length in 0..bytes.len() {
             assert_eq!(SelfReport::from_reply(ClientReply::Table(bytes.slice(..length))), None);
         }
         assert_eq!(SelfReport::from_reply(ClientReply::Table(bytes)), Some(report));
+    }
+
+    #[test]
+    fn an_older_program_gets_the_report_that_it_knows() {
+        let condition = Condition { dead_keys: 5, ..Condition::default() };
+        let report = SelfReport { condition, ..SelfReport::default() };
+        assert_eq!(report.to_reply(b""), ClientReply::Table(Bytes::from_static(&[0; 39])));
     }
 }

@@ -10,7 +10,7 @@ use crate::types::{Epoch, Room};
 pub struct Vitals {
     /// The epoch of its table; 0 if nothing has been heard from the node.
     pub epoch: Epoch,
-    /// Keys held, tombstones not counted.
+    /// Keys held that can be read: neither deleted nor expired.
     pub keys: u64,
     /// Bytes of keys and values held.
     pub bytes: u64,

@@ -1,6 +1,8 @@
 //! What the operator of a cluster in trouble is told: `health`, `status` and `hints` against real
 //! processes.
 
+mod effects;
+
 use crate::common::client::Client;
 use crate::common::cluster::{Cluster, status_of};
 use crate::common::process::Server;

@@ -412,14 +412,14 @@ tests:
         exp_samples: [{labels: '{alertname="GTStoreHintsDropped",gtstore_cluster="a"}', value: 1}]
       - {eval_time: 17m, expr: *firing, exp_samples: []}
 
-  - name: reaping waits for a member; a backlog alone is no alert
+  - name: reaping waits for a member; a small backlog alone is no alert
     interval: 1m
     input_series:
       - *a1
       - *b1
       - {series: 'gtstore_reap_backlog_keys{job="kv",instance="a1"}', values: '0 0 100+100x24 0x5'}
       - {series: 'gtstore_reap_awaited_members{job="kv",instance="a1"}', values: '0 0 1x24 0x5'}
-      - {series: 'gtstore_reap_backlog_keys{job="kv",instance="b1"}', values: '100x40'}
+      - {series: 'gtstore_reap_backlog_keys{job="kv",instance="b1"}', values: '10x40'}
       - {series: 'gtstore_reap_awaited_members{job="kv",instance="b1"}', values: '0x40'}
     promql_expr_test:
       - {eval_time: 21m, expr: *firing, exp_samples: []}
@@ -427,3 +427,51 @@ tests:
         expr: *firing
         exp_samples: [{labels: '{alertname="GTStoreReapingWaits",gtstore_cluster="a"}', value: 1}]
       - {eval_time: 27m, expr: *firing, exp_samples: []}
+
+  - name: dead keys pile up while all members are up
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_reap_backlog_keys{job="kv",instance="a1"}', values: '0 0 100+100x24 0x5'}
+    promql_expr_test:
+      - {eval_time: 21m, expr: *firing, exp_samples: []}
+      - eval_time: 22m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreDeadKeysPileUp",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 27m, expr: *firing, exp_samples: []}
+
+  - name: the cluster is split
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_sides{job="kv",instance="a1"}', values: '1 1 2x3 1x5'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreSplit",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+
+  - name: too few disks take puts
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_sectors_unwritable{job="kv",instance="a1"}', values: '0 0 9x3 0x5'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreNoWrites",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+
+  - name: a disk stalls
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_disk_stall_seconds{job="kv",instance="a1"}', values: '0 8 68 128 0x5'}
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing, exp_samples: []}
+      - eval_time: 2m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreDiskStalled",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 4m, expr: *firing, exp_samples: []}

@@ -144,7 +144,27 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The strong keys of {{ $value }} sectors cannot be read or written"
-          description: "No majority of their owners is up: start those that are down, see 'gtstore health'."
+          description: "No majority of their owners is up and votes: start those that are down, see 'gtstore health'."
+      - alert: GTStoreNoWrites
+        expr: |
+          min by (gtstore_cluster) (
+            gtstore_sectors_unwritable * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Puts fail in {{ $value }} sectors"
+          description: "Too many of their owners are down, or have a full or stalled disk: see 'gtstore health'."
+      - alert: GTStoreSplit
+        expr: |
+          max by (gtstore_cluster) (
+            gtstore_sides * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster is split into {{ $value }} sides"
+          description: "'gtstore health' names them, and what each refuses. Mend the network, and replace no node."
       - alert: GTStoreNoStrictQuorum
         expr: |
           min by (gtstore_cluster) (
@@ -229,6 +249,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses puts, or just has: its disk is full up to the reserve"
           description: "Free some space there, or add a node. Nothing has to be restarted."
+      - alert: GTStoreDiskStalled
+        expr: |
+          (gtstore_disk_stall_seconds > 30) * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has finished no sync for {{ $value | humanizeDuration }}"
+          description: "The node stores no copies: stop no other node. Check its disk and the kernel's log."
       - alert: GTStoreDamaged
         expr: |
           (sum without (role) (gtstore_sectors{role="damaged"}) > 0 or increase(gtstore_damage_found_total[15m]) > 0)
@@ -258,3 +285,17 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} deleted or expired keys cannot be reaped, and pile up"
           description: "'gtstore health' names the members that reaping waits for."
+      - alert: GTStoreDeadKeysPileUp
+        expr: |
+          sum by (gtstore_cluster) (
+            gtstore_reap_backlog_keys * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) >= 100
+          unless max by (gtstore_cluster) (
+            (gtstore_reap_awaited_members > 0 or gtstore_reap_excluded_members > 0)
+            * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          )
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanize }} deleted or expired keys are not reaped, though no member is away"
+          description: "A move may be stuck, or the nodes overloaded: see 'gtstore health'."

@@ -9,8 +9,8 @@ use crate::cli::options::{Format, Globals};
 use crate::cli::output::{object, plain, print_json};
 use crate::cli::screen::{CLEAR, Screen, Style};
 use crate::client::{Store, Target};
-use crate::report::checkup::Checkup;
-use crate::report::survey::{self, REPLY_TIMEOUT_MS, Roster, Survey};
+use crate::report::checkup::{Checkup, State};
+use crate::report::survey::{self, Listing, REPLY_TIMEOUT_MS, Roster, Survey};
 use crate::types::NodeId;
 use crate::wire::client::{ClusterStatus, ProcessFigures};
 use serde_json::Value;
@@ -21,13 +21,13 @@ const REFRESH: Duration = Duration::from_secs(1);
 
 /// `health`.
 pub(crate) fn health(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
-    let found = Checkup::of(ask(store)?);
+    let found = Checkup::of(&ask(store, Listing::Always)?);
     match globals.format {
         Format::Json => print_json(out, found.json())?,
         Format::Plain => out.write_all(plain(&found.rows()).as_bytes())?,
-        Format::Table => write!(out, "{}", report(&found))?,
+        Format::Table => write!(out, "{}", coloured(&found, &found.report()))?,
     }
-    if found.is_well() { Ok(()) } else { Err(Failure::new(Exit::NotWell, "")) }
+    if found.state() == State::Healthy { Ok(()) } else { Err(Failure::new(Exit::NotWell, "")) }
 }
 
 /// `health --watch`: runs until it is interrupted or its output is closed.
@@ -36,10 +36,13 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
     loop {
         let began = Instant::now();
         // Contact first, which identifies our cluster: a manager without nodes would report on its own empty one.
-        let seen = store.contact().map_err(Failure::from).and_then(|_| ask(store)).map(Checkup::of);
+        let seen = store.contact().map_err(Failure::from).and_then(|_| ask(store, Listing::Always));
+        let seen = seen.map(|survey| Checkup::of(&survey));
         match (&seen, globals.format) {
             (Ok(found), Format::Json) => print_json(out, found.json())?,
-            (Ok(found), Format::Table) if redraws => write!(out, "{CLEAR}{}", report(found))?,
+            (Ok(found), Format::Table) if redraws => {
+                write!(out, "{CLEAR}{}", coloured(found, &found.report()))?;
+            }
             (Ok(found), Format::Table | Format::Plain) => writeln!(out, "{}", found.one_line())?,
             (Err(failure), Format::Json) => {
                 print_json(out, object([("well", Value::Null), ("error", failure.text.clone().into())]))?;
@@ -53,15 +56,19 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
     }
 }
 
-/// The report, with its verdict in colour.
-fn report(found: &Checkup) -> String {
-    let (text, style) = (found.report(), if found.is_well() { Style::Good } else { Style::Bad });
-    let (verdict, rest) = text.split_at(text.find([':', '\n']).unwrap_or(0));
-    Screen::stdout().paint(style, verdict) + rest
+/// A text that begins with the cluster's state, with that word in colour.
+pub(super) fn coloured(found: &Checkup, text: &str) -> String {
+    let style = match found.state() {
+        State::Healthy => Style::Good,
+        State::Degraded => Style::Warning,
+        State::Unavailable => Style::Bad,
+    };
+    let heading = found.state().heading();
+    Screen::stdout().paint(style, heading) + text.strip_prefix(heading).unwrap_or(text)
 }
 
 /// Surveys all nodes and the manager.
-fn ask(store: &mut Store) -> Result<Survey, Failure> {
+pub(super) fn ask(store: &mut Store, listing: Listing) -> Result<Survey, Failure> {
     let status = ask_status(store)?;
     let table = match ask_table(store) {
         Ok(table) => Some(table),
@@ -81,7 +88,8 @@ fn ask(store: &mut Store) -> Result<Survey, Failure> {
     }
     let manager = named.or_else(|| ask_manager_of_node(store));
     let mut survey = Survey { manager, reports, postures, ..Survey::new(status, table, roll_call, hints) };
-    if let Some(call) = survey.call_for_prepared() {
+    survey.read_dials(ask_each(store, &survey.unheard(), |_| survey::process()));
+    if let Some(call) = survey.call_for_prepared(listing) {
         survey.read_prepared(store.within_ms(REPLY_TIMEOUT_MS, |store| store.call(call)));
     }
     Ok(survey)

@@ -1,23 +1,22 @@
-//! `status`: one row per node, as one server sees the cluster.
+//! `status`: the verdict of `health`, and one row per node.
 
-use crate::cli::ask::{ask_each, ask_one, ask_status, ask_table};
+use super::health::{ask, coloured};
+use crate::cli::ask::{ask_each, ask_one};
 use crate::cli::exit::CommandResult;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{cell, print_json, print_rows, table_sparing};
 use crate::client::{Store, Target};
-use crate::report::diagnosis::{clocks, diagnose_status, is_lone_manager, manager_clock_offset_ms, unreaped};
-use crate::report::finding::{Finding, explain};
+use crate::report::checkup::Checkup;
+use crate::report::diagnosis::manager_clock_offset_ms;
 use crate::report::json::{json_process, json_status};
 use crate::report::standing::{self, state_letters};
 use crate::report::status::Known;
-use crate::report::survey::{self, Replies, Roster, answered};
-use crate::ring::Table;
+use crate::report::survey::{self, Listing, Replies, Roster};
 use crate::text::human_bytes;
 use crate::types::{NodeId, Room};
 use crate::wire::client::{ClusterStatus, NodeStatus};
 use crate::wire::{SelfReport, Vitals};
 use serde_json::{Map, Value};
-use std::collections::BTreeSet;
 use std::io::Write;
 
 /// The usual columns.
@@ -36,8 +35,11 @@ const HEADINGS: [&str; 12] = [
     "Starts",
 ];
 
+/// The column that is shown if some node holds deleted or expired keys.
+const DEAD_KEYS: &str = "Dead keys";
+
 /// The columns that a narrow terminal does without, the least needed first.
-const SPARE: [&str; 6] = ["Epoch", "Working on", "Starts", "First in", "Health", "Zone"];
+const SPARE: [&str; 7] = ["Epoch", "Working on", "Starts", "First in", DEAD_KEYS, "Health", "Zone"];
 
 /// A column that is shown only if some node has something to report in it.
 struct Column {
@@ -72,14 +74,19 @@ const OPTIONAL_COLUMNS: [Column; 5] = [
 
 /// `status`.
 pub(crate) fn status(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
-    let status = ask_status(store)?;
+    let survey = ask(store, Listing::IfOverdue)?;
+    let (found, reports) = (Checkup::of(&survey), &survey.reports);
+    let status = &found.status;
     match globals.format {
-        Format::Json => print_json(out, with_processes(store, &status))?,
+        Format::Json => {
+            let mut line = with_processes(store, status, reports);
+            line.insert("health".to_owned(), found.json_verdict().into());
+            print_json(out, line)?;
+        }
         Format::Table => {
-            write!(out, "{}{}", status_head(&status), status_table(&status))?;
-            let table = if status.serving { None } else { ask_table(store).ok() };
-            let problems = explain(&findings(&status, table.as_ref(), &ask_reports(store, &status)));
-            for text in standing::advice(&status).into_iter().chain(problems) {
+            writeln!(out, "{}\n{}", coloured(&found, &found.headline()), found.causes())?;
+            write!(out, "{}{}", status_head(status), status_table(status, reports))?;
+            if let Some(text) = standing::advice(status) {
                 writeln!(out, "\n{text}")?;
             }
         }
@@ -98,36 +105,22 @@ pub(crate) fn status(store: &mut Store, globals: &Globals, out: &mut dyn Write) 
     Ok(())
 }
 
-/// Asks the nodes that are up for their reports. If the manager hears none, all are asked: it may be cut off.
-fn ask_reports(store: &mut Store, status: &ClusterStatus) -> Replies<SelfReport> {
-    let is_up = |node| status.nodes.iter().any(|row| row.node == node && row.health.is_up());
-    let asks_all = is_lone_manager(status);
-    ask_each(store, &Roster::presumed(status).only(|node| asks_all || is_up(node)), |_| survey::self_report())
-}
-
-fn findings(status: &ClusterStatus, table: Option<&Table>, reports: &Replies<SelfReport>) -> Vec<Finding> {
-    let nodes: BTreeSet<NodeId> = answered(reports).map(|(node, _)| node).collect();
-    let mut findings = match is_lone_manager(status) && !nodes.is_empty() {
-        true => vec![Finding::ManagerCutOff { nodes }],
-        false => diagnose_status(status, table),
-    };
-    findings.extend(unreaped(reports));
-    findings.extend(clocks(reports));
-    findings
-}
-
 /// The status as JSON, with the process metrics of the contacted server, and those of each node with its HTTP address
 /// and clock offset (null if it is silent).
-fn with_processes(store: &mut Store, status: &ClusterStatus) -> Map<String, Value> {
+fn with_processes(
+    store: &mut Store,
+    status: &ClusterStatus,
+    reports: &Replies<SelfReport>,
+) -> Map<String, Value> {
     let json = |process: Box<_>| Value::from(json_process(&process));
     let own = ask_one(store, Target::Any, &survey::process());
-    let mut processes = ask_each(store, &Roster::all(status), |_| survey::process());
-    let mut answering = Roster::presumed(status);
+    let mut answering = Roster::all(status);
+    answering.skip_silent(reports);
+    let mut processes = ask_each(store, &answering, |_| survey::process());
     answering.skip_silent(&processes);
     let mut https = ask_each(store, &answering, |_| survey::http_addr());
-    let reports = ask_reports(store, status);
     let mut line = json_status(status);
-    line.insert("manager_clock_offset_ms".to_owned(), manager_clock_offset_ms(&reports).into());
+    line.insert("manager_clock_offset_ms".to_owned(), manager_clock_offset_ms(reports).into());
     line.insert("process".to_owned(), own.ok().map(json).into());
     let rows = line.get_mut("nodes").and_then(Value::as_array_mut);
     for (row, node) in rows.into_iter().flatten().zip(&status.nodes) {
@@ -136,11 +129,10 @@ fn with_processes(store: &mut Store, status: &ClusterStatus) -> Map<String, Valu
         if let Some(row) = row.as_object_mut() {
             row.insert("http".to_owned(), http.map(|bound| survey::http_at(bound, &node.addr)).into());
             row.insert("process".to_owned(), process.map(json).into());
-            let offset_ms = reports.get(&node.node).and_then(|report| report.as_ref().ok()?.clock_offset_ms);
-            let waiting =
-                reports.get(&node.node).and_then(|report| Some(report.as_ref().ok()?.backlog.waiting));
-            row.insert("reap_backlog".to_owned(), waiting.into());
-            row.insert("clock_offset_ms".to_owned(), offset_ms.into());
+            let report = reports.get(&node.node).and_then(|report| report.as_ref().ok());
+            row.insert("reap_backlog".to_owned(), report.map(|report| report.backlog.waiting).into());
+            row.insert("clock_offset_ms".to_owned(), report.and_then(|report| report.clock_offset_ms).into());
+            row.insert("dead_keys".to_owned(), report.map(|report| report.condition.dead_keys).into());
         }
     }
     line
@@ -167,15 +159,19 @@ fn status_head(status: &ClusterStatus) -> String {
     )
 }
 
-fn status_table(status: &ClusterStatus) -> String {
+fn status_table(status: &ClusterStatus, reports: &Replies<SelfReport>) -> String {
+    let dead_keys = |node: &NodeStatus| Some(reports.get(&node.node)?.as_ref().ok()?.condition.dead_keys);
+    let has_dead = status.nodes.iter().any(|node| dead_keys(node) > Some(0));
     let is_needed = |column: &&Column| status.nodes.iter().any(|node| (column.is_needed)(&node.vitals));
     let optional: Vec<&Column> = OPTIONAL_COLUMNS.iter().filter(is_needed).collect();
-    let headings: Vec<&str> =
-        HEADINGS.into_iter().chain(optional.iter().map(|column| column.heading)).collect();
+    let further =
+        has_dead.then_some(DEAD_KEYS).into_iter().chain(optional.iter().map(|column| column.heading));
+    let headings: Vec<&str> = HEADINGS.into_iter().chain(further).collect();
     let row = |node: &NodeStatus| {
         let known = Known::of(node, status.observer);
         let mut row = status_row(node, &known, cell(known.bytes.map(human_bytes)));
         row.insert(1, node.health.to_string());
+        row.extend(has_dead.then(|| cell(dead_keys(node))));
         row.extend(optional.iter().map(|column| (column.cell)(&known)));
         row
     };

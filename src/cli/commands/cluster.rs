@@ -90,17 +90,20 @@ fn dump(given: &Arguments<'_>) -> Result<Command, Failure> {
 const STATUS_HELP: &str = "\
 gtstore status
 
-One row per node. The first letter is its health as the contacted server sees it (U up;
+First what 'gtstore health' says ('health' in json); the exit code is 0 whatever that is.
+Then one row per node. The first letter is its health as the contacted server sees it (U up;
 S suspected: silent for a moment; C cut off: others hear it; D down: nobody does), the second
 its standing: N normal; J joining, being given its first sectors; L leaving, handing over all
 it has; W waiting, owning nothing until 'cluster join', as a node that is started with --manual
 does; G given up, its copies being rebuilt on other nodes, and not let in again. A node that
-has left is no longer shown. The manager asks no others: it knows up and down.
-'First in' counts the sectors whose preferred coordinator it is. Keys and data are as each node
-last reported them, up to half a second ago; a node keeps, and counts, its old copies of sectors
-that have moved away. 'Starts' is how often the node has been started.
+has left is no longer shown.
+'First in' counts the sectors whose preferred coordinator it is, 'Working on' its requests in
+flight, and 'Starts' its incarnations: one for each start, and one whenever it has dropped
+sectors. 'Keys' are those that can be read. Keys and data are as each node last reported them,
+up to half a second ago, and include sectors that have moved away until it drops them.
 
 These columns are there only when a node has something to say in them:
+  Dead keys   deleted and expired keys, which it holds until they are reaped
   Damaged     sectors in which its log was found damaged: their other owners serve them, and
               fill them again
   Hints kept  bytes of hints that it holds for other nodes; see 'gtstore help hints'
@@ -111,8 +114,8 @@ These columns are there only when a node has something to say in them:
   Refused     requests that it could not keep up with in the last five to ten seconds, and
               refused with nothing done
 
-A narrow terminal gets fewer columns; -o plain and -o json always have all.
-This is one server's view: name a node with --manager to see the cluster from there.
+A narrow terminal gets fewer columns. -o json has all, and -o plain all but 'Dead keys'.
+The table is one server's view: name a node with --manager to see the cluster from there.
 Values that this server does not know are shown as '-' (null in json): a node that is down
 works on nothing, and one that the manager has not heard of since its own start has no keys.
 
@@ -141,20 +144,25 @@ all sectors with any load.
 const HEALTH_HELP: &str = "\
 gtstore health [--watch]
 
-Asks every node, and the manager, also one that the nodes alone know of, and says 'All is well'
-(exit code 0), or what is not (7): nodes that are suspected, cut off or down, and to whom, for
-nodes may differ; sectors with fewer copies than they should have on nodes that are up, sectors
-with none, and those with too few for reads and writes, as the contacted server sees it; disks
-without room, whose nodes refuse puts; writes that are owed to nodes which missed them; damaged
-sectors; nodes that were restarted, and have yet to take from others what they had in memory
-alone; nodes that refuse requests because they cannot keep up; and what can be done about it.
-When nobody answers at all: 4. --watch looks again each second until Ctrl-C, in place on a
-terminal, else a line each time; how it ends says nothing of the cluster.
+Asks every node, and the manager, also one that the nodes alone know of. The first line is the
+effect on clients:
+  Healthy      all is well (exit code 0)
+  Degraded     something is wrong, and all keys are served (7)
+  Unavailable  some keys are refused: which, and why (7)
+The causes follow: a split cluster; nodes that are suspected, cut off or down, and to whom; nodes
+that do not vote because they may have lost writes; disks that are full, stalled or damaged;
+sectors that lack copies; hints; dead keys that pile up; overload; wrong clocks. Then comes what
+to do about them. When nobody answers at all: 4. --watch looks again each second until Ctrl-C,
+in place on a terminal, else a line each time; how it ends says nothing of the cluster.
 
--o json: well, nodes, moving, repairs, findings[kind, node, count, text, advice]; kind is node,
-given_up, manager, manager_disk, no_quorum, no_majority, short, lost, disk, hints,
-hints_dropped, unreaped, damaged, refilling, overloaded or not_serving; given_up, no_quorum, no_majority,
-short and lost count sectors.
+-o json: well, state (healthy, degraded or unavailable), summary, nodes, moving, repairs,
+findings[kind, node, count, text, advice], and sides[nodes, without_majority, unserved,
+without_quorum, unwritable], each of the last four with sectors and keyspaces. The kinds that
+say which keys are refused are not_serving, split, no_quorum, no_majority and no_writes. The
+others are node, learners, given_up, manager, manager_cut_off, manager_disk, shared_address,
+short, lost, disk, disk_stalled, hints, hints_dropped, unreaped, damaged, refilling, overloaded,
+in_doubt, distance, clock and certificate. given_up, no_quorum, no_majority, no_writes, short
+and lost count sectors.
 -o plain: kind, node, count, text of each finding; nothing where all is well.
 ";
 

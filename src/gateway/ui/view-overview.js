@@ -2,7 +2,7 @@
 
 import { chart } from "./chart.js";
 import { el, setText, sign } from "./dom.js";
-import { bytes, count, counted, latency, perSecond, rate } from "./format.js";
+import { bytes, count, latency, perSecond, rate } from "./format.js";
 import { noNodes, standing } from "./standing.js";
 
 /** One statistic, with its name above and its explanation below. */
@@ -65,7 +65,7 @@ export function overview(page) {
     const isServed = !health.findings.some(({ kind }) => kind === "not_serving");
     if (!isServed) tiles.short.set("–", "none has an owner yet");
     else tiles.short.set(count(sectors), sectors ? "some owners are away" : "every one has all its copies");
-    shown.doubted = health.findings.filter(({ kind }) => kind === "node").map(({ node }) => node);
+    shown.notes = notesOnNodes(health);
     drawNodes(nodes, shown);
   });
   page.follow("status", (status) => {
@@ -88,38 +88,38 @@ export function overview(page) {
   });
 }
 
-function drawVerdict(box, { well, findings, nodes, moving, repairs, prepared }) {
-  const key = JSON.stringify([well, findings, nodes, moving, repairs, prepared?.length]);
+const STATES = {
+  healthy: { level: "good", heading: "Healthy" },
+  degraded: { level: "warn", heading: "Degraded" },
+  unavailable: { level: "bad", heading: "Unavailable" },
+};
+
+function drawVerdict(box, { state, summary, findings }) {
+  const { level, heading } = STATES[state];
+  // The summary may be the first finding.
+  const causes = findings.filter(({ text }) => !summary.includes(text));
+  const advice = [...new Set(findings.map((finding) => finding.advice))];
+  const key = JSON.stringify([state, summary, findings]);
   if (box.shown === key) return;
   box.shown = key;
-  box.className = `verdict ${well ? "good" : "bad"}`;
-  if (well) {
-    const going = [
-      moving && `${counted(moving, "sector")} moving`,
-      repairs && `${counted(repairs, "copy", "copies")} being repaired`,
-      prepared?.length && `${counted(prepared.length, "transaction")} prepared`,
-    ];
-    const words = [
-      `${counted(nodes, "node")} up, every sector has all its copies`,
-      ...going.filter(Boolean),
-    ].join("; ");
-    box.replaceChildren(
-      sign("good"),
-      el("div", null, el("h2", null, "All is well"), el("p", null, `${words}.`)),
-    );
+  box.className = `verdict ${level}`;
+  const effect = [el("h2", null, heading), el("p.effect", null, summary)];
+  if (!findings.length) {
+    box.replaceChildren(sign(level), el("div", null, effect));
     return;
   }
-  const advice = [...new Set(findings.map((finding) => finding.advice).filter(Boolean))];
+  // A finding with a duration changes at every poll, which must not close the advice.
+  const isOpen = box.querySelector("details")?.open ?? false;
   box.replaceChildren(
-    sign("bad"),
+    sign(level),
     el(
       "div",
       null,
-      el("h2", null, "Not all is well"),
+      effect,
       el(
         "ul",
         null,
-        findings.map(({ text }) => el("li", null, text)),
+        causes.map(({ text }) => el("li", null, text)),
       ),
       el(
         "details",
@@ -129,6 +129,7 @@ function drawVerdict(box, { well, findings, nodes, moving, repairs, prepared }) 
       ),
     ),
   );
+  box.querySelector("details").open = isOpen;
 }
 
 function sum(nodes, field) {
@@ -139,7 +140,7 @@ function drawStatus(tiles, { nodes, n }) {
   const copies = sum(nodes, "keys");
   tiles.keys.set(
     copies ? `≈ ${count(copies / n)}` : "0",
-    copies ? `${count(copies)} copies` : "nothing is stored yet",
+    copies ? `${count(copies)} copies` : "none is stored",
   );
   tiles.data.set(bytes(sum(nodes, "bytes")), "all copies together");
   const owed = sum(nodes, "hint_bytes");
@@ -171,13 +172,22 @@ function drawLoad(tiles, { points, step_ms: step }) {
   return undefined;
 }
 
-/** `doubted` are the nodes that are up for the page's server but not for some other observer. */
-function drawNodes(box, { status, doubted = [] }) {
+/** By node: what the diagnosis knows of it beyond the view of the page's server. */
+function notesOnNodes({ findings, sides }) {
+  const words = { node: "heard by some only", disk_stalled: "disk stalled", disk: "disk full" };
+  const split = sides.length > 1 ? sides : [];
+  return new Map([
+    ...split.flatMap(({ nodes }, at) => nodes.map((node) => [node, `side ${at + 1} of the split`])),
+    ...findings.filter(({ kind }) => kind in words).map(({ kind, node }) => [node, words[kind]]),
+  ]);
+}
+
+function drawNodes(box, { status, notes = new Map() }) {
   if (!status) return undefined;
-  const heardBySome = { level: "warn", words: "heard by some only" };
   const nodes = status.nodes.map((node) => {
-    const seen = standing(node);
-    return { id: node.id, ...(seen.level === "good" && doubted.includes(node.id) ? heardBySome : seen) };
+    const [seen, words] = [standing(node), notes.get(node.id)];
+    const isNoted = words && (seen.level === "good" || words.endsWith("split"));
+    return { id: node.id, ...(isNoted ? { level: "warn", words } : seen) };
   });
   const key = JSON.stringify(nodes);
   if (box.shown === key) return undefined;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub struct Ledger {
     owed: BTreeMap<NodeId, Owed>,
-    in_engine: (u64, u64),
+    engine_bytes: u64,
     /// Shards of other owners that lack a write whose debt had no room, until anti-entropy takes them over.
     pub unhinted: Vec<(NodeId, Shard)>,
 }
@@ -29,11 +29,10 @@ pub struct Owed {
     pub dropped: u64,
 }
 
-/// What one hint counts for: against the cap, and in the engine's keys and bytes.
+/// What one hint counts for: against the cap, and in the engine's bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Weight {
     counted: u64,
-    keys: u64,
     bytes: u64,
 }
 
@@ -48,9 +47,8 @@ impl Weight {
     pub(super) fn of(name: &[u8], hint: &Outline) -> Self {
         let kinds = || hint.siblings().iter().map(|sibling| sibling.content.kind);
         let bytes = (name.len() + kinds().map(Kind::value_bytes).sum::<usize>()) as u64;
-        let keys = u64::from(kinds().any(|kind| matches!(kind, Kind::Value(_))));
         let counted = HINT_OVERHEAD_BYTES + bytes + 16 * hint.context().entries().len() as u64;
-        Self { counted, keys, bytes }
+        Self { counted, bytes }
     }
 }
 
@@ -82,7 +80,7 @@ impl Ledger {
     }
 
     pub(super) fn note_all_dropped(&mut self) {
-        self.in_engine = (0, 0);
+        self.engine_bytes = 0;
         for owed in self.owed.values_mut() {
             *owed = Owed { hints: 0, bytes: 0, dropped: owed.dropped + owed.hints, ..*owed };
         }
@@ -95,14 +93,13 @@ impl Ledger {
         owed.hints = owed.hints + u64::from(after.is_some()) - u64::from(before.is_some());
         let (before, after) = (before.unwrap_or_default(), after.unwrap_or_default());
         owed.bytes = owed.bytes + after.counted - before.counted;
-        self.in_engine.0 = self.in_engine.0 + after.keys - before.keys;
-        self.in_engine.1 = self.in_engine.1 + after.bytes - before.bytes;
+        self.engine_bytes = self.engine_bytes + after.bytes - before.bytes;
         // Compaction empties expired values without notice, so the sums can be too high. Reset them when possible.
         if owed.hints == 0 {
             owed.bytes = 0;
         }
         if self.owed.values().all(|owed| owed.hints == 0) {
-            self.in_engine = (0, 0);
+            self.engine_bytes = 0;
         }
     }
 
@@ -125,8 +122,8 @@ impl Ledger {
         self.owed.values().map(|owed| owed.bytes).sum()
     }
 
-    /// How many of the engine's keys and bytes are hints.
-    pub fn in_engine(&self) -> (u64, u64) {
-        self.in_engine
+    /// How many of the engine's bytes are hints.
+    pub fn engine_bytes(&self) -> u64 {
+        self.engine_bytes
     }
 }

@@ -1,10 +1,12 @@
 //! Findings for made-up surveys.
 
 use super::*;
+use crate::report::checkup::Checkup;
+use crate::report::finding::Dial;
 use crate::ring::{Keyspace, KeyspaceSettings, Member};
-use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, KeyspaceId};
-use crate::wire::Vitals;
+use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, KeyspaceId, SectorId};
 use crate::wire::client::HintStatus;
+use crate::wire::{Backlog, Condition, Vitals};
 
 /// How the observer sees nodes 1, 2 and so on.
 fn status(healths: &[Health]) -> ClusterStatus {
@@ -27,8 +29,33 @@ fn survey(seen: &[(u32, &[Health])]) -> Survey {
     Survey { status: seen.values().next().cloned().unwrap_or_default(), views: seen, ..Survey::default() }
 }
 
+fn findings(survey: &Survey) -> Vec<Finding> {
+    diagnose(survey).findings
+}
+
 fn texts(survey: &Survey) -> Vec<String> {
-    diagnose(survey).iter().map(Finding::text).collect()
+    findings(survey).iter().map(Finding::text).collect()
+}
+
+/// A table with these owners of each sector, and the strong keyspace `locks` with `strong` copies unless that is 0.
+fn table(owners: &[&[u32]], strong: u8) -> Option<Table> {
+    let sector = |nodes: &&[u32]| Sector {
+        conf_epoch: Epoch(1),
+        slots: nodes.iter().map(|&node| Slot::Settled(NodeId(node))).collect(),
+    };
+    let sectors = owners.iter().map(sector).collect();
+    let mut table = Table { sectors, ..Table::new(ClusterId(1), owners[0].len() as u8, 1) };
+    let locks = Keyspace { name: "locks".to_owned(), settings: KeyspaceSettings::majority(strong) };
+    table.keyspaces.extend((strong > 0).then_some((KeyspaceId::FIRST_STRONG, locks)));
+    Some(table)
+}
+
+fn headline(survey: &Survey) -> String {
+    Checkup::of(survey).headline()
+}
+
+fn tell(survey: &mut Survey, node: u32, condition: Condition) {
+    survey.reports.insert(NodeId(node), Ok(SelfReport { condition, ..SelfReport::default() }));
 }
 
 const UP: Health = Health::Up;
@@ -36,7 +63,7 @@ const DOWN: Health = Health::Down;
 
 #[test]
 fn where_everybody_is_up_to_everybody_there_is_nothing_to_say() {
-    assert_eq!(diagnose(&survey(&[(1, &[UP, UP]), (2, &[UP, UP])])), []);
+    assert_eq!(findings(&survey(&[(1, &[UP, UP]), (2, &[UP, UP])])), []);
 }
 
 #[test]
@@ -55,45 +82,141 @@ fn a_node_is_down_even_if_another_has_its_address() {
     let mut survey = survey(&[(1, &[UP, DOWN, UP]), (3, &[UP, DOWN, UP])]);
     survey.replaced.insert(NodeId(2), NodeId(3));
     survey.status.observer = NodeId(1);
-    let slots = [1, 2].map(|node| Slot::Settled(NodeId(node))).to_vec();
-    let sectors = vec![Sector { conf_epoch: Epoch(1), slots }];
-    survey.table = Some(Table { sectors, ..Table::new(ClusterId(1), 2, 1) });
+    survey.table = table(&[&[1, 2], &[1, 3]], 0);
     let expected = [
         "node 2 is down, as seen by nodes 1, 3; node 3 is at its address now",
         "1 sector has fewer than 2 copies on nodes that are up (the fewest: 1)",
-        "1 sector has no quorum of owners that are up, as seen by node 1: other nodes stand in, but not \
-             for strict reads and writes",
+        "1 sector has no quorum of owners that are up: other nodes stand in, but not for strict reads and writes",
     ];
     assert_eq!(texts(&survey), expected);
-    assert!(diagnose(&survey)[0].advice().contains("see 'gtstore help cluster replace'"));
+    assert!(findings(&survey)[0].advice().contains("see 'gtstore help cluster replace'"));
 }
 
 #[test]
 fn a_strong_keyspace_needs_a_majority_of_its_own_copies() {
-    for (n, expected) in [(3, None), (2, Some(Finding::NoMajority { sectors: 1 }))] {
-        let slots = [1, 2, 3].map(|node| Slot::Settled(NodeId(node))).to_vec();
-        let mut table =
-            Table { sectors: vec![Sector { conf_epoch: Epoch(1), slots }], ..Table::new(ClusterId(1), 3, 1) };
-        let locks = Keyspace { name: "locks".to_owned(), settings: KeyspaceSettings::majority(n) };
-        table.keyspaces.insert(KeyspaceId::FIRST_STRONG, locks);
-        let survey = Survey { table: Some(table), ..survey(&[(1, &[UP, DOWN, UP]), (3, &[UP, DOWN, UP])]) };
-        assert_eq!(diagnose(&survey).into_iter().find(|finding| finding.kind() == "no_majority"), expected);
+    let refused = "Unavailable: the strong keys of keyspace locks are refused in 1 of 2 sectors: no majority of \
+                   owners is up and votes.";
+    for (n, expected) in [(3, "Degraded: all keys are served."), (2, refused)] {
+        let table = table(&[&[1, 2, 3], &[1, 3, 2]], n);
+        assert_eq!(
+            headline(&Survey { table, ..survey(&[(1, &[UP, DOWN, UP]), (3, &[UP, DOWN, UP])]) }),
+            expected
+        );
     }
 }
 
 #[test]
-fn where_nothing_can_be_read_or_written_that_is_said_first() {
-    // Node 3 alone finds the others down.
-    let mut survey = survey(&[(1, &[UP, UP, DOWN]), (3, &[DOWN, DOWN, UP])]);
-    let slots = [1, 2, 3].map(|node| Slot::Settled(NodeId(node))).to_vec();
-    let sectors = vec![Sector { conf_epoch: Epoch(1), slots }; 4];
-    survey.table = Some(Table { sectors, ..Table::new(ClusterId(1), 3, 1) });
-    assert!(diagnose(&survey).iter().all(|finding| finding.kind() != "no_quorum"), "{:?}", texts(&survey));
-    survey.status = ClusterStatus { observer: NodeId(3), ..survey.views[&NodeId(3)].clone() };
-    let expected = "4 sectors have no quorum of owners that are up, as seen by node 3: reads and writes \
-                        of their keys are refused";
-    assert_eq!(texts(&survey)[0], expected);
-    assert_eq!((diagnose(&survey)[0].kind(), diagnose(&survey)[0].count()), ("no_quorum", Some(4)));
+fn an_eventual_keyspace_with_fewer_copies_is_refused_while_the_default_is_served() {
+    let mut table = table(&[&[1, 2, 3], &[2, 3, 1]], 0);
+    let single = Keyspace { name: "single".to_owned(), settings: KeyspaceSettings::majority(1) };
+    table.as_mut().unwrap().keyspaces.insert(KeyspaceId(1), single);
+    let survey = Survey { table, ..survey(&[(1, &[UP, DOWN, UP]), (3, &[UP, DOWN, UP])]) };
+    let expected = "Unavailable: reads and writes of keyspace single are refused in 1 of 2 sectors: no quorum of \
+                    owners is up.";
+    assert_eq!(headline(&survey), expected);
+}
+
+#[test]
+fn a_split_is_one_line_with_what_each_side_refuses() {
+    let (left, right) = ([UP, UP, DOWN, DOWN], [DOWN, DOWN, UP, UP]);
+    let table = table(&[&[1, 2, 3], &[2, 3, 4], &[3, 4, 1], &[4, 1, 2]], 3);
+    let halves =
+        Survey { table: table.clone(), ..survey(&[(1, &left), (2, &left), (3, &right), (4, &right)]) };
+    let expected = "Unavailable: the cluster is split into {1, 2} and {3, 4}: each side refuses the strong keys in 2 \
+                    of 4 sectors.";
+    assert_eq!(headline(&halves), expected);
+    assert!(findings(&halves).iter().all(|finding| finding.kind() != "node"), "{:?}", texts(&halves));
+
+    let one_alone = Survey { table, ..survey(&[(1, &[UP, UP, UP, DOWN]), (4, &[DOWN, DOWN, DOWN, UP])]) };
+    let expected = "Degraded: all keys are served, but the cluster is split into {1, 2, 3} and {4}: {1, 2, 3} serves \
+                    all keys; {4} refuses the strong keys in all 4 sectors and the eventual keys in all 4 sectors.";
+    assert_eq!(headline(&one_alone), expected);
+}
+
+#[test]
+fn a_node_that_hears_both_halves_and_owns_nothing_does_not_serve_for_them() {
+    let cut = Health::CutOff;
+    let seen: [(u32, &[Health]); 3] = [(1, &[UP, cut, UP]), (2, &[cut, UP, UP]), (3, &[UP, UP, UP])];
+    let survey = Survey { table: table(&[&[1, 2]], 2), ..survey(&seen) };
+    assert!(findings(&survey).iter().any(|finding| finding.kind() == "no_majority"), "{:?}", texts(&survey));
+}
+
+#[test]
+fn learners_are_no_majority_and_are_named_with_the_owner_that_they_wait_for() {
+    let mut survey =
+        Survey { table: table(&[&[1, 2, 3]], 3), ..survey(&[(1, &[UP, UP, DOWN]), (2, &[UP, UP, DOWN])]) };
+    let learning = [(KeyspaceId::FIRST_STRONG, SectorId(0))].into_iter().collect();
+    tell(&mut survey, 2, Condition { learning, ..Condition::default() });
+    assert!(headline(&survey).starts_with("Unavailable: the strong keys of keyspace locks"));
+    let cause =
+        "node 2 may have lost writes, as in a power cut, and cannot vote on strong keys without node 3";
+    assert_eq!(texts(&survey)[1], cause);
+}
+
+#[test]
+fn a_stalled_disk_is_a_copy_less_for_writes() {
+    let stalled = || Condition { disk_stall_ms: 45_000, ..Condition::default() };
+    let mut survey =
+        Survey { table: table(&[&[1, 2, 3]], 0), ..survey(&[(1, &[UP; 3]), (2, &[UP; 3]), (3, &[UP; 3])]) };
+    tell(&mut survey, 1, stalled());
+    assert_eq!(headline(&survey), "Degraded: all keys are served.");
+    assert_eq!(texts(&survey), ["the disk of node 1 is stalled: no sync has finished for 45 s"]);
+    tell(&mut survey, 2, stalled());
+    assert!(
+        headline(&survey).starts_with("Unavailable: puts to keyspace default fail"),
+        "{:?}",
+        texts(&survey)
+    );
+}
+
+#[test]
+fn a_damaged_sector_without_another_copy_is_unavailable() {
+    let mut survey = Survey { table: table(&[&[1], &[1]], 0), ..survey(&[(1, &[UP])]) };
+    let withheld = [(KeyspaceId(0), SectorId(1))].into_iter().collect();
+    tell(&mut survey, 1, Condition { withheld, ..Condition::default() });
+    assert!(headline(&survey).contains("are refused in 1 of 2 sectors"), "{:?}", texts(&survey));
+}
+
+#[test]
+fn a_backlog_of_dead_keys_is_named_whatever_its_cause() {
+    let said = |survey: &mut Survey, waiting, backlog_ms, awaited: &[NodeId]| {
+        let backlog = Backlog { waiting, awaited: awaited.to_vec(), ..Backlog::default() };
+        let condition = Condition { backlog_ms, ..Condition::default() };
+        survey.reports.insert(NodeId(1), Ok(SelfReport { backlog, condition, ..SelfReport::default() }));
+        findings(survey)
+            .iter()
+            .find(|finding| finding.kind() == "unreaped")
+            .map(Finding::text)
+            .unwrap_or_default()
+    };
+    let mut survey = Survey { table: table(&[&[1]], 0), ..survey(&[(1, &[UP, DOWN])]) };
+    assert_eq!(
+        [said(&mut survey, 5000, 2000, &[]), said(&mut survey, 3, 60_000, &[])],
+        ["", ""],
+        "both pass"
+    );
+    assert!(
+        said(&mut survey, 5000, 60_000, &[]).starts_with("5000 deleted or expired keys wait for reaping")
+    );
+    assert!(said(&mut survey, 3, 0, &[NodeId(2)]).ends_with("wait for node 2"));
+    survey.status.moving = 1;
+    assert!(said(&mut survey, 5000, 60_000, &[]).ends_with("wait for the sectors that are moving"));
+    let slots = vec![Slot::Moving { old: NodeId(1), new: NodeId(2), since: Epoch(1) }];
+    survey.table.as_mut().unwrap().sectors[0].slots = slots;
+    assert!(said(&mut survey, 3, 0, &[]).ends_with("wait for moves that cannot finish without node 2"));
+}
+
+#[test]
+fn a_node_that_only_the_manager_does_not_hear_is_named_with_the_address_that_it_dials() {
+    let manager = status(&[UP, DOWN]);
+    let mut survey = survey(&[(1, &[UP, UP]), (2, &[UP, UP])]);
+    (survey.status, survey.manager) = (manager.clone(), Some(Ok(manager)));
+    survey.dials.insert(NodeId(2), Dial { addr: "m:7400".to_owned(), trouble: "refused".to_owned() });
+    assert_eq!(
+        texts(&survey),
+        ["node 2 serves, but the manager does not hear it; it dials m:7400 (refused)"]
+    );
+    assert_eq!(Checkup::of(&survey).status.nodes[1].health, Health::CutOff);
 }
 
 #[test]
@@ -101,7 +224,7 @@ fn a_node_that_is_given_up_is_no_longer_said_to_be_down() {
     let mut survey = survey(&[(1, &[UP, DOWN])]);
     survey.status.nodes[1].state = MemberState::Lost;
     assert_eq!(texts(&survey), ["node 2 is given up as dead: its copies of 4 sectors are being rebuilt"]);
-    assert_eq!(diagnose(&survey)[0].kind(), "given_up");
+    assert_eq!(findings(&survey)[0].kind(), "given_up");
 }
 
 #[test]
@@ -150,7 +273,7 @@ fn hints_are_added_up_by_whom_they_are_owed_to() {
     let mut survey = survey(&[(1, &[UP, UP]), (2, &[UP, UP])]);
     survey.hints = BTreeMap::from([(NodeId(1), vec![hint(3, 2), hint(4, 0)]), (NodeId(2), vec![hint(3, 1)])]);
     assert_eq!(texts(&survey), ["node 3 is owed 3 writes (3.0 KiB of hints, kept by nodes 1, 2)"]);
-    assert!(diagnose(&survey)[0].advice().ends_with("when their node is back."));
+    assert!(findings(&survey)[0].advice().ends_with("when their node is back."));
 }
 
 #[test]
@@ -168,7 +291,7 @@ fn a_node_lacks_what_hints_had_no_room_for_until_that_has_been_compared() {
     survey.hints = BTreeMap::from([(NodeId(1), vec![hint(9, 2)]), (NodeId(2), vec![hint(5, 1)])]);
     let text = "node 3 lacks writes for which hints had no room: 3 copies of sectors to compare with its own";
     assert_eq!(texts(&survey), [text]);
-    assert_eq!((diagnose(&survey)[0].kind(), diagnose(&survey)[0].count()), ("hints_dropped", Some(3)));
+    assert_eq!((findings(&survey)[0].kind(), findings(&survey)[0].count()), ("hints_dropped", Some(3)));
     survey.hints = BTreeMap::from([(NodeId(1), vec![hint(9, 0)]), (NodeId(2), vec![hint(5, 0)])]);
     assert!(texts(&survey).is_empty());
 }
@@ -191,7 +314,7 @@ fn hints_are_promised_to_nobody_who_will_not_get_them() {
     let sectors = vec![Sector { conf_epoch: Epoch(1), slots }];
     let table = Table { sectors, ..Table::new(ClusterId(1), 1, 1) };
     survey.table = Some(table.clone());
-    let advice = |survey: &Survey| diagnose(survey).last().unwrap().advice();
+    let advice = |survey: &Survey| findings(survey).last().unwrap().advice();
     assert!(advice(&survey).contains("is back or is given up"), "{}", advice(&survey));
     survey.table = None;
     assert!(advice(&survey).ends_with("when their node is back."), "{}", advice(&survey));
@@ -209,7 +332,7 @@ fn a_node_that_refuses_what_it_cannot_do_says_so_itself() {
     let mut survey = survey(&[(1, &[UP, UP]), (2, &[UP, UP])]);
     survey.views.get_mut(&NodeId(2)).unwrap().nodes[1].vitals.refused = 1200;
     assert_eq!(texts(&survey), ["node 2 cannot keep up: it has just refused 1200 requests"]);
-    assert_eq!((diagnose(&survey)[0].kind(), diagnose(&survey)[0].count()), ("overloaded", Some(1200)));
+    assert_eq!((findings(&survey)[0].kind(), findings(&survey)[0].count()), ("overloaded", Some(1200)));
     survey.views.remove(&NodeId(2));
     survey.views.get_mut(&NodeId(1)).unwrap().nodes[1].health = DOWN;
     survey.status.nodes[1].vitals.refused = 1200;
@@ -238,39 +361,18 @@ fn a_disk_without_room_is_told_as_its_node_finds_it_and_explains_what_is_owed_to
         "node 2 is owed 1 write (10 B of hints, kept by node 1)",
     ];
     assert_eq!(texts(&survey), expected);
-    assert!(diagnose(&survey)[2].advice().ends_with("once it has room."));
-}
-
-#[test]
-fn a_single_status_gets_the_advice_of_a_survey() {
-    let survey = survey(&[(1, &[UP, DOWN])]);
-    let seen_by_1 = ClusterStatus { observer: NodeId(1), ..survey.status.clone() };
-    let findings = diagnose_status(&seen_by_1, None);
-    assert_eq!(findings, diagnose(&survey));
-    assert!(
-        findings[0].advice().contains("If the process exists"),
-        "a node that is down need not have exited"
-    );
-
-    let findings = diagnose_status(&status(&[Health::Suspected, Health::CutOff]), None);
-    assert_eq!(findings.iter().map(Finding::node).collect::<Vec<_>>(), [Some(NodeId(2))]);
-    assert!(findings[0].advice().contains("the network between them"));
+    assert!(findings(&survey)[2].advice().ends_with("once it has room."));
 }
 
 #[test]
 fn a_manager_that_is_cut_off_is_one_finding_and_no_lack_of_quorum() {
-    let slots = [1, 2, 3].map(|node| Slot::Settled(NodeId(node))).to_vec();
-    let mut table =
-        Table { sectors: vec![Sector { conf_epoch: Epoch(1), slots }], ..Table::new(ClusterId(1), 3, 1) };
-    let locks = Keyspace { name: "locks".to_owned(), settings: KeyspaceSettings::majority(3) };
-    table.keyspaces.insert(KeyspaceId::FIRST_STRONG, locks);
     let through_manager = |seen: &[(u32, &[Health])]| Survey {
         status: status(&[DOWN; 3]),
         manager: Some(Ok(status(&[DOWN; 3]))),
-        table: Some(table.clone()),
+        table: table(&[&[1, 2, 3]], 3),
         ..survey(seen)
     };
-    let kinds = |seen| diagnose(&through_manager(seen)).iter().map(Finding::kind).collect::<Vec<_>>();
+    let kinds = |seen| findings(&through_manager(seen)).iter().map(Finding::kind).collect::<Vec<_>>();
     assert_eq!(kinds(&[(1, &[UP; 3]), (2, &[UP; 3]), (3, &[UP; 3])]), ["manager_cut_off"]);
     assert_eq!(kinds(&[(1, &[UP, UP, DOWN]), (2, &[UP, UP, DOWN])]), ["manager_cut_off", "node", "short"]);
     assert_eq!(kinds(&[(1, &[UP, DOWN, DOWN])])[..3], ["no_quorum", "no_majority", "manager_cut_off"]);

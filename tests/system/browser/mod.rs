@@ -505,7 +505,9 @@ fn cuts_a_node_off_and_heals_it(browser: &Browser, cluster: &Cluster, page: &str
     browser.open(&format!("{page}#/faults"));
     browser.wait_for("tbody", &others);
     browser.open(page);
-    browser.wait_for(".verdict", "Not all is well");
+    browser.wait_for(".verdict", "Degraded");
+    browser.wait_for(".verdict .effect", "the cluster is split into");
+    browser.wait_for(".nodes", "side 2 of the split");
     browser.open(&format!("{page}#/faults"));
     browser.press("Heal everything");
     browser.wait_for("output", "All nodes hear each other again");
@@ -519,7 +521,7 @@ fn sees_a_node_end_and_return(browser: &Browser, cluster: &mut Cluster, page: &s
     browser.wait_for(&row, "up");
     cluster.nodes[0].kill();
     browser.wait_for(&row, "down");
-    browser.wait_for(".verdict", "Not all is well");
+    browser.wait_for(".verdict", "Degraded");
     // What is asked for its copies can be had: no request fails for it, which the caller would find.
     browser.open(&format!("{page}#/keys/greeting"));
     browser.wait_for(".editor table", "coordinates");

@@ -264,7 +264,7 @@ fn output_fits_80_columns_and_has_colours_only_where_they_are_wanted() {
     let some = "gtstore ring; gtstore health; gtstore get nothing";
     let (coloured, plain) = (shown("", some), shown("NO_COLOR=1", some));
     assert!(
-        ["\x1b[1mNode", "\x1b[32mAll is well", "\x1b[31mgtstore:"].iter().all(|part| coloured.contains(part))
+        ["\x1b[1mNode", "\x1b[32mHealthy", "\x1b[31mgtstore:"].iter().all(|part| coloured.contains(part))
     );
     assert!(plain.contains('█') && !plain.contains('\x1b'), "{plain}");
     let long = "word ".repeat(40);

@@ -29,6 +29,12 @@ pub fn http(server: &mut Server) -> Http {
     Http::to(&addr_of(server))
 }
 
+/// The value of one series in a server's `/metrics`.
+pub fn metric(server: &mut Server, name: &str) -> f64 {
+    let text = http(server).get("/metrics").text();
+    text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok()).unwrap()
+}
+
 fn status(answer: &Answer) -> (u16, String) {
     (answer.status, answer.json()["code"].as_str().unwrap_or_default().to_owned())
 }

@@ -1,0 +1,165 @@
+//! `health`, `status`, HTTP and the metrics of every process agree on the effect of a trouble, and name its cause.
+
+use super::{findings, gtstore, id_of, of_kind, text};
+use crate::common::cluster::Cluster;
+use crate::common::preload::Preload;
+use crate::common::process::{Port, Server};
+use crate::common::wait_until;
+use crate::http::{http, metric};
+use gtstore::node::identity::Identity;
+use gtstore::ring::Durability;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+fn json_of(cluster: &Cluster, command: &str) -> Value {
+    serde_json::from_slice(&gtstore(cluster, &[command, "-o", "json"]).stdout).unwrap_or_default()
+}
+
+fn running(cluster: &mut Cluster) -> impl Iterator<Item = &mut Server> {
+    cluster.nodes.iter_mut().chain([&mut cluster.manager]).filter(|server| server.is_started())
+}
+
+/// Waits until `health` and `status` begin with `headline`, and every process has its state in HTTP and in metrics.
+#[track_caller]
+fn all_say(cluster: &mut Cluster, headline: &str) {
+    let state = headline.split([':', '.']).next().unwrap().to_lowercase();
+    for command in ["health", "status"] {
+        wait_until(&format!("{command} to say {headline}"), || {
+            text(&gtstore(cluster, &[command]).stdout).starts_with(headline).then_some(())
+        });
+    }
+    wait_until("the same in JSON", || {
+        (json_of(cluster, "health")["state"] == *state
+            && json_of(cluster, "status")["health"]["state"] == *state)
+            .then_some(())
+    });
+    for server in running(cluster) {
+        wait_until("the same over HTTP", || {
+            let is_told = http(server).get("/v1/cluster/health").json()["state"] == *state;
+            (is_told && metric(server, &format!("gtstore_health{{state=\"{state}\"}}")) == 1.0).then_some(())
+        });
+    }
+}
+
+/// Makes a node that has ended take its next start for one after a reboot.
+fn reboot(server: &Server) {
+    let path = server.dir.join("identity");
+    let mut identity = Identity::decode(&std::fs::read(&path).unwrap().into()).unwrap();
+    identity.boot_id ^= 1;
+    std::fs::write(path, identity.encode()).unwrap();
+}
+
+#[test]
+fn a_partition_is_the_first_line_with_its_sides_and_what_each_refuses() {
+    let mut cluster = Cluster::with_node_args(4, 3, &["--allow-fault-injection"]);
+    cluster.create_strong("accounts", Durability::Sync);
+    let partition = |cluster: &mut Cluster, groups: Value| {
+        let body = json!({ "partition": groups }).to_string();
+        assert_eq!(
+            http(&mut cluster.nodes[0]).ask("PUT", "/v1/cluster/faults", "", body.as_bytes()).status,
+            200
+        );
+    };
+    partition(&mut cluster, json!([[1, 2], [3, 4]]));
+    all_say(
+        &mut cluster,
+        "Unavailable: the cluster is split into {1, 2} and {3, 4}: each side refuses the strong keys in 32 of 64 \
+         sectors.\n",
+    );
+    for server in running(&mut cluster) {
+        assert_eq!(
+            ["gtstore_sectors_without_majority", "gtstore_sides"].map(|name| metric(server, name)),
+            [32.0, 2.0]
+        );
+    }
+    assert_eq!(json_of(&cluster, "health")["sides"][1]["nodes"], json!([3, 4]));
+    partition(&mut cluster, json!([[1, 2, 3], [4]]));
+    all_say(&mut cluster, "Degraded: all keys are served, but the cluster is split into {1, 2, 3} and {4}");
+    partition(&mut cluster, json!([]));
+    all_say(&mut cluster, "Healthy.");
+}
+
+#[test]
+fn a_node_that_only_the_manager_does_not_hear_is_not_down() {
+    let (mut cluster, nowhere) = (Cluster::new(3, 3), Port::any());
+    let node = id_of(&cluster, 2);
+    cluster.nodes[2].kill();
+    cluster.nodes[2].start(Some(&nowhere.addr()));
+    let cause = format!("node {node} serves, but the manager does not hear it; it dials {}", nowhere.addr());
+    all_say(&mut cluster, &format!("Degraded: all keys are served.\n  {cause}"));
+    let row = node as usize - 1;
+    assert_eq!(json_of(&cluster, "status")["nodes"][row]["state"], "CN");
+    wait_until("the manager's own view to say so", || {
+        (http(&mut cluster.manager).get("/v1/cluster/status").json()["nodes"][row]["state"] == "CN")
+            .then_some(())
+    });
+}
+
+#[test]
+fn a_stalled_disk_is_named_and_fails_puts_once_another_node_is_down() {
+    let Some(disk) = Preload::new("disk") else { return };
+    let mut cluster = Cluster::new(3, 3);
+    let node = id_of(&cluster, 0);
+    cluster.nodes[0].kill();
+    disk.load_into(&mut cluster.nodes[0]);
+    cluster.start_node(0);
+    cluster.settle();
+    disk.order("h");
+    cluster.store_from(1).put("key", "value").unwrap();
+    all_say(&mut cluster, &format!("Degraded: all keys are served.\n  the disk of node {node} is stalled"));
+    assert!(metric(&mut cluster.nodes[0], "gtstore_disk_stall_seconds") >= 5.0);
+    cluster.nodes[0].process().logged.after("the disk is stalled");
+    cluster.nodes[1].kill();
+    all_say(&mut cluster, "Unavailable: puts to keyspace default fail in all 64 sectors");
+    disk.order("");
+    cluster.start_node(1);
+    all_say(&mut cluster, "Healthy.");
+}
+
+#[test]
+fn learners_without_a_majority_are_an_outage_everywhere_and_in_the_clients_error() {
+    let mut cluster = Cluster::new(3, 3);
+    cluster.create_strong("quick", Durability::Os);
+    wait_until("a put", || cluster.store_in("quick", 0).put("key", "value").ok());
+    let absent = id_of(&cluster, 2);
+    cluster.nodes.iter_mut().for_each(Server::kill);
+    for node in 0..2 {
+        reboot(&cluster.nodes[node]);
+        cluster.start_node(node);
+    }
+    all_say(&mut cluster, "Unavailable: the strong keys of keyspace quick are refused in all 64 sectors");
+    let found = findings(&cluster, &["learners"]);
+    assert!(
+        of_kind(&found, "learners")["text"].as_str().unwrap().ends_with(&format!("without node {absent}"))
+    );
+    assert!(running(&mut cluster).all(|server| metric(server, "gtstore_sectors_without_majority") == 64.0));
+    let error = text(&gtstore(&cluster, &["get", "key", "-k", "quick"]).stderr);
+    assert!(error.contains("2 of 3 replicas are up") && error.contains("may have lost writes"), "{error}");
+}
+
+#[test]
+fn a_keyspace_with_one_copy_is_unavailable_while_a_node_is_down() {
+    let mut cluster = Cluster::new(3, 3);
+    assert!(gtstore(&cluster, &["keyspace", "create", "single", "--n", "1"]).status.success());
+    cluster.nodes[2].kill();
+    all_say(&mut cluster, "Unavailable: reads and writes of keyspace single are refused in ");
+}
+
+#[test]
+fn deleted_and_expired_keys_are_counted_apart_from_those_that_can_be_read() {
+    let mut cluster = Cluster::new(1, 1);
+    let mut store = cluster.store();
+    for (key, seconds) in [("session", 1), ("lasting", 3600), ("deleted", 3600)] {
+        store.with_ttl(Duration::from_secs(seconds)).put(key, "value").unwrap();
+    }
+    store.delete("deleted").unwrap();
+    wait_until("one key, and two dead ones", || {
+        let row = json_of(&cluster, "status")["nodes"][0].clone();
+        (row["keys"] == 1 && row["dead_keys"] == 2).then_some(())
+    });
+    assert_eq!(
+        ["gtstore_keys", "gtstore_dead_keys"].map(|name| metric(&mut cluster.nodes[0], name)),
+        [1.0, 2.0]
+    );
+    assert!(text(&gtstore(&cluster, &["status"]).stdout).contains("Dead keys"));
+}
