@@ -8,6 +8,7 @@ mod disk;
 mod first;
 mod inspect;
 mod links;
+mod probes;
 mod redis;
 mod relays;
 mod settings;
@@ -121,6 +122,8 @@ struct Process {
     /// Inputs not yet passed to the node, other than those from sockets.
     inputs: VecDeque<Input>,
     outputs: Vec<Output>,
+    /// HTTP requests that came during recovery, until the first turn.
+    kept: Vec<NetEvent>,
     end: Option<End>,
 }
 
@@ -167,7 +170,9 @@ impl Process {
         }
         let options = settings.node_options(bound, redis.as_ref().map(|redis| redis.addr.clone()), &files)?;
         files.keep_reserve(settings.disk.quota_bytes, options.disk_reserve_bytes);
-        let node = Node::open(&mut files, options)?;
+        // Strangers have the limits of a closed cluster from the start.
+        net.set_closed(access.list().mode.is_closed());
+        let (node, kept) = probes::answer_during(&mut net, || Node::open(&mut files, options))?;
         let readers = Readers::start(&files, &net.waker())
             .map_err(|error| format!("cannot start the threads that read: {error}"))?;
         let shared = files.share();
@@ -194,6 +199,7 @@ impl Process {
             web,
             inputs: VecDeque::new(),
             outputs: Vec::new(),
+            kept,
             end: None,
         };
         let now = process.server.now();
@@ -224,7 +230,8 @@ impl Process {
     }
 
     fn serve(&mut self) -> Result<(), String> {
-        let (mut turn, mut now) = (Turn::default(), self.server.now().mono);
+        let mut turn = Turn { net: std::mem::take(&mut self.kept), ..Turn::default() };
+        let mut now = self.server.now().mono;
         while self.end.is_none() && !turn.is_overdue {
             self.links.dial_due(&mut self.server.net, now, self.node.identity());
             self.server.net.expect(self.node.requests_to_read());

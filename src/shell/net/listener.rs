@@ -21,6 +21,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct Listener {
     pub(super) socket: TcpListener,
     speaks: Speaks,
+    is_paused: bool,
     /// When to accept next; `None` if the accept queue is empty.
     pub(super) accept_at: Option<Instant>,
 }
@@ -41,7 +42,7 @@ impl Listener {
         socket.set_nonblocking(true)?;
         socket.bind(&addr.into())?;
         socket.listen(ACCEPT_QUEUE_MAX)?;
-        Ok(Self { socket: TcpListener::from_std(socket.into()), speaks, accept_at: None })
+        Ok(Self { socket: TcpListener::from_std(socket.into()), speaks, is_paused: false, accept_at: None })
     }
 }
 
@@ -56,6 +57,16 @@ enum Accepted {
 }
 
 impl Net {
+    /// Runs `work` while only HTTP connections are accepted. The others wait in their accept queues.
+    pub fn with_http_only<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+        self.listeners.iter_mut().for_each(|listener| listener.is_paused = listener.speaks != Speaks::Http);
+        let done = work(self);
+        for listener in self.listeners.iter_mut().filter(|listener| listener.is_paused) {
+            (listener.is_paused, listener.accept_at) = (false, Some(Instant::now()));
+        }
+        done
+    }
+
     /// Accepts waiting connections on every ready listener.
     pub(super) fn accept_ready(&mut self) {
         for index in 0..self.listeners.len() {
@@ -75,7 +86,8 @@ impl Net {
     /// Accepts one turn's quota. Returns when to continue, if more may be waiting.
     fn accept_some(&mut self, index: usize, now: Instant) -> Option<Instant> {
         for _ in 0..ACCEPTS_PER_TURN {
-            let Listener { socket, speaks, .. } = self.listeners.get(index)?;
+            let Listener { socket, speaks, .. } =
+                self.listeners.get(index).filter(|listener| !listener.is_paused)?;
             match (accept(socket), speaks) {
                 (Accepted::Connection(socket, peer), Speaks::Frames) => self.take_in(socket, peer),
                 (Accepted::Connection(socket, peer), Speaks::Http) => self.take_in_web(socket, peer),

@@ -1,12 +1,13 @@
 //! `/readyz` as orchestrators and load balancers use it, and what `health`, `status` and `/metrics` say beside it.
 
-use super::http;
+use super::{addr_of, http, metric};
 use crate::common::cluster::{Cluster, status_of};
 use crate::common::preload::Preload;
 use crate::common::process::Server;
-use crate::common::{Stop, wait_until};
+use crate::common::{Stop, installed, wait_until};
 use gtstore::client::{Routing, Store, StoreOptions};
 use gtstore::ring::{Conflict, Durability};
+use rustix::fs::{CWD, Mode, mkfifoat};
 use serde_json::Value;
 use std::process::Command;
 use std::time::Instant;
@@ -17,11 +18,6 @@ fn is_ready(server: &mut Server) -> bool {
 
 fn wait_ready(servers: &mut [Server]) {
     wait_until("nodes to be ready", || servers.iter_mut().all(is_ready).then_some(()));
-}
-
-fn metric(server: &mut Server, name: &str) -> f64 {
-    let text = http(server).get("/metrics").text();
-    text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok()).unwrap()
 }
 
 /// What a command prints when it is pointed at the manager.
@@ -207,4 +203,32 @@ fn a_wrong_clock_is_told_by_health_status_metrics_and_the_page() {
     assert!(http(&mut cluster.manager).get("/v1/cluster/health").text().contains(&told));
     clock.order("0");
     wait_until("all to be well", || gtstore(&cluster, &["health"]).contains("All is well").then_some(()));
+}
+
+#[test]
+fn a_node_that_reads_its_directory_back_is_alive_and_not_ready_also_over_tls() {
+    let mut cluster = Cluster::secure(1, 1);
+    let authority = cluster.admin().join("ca.pem");
+    cluster.nodes[0].kill();
+    // Recovery waits at this pipe until the test opens it.
+    let pipe = cluster.nodes[0].dir.join("lives");
+    let _ = std::fs::remove_file(&pipe);
+    mkfifoat(CWD, &pipe, Mode::RUSR | Mode::WUSR).unwrap();
+    let (manager, node) = (cluster.manager.addr(), &mut cluster.nodes[0]);
+    node.launch(Some(&manager));
+    let mut early = http(node);
+    early.send(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    assert_eq!(http(node).get("/healthz").status, 200);
+    let unready = http(node).get("/readyz");
+    assert!(unready.status == 503 && unready.text().contains("reading its log back"), "{unready:?}");
+    if let Some(curl) = installed("curl") {
+        let url = format!("https://{}/healthz", addr_of(node));
+        let output = Command::new(curl).args(["-sS", &url, "--cacert"]).arg(authority).output().unwrap();
+        assert_eq!(output.stdout, b"ok\n", "{output:?}");
+    }
+    assert_eq!(node.process().said.with("listening on"), [""; 0]);
+
+    std::fs::write(&pipe, "").unwrap();
+    assert_eq!(early.answer("GET").status, 403, "a request that has waited needs TLS and a login as ever");
+    wait_ready(&mut cluster.nodes);
 }

@@ -1,0 +1,72 @@
+//! Answers `/healthz` and `/readyz` while the node reads its log back, which can take minutes.
+//!
+//! A thread borrows the sockets for that time. Every other HTTP request is kept for the first turn of the event loop,
+//! which checks its login. Native and Redis connections wait in their accept queues.
+
+use crate::gateway::answer_while_recovering;
+use crate::shell::net::{DoorEvent, Net, NetEvent};
+use crate::types::ConnId;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Ends the thread when it is dropped, also by a panic.
+struct Ending<'a>(&'a AtomicBool, Arc<mio::Waker>);
+
+impl Drop for Ending<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::SeqCst);
+        if let Err(error) = self.1.wake() {
+            log::error!("the thread that answers probes cannot be woken: {error}");
+        }
+    }
+}
+
+/// Runs `recover`, and answers probes meanwhile. Also returns the requests that have been kept.
+pub(super) fn answer_during<T>(
+    net: &mut Net,
+    recover: impl FnOnce() -> Result<T, String>,
+) -> Result<(T, Vec<NetEvent>), String> {
+    let is_over = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let ending = Ending(&is_over, net.waker());
+        let thread = std::thread::Builder::new()
+            .name("probes".to_owned())
+            .spawn_scoped(scope, || net.with_http_only(|net| answer(net, &is_over)))
+            .map_err(|error| format!("cannot start the thread that answers probes: {error}"))?;
+        let recovered = recover();
+        drop(ending);
+        let kept = thread.join().map_err(|_| "the thread that answers probes has ended badly".to_owned())?;
+        Ok((recovered?, kept?))
+    })
+}
+
+fn answer(net: &mut Net, is_over: &AtomicBool) -> Result<Vec<NetEvent>, String> {
+    // A connection is not read again until its request is answered, so it has at most one here.
+    let (mut kept, mut events) = (BTreeMap::<ConnId, NetEvent>::new(), Vec::new());
+    while !is_over.load(Ordering::SeqCst) {
+        net.poll(None, &mut events).map_err(|error| format!("cannot poll sockets: {error}"))?;
+        for event in events.drain(..) {
+            match event {
+                NetEvent::Asked { conn, request: Ok(ref request) }
+                    if let Some(response) = answer_while_recovering(request) =>
+                {
+                    net.respond(conn, &response);
+                }
+                NetEvent::Asked { conn, .. } | NetEvent::Door(DoorEvent::Head { conn, .. }) => {
+                    kept.insert(conn, event);
+                }
+                NetEvent::Closed { conn, .. } => drop(kept.remove(&conn)),
+                NetEvent::Door(DoorEvent::Untrusted { .. } | DoorEvent::Hello { .. })
+                | NetEvent::Opened { .. }
+                | NetEvent::Connected { .. }
+                | NetEvent::Welcomed { .. }
+                | NetEvent::Frame { .. }
+                | NetEvent::Redis { .. }
+                | NetEvent::Woken => {}
+            }
+        }
+        net.flush();
+    }
+    Ok(kept.into_values().collect())
+}
