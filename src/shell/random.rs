@@ -1,16 +1,18 @@
 //! Randomness from the operating system: ids, and the jitter of retries.
 
-use std::fs::File;
+use ring::rand::{SecureRandom, SystemRandom};
 use std::hash::{BuildHasher, Hasher, RandomState};
-use std::io::{self, Read};
+use std::io;
 
 /// A random 128-bit unique id. Never 0, which means "unknown".
 ///
 /// # Errors
-/// The system has no random source to read.
+/// The system has no random source.
 pub fn id() -> io::Result<u128> {
     let mut bytes = [0; 16];
-    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
+    SystemRandom::new()
+        .fill(&mut bytes)
+        .map_err(|_| io::Error::other("the system's random source has failed"))?;
     Ok(u128::from_le_bytes(bytes).max(1))
 }
 
