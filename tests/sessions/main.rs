@@ -144,7 +144,8 @@ fn a_connection_keeps_its_choices_until_reset() {
     let mut stage = Stage::new();
     assert!(stage.ask(ONE, "HELLO 3 AUTH ann x;GET k").ends_with("disabled. $-1"));
     assert!(stage.ask(ONE, "HELLO 3 SETNAME ann;SELECT default;GET k").ends_with("*0 +OK _"));
-    assert!(stage.ask(TWO, "CLIENT LIST ID 1").contains("name=ann age=0 idle=0 flags=N db=default"));
+    let line = stage.ask(TWO, "CLIENT LIST ID 1");
+    assert!(line.contains("name=ann age=0 idle=0 flags=N db=-1 ") && line.contains(" keyspace=default"));
     assert_eq!(stage.ask(ONE, "CLIENT REPLY SKIP;INCR a;INCR a;CLIENT REPLY OFF;INCR a"), ":2");
     assert_eq!(stage.ask(ONE, "RESET;CLIENT GETNAME;SELECT 16"), "+RESET $-1 -ERR DB index is out of range");
     assert_eq!((stage.ask(ONE, "QUIT;INCR a"), stage.wish(ONE)), ("+OK".to_owned(), Wish::End));

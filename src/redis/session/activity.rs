@@ -152,7 +152,7 @@ impl Activity {
 }
 
 /// A database as SELECT names it.
-pub(super) fn label(database: &Database) -> String {
+fn label(database: &Database) -> String {
     match database {
         Database::Numbered(number) => number.to_string(),
         Database::Named(name) => name.to_string(),

@@ -3,7 +3,7 @@
 use super::words::{is, label, number, quote};
 use crate::redis::commands::integer;
 use crate::redis::reply::Reply;
-use crate::redis::session::activity;
+use crate::redis::run::Database;
 use crate::redis::session::multi::Multi;
 use crate::redis::session::state::{Context, Pause, Replies, Session, Stage};
 use bytes::Bytes;
@@ -105,12 +105,16 @@ fn line(cx: &Context<'_>, session: &Session) -> String {
         Some(Multi::Doomed) => 0,
         None => -1,
     };
+    // Clients read `db` as a number. Some refuse a field that they do not know, so that is there only if it must be.
+    let (db, keyspace) = match &choices.database {
+        Database::Numbered(number) => (i16::from(*number), String::new()),
+        Database::Named(name) => (-1, format!(" keyspace={name}")),
+    };
     format!(
-        "id={id} addr={peer} laddr={local} fd=0 name={} age={age} idle={idle} flags={flags} db={} sub=0 psub=0 \
+        "id={id} addr={peer} laddr={local} fd=0 name={} age={age} idle={idle} flags={flags} db={db} sub=0 psub=0 \
          ssub=0 multi={multi} qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} obl=0 oll=0 omem=0 tot-mem={} events=r \
-         cmd={command} user={} redir=-1 resp={} lib-name={library} lib-ver={version}\n",
+         cmd={command} user={} redir=-1 resp={} lib-name={library} lib-ver={version}{keyspace}\n",
         choices.name,
-        activity::label(&choices.database),
         session.decoder.held(),
         session.multi.as_ref().map_or(0, Multi::bytes),
         session.held(),
