@@ -6,7 +6,7 @@ use crate::text::hex;
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::Field;
 use crate::wire::layout::structs;
-use argon2::{Algorithm, Argon2, Params, Version};
+use argon2::{Algorithm, Argon2, Block, Params, Version};
 use std::fmt;
 use subtle::ConstantTimeEq;
 
@@ -22,6 +22,11 @@ pub struct PasswordHash {
     salt: u128,
     digest: Digest,
 }
+
+/// The memory in which hashes are computed. A thread that checks passwords keeps one: glibc neither reuses nor returns
+/// blocks of this size and alignment, so allocating for each check would leave many of them behind.
+#[derive(Default)]
+pub struct HashMemory(Vec<Block>);
 
 structs! {
     PasswordHash { cost: Cost, salt, digest }
@@ -81,10 +86,19 @@ impl PasswordHash {
     /// Returns `None` if argon2 rejects the cost.
     #[must_use]
     pub fn new(password: &Secret, salt: u128, cost: (u32, u32)) -> Option<Self> {
+        Self::new_in(password, salt, cost, &mut HashMemory::default())
+    }
+
+    fn new_in(password: &Secret, salt: u128, cost: (u32, u32), memory: &mut HashMemory) -> Option<Self> {
         let params = Params::new(cost.0, cost.1, 1, None).ok()?;
-        let mut digest = [0; 32];
+        if memory.0.len() < params.block_count() {
+            memory.0 = vec![Block::default(); params.block_count()];
+        }
+        let (mut digest, password) = ([0; 32], password.expose().as_bytes());
         let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
-        argon2.hash_password_into(password.expose().as_bytes(), &salt.to_le_bytes(), &mut digest).ok()?;
+        argon2
+            .hash_password_into_with_memory(password, &salt.to_le_bytes(), &mut digest, &mut memory.0)
+            .ok()?;
         Some(Self { cost, salt, digest: Digest(digest) })
     }
 
@@ -97,7 +111,13 @@ impl PasswordHash {
     /// Whether this is the password. Slow: never call it on an event loop.
     #[must_use]
     pub fn verify(&self, password: &Secret) -> bool {
-        Self::new(password, self.salt, self.cost).is_some_and(|given| given.digest == self.digest)
+        self.verify_in(password, &mut HashMemory::default())
+    }
+
+    /// Like [`verify`](Self::verify), for a caller that checks many.
+    #[must_use]
+    pub fn verify_in(&self, password: &Secret, memory: &mut HashMemory) -> bool {
+        Self::new_in(password, self.salt, self.cost, memory).is_some_and(|given| given.digest == self.digest)
     }
 }
 

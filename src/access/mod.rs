@@ -34,7 +34,7 @@ mod user;
 
 pub use caller::{Caller, Line, Principal, Refusal};
 pub use gate::{Evidence, Gate, Shown, login_of};
-pub use hashes::{Digest, PasswordHash};
+pub use hashes::{Digest, HashMemory, PasswordHash};
 pub use list::{AccessList, Mode, Version};
 pub use need::{Keys, Need};
 pub use rights::{Limits, Pattern, Rights, Role};

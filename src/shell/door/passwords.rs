@@ -7,7 +7,7 @@
 //! Hosts take turns. Equal logins from one host, as from a pool that connects, share a check. An unknown user takes as
 //! long as a known one.
 
-use crate::access::{PasswordHash, User};
+use crate::access::{HashMemory, PasswordHash, User};
 use crate::limits::door::{
     GUESSERS_MAX, GUESSES_NICE, PASSWORD_CHECKS_MAX, PASSWORD_CHECKS_PER_HOST_MAX,
     WRONG_PASSWORD_REST_MS_MAX, WRONG_PASSWORD_REST_TIMES,
@@ -156,9 +156,10 @@ impl Worker {
 
 /// A thread.
 fn verify(questions: &Receiver<(PasswordHash, Secret)>, answers: &Sender<bool>, waker: &Waker) {
+    let mut memory = HashMemory::default();
     for (hash, password) in questions {
         let began = Instant::now();
-        let is_right = hash.verify(&password);
+        let is_right = hash.verify_in(&password, &mut memory);
         let rest = began.elapsed() * WRONG_PASSWORD_REST_TIMES;
         if answers.send(is_right).is_err() {
             return;
