@@ -64,8 +64,11 @@ pub struct Gate {
 #[must_use]
 pub fn login_of(user: &[u8], secret: &[u8]) -> Login {
     // Anything longer is wrong, and stays so when it is cut behind the limit.
-    let text =
-        |bytes: &[u8], max: usize| String::from_utf8_lossy(bytes.get(..=max).unwrap_or(bytes)).into_owned();
+    let text = |bytes: &[u8], max: usize| {
+        let bytes = bytes.get(..=max).unwrap_or(bytes);
+        // Some HTTP clients, such as Python's requests, send ISO 8859-1.
+        str::from_utf8(bytes).map_or_else(|_| bytes.iter().copied().map(char::from).collect(), str::to_owned)
+    };
     let secret = Secret::new(text(secret, PASSWORD_BYTES_MAX));
     match Token::is_like(&secret) {
         true => Login::Token(secret),

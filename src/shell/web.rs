@@ -9,6 +9,7 @@ use super::door::Door;
 use super::logging::{self, announce};
 use super::net::{Net, NetEvent};
 use super::random;
+use crate::gateway::http::Response;
 use crate::gateway::{Compat, Gateway, Hosts, Input, Options, Origins, Output, Role};
 use crate::machine::Machine;
 use crate::node::NodeMetrics;
@@ -242,7 +243,10 @@ impl Web {
         let mut gone = Vec::new();
         for output in outputs.drain(..) {
             match output {
-                Output::Respond { conn, response } => net.respond(conn, &response),
+                // With TLS there are logins, and what a user has seen must not outlast the logout.
+                Output::Respond { conn, response } => {
+                    net.respond(conn, &Response { is_private: net.tls().is_some(), ..response });
+                }
                 Output::Stream { conn, bytes } => {
                     if !net.stream(conn, &bytes) {
                         gone.push(conn);

@@ -7,6 +7,7 @@ use crate::cli::options::PasswordSource;
 use crate::cli::terminal;
 use crate::limits::access::{PASSWORD_BYTES_MAX, PASSWORD_CHARS_MIN, PASSWORD_COST};
 use crate::secret::Secret;
+use crate::shell::console::say;
 use std::io::{self, IsTerminal};
 
 /// The hash of a new password; `None` if there is no terminal to ask at, or nothing was typed after `prompt`.
@@ -26,7 +27,12 @@ pub(super) fn new_hash(source: PasswordSource, prompt: &str) -> Result<Option<Pa
         }
         PasswordSource::Stdin | PasswordSource::Terminal | PasswordSource::Nowhere => return Ok(None),
     };
-    let hash = PasswordHash::new(&Secret::new(checked(&line)?), random_bits()?, PASSWORD_COST);
+    let password = checked(&line)?;
+    if !password.is_ascii() {
+        say("note: the password is not ASCII. It is compared as typed here, \
+             and other systems may compose accents differently");
+    }
+    let hash = PasswordHash::new(&Secret::new(password), random_bits()?, PASSWORD_COST);
     hash.map(Some).ok_or_else(|| Failure::new(Exit::Error, "the password cannot be hashed"))
 }
 

@@ -5,10 +5,8 @@ use crate::wire::codec::Writer;
 use bytes::Bytes;
 use std::fmt::Write as _;
 
-/// Sent with every response: no type sniffing, no embedding in other sites, and revalidation before reuse, so
-/// that a cached value cannot pass for a read.
-const GUARDS: &str = "X-Content-Type-Options: nosniff\r\nCross-Origin-Resource-Policy: same-origin\r\n\
-                      Cache-Control: no-cache\r\n";
+/// Sent with every response: no type sniffing, and no embedding in other sites.
+const GUARDS: &str = "X-Content-Type-Options: nosniff\r\nCross-Origin-Resource-Policy: same-origin\r\n";
 
 /// The response to a request.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -29,6 +27,8 @@ pub struct Response {
     pub closes: bool,
     /// The body is a stream that lasts until the connection closes.
     pub streams: bool,
+    /// No cache may store it. Any other response is revalidated before reuse, so that it cannot pass for a read.
+    pub is_private: bool,
 }
 
 impl Response {
@@ -50,7 +50,8 @@ impl Response {
     pub fn write(&self, out: &mut Writer) {
         let (status, reason) = (self.status, self.reason.unwrap_or_else(|| reason(self.status)));
         let mut head = String::with_capacity(256 + self.headers.len());
-        let _ = write!(head, "HTTP/1.1 {status} {reason}\r\n{GUARDS}");
+        let caching = if self.is_private { "no-store" } else { "no-cache" };
+        let _ = write!(head, "HTTP/1.1 {status} {reason}\r\n{GUARDS}Cache-Control: {caching}\r\n");
         if !self.content_type.is_empty() {
             let _ = write!(head, "Content-Type: {}\r\n", self.content_type);
         }

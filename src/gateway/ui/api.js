@@ -31,7 +31,7 @@ async function request(method, path, { body, headers = {} } = {}) {
   let response;
   try {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
-    response = await fetch(path, { method, body, headers: marked, signal, cache: "no-cache" });
+    response = await fetch(path, { method, body, headers: marked, signal, cache: "no-store" });
     return { response, text: await response.text() };
   } catch (error) {
     const isLate = error.name === "TimeoutError";

@@ -1,5 +1,6 @@
 //! Users, tokens and modes, with real processes: what the commands print, and that the list outlives every server.
 
+mod browsers;
 mod commands;
 mod lasting;
 mod modes;
