@@ -8,8 +8,8 @@ mod reading;
 use crate::types::WallMs;
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::Field;
+use core::net::IpAddr;
 use std::fmt;
-use std::str::FromStr;
 
 /// The DNS name in the certificate of every server, unless `--member-name` gives another.
 pub const MEMBER_NAME: &str = "member.gtstore.internal";
@@ -19,7 +19,8 @@ const HOLDER_PREFIX: &str = "holder ";
 /// The fields of an X.509 certificate that GTStore uses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Certificate {
-    /// The subject's common name; empty if it has none. It names the user, unless this is a member.
+    /// The subject's common name; empty unless it has exactly one, in UTF-8. It names the user, unless this is a
+    /// member.
     pub name: String,
     /// The holder, if the cluster's own authority has issued it.
     pub holder: Option<Holder>,
@@ -27,6 +28,9 @@ pub struct Certificate {
     pub is_member: bool,
     /// Its other DNS names and its IP addresses.
     pub hosts: Vec<String>,
+    /// Those of its hosts that its server has asked for, which a renewal replaces. The cluster's authority writes them
+    /// before the member name, and an administrator's after it.
+    pub own_hosts: Vec<String>,
     /// The start of its validity.
     pub begins: WallMs,
     /// The end of its validity.
@@ -35,10 +39,32 @@ pub struct Certificate {
     pub fingerprint: Fingerprint,
     /// The digest of its public key.
     pub key: Fingerprint,
+    /// What the certificates that it signs call it.
+    pub subject: Signer,
+    /// Who has signed it.
+    pub issuer: Signer,
+}
+
+/// The name of a signer in a chain.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Signer {
+    /// The digest of its distinguished name.
+    name: Fingerprint,
+    /// The digest of its key identifier, which tells signers of the same name apart.
+    key_id: Option<Fingerprint>,
+}
+
+/// How a certificate is outside its dates.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Lapse {
+    /// It is not valid yet.
+    Early,
+    /// It has expired.
+    Expired,
 }
 
 /// The SHA-256 of a certificate in DER.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Fingerprint(pub [u8; 32]);
 
 /// The id of the server or user to which a certificate was issued. A renewed certificate has the same one.
@@ -59,6 +85,54 @@ impl Certificate {
     #[must_use]
     pub fn id(&self) -> Holder {
         self.holder.unwrap_or(Holder::of(self.key))
+    }
+
+    /// How it is outside its dates at this time, if it is.
+    #[must_use]
+    pub fn lapse(&self, now: WallMs) -> Option<Lapse> {
+        if now < self.begins { Some(Lapse::Early) } else { (now >= self.ends).then_some(Lapse::Expired) }
+    }
+
+    /// Whether a client that dials this name or address accepts it. A wildcard stands for one label (RFC 9525).
+    #[must_use]
+    pub fn names(&self, host: &str) -> bool {
+        let parent =
+            host.split_once('.').filter(|_| host.parse::<IpAddr>().is_err()).map(|(_, parent)| parent);
+        self.hosts.iter().any(|name| match name.strip_prefix("*.") {
+            Some(domain) => parent.is_some_and(|parent| parent.eq_ignore_ascii_case(domain)),
+            None => name.eq_ignore_ascii_case(host),
+        })
+    }
+
+    /// The chain above it, its signer first. As in a verifier, a trusted authority goes before an intermediate one. Of
+    /// several versions of a signer, the one that ends last counts.
+    #[must_use]
+    pub fn issuers(&self, authorities: &[Self], intermediates: &[Self]) -> Vec<Self> {
+        let (mut chain, mut last) = (Vec::new(), self);
+        while !last.issuer.is(last.subject) {
+            let signer = [authorities, intermediates].into_iter().find_map(|known| {
+                known.iter().filter(|other| last.issuer.is(other.subject)).max_by_key(|other| other.ends)
+            });
+            let Some(signer) = signer.filter(|signer| !chain.contains(*signer)) else { break };
+            chain.push(signer.clone());
+            last = signer;
+        }
+        chain
+    }
+}
+
+impl Signer {
+    fn is(self, other: Self) -> bool {
+        self.name == other.name && self.key_id.zip(other.key_id).is_none_or(|(ours, theirs)| ours == theirs)
+    }
+}
+
+impl fmt::Display for Lapse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Early => "is not valid yet",
+            Self::Expired => "has expired",
+        })
     }
 }
 
@@ -98,25 +172,6 @@ impl fmt::Display for Holder {
     }
 }
 
-impl FromStr for Fingerprint {
-    type Err = String;
-
-    /// Also takes the colons and capitals that `openssl x509 -fingerprint -sha256` prints.
-    fn from_str(text: &str) -> Result<Self, String> {
-        let bytes = from_hex(&text.replace(':', ""));
-        bytes.map(Self).ok_or_else(|| format!("{text:?} is not a fingerprint of 64 hexadecimal digits"))
-    }
-}
-
-impl FromStr for Holder {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let id = from_hex(text).map(u128::from_be_bytes);
-        id.map(Self).ok_or_else(|| format!("{text:?} is not a holder's id of 32 hexadecimal digits"))
-    }
-}
-
 impl Field for Fingerprint {
     const BYTES_MIN: usize = 32;
 
@@ -143,12 +198,4 @@ impl Field for Holder {
     fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
         reader.u128().map(Self)
     }
-}
-
-fn from_hex<const BYTES: usize>(text: &str) -> Option<[u8; BYTES]> {
-    let digit = |letter: u8| u8::try_from(char::from(letter).to_digit(16)?).ok();
-    let (pairs, []) = text.as_bytes().as_chunks() else { return None };
-    let bytes: Option<Vec<u8>> =
-        pairs.iter().map(|&[high, low]| Some((digit(high)? << 4) | digit(low)?)).collect();
-    bytes?.try_into().ok()
 }

@@ -10,7 +10,7 @@ use super::list::AccessList;
 use super::meter::Meter;
 use super::rights::Limits;
 use super::user::Token;
-use crate::certificate::Certificate;
+use crate::certificate::{Certificate, Lapse};
 use crate::limits::access::{PASSWORD_BYTES_MAX, USER_NAME_BYTES_MAX};
 use crate::secret::Secret;
 use crate::types::{Instant, WallMs};
@@ -24,8 +24,10 @@ use std::sync::{Arc, Mutex};
 pub struct Evidence {
     /// How it is connected.
     pub line: Line,
-    /// The certificate that TLS has verified.
+    /// The certificate that TLS has verified, at the manager except for its dates.
     pub certificate: Option<Arc<Certificate>>,
+    /// How that was outside its dates when it was shown. Later steps of the clock do not change this.
+    pub lapse: Option<Lapse>,
     /// Its login. It takes the place of the certificate's name.
     pub login: Shown,
 }
@@ -152,8 +154,10 @@ impl Gate {
     fn identify(&self, evidence: &Evidence, wall: WallMs) -> Result<(Principal, Option<WallMs>), Refusal> {
         let (list, certificate) = (&self.list, evidence.certificate.as_deref());
         let ends = certificate.map(|certificate| list.certs.lasts_until(certificate));
-        let ended = ends.filter(|&ends| ends <= wall).map(|_| "the certificate has ended");
-        if let Some(why) = certificate.and_then(|certificate| list.certs.refusal(certificate)).or(ended) {
+        let lapse = evidence.lapse.or(ends.filter(|&ends| ends <= wall).map(|_| Lapse::Expired));
+        let refusal =
+            |certificate| list.certs.refusal(certificate).or(lapse.map(|it| lapsed(certificate, it)));
+        if let Some(why) = certificate.and_then(refusal) {
             return Err(Refusal::Certificate(why));
         }
         if evidence.login == Shown::Nothing && certificate.is_some_and(|certificate| certificate.is_member) {
@@ -175,6 +179,11 @@ impl Gate {
                 let user = list.users.iter().find(|user| user.id == *id && user.password == Some(*hash));
                 (user.ok_or(Refusal::WrongLogin)?, ends)
             }
+            (Shown::Nothing, Some(certificate)) if certificate.name.is_empty() => {
+                return Err(Refusal::Certificate(
+                    "the certificate names no user: its subject must have exactly one common name (CN), in UTF-8",
+                ));
+            }
             (Shown::Nothing, Some(certificate)) => (
                 list.user(&certificate.name).ok_or(Refusal::Certificate("the certificate names no user"))?,
                 ends,
@@ -186,11 +195,27 @@ impl Gate {
     }
 }
 
+/// The refusal of a certificate outside its dates, with the command that mends it.
+fn lapsed(certificate: &Certificate, lapse: Lapse) -> &'static str {
+    match (lapse, certificate.holder) {
+        (Lapse::Early, None) => "the certificate is not valid yet; compare the clocks",
+        (Lapse::Expired, None) => "the certificate has expired; replace it",
+        (Lapse::Early, Some(_)) => {
+            "the certificate is not valid yet; compare the clocks. If they are right, it was signed under a wrong one: \
+             run `gtstore certs renew DIR`"
+        }
+        (Lapse::Expired, Some(_)) => {
+            "the certificate has expired. Get a new one with `gtstore certs invite`, or for admin with \
+             `gtstore certs init DIR --admin`. If it was renewed under a wrong clock, run `gtstore certs renew DIR`"
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::access::{ADMIN, Keys, Mode, Need, Role};
-    use crate::certificate::Fingerprint;
+    use crate::certificate::{Fingerprint, Signer};
     use crate::types::ClusterId;
 
     const NOW: WallMs = WallMs(1000);
@@ -208,6 +233,9 @@ mod tests {
             holder: None,
             is_member: name == "server",
             hosts: Vec::new(),
+            own_hosts: Vec::new(),
+            subject: Signer::default(),
+            issuer: Signer::default(),
             begins: WallMs(0),
             ends: WallMs(2000),
             fingerprint: Fingerprint([0; 32]),
@@ -215,7 +243,7 @@ mod tests {
         });
         let line =
             Line { peer: ([192, 0, 2, 1], 1).into(), protocol: "native", is_encrypted: name.is_some() };
-        Evidence { line, certificate: certificate.map(Arc::new), login }
+        Evidence { line, certificate: certificate.map(Arc::new), lapse: None, login }
     }
 
     /// Whether it may write everything, and whether it may manage users.

@@ -3,7 +3,8 @@
 //! - *Host.* A site can point its own name here (DNS rebinding) and so share our origin. Its requests still carry
 //!   that name in `Host`, so only known names are accepted. That holds for programs too, because such a page's GET
 //!   looks like theirs. IP addresses are safe, since no name was resolved. So is a missing `Host`, as from load
-//!   balancers and the two-phase-commit store: browsers always send it.
+//!   balancers and the two-phase-commit store: browsers always send it. Over TLS, so are the names in the server's
+//!   certificate: another site's name fails the browser's handshake.
 //! - *Origin.* Cross-site requests are refused, except from the [allowed origins](super::cors), and for following a
 //!   link to our page.
 //! - *Changes* from a browser need a header that forms and links cannot set. A cross-site script can set it only
@@ -52,7 +53,7 @@ pub(super) fn check(
 ) -> Result<(), Response> {
     let text = |header| request.header(header).map(|value| String::from_utf8_lossy(&value).into_owned());
     let host = text(Header::Host);
-    if let Some(host) = host.as_ref().filter(|host| !hosts.has(host)) {
+    if let Some(host) = host.as_ref().filter(|host| !request.is_host_certified && !hosts.has(host)) {
         let what = format!(
             "{} is not a name of this server: ask by IP address, or start the server with --http-host and that name",
             quoted(host_of(host).as_bytes())

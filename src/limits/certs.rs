@@ -28,7 +28,8 @@ pub const USER_RENEWALS_PER_DAY_MAX: u8 = 20;
 pub const DROPPED_MAX: usize = 4096;
 /// Bytes of a certificate's common name (RFC 5280, `ub-common-name`).
 pub const COMMON_NAME_BYTES_MAX: usize = 64;
-/// Host names and addresses in one certificate, so that an application stays far below what is read before a login.
+/// Host names and addresses that an administrator gives a certificate, and again those that its server asks for. With
+/// both at their longest it still fits into a handshake.
 pub const HOSTS_MAX: usize = 16;
 /// Bytes of a host name (RFC 1035).
 pub const HOST_BYTES_MAX: usize = 253;
@@ -39,6 +40,13 @@ pub const PEM_BYTES_MAX: usize = 64 << 10;
 /// Bytes of an applicant's request: a key, a secret and [`HOSTS_MAX`] names.
 pub const APPLICATION_BYTES_MAX: usize = 8 << 10;
 
+/// Bytes of a file with an invitation, which has about 130.
+pub const INVITATION_FILE_BYTES_MAX: usize = 64 << 10;
+/// Longest lifetime of a server's certificate that Apple's systems accept, in days.
+pub const APPLE_VALID_DAYS_MAX: u64 = 825;
+
+/// Interval at which a server checks whether to renew. It cannot sleep until then, since the clock may be set.
+pub const RENEWAL_LOOK_MS: u64 = 250;
 /// Time for one application: the connection, the handshake and the manager's sync.
 pub const APPLY_WITHIN_MS: u64 = 10_000;
 /// First and longest pause between a server's attempts to get a certificate.

@@ -27,10 +27,18 @@ pub const LOGIN_NAME_BYTES_MAX: usize = 256;
 /// Longest password or token, in bytes.
 pub const SECRET_BYTES_MAX: usize = 512;
 /// Largest file of certificates or of a key, in bytes. A system's bundle of public authorities has about 200 KiB.
-pub const PEM_BYTES_MAX: u64 = 1 << 20;
+pub const PEM_BYTES_MAX: usize = 1 << 20;
+/// Pause before files that cannot be used are read a second time at a start. A renewal syncs between its renames.
+pub const PEM_SETTLE: Duration = Duration::from_millis(100);
+/// Most authorities that a server trusts. Each could sign a login, so a system's bundle of about 140 must not pass.
+pub const AUTHORITIES_MAX: usize = 100;
+/// Most bytes of the certificates that one side sends, in DER. With the rest they fit into [`STRANGER_BYTES_MAX`].
+pub const CHAIN_BYTES_MAX: usize = 12 << 10;
+/// Most bytes of its authorities' names that a server sends when it asks for a certificate. Beyond that it sends none.
+pub const AUTHORITY_NAMES_BYTES_MAX: usize = 2 << 10;
 /// Most authorities that a server sends with its certificate. More would not fit into a handshake.
 pub const AUTHORITIES_SENT_MAX: usize = 4;
 /// Interval at which a server checks that the certificates of its open connections are still good.
 pub const TRUST_SWEEP_EVERY: Duration = Duration::from_millis(500);
-/// Interval at which a server looks for new certificates in its folder.
+/// Interval at which a server or client looks for new certificates in its directory.
 pub const TLS_RELOAD_EVERY: Duration = Duration::from_secs(1);

@@ -129,6 +129,14 @@ pub(super) enum At {
 }
 
 impl At {
+    /// The address, if one was given.
+    pub(super) fn addr(&self) -> Option<SocketAddr> {
+        match self {
+            Self::Addr(addr) => Some(*addr),
+            Self::Usual | Self::Off => None,
+        }
+    }
+
     /// Reads an option that takes `HOST:PORT|off`.
     pub(super) fn of_option(matches: &Matches, name: &str) -> Result<Self, String> {
         match matches.opt_str(name).as_deref() {

@@ -96,6 +96,8 @@ pub struct Store {
     outputs: Vec<Output>,
     /// While this flag is set, every wait fails.
     interrupt: Option<Arc<AtomicBool>>,
+    /// The certificate has been renewed, and the connections still have the old one.
+    is_renewed: bool,
 }
 
 impl StoreOptions {
@@ -175,6 +177,7 @@ impl Store {
             events: Vec::new(),
             outputs: Vec::new(),
             interrupt: None,
+            is_renewed: false,
         })
     }
 
@@ -464,9 +467,7 @@ impl Store {
         if self.interrupt.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
             return Err(Error::new(ErrorKind::Unknown, "interrupted"));
         }
-        for (call, request, ttl_ms) in std::mem::take(&mut self.submitted) {
-            self.tell(Input::Call { call, request, ttl_ms });
-        }
+        self.start_calls();
         self.net.flush();
         let now = self.clock.now().mono;
         let due = self.client.deadline().map(|at| Duration::from_micros(at.micros_since(now)));
@@ -484,6 +485,29 @@ impl Store {
             self.tell(Input::Tick);
         }
         Ok(())
+    }
+
+    /// Starts the submitted calls. After a renewal they wait until the earlier calls have ended, so that the
+    /// connections are replaced while they carry none.
+    fn start_calls(&mut self) {
+        if self.submitted.is_empty() {
+            return;
+        }
+        self.is_renewed |= self.net.take_renewal();
+        if self.is_renewed && self.in_flight > self.submitted.len() {
+            return;
+        }
+        if std::mem::take(&mut self.is_renewed) {
+            for server in self.conns.close(&mut self.net) {
+                self.tell(Input::Closed {
+                    server,
+                    why: "reconnecting with a renewed certificate".to_owned(),
+                });
+            }
+        }
+        for (call, request, ttl_ms) in std::mem::take(&mut self.submitted) {
+            self.tell(Input::Call { call, request, ttl_ms });
+        }
     }
 
     fn is_due(&mut self) -> bool {

@@ -82,9 +82,10 @@ impl ClientConns {
         None
     }
 
-    /// Closes all connections.
-    pub(super) fn close(&mut self, net: &mut Net) {
-        self.servers.keys().for_each(|&conn| net.close(conn));
+    /// Closes all connections, and returns their servers.
+    pub(super) fn close(&mut self, net: &mut Net) -> Vec<ServerId> {
+        std::mem::take(&mut self.servers).into_keys().for_each(|conn| net.close(conn));
+        std::mem::take(&mut self.conns).into_keys().collect()
     }
 
     fn forget(&mut self, server: ServerId) -> Option<ConnId> {

@@ -96,16 +96,19 @@ impl Settings {
         }
         let profile = matches.opt_str("profile").map(|text| text.parse()).transpose();
         let listen = matches.opt_str("listen").unwrap_or_else(|| LISTEN_DEFAULT.to_owned());
+        let listen = listen_addr(&listen).map_err(|error| format!("--listen: {error}"))?;
+        let http = web::Settings::from_matches(matches)?;
+        let hosts = certs::hosts_of([listen.to_string()].into_iter().chain(http.addrs()));
         Ok(Self {
-            listen: listen_addr(&listen).map_err(|error| format!("--listen: {error}"))?,
+            listen,
             data_dir: matches.opt_str("data-dir").unwrap_or_else(|| DATA_DIR_DEFAULT.to_owned()).into(),
             rep,
             sectors,
             profile: profile.map_err(|error: String| format!("--profile: {error}"))?,
             min_nodes,
             evict_after_ms: evict_after.map(|seconds| seconds.saturating_mul(1000)),
-            http: web::Settings::from_matches(matches)?,
-            tls: tls::Settings::from_matches(matches)?,
+            http,
+            tls: tls::Settings { dates: tls::Dates::Caller, hosts, ..tls::Settings::from_matches(matches)? },
             is_open_meant: Exposure::is_meant(matches),
         })
     }
@@ -200,7 +203,7 @@ enum Asker {
 
 impl Process {
     fn start(settings: &Settings) -> Result<Self, String> {
-        settings.tls.dir.as_deref().map_or(Ok(()), certs::mend)?;
+        settings.tls.dir.as_deref().map_or(Ok(()), |dir| certs::prepare_manager(dir, &settings.tls.hosts))?;
         let (mut net, addr) = listen(settings.listen, &settings.tls)?;
         let mut files = Files::open(&settings.data_dir)?;
         let options = Options {
@@ -337,6 +340,7 @@ impl Process {
             Role::Client(_) => self.conns.insert(conn, Asker::Client { is_inside: hello.is_inside() }),
             Role::Member(_) => {
                 self.access.opened(&mut self.server.net, now.mono, conn);
+                self.note_own_address(conn);
                 self.conns.insert(conn, Asker::Node)
             }
             Role::Applicant => self.conns.insert(conn, Asker::Applicant),
@@ -346,6 +350,17 @@ impl Process {
             }
         };
         None
+    }
+
+    /// If HTTP listens on every address, a node hands out the one at which it reaches the manager.
+    fn note_own_address(&self, conn: ConnId) {
+        let net = &self.server.net;
+        if let Some(tls) = net.tls()
+            && self.web.as_ref().is_some_and(|web| web.bound().ip().is_unspecified())
+        {
+            let addr = net.local_addr(conn).map(|addr| addr.to_string());
+            certs::hosts_of(addr).into_iter().for_each(|host| tls.want_host(host));
+        }
     }
 
     fn frame(&mut self, now: Now, conn: ConnId, frame: Frame) -> Option<Input> {

@@ -6,6 +6,7 @@
 //! | [`net`] | sockets and the `mio` poll: whole frames in, whole messages out |
 //! | [`tls`] | a server's certificates, and a client's credentials |
 //! | [`files`] | a data directory; after start its owner is the log thread |
+//! | `whole_file` | small files: read up to a limit, and replaced atomically |
 //! | `trash` | gradual release of the space of removed files |
 //! | `log_thread` | group commit: writes that never wait for a sync, syncs on a thread of their own |
 //! | `read_thread` | reads from the disk: inline from the page cache, else on threads |
@@ -71,3 +72,4 @@ pub mod tls;
 mod trash;
 #[cfg(feature = "programs")]
 mod web;
+mod whole_file;

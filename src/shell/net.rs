@@ -330,6 +330,12 @@ impl Net {
         self.find(conn).map(|found| found.peer)
     }
 
+    /// The address of this machine that a connection uses.
+    #[must_use]
+    pub fn local_addr(&self, conn: ConnId) -> Option<SocketAddr> {
+        self.find(conn)?.stream.socket.local_addr().ok()
+    }
+
     /// Waits for events or the timeout, and appends the events. May return early with none.
     ///
     /// # Errors

@@ -2,21 +2,35 @@
 //!
 //! A folder has the same three files on servers and clients. Every server's certificate has the member name, which
 //! dialers verify in place of an address. So a server may move without a new certificate.
+//!
+//! | module | owns |
+//! |---|---|
+//! | `files`, `pem` | the names and the text of the three files |
+//! | `config`, `fault` | the settings of rustls, and its errors in plain words |
+//! | `folder`, `keys`, `lenient` | a server's side: reloading, the checks at its start, and the manager's verifier |
+//! | `credentials`, `source`, `pinned` | a dialer's side: its login, renewed files, and trust by a fingerprint |
 
+mod config;
 mod credentials;
+pub(super) mod fault;
+mod files;
 mod folder;
+mod keys;
+mod lenient;
 mod pem;
 mod pinned;
 #[cfg(feature = "programs")]
 mod settings;
+mod source;
 #[cfg(test)]
 pub(super) mod testing;
 #[cfg(test)]
 mod tests;
 
 pub use credentials::Credentials;
-pub(super) use folder::Side;
+pub use files::{CA_FILE, CERT_FILE, KEY_FILE, locate};
 pub use folder::Tls;
-pub use pem::{CA_FILE, CERT_FILE, KEY_FILE};
+pub use keys::Dates;
 #[cfg(feature = "programs")]
 pub use settings::Settings;
+pub(super) use {keys::Side, pem::Pem};

@@ -9,13 +9,14 @@ use super::door::Door;
 use super::logging::{self, announce};
 use super::net::{Net, NetEvent};
 use super::random;
-use crate::gateway::http::Response;
+use crate::gateway::http::{Header, Request, Response};
 use crate::gateway::{Compat, Gateway, Hosts, Input, Options, Origins, Output, Role};
 use crate::machine::Machine;
 use crate::node::NodeMetrics;
 use crate::redis::session;
 use crate::ring::{Keyspace, KeyspaceSettings};
-use crate::types::{ClientId, Instant, Now, RequestId};
+use crate::text::host_of;
+use crate::types::{ClientId, ConnId, Instant, Now, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest};
 use crate::wire::hello;
 use getopts::Matches;
@@ -49,7 +50,8 @@ pub(super) fn add_options(options: &mut getopts::Options) {
         .optopt(
             "",
             "http-host",
-            "names that browsers, proxies and other clients may send as Host, beside localhost and addresses",
+            "names that browsers, proxies and other clients may send as Host, beside localhost, addresses, and \
+             over TLS the names in the certificate",
             "NAME[,...]",
         )
         .optopt(
@@ -108,6 +110,11 @@ impl Settings {
             );
         }
         Ok(Self { at, hosts, origins, compat: Compat { role, keyspace: keyspace.unwrap_or_default() } })
+    }
+
+    /// The names and the address by which clients are told to reach HTTP.
+    pub(super) fn addrs(&self) -> Vec<String> {
+        self.at.addr().iter().map(SocketAddr::to_string).chain(self.hosts.iter().cloned()).collect()
     }
 
     /// Pins the bound address, so that an in-process restart reuses it.
@@ -186,7 +193,10 @@ impl Web {
     /// Handles an event on an HTTP connection or on one of the gateway's client connections.
     pub(super) fn hear(&mut self, net: &mut Net, now: Now, door: &Door, event: NetEvent) {
         let input = match event {
-            NetEvent::Asked { conn, request } => {
+            NetEvent::Asked { conn, mut request } => {
+                if let Ok(request) = &mut request {
+                    request.is_host_certified = is_host_certified(net, conn, request);
+                }
                 Input::Asked { conn, caller: door.caller(conn), request, waited_us: self.lag_us }
             }
             event => {
@@ -262,6 +272,15 @@ impl Web {
             self.handle(net, now, Input::Gone { conn });
         }
     }
+}
+
+fn is_host_certified(net: &Net, conn: ConnId, request: &Request) -> bool {
+    let tls = net.tls().filter(|_| net.proof(conn).is_some_and(|proof| proof.is_encrypted));
+    let Some((tls, host)) = tls.zip(request.header(Header::Host)) else { return false };
+    str::from_utf8(&host).map(host_of).is_ok_and(|host| {
+        let host = host.trim_end_matches('.');
+        tls.certificate().names(host) || host.eq_ignore_ascii_case(tls.member_name())
+    })
 }
 
 #[cfg(test)]

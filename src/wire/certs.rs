@@ -51,7 +51,7 @@ pub struct Application {
     pub invitation: Option<Secret>,
     /// Whether the applicant is a server.
     pub is_member: bool,
-    /// A joining server's own host names and addresses.
+    /// A server's own host names and addresses. A renewal without any keeps those of the old certificate.
     pub hosts: Vec<String>,
     /// The key to certify: a P-256 point.
     pub public_key: Bytes,

@@ -106,6 +106,16 @@ impl Fleet {
         link.state = State::Waiting { until: now };
     }
 
+    /// Closes all connections. Each is dialed again at once, to the same node.
+    pub fn hang_up(&mut self, net: &mut Net, now: Instant) {
+        for link in &mut self.links {
+            if let State::Dialing(conn) | State::Up(conn) = link.state {
+                net.close(conn);
+                link.state = State::Waiting { until: now };
+            }
+        }
+    }
+
     /// Schedules a redial after a broken connection or failed dial. With forwarder routing, a failed dial moves on to
     /// the next node.
     pub fn closed(&mut self, conn: ConnId, now: Instant) {

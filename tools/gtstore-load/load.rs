@@ -94,6 +94,8 @@ pub struct Load {
     /// Whether to retry the requests of a lost connection.
     retries: bool,
     fleet: Fleet,
+    /// The certificate has been renewed. No operation begins until the connections have been dialed again.
+    is_renewed: bool,
     table: Table,
     table_asked: Option<Instant>,
     /// The keyspace's replica count.
@@ -204,6 +206,7 @@ impl Load {
             hop_ms: u32::try_from(hop_ms).unwrap_or(u32::MAX).min(settings.timeout_ms / 2),
             retries: settings.retries,
             fleet,
+            is_renewed: false,
             table: cluster.table,
             table_asked: None,
             n: keyspace.n,

@@ -5,7 +5,7 @@ use crate::limits::certs::ENDS_SOON_MS;
 use crate::types::WallMs;
 use crate::wire::layout::structs;
 
-/// The time until a server's certificate ends, or its authorities if they end first.
+/// The time until a server's certificate ends, or the first in its chain that ends earlier.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Expiry {
     /// By the server's own clock; 0 once it has ended.
@@ -21,15 +21,15 @@ structs! {
 }
 
 impl Expiry {
-    /// That of a server with this certificate and these authorities.
+    /// That of a server with this certificate, and this chain above it.
     #[must_use]
-    pub fn of(own: &Certificate, authorities: &[Certificate], now: WallMs) -> Self {
-        let last = authorities.iter().max_by_key(|authority| authority.ends);
-        let first = last.filter(|authority| authority.ends < own.ends).unwrap_or(own);
-        let left_ms = first.ends.0.saturating_sub(now.0);
+    pub fn of(own: &Certificate, issuers: &[Certificate], now: WallMs) -> Self {
+        let chain = || std::iter::once(own).chain(issuers);
+        let left_ms = |certificate: &Certificate| certificate.ends.0.saturating_sub(now.0);
         // Short-lived certificates are renewed with a third left, so that is no cause for alarm.
-        let soon_ms = ENDS_SOON_MS.min(first.ends.0.saturating_sub(first.begins.0) / 6);
+        let is_near =
+            chain().any(|it| left_ms(it) <= ENDS_SOON_MS.min(it.ends.0.saturating_sub(it.begins.0) / 6));
         let renewable = own.holder.map(|holder| (holder, own.fingerprint));
-        Self { left_s: left_ms / 1000, is_near: left_ms <= soon_ms, renewable }
+        Self { left_s: chain().map(left_ms).min().unwrap_or(0) / 1000, is_near, renewable }
     }
 }

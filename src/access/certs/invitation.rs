@@ -81,10 +81,10 @@ impl FromStr for Invitation {
 
     /// The error never quotes the text, which may be some other secret.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let encoded = text
-            .trim()
-            .strip_prefix(PREFIX)
-            .ok_or("this is no invitation: one begins with gtsi_, and comes from 'gtstore certs invite'")?;
+        let encoded =
+            text.trim_start_matches('\u{feff}').trim().strip_prefix(PREFIX).ok_or(
+                "this is no invitation: one begins with gtsi_, and comes from 'gtstore certs invite'",
+            )?;
         let bytes = URL_SAFE_NO_PAD.decode(encoded).ok();
         bytes
             .as_deref()

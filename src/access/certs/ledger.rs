@@ -9,7 +9,7 @@
 //! Ended holders and revocations are removed only to make room, so that a clock that jumps ahead revives nothing.
 
 use super::invitation::digest_of;
-use crate::certificate::{Certificate, Fingerprint, Holder};
+use crate::certificate::{Certificate, Fingerprint, Holder, Lapse, MEMBER_NAME};
 use crate::limits::certs::{
     AUTHORITY_VALID_MS, BACKDATE_MS, COMMON_NAME_BYTES_MAX, DAY_MS, DROPPED_MAX, HOLDERS_MAX, HOST_BYTES_MAX,
     HOSTS_MAX, INVITATIONS_MAX, USER_RENEWALS_PER_DAY_MAX, VALID_MS_MIN,
@@ -43,8 +43,10 @@ structs! {
 pub struct Grant {
     /// Its holder.
     pub holder: Holder,
-    /// What it says.
+    /// What an administrator has chosen for it to say.
     pub terms: Terms,
+    /// The further hosts that its server has asked for.
+    pub own_hosts: Vec<String>,
 }
 
 impl Grant {
@@ -55,10 +57,26 @@ impl Grant {
         let terms = Terms {
             name: old.name.clone(),
             is_member: old.is_member,
-            hosts: old.hosts.clone(),
+            hosts: old.hosts.iter().filter(|host| !old.own_hosts.contains(host)).cloned().collect(),
             valid_ms: valid_ms.clamp(VALID_MS_MIN, AUTHORITY_VALID_MS),
         };
-        Some(Self { holder: old.holder?, terms })
+        Some(Self { holder: old.holder?, terms, own_hosts: old.own_hosts.clone() })
+    }
+
+    /// Replaces a server's own hosts with the valid ones of `asked`, unless that is empty. A user gets none.
+    #[must_use]
+    pub fn with_own_hosts(mut self, asked: &[String]) -> Self {
+        if self.terms.is_member && !asked.is_empty() {
+            self.own_hosts.clear();
+            for host in asked.iter().filter(|host| check_host(host).is_ok()).take(HOSTS_MAX) {
+                // The member name divides the two kinds of hosts.
+                let is_known = self.terms.hosts.contains(host) || self.own_hosts.contains(host);
+                if !is_known && !host.eq_ignore_ascii_case(MEMBER_NAME) {
+                    self.own_hosts.push(host.clone());
+                }
+            }
+        }
+        self
     }
 
     /// When the certificate ends if it is signed now. Certificates count whole seconds.
@@ -197,11 +215,7 @@ impl Ledger {
     ) -> Result<Grant, String> {
         let grant = match (&application.invitation, shown) {
             (Some(secret), _) => self.decide_invited(secret, application, now)?,
-            (None, Some(old)) => match self.refusal(old) {
-                Some(why) => return Err(why.to_owned()),
-                None => Grant::after(old)
-                    .ok_or("another authority has made this certificate, and must renew it")?,
-            },
+            (None, Some(old)) => self.decide_renewal(old, now)?,
             (None, None) => return Err("neither an invitation nor a certificate was shown".to_owned()),
         };
         let most = (now.0 / DAY_MS, USER_RENEWALS_PER_DAY_MAX);
@@ -210,7 +224,7 @@ impl Ledger {
                 "a user's certificate is renewed at most {USER_RENEWALS_PER_DAY_MAX} times a day"
             ));
         }
-        Ok(grant)
+        Ok(grant.with_own_hosts(&application.hosts))
     }
 
     /// Why a certificate is refused although its signature and dates are good; `None` if it is accepted.
@@ -227,7 +241,10 @@ impl Ledger {
         if certificate.is_member {
             return None;
         }
-        let ends_it = |(name, at): &(String, WallMs)| *name == certificate.name && certificate.begins <= *at;
+        // The dates count only for another authority's, since a wrong clock may have signed it.
+        let ends_it = |(name, at): &(String, WallMs)| {
+            *name == certificate.name && (certificate.holder.is_some() || certificate.begins <= *at)
+        };
         self.dropped.iter().any(ends_it).then_some("the certificate is of a user that was dropped")
     }
 
@@ -254,6 +271,30 @@ impl Ledger {
         CertsReply { authority, issued: self.issued.clone(), invited, revoked: self.revoked.clone() }
     }
 
+    /// One that is not valid yet may be renewed: it would be accepted later anyway.
+    fn decide_renewal(&self, old: &Certificate, now: WallMs) -> Result<Grant, &'static str> {
+        if let Some(why) = self.refusal(old) {
+            return Err(why);
+        }
+        let grant =
+            Grant::after(old).ok_or("another authority has made this certificate, and must renew it")?;
+        if old.lapse(now) == Some(Lapse::Expired) && !self.was_signed_behind(old, &grant, now) {
+            return Err(
+                "the certificate has expired. Get a new one with 'gtstore certs invite'; for admin, run \
+                 'gtstore certs init DIR --admin' on the manager's directory",
+            );
+        }
+        Ok(grant)
+    }
+
+    /// Whether a certificate has expired only because the manager's clock was behind: it is its holder's latest, and
+    /// has replaced one that was signed on a later day and is still valid. The key of any other may have leaked.
+    fn was_signed_behind(&self, old: &Certificate, grant: &Grant, now: WallMs) -> bool {
+        let Some(Issued { ends, signed: (day, 1..), .. }) = self.holder(grant.holder) else { return false };
+        let is_latest = old.begins.0.saturating_add(BACKDATE_MS) / DAY_MS == *day;
+        is_latest && ends.0.saturating_sub(grant.terms.valid_ms) / DAY_MS > *day && *ends > now
+    }
+
     fn decide_invited(
         &self,
         secret: &Secret,
@@ -264,7 +305,7 @@ impl Ledger {
         // The time that this search takes can only betray a hash.
         let invited = self.invited.iter().find(|invited| invited.digest == digest);
         let invited = invited.ok_or("the invitation is not known: it was revoked, or has expired")?;
-        let mut grant = Grant { holder: invited.holder(), terms: invited.terms.clone() };
+        let grant = Grant { holder: invited.holder(), terms: invited.terms.clone(), own_hosts: Vec::new() };
         let name = &invited.terms.name;
         if invited.used_by.is_some_and(|first| first != key) {
             return Err(format!("the invitation for '{name}' has been used already"));
@@ -276,12 +317,10 @@ impl Ledger {
             return Err(format!("the invitation for '{name}' was revoked"));
         }
         match (grant.terms.is_member, application.is_member) {
-            (false, true) => return Err(format!("the invitation is for the user '{name}', not for a node")),
-            (true, false) => return Err(format!("the invitation is for the node '{name}', not for a user")),
-            (false, false) => {}
-            (true, true) => add_hosts(&mut grant.terms.hosts, &application.hosts),
+            (false, true) => Err(format!("the invitation is for the user '{name}', not for a node")),
+            (true, false) => Err(format!("the invitation is for the node '{name}', not for a user")),
+            (false, false) | (true, true) => Ok(grant),
         }
-        Ok(grant)
     }
 
     fn holder(&self, holder: Holder) -> Option<&Issued> {
@@ -299,15 +338,6 @@ fn has_room<T>(records: &mut Vec<T>, max: usize, has_ended: impl Fn(&T) -> bool)
         records.retain(|record| !has_ended(record));
     }
     records.len() < max
-}
-
-/// Adds the valid ones of a server's own names, as far as they fit.
-fn add_hosts(hosts: &mut Vec<String>, own: &[String]) {
-    for host in own {
-        if hosts.len() < HOSTS_MAX && !hosts.contains(host) && check_host(host).is_ok() {
-            hosts.push(host.clone());
-        }
-    }
 }
 
 fn check_terms(terms: &Terms) -> Result<(), String> {

@@ -1,7 +1,7 @@
 //! Who gets a certificate, and which certificates end.
 
 use super::*;
-use crate::certificate::{Certificate, Fingerprint, Holder};
+use crate::certificate::{Certificate, Fingerprint, Holder, Signer};
 use crate::limits::certs::{BACKDATE_MS, DAY_MS, HOLDERS_MAX, USER_RENEWALS_PER_DAY_MAX};
 use crate::types::WallMs;
 use crate::wire::certs::{Application, Terms};
@@ -33,7 +33,10 @@ fn signed(grant: &Grant, now: WallMs) -> Certificate {
         name: grant.terms.name.clone(),
         holder: Some(grant.holder),
         is_member: grant.terms.is_member,
-        hosts: grant.terms.hosts.clone(),
+        hosts: [&grant.terms.hosts[..], &grant.own_hosts].concat(),
+        own_hosts: grant.own_hosts.clone(),
+        subject: Signer::default(),
+        issuer: Signer::default(),
         begins: WallMs(now.0 - BACKDATE_MS),
         ends: grant.ends(now),
         fingerprint: Fingerprint::of(format!("{grant:?}{now:?}").as_bytes()),
@@ -66,7 +69,7 @@ fn an_invitation_serves_one_key_as_often_as_replies_are_lost() {
     let mut ledger = Ledger::default();
     let invitation = invite(&mut ledger, "n1", true, 1);
     let first = ledger.grant(&application(&invitation, 1), None, NOW).unwrap();
-    assert_eq!((first.holder, &first.terms.hosts[..]), (invitation.holder(), &["n1.example".to_owned()][..]));
+    assert_eq!((first.holder, &first.own_hosts[..]), (invitation.holder(), &["n1.example".to_owned()][..]));
     assert_eq!(ledger.grant(&application(&invitation, 1), None, NOW), Ok(first));
     assert!(ledger.grant(&application(&invitation, 2), None, NOW).unwrap_err().contains("used already"));
     assert!(ledger.grant(&application(&invitation, 1), None, later(1000)).unwrap_err().contains("expired"));
@@ -145,7 +148,7 @@ fn a_certificate_of_another_authority_stays_revoked_under_another_signature() {
 #[test]
 fn a_user_cannot_flood_the_list_with_renewals() {
     let mut ledger = Ledger::default();
-    let user = join(&mut ledger, "ann", false, 1);
+    let user = Certificate { ends: later(2 * DAY_MS), ..join(&mut ledger, "ann", false, 1) };
     let renewals = (0..100).filter(|_| renew(&mut ledger, &user, NOW).is_ok()).count();
     assert_eq!(renewals + 1, usize::from(USER_RENEWALS_PER_DAY_MAX));
     assert!(renew(&mut ledger, &user, later(DAY_MS)).is_ok());
@@ -158,8 +161,8 @@ fn an_end_is_near_when_renewal_is_overdue_or_the_authority_ends() {
     let is_near = |own: &Certificate, authorities: &[Certificate], day| {
         Expiry::of(own, authorities, later(day * DAY_MS)).is_near
     };
-    assert!(!is_near(&own, &[lasting(1), lasting(900)], 75) && is_near(&own, &[lasting(900)], 76));
-    assert!(is_near(&own, &[lasting(30)], 26));
+    assert!(!is_near(&own, &[lasting(900)], 75) && is_near(&own, &[lasting(900)], 76));
+    assert!(is_near(&own, &[lasting(30), lasting(900)], 26));
     assert!(!is_near(&lasting(6), &[lasting(900)], 4) && is_near(&lasting(6), &[lasting(900)], 5));
 }
 
@@ -181,4 +184,46 @@ fn a_holder_that_init_has_signed_for_again_is_asked_to_renew() {
     ledger.adopt(&manager, later(2 * DAY_MS));
     ledger.ask_to_renew(later(2 * DAY_MS));
     assert!(ledger.must_renew(&manager));
+}
+
+#[test]
+fn a_renewal_replaces_the_hosts_of_the_server_and_keeps_those_of_the_administrator() {
+    let mut ledger = Ledger::default();
+    let (mut node, user) = (join(&mut ledger, "n1", true, 1), join(&mut ledger, "ann", false, 2));
+    node.hosts.insert(0, "given.example".to_owned());
+    let hosts = ["new.example", "given.example"].map(str::to_owned).to_vec();
+    let moved = Application { invitation: None, is_member: true, hosts, public_key: vec![9; 65].into() };
+    let node = signed(&ledger.grant(&moved, Some(&node), NOW).unwrap(), NOW);
+    assert_eq!(
+        (&node.hosts[..], &node.own_hosts[..]),
+        (&["given.example", "new.example"].map(String::from)[..], &moved.hosts[..1])
+    );
+    assert_eq!(renew(&mut ledger, &node, NOW).unwrap().hosts, node.hosts);
+    assert_eq!(signed(&ledger.grant(&moved, Some(&user), NOW).unwrap(), NOW).hosts, [""; 0]);
+}
+
+#[test]
+fn a_certificate_of_a_wrong_clock_is_renewed_and_no_other_that_has_expired() {
+    let mut ledger = Ledger::default();
+    let first = join(&mut ledger, "n1", true, 1);
+    let past = renew(&mut ledger, &first, WallMs(NOW.0 - 400 * DAY_MS)).unwrap();
+    assert!(
+        renew(&mut ledger, &past, later(DAY_MS)).is_err(),
+        "not beyond the end of the one that it replaced"
+    );
+    let healed = renew(&mut ledger, &past, NOW).unwrap();
+    assert!(renew(&mut ledger, &past, NOW).unwrap_err().contains("certs invite"), "only once");
+
+    let future = renew(&mut ledger, &healed, later(DAY_MS - 1000)).unwrap();
+    assert!(renew(&mut ledger, &healed, later(DAY_MS)).is_err(), "its holder lives on, but this key is old");
+    assert_eq!(renew(&mut ledger, &future, NOW).unwrap().lapse(NOW), None);
+}
+
+#[test]
+fn dropping_a_user_ends_a_certificate_from_the_future_too() {
+    let mut ledger = Ledger::default();
+    let first = join(&mut ledger, "ann", false, 1);
+    let future = renew(&mut ledger, &first, later(DAY_MS / 2)).unwrap();
+    ledger.drop_user("ann", NOW);
+    assert!(ledger.refusal(&future).is_some() && renew(&mut ledger, &future, NOW).is_err());
 }

@@ -10,7 +10,7 @@ use crate::cli::terminal;
 use crate::shell::certs::{self, ADMIN_FOLDER, AUTHORITY_KEY_FILE, INVITATION_VARIABLE};
 use crate::shell::config;
 use crate::shell::console::say;
-use crate::shell::tls::{CA_FILE, CERT_FILE};
+use crate::shell::tls::{CA_FILE, CERT_FILE, locate};
 use crate::text::escaped;
 use serde_json::Value;
 use std::io::{self, IsTerminal, Write};
@@ -24,6 +24,7 @@ pub(super) fn init(
     hosts: &[String],
     admin: bool,
 ) -> CommandResult {
+    let is_new = !Path::new(dir).join(CA_FILE).exists();
     let made = certs::init(Path::new(dir), hosts, admin).map_err(failed)?;
     if format != Format::Table {
         return print(out, format, &made);
@@ -37,7 +38,13 @@ pub(super) fn init(
     for (path, certificate) in &made {
         writeln!(out, "Wrote {}: {}, until {}", path.display(), certificate.name, date(certificate.ends))?;
     }
-    if !made.iter().any(|(path, _)| path.ends_with(CA_FILE)) {
+    if !is_new {
+        if made.iter().any(|(path, _)| path.ends_with(CA_FILE)) {
+            writeln!(
+                out,
+                "\nRun 'gtstore certs renew' to hand the new {CA_FILE} to the nodes, and copy it to the clients"
+            )?;
+        }
         return Ok(());
     }
     let [key, admin] = [AUTHORITY_KEY_FILE, ADMIN_FOLDER].map(|name| Path::new(dir).join(name));
@@ -63,8 +70,7 @@ pub(super) fn join(
         invitation.managers = at.to_vec();
     }
     let dir = dir.map_or_else(|| usual_folder(&invitation), |dir| Ok(PathBuf::from(dir)))?;
-    let old = certs::read_certificates(&dir.join(CERT_FILE)).unwrap_or_default();
-    if let Some(old) = old.first() {
+    if let Ok(Some(old)) = certs::certificate_in(&dir) {
         let name = escaped(old.name.as_bytes());
         terminal::confirm(
             &format!("Replace the certificate of {name} in {}, and its key?", dir.display()),
@@ -105,10 +111,10 @@ fn usual_folder(invitation: &Invitation) -> Result<PathBuf, Failure> {
 
 /// `certs renew DIR`.
 pub(super) fn renew(out: &mut dyn Write, globals: &Globals, dir: &str) -> CommandResult {
-    let authorities = || certs::read_certificates(&Path::new(dir).join(CA_FILE)).map_err(failed);
+    let authorities = || certs::read_certificates(&locate(Path::new(dir), CA_FILE)).map_err(failed);
     let before = authorities()?;
     let certificate = certs::renew(Path::new(dir), &globals.store.addrs).map_err(failed)?;
-    for new in authorities()?.iter().filter(|authority| !before.contains(authority)) {
+    for new in authorities()?.iter().filter(|new| before.iter().all(|old| old.key != new.key)) {
         say(format_args!(
             "warning: {dir} now also trusts {}; check that with your administrator",
             new.fingerprint
@@ -120,7 +126,7 @@ pub(super) fn renew(out: &mut dyn Write, globals: &Globals, dir: &str) -> Comman
 /// `certs show DIR|FILE`.
 pub(super) fn show(out: &mut dyn Write, format: Format, path: &str) -> CommandResult {
     let path = Path::new(path);
-    let mut files = [CERT_FILE, CA_FILE].map(|file| path.join(file)).to_vec();
+    let mut files = [CERT_FILE, CA_FILE].map(|file| locate(path, file)).to_vec();
     files.retain(|file| file.exists());
     if files.is_empty() && path.is_dir() {
         return Err(failed(format!("{} has neither {CERT_FILE} nor {CA_FILE}", path.display())));
@@ -145,7 +151,8 @@ fn tell(out: &mut dyn Write, format: Format, dir: &Path, certificate: Certificat
 
 fn print(out: &mut dyn Write, format: Format, all: &[(PathBuf, Certificate)]) -> CommandResult {
     let fields = |(path, certificate): &(PathBuf, Certificate)| -> [(&str, Value); 8] {
-        let kind = if path.ends_with(CA_FILE) { "authority" } else { kind(certificate.is_member) };
+        let is_authority = path.parent().is_some_and(|dir| *path == locate(dir, CA_FILE));
+        let kind = if is_authority { "authority" } else { kind(certificate.is_member) };
         [
             ("file", path.display().to_string().into()),
             ("name", certificate.name.clone().into()),

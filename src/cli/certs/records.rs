@@ -11,12 +11,13 @@ use crate::cli::interrupt;
 use crate::cli::options::{Format, Invite};
 use crate::cli::output::{cell, object, print_json, print_rows};
 use crate::client::{Store, Target};
+use crate::limits::certs::{APPLE_VALID_DAYS_MAX, DAY_MS};
 use crate::report::survey::answered;
 use crate::shell::certs::{self, INVITATION_VARIABLE};
 use crate::shell::clock::Clock;
 use crate::shell::console::say;
 use crate::shell::random;
-use crate::shell::tls::CERT_FILE;
+use crate::shell::tls::{CERT_FILE, locate};
 use crate::text::human_span;
 use crate::types::WallMs;
 use crate::wire::certs::{CertsReply, CertsRequest};
@@ -47,6 +48,13 @@ pub(super) fn invite(
     asked: &Invite,
 ) -> CommandResult {
     let invitation = new_invitation(store, asked)?;
+    // A certificate is backdated, so exactly that many days are too many.
+    if invitation.is_member && asked.terms.valid_ms >= APPLE_VALID_DAYS_MAX * DAY_MS {
+        say(format_args!(
+            "warning: macOS and iOS refuse a server's certificate that lasts {APPLE_VALID_DAYS_MAX} days or more; \
+             servers renew by themselves, so a shorter --valid does no harm"
+        ));
+    }
     let (text, name) = (invitation.text(), &asked.terms.name);
     if format == Format::Json {
         let fields = [
@@ -172,7 +180,7 @@ fn find(records: &[Record], which: &str) -> Result<Holder, Failure> {
         return Ok(id);
     }
     if which.contains('/') && Path::new(which).exists() {
-        let file = if Path::new(which).is_dir() { Path::new(which).join(CERT_FILE) } else { which.into() };
+        let file = if Path::new(which).is_dir() { locate(Path::new(which), CERT_FILE) } else { which.into() };
         if let Some(certificate) = certs::read_certificates(&file).map_err(failed)?.first() {
             return Ok(certificate.id());
         }

@@ -144,14 +144,15 @@ A closed cluster, in four lines:
 
 'init' makes an authority in DIR, the manager's certificate beside it, and in DIR/admin that of
 the first administrator. Run again, it replaces the manager's certificate if that is missing,
-has ended, or lacks a name of --host. With --admin it also replaces a missing or ended DIR/admin.
+is outside its dates, or lacks a name of --host; and the authority's if that is outside its dates.
+With --admin it also replaces a DIR/admin that is missing or outside its dates.
 
 'invite' prints an invitation. It is a secret, and works once. Its receiver makes a key, and the
 manager signs it: no key travels. A user must exist first ('gtstore user add').
 
   --host NAMES     names and addresses by which browsers and Redis clients reach the server,
                    separated by commas. Its machine's name, localhost and the addresses that it
-                   advertises are added anyway
+                   hands out are added anyway, and follow its options
   --valid TIME     how long the certificate lasts, and each renewal of it
   --expires TIME   how long the invitation works
   --at HOST:PORT   where the receiver reaches the manager, if not where this command does
@@ -162,7 +163,8 @@ later commands find it. It asks before it replaces a certificate, or needs -y, -
 no 'join': gtstore-storage reads the same variables.
 
 'renew' makes all servers renew now, and waits for them; exit code 4 if one has not. They also
-do so by themselves when a third of the time is left. 'renew DIR' renews a user's certificate.
+do so by themselves when a third of the time is left. 'renew DIR' renews a user's certificate,
+also one that was signed under a wrong clock. Programs that run with DIR take it up.
 
 'revoke' ends a certificate with all its renewals, and their connections; or an invitation. ID
 is what 'list' and 'show' print. PATH is a certificate or its folder, with a slash in it. Of

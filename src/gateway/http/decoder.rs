@@ -173,6 +173,7 @@ fn read_head(head: &[u8]) -> Result<(Request, Framing, bool), Fault> {
         body: bytes::Bytes::new(),
         has_body: found.length.is_some() || found.is_chunked,
         keeps: !found.closes && (!is_old || found.keeps),
+        is_host_certified: false,
         head: bytes::Bytes::new(),
         target: Place::of(head, target.as_bytes()),
         headers: found.places,

@@ -149,6 +149,8 @@ pub struct Request {
     pub has_body: bool,
     /// Whether the connection stays open after the response.
     pub keeps: bool,
+    /// Whether it came over TLS, with a `Host` that the server's certificate names.
+    pub is_host_certified: bool,
     pub(super) head: Bytes,
     pub(super) target: Place,
     pub(super) headers: Places,

@@ -4,17 +4,17 @@
 
 use crate::access::AccessList;
 use crate::limits::MANAGER_BODY_BYTES_MAX;
+use crate::shell::whole_file;
 use mio::Waker;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::{Builder, JoinHandle};
 
 const NAME: &str = "access";
-const DRAFT_NAME: &str = "access.draft";
+/// A list travels in one message from the manager, so no sound file is near this.
+const FILE_BYTES_MAX: usize = 2 * MANAGER_BODY_BYTES_MAX;
 const FILE_MODE: u32 = 0o600;
 
 /// The file, and the write in progress.
@@ -67,13 +67,12 @@ impl ListFile {
     /// # Errors
     /// The file is unreadable or damaged. The server must not start then, since its cluster may be closed.
     pub(super) fn read(&self) -> Result<Option<AccessList>, String> {
-        let (path, mut bytes) = (self.dir.join(NAME), Vec::new());
-        let most = 2 * MANAGER_BODY_BYTES_MAX as u64;
-        match File::open(&path).and_then(|file| file.take(most).read_to_end(&mut bytes)) {
-            Ok(_) => {}
+        let path = self.dir.join(NAME);
+        let bytes = match whole_file::read(&path, FILE_BYTES_MAX) {
+            Ok(bytes) => bytes,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(format!("cannot read {}: {error}", path.display())),
-        }
+        };
         AccessList::from_file(&bytes).map(Some).map_err(|why| {
             format!(
                 "the access list {} is damaged: {why}. Remove it and start again, with --tls if the cluster has it: \
@@ -92,12 +91,5 @@ impl Drop for ListFile {
 }
 
 fn replace(dir: &Path, list: &AccessList) -> io::Result<()> {
-    let draft = dir.join(DRAFT_NAME);
-    // A leftover draft would keep its mode.
-    let _ = fs::remove_file(&draft);
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(&draft)?;
-    file.write_all(&list.to_file())?;
-    file.sync_all()?;
-    fs::rename(&draft, dir.join(NAME))?;
-    File::open(dir)?.sync_all()
+    whole_file::replace(&dir.join(NAME), &list.to_file(), FILE_MODE)
 }

@@ -12,9 +12,9 @@ use crate::access::registry::{AWAITED, NO_USERS};
 use crate::access::{AccessList, Version};
 use crate::certificate::{Certificate, Holder};
 use crate::shell::audit;
-use crate::shell::certs::{ADMIN_FOLDER, Authority, read_certificates};
+use crate::shell::certs::{ADMIN_FOLDER, Authority, certificate_in};
 use crate::shell::net::{Net, Proof};
-use crate::shell::tls::{CERT_FILE, Tls};
+use crate::shell::tls::Tls;
 use crate::text::utc;
 use crate::types::{ConnId, Now, RequestId, WallMs};
 use crate::wire::Message;
@@ -73,13 +73,17 @@ impl ManagerAccess {
         let authority = Authority::load(tls.dir()).map_err(Refusal::Failed)?;
         self.change(net, now.mono, |list| {
             let grant = list.certs.grant(application, shown, now.wall).map_err(Refusal::Conflict)?;
-            let Grant { holder, terms } = &grant;
+            let Grant { holder, terms, own_hosts } = &grant;
             if !terms.is_member {
                 check_user(list, &terms.name)?;
             }
             let certificate =
                 authority.sign(&grant, &application.public_key, now.wall).map_err(Refusal::Invalid)?;
-            let detail = format!("{} {holder}, until {}", kind(terms.is_member), utc(grant.ends(now.wall).0));
+            let mut detail =
+                format!("{} {holder}, until {}", kind(terms.is_member), utc(grant.ends(now.wall).0));
+            if !own_hosts.is_empty() {
+                detail += &format!(", for {}", own_hosts.join(" "));
+            }
             let entry = Entry::changed(action_of(application))
                 .user(&terms.name)
                 .from(proof.peer)
@@ -113,10 +117,10 @@ impl ManagerAccess {
         if let (CertsRequest::Invite { .. } | CertsRequest::Renew, Err(why)) = (asked, &authority) {
             return Err(Refusal::Conflict(why.clone()));
         }
-        let of_init = read_certificates(&tls.dir().join(ADMIN_FOLDER).join(CERT_FILE)).unwrap_or_default();
+        let of_init = certificate_in(&tls.dir().join(ADMIN_FOLDER)).unwrap_or_default();
         self.change(net, now.mono, |list| {
             for certificate in
-                [&*tls.certificate()].into_iter().chain(of_init.first()).chain(shown.as_deref())
+                [&*tls.certificate()].into_iter().chain(of_init.as_ref()).chain(shown.as_deref())
             {
                 list.certs.adopt(certificate, now.wall);
             }

@@ -46,7 +46,7 @@ impl Asked {
             request,
             caller: door.caller(conn),
             lately: (is_recent(anonymous), is_recent(plain)),
-            expiry: net.tls().map(|tls| Expiry::of(&tls.certificate(), &tls.authorities(), now.wall)),
+            expiry: net.tls().map(|tls| Expiry::of(&tls.certificate(), &tls.issuers(), now.wall)),
         })
     }
 

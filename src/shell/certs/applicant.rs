@@ -3,13 +3,16 @@
 //! Everything here blocks. It runs in the command line, before a server's loop, or on the thread of `renewal`.
 
 use super::authority::AUTHORITY_KEY_FILE;
-use super::folder::{Folder, mend, read};
-use crate::access::certs::{Invitation, check_host};
+use super::folder::{Folder, mend, parse};
+use super::hosts::own_hosts;
+use crate::access::certs::Invitation;
 use crate::certificate::Certificate;
 use crate::client::Credentials;
-use crate::limits::certs::{APPLY_AGAIN_MS, APPLY_ATTEMPTS, APPLY_WITHIN_MS, HOSTS_MAX};
-use crate::shell::clock::Clock;
+use crate::limits::certs::{APPLY_AGAIN_MS, APPLY_ATTEMPTS, APPLY_WITHIN_MS, INVITATION_FILE_BYTES_MAX};
+use crate::shell::clock;
 use crate::shell::net::{Net, NetEvent};
+use crate::shell::whole_file;
+use crate::text::utc;
 use crate::types::{ClusterId, Incarnation, RequestId};
 use crate::wire::Message;
 use crate::wire::certs::{Application, Applying};
@@ -30,7 +33,11 @@ pub fn given_invitation() -> Result<Option<Invitation>, String> {
     let given = |name: &str| std::env::var_os(name).filter(|text| !text.is_empty());
     let (name, text) = match (given(INVITATION_VARIABLE), given(INVITATION_FILE_VARIABLE)) {
         (Some(text), _) => (INVITATION_VARIABLE, text.to_string_lossy().into_owned()),
-        (None, Some(path)) => (INVITATION_FILE_VARIABLE, read(Path::new(&path))?),
+        (None, Some(path)) => {
+            let bytes = whole_file::read_any(Path::new(&path), INVITATION_FILE_BYTES_MAX)
+                .map_err(|error| format!("cannot read the invitation in {}: {error}", path.display()))?;
+            (INVITATION_FILE_VARIABLE, String::from_utf8_lossy(&bytes).into_owned())
+        }
         (None, None) => return Ok(None),
     };
     text.parse().map(Some).map_err(|why| format!("the environment's {name}: {why}"))
@@ -53,7 +60,7 @@ pub(in crate::shell) fn join_once(
     (as_node.is_member, as_node.managers) = (true, managers.to_vec());
     match join(dir, &as_node, hosts) {
         Ok(new) => log::info!("has got its certificate as '{}', in {}", new.name, dir.display()),
-        Err(why) if old.is_some_and(|old| old.ends > Clock::start().now().wall) => {
+        Err(why) if old.is_some_and(|old| old.ends > clock::wall()) => {
             log::warn!("{why}; going on with the certificate in {}", dir.display());
         }
         Err(why) => return Err(why),
@@ -70,15 +77,16 @@ pub fn join(dir: &Path, invitation: &Invitation, hosts: &[String]) -> Result<Cer
         return Err(format!("{} is a manager's folder: name another", dir.display()));
     }
     let folder = Folder::open(dir)?;
-    let valid = hosts.iter().filter(|host| check_host(host).is_ok()).cloned();
     let application = Application {
         invitation: Some(invitation.secret().clone()),
         is_member: invitation.is_member,
-        hosts: valid.chain(own_hosts()).take(if invitation.is_member { HOSTS_MAX } else { 0 }).collect(),
+        hosts: if invitation.is_member { own_hosts(hosts) } else { Vec::new() },
         public_key: folder.next_key()?.into(),
     };
     let credentials = Credentials::pinned(invitation.authority).map_err(|error| error.to_string())?;
-    apply(&folder, &invitation.managers, application, |net| net.set_credentials(credentials.clone()))
+    let (certificate, authorities) =
+        apply(&invitation.managers, application, |net| net.set_credentials(credentials.clone()))?;
+    folder.install(&certificate, &authorities)
 }
 
 /// Replaces the key and the certificate in a folder, and its authorities with the manager's.
@@ -88,47 +96,44 @@ pub fn join(dir: &Path, invitation: &Invitation, hosts: &[String]) -> Result<Cer
 pub fn renew(dir: &Path, managers: &[String]) -> Result<Certificate, String> {
     mend(dir)?;
     let credentials = Credentials::from_dir(dir).map_err(|error| error.to_string())?;
-    renew_by(dir, managers, |net| net.set_credentials(credentials.clone()))
+    renew_by(dir, managers, &[], |net| net.set_credentials(credentials.clone()))
 }
 
-/// Like [`renew`], on a connection whose certificate and trust `secure` sets.
+/// Like [`renew`], on a connection whose certificate and trust `secure` sets. `hosts`, if any, replace those that
+/// the server has asked for before.
 pub(super) fn renew_by(
     dir: &Path,
     managers: &[String],
+    hosts: &[String],
     secure: impl Fn(&mut Net),
 ) -> Result<Certificate, String> {
     let folder = Folder::open(dir)?;
     let old =
         folder.certificate()?.ok_or_else(|| format!("{} has no certificate to renew", dir.display()))?;
-    if old.ends <= Clock::start().now().wall {
-        return Err(format!(
-            "the certificate in {} has ended: it takes a new invitation, or 'gtstore certs init' in the manager's \
-             folder",
-            dir.display()
-        ));
-    }
     let public_key = folder.next_key()?.into();
     let application =
-        Application { invitation: None, is_member: old.is_member, hosts: Vec::new(), public_key };
-    apply(&folder, managers, application, secure)
+        Application { invitation: None, is_member: old.is_member, hosts: hosts.to_vec(), public_key };
+    let (certificate, authorities) = apply(managers, application, secure)?;
+    let now = clock::wall();
+    // It would replace one that may still work.
+    if let Some(lapse) =
+        parse("the new certificate", certificate.as_bytes())?.first().and_then(|new| new.lapse(now))
+    {
+        return Err(format!(
+            "the new certificate {lapse} by this machine's clock, which says {}, and is not used. Set the clocks here \
+             and at the manager, and renew again",
+            utc(now.0)
+        ));
+    }
+    folder.install(&certificate, &authorities)
 }
 
-/// The names by which programs on this machine, and probably others, reach it.
-pub(super) fn own_hosts() -> Vec<String> {
-    let machine = read(Path::new("/proc/sys/kernel/hostname")).unwrap_or_default().trim().to_lowercase();
-    let mut hosts = ["127.0.0.1", "::1", "localhost", &machine].map(str::to_owned).to_vec();
-    hosts.retain(|host| check_host(host).is_ok());
-    hosts.dedup();
-    hosts
-}
-
-/// Asks each address in turn, a few times over, and installs the certificate of the one that is the manager's.
+/// Asks each address in turn, a few times over, and returns the manager's certificate and authorities as PEM.
 fn apply(
-    folder: &Folder,
     managers: &[String],
     application: Application,
     secure: impl Fn(&mut Net),
-) -> Result<Certificate, String> {
+) -> Result<(String, String), String> {
     let (apply, mut troubles) = (Applying::Apply(application), Vec::new());
     for attempt in 0..APPLY_ATTEMPTS {
         if attempt > 0 {
@@ -137,9 +142,7 @@ fn apply(
         }
         for addr in managers {
             let why = match ask(addr, &apply, &secure) {
-                Ok(Applying::Issued { certificate, authorities }) => {
-                    return folder.install(&certificate, &authorities);
-                }
+                Ok(Applying::Issued { certificate, authorities }) => return Ok((certificate, authorities)),
                 Ok(Applying::Refused { text, may_pass: false }) => {
                     return Err(format!("the manager gives no certificate: {text}"));
                 }

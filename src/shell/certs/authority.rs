@@ -1,6 +1,6 @@
 //! The authority's key, and the certificates that it signs. The key is read for each use, and never sent.
 
-use super::folder::{key_in, read, read_certificates, write};
+use super::folder::{key_in, parse, read, write};
 use crate::access::certs::Grant;
 use crate::certificate::{Certificate, Fingerprint, MEMBER_NAME};
 use crate::limits::certs::{AUTHORITY_VALID_MS, BACKDATE_MS, PUBLIC_KEY_BYTES};
@@ -30,11 +30,30 @@ pub(in crate::shell) struct Authority {
 impl Authority {
     /// Makes an authority in a folder that has none. A key that a crash has left there is used.
     pub(super) fn create(dir: &Path, now: WallMs) -> Result<Self, String> {
+        Self::certify(dir, "", now)
+    }
+
+    /// Replaces its own certificate. The name and the key stay, so all that it has signed stays valid.
+    pub(super) fn renew(self, dir: &Path, now: WallMs) -> Result<Self, String> {
+        let is_own = |block: &str| {
+            parse(CA_FILE, block.as_bytes())
+                .is_ok_and(|found| found.iter().any(|it| it.key == self.certificate.key))
+        };
+        let others: String = self
+            .trusted
+            .split_inclusive("-----END CERTIFICATE-----")
+            .filter(|block| !is_own(block))
+            .collect();
+        Self::certify(dir, others.trim_start(), now)
+    }
+
+    /// Writes `ca.pem`: a new certificate for the folder's key, and `others`.
+    fn certify(dir: &Path, others: &str, now: WallMs) -> Result<Self, String> {
         let key = key_in(&dir.join(AUTHORITY_KEY_FILE))?;
         let mut params = params_of(&key);
         set_serial_and_dates(&mut params, now, WallMs(now.0 + AUTHORITY_VALID_MS))?;
         let certificate = params.self_signed(&key).map_err(not_signed)?;
-        write(&dir.join(CA_FILE), &certificate.pem(), 0o644)?;
+        write(&dir.join(CA_FILE), &(certificate.pem() + others), 0o644)?;
         Self::load(dir)
     }
 
@@ -48,13 +67,14 @@ impl Authority {
             ));
         }
         let key = key_in(&key_path)?;
-        let name = name_of(&key);
-        let certificate = read_certificates(&ca_path)?.into_iter().find(|authority| authority.name == name);
+        let (name, trusted) = (name_of(&key), read(&ca_path)?);
+        let all = parse(&ca_path.display().to_string(), trusted.as_bytes())?;
+        let certificate = all.into_iter().find(|authority| authority.name == name);
         let certificate = certificate.ok_or_else(|| {
             let (ca, key) = (ca_path.display(), key_path.display());
             format!("{ca} lacks the authority that 'gtstore certs init' made with {key}")
         })?;
-        Ok(Self { issuer: Issuer::new(params_of(&key), key), certificate, trusted: read(&ca_path)? })
+        Ok(Self { issuer: Issuer::new(params_of(&key), key), certificate, trusted })
     }
 
     /// Signs a certificate for a P-256 public key, and returns it as PEM.
@@ -70,7 +90,9 @@ impl Authority {
         }
         let terms = &grant.terms;
         let member_name = terms.is_member.then(|| MEMBER_NAME.to_owned());
-        let names: Vec<String> = member_name.into_iter().chain(terms.hosts.iter().cloned()).collect();
+        // The order tells the two kinds of hosts apart; see `Certificate::own_hosts`.
+        let names: Vec<String> =
+            grant.own_hosts.iter().chain(&member_name).chain(&terms.hosts).cloned().collect();
         let mut params = CertificateParams::new(names).map_err(not_signed)?;
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::OrganizationalUnitName, grant.holder.unit());

@@ -7,13 +7,13 @@
 //! ```
 
 use crate::certificate::{Certificate, MEMBER_NAME};
-use crate::shell::tls::{CA_FILE, CERT_FILE, Credentials, KEY_FILE};
+use crate::limits::{certs, tls};
+use crate::shell::tls::{CA_FILE, CERT_FILE, Credentials, KEY_FILE, Pem, locate};
+use crate::shell::whole_file;
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
-use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs::{DirBuilder, File};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 const NEXT_KEY_FILE: &str = "key.pem.next";
@@ -39,8 +39,7 @@ impl Folder {
 
     /// Its certificate, if it has one.
     pub(super) fn certificate(&self) -> Result<Option<Certificate>, String> {
-        let path = self.dir.join(CERT_FILE);
-        if path.exists() { Ok(read_certificates(&path)?.into_iter().next()) } else { Ok(None) }
+        certificate_in(&self.dir)
     }
 
     /// The public half of the key for the next certificate.
@@ -50,8 +49,8 @@ impl Folder {
 
     /// Puts the certificate for [`next_key`](Self::next_key) in place, with that key and these authorities.
     pub(super) fn install(&self, certificate: &str, authorities: &str) -> Result<Certificate, String> {
-        parse(authorities).map_err(|why| format!("the new authorities cannot be used: {why}"))?;
-        let new = parse(certificate).map_err(|why| format!("the new certificate cannot be used: {why}"))?;
+        parse("the new ca.pem", authorities.as_bytes())?;
+        let new = parse("the new certificate", certificate.as_bytes())?;
         let key = read(&self.dir.join(NEXT_KEY_FILE))?;
         Credentials::from_pem(authorities.as_bytes(), Some((certificate.as_bytes(), key.as_bytes())))
             .map_err(|error| format!("the new certificate cannot be used: {}", error.text))?;
@@ -68,12 +67,25 @@ impl Folder {
         for (next, file) in [(NEXT_KEY_FILE, KEY_FILE), (NEXT_CERT_FILE, CERT_FILE)] {
             let (next, path) = (self.dir.join(next), self.dir.join(file));
             if next.exists() {
-                rename(&next, &path)
+                whole_file::rename(&next, &path)
                     .map_err(|error| format!("cannot replace {}: {error}", path.display()))?;
             }
         }
         Ok(())
     }
+}
+
+/// The own certificate in a directory, if it has one.
+///
+/// # Errors
+/// Its file cannot be read, or holds none.
+pub fn certificate_in(dir: &Path) -> Result<Option<Certificate>, String> {
+    let path = locate(dir, CERT_FILE);
+    if !path.exists() {
+        return Ok(None);
+    }
+    let bytes = whole_file::read(&path, tls::PEM_BYTES_MAX).map_err(|error| unreadable(&path, &error))?;
+    Ok(parse(&path.display().to_string(), &bytes)?.into_iter().next())
 }
 
 /// The key in a file. If there is no such file, it gets a P-256 key: all browsers and Redis clients accept that kind.
@@ -97,41 +109,38 @@ pub(in crate::shell) fn mend(dir: &Path) -> Result<(), String> {
 /// # Errors
 /// The file cannot be read, or holds none.
 pub fn read_certificates(path: &Path) -> Result<Vec<Certificate>, String> {
-    parse(&read(path)?).map_err(|why| format!("{}: {why}", path.display()))
+    let bytes = whole_file::read_any(path, tls::PEM_BYTES_MAX).map_err(|error| unreadable(path, &error))?;
+    parse(&path.display().to_string(), &bytes)
 }
 
-fn parse(pem: &str) -> Result<Vec<Certificate>, String> {
-    let mut all = Vec::new();
-    for der in CertificateDer::pem_slice_iter(pem.as_bytes()) {
-        all.push(Certificate::read(&der.map_err(|_| "its PEM is damaged")?, MEMBER_NAME)?);
-    }
-    if all.is_empty() { Err("it holds no certificate in PEM".to_owned()) } else { Ok(all) }
+/// `name` stands for the text in errors.
+pub(super) fn parse(name: &str, pem: &[u8]) -> Result<Vec<Certificate>, String> {
+    let all = Pem::new(name, pem).certificates()?;
+    all.iter()
+        .map(|der| Certificate::read(der, MEMBER_NAME).map_err(|why| format!("{name}: {why}")))
+        .collect()
 }
 
+/// Reads a file that this module has written. Its limit is that of the manager's reply, which carries `ca.pem`.
 pub(super) fn read(path: &Path) -> Result<String, String> {
-    fs::read_to_string(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+    let bytes = whole_file::read(path, certs::PEM_BYTES_MAX).map_err(|error| unreadable(path, &error))?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Replaces a file at once and durably. It has its `mode` before it has any content.
 pub(super) fn write(path: &Path, text: &str, mode: u32) -> Result<(), String> {
-    let draft = path.with_added_extension("tmp");
-    // A leftover would keep its own mode.
-    let _ = fs::remove_file(&draft);
-    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&draft);
-    file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()))
-        .and_then(|()| rename(&draft, path))
+    whole_file::replace(path, text.as_bytes(), mode)
         .map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
-fn rename(source: &Path, target: &Path) -> io::Result<()> {
-    fs::rename(source, target)?;
-    File::open(target.with_file_name("."))?.sync_all()
+fn unreadable(path: &Path, error: &io::Error) -> String {
+    format!("cannot read {}: {error}", path.display())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::shell::tls::Tls;
+    use std::fs;
 
     #[test]
     fn a_crash_at_any_step_of_a_replacement_leaves_a_pair() {

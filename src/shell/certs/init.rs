@@ -1,14 +1,14 @@
 //! `certs init`: an authority, and the two certificates that no manager can sign yet.
 
-use super::applicant::own_hosts;
 use super::authority::{AUTHORITY_KEY_FILE, Authority};
-use super::folder::Folder;
+use super::folder::{Folder, certificate_in, mend};
+use super::hosts::own_hosts;
 use crate::access::certs::Grant;
 use crate::certificate::{Certificate, Holder};
 use crate::limits::certs::{HOSTS_MAX, MEMBER_VALID_MS, USER_VALID_MS};
-use crate::shell::clock::Clock;
+use crate::shell::clock;
 use crate::shell::random;
-use crate::shell::tls::{CA_FILE, CERT_FILE, KEY_FILE};
+use crate::shell::tls::{CA_FILE, CERT_FILE, KEY_FILE, locate};
 use crate::types::WallMs;
 use crate::wire::certs::Terms;
 use std::path::{Path, PathBuf};
@@ -16,17 +16,17 @@ use std::path::{Path, PathBuf};
 /// The first administrator's name, and that of its folder inside the manager's.
 pub const ADMIN_FOLDER: &str = "admin";
 
-/// Makes what the folder lacks: the authority, and the manager's certificate. That is also replaced if it has ended, or
-/// lacks one of `hosts`. The administrator's may have been moved to a safer place, so it is made only with the
-/// authority, or for `admin`. Returns the files of the certificates that it has signed.
+/// Makes what the folder lacks: the authority, and the manager's certificate. Both are replaced if they are outside
+/// their dates, and the manager's if it lacks one of `hosts`. The administrator's may have been moved to a safer place,
+/// so it is made only with the authority, or for `admin`. Returns the files of the certificates that it has signed.
 ///
 /// # Errors
 /// The folder cannot be written, or has certificates of another authority.
 pub fn init(dir: &Path, hosts: &[String], admin: bool) -> Result<Vec<(PathBuf, Certificate)>, String> {
-    let (manager, now) = (Folder::open(dir)?, Clock::start().now().wall);
-    let has = |file: &str| dir.join(file).exists();
+    let (manager, now) = (Folder::open(dir)?, clock::wall());
+    let has = |file| locate(dir, file).exists();
     let (mut made, is_new) = (Vec::new(), !has(CA_FILE));
-    let authority =
+    let mut authority =
         match ([CA_FILE, CERT_FILE, KEY_FILE].into_iter().find(|file| has(file)), has(AUTHORITY_KEY_FILE)) {
             (Some(_), true) => Authority::load(dir)?,
             (Some(file), false) => {
@@ -41,8 +41,16 @@ pub fn init(dir: &Path, hosts: &[String], admin: bool) -> Result<Vec<(PathBuf, C
                 authority
             }
         };
-    let terms =
-        Terms { name: "manager".to_owned(), is_member: true, hosts: own_hosts(), valid_ms: MEMBER_VALID_MS };
+    if authority.certificate.lapse(now).is_some() {
+        authority = authority.renew(dir, now)?;
+        made.push((dir.join(CA_FILE), authority.certificate.clone()));
+    }
+    let terms = Terms {
+        name: "manager".to_owned(),
+        is_member: true,
+        hosts: own_hosts(&[]),
+        valid_ms: MEMBER_VALID_MS,
+    };
     let signed = provide(&authority, &manager, (terms, hosts), now)?;
     made.extend(signed.map(|certificate| (dir.join(CERT_FILE), certificate)));
     if !is_new && !admin {
@@ -56,6 +64,34 @@ pub fn init(dir: &Path, hosts: &[String], admin: bool) -> Result<Vec<(PathBuf, C
     Ok(made)
 }
 
+/// Readies the manager's folder before it listens. If the manager signs, its certificate is then within its dates and
+/// names `hosts`.
+pub(in crate::shell) fn prepare_manager(dir: &Path, hosts: &[String]) -> Result<(), String> {
+    mend(dir)?;
+    let is_lacking = |old: Certificate| {
+        old.holder.is_some()
+            && (old.lapse(clock::wall()).is_some() || hosts.iter().any(|host| !old.names(host)))
+    };
+    if dir.join(AUTHORITY_KEY_FILE).exists() && certificate_in(dir)?.is_some_and(is_lacking) {
+        match sign_own(dir, &own_hosts(hosts)) {
+            Ok(new) => log::info!("has signed itself a new certificate, for {}", new.hosts.join(", ")),
+            Err(why) => log::warn!("cannot renew its certificate: {why}"),
+        }
+    }
+    Ok(())
+}
+
+/// Signs the successor of the certificate in the authority's own folder.
+pub(super) fn sign_own(dir: &Path, own_hosts: &[String]) -> Result<Certificate, String> {
+    let (folder, authority) = (Folder::open(dir)?, Authority::load(dir)?);
+    let grant = folder.certificate()?.as_ref().and_then(Grant::after);
+    let grant = grant.ok_or_else(|| {
+        format!("{0} has no certificate of its own authority; run 'gtstore certs init {0}'", dir.display())
+    })?;
+    let signed = authority.sign(&grant.with_own_hosts(own_hosts), &folder.next_key()?, clock::wall())?;
+    folder.install(&signed, &authority.trusted)
+}
+
 /// Signs a certificate for the folder, unless it has one that will do. An old one passes on its holder and its names.
 fn provide(
     authority: &Authority,
@@ -64,11 +100,15 @@ fn provide(
     now: WallMs,
 ) -> Result<Option<Certificate>, String> {
     let old = folder.certificate()?;
-    if old.as_ref().is_some_and(|old| old.ends > now && hosts.iter().all(|host| old.hosts.contains(host))) {
+    let next = old.as_ref().and_then(Grant::after);
+    let given = next.as_ref().map(|next| &next.terms.hosts).or(old.as_ref().map(|old| &old.hosts));
+    let has_hosts = given.is_some_and(|given| hosts.iter().all(|host| given.contains(host)));
+    if has_hosts && old.is_some_and(|old| old.lapse(now).is_none()) {
         return Ok(None);
     }
     let holder = Holder(random::id().map_err(|error| format!("no random numbers: {error}"))?);
-    let mut grant = old.as_ref().and_then(Grant::after).unwrap_or(Grant { holder, terms });
+    let mut grant = next.unwrap_or(Grant { holder, terms, own_hosts: Vec::new() });
+    grant.own_hosts.retain(|host| !hosts.contains(host));
     grant.terms.hosts.retain(|host| !hosts.contains(host));
     grant.terms.hosts.extend_from_slice(hosts);
     if grant.terms.hosts.len() > HOSTS_MAX {

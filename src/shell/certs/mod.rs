@@ -5,17 +5,22 @@
 //! | `authority` | the authority's key, and signing |
 //! | `init` | the folder of a new authority, with the certificates of its manager and first administrator |
 //! | `applicant` | joining and renewing; the manager's side is `access::issuer` |
+//! | `hosts` | the names that a server asks to have in its certificate |
 //! | `folder` | replacing a key and its certificate, so that a crash leaves a pair |
 //! | `renewal` | the thread by which a server renews |
 
 mod applicant;
 mod authority;
 mod folder;
+mod hosts;
 mod init;
 mod renewal;
 
 pub use applicant::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE, given_invitation, join, renew};
 pub use authority::AUTHORITY_KEY_FILE;
-pub use folder::read_certificates;
+pub use folder::{certificate_in, read_certificates};
 pub use init::{ADMIN_FOLDER, init};
-pub(super) use {applicant::join_once, authority::Authority, folder::mend, renewal::Renewal};
+pub(super) use {
+    applicant::join_once, authority::Authority, folder::mend, hosts::hosts_of, init::prepare_manager,
+    renewal::Renewal,
+};

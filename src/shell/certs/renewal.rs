@@ -1,13 +1,17 @@
-//! The thread by which a server renews its certificate: when a third of its lifetime is left, or an administrator asks.
+//! The thread by which a server renews its certificate, for each [`Cause`].
 //!
-//! The manager applies to itself like any node. Certificates of other authorities are left alone.
+//! The manager applies to itself like any node. With a certificate outside its dates it cannot, and signs a new one
+//! directly. Certificates of other authorities are left alone.
 
 use super::applicant::renew_by;
+use super::authority::AUTHORITY_KEY_FILE;
+use super::hosts::own_hosts;
+use super::init::sign_own;
 use crate::access::AccessList;
 use crate::access::certs::Grant;
 use crate::certificate::Certificate;
-use crate::limits::certs::APPLY_AGAIN_MS;
-use crate::shell::clock::Clock;
+use crate::limits::certs::{APPLY_AGAIN_MS, RENEWAL_LOOK_MS};
+use crate::shell::clock;
 use crate::shell::net::Net;
 use crate::shell::tls::Tls;
 use crate::text::utc;
@@ -18,14 +22,44 @@ use std::time::{Duration, Instant};
 /// The loop's end of the thread, which ends when this is dropped.
 pub(in crate::shell) struct Renewal(Sender<Arc<AccessList>>);
 
+/// Why a certificate is renewed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Cause {
+    /// It is outside its dates: it was signed under a wrong clock, or the server was off for long.
+    Lapsed,
+    /// An administrator has asked.
+    Asked,
+    /// A third of its lifetime is left.
+    Due,
+    /// It lacks a host that the server hands out.
+    Hosts,
+}
+
+/// The thread's state.
+struct Renewer {
+    tls: Tls,
+    managers: Vec<String>,
+    list: Arc<AccessList>,
+    /// Stays until a renewal succeeds, since the list forgets the request even if the manager's reply is lost.
+    is_asked: bool,
+    /// The hosts that the last renewal has asked for. Servers that share a directory must not take turns forever.
+    asked_hosts: Vec<String>,
+}
+
 impl Renewal {
     /// Starts the thread, if the server has certificates. It begins its work with the first list.
     pub(in crate::shell) fn start(net: &Net, managers: Vec<String>) -> Result<Self, String> {
         let (sender, lists) = channel();
         if let Some(tls) = net.tls().cloned() {
-            let thread = std::thread::Builder::new().name("renewal".to_owned());
-            thread
-                .spawn(move || keep_renewed(&tls, &managers, &lists))
+            let work = move || {
+                let Ok(list) = lists.recv() else { return };
+                let mut renewer = Renewer { tls, managers, list, is_asked: false, asked_hosts: Vec::new() };
+                renewer.is_asked = renewer.list_asks();
+                renewer.run(&lists);
+            };
+            std::thread::Builder::new()
+                .name("renewal".to_owned())
+                .spawn(work)
                 .map_err(|error| format!("cannot start the thread that renews the certificate: {error}"))?;
         }
         Ok(Self(sender))
@@ -39,58 +73,101 @@ impl Renewal {
     }
 }
 
-fn keep_renewed(tls: &Tls, managers: &[String], lists: &Receiver<Arc<AccessList>>) {
-    let Ok(mut list) = lists.recv() else { return };
-    let asks = |list: &AccessList| list.certs.must_renew(&tls.certificate());
-    // This stays until a renewal succeeds, since the list forgets the request even if the manager's reply is lost.
-    let mut is_asked = asks(&list);
-    let (mut pause_ms, mut not_before) = (APPLY_AGAIN_MS.0, Instant::now());
-    loop {
-        let due_in = if is_asked || asks(&list) { Duration::ZERO } else { due_in(&tls.certificate()) };
-        match lists.recv_timeout(due_in.max(not_before.saturating_duration_since(Instant::now()))) {
-            Ok(new) => {
-                if asks(&new) && !asks(&list) {
-                    (is_asked, not_before) = (true, Instant::now());
-                }
-                list = new;
+impl Renewer {
+    fn run(&mut self, lists: &Receiver<Arc<AccessList>>) {
+        let (mut last_cause, mut pause_ms, mut not_before) = (None, APPLY_AGAIN_MS.0, Instant::now());
+        loop {
+            let cause = self.cause();
+            if std::mem::replace(&mut last_cause, cause) != cause {
+                (pause_ms, not_before) = (APPLY_AGAIN_MS.0, Instant::now());
             }
-            Err(RecvTimeoutError::Timeout) => {
-                let has_cause = is_asked || is_due(&tls.certificate());
-                if !has_cause && !asks(&list) {
-                    continue;
+            match cause {
+                Some(cause) if not_before <= Instant::now() => {
+                    self.attempt(cause);
+                    // A cause can outlast a success: a stale list goes on asking, and a clock that is far ahead finds
+                    // even the new certificate due.
+                    pause_ms = (pause_ms * 2).min(APPLY_AGAIN_MS.1);
+                    not_before = Instant::now() + Duration::from_millis(pause_ms);
                 }
-                let is_renewed = attempt(tls, managers, &list);
-                is_asked &= !is_renewed;
-                // A stale list goes on asking, and a clock that is far ahead finds even the new certificate due.
-                let is_settled = has_cause && is_renewed && !is_due(&tls.certificate());
-                pause_ms = if is_settled { APPLY_AGAIN_MS.0 } else { (pause_ms * 2).min(APPLY_AGAIN_MS.1) };
-                not_before = Instant::now() + Duration::from_millis(pause_ms);
+                Some(_) => {}
+                None => self.tls.set_renewal_failure(None),
             }
-            Err(RecvTimeoutError::Disconnected) => return,
+            match lists.recv_timeout(Duration::from_millis(RENEWAL_LOOK_MS)) {
+                Ok(first) => {
+                    for list in std::iter::once(first).chain(lists.try_iter()) {
+                        let has_asked = self.list_asks();
+                        self.list = list;
+                        if self.list_asks() && !has_asked {
+                            (self.is_asked, last_cause) = (true, None);
+                        }
+                    }
+                }
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
         }
     }
-}
 
-/// Renews, and takes the new files. Returns whether that succeeded.
-fn attempt(tls: &Tls, managers: &[String], list: &Arc<AccessList>) -> bool {
-    // The reply replaces the authorities, so it must not come from the holder of a revoked certificate.
-    let secure = |net: &mut Net| {
-        net.set_tls(tls.clone());
-        distrust_revoked(net, list);
-    };
-    let before = tls.authorities();
-    let renewed = renew_by(tls.dir(), managers, secure).and_then(|new| tls.reload().map(|()| new));
-    for new in tls.authorities().iter().filter(|authority| !before.contains(authority)) {
-        log::warn!("now also trusts the authority {}, from the manager's ca.pem", new.fingerprint);
-    }
-    match &renewed {
-        Ok(new) => log::info!("has renewed its certificate, until {}", utc(new.ends.0)),
-        Err(why) => {
-            let ends = utc(tls.certificate().ends.0);
-            log::warn!("cannot renew its certificate, which ends at {ends}: {why}; trying again");
+    fn cause(&self) -> Option<Cause> {
+        let (certificate, now) = (self.tls.certificate(), clock::wall());
+        let valid_ms = Grant::after(&certificate)?.terms.valid_ms;
+        let is_lacking = |host: &String| !certificate.names(host) && !self.asked_hosts.contains(host);
+        if certificate.lapse(now).is_some() {
+            Some(Cause::Lapsed)
+        } else if self.is_asked || self.list_asks() {
+            Some(Cause::Asked)
+        } else if certificate.ends.0.saturating_sub(now.0) <= valid_ms / 3 {
+            Some(Cause::Due)
+        } else {
+            self.tls.wanted_hosts().iter().any(is_lacking).then_some(Cause::Hosts)
         }
     }
-    renewed.is_ok()
+
+    fn list_asks(&self) -> bool {
+        self.list.certs.must_renew(&self.tls.certificate())
+    }
+
+    /// Renews, takes the new files, and reports the outcome.
+    fn attempt(&mut self, cause: Cause) {
+        let (tls, wanted) = (&self.tls, self.tls.wanted_hosts());
+        let before = tls.authorities();
+        let renewed = self.renew(cause, &own_hosts(&wanted)).and_then(|new| tls.reload().map(|()| new));
+        for new in tls.authorities().iter().filter(|new| before.iter().all(|old| old.key != new.key)) {
+            log::warn!("now also trusts the authority {}, from the manager's ca.pem", new.fingerprint);
+        }
+        tls.set_renewal_failure(renewed.as_ref().err().cloned());
+        match renewed {
+            Ok(new) => {
+                log::info!(
+                    "has renewed its certificate, until {}, for {}",
+                    utc(new.ends.0),
+                    new.hosts.join(", ")
+                );
+                for host in wanted.iter().filter(|host| !new.names(host)) {
+                    log::warn!(
+                        "its certificate has no room for the name {host}; clients that dial it refuse it"
+                    );
+                }
+                (self.is_asked, self.asked_hosts) = (false, wanted);
+            }
+            Err(why) => {
+                let ends = utc(tls.certificate().ends.0);
+                log::warn!("cannot renew its certificate, which ends at {ends}: {why}; trying again");
+            }
+        }
+    }
+
+    fn renew(&self, cause: Cause, hosts: &[String]) -> Result<Certificate, String> {
+        let dir = self.tls.dir();
+        if cause == Cause::Lapsed && dir.join(AUTHORITY_KEY_FILE).exists() {
+            return sign_own(dir, hosts);
+        }
+        // The reply replaces the authorities, so it must not come from the holder of a revoked certificate.
+        renew_by(dir, &self.managers, hosts, |net| {
+            net.set_tls(self.tls.clone());
+            distrust_revoked(net, &self.list);
+        })
+    }
 }
 
 fn distrust_revoked(net: &mut Net, list: &Arc<AccessList>) {
@@ -98,16 +175,4 @@ fn distrust_revoked(net: &mut Net, list: &Arc<AccessList>) {
     net.trust_until(move |certificate| {
         list.certs.refusal(certificate).is_none().then(|| list.certs.lasts_until(certificate))
     });
-}
-
-fn is_due(certificate: &Certificate) -> bool {
-    due_in(certificate).is_zero()
-}
-
-/// The time until the renewal, but at most a minute: the clock may be set, or the files replaced.
-fn due_in(certificate: &Certificate) -> Duration {
-    let due =
-        Grant::after(certificate).map(|grant| certificate.ends.0.saturating_sub(grant.terms.valid_ms / 3));
-    let left_ms = due.unwrap_or(u64::MAX).saturating_sub(Clock::start().now().wall.0);
-    Duration::from_millis(left_ms.min(APPLY_AGAIN_MS.1))
 }

@@ -27,7 +27,7 @@ impl Door {
             Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => Kind::Link,
         };
         let is_no_member = matches!(kind, Kind::Link) && login.is_some();
-        match self.open(net, conn, kind) {
+        match self.open(net, now, conn, kind) {
             true if is_no_member => self.settle(net, now, conn, Shown::Refused(Refusal::NO_MEMBER), None),
             true => self.log_in(net, now, conn, login),
             false => {}
@@ -38,7 +38,7 @@ impl Door {
     /// so each has only the login of its own header.
     pub(super) fn http(&mut self, net: &mut Net, now: Now, conn: ConnId, asked: Waiting) {
         if !self.sessions.contains_key(&conn) {
-            self.open(net, conn, Kind::Http { header: None, waiting: None });
+            self.open(net, now, conn, Kind::Http { header: None, waiting: None });
         }
         let Some(session) = self.sessions.get_mut(&conn) else { return };
         let Kind::Http { header, waiting } = &mut session.kind else { return };
@@ -56,7 +56,7 @@ impl Door {
 
     /// Begins a Redis session with what its certificate proves.
     pub(super) fn redis(&mut self, net: &mut Net, now: Now, conn: ConnId) {
-        if self.open(net, conn, Kind::Redis) {
+        if self.open(net, now, conn, Kind::Redis) {
             self.log_in(net, now, conn, None);
             // No command has asked for this login.
             self.news.answers.pop();

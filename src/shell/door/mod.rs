@@ -205,7 +205,7 @@ impl Door {
     }
 
     /// Begins the session of an accepted connection, as a stranger. Returns false if the connection has closed.
-    fn open(&mut self, net: &Net, conn: ConnId, kind: Kind) -> bool {
+    fn open(&mut self, net: &Net, now: Now, conn: ConnId, kind: Kind) -> bool {
         let Some(Proof { peer, is_encrypted, certificate }) = net.proof(conn) else { return false };
         let protocol = match kind {
             Kind::Client | Kind::Link => "native",
@@ -213,7 +213,8 @@ impl Door {
             Kind::Redis => "redis",
         };
         let line = Line { peer, protocol, is_encrypted };
-        let evidence = Evidence { line, certificate, login: Shown::Refused(Refusal::NoLogin) };
+        let lapse = certificate.as_ref().and_then(|certificate| certificate.lapse(now.wall));
+        let evidence = Evidence { line, certificate, lapse, login: Shown::Refused(Refusal::NoLogin) };
         let caller = Arc::new(self.gate.stranger(line, Refusal::NoLogin));
         self.sessions.insert(conn, Session { kind, evidence, caller, ends: None, is_ended: false });
         true

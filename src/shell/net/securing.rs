@@ -22,6 +22,8 @@ pub(super) struct Security {
     pub(super) tls: Option<Tls>,
     /// What a process without `tls` dials with.
     credentials: Credentials,
+    /// Their generation when the caller last asked.
+    generation: u64,
     /// The cluster asks for logins.
     pub(super) is_closed: bool,
     pub(super) trust: Trust,
@@ -69,7 +71,14 @@ impl Net {
 
     /// Sets what a client dials with.
     pub fn set_credentials(&mut self, credentials: Credentials) {
-        self.security.credentials = credentials;
+        (self.security.generation, self.security.credentials) = (credentials.generation(), credentials);
+    }
+
+    /// Whether a client's certificate has been renewed since the last call. It should then dial its connections again,
+    /// since servers end each with the certificate that it was made with.
+    pub fn take_renewal(&mut self) -> bool {
+        let generation = self.security.credentials.generation();
+        std::mem::replace(&mut self.security.generation, generation) != generation
     }
 
     /// The server's keys, if it has TLS.

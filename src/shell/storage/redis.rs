@@ -84,6 +84,11 @@ impl Settings {
         })
     }
 
+    /// The addresses by which clients are told to reach the port, if options give any.
+    pub(super) fn addrs(&self) -> Vec<String> {
+        self.advertise.iter().cloned().chain(self.at.addr().map(|addr| addr.to_string())).collect()
+    }
+
     /// Pins the bound address, so that an in-process restart reuses it.
     pub(super) fn stay_at(&mut self, addr: SocketAddr) {
         self.at = At::Addr(addr);

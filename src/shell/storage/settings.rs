@@ -18,7 +18,7 @@ use crate::shell::files::Files;
 use crate::shell::memory::memory_bytes;
 use crate::shell::tls;
 use crate::shell::{random, web};
-use crate::text::{host_of, human_bytes};
+use crate::text::human_bytes;
 use getopts::{Matches, Options};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -72,7 +72,7 @@ impl Settings {
         let managers =
             matches.opt_str("manager").or(manager_env).unwrap_or_else(|| MANAGER_DEFAULT.to_owned());
         let listen = matches.opt_str("listen").unwrap_or_else(|| LISTEN_DEFAULT.to_owned());
-        let settings = Self {
+        let mut settings = Self {
             inspection: inspection(matches)?,
             managers: addr_list(&managers).map_err(|error| format!("--manager: {error}"))?,
             listen: listen_addr(&listen).map_err(|error| format!("--listen: {error}"))?,
@@ -90,6 +90,9 @@ impl Settings {
             http: web::Settings::from_matches(matches)?,
             redis: redis::Settings::from_matches(matches)?,
         };
+        let native = [settings.advertised_to_clients(settings.listen), settings.advertised(settings.listen)];
+        settings.tls.hosts =
+            certs::hosts_of([native.to_vec(), settings.redis.addrs(), settings.http.addrs()].concat());
         settings.validate()
     }
 
@@ -119,7 +122,7 @@ impl Settings {
         let Some(dir) = &self.tls.dir else { return Ok(()) };
         let Some(invitation) = &self.invitation else {
             certs::mend(dir)?;
-            return dir.join(tls::CERT_FILE).exists().then_some(()).ok_or_else(|| {
+            return tls::locate(dir, tls::CERT_FILE).exists().then_some(()).ok_or_else(|| {
                 format!(
                     "--tls: {} has no {}. For a node's first start, put what `gtstore certs invite node NAME` prints \
                      into ${}",
@@ -129,9 +132,7 @@ impl Settings {
                 )
             });
         };
-        let addrs = [self.advertised(self.listen), self.advertised_to_clients(self.listen)];
-        let hosts = addrs.iter().map(|addr| host_of(addr).trim_matches(['[', ']']).to_lowercase());
-        certs::join_once(dir, invitation, &self.managers, &hosts.collect::<Vec<_>>())
+        certs::join_once(dir, invitation, &self.managers, &self.tls.hosts)
     }
 
     /// Pins the bound addresses, so that an in-process restart reuses them.

@@ -1,7 +1,10 @@
 //! What a dialer trusts, and how it proves who it is.
 
-use super::pem::{self, CA_FILE, CERT_FILE, KEY_FILE};
+use super::config;
+use super::files::{CA_FILE, CERT_FILE, Files, KEY_FILE};
+use super::pem::Pem;
 use super::pinned::Pinned;
+use super::source::Source;
 use crate::certificate::{Fingerprint, MEMBER_NAME};
 use crate::client::{Error, ErrorKind};
 use crate::limits::tls::{LOGIN_NAME_BYTES_MAX, SECRET_BYTES_MAX};
@@ -28,50 +31,48 @@ use std::sync::Arc;
 /// ```
 #[derive(Clone, Default)]
 pub struct Credentials {
-    config: Option<Arc<ClientConfig>>,
+    source: Option<Source>,
     member_name: Option<String>,
     login: Option<Login>,
     allows_plain: bool,
 }
 
 impl Credentials {
-    /// Encrypts, and trusts the authorities in the folder's `ca.pem`. If the folder has `cert.pem` and `key.pem`, the
-    /// client logs in with that certificate. The files are read once, now.
+    /// Encrypts, and trusts the authorities in the directory's `ca.pem`. If it has `cert.pem` and `key.pem`, the client
+    /// logs in with that certificate. The names `ca.crt`, `tls.crt` and `tls.key` work too.
+    ///
+    /// Renewed files are taken up: a store that is in use reconnects with a new certificate within a second, between
+    /// calls. Files that cannot be used never replace those in use.
     ///
     /// # Errors
     /// A file cannot be read, or as for [`from_pem`](Self::from_pem).
     pub fn from_dir(dir: impl AsRef<Path>) -> Result<Self, Error> {
-        let dir = dir.as_ref();
-        let read = |file| pem::read(dir, file).map_err(usage);
-        let authorities = read(CA_FILE)?;
-        let has_own = [CERT_FILE, KEY_FILE].iter().any(|file| dir.join(file).exists());
-        let own = if has_own { Some((read(CERT_FILE)?, read(KEY_FILE)?)) } else { None };
-        Self::from_pem(&authorities, own.as_ref().map(|(cert, key)| (&cert[..], &key[..])))
-            .map_err(|error| usage(format!("{}: {}", dir.display(), error.text)))
+        Source::of_dir(dir.as_ref()).map(Self::of).map_err(usage)
     }
 
-    /// Like [`from_dir`](Self::from_dir), with the contents of `ca.pem`, and of `cert.pem` and `key.pem` if any.
+    /// Like [`from_dir`](Self::from_dir), with the contents of `ca.pem`, and of `cert.pem` and `key.pem` if any. They
+    /// are never renewed.
     ///
     /// # Errors
-    /// A certificate or the key is malformed, or the key is not the certificate's.
+    /// A certificate or the key is malformed or not supported, or the key is not the certificate's.
     pub fn from_pem(authorities: &[u8], own: Option<(&[u8], &[u8])>) -> Result<Self, Error> {
-        let config = || {
-            let roots = pem::roots(&pem::certificates(authorities, CA_FILE)?)?;
-            let identity = own.map(|(cert, key)| pem::identity(cert, key)).transpose()?;
-            pem::client_config(pem::server_verifier(roots)?, identity)
-        };
-        Ok(Self { config: Some(config().map_err(usage)?), ..Self::default() })
+        let own = own.map(|(cert, key)| (Pem::new(CERT_FILE, cert), Pem::new(KEY_FILE, key)));
+        Source::of_files(&Files { ca: Pem::new(CA_FILE, authorities), own }).map(Self::of).map_err(usage)
     }
 
     /// Encrypts, and trusts only the authority with this fingerprint.
     pub(crate) fn pinned(authority: Fingerprint) -> Result<Self, Error> {
-        let config = pem::client_config(Arc::new(Pinned::new(authority)), None).map_err(usage)?;
-        Ok(Self { config: Some(config), ..Self::default() })
+        let config = config::client_config(Arc::new(Pinned::new(authority)), None).map_err(usage)?;
+        Ok(Self::of(Source::Fixed(config)))
     }
 
     /// The credentials with which a server dials.
     pub(super) fn of_member(config: Arc<ClientConfig>, member_name: &str) -> Self {
-        Self { config: Some(config), member_name: Some(member_name.to_owned()), ..Self::default() }
+        Self { member_name: Some(member_name.to_owned()), ..Self::of(Source::Fixed(config)) }
+    }
+
+    fn of(source: Source) -> Self {
+        Self { source: Some(source), ..Self::default() }
     }
 
     /// Logs in with a user's name and password.
@@ -91,7 +92,7 @@ impl Credentials {
     /// # Errors
     /// It is not a DNS name.
     pub fn with_member_name(self, name: &str) -> Result<Self, Error> {
-        pem::server_name(name).map_err(usage)?;
+        config::server_name(name).map_err(usage)?;
         Ok(Self { member_name: Some(name.to_owned()), ..self })
     }
 
@@ -125,25 +126,30 @@ impl Credentials {
 
     /// Whether a secret would be sent unencrypted, without leave.
     pub(in crate::shell) fn would_expose_login(&self) -> bool {
-        self.login.is_some() && self.config.is_none() && !self.allows_plain
+        self.login.is_some() && self.source.is_none() && !self.allows_plain
     }
 
     pub(in crate::shell) fn login(&self) -> Option<&Login> {
         self.login.as_ref()
     }
 
+    /// How often the certificate has been replaced in its directory.
+    pub(in crate::shell) fn generation(&self) -> u64 {
+        self.source.as_ref().map_or(0, Source::generation)
+    }
+
     /// Begins a TLS session, unless these credentials do not encrypt.
     pub(in crate::shell) fn session(&self) -> Result<Option<ClientConnection>, String> {
-        let Some(config) = &self.config else { return Ok(None) };
-        let name = pem::server_name(self.member_name.as_deref().unwrap_or(MEMBER_NAME))?;
-        ClientConnection::new(Arc::clone(config), name).map(Some).map_err(|error| error.to_string())
+        let Some(source) = &self.source else { return Ok(None) };
+        let name = config::server_name(self.member_name.as_deref().unwrap_or(MEMBER_NAME))?;
+        ClientConnection::new(source.config(), name).map(Some).map_err(|error| error.to_string())
     }
 }
 
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut shown = f.debug_struct("Credentials");
-        shown.field("encrypts", &self.config.is_some()).field("login", &self.login).finish_non_exhaustive()
+        shown.field("encrypts", &self.source.is_some()).field("login", &self.login).finish_non_exhaustive()
     }
 }
 

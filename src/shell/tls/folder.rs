@@ -3,20 +3,17 @@
 //! New files serve new connections. Files that cannot be used never replace those in use.
 
 use super::credentials::Credentials;
-use super::pem::{self, CA_FILE, CERT_FILE, KEY_FILE};
+use super::files::{Files, KEY_FILE, locate};
+use super::keys::{Dates, Keys, Side};
 use crate::certificate::Certificate;
-use crate::limits::tls::{AUTHORITIES_SENT_MAX, TLS_RELOAD_EVERY};
-use rustls::client::danger::ServerCertVerifier;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls::sign::SingleCertAndKey;
-use rustls::{ServerConfig, ServerConnection};
+use crate::limits::tls::TLS_RELOAD_EVERY;
+use rustls::ServerConnection;
+use rustls::pki_types::CertificateDer;
 use std::fmt;
+use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::Duration;
 
 /// A server's certificate, key and authorities. Clones share them.
 #[derive(Clone)]
@@ -25,44 +22,17 @@ pub struct Tls(Arc<Folder>);
 struct Folder {
     dir: PathBuf,
     member_name: String,
+    dates: Dates,
     /// The files in use. Locked for a whole reload, so that older files cannot replace newer ones.
     files: Mutex<Files>,
     /// Locked only to clone or replace it, so the loop never waits for the disk.
     keys: Mutex<Arc<Keys>>,
-}
-
-/// The contents of the folder's files.
-#[derive(PartialEq)]
-struct Files {
-    ca: Vec<u8>,
-    cert: Vec<u8>,
-    key: Vec<u8>,
-}
-
-/// What is made of the files.
-struct Keys {
-    accepting: Arc<ServerConfig>,
-    dialing: Credentials,
-    certificate: Arc<Certificate>,
-    authorities: Vec<Certificate>,
-    verifier: Verifier,
-    /// The number of reloads so far that have removed an authority.
-    removals: u64,
-}
-
-/// Verifies chains as a handshake does.
-struct Verifier {
-    roots: Vec<CertificateDer<'static>>,
-    member_name: ServerName<'static>,
-    of_servers: Arc<dyn ServerCertVerifier>,
-    of_clients: Arc<dyn ClientCertVerifier>,
-}
-
-/// The side of a connection on which a certificate is shown.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::shell) enum Side {
-    Server,
-    Client,
+    /// The hosts that the server hands out to clients.
+    wanted_hosts: Mutex<Vec<String>>,
+    /// Why the last attempt to renew has failed, while a renewal is needed.
+    renewal_failure: Mutex<Option<String>>,
+    /// Why changed files are not taken.
+    reload_failure: Mutex<Option<String>>,
 }
 
 impl Tls {
@@ -71,19 +41,31 @@ impl Tls {
     /// # Errors
     /// A file is missing or malformed, or the certificate is not a member's by one of the authorities.
     pub fn load(dir: &Path, member_name: &str) -> Result<Self, String> {
-        let files = Files::read(dir)?;
-        let keys = Keys::new(&files, member_name).map_err(|why| format!("{}: {why}", dir.display()))?;
+        Self::load_with(dir, member_name, Dates::Handshake)
+    }
+
+    pub(super) fn load_with(dir: &Path, member_name: &str, dates: Dates) -> Result<Self, String> {
+        let (files, keys) = Files::load(dir, |files| Keys::new(files, member_name, dates))?;
         // The server starts nonetheless: the clock may be set in a moment, or the files replaced.
-        if let Err(why) = keys.check_validity() {
+        if let Err(why) = keys.check_dates() {
             log::error!("{}: {why}; nobody will accept it", dir.display());
         }
-        let key = dir.join(KEY_FILE);
+        keys.warn_of_authorities();
+        let key = locate(dir, KEY_FILE);
         if key.metadata().is_ok_and(|found| found.permissions().mode() & 0o004 != 0) {
             log::warn!("every user of this machine may read {}; run `chmod 600` on it", key.display());
         }
         let (files, keys) = (Mutex::new(files), Mutex::new(Arc::new(keys)));
-        let folder =
-            Arc::new(Folder { dir: dir.to_owned(), member_name: member_name.to_owned(), files, keys });
+        let folder = Arc::new(Folder {
+            dir: dir.to_owned(),
+            member_name: member_name.to_owned(),
+            dates,
+            files,
+            keys,
+            wanted_hosts: Mutex::default(),
+            renewal_failure: Mutex::default(),
+            reload_failure: Mutex::default(),
+        });
         let watched = Arc::downgrade(&folder);
         std::thread::Builder::new()
             .name("certificates".to_owned())
@@ -100,8 +82,9 @@ impl Tls {
         let mut current = lock(&self.0.files);
         let files = Files::read(self.dir())?;
         if files != *current {
-            let (mut keys, old) = (Keys::new(&files, self.member_name())?, self.keys());
-            keys.check_validity()?;
+            let (mut keys, old) = (Keys::new(&files, self.member_name(), self.0.dates)?, self.keys());
+            keys.check_dates()?;
+            keys.warn_of_authorities();
             let removes = old.verifier.roots.iter().any(|root| !keys.verifier.roots.contains(root));
             keys.removals = old.removals + u64::from(removes);
             log::info!(
@@ -113,6 +96,38 @@ impl Tls {
             *current = files;
         }
         Ok(())
+    }
+
+    /// Notes a host that the server hands out to clients, and that its certificate should name. A renewal adds it,
+    /// unless another authority has made the certificate.
+    pub(in crate::shell) fn want_host(&self, host: String) {
+        let (mut wanted, certificate) = (lock(&self.0.wanted_hosts), self.certificate());
+        if wanted.contains(&host) {
+            return;
+        }
+        let is_loopback = host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        if certificate.holder.is_none() && !certificate.names(&host) && !is_loopback {
+            log::warn!(
+                "the certificate in {} does not name {host}, which this server hands out: HTTP and Redis clients \
+                 that dial it refuse the certificate. Add it to the alternative names",
+                self.dir().display()
+            );
+        }
+        wanted.push(host);
+    }
+
+    pub(in crate::shell) fn wanted_hosts(&self) -> Vec<String> {
+        lock(&self.0.wanted_hosts).clone()
+    }
+
+    pub(in crate::shell) fn set_renewal_failure(&self, why: Option<String>) {
+        *lock(&self.0.renewal_failure) = why;
+    }
+
+    /// Why the certificate is not replaced although it should be.
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        lock(&self.0.renewal_failure).clone().or_else(|| lock(&self.0.reload_failure).clone())
     }
 
     /// The folder.
@@ -131,6 +146,12 @@ impl Tls {
     #[must_use]
     pub fn certificate(&self) -> Arc<Certificate> {
         Arc::clone(&self.keys().certificate)
+    }
+
+    /// The chain above the own certificate, its signer first.
+    #[must_use]
+    pub fn issuers(&self) -> Vec<Certificate> {
+        self.keys().issuers.clone()
     }
 
     /// The authorities that are trusted.
@@ -176,101 +197,6 @@ impl fmt::Debug for Tls {
     }
 }
 
-impl Files {
-    fn read(dir: &Path) -> Result<Self, String> {
-        Ok(Self {
-            ca: pem::read(dir, CA_FILE)?,
-            cert: pem::read(dir, CERT_FILE)?,
-            key: pem::read(dir, KEY_FILE)?,
-        })
-    }
-}
-
-impl Keys {
-    fn new(files: &Files, member_name: &str) -> Result<Self, String> {
-        let authorities = pem::certificates(&files.ca, CA_FILE)?;
-        let identity = pem::identity(&files.cert, &files.key)?;
-        let own = identity.cert.first().ok_or("there is no certificate")?;
-        let certificate = Certificate::read(own, member_name).map_err(|why| format!("{CERT_FILE}: {why}"))?;
-        if !certificate.is_member {
-            return Err(format!(
-                "{CERT_FILE} is not a server's certificate: it lacks the DNS name {member_name}. \
-                 Use one that has it, or name another with --member-name"
-            ));
-        }
-        let roots = pem::roots(&authorities)?;
-        let of_servers = pem::server_verifier(Arc::clone(&roots))?;
-        let of_clients = WebPkiClientVerifier::builder_with_provider(roots, pem::provider())
-            .allow_unauthenticated()
-            .build()
-            .map_err(|error| format!("{CA_FILE} cannot be used: {error}"))?;
-        let verifier = Verifier {
-            roots: authorities.clone(),
-            member_name: pem::server_name(member_name)?,
-            of_servers: of_servers.clone(),
-            of_clients: Arc::clone(&of_clients),
-        };
-        // What the other members would refuse is better found here. `check_validity` is about the time.
-        for side in [Side::Server, Side::Client] {
-            verifier.verify(side, &certificate, &identity.cert).map_err(|error| {
-                format!("{CERT_FILE} must be signed by an authority in {CA_FILE}, for servers and clients: {error}")
-            })?;
-        }
-
-        // One who joins by invitation knows the authority only by its fingerprint.
-        let mut presented = identity.clone();
-        let unsent = authorities.iter().filter(|authority| !identity.cert.contains(authority));
-        presented.cert.extend(unsent.take(AUTHORITIES_SENT_MAX).cloned());
-        let mut accepting = ServerConfig::builder_with_provider(pem::provider())
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .with_client_cert_verifier(of_clients)
-            .with_cert_resolver(Arc::new(SingleCertAndKey::from(presented)));
-        // A resumed session would skip the check of a certificate that has ended since.
-        accepting.session_storage = Arc::new(NoServerSessionStorage {});
-        accepting.send_tls13_tickets = 0;
-        Ok(Self {
-            accepting: Arc::new(accepting),
-            dialing: Credentials::of_member(pem::client_config(of_servers, Some(identity))?, member_name),
-            certificate: Arc::new(certificate),
-            authorities: authorities
-                .iter()
-                .filter_map(|der| Certificate::read(der, member_name).ok())
-                .collect(),
-            verifier,
-            removals: 0,
-        })
-    }
-
-    fn check_validity(&self) -> Result<(), String> {
-        match now_ms() {
-            now if now < self.certificate.begins.0 => Err(format!("{CERT_FILE} is not valid yet")),
-            now if now > self.certificate.ends.0 => Err(format!("{CERT_FILE} has expired")),
-            _ => Ok(()),
-        }
-    }
-}
-
-impl Verifier {
-    /// Verifies everything but the dates of `certificate`, with which `chain` begins.
-    fn verify(
-        &self,
-        side: Side,
-        certificate: &Certificate,
-        chain: &[CertificateDer<'_>],
-    ) -> Result<(), rustls::Error> {
-        let (own, others) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
-        let at_ms = now_ms().min(certificate.ends.0).max(certificate.begins.0);
-        let at = UnixTime::since_unix_epoch(Duration::from_millis(at_ms));
-        match side {
-            Side::Server => {
-                self.of_servers.verify_server_cert(own, others, &self.member_name, &[], at).map(drop)
-            }
-            Side::Client => self.of_clients.verify_client_cert(own, others, at).map(drop),
-        }
-    }
-}
-
 /// Reloads the folder until it is dropped. A failure is logged once, when it has lasted for two looks: files are
 /// replaced one at a time, and do not match in between.
 fn watch(folder: &Weak<Folder>) {
@@ -287,13 +213,12 @@ fn watch(folder: &Weak<Folder>) {
                 );
             }
             logged.clone_from(&failure);
+            let dir = tls.dir().display();
+            *lock(&tls.0.reload_failure) =
+                failure.as_ref().map(|why| format!("the files in {dir} are not taken: {why}"));
         }
         previous = failure;
     }
-}
-
-fn now_ms() -> u64 {
-    UnixTime::now().as_secs().saturating_mul(1000)
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -3,7 +3,8 @@
 //! A server sends its authority with its certificate. The one with the right fingerprint becomes the only root, and
 //! the usual verification follows.
 
-use super::pem;
+use super::config;
+use super::files::CA_FILE;
 use crate::certificate::Fingerprint;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
@@ -19,7 +20,7 @@ pub(super) struct Pinned {
 
 impl Pinned {
     pub(super) fn new(authority: Fingerprint) -> Self {
-        Self { authority, algorithms: pem::provider().signature_verification_algorithms }
+        Self { authority, algorithms: config::provider().signature_verification_algorithms }
     }
 }
 
@@ -33,8 +34,9 @@ impl ServerCertVerifier for Pinned {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let authority = others.iter().find(|der| Fingerprint::of(der) == self.authority);
-        let roots = pem::roots(std::slice::from_ref(authority.ok_or(CertificateError::UnknownIssuer)?));
-        let verifier = roots.and_then(pem::server_verifier).map_err(Error::General)?;
+        let authority = authority.ok_or(CertificateError::UnknownIssuer)?;
+        let roots = config::roots(std::slice::from_ref(authority), CA_FILE);
+        let verifier = roots.and_then(config::server_verifier).map_err(Error::General)?;
         verifier.verify_server_cert(own, others, name, ocsp, now)
     }
 

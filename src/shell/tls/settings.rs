@@ -1,7 +1,8 @@
 //! The options of TLS that both servers have.
 
+use super::config;
 use super::folder::Tls;
-use super::pem;
+use super::keys::Dates;
 use crate::certificate::MEMBER_NAME;
 use getopts::{Matches, Options};
 use std::path::PathBuf;
@@ -13,6 +14,10 @@ pub struct Settings {
     pub dir: Option<PathBuf>,
     /// The DNS name that makes a certificate a member's.
     pub member_name: String,
+    /// Who checks the dates of clients' certificates.
+    pub dates: Dates,
+    /// The hosts that the server hands out to clients.
+    pub hosts: Vec<String>,
 }
 
 impl Settings {
@@ -22,7 +27,8 @@ impl Settings {
             .optopt(
                 "",
                 "tls",
-                "the folder with ca.pem, cert.pem and key.pem, to encrypt and to ask for logins; see `gtstore certs`",
+                "the directory with ca.pem, cert.pem and key.pem (or ca.crt, tls.crt and tls.key), to encrypt and to \
+                 ask for logins; see `gtstore certs`",
                 "DIR",
             )
             .optopt(
@@ -43,8 +49,8 @@ impl Settings {
             return Err("--member-name needs --tls DIR".to_owned());
         }
         let member_name = name.unwrap_or_else(|| MEMBER_NAME.to_owned());
-        pem::server_name(&member_name).map_err(|why| format!("--member-name: {why}"))?;
-        Ok(Self { dir, member_name })
+        config::server_name(&member_name).map_err(|why| format!("--member-name: {why}"))?;
+        Ok(Self { dir, member_name, dates: Dates::Handshake, hosts: Vec::new() })
     }
 
     /// Loads the folder, if one is named.
@@ -52,7 +58,10 @@ impl Settings {
     /// # Errors
     /// As for [`Tls::load`].
     pub fn load(&self) -> Result<Option<Tls>, String> {
-        let loaded = self.dir.as_ref().map(|dir| Tls::load(dir, &self.member_name));
-        loaded.transpose().map_err(|why| format!("--tls: {why}"))
+        let Some(dir) = &self.dir else { return Ok(None) };
+        let tls =
+            Tls::load_with(dir, &self.member_name, self.dates).map_err(|why| format!("--tls: {why}"))?;
+        self.hosts.iter().for_each(|host| tls.want_host(host.clone()));
+        Ok(Some(tls))
     }
 }

@@ -15,18 +15,21 @@ fn a_certificate_tells_its_name_holder_hosts_and_validity() {
     (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2060, 1, 1));
     let (signed, key) = Authority::new().sign(&params);
     let key = rcgen::KeyPair::from_pem(&key).unwrap();
+    let read = Certificate::read(signed.der(), MEMBER_NAME).unwrap();
     let expected = Certificate {
         name: "node 1".to_owned(),
         holder: Some(Holder(7)),
         is_member: true,
-        hosts: ["n1.example", "192.0.2.1", "2001:db8::1"].map(str::to_owned).to_vec(),
+        hosts: ["192.0.2.1", "2001:db8::1", "n1.example"].map(str::to_owned).to_vec(),
+        own_hosts: vec!["n1.example".to_owned()],
         begins: WallMs(1_577_836_800_000),
         ends: WallMs(2_840_140_800_000),
         fingerprint: Fingerprint::of(signed.der()),
         key: Fingerprint::of(&rcgen::PublicKeyData::subject_public_key_info(&key)),
+        ..read.clone()
     };
     assert_eq!(expected.fingerprint.to_string().parse(), Ok(expected.fingerprint));
-    assert_eq!(Certificate::read(signed.der(), MEMBER_NAME), Ok(expected));
+    assert_eq!(read, expected);
 }
 
 #[test]
@@ -91,4 +94,41 @@ fn new_files_are_taken_once_they_are_whole_and_valid() {
 fn credentials_show_no_secret() {
     let shown = format!("{:?}", Authority::new().trusted().with_password("ann", "sesame"));
     assert!(shown.contains("ann") && !shown.contains("sesame"), "{shown}");
+}
+
+#[test]
+fn a_wildcard_names_one_label() {
+    let signed = Authority::new().sign(&subject("node", &["*.db.example", "N1.example"])).0;
+    let certificate = Certificate::read(signed.der(), MEMBER_NAME).unwrap();
+    assert!(["a.db.example", "A.DB.example", "n1.example"].iter().all(|host| certificate.names(host)));
+    assert!(!["db.example", "a.b.db.example", "a.n1.example"].iter().any(|host| certificate.names(host)));
+}
+
+#[test]
+fn the_chain_leads_to_the_authority_that_has_signed_and_not_to_another_of_its_name() {
+    let (signer, namesake, dir) = (Authority::new(), Authority::new(), tempfile::tempdir().unwrap());
+    let mut params = subject("node", &[MEMBER_NAME]);
+    params.use_authority_key_identifier_extension = true;
+    signer.fill(dir.path(), &params);
+    std::fs::write(dir.path().join(CA_FILE), signer.pem() + &namesake.pem()).unwrap();
+    let issuers = Tls::load(dir.path(), MEMBER_NAME).unwrap().issuers();
+    assert_eq!(issuers.iter().map(|issuer| issuer.fingerprint).collect::<Vec<_>>(), [signer.fingerprint()]);
+}
+
+#[test]
+fn a_client_takes_a_new_certificate_once_it_is_whole_and_valid() {
+    let (authority, dir) = (Authority::new(), tempfile::tempdir().unwrap());
+    authority.fill(dir.path(), &subject("old", &[]));
+    let credentials = Credentials::from_dir(dir.path()).unwrap();
+    let after_dial = || credentials.session().map(|_| credentials.generation()).unwrap();
+    let mut expired = subject("expired", &[]);
+    expired.not_after = date_time_ymd(2001, 1, 1);
+    authority.fill(dir.path(), &expired);
+    assert_eq!(after_dial(), 0);
+    for file in [CERT_FILE, KEY_FILE] {
+        std::fs::remove_file(dir.path().join(file)).unwrap();
+        assert_eq!(after_dial(), 0);
+    }
+    authority.fill(dir.path(), &subject("new", &[]));
+    assert_eq!([after_dial(), after_dial()], [1, 1]);
 }

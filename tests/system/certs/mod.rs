@@ -1,9 +1,13 @@
 //! Certificates in real clusters: who gets one, how they are renewed, and who is kept out.
 
+mod clients;
+mod clocks;
 mod closing;
 mod dev;
+mod formats;
 mod intruders;
 mod life;
+mod names;
 mod own;
 
 use crate::common::process::Server;

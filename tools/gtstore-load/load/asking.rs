@@ -52,7 +52,7 @@ impl Load {
 
     /// Begins a worker's next operation. False if there is none, or no connection for it.
     fn ask(&mut self, now: Now, worker: usize) -> bool {
-        if self.is_exhausted || !self.can_ask(worker) {
+        if self.is_exhausted || self.is_renewed || !self.can_ask(worker) {
             return false;
         }
         let ops_max = match self.until {

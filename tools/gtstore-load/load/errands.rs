@@ -21,6 +21,11 @@ impl Load {
         let timeout_us = u64::from(self.timeout_ms) * 1000;
         self.fail_where(now, |request| now.micros_since(request.due) >= timeout_us, |_| Trouble::Timeout);
         self.leave_silent(now);
+        self.is_renewed |= self.net.take_renewal();
+        if self.is_renewed && self.idle.len() == self.workers.len() {
+            self.is_renewed = false;
+            self.fleet.hang_up(&mut self.net, now);
+        }
         self.fleet.dial_due(&mut self.net, now);
         self.move_horizon();
         let (up, all) = self.fleet.up();

@@ -1,7 +1,8 @@
 //! Why a TLS session has failed, in words that say what to do.
 
+use crate::shell::tls::fault;
 use crate::wire::hello::DENIED;
-use rustls::{AlertDescription, CertificateError, Error};
+use rustls::{AlertDescription, Error};
 use std::fmt;
 
 /// The failure of a TLS session. Its text calls the peer "it".
@@ -26,38 +27,24 @@ impl Failure {
     pub(super) fn of(error: &Error, has_spoken: bool) -> Self {
         use AlertDescription as Alert;
         match error {
-            Error::InvalidCertificate(error) => Self::Untrusted(explain(error)),
-            // An authority with the same name and another key fails at the signature.
-            Error::AlertReceived(Alert::UnknownCA | Alert::DecryptError) => {
+            Error::InvalidCertificate(_) => Self::Untrusted(format!("its certificate {}", fault::of(error))),
+            Error::AlertReceived(Alert::UnknownCA) => {
                 Self::Distrusted("is not signed by an authority that it trusts")
             }
-            Error::AlertReceived(Alert::CertificateExpired) => {
-                Self::Distrusted("has expired, or is not valid yet by its clock")
-            }
+            // An authority with the same name and another key fails at the signature.
+            Error::AlertReceived(Alert::DecryptError) => Self::Distrusted(
+                "is not signed by an authority that it trusts, or not with an algorithm that it supports",
+            ),
+            Error::AlertReceived(Alert::CertificateExpired) => Self::Distrusted(
+                "has expired, or is not valid yet by its clock; see `gtstore certs show DIR`, and renew it with \
+                 `gtstore certs renew DIR`",
+            ),
             Error::AlertReceived(
                 Alert::BadCertificate | Alert::UnsupportedCertificate | Alert::CertificateUnknown,
-            ) => Self::Distrusted("is not one that it accepts"),
+            ) => Self::Distrusted("is not one that it accepts; its log says why"),
             Error::InvalidMessage(_) if !has_spoken => Self::Plain,
             error => Self::Other(format!("TLS failed: {error}")),
         }
-    }
-}
-
-fn explain(error: &CertificateError) -> String {
-    match error {
-        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "its certificate is not signed by an authority that is trusted here".to_owned()
-        }
-        CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            "its certificate has expired".to_owned()
-        }
-        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "its certificate is not valid yet; compare the clocks".to_owned()
-        }
-        CertificateError::NotValidForNameContext { expected, .. } => {
-            format!("its certificate lacks the member name {}", expected.to_str())
-        }
-        error => format!("its certificate cannot be used: {error}"),
     }
 }
 

@@ -1,0 +1,53 @@
+//! Clients that run for longer than their first certificate lasts.
+
+use crate::common::cluster::Cluster;
+use crate::common::process::Process;
+use crate::common::secure::{gtstore, printed, text};
+use crate::common::wait_until;
+use gtstore::client::{Credentials, Durability, Error, SharedStore, Store, StoreOptions};
+use std::time::{Duration, Instant};
+
+#[test]
+fn stores_locks_and_loads_outlive_their_first_certificate_without_an_error() {
+    const VALID: Duration = Duration::from_secs(8);
+    let cluster = Cluster::secure(1, 1);
+    cluster.create_strong("locks", Durability::Os);
+    cluster.ok(&["user", "add", "job", "--read", "*", "--write", "*"]);
+    let (dir, manager, done) = (cluster.tls("job"), cluster.manager.addr(), cluster.path("done"));
+    let join = |valid: &str| {
+        let invitation = cluster.ok(&["certs", "invite", "user", "job", "--valid", valid]);
+        printed(gtstore(&[], &["certs", "join", text(&dir), "--yes"], &invitation));
+    };
+    join(&format!("{}s", VALID.as_secs()));
+    let until = Instant::now() + VALID + Duration::from_secs(2);
+    let credentials = Credentials::from_dir(&dir).unwrap();
+    let mut idle = Store::connect_with(&manager, credentials.clone()).unwrap();
+    idle.put("idle", "1").unwrap();
+    let busy = SharedStore::open_with(StoreOptions::new(&manager), credentials).unwrap();
+    busy.put("busy", "1").unwrap();
+    let start = |program, args: &[&str]| {
+        Process::start(program, &[&["--manager", &manager, "--tls", text(&dir)], args].concat())
+    };
+    let mut load =
+        start(env!("CARGO_BIN_EXE_gtstore-load"), &["--duration", "10", "--rate", "100", "--conns", "2"]);
+    let script = "echo held; until [ -e \"$0\" ]; do sleep 0.1; done";
+    let mut lock = start(
+        env!("CARGO_BIN_EXE_gtstore"),
+        &["-k", "locks", "lock", "l", "--", "sh", "-c", script, text(&done)],
+    );
+    lock.said.after("held");
+
+    std::thread::scope(|scope| {
+        scope.spawn(|| join("1h"));
+        wait_until("the end of the first certificate", || {
+            // More than are in flight at once, so that the renewal can fall into a batch.
+            let pairs = (0..300).map(|key| (key.to_string(), "v"));
+            let results = busy.with(|store| Ok::<_, Error>(store.put_many(pairs))).unwrap();
+            results.into_iter().for_each(|result| drop(result.unwrap()));
+            (Instant::now() > until).then_some(())
+        });
+    });
+    idle.put("idle", "2").unwrap();
+    std::fs::write(&done, "").unwrap();
+    assert!(lock.wait().success() && load.wait().success());
+}
