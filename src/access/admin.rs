@@ -5,10 +5,13 @@
 
 use super::certs::Expiry;
 use super::hashes::{Digest, PasswordHash};
+use super::lately::Unready;
 use super::list::{Mode, Version};
 use super::rights::{Limits, Pattern, Rights, Role};
 use super::user::{Token, User};
-use crate::limits::access::{PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX, USERS_MAX};
+use crate::limits::access::{
+    CLIENTS_LISTED_MAX, PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX, USERS_MAX,
+};
 use crate::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, TEXT_BYTES_MAX};
 use crate::types::{Dot, NodeId, Stamp, WallMs};
 use crate::version::Context;
@@ -21,13 +24,15 @@ use bytes::Bytes;
 
 const KEYSPACE: &str = "/access";
 
-/// A request about access. All but the first two go to the manager.
+/// A request about access. All but the first three go to the manager.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AccessRequest {
     /// Who is logged in on this connection.
     WhoAmI,
     /// How this server guards its ports.
     Posture,
+    /// Who reads or writes keys here without a login or without TLS.
+    Clients,
     /// Which list each node holds.
     Standing,
     /// List the users.
@@ -106,6 +111,8 @@ pub enum AccessReply {
     You(CallerInfo),
     /// To `Posture`.
     Posture(Posture),
+    /// To `Clients`.
+    Clients(Vec<Unready>),
     /// To `Standing`.
     Standing(Standing),
     /// To `Users`.
@@ -226,7 +233,7 @@ type Keyspaces = List<KEYSPACES_MAX, Max<KEYSPACE_NAME_BYTES_MAX>>;
 enums! {
     AccessRequest, "access request" {
         1 => WhoAmI, 2 => Posture, 3 => Standing, 4 => Users, 5 => Tokens, 6 => OwnPassword(hash), 7 => Change(change),
-        8 => Certs(request),
+        8 => Certs(request), 9 => Clients,
     }
     Change, "access change" {
         1 => AddUser(user),
@@ -247,6 +254,7 @@ enums! {
         6 => Changed(version),
         7 => Refused(refusal),
         8 => Certs { reply, version },
+        9 => Clients(clients: List<CLIENTS_LISTED_MAX>),
     }
     Refusal, "access refusal" {
         1 => Invalid(text: Text), 2 => Missing(text: Text), 3 => Conflict(text: Text), 4 => NotYet(text: Text),

@@ -4,6 +4,7 @@
 //! does, [`Gate`](super::gate::Gate) makes a new one.
 
 use super::audit::Entry;
+use super::lately::Source;
 use super::list::AccessList;
 use super::meter::Meter;
 use super::need::{Keys, Need};
@@ -62,6 +63,14 @@ pub(super) struct Reports {
     /// A request was served without a login, and one without TLS, since these were last cleared.
     pub(super) has_anonymous: AtomicBool,
     pub(super) has_plain: AtomicBool,
+    /// Who has read or written keys in one of these ways since then.
+    pub(super) sources: Mutex<BTreeSet<Source>>,
+}
+
+impl Reports {
+    pub(super) fn sources(&self) -> MutexGuard<'_, BTreeSet<Source>> {
+        self.sources.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// How a client is connected.
@@ -84,6 +93,8 @@ pub struct Caller {
     /// Shared by all connections of a user that has limits.
     pub(super) meter: Option<Arc<Mutex<Meter>>>,
     pub(super) reports: Arc<Reports>,
+    /// It has read or written keys without a login or without TLS.
+    pub(super) has_used_keys: AtomicBool,
 }
 
 impl Caller {
@@ -135,6 +146,10 @@ impl Caller {
             let Reports { has_anonymous, has_plain, .. } = &*self.reports;
             has_anonymous.fetch_or(self.is_anonymous(), Ordering::Relaxed);
             has_plain.fetch_or(!self.line.is_encrypted, Ordering::Relaxed);
+            if needs.iter().any(|need| matches!(need, Need::Read(_) | Need::Write(_))) {
+                self.has_used_keys.store(true, Ordering::Relaxed);
+                self.reports.sources().insert(self.source());
+            }
         }
         if self.list.audited.is_empty() {
             return;
@@ -154,6 +169,12 @@ impl Caller {
         if more > 0 {
             self.audit(Entry::accessed(action).detail(format_args!("and {more} more keys")));
         }
+    }
+
+    /// Takes over what is known of the same connection's caller under an earlier list.
+    #[must_use]
+    pub fn after(self, earlier: &Self) -> Self {
+        Self { has_used_keys: earlier.has_used_keys.load(Ordering::Relaxed).into(), ..self }
     }
 
     /// Audits its change of the access list.
@@ -241,6 +262,10 @@ impl Caller {
     #[must_use]
     pub fn list(&self) -> &AccessList {
         &self.list
+    }
+
+    pub(super) fn source(&self) -> Source {
+        Source::of(self.line, self.is_anonymous())
     }
 
     fn meter(&self) -> Option<MutexGuard<'_, Meter>> {

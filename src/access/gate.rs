@@ -6,6 +6,7 @@
 use super::audit::Entry;
 use super::caller::{Caller, Line, Principal, Refusal, Reports};
 use super::hashes::{Digest, PasswordHash};
+use super::lately::{Lately, Unready};
 use super::list::AccessList;
 use super::meter::Meter;
 use super::rights::Limits;
@@ -59,6 +60,8 @@ pub struct Gate {
     reports: Arc<Reports>,
     /// When a request was last served without a login, and without TLS.
     lately: (Option<Instant>, Option<Instant>),
+    /// Who has read or written keys in one of these ways.
+    sources: Lately,
 }
 
 /// The login for a name and a secret that a client has sent. Many clients have no other field for a token than the
@@ -82,8 +85,19 @@ impl Gate {
     /// A gate that lets no client in until it has a list. Its callers pass their entries to `audit`.
     #[must_use]
     pub fn new(audit: fn(Entry)) -> Self {
-        let reports = Arc::new(Reports { audit, has_anonymous: false.into(), has_plain: false.into() });
-        Self { list: Arc::new(AccessList::awaited()), meters: BTreeMap::new(), reports, lately: (None, None) }
+        let reports = Arc::new(Reports {
+            audit,
+            has_anonymous: false.into(),
+            has_plain: false.into(),
+            sources: Mutex::default(),
+        });
+        Self {
+            list: Arc::new(AccessList::awaited()),
+            meters: BTreeMap::new(),
+            reports,
+            lately: (None, None),
+            sources: Lately::default(),
+        }
     }
 
     /// Takes a new list. A user whose limits have changed starts without debt.
@@ -105,6 +119,17 @@ impl Gate {
                 *at = Some(now);
             }
         }
+        for source in std::mem::take(&mut *self.reports.sources()) {
+            self.sources.note(source, now);
+        }
+    }
+
+    /// The clients that have read or written keys without a login or without TLS: lately, or on an open connection.
+    #[must_use]
+    pub fn unready<'a>(&self, connected: impl Iterator<Item = &'a Caller>, now: Instant) -> Vec<Unready> {
+        let sources = connected.filter(|caller| caller.has_used_keys.load(Ordering::Relaxed));
+        let sources = sources.filter(|caller| caller.refusal().is_none());
+        self.sources.list(sources.map(Caller::source), now)
     }
 
     /// When a request was last served without a login, and when without TLS.
@@ -141,7 +166,15 @@ impl Gate {
     #[must_use]
     pub fn stranger(&self, line: Line, why: Refusal) -> Caller {
         let (list, reports) = (Arc::clone(&self.list), Arc::clone(&self.reports));
-        Caller { principal: Principal::Stranger(why), proved_by: "nothing", line, list, meter: None, reports }
+        Caller {
+            principal: Principal::Stranger(why),
+            proved_by: "nothing",
+            line,
+            list,
+            meter: None,
+            reports,
+            has_used_keys: false.into(),
+        }
     }
 
     /// Whether a password on this connection is worth the slow check.

@@ -9,6 +9,7 @@
 //! | [`certs`] | the record of certificates and invitations |
 //! | `need`, [`caller`], `meter` | the guard: what a request needs, whether its caller has it, and its limits |
 //! | `gate` | from a certificate or a login to a caller |
+//! | [`lately`] | the clients that closing the cluster would cut off |
 //! | `native` | the needs of the native protocol's requests |
 //! | [`audit`] | the entries of the audit trail |
 
@@ -21,6 +22,7 @@ pub mod copy;
 pub mod file;
 mod gate;
 mod hashes;
+pub mod lately;
 mod list;
 mod meter;
 pub(crate) mod native;

@@ -150,9 +150,11 @@ fn need_of(request: &AccessRequest) -> Need<'static> {
         | AccessRequest::Posture
         | AccessRequest::Standing
         | AccessRequest::OwnPassword(_) => Need::Login,
-        AccessRequest::Users | AccessRequest::Tokens | AccessRequest::Change(_) | AccessRequest::Certs(_) => {
-            Need::Role(Role::Admin)
-        }
+        AccessRequest::Clients
+        | AccessRequest::Users
+        | AccessRequest::Tokens
+        | AccessRequest::Change(_)
+        | AccessRequest::Certs(_) => Need::Role(Role::Admin),
     }
 }
 

@@ -28,6 +28,10 @@ pub const ACCESS_STORE_RETRY_MS: u64 = 1000;
 pub const ACCESS_CONFIRM_MS: u64 = 2000;
 /// How long an anonymous or unencrypted client counts as seen lately, for `gtstore security close`.
 pub const CLIENT_SEEN_LATELY_MS: u64 = 10 * 60 * 1000;
+/// How long `gtstore security close` watches a client without an open connection before it takes it for gone.
+pub const CLIENT_QUIET_MS: u64 = 5000;
+/// Most such clients that a server remembers and lists: more than anybody reads.
+pub const CLIENTS_LISTED_MAX: usize = 64;
 
 /// Memory of a password's hash in KiB, and its passes: argon2id's defaults.
 pub const PASSWORD_COST: (u32, u32) = (19 * 1024, 2);

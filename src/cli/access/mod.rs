@@ -3,6 +3,7 @@
 mod password;
 mod security;
 mod tokens;
+mod unready;
 mod users;
 
 pub(super) use security::postures;
@@ -49,8 +50,8 @@ pub(super) fn run(
         }
         AccessAction::ListTokens => tokens::list(store, format, out),
         AccessAction::Status => security::status(store, format, out),
-        AccessAction::Close { allows_plain, is_forced } => {
-            security::close(store, format, out, *allows_plain, *is_forced)
+        AccessAction::Close { allows_plain, is_forced, yes } => {
+            security::close(store, format, out, *allows_plain, (*is_forced, *yes))
         }
         AccessAction::Open { yes } => security::open(store, format, out, *yes),
         AccessAction::Change(asked, done) => change(store, asked.clone())?.print(out, format, done),

@@ -1,8 +1,10 @@
 //! `security status`, `close` and `open`.
 
+use super::unready::Clients;
 use super::{change, standing};
 use crate::access::Mode;
 use crate::access::admin::{Change, Link, Posture, Standing};
+use crate::access::lately::Unready;
 use crate::cli::ask::{ask_members, ask_one, ask_status};
 use crate::cli::exit::{CommandResult, Failure};
 use crate::cli::options::Format;
@@ -31,13 +33,14 @@ struct Row {
 pub(super) fn status(store: &mut Store, format: Format, out: &mut dyn Write) -> CommandResult {
     let standing = standing(store)?;
     let rows = rows(&standing, &postures(store)?);
+    let clients = Clients::ask(store)?;
     if format == Format::Json {
         let fields = object([
             ("mode", standing.mode.name().into()),
             ("allow_plain", standing.mode.allows_plain().into()),
             ("version", standing.version.number.into()),
             ("audited", standing.audited.into()),
-            ("servers", rows.iter().map(Row::json).collect()),
+            ("servers", rows.iter().map(|row| row.json(&clients)).collect()),
         ]);
         return Ok(print_json(out, fields)?);
     }
@@ -46,7 +49,11 @@ pub(super) fn status(store: &mut Store, format: Format, out: &mut dyn Write) -> 
     }
     let headings =
         ["Server", "Mode", "Certificate", "Users up to date", "Anonymous clients", "Plain clients"];
-    Ok(print_rows(out, format, &headings, &[], rows.iter().map(Row::cells).collect())?)
+    print_rows(out, format, &headings, &[], rows.iter().map(Row::cells).collect())?;
+    if format == Format::Table && !clients.is_empty() {
+        write!(out, "\nThese clients have read or written keys:\n{}", clients.lines())?;
+    }
+    Ok(())
 }
 
 /// `security close`.
@@ -55,8 +62,20 @@ pub(super) fn close(
     format: Format,
     out: &mut dyn Write,
     allows_plain: bool,
-    is_forced: bool,
+    (is_forced, yes): (bool, bool),
 ) -> CommandResult {
+    let mode = standing(store)?.mode;
+    let is_cut_off = |client: &Unready| {
+        client.is_anonymous && !mode.is_closed() || client.is_plain && mode.allows_plain() && !allows_plain
+    };
+    if !is_forced && !yes {
+        let clients = Clients::at_work(store, is_cut_off)?;
+        let question = format!(
+            "These clients are reading or writing keys, and would be refused:\n{}Close the cluster and cut them off?",
+            clients.lines()
+        );
+        terminal::confirm(&question, clients.is_empty())?;
+    }
     let postures = postures(store)?;
     let changed = change(store, Change::Close { allows_plain, is_forced })?;
     let lately = human_span(CLIENT_SEEN_LATELY_MS / 1000);
@@ -138,7 +157,7 @@ impl Row {
         ]
     }
 
-    fn json(&self) -> Value {
+    fn json(&self, clients: &Clients) -> Value {
         Value::Object(object([
             ("node", self.server.0.into()),
             ("mode", self.posture.map(|posture| posture.mode.name()).into()),
@@ -146,6 +165,7 @@ impl Row {
             ("confirmed", self.is_confirmed.into()),
             ("anonymous_clients", self.clients().0.into()),
             ("plain_clients", self.clients().1.into()),
+            ("clients", clients.json(self.server)),
         ]))
     }
 }

@@ -108,11 +108,15 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "security close",
         usage: "",
         summary: "require TLS and a login from now on",
-        options: &[flag("allow-plain"), flag("force")],
+        options: &[flag("allow-plain"), flag("force"), YES],
         parse: |given| {
             bare(
                 given,
-                AccessAction::Close { allows_plain: given.has("allow-plain"), is_forced: given.has("force") },
+                AccessAction::Close {
+                    allows_plain: given.has("allow-plain"),
+                    is_forced: given.has("force"),
+                    yes: given.has("yes"),
+                },
             )
         },
         help: SECURITY_HELP,
@@ -325,7 +329,7 @@ Give it to gtstore in GTSTORE_TOKEN, to HTTP as a Bearer token, and to Redis as 
 
 const SECURITY_HELP: &str = "\
 gtstore security status
-gtstore security close [--allow-plain] [--force]
+gtstore security close [--allow-plain] [--yes] [--force]
 gtstore security open [--yes]
 gtstore security audit KEYSPACE... | --none
 
@@ -337,8 +341,9 @@ A new cluster whose manager starts with --tls is closed ('gtstore help certs'). 
 one while it serves, restart the manager and then each node with --tls, give the clients their
 logins, and run 'close'. 'status' shows the nodes and clients that are not ready.
 
-'close' refuses while a node is away or has no certificate; --force locks such nodes out. With
---allow-plain clients must log in, but may do so without TLS, as behind a proxy that ends TLS.
+'close' lists the clients that it would cut off while they read or write keys, and asks; -y, --yes
+answers. It refuses while a node is away or has no certificate; --force locks such nodes and clients
+out. With --allow-plain clients must log in, but need no TLS, as behind a proxy that ends TLS.
 
 'open' goes back to mixed, after a question that -y, --yes answers. Servers may then start
 without --tls.

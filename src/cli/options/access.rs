@@ -28,6 +28,8 @@ pub(crate) enum AccessAction {
     Close {
         allows_plain: bool,
         is_forced: bool,
+        /// Clients may be cut off without a question.
+        yes: bool,
     },
     /// `security open`, and whether its question is answered already.
     Open {

@@ -5,6 +5,7 @@ use super::node::NodeAccess;
 use crate::access::admin::{AccessReply, AccessRequest, CallerInfo, Change, Posture, Refusal, UserEdit};
 use crate::access::caller::Caller;
 use crate::access::certs::Expiry;
+use crate::access::lately::Unready;
 use crate::access::registry::NO_USERS;
 use crate::access::{Mode, PasswordHash};
 use crate::limits::access::CLIENT_SEEN_LATELY_MS;
@@ -24,6 +25,8 @@ pub(in crate::shell) struct Asked {
     caller: Option<Arc<Caller>>,
     /// Whether the server has lately served anonymous clients, and clients without TLS.
     lately: (bool, bool),
+    /// Gathered only if they are asked for.
+    clients: Vec<Unready>,
     expiry: Option<Expiry>,
 }
 
@@ -40,7 +43,10 @@ impl Asked {
         let is_recent =
             |at: Option<Instant>| at.is_some_and(|at| now.mono < at.after_ms(CLIENT_SEEN_LATELY_MS));
         let (anonymous, plain) = door.lately();
+        let clients =
+            if request == Ok(AccessRequest::Clients) { door.unready(net, now.mono) } else { Vec::new() };
         Some(Self {
+            clients,
             conn,
             id,
             request,
@@ -67,6 +73,7 @@ impl Asked {
                 saw_plain,
                 expiry: self.expiry,
             })),
+            Ok(AccessRequest::Clients) => Ok(AccessReply::Clients(self.clients.clone())),
             Ok(request) => Err(request),
             Err(error) => {
                 Ok(AccessReply::Refused(Refusal::Invalid(format!("the request cannot be read: {error}"))))
@@ -94,7 +101,13 @@ impl ManagerAccess {
         };
         let to = (asked.conn, asked.id);
         let changed = match (request, &asked.caller) {
-            (AccessRequest::WhoAmI | AccessRequest::Posture | AccessRequest::Standing, _) => {
+            (
+                AccessRequest::WhoAmI
+                | AccessRequest::Posture
+                | AccessRequest::Clients
+                | AccessRequest::Standing,
+                _,
+            ) => {
                 return Some(AccessReply::Standing(self.standing()));
             }
             (_, None) => Err(Refusal::Conflict(NO_USERS.to_owned())),

@@ -20,6 +20,7 @@ mod passwords;
 use super::audit;
 use super::net::{DoorEvent, Net, NetEvent, Proof, RedisEvent};
 use crate::access::audit::Entry;
+use crate::access::lately::Unready;
 use crate::access::{AccessList, Caller, Digest, Evidence, Gate, Line, Principal, Refusal, Shown};
 use crate::gateway::http::Request;
 use crate::limits::door::{ENDED_SESSION_MS, SESSION_LOOK_MS};
@@ -194,6 +195,12 @@ impl Door {
         self.gate.lately()
     }
 
+    /// The clients that have read or written keys without a login or without TLS.
+    pub(super) fn unready(&self, net: &Net, now: Instant) -> Vec<Unready> {
+        let open = self.sessions.iter().filter(|&(&conn, _)| net.proof(conn).is_some());
+        self.gate.unready(open.map(|(_, session)| &*session.caller), now)
+    }
+
     /// When [`screen`](Self::screen) must next be called.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.closing
@@ -260,7 +267,8 @@ impl Door {
                 None if !was_in && matches!(session.kind, Kind::Redis) => net.admit(conn),
                 Some(_) | None => {}
             }
-            (session.caller, session.ends) = (Arc::new(caller), ends.filter(|_| !session.is_ended));
+            (session.caller, session.ends) =
+                (Arc::new(caller.after(&session.caller)), ends.filter(|_| !session.is_ended));
         }
         self.first_end = self.sessions.values().filter_map(|session| session.ends).min();
         self.news.has_new_callers = true;

@@ -134,6 +134,7 @@ fn others() -> Vec<ClientRequest> {
     let access = [
         AccessRequest::WhoAmI,
         AccessRequest::Posture,
+        AccessRequest::Clients,
         AccessRequest::Standing,
         AccessRequest::Users,
         AccessRequest::Tokens,
@@ -167,7 +168,7 @@ fn others() -> Vec<ClientRequest> {
 }
 
 /// The number of names below.
-const NAMES: usize = 30;
+const NAMES: usize = 31;
 
 fn name(request: &ClientRequest) -> &'static str {
     match request {
@@ -178,6 +179,7 @@ fn name(request: &ClientRequest) -> &'static str {
         ClientRequest::Dump { keyspace, .. } => match AccessRequest::of(request).map(Result::unwrap) {
             Some(AccessRequest::WhoAmI) => "whoami",
             Some(AccessRequest::Posture) => "a server's mode",
+            Some(AccessRequest::Clients) => "a server's clients without a login",
             Some(AccessRequest::Standing) => "security status",
             Some(AccessRequest::Users) => "list users",
             Some(AccessRequest::Tokens) => "list tokens",

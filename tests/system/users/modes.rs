@@ -3,6 +3,10 @@
 use super::{add_with_token, json};
 use crate::common::cluster::Cluster;
 use crate::common::secure::{complaint, gtstore, printed};
+use crate::common::{Stop, wait_until};
+use crate::http::client::Http;
+use crate::http::http;
+use gtstore::client::Store;
 
 #[test]
 fn an_open_cluster_has_no_users_and_says_so() {
@@ -37,4 +41,55 @@ fn a_closed_cluster_is_opened_and_closed_again_only_by_an_administrator() {
     );
     complaint(anybody(&["get", "key"]));
     assert_eq!(printed(gtstore(&plain, &["whoami", "-o", "plain"], "")), "ann\ttoken\tplain");
+}
+
+/// A cluster in the mixed mode.
+fn mixed() -> Cluster {
+    let cluster = Cluster::secure(1, 1);
+    cluster.ok(&["security", "open", "--yes"]);
+    cluster
+}
+
+#[test]
+fn close_lists_a_connected_anonymous_client_and_cuts_it_off_only_when_told_to() {
+    let cluster = mixed();
+    let mut anonymous = Store::connect(&cluster.manager.addr()).unwrap();
+    anonymous.put("k", "v").unwrap();
+    cluster.ok(&["user", "add", "ann"]);
+    let listed = "127.0.0.1 (native): no login, no TLS";
+    let said = complaint(cluster.run(&["security", "close"]));
+    assert!(said.contains(listed) && said.contains("--yes"), "{said}");
+    assert!(cluster.ok(&["security", "status"]).contains(listed));
+    assert_eq!(json(&cluster, &["security", "status"])["servers"][1]["clients"][0]["address"], "127.0.0.1");
+    anonymous.put("k", "v").unwrap();
+
+    cluster.ok(&["security", "close", "--yes"]);
+    assert!(anonymous.put("k", "v").is_err());
+}
+
+#[test]
+fn close_notices_a_client_that_connects_anew_for_each_request() {
+    let (mut cluster, stop) = (mixed(), Stop::default());
+    let addr = cluster.nodes[0].process().said.after("HTTP at https://").replace('/', "");
+    let put = || assert!(Http::to(&addr).ask("PUT", "/v1/kv/k", "", b"v").status < 300);
+    put();
+    std::thread::scope(|scope| {
+        let _stopping = stop.guard();
+        scope.spawn(|| {
+            wait_until("the refusal", || {
+                put();
+                stop.is_set().then_some(())
+            });
+        });
+        assert!(complaint(cluster.run(&["security", "close"])).contains("127.0.0.1 (http): no login"));
+    });
+}
+
+#[test]
+fn close_does_not_ask_about_clients_that_use_no_keys() {
+    let mut cluster = mixed();
+    let _watcher = Store::connect(&cluster.manager.addr()).unwrap();
+    let mut scraper = http(&mut cluster.nodes[0]);
+    assert_eq!(scraper.get("/metrics").status, 200);
+    cluster.ok(&["security", "close"]);
 }
