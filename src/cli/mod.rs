@@ -63,6 +63,7 @@ use exit::{CommandResult, Exit, Failure, exit_of, tell};
 use options::{Command, Globals};
 use parse::{Parsed, parse};
 use screen::Screen;
+use std::ffi::{OsStr, OsString};
 use std::io::{IsTerminal, Write};
 use std::path::Path;
 use std::process::ExitCode;
@@ -72,12 +73,22 @@ use stdout::{Messages, Stdout};
 /// The program's entry point. Invoked as `gtstore-manager` or `gtstore-storage` it runs that server, so `gtstore
 /// dev` needs no other executable.
 #[must_use]
-pub fn main(args: &[String]) -> ExitCode {
-    let (name, rest) = args.split_first().map_or(("gtstore", args), |(name, rest)| (name.as_str(), rest));
-    match Path::new(name).file_name().and_then(|name| name.to_str()) {
+pub fn main(args: &[OsString]) -> ExitCode {
+    let (name, rest) = args.split_first().map_or((OsStr::new(""), args), |(name, rest)| (name, rest));
+    let name = Path::new(name).file_name().and_then(OsStr::to_str);
+    if name == Some(lock::STARTER_NAME) {
+        return lock::become_command(rest);
+    }
+    let rest = &match texts(rest) {
+        Ok(texts) => texts,
+        Err(failure) => {
+            tell(&failure);
+            return failure.exit.into();
+        }
+    };
+    match name {
         Some("gtstore-manager") => return crate::shell::manager::main(rest),
         Some("gtstore-storage") => return crate::shell::storage::main(rest),
-        Some(lock::STARTER_NAME) => return lock::become_command(rest),
         Some(dev::WATCH_NAME) => return dev::watch(),
         Some(_) | None => {}
     }
@@ -96,6 +107,24 @@ pub fn main(args: &[String]) -> ExitCode {
             failure.exit.into()
         }
     }
+}
+
+/// The arguments as text. Lossy conversion could map two different keys to one, so only the command under `lock` may
+/// have other bytes. That is run with the original ones.
+fn texts(args: &[OsString]) -> Result<Vec<String>, Failure> {
+    let texts: Vec<String> = args.iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    let Some(at) = args.iter().position(|arg| arg.to_str().is_none()) else { return Ok(texts) };
+    if let Ok(Parsed::Run(_, command)) = parse(&texts, &Globals::default())
+        && matches!(*command, Command::Lock(locked) if args.len() - at <= locked.command.len())
+    {
+        return Ok(texts);
+    }
+    let text = format!(
+        "the argument {:?} is not UTF-8 text; name such a key as in --escaped 'a\\xff', and give such a value \
+         with --file",
+        args[at]
+    );
+    Err(Failure::new(Exit::Usage, text))
 }
 
 fn run(args: &[String], out: &mut dyn Write) -> CommandResult {
@@ -134,7 +163,16 @@ fn start(config: &Config, globals: &Globals, command: &Command, out: &mut dyn Wr
         Command::Certs(action) if !certs::needs_login(action) => {
             return certs::run(None, globals, out, action);
         }
-        Command::Lock(_) if !lock::is_holder() => return lock::supervise(),
+        Command::Lock(locked) if !lock::is_holder() => return lock::supervise(locked),
+        Command::Lock(locked) => {
+            let holder = lock::Holder::new()?;
+            log_in(config, &globals.login)?;
+            let mut store = interrupt::open_store(globals.store.clone())?;
+            meet(&mut store)?;
+            let held = holder.hold(&mut store, locked);
+            return held
+                .map_err(|failure| ask::name_keyspace(&mut store, &[&globals.store.keyspace], failure));
+        }
         _ => {}
     }
     log_in(config, &globals.login)?;
@@ -145,10 +183,6 @@ fn start(config: &Config, globals: &Globals, command: &Command, out: &mut dyn Wr
     // A watch outlasts a cluster that does not answer.
     if *command != Command::HealthWatch {
         meet(&mut store)?;
-    }
-    if let Command::Lock(locked) = command {
-        let held = lock::hold(&mut store, locked);
-        return held.map_err(|failure| ask::name_keyspace(&mut store, &[&globals.store.keyspace], failure));
     }
     if let Command::Shell(vocabulary) = command {
         return repl::run(store, globals, out, *vocabulary, None);

@@ -222,8 +222,8 @@ pub(crate) struct Locked {
     pub(crate) lease: Duration,
     /// How long to wait while another holds the lock.
     pub(crate) wait: Duration,
-    pub(crate) program: String,
-    pub(crate) arguments: Vec<String>,
+    /// The program and its arguments, which are the last words of the command line.
+    pub(crate) command: Vec<String>,
 }
 
 /// `dev`.

@@ -112,18 +112,19 @@ fn persist(given: &Arguments<'_>) -> Result<Command, Failure> {
 
 fn lock(given: &Arguments<'_>) -> Result<Command, Failure> {
     // Without `--` before the command, its options would be taken for ours.
-    let ([name, program, arguments @ ..], Some(..=2)) = (given.words, given.matches.free_trailing_start())
-    else {
+    let ([name, command @ ..], Some(..=2)) = (given.words, given.matches.free_trailing_start()) else {
         return Err(given.wrong());
     };
+    if command.is_empty() {
+        return Err(given.wrong());
+    }
     given.at_most_one(&["wait", "no-wait"])?;
     let usual_wait = if given.has("no-wait") { Duration::ZERO } else { Duration::MAX };
     Ok(Command::Lock(Locked {
         name: name.clone(),
         lease: given.span_ms("lease")?.map_or(LEASE_DEFAULT, Duration::from_millis),
         wait: given.span_ms("wait")?.map_or(usual_wait, Duration::from_millis),
-        program: program.clone(),
-        arguments: arguments.to_vec(),
+        command: command.to_vec(),
     }))
 }
 
@@ -198,9 +199,9 @@ keyspace, and 'get NAME' shows who holds it.
 If renewals fail, the command and all its descendants get SIGTERM after 70 % of the lease and
 SIGKILL after 90 %. If a renewal finds the key deleted or changed, they are killed at once.
 The command finds a fencing number in GTSTORE_FENCE; every later holder gets a higher one.
-SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1 and SIGUSR2 are passed on to it.
+Each signal for gtstore reaches the command once, and the two stop and continue together.
 
-The exit code is the command's, or 128 plus the signal that ended it. Otherwise 6: another holds
+It ends as the command does, with its exit code or by its signal. Otherwise 6: another holds
 the lock; 5: the lock was lost; 126 or 127: the command cannot be run or was not found.
 
   gtstore keyspace create locks --strong

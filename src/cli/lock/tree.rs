@@ -1,14 +1,19 @@
-//! The processes below this one: finds them in `/proc`, ends them and reaps them.
+//! The processes below this one: finds them and their states in `/proc`, ends them and reaps them.
 //!
 //! A process group would miss every program that makes its own, such as `timeout`. This process adopts orphans
 //! instead, so that all that it has started stays below it. That needs Linux.
 
 use rustix::process::{self, Pid, Signal, WaitOptions, getpid, kill_process};
+use signal_hook::consts::SIGCHLD;
 use std::io;
+use std::ops::RangeInclusive;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+/// The numbers of all signals.
+pub(super) const SIGNALS: RangeInclusive<i32> = 1..=64;
 /// The pause between two looks at processes that are to end.
 const PAUSE: Duration = Duration::from_millis(10);
 
@@ -21,7 +26,7 @@ pub(super) struct Tree {
 impl Tree {
     pub(super) fn adopt() -> io::Result<Self> {
         if !cfg!(target_os = "linux") || parent_of(getpid()).is_none() {
-            return Err(io::Error::other("'lock' needs Linux with /proc, to find the command's processes"));
+            return Err(needs_linux());
         }
         #[cfg(target_os = "linux")]
         process::set_child_subreaper(Some(getpid()))?;
@@ -32,6 +37,10 @@ impl Tree {
     pub(super) fn stop(&self, grace: Duration, may_run: impl Fn() -> bool) {
         let began = Instant::now();
         self.signal(Signal::TERM);
+        // A stopped process could not clean up.
+        for pid in descendants(&self.spared).into_iter().filter(|&pid| is_stopped(pid) && may_run()) {
+            let _ = kill_process(pid, Signal::CONT);
+        }
         while began.elapsed() < grace && may_run() && !descendants(&self.spared).is_empty() {
             settle();
         }
@@ -51,26 +60,50 @@ impl Tree {
     }
 }
 
-/// Asks for a signal when this process's parent dies.
-pub(super) fn end_with_parent(signal: Signal) -> io::Result<()> {
+pub(super) fn needs_linux() -> io::Error {
+    io::Error::other("'lock' needs Linux with /proc, to find the command's processes")
+}
+
+/// Asks for a signal when this process's parent dies, or for none.
+pub(super) fn end_with_parent(signal: Option<Signal>) -> io::Result<()> {
     #[cfg(target_os = "linux")]
-    process::set_parent_process_death_signal(Some(signal))?;
+    process::set_parent_process_death_signal(signal)?;
     Ok(())
 }
 
-/// Reaps children that have ended, adopted ones too. Returns the status of `wanted` if it is among them.
-pub(super) fn reap(wanted: Pid) -> Option<ExitStatus> {
-    ended().find(|child| child.0 == wanted).map(|child| child.1)
+/// Makes the kernel keep the statuses of children, which it does not if SIGCHLD was inherited as ignored. Call it after
+/// starting the child that is to inherit that.
+pub(super) fn keep_statuses() -> io::Result<()> {
+    signal_hook::flag::register(SIGCHLD, Arc::default()).map(drop)
+}
+
+/// Reaps children that have ended, adopted ones too. Yields each stop, continuation and end of `wanted`.
+pub(super) fn changes(wanted: Pid) -> impl Iterator<Item = ExitStatus> {
+    let options = WaitOptions::NOHANG | WaitOptions::UNTRACED | WaitOptions::CONTINUED;
+    let children = std::iter::from_fn(move || process::wait(options).ok()?);
+    children.filter(move |child| child.0 == wanted).map(|(_, status)| ExitStatus::from_raw(status.as_raw()))
+}
+
+/// Waits until a child has ended.
+pub(super) fn wait_for(child: Pid) -> io::Result<ExitStatus> {
+    let ended = rustix::io::retry_on_intr(|| process::waitpid(Some(child), WaitOptions::empty()))?;
+    Ok(ended.map_or_else(ExitStatus::default, |(_, status)| ExitStatus::from_raw(status.as_raw())))
+}
+
+/// Reaps the children that have ended, until it meets `kept`.
+#[cfg(target_os = "linux")]
+pub(super) fn reap_others(kept: Pid) {
+    use nix::sys::wait::{Id, WaitPidFlag, waitid};
+    let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
+    let next = || Pid::from_raw(waitid(Id::All, flags).ok()?.pid()?.as_raw());
+    while let Some(child) = next().filter(|&child| child != kept)
+        && wait_for(child).is_ok()
+    {}
 }
 
 fn settle() {
     std::thread::sleep(PAUSE);
-    ended().for_each(drop);
-}
-
-fn ended() -> impl Iterator<Item = (Pid, ExitStatus)> {
-    let children = std::iter::from_fn(|| process::wait(WaitOptions::NOHANG).ok()?);
-    children.map(|(pid, status)| (pid, ExitStatus::from_raw(status.as_raw())))
+    while let Ok(Some(_)) = process::wait(WaitOptions::NOHANG) {}
 }
 
 /// The processes below this one, parents first, without those in or below `spared`.
@@ -88,8 +121,25 @@ fn descendants(spared: &[Pid]) -> Vec<Pid> {
 }
 
 /// The id of a process's parent; 0 for the first process.
-fn parent_of(pid: Pid) -> Option<i32> {
+pub(super) fn parent_of(pid: Pid) -> Option<i32> {
+    stat_field(pid, 1)?.parse().ok()
+}
+
+/// Whether a signal has stopped a process.
+pub(super) fn is_stopped(pid: Pid) -> bool {
+    stat_field(pid, 0).is_some_and(|state| state == "T")
+}
+
+/// The state and then the parent follow the name, which may hold anything.
+fn stat_field(pid: Pid, index: usize) -> Option<String> {
     let stat = std::fs::read(format!("/proc/{}/stat", pid.as_raw_pid())).ok()?;
-    // The state and the parent follow the name, which may hold anything.
-    String::from_utf8_lossy(&stat).rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()
+    String::from_utf8_lossy(&stat).rsplit_once(')')?.1.split_whitespace().nth(index).map(str::to_owned)
+}
+
+/// The signals in a field of a process's status, such as `SigIgn`.
+pub(super) fn signals_of(pid: Pid, field: &str) -> Option<Vec<i32>> {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", pid.as_raw_pid())).ok()?;
+    let digits = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'))?;
+    let bits = u128::from_str_radix(digits.trim(), 16).ok()?;
+    Some(SIGNALS.filter(|signal| bits >> (signal - 1) & 1 == 1).collect())
 }

@@ -294,5 +294,5 @@ fn a_negative_increment_is_not_an_option() {
 #[test]
 fn a_command_under_a_lock_keeps_its_options() {
     let (_, Command::Lock(locked)) = run("lock job -- ls --help --r -- -k") else { panic!() };
-    assert_eq!(locked.arguments, ["--help", "--r", "--", "-k"]);
+    assert_eq!(locked.command, ["ls", "--help", "--r", "--", "-k"]);
 }

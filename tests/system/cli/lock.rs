@@ -1,5 +1,7 @@
 //! Locks: `gtstore lock`, and the library's.
 
+mod transparent;
+
 use super::{Dev, GTSTORE, code, is_running, job, kill, run, text};
 use crate::common::wait_until;
 use std::io::{BufRead, BufReader};
@@ -106,7 +108,7 @@ fn a_holder_whose_key_was_taken_ends_its_command_and_leaves_the_key() {
 #[test]
 fn killing_either_process_ends_the_command_before_the_lock_is_free() {
     let dev = Dev::strong();
-    let mut first = Held::start(&dev, LONG, "-");
+    let mut first = Held::start(&dev, LONG, "");
     first.child.kill().unwrap();
     dev.in_strong("lock job --wait 30s -- true");
     assert!(!first.is_at_work());

@@ -132,9 +132,6 @@ fn kill(signal: &str, pid: u64) {
 }
 
 /// `gtstore` in a process group of its own, as a shell starts it.
-///
-/// The command under `gtstore lock` has its parent in another group. When it ends in a group that no shell controls,
-/// the kernel sends SIGHUP to that group if a member is stopped, as those of other tests may be.
 fn job() -> Command {
     let mut command = Command::new(GTSTORE);
     command.process_group(0);

@@ -1,0 +1,34 @@
+//! The starter: waits until supervisor and holder are ready, and turns into the command.
+
+use super::{descriptors, tree};
+use crate::cli::exit::Exit;
+use crate::shell::console::say;
+use crate::text::escaped;
+use rustix::process::Signal;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::fd::RawFd;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::process::{CommandExt, parent_id};
+use std::process::{Command, ExitCode};
+
+/// Takes the holder's id, the descriptor to wait on, and the command. Returns only on failure, with the codes that
+/// shells use.
+pub(in crate::cli) fn become_command(args: &[OsString]) -> ExitCode {
+    let [holder, go, program, arguments @ ..] = args else { return Exit::Usage.into() };
+    let Some(go) = go.to_str().and_then(|go| go.parse().ok()) else { return Exit::Usage.into() };
+    let error = wait_for_go(holder, go).err().unwrap_or_else(|| Command::new(program).args(arguments).exec());
+    say(format_args!("gtstore: cannot run '{}': {error}", escaped(program.as_bytes())));
+    ExitCode::from(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 })
+}
+
+/// Also has the kernel kill this process when the holder dies. That covers the death of both other processes.
+fn wait_for_go(holder: &OsString, go: RawFd) -> io::Result<()> {
+    tree::end_with_parent(Some(Signal::KILL))?;
+    let is_told = descriptors::take(go, File::options().read(true))?.read(&mut [0])? == 1;
+    if is_told && *holder == *parent_id().to_string() {
+        return Ok(());
+    }
+    Err(io::Error::other("a process of 'gtstore lock' has died"))
+}

@@ -1,0 +1,49 @@
+//! The witness: an idle process that is signalled whenever the command is, unless a sender picks the command alone.
+//!
+//! It has all signals blocked, so `/proc` shows them as pending. They cannot be cleared, so it is replaced after each.
+//! It is a shell with the command's words as arguments. So `pkill -f` finds it if it finds the command, and
+//! `pidof gtstore` does not.
+
+use super::tree;
+use rustix::process::Pid;
+use std::ffi::OsString;
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, Stdio};
+
+/// A running witness. It also ends when the supervisor dies, which closes its standard input.
+pub(super) struct Witness {
+    child: Child,
+    /// Whether it has a process group of its own.
+    pub(super) is_apart: bool,
+}
+
+impl Witness {
+    /// The caller must have all signals blocked. `None` without `/bin/sh`, or if no process can be started.
+    pub(super) fn start(words: &[OsString], is_apart: bool) -> Option<Self> {
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", "read _", "lock-witness"]).args(words).env_clear();
+        shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        if is_apart {
+            shell.process_group(0);
+        }
+        Some(Self { child: shell.spawn().ok()?, is_apart })
+    }
+
+    /// The signals that it has got; `None` if it has been killed.
+    pub(super) fn signals(&mut self) -> Option<Vec<i32>> {
+        tree::signals_of(Pid::from_child(&self.child), "ShdPnd").filter(|_| self.is_running())
+    }
+
+    fn is_running(&mut self) -> bool {
+        matches!(self.child.try_wait(), Ok(None))
+    }
+}
+
+impl Drop for Witness {
+    fn drop(&mut self) {
+        // If it was reaped already, its id may be another process's.
+        if self.is_running() {
+            let _ = self.child.kill().and_then(|()| self.child.wait());
+        }
+    }
+}
