@@ -206,6 +206,24 @@ impl Ballot {
 impl WallMs {
     /// The expiry of a strong key's tombstone. It is stored as a value that ended long ago, because it has receipts.
     pub(crate) const DELETED: Self = Self(1);
+    /// The top 16 bits of a write's `ttl_ms` that holds a time of expiry in its other 48. The wire format and the
+    /// client's structs have no room for another field. As spans these numbers are 378 million years.
+    const EXPIRY_TAG: u64 = 0xa5c3;
+
+    /// The `ttl_ms` of a write whose value is to expire at exactly this time; `None` after the year 10889.
+    pub(crate) fn as_ttl(self) -> Option<u64> {
+        (self.0 >> 48 == 0).then_some(Self::EXPIRY_TAG << 48 | self.0)
+    }
+
+    /// When a value expires that is written now with this `ttl_ms`: a span, or the result of [`as_ttl`](Self::as_ttl).
+    #[inline]
+    pub(crate) fn expiry_after(self, ttl_ms: u64) -> Self {
+        if ttl_ms >> 48 == Self::EXPIRY_TAG {
+            // Earlier times stand for "never" and for a tombstone.
+            return Self((ttl_ms & (u64::MAX >> 16)).max(Self::DELETED.0 + 1));
+        }
+        Self(self.0.saturating_add(ttl_ms))
+    }
 }
 
 impl Instant {

@@ -78,7 +78,7 @@ impl Register {
         rules: &Rules,
     ) -> Result<Acted, Status> {
         let now = rules.time.latest.0;
-        let after = |ttl_ms: u64| WallMs(now.saturating_add(ttl_ms));
+        let after = |ttl_ms: u64| WallMs(now).expiry_after(ttl_ms);
         let fresh = ttl_ms.map(after);
         let kept = if self.value.is_some() { self.expiry } else { fresh };
         match *action {

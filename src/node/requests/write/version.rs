@@ -128,7 +128,7 @@ fn new_sibling<'a>(write: &WriteRef<'a>, dot: Dot, replaced: Stamp, env: &mut En
     let ceiling = Stamp::at(WallMs(wall.0.saturating_add(STAMP_AHEAD_MS_MAX)));
     let stamp = write.stamp.min(ceiling).max(replaced.next());
     env.replica.clock.observe(stamp, wall);
-    let expiry = write.value.and(write.ttl_ms).map(|ttl_ms| WallMs(wall.0.saturating_add(ttl_ms)));
+    let expiry = write.value.and(write.ttl_ms).map(|ttl_ms| wall.expiry_after(ttl_ms));
     Sibling { dot, stamp, expiry, content: write.value }
 }
 
