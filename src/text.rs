@@ -9,8 +9,10 @@ use base64::alphabet::STANDARD;
 use base64::engine::general_purpose::{GeneralPurpose, PAD};
 use bytes::Bytes;
 use serde_json::{Map, Value};
+use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::io;
+use time::UtcDateTime;
 
 /// Some systems start UTF-8 files with this mark. It is not part of the text.
 const BYTE_ORDER_MARK: char = '\u{feff}';
@@ -25,8 +27,7 @@ pub(crate) fn quoted(key: &[u8]) -> String {
 }
 
 /// Escapes bytes as a single-line field. UTF-8 is kept; backslash, tab, newline and carriage return become `\\ \t
-/// \n \r`; other control characters (which a terminal would interpret), byte order marks and invalid UTF-8 become
-/// `\xNN`.
+/// \n \r`; other [controls](is_control), byte order marks and invalid UTF-8 become `\xNN`.
 pub(crate) fn escaped(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
@@ -37,7 +38,7 @@ pub(crate) fn escaped(bytes: &[u8]) -> String {
                 '\n' => text.push_str("\\n"),
                 '\r' => text.push_str("\\r"),
                 // An import would strip an unescaped mark from the first key of a file.
-                other if other.is_control() || other == BYTE_ORDER_MARK => {
+                other if is_control(other) || other == BYTE_ORDER_MARK => {
                     push_hex(&mut text, other.encode_utf8(&mut [0; 4]).as_bytes());
                 }
                 other => text.push(other),
@@ -48,7 +49,52 @@ pub(crate) fn escaped(bytes: &[u8]) -> String {
     text
 }
 
-fn push_hex(text: &mut String, bytes: &[u8]) {
+/// Whether a terminal obeys a character instead of showing it.
+fn is_control(letter: char) -> bool {
+    letter.is_control() || is_bidi_control(letter)
+}
+
+/// Unicode's property `Bidi_Control`. These change the order in which the rest of a line is shown.
+pub(crate) fn is_bidi_control(letter: char) -> bool {
+    matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Bytes for a terminal to show. Tabs, line feeds and backslashes stay; other [controls](is_control) and invalid UTF-8
+/// become `\xNN`. Unlike [`escaped`] it cannot be undone, and may be applied twice.
+pub(crate) fn printable(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        for letter in chunk.valid().chars() {
+            if is_control(letter) && !matches!(letter, '\t' | '\n') {
+                push_hex(&mut text, letter.encode_utf8(&mut [0; 4]).as_bytes());
+            } else {
+                text.push(letter);
+            }
+        }
+        push_hex(&mut text, chunk.invalid());
+    }
+    text
+}
+
+/// The same JSON with `\uNNNN` for the [controls](is_control) that JSON itself allows in strings.
+pub(crate) fn printable_json(json: &str) -> Cow<'_, str> {
+    let is_left = |letter: char| letter > ' ' && is_control(letter);
+    if !json.contains(is_left) {
+        return Cow::Borrowed(json);
+    }
+    let mut text = String::with_capacity(json.len());
+    for letter in json.chars() {
+        let _ = if is_left(letter) {
+            write!(text, "\\u{:04x}", u32::from(letter))
+        } else {
+            text.write_char(letter)
+        };
+    }
+    Cow::Owned(text)
+}
+
+/// Appends each byte as `\xNN`.
+pub(crate) fn push_hex(text: &mut String, bytes: &[u8]) {
     for byte in bytes {
         let _ = write!(text, "\\x{byte:02x}");
     }
@@ -191,31 +237,22 @@ pub(crate) fn human_span(seconds: u64) -> String {
 
 /// A wall time, in milliseconds since 1970, as `2026-03-01T12:00:00.000Z`.
 pub(crate) fn utc(ms: u64) -> String {
-    const DAY_MS: u64 = 86_400_000;
-    let (days, rest) = (ms / DAY_MS, ms % DAY_MS);
-    // Days are counted from 0000-03-01, so that a leap day is the last of its year (Howard Hinnant,
-    // "chrono-Compatible Low-Level Date Algorithms", civil_from_days).
-    let day = days + 719_468;
-    let (era, day) = (day / 146_097, day % 146_097);
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let from_march = (5 * day + 2) / 153;
-    let month = if from_march < 10 { from_march + 3 } else { from_march - 9 };
-    let year = era * 400 + year + u64::from(month <= 2);
-    let day = day - (153 * from_march + 2) / 5 + 1;
-    let (hour, minute, second) = (rest / 3_600_000, rest / 60_000 % 60, rest / 1000 % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", rest % 1000)
+    let time = calendar(ms);
+    let ((year, month, day), (hour, minute, second, ms)) = (time.to_calendar_date(), time.as_hms_milli());
+    format!("{year:04}-{:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z", u8::from(month))
 }
 
 /// A wall time, in milliseconds since 1970, as HTTP writes it: `Sun, 01 Mar 2026 12:00:00 GMT`.
 pub(crate) fn http_date(ms: u64) -> String {
-    const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-    const MONTHS: [&str; 12] =
-        ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let utc = utc(ms);
-    let day_name = DAYS[(ms / 86_400_000 % 7) as usize];
-    let month: usize = utc[5..7].parse().unwrap_or(1);
-    format!("{day_name}, {} {} {} {} GMT", &utc[8..10], MONTHS[(month - 1) % 12], &utc[..4], &utc[11..19])
+    let time = calendar(ms);
+    let ((year, month, day), (hour, minute, second)) = (time.to_calendar_date(), time.as_hms());
+    let (weekday, month) = (time.weekday().to_string(), month.to_string());
+    format!("{weekday:.3}, {day:02} {month:.3} {year:04} {hour:02}:{minute:02}:{second:02} GMT")
+}
+
+/// Both formats have four digits for the year, so later times become the end of the year 9999.
+fn calendar(ms: u64) -> UtcDateTime {
+    UtcDateTime::from_unix_timestamp_nanos(i128::from(ms) * 1_000_000).unwrap_or(UtcDateTime::MAX)
 }
 
 /// The JSON Lines field for a value's expiry time, in milliseconds since the Unix epoch.
@@ -231,7 +268,11 @@ pub(crate) fn write_json_line(
     for (start, bytes) in [("{\"key", key), (",\"value", value)] {
         out.write_all(start.as_bytes())?;
         match std::str::from_utf8(bytes) {
-            Ok(text) => out.write_all(b"\":").and_then(|()| Ok(serde_json::to_writer(&mut *out, text)?))?,
+            Ok(text) if text.bytes().all(|byte| byte < 0x7f) => {
+                out.write_all(b"\":")?;
+                serde_json::to_writer(&mut *out, text)?;
+            }
+            Ok(text) => write!(out, "\":{}", printable_json(&serde_json::to_string(text)?))?,
             Err(_) => write!(out, "_base64\":\"{}\"", base64(bytes))?,
         }
     }
@@ -295,6 +336,21 @@ mod tests {
     }
 
     #[test]
+    fn no_form_of_a_value_turns_a_line_around_or_begins_a_control_sequence() {
+        let value = "a\u{202e}\u{2066}\u{61c}\u{9b}\u{7f}\u{1b}\r\\א";
+        let mut line = Vec::new();
+        write_json_line(&mut line, b"k", value.as_bytes(), None).unwrap();
+        let json = String::from_utf8(line).unwrap();
+        assert_eq!(serde_json::from_str::<Value>(&json).unwrap()["value"], value);
+        for shown in [escaped(value.as_bytes()), printable(value.as_bytes()), json] {
+            let others: String =
+                shown.trim_end().chars().filter(|letter| !letter.is_ascii_graphic()).collect();
+            assert_eq!(others, "א", "{shown:?}");
+        }
+        assert_eq!(printable(b"a\tb\\\n\x9b"), "a\tb\\\n\\x9b");
+    }
+
+    #[test]
     fn a_lone_backslash_stands_for_itself() {
         assert_eq!(unescaped(b"C:\\dir\\x"), b"C:\\dir\\x");
         assert_eq!(unescaped(b"a\\tb\\x00"), b"a\tb\0");
@@ -344,6 +400,7 @@ mod tests {
             (951_782_400_001, "2000-02-29T00:00:00.001Z"),
             (1_772_366_399_999, "2026-03-01T11:59:59.999Z"),
             (4_107_542_400_000, "2100-03-01T00:00:00.000Z"),
+            (u64::MAX, "9999-12-31T23:59:59.999Z"),
         ] {
             assert_eq!(utc(ms), time);
         }

@@ -3,6 +3,7 @@
 use super::screen::{Screen, Style};
 use crate::client::{Error, ErrorKind};
 use crate::shell::console::{say, show};
+use crate::text::printable;
 use std::fmt;
 use std::io;
 use std::process::ExitCode;
@@ -147,7 +148,8 @@ pub(crate) fn tell(failure: &Failure) {
 
 /// Prints a problem on standard error, behind the program's name and fitted to the terminal.
 pub(crate) fn warn(problem: impl fmt::Display) {
-    let screen = Screen::stderr();
+    // It may repeat what a file or a server has said.
+    let (screen, problem) = (Screen::stderr(), printable(problem.to_string().as_bytes()));
     say(screen.wrap(&format!("{} {problem}", screen.paint(Style::Bad, "gtstore:"))));
 }
 

@@ -3,7 +3,7 @@
 use super::options::Format;
 use super::screen::{Screen, Style, width, wrap};
 pub(crate) use crate::report::json::{json_provenance, json_version, object};
-use crate::text::escaped;
+use crate::text::{escaped, printable, printable_json};
 use comfy_table::{CellAlignment, Table};
 use serde_json::Value;
 use std::borrow::Cow;
@@ -27,7 +27,10 @@ pub(crate) fn table_sparing(
     spare: &[&str],
 ) -> String {
     let column = |(at, &heading)| {
-        let cells = rows.iter().map(|row| row.get(at).cloned().unwrap_or_default()).collect();
+        let cells = rows
+            .iter()
+            .map(|row| row.get(at).map(|cell: &String| printable(cell.as_bytes())).unwrap_or_default())
+            .collect();
         Column { heading, is_right: right.contains(&at), cells }
     };
     fit(Screen::stdout(), headings.iter().enumerate().map(column).collect(), spare)
@@ -99,12 +102,12 @@ fn draw(screen: Screen, columns: &[Column<'_>]) -> String {
 
 /// Tab-separated fields, one row to a line.
 pub(crate) fn plain(rows: &[Vec<String>]) -> String {
-    rows.iter().map(|row| row.join("\t") + "\n").collect()
+    rows.iter().map(|row| printable(row.join("\t").as_bytes()) + "\n").collect()
 }
 
 /// Prints one JSON value on a line.
 pub(crate) fn print_json(out: &mut dyn Write, value: impl Into<Value>) -> io::Result<()> {
-    writeln!(out, "{}", value.into())
+    writeln!(out, "{}", printable_json(&value.into().to_string()))
 }
 
 /// Prints rows as a table or as plain lines. Callers handle JSON themselves.
@@ -123,10 +126,10 @@ pub(crate) fn print_rows(
 
 /// A value for standard output: raw for a file or pipe, escaped for a terminal, which would interpret control bytes.
 pub(crate) fn bare(format: Format, value: &[u8]) -> Cow<'_, [u8]> {
-    if format == Format::Table && io::stdout().is_terminal() {
-        Cow::Owned(escaped(value).into_bytes())
-    } else {
-        Cow::Borrowed(value)
+    match format {
+        _ if !io::stdout().is_terminal() => Cow::Borrowed(value),
+        Format::Table => Cow::Owned(escaped(value).into_bytes()),
+        Format::Plain | Format::Json => Cow::Owned(printable(value).into_bytes()),
     }
 }
 
@@ -143,6 +146,13 @@ mod tests {
     fn tables_line_up_and_have_no_trailing_blanks() {
         let rows = vec![vec!["a".to_owned(), "1".to_owned()], vec!["bbb".to_owned(), "22".to_owned()]];
         assert_eq!(table(&["Name", "N"], &[1], rows), "Name   N\na      1\nbbb   22\n");
+    }
+
+    #[test]
+    fn no_cell_turns_its_row_around() {
+        let rows = vec![vec!["a\u{202e}b".to_owned()]];
+        assert_eq!(plain(&rows), "a\\xe2\\x80\\xaeb\n");
+        assert_eq!(table(&["Note"], &[], rows), "Note\na\\xe2\\x80\\xaeb\n");
     }
 
     #[test]

@@ -2,8 +2,11 @@
 
 use super::commands;
 use super::exit::{Exit, Failure};
+use crate::limits::KEYSPACE_NAME_BYTES_MAX;
 use crate::ring::{Keyspace, Table};
 
+/// Bytes of an unknown command that its message repeats.
+const SHOWN_BYTES_MAX: usize = 60;
 /// What other stores and shells call our commands.
 const SYNONYMS: [(&[&str], &str); 9] = [
     (&["set", "write", "insert", "store"], "put"),
@@ -19,32 +22,20 @@ const SYNONYMS: [(&[&str], &str); 9] = [
 
 /// The known word that `typed` begins, or else the one that takes the fewest edits, if they are few for its length.
 pub(crate) fn closest<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    // No name is longer than a keyspace's, and a line of a script may have megabytes.
+    if typed.len() > 2 * KEYSPACE_NAME_BYTES_MAX {
+        return None;
+    }
     let typed = typed.to_lowercase();
     let edits_max = (typed.chars().count() / 3).clamp(1, 3);
     let rate = |word: &'a str| {
         let lower = word.to_lowercase();
-        let edits = edits(&typed, &lower);
+        let edits = strsim::osa_distance(&typed, &lower);
         let begins = typed.len() >= 3 && lower.starts_with(&typed);
         let is_near = edits <= edits_max && edits < typed.len();
         (begins || is_near).then_some(((edits > 0, !begins, edits), word))
     };
     known.into_iter().filter_map(rate).min_by_key(|rated| rated.0).map(|rated| rated.1)
-}
-
-/// The insertions, deletions, replacements and swaps of neighbours that turn one word into the other.
-fn edits(one: &str, other: &str) -> usize {
-    let (one, other): (Vec<char>, Vec<char>) = (one.chars().collect(), other.chars().collect());
-    let (mut before, mut last): (Vec<usize>, Vec<usize>) = (Vec::new(), (0..=other.len()).collect());
-    for (i, &letter) in one.iter().enumerate() {
-        let mut row = vec![i + 1];
-        for (j, &wanted) in other.iter().enumerate() {
-            let fewest = (last[j] + usize::from(letter != wanted)).min(last[j + 1] + 1).min(row[j] + 1);
-            let is_swap = i > 0 && j > 0 && letter == other[j - 1] && wanted == one[i - 1];
-            row.push(if is_swap { fewest.min(before[j - 1] + 1) } else { fewest });
-        }
-        before = std::mem::replace(&mut last, row);
-    }
-    last[other.len()]
 }
 
 /// `; did you mean 'WORD'?`, or nothing.
@@ -62,7 +53,9 @@ pub(crate) fn command(typed: &str, also: &[&str]) -> Failure {
     let second = || commands::all().find(|spec| spec.second_word() == Some(typed)).map(|spec| spec.name);
     let known = commands::first_words().into_iter().chain(["help"]).chain(also.iter().copied());
     let meant = synonym.or_else(second).or_else(|| closest(typed, known));
-    Failure::usage(format!("there is no command '{}'{}", typed.escape_debug(), clause(meant)))
+    let shown = &typed[..typed.floor_char_boundary(SHOWN_BYTES_MAX)];
+    let more = if shown.len() < typed.len() { "..." } else { "" };
+    Failure::usage(format!("there is no command '{}{more}'{}", shown.escape_debug(), clause(meant)))
 }
 
 /// The failure for a keyspace that the table lacks.

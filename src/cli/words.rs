@@ -1,6 +1,7 @@
 //! Splits typed text into words as sh does: blanks, single and double quotes, backslashes (POSIX, XCU 2.2). Nothing
 //! is expanded. Used by the interactive shell and by the syntax of transactions.
 
+use crate::limits::cli::SCRIPT_WORDS_MAX;
 use std::iter::Peekable;
 use std::str::CharIndices;
 
@@ -23,6 +24,14 @@ pub(super) fn of_line(line: &str) -> Result<Vec<Word<'_>>, String> {
 /// The words of a script. Each `;` and line feed is a word of its own, and `#` before a word begins a comment.
 pub(super) fn of_script(script: &str) -> Result<Vec<Word<'_>>, String> {
     split(script, true)
+}
+
+/// Refuses a text with more words than any command takes.
+pub(super) fn check_count(words: usize) -> Result<(), String> {
+    if words > SCRIPT_WORDS_MAX {
+        return Err(format!("the text is over the limit of {SCRIPT_WORDS_MAX} words"));
+    }
+    Ok(())
 }
 
 fn split(all: &str, is_script: bool) -> Result<Vec<Word<'_>>, String> {
@@ -57,6 +66,7 @@ fn split(all: &str, is_script: bool) -> Result<Vec<Word<'_>>, String> {
         }
         let end = letters.peek().map_or(all.len(), |&(end, _)| end);
         words.push(Word { text, typed: &all[start..end], start });
+        check_count(words.len())?;
     }
     Ok(words)
 }

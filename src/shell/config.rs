@@ -3,14 +3,17 @@
 //!
 //! Options come first, then the environment, then `config.toml`. No error shows a value, since it may be a secret.
 
+pub(crate) mod toml;
+
 use super::args::addr_list;
 use super::tls::{CA_FILE, Credentials};
+use crate::limits::cli::CONFIG_BYTES_MAX;
 use crate::secret::Secret;
+use ::toml::de::DeValue;
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use toml::de::{DeTable, DeValue};
 
 const FILE: &str = "config.toml";
 /// The folder of certificates inside the configuration folder that is used if none is named.
@@ -19,8 +22,6 @@ pub const TLS_DIR: &str = "tls";
 const OFF: &str = "off";
 /// The keys of the file. `GTSTORE_` and a key in capitals is its environment variable.
 const KEYS: [&str; 7] = ["manager", "tls", "member_name", "user", "password", "token", "allow_plain"];
-/// Bytes of the file that are read: far more than its seven keys need.
-const FILE_BYTES_MAX: u64 = 64 << 10;
 
 /// The values of `--tls` and `--user`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -158,9 +159,15 @@ impl Source {
             Err(error) if error.kind() == ErrorKind::NotFound || !path.exists() => return Ok(Self::default()),
             Err(error) => return Err(error.to_string()),
         };
-        let mut text = String::new();
-        (&file).take(FILE_BYTES_MAX).read_to_string(&mut text).map_err(|error| error.to_string())?;
-        let source = Self::parse(&text)?;
+        let mut bytes = Vec::new();
+        (&file)
+            .take(CONFIG_BYTES_MAX as u64 + 1)
+            .read_to_end(&mut bytes)
+            .map_err(|error| error.to_string())?;
+        if bytes.len() > CONFIG_BYTES_MAX {
+            return Err(format!("it is over the limit of {CONFIG_BYTES_MAX} bytes"));
+        }
+        let source = Self::parse(str::from_utf8(&bytes).map_err(|_| "it is not UTF-8 text")?)?;
         let is_shared = file.metadata().map_err(|error| error.to_string())?.permissions().mode() & 0o077 != 0;
         if is_shared && (source.password.is_some() || source.token.is_some()) {
             return Err(
@@ -171,21 +178,16 @@ impl Source {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let line = |at: usize| 1 + text.bytes().take(at).filter(|&byte| byte == b'\n').count();
-        let table = DeTable::parse(text).map_err(|error| {
-            format!(
-                "line {} is not TOML, as in user = \"ann\"",
-                line(error.span().map_or(0, |span| span.start))
-            )
-        })?;
+        let table = toml::parse(text)
+            .map_err(|fault| format!("line {} is not TOML, as in user = \"ann\"", fault.line))?;
         let mut source = Self::default();
-        for (key, value) in table.get_ref() {
+        for (key, value) in &table {
             let outcome = match value.get_ref() {
                 DeValue::String(text) => source.set(key.get_ref(), text.to_string()),
                 DeValue::Boolean(flag) => source.set(key.get_ref(), flag.to_string()),
                 _ => Err("the value must stand in quotes".to_owned()),
             };
-            outcome.map_err(|why| format!("line {}: {why}", line(key.span().start)))?;
+            outcome.map_err(|why| format!("line {}: {why}", toml::line_at(text, key.span().start)))?;
         }
         Ok(source)
     }
@@ -257,6 +259,11 @@ mod tests {
             ("pasword = 'sesame'", "the keys are"),
             ("token = 'sesame' # shared", "chmod 600"),
             ("token = 'sesame'\nuser = 'ann'", "remove one"),
+            (&format!("#{}\ntoken = 'sesame'", "-".repeat(CONFIG_BYTES_MAX)), "over the limit"),
+            (
+                &format!("a = {}1{}", format!("{{{}a = ", "a.".repeat(74)).repeat(75), "}".repeat(75)),
+                "line 1",
+            ),
         ] {
             let why = login(file, &[], &Choice::default()).unwrap_err();
             assert!(why.contains(said) && !why.contains("sesame"), "{why}");

@@ -5,8 +5,12 @@ use crate::report::{Grid, QUANTILES};
 use crate::workload::OpKind;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::io::{self, Write};
+use std::fs::File;
+use std::io::{self, Read, Write};
 use std::process::ExitCode;
+
+/// Largest file that is read, in bytes. A result has about 80 for each second of its run, so this allows for two days.
+const RESULT_BYTES_MAX: u64 = 16 << 20;
 
 const HELP: &str = "\
 Usage: gtstore-load compare A.json B.json [...]
@@ -38,9 +42,15 @@ pub fn run(files: &[String]) -> ExitCode {
 }
 
 fn read(file: &str) -> Result<Value, String> {
-    let text = std::fs::read_to_string(file).map_err(|error| format!("cannot read '{file}': {error}"))?;
+    let mut text = Vec::new();
+    File::open(file)
+        .and_then(|opened| opened.take(RESULT_BYTES_MAX + 1).read_to_end(&mut text))
+        .map_err(|error| format!("cannot read '{file}': {error}"))?;
+    if text.len() as u64 > RESULT_BYTES_MAX {
+        return Err(format!("'{file}' is over the limit of {RESULT_BYTES_MAX} bytes for a saved result"));
+    }
     let told: Value =
-        serde_json::from_str(&text).map_err(|error| format!("'{file}' is not JSON: {error}"))?;
+        serde_json::from_slice(&text).map_err(|error| format!("'{file}' is not JSON: {error}"))?;
     if told.get("settings").is_none() {
         return Err(format!("'{file}' is no result that gtstore-load has saved"));
     }

@@ -24,6 +24,7 @@ pub(super) const COMMANDS: &[Spec] = &[
             flag("dry-run"),
             value("key"),
             value("value"),
+            flag("row"),
             value("encoding"),
             value("separator"),
             flag("header"),
@@ -36,7 +37,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "export",
         usage: "FILE|-",
         summary: "write every key of the keyspace to a file",
-        options: &[KEYSPACE, STRICT, R, FORMAT, QUIET, value("prefix")],
+        options: &[KEYSPACE, STRICT, R, FORMAT, QUIET, value("prefix"), flag("raw")],
         parse: export,
         help: EXPORT_HELP,
     },
@@ -45,6 +46,7 @@ pub(super) const COMMANDS: &[Spec] = &[
 fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
     let files = given.some()?.to_vec();
     given.at_most_one(&["header", "no-header"])?;
+    given.at_most_one(&["value", "row"])?;
     let formats = "jsonl, json, json-object, tsv, tsv-raw, csv, redis, env, ini, properties, toml or yaml";
     let choices = Choices {
         format: given.value("format", formats)?,
@@ -52,6 +54,7 @@ fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
             .value("encoding", "a name such as utf-8, utf-16le, windows-1252 or shift_jis, or bytes")?,
         key: given.text("key"),
         value: given.text("value"),
+        takes_row: given.has("row"),
         has_header: (given.has("header") || given.has("no-header")).then(|| given.has("header")),
         separator: given.text("separator").map(|text| separator(&text)).transpose()?,
     };
@@ -78,11 +81,17 @@ fn export(given: &Arguments<'_>) -> Result<Command, Failure> {
     let [file] = given.exactly()?;
     let format = given.value("format", "jsonl, json-array, tsv or csv")?;
     let prefix = given.text("prefix").unwrap_or_default();
-    Ok(Command::Export(Export { file, format, prefix, is_quiet: given.has("quiet") }))
+    Ok(Command::Export(Export {
+        file,
+        format,
+        prefix,
+        is_raw: given.has("raw"),
+        is_quiet: given.has("quiet"),
+    }))
 }
 
 const IMPORT_HELP: &str = "\
-gtstore import FILE|-... [--dry-run] [--key NAME] [--value NAME]
+gtstore import FILE|-... [--dry-run] [--key NAME] [--value NAME | --row]
 
 Writes the keys of files, many at a time. The content decides what a file is taken for, and a
 line on standard error says it. A file may be compressed with gzip or zstd, and in UTF-8,
@@ -97,7 +106,8 @@ UTF-16 or Windows-1252. The formats, by their names for --format:
                 backslash, tab, newline, carriage return and any byte
   tsv-raw       tab-separated, and a backslash is a backslash
   csv           commas, semicolons, tabs or bars, with quotes, a header and a title
-  redis         SET commands, as for redis-cli --pipe, or the strings of a dump.rdb
+  redis         SET commands, as for redis-cli --pipe, or the strings of a dump.rdb of Redis
+                or Valkey
   env           NAME=value, as in a .env file
   properties    settings of Java
   ini           settings in sections, which give keys such as database.port
@@ -109,6 +119,7 @@ Options:
                     what the files are
   --key NAME        the field or column of the keys; a column also by its number
   --value NAME      the field or column of the values
+  --row             store the whole row or object as the value, in JSON
   --header          the first row of a table names the columns
   --no-header       the first row of a table is data
   --separator C     the character between the cells of a table
@@ -142,6 +153,11 @@ name tells the format: .csv, .tsv (also .tab and .txt), and otherwise JSON Lines
 .zst after that, the file is compressed. Keys written meanwhile may be in it or not. Concurrent
 values are written as several records. tsv cannot carry lifetimes, and says how many are lost;
 csv cannot carry bytes that are not UTF-8, and fails at them.
+
+A cell that a spreadsheet would run as a formula, such as =1+1, is written so that it stays
+text: '=1+1 in csv, \\x3d1+1 in tsv. Numbers stay as they are, and import gives back the same
+bytes. --raw writes such cells unchanged, for programs. A terminal is shown control characters
+as \\xNN.
 
 It is written to FILE.partial, which replaces FILE when it is whole and on disk. If keys may
 be missing because their owners are down, or cannot be read within ten seconds, it says so

@@ -1,8 +1,8 @@
 //! gzip and zstd, both ways. Import goes by a file's first bytes, export by its name.
 
 use super::record::refusal;
-use crate::limits::cli::IMPORT_ZSTD_WINDOW_BYTES_MAX;
-use flate2::read::MultiGzDecoder;
+use crate::limits::cli::{IMPORT_GAP_BYTES_MAX, IMPORT_ZSTD_WINDOW_BYTES_MAX};
+use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
@@ -66,10 +66,47 @@ pub(super) fn unpack(
     let input = io::Cursor::new(start).chain(input);
     let unpacked: Box<dyn Read + Send> = match compression {
         None => Box::new(input),
-        Some(Compression::Gzip) => Box::new(MultiGzDecoder::new(input)),
+        Some(Compression::Gzip) => Box::new(Members(Some(GzDecoder::new(BufReader::new(input))))),
         Some(Compression::Zstd) => Box::new(Frames::new(input)),
     };
     Ok((unpacked, compression))
+}
+
+/// Decodes all members of a gzip stream; `None` after the last. Unlike `MultiGzDecoder`, and like `gzip`, it accepts
+/// the zeros with which tapes and `dd conv=sync` fill the last block.
+struct Members<R>(Option<GzDecoder<BufReader<R>>>);
+
+impl<R: Read> Read for Members<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while let Some(member) = &mut self.0 {
+            let bytes = member.read(buffer)?;
+            if bytes > 0 || buffer.is_empty() {
+                return Ok(bytes);
+            }
+            let next = member.get_mut().fill_buf()?.first().copied();
+            if next == Some(0) {
+                skip_padding(member.get_mut())?;
+            }
+            let input = self.0.take().map(GzDecoder::into_inner);
+            self.0 = input.filter(|_| matches!(next, Some(1..))).map(GzDecoder::new);
+        }
+        Ok(0)
+    }
+}
+
+/// Consumes the rest of the input, which must be zeros.
+fn skip_padding(input: &mut impl BufRead) -> io::Result<()> {
+    let mut skipped = 0;
+    while skipped <= IMPORT_GAP_BYTES_MAX {
+        let bytes = match input.fill_buf()? {
+            [] => return Ok(()),
+            zeros if zeros.iter().all(|&byte| byte == 0) => zeros.len(),
+            _ => return Err(io::Error::other("other data follows its end")),
+        };
+        input.consume(bytes);
+        skipped += bytes;
+    }
+    Err(io::Error::other(format!("more than {IMPORT_GAP_BYTES_MAX} zeros follow its end")))
 }
 
 /// Decodes all frames of a zstd stream, and verifies their checksums. `StreamingDecoder` does neither.

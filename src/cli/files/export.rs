@@ -30,6 +30,8 @@ struct Tally {
     values: u64,
     /// Exported values that have a time to live.
     expiring: usize,
+    /// Exported values whose row had a formula, which was made text.
+    formulas: u64,
     failed: u64,
     /// The exit code of the first failed read.
     exit: Option<Exit>,
@@ -56,10 +58,10 @@ pub(crate) fn export(
         // To remove the partial file. A write to a pipe may block, so there Ctrl-C keeps its effect.
         interrupt::catch()?;
     }
-    let copied = Writer::new(target.writer(), style).and_then(|mut writer| {
+    let copied = Writer::new(target.writer(), style, asked.is_raw).and_then(|mut writer| {
         let shown = (!asked.is_quiet).then_some(&mut progress);
         let tally = store.insisting(|store| copy(store, listing, &mut writer, shown))?;
-        writer.finish().map(|()| tally)
+        writer.finish().map(|formulas| Tally { formulas, ..tally })
     });
     progress.clear();
     let tally = match copied {
@@ -224,6 +226,14 @@ impl Tally {
         }
         if asked.is_quiet && self.is_whole() {
             return;
+        }
+        if self.formulas > 0 {
+            let how = if form == Form::Csv { "an apostrophe" } else { "an escape" };
+            say(format_args!(
+                "in {} of the rows, {how} keeps a spreadsheet from running a cell as a formula; import removes it, and \
+                 --raw leaves it out",
+                self.formulas
+            ));
         }
         if asked.format.is_none() && asked.file.to_ascii_lowercase().ends_with(".json") {
             say(format_args!(

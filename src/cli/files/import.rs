@@ -5,6 +5,7 @@ use super::feed::{Event, Feed};
 use super::load::{Load, Tally};
 use super::read::Origin;
 use super::record::{Place, Record};
+use super::repeats::Repeats;
 use crate::cli::ask::{ask_table, settings_in};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Import};
@@ -13,6 +14,7 @@ use crate::cli::progress::Progress;
 use crate::cli::{interrupt, terminal};
 use crate::client::Store;
 use crate::limits::cli::INTERRUPT_POLL;
+use crate::ring::Conflict;
 use crate::shell::console::say;
 use crate::text::{escaped, human_span, json_bytes, quoted};
 use serde_json::{Map, Value};
@@ -28,6 +30,8 @@ const RECORDS_SHOWN: usize = 10;
 struct Run<'a> {
     asked: &'a Import,
     tally: Tally,
+    /// `None` if nothing is to be said of repeated keys.
+    repeats: Option<Repeats>,
     progress: Progress,
     /// The size of the files that are done.
     done_bytes: u64,
@@ -49,6 +53,7 @@ pub(crate) fn import(
 ) -> CommandResult {
     let mut run = Run::begin(asked, "importing")?;
     let conflict = settings_in(&ask_table(store)?, store)?.conflict;
+    run.repeats.take_if(|_| conflict == Conflict::Siblings);
     let ended = store.insisting(|store| {
         asked.files.iter().try_for_each(|file| {
             let waker = store.waker();
@@ -119,7 +124,8 @@ impl<'a> Run<'a> {
         let sizes: Vec<Option<u64>> = asked.files.iter().map(size_of).collect::<Result<_, _>>()?;
         interrupt::catch()?;
         let progress = Progress::new(verb, "values", sizes.into_iter().sum());
-        Ok(Self { asked, tally: Tally::new(), progress, done_bytes: 0 })
+        let repeats = (!asked.is_quiet).then(Repeats::default);
+        Ok(Self { asked, tally: Tally::new(), repeats, progress, done_bytes: 0 })
     }
 
     /// Passes on the records of one file, until it ends or the servers stop replying.
@@ -175,6 +181,9 @@ impl<'a> Run<'a> {
         if record.lifetime.is_some_and(|lifetime| self.tally.left_ms(lifetime) == 0) {
             self.tally.expired += 1;
             return Ok(());
+        }
+        if let Some(repeats) = &mut self.repeats {
+            repeats.take(&record.key, &self.tally.label, place);
         }
         match to {
             Destination::Cluster(load) => {
@@ -275,6 +284,9 @@ impl<'a> Run<'a> {
     fn conclude(self, out: &mut dyn Write, ended: CommandResult) -> CommandResult {
         // Flush, so that the result precedes any message on standard error.
         out.flush()?;
+        if let Some(note) = self.repeats.as_ref().and_then(Repeats::note) {
+            say(format_args!("gtstore: {note}"));
+        }
         if self.tally.failed > FAILURES_TOLD {
             say(format_args!("gtstore: {} more failed", self.tally.failed - FAILURES_TOLD));
         }

@@ -10,8 +10,9 @@ use crate::shell::blocking::{IN_FLIGHT_BYTES, entry, written};
 use crate::shell::clock::Clock;
 use crate::shell::console::say;
 use crate::text::quoted;
-use ahash::{AHashMap, AHashSet};
+use ahash::AHashMap;
 use bytes::Bytes;
+use std::collections::hash_map::Entry;
 
 /// The import stops after this many consecutive keys without a reply from any server. One of them must have been sent
 /// after the first failed, since all keys in flight fail together when a single server is lost.
@@ -37,8 +38,8 @@ pub(super) struct Load<'a> {
     store: &'a mut Store,
     conflict: Conflict,
     waiting: AHashMap<CallId, Waiting>,
-    /// The keys of `waiting`.
-    keys: AHashSet<Bytes>,
+    /// The keys of `waiting`, each with the record that is to be written after it.
+    keys: AHashMap<Bytes, Option<Box<Next>>>,
     waiting_bytes: usize,
     silence: Silence,
 }
@@ -58,12 +59,18 @@ struct Silence {
 /// A record in flight.
 struct Waiting {
     key: Bytes,
+    /// Of the first record that it stands for.
     place: Place,
     /// Bytes of key and value.
     size: usize,
     lifetime: Option<Lifetime>,
+    /// Later records with this key have taken the place of this many. They share its outcome.
+    replaced: u64,
     step: Step,
 }
+
+/// A record that waits for its key, and its value.
+type Next = (Waiting, Vec<u8>);
 
 /// The request that a record waits for.
 enum Step {
@@ -104,7 +111,7 @@ impl Tally {
 
 impl<'a> Load<'a> {
     pub(super) fn new(store: &'a mut Store, conflict: Conflict) -> Self {
-        let (waiting, keys) = (AHashMap::new(), AHashSet::new());
+        let (waiting, keys) = (AHashMap::new(), AHashMap::new());
         Self { store, conflict, waiting, keys, waiting_bytes: 0, silence: Silence::default() }
     }
 
@@ -115,20 +122,32 @@ impl<'a> Load<'a> {
         // Records with the same key run one at a time, so that the last one wins or sees the earlier ones.
         while self.waiting.len() >= IMPORT_IN_FLIGHT
             || self.waiting_bytes >= IN_FLIGHT_BYTES
-            || !self.keys.insert(key.clone())
+            || self.conflict == Conflict::Siblings && self.keys.contains_key(&key)
         {
             self.wait_for_one(tally)?;
         }
         self.waiting_bytes += size;
         self.silence.sent(place);
-        match self.conflict {
-            Conflict::Lww => {
-                self.put(Waiting { key, place, size, lifetime, step: Step::Writing }, value, None, tally);
+        let mut waiting =
+            Waiting { key: key.clone(), place, size, lifetime, replaced: 0, step: Step::Writing };
+        match self.keys.entry(key) {
+            Entry::Vacant(free) => free.insert(None),
+            // Of the records that wait for a key only the last is written, since it would replace the others.
+            Entry::Occupied(mut busy) => {
+                if let Some((earlier, _)) = busy.get().as_deref() {
+                    self.waiting_bytes -= earlier.size;
+                    (waiting.place, waiting.replaced) = (earlier.place, earlier.replaced + 1);
+                }
+                busy.insert(Some(Box::new((waiting, value))));
+                return Ok(());
             }
+        };
+        match self.conflict {
+            Conflict::Lww => self.put(waiting, value, None, tally),
             Conflict::Siblings => {
-                let call = self.store.submit(Call::Get { item: self.item(&key, self.store.options().r) });
-                self.waiting
-                    .insert(call, Waiting { key, place, size, lifetime, step: Step::Looking { value } });
+                let call =
+                    self.store.submit(Call::Get { item: self.item(&waiting.key, self.store.options().r) });
+                self.waiting.insert(call, Waiting { step: Step::Looking { value }, ..waiting });
             }
         }
         Ok(())
@@ -166,10 +185,12 @@ impl<'a> Load<'a> {
 
     fn put(&mut self, writing: Waiting, value: Vec<u8>, context: Option<Context>, tally: &mut Tally) {
         let mut item = self.item(&writing.key, self.store.options().w);
-        if let Some(lifetime) = writing.lifetime {
+        item.ttl_ms = match writing.lifetime {
             // A TTL of 0 would mean no expiry.
-            item.ttl_ms = Some(tally.left_ms(lifetime).max(1));
-        }
+            Some(until @ Lifetime::Until(at)) => at.as_ttl().or_else(|| Some(tally.left_ms(until).max(1))),
+            Some(Lifetime::For(ms)) => Some(ms),
+            None => item.ttl_ms,
+        };
         let call = self.store.submit(Call::Put { item, value: value.into(), context });
         self.waiting.insert(call, writing);
     }
@@ -184,8 +205,8 @@ impl<'a> Load<'a> {
 
     /// Handles the outcome of a record's request.
     fn take(&mut self, call: CallId, outcome: Outcome, tally: &mut Tally) {
-        let Some(Waiting { key, place, size, lifetime, step }) = self.waiting.remove(&call) else { return };
-        let outcome = match step {
+        let Some(mut waiting) = self.waiting.remove(&call) else { return };
+        let outcome = match std::mem::replace(&mut waiting.step, Step::Writing) {
             Step::Looking { value } => match outcome.and_then(entry) {
                 Ok(entry) if entry.values.iter().any(|version| version.value == value) => {
                     tally.there += 1;
@@ -194,21 +215,25 @@ impl<'a> Load<'a> {
                 Ok(entry) => {
                     // Replace a tombstone, but keep existing values: they have not been resolved.
                     let context = entry.values.is_empty().then_some(entry.context);
-                    let writing = Waiting { key, place, size, lifetime, step: Step::Writing };
-                    return self.put(writing, value, context, tally);
+                    return self.put(waiting, value, context, tally);
                 }
                 Err(error) => Err(error),
             },
-            Step::Writing => outcome.and_then(written).map(|_| tally.stored += 1),
+            Step::Writing => outcome.and_then(written).map(|_| tally.stored += 1 + waiting.replaced),
         };
+        let Waiting { key, place, size, replaced, .. } = waiting;
         self.waiting_bytes -= size;
-        self.keys.remove(&key);
         match outcome {
             Ok(()) => self.silence.end(),
             Err(error) => {
                 tally.fail(format_args!("{place}, {}", quoted(&key)), exit_of(&error), &error.to_string());
+                tally.failed += replaced;
                 self.silence.note(place, &error);
             }
+        }
+        if let Some((next, value)) = self.keys.remove(&key).flatten().map(|next| *next) {
+            self.keys.insert(key, None);
+            self.put(next, value, None, tally);
         }
     }
 }

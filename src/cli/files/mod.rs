@@ -17,6 +17,7 @@ pub(super) mod import;
 mod load;
 mod read;
 mod record;
+mod repeats;
 pub(super) mod target;
 mod writer;
 

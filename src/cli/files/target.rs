@@ -4,9 +4,10 @@
 
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::shell::random;
+use crate::text::printable;
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, IsTerminal, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
@@ -30,15 +31,20 @@ impl<'a> Target<'a> {
     /// Opens the named file, or `out` for `-`.
     pub(crate) fn open(out: &'a mut dyn Write, name: &str) -> Result<Self, Failure> {
         if name == "-" {
-            return Ok(Target::Straight { out: Box::new(out), name: STDOUT.to_owned() });
+            return Ok(Self::straight(out, io::stdout().is_terminal(), STDOUT));
         }
         Self::open_file(name).map_err(|error| cannot_write(Path::new(name), &error))
     }
 
+    fn straight(out: impl Write + 'a, is_terminal: bool, name: &str) -> Self {
+        let out: Box<dyn Write> = if is_terminal { Box::new(Printable(out)) } else { Box::new(out) };
+        Target::Straight { out, name: name.to_owned() }
+    }
+
     fn open_file(name: &str) -> io::Result<Self> {
-        let straight = |there| {
-            let out = Box::new(BufWriter::new(there));
-            Ok(Target::Straight { out, name: name.to_owned() })
+        let straight = |there: File| {
+            let is_terminal = there.is_terminal();
+            Ok(Self::straight(BufWriter::new(there), is_terminal, name))
         };
         // Replace the target of a symbolic link, not the link.
         let (path, there) = match OpenOptions::new().write(true).open(name) {
@@ -135,6 +141,19 @@ impl<'a> Target<'a> {
                 format!("; what could be read is in {}{}", partial.display(), old(&path))
             }
         })
+    }
+}
+
+/// A terminal, which gets no control characters. Each write must end with a whole character.
+struct Printable<W>(W);
+
+impl<W: Write> Write for Printable<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.write_all(printable(bytes).as_bytes()).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
     }
 }
 

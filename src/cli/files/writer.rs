@@ -31,6 +31,10 @@ pub(super) struct Writer<W: Write> {
     form: Form,
     buffer: Vec<u8>,
     is_first: bool,
+    /// Whether cells that a spreadsheet would run are left as they are.
+    is_raw: bool,
+    /// Records with such a cell that was made text.
+    formulas: u64,
 }
 
 /// What an export is to write. It refuses a name that promises something else.
@@ -59,18 +63,25 @@ pub(super) fn choose(asked: &Export) -> Result<(Form, Option<Compression>), Fail
             return refuse(format!("export cannot write {what}: use --format jsonl, json-array, tsv or csv"));
         }
     };
+    if asked.is_raw && !matches!(form, Form::Csv | Form::Tabs) {
+        return refuse("--raw goes with csv and tsv; JSON is always written as it is".to_owned());
+    }
     Ok((form, compression))
 }
 
 impl<W: Write> Writer<W> {
-    pub(super) fn new(out: W, (form, compression): (Form, Option<Compression>)) -> io::Result<Self> {
+    pub(super) fn new(
+        out: W,
+        (form, compression): (Form, Option<Compression>),
+        is_raw: bool,
+    ) -> io::Result<Self> {
         let mut buffer = Vec::new();
         match form {
             Form::JsonArray => buffer.push(b'['),
             Form::Csv => csv::write_header(&mut buffer)?,
             Form::JsonLines | Form::Tabs => {}
         }
-        Ok(Self { out: Packer::new(out, compression), form, buffer, is_first: true })
+        Ok(Self { out: Packer::new(out, compression), form, buffer, is_first: true, is_raw, formulas: 0 })
     }
 
     pub(super) fn write(&mut self, key: &[u8], value: &[u8], expiry: Option<WallMs>) -> io::Result<()> {
@@ -86,8 +97,13 @@ impl<W: Write> Writer<W> {
                 // The comma comes before the line's end.
                 self.buffer.pop();
             }
-            Form::Tabs => tsv::write_line(&mut self.buffer, key, value)?,
-            Form::Csv => csv::write_row(&mut self.buffer, key, value, expiry)?,
+            Form::Tabs => {
+                self.formulas += u64::from(tsv::write_line(&mut self.buffer, key, value, self.is_raw)?);
+            }
+            Form::Csv => {
+                self.formulas +=
+                    u64::from(csv::write_row(&mut self.buffer, (key, value, expiry), self.is_raw)?);
+            }
         }
         if self.buffer.len() >= BUFFER_BYTES {
             self.out.write(&self.buffer)?;
@@ -96,12 +112,12 @@ impl<W: Write> Writer<W> {
         Ok(())
     }
 
-    /// Writes what is left, and the end of the format.
-    pub(super) fn finish(mut self) -> io::Result<()> {
+    /// Writes what is left, and the end of the format. Returns how many records had a formula that was made text.
+    pub(super) fn finish(mut self) -> io::Result<u64> {
         if self.form == Form::JsonArray {
             self.buffer.extend_from_slice(b"\n]\n");
         }
         self.out.write(&self.buffer)?;
-        self.out.finish()
+        self.out.finish().map(|()| self.formulas)
     }
 }

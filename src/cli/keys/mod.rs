@@ -171,16 +171,16 @@ fn do_get_local(store: &mut Store, key: &[u8]) -> Result<Entry, Failure> {
     Ok(entry)
 }
 
-/// Writes exactly a value's bytes to a file, or to `out` for `-`.
+/// Writes exactly a value's bytes to a file, or to `out` for `-`. Only a terminal gets escapes.
 fn save(out: &mut dyn Write, format: Format, key: &[u8], value: &[u8], path: &str) -> CommandResult {
-    if path == "-" {
-        return Ok(out.write_all(value)?);
-    }
     let mut target = Target::open(out, path)?;
     if let Err(error) = target.writer().write_all(value) {
         return Err(target.discard(error));
     }
     target.finish()?;
+    if path == "-" {
+        return Ok(());
+    }
     let out = &mut Messages(out);
     match format {
         // On standard error, because the file may be `/dev/stdout`.

@@ -23,6 +23,8 @@ pub(crate) struct Choices {
     pub(crate) key: Option<String>,
     /// In the same form as `key`.
     pub(crate) value: Option<String>,
+    /// Whether the value is the whole row or object, as JSON.
+    pub(crate) takes_row: bool,
     pub(crate) has_header: Option<bool>,
     pub(crate) separator: Option<u8>,
 }
@@ -34,6 +36,8 @@ pub(crate) struct Export {
     pub(crate) file: String,
     pub(crate) format: Option<FileFormat>,
     pub(crate) prefix: String,
+    /// Whether cells that a spreadsheet would run as formulas are written as they are.
+    pub(crate) is_raw: bool,
     pub(crate) is_quiet: bool,
 }
 
@@ -78,9 +82,9 @@ pub(crate) enum Charset {
 }
 
 impl Choices {
-    /// Whether `--key` or `--value` was given.
+    /// Whether `--key`, `--value` or `--row` was given.
     pub(crate) fn names_fields(&self) -> bool {
-        self.key.is_some() || self.value.is_some()
+        self.key.is_some() || self.value.is_some() || self.takes_row
     }
 
     /// Whether an option was given that only a table has.

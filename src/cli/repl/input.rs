@@ -2,10 +2,13 @@
 
 use super::line::SHORT;
 use crate::cli::complete::{self, Offer};
-use crate::cli::exit::{Exit, Failure};
+use crate::cli::exit::{Exit, Failure, warn};
 use crate::cli::options::Vocabulary;
 use crate::cli::{commands, screen, sharded, terminal};
 use crate::client::StoreOptions;
+use crate::limits::cli::{
+    HISTORY_FILE_BYTES_MAX, HISTORY_LINE_BYTES_MAX, HISTORY_LINES_MAX, SCRIPT_BYTES_MAX,
+};
 use crate::shell::console::show;
 use rustyline::completion::{Completer, FilenameCompleter, Pair};
 use rustyline::error::ReadlineError;
@@ -15,10 +18,8 @@ use rustyline::history::DefaultHistory;
 use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
 use std::cell::Cell;
-use std::io::{self, ErrorKind, IsTerminal};
+use std::io::{self, BufRead, ErrorKind, IsTerminal};
 use std::path::PathBuf;
-
-const HISTORY_LINES: usize = 1000;
 
 /// Where the lines come from.
 pub(super) enum Input {
@@ -49,22 +50,22 @@ impl Input {
         if !screen::edits_lines() {
             return Ok(Self::Dumb);
         }
-        let config = Config::builder().completion_type(CompletionType::List).max_history_size(HISTORY_LINES);
+        let config =
+            Config::builder().completion_type(CompletionType::List).max_history_size(HISTORY_LINES_MAX);
         let mut editor = config.and_then(|config| Editor::with_config(config.build())).map_err(broken)?;
         editor.set_helper(Some(words));
-        if let Some(path) = history_file() {
+        match history_file() {
             // The file does not exist on the first run.
-            let _ = editor.load_history(&path);
+            Ok(Some(path)) => drop(editor.load_history(&path)),
+            Ok(None) => {}
+            Err(why) => warn(why),
         }
         Ok(Self::Edited(Box::new(editor)))
     }
 
     pub(super) fn read(&mut self, prompt: &str) -> Result<Typed, Failure> {
         match self {
-            Self::Script => {
-                let line = io::stdin().lines().next().transpose().map_err(broken)?;
-                Ok(line.map_or(Typed::End, Typed::Line))
-            }
+            Self::Script => script_line(io::stdin().lock()),
             Self::Dumb => {
                 show(prompt);
                 let ended = match terminal::read_line() {
@@ -83,6 +84,24 @@ impl Input {
     }
 }
 
+/// Reads the next line of a script. A line that is too long ends the script, since its own end may never come.
+fn script_line(script: impl BufRead) -> Result<Typed, Failure> {
+    let mut line = Vec::new();
+    if script.take(SCRIPT_BYTES_MAX as u64 + 2).read_until(b'\n', &mut line).map_err(broken)? == 0 {
+        return Ok(Typed::End);
+    }
+    if line.pop_if(|byte| *byte == b'\n').is_some() {
+        line.pop_if(|byte| *byte == b'\r');
+    }
+    if line.len() > SCRIPT_BYTES_MAX {
+        let text = format!(
+            "a line of the script is over the limit of {SCRIPT_BYTES_MAX} bytes; the rest was not run"
+        );
+        return Err(Failure::new(Exit::Usage, text));
+    }
+    String::from_utf8(line).map(Typed::Line).map_err(|_| broken("a line is not UTF-8 text"))
+}
+
 /// Whether a line has a token, an invitation, or a password where one might try it. It then stays out of the history.
 fn may_hold_secret(line: &str) -> bool {
     let words: Vec<&str> = line.split_whitespace().collect();
@@ -92,11 +111,11 @@ fn may_hold_secret(line: &str) -> bool {
 
 fn edit(editor: &mut Editor<Words, DefaultHistory>, prompt: &str) -> Result<Typed, Failure> {
     match editor.readline(prompt) {
-        Ok(line) if may_hold_secret(&line) => Ok(Typed::Line(line)),
+        Ok(line) if line.len() > HISTORY_LINE_BYTES_MAX || may_hold_secret(&line) => Ok(Typed::Line(line)),
         Ok(line) => {
             let _ = editor.add_history_entry(line.as_str());
             // At once, so that the history outlasts a closed terminal.
-            if let Some(Err(error)) = history_file().map(|path| editor.append_history(&path)) {
+            if let Some(Err(error)) = history_file().ok().flatten().map(|path| editor.append_history(&path)) {
                 log::debug!("history not saved: {error}");
             }
             Ok(Typed::Line(line))
@@ -114,8 +133,18 @@ fn broken(error: impl std::fmt::Display) -> Failure {
     Failure::new(Exit::Error, format!("cannot read commands: {error}"))
 }
 
-fn history_file() -> Option<PathBuf> {
-    Some(PathBuf::from(std::env::var_os("HOME")?).join(".gtstore_history"))
+/// The history's file. It is read whole, also to add a line, so a device or pipe is not used, nor a huge file.
+fn history_file() -> Result<Option<PathBuf>, String> {
+    let Some(home) = std::env::var_os("HOME") else { return Ok(None) };
+    let path = PathBuf::from(home).join(".gtstore_history");
+    match std::fs::metadata(&path) {
+        Ok(found) if !found.is_file() => Ok(None),
+        Ok(found) if found.len() > HISTORY_FILE_BYTES_MAX as u64 => Err(format!(
+            "{} is over the limit of {HISTORY_FILE_BYTES_MAX} bytes; no history is kept until you remove it",
+            path.display()
+        )),
+        Ok(_) | Err(_) => Ok(Some(path)),
+    }
 }
 
 /// The words that a prompt knows, for Tab.

@@ -13,7 +13,7 @@ use super::options::{Command, Globals, Source, Vocabulary};
 use super::parse::{Parsed, parse};
 use super::screen::Screen;
 use super::stdout::Messages;
-use super::{commands, help, sharded, suggest, terminal};
+use super::{commands, help, sharded, suggest, terminal, words};
 use crate::client::Store;
 use crate::shell::console::say;
 use input::{Input, Typed, Words};
@@ -159,7 +159,10 @@ impl Shell<'_> {
             _ if line::is_comment(line) => Vec::new(),
             Vocabulary::Own => line::arguments(line).map_err(|why| Failure::new(Exit::Usage, why))?,
             // That prompt has no quotes: an apostrophe is part of a post.
-            Vocabulary::Sharded => line.split_ascii_whitespace().map(str::to_owned).collect(),
+            Vocabulary::Sharded => {
+                words::check_count(line.split_ascii_whitespace().count()).map_err(Failure::usage)?;
+                line.split_ascii_whitespace().map(str::to_owned).collect()
+            }
         };
         match (words.first().map(String::as_str), self.cluster, self.vocabulary) {
             (None, ..) => {}

@@ -14,7 +14,7 @@ use super::output::{object, plain, print_json, table};
 use crate::client::{
     Action, Key, Op, OpResult, Results, Store, Transaction, TransactionCall, TransactionReply,
 };
-use crate::limits::cli::IMPORT_LINE_BYTES_MAX;
+use crate::limits::cli::SCRIPT_BYTES_MAX;
 use crate::report;
 use crate::shell::console::say;
 use crate::text::{escaped, json_bytes, quoted};
@@ -145,8 +145,7 @@ fn read(source: &Source) -> Result<Transaction, Failure> {
     if path == "-" && io::stdin().is_terminal() {
         say("Type the transaction, and end it with Ctrl-D.");
     }
-    // As in a line of an import, escapes can make the text several times as long as its values.
-    let bytes = read_input(path, IMPORT_LINE_BYTES_MAX).map_err(|failure| {
+    let bytes = read_input(path, SCRIPT_BYTES_MAX).map_err(|failure| {
         if path.contains(char::is_whitespace) {
             wrong(&format!(
                 "{failure}\nIf that is no file: a transaction begins with 'if' or with an operation."
@@ -155,8 +154,8 @@ fn read(source: &Source) -> Result<Transaction, Failure> {
             failure
         }
     })?;
-    if bytes.len() > IMPORT_LINE_BYTES_MAX {
-        return Err(wrong(&format!("the text is over the limit of {IMPORT_LINE_BYTES_MAX} bytes")));
+    if bytes.len() > SCRIPT_BYTES_MAX {
+        return Err(wrong(&format!("the text is over the limit of {SCRIPT_BYTES_MAX} bytes")));
     }
     let text = str::from_utf8(&bytes).map_err(|_| {
         wrong("the text is not UTF-8; other bytes go in JSON, as key_base64 and value_base64")

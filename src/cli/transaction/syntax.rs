@@ -30,6 +30,7 @@ pub(in crate::cli) fn is_transaction(argument: &str) -> bool {
 pub(super) fn parse(text: &str) -> Result<Transaction, String> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let transaction = if text.trim_start().starts_with('{') {
+        words::check_count(json_values(text))?;
         let json = serde_json::from_str(text).map_err(|error| format!("this is not JSON: {error}"))?;
         report::transaction::parse(&json)?
     } else {
@@ -39,6 +40,17 @@ pub(super) fn parse(text: &str) -> Result<Transaction, String> {
         return Err("the transaction is empty".to_owned());
     }
     Ok(transaction)
+}
+
+/// About how many values a JSON text has: its commas and opening brackets outside strings.
+fn json_values(text: &str) -> usize {
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    let begins_value = |&byte: &u8| {
+        is_in_string ^= byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        !is_in_string && matches!(byte, b',' | b'[' | b'{')
+    };
+    text.bytes().filter(begins_value).count()
 }
 
 struct Parser<'a> {
@@ -263,6 +275,19 @@ mod tests {
         let text = "if absent @x a and version @y b != 7 and @z c = paid then put @x a ttl ttl 1m; incr n ttl 1m; \
                     incr n else del a; expire b 1500ms; persist b; ttl @y b";
         assert_eq!(parse(text), Ok(expected));
+    }
+
+    #[test]
+    fn a_text_of_countless_words_or_any_depth_is_refused() {
+        let many = crate::limits::cli::SCRIPT_WORDS_MAX + 1;
+        for text in [";".repeat(many), format!("{{\"then\":[{}0]}}", "0,".repeat(many))] {
+            assert!(parse(&text).unwrap_err().contains("over the limit"));
+        }
+        assert!(
+            parse(&format!("{{\"then\":{}", "[".repeat(10_000))).unwrap_err().contains("recursion limit")
+        );
+        let value = ",\\\"".repeat(many);
+        assert!(parse(&format!(r#"{{"then":[{{"op":"put","key":"k","value":"{value}"}}]}}"#)).is_ok());
     }
 
     #[test]

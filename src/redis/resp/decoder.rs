@@ -168,7 +168,7 @@ impl Decoder {
         if inline::is_http(line) {
             return Err(Fault::Http);
         }
-        let args = inline::split(line).ok_or(Fault::Quotes)?;
+        let args = inline::split(line, usize::MAX).ok_or(Fault::Quotes)?;
         self.buffer.advance(end + 1);
         self.at = 0;
         Ok(Some(args))

@@ -1,7 +1,5 @@
 //! Inline commands: one line of words, as typed into `telnet` or piped into `redis-cli --pipe`.
 
-use bytes::Bytes;
-
 const HTTP_METHODS: [&[u8]; 7] = [b"GET", b"HEAD", b"PUT", b"POST", b"DELETE", b"OPTIONS", b"PATCH"];
 
 /// Whether a line is the request line or the `Host` header of HTTP. Both come before anything that a web page can
@@ -14,13 +12,16 @@ pub(super) fn is_http(line: &[u8]) -> bool {
     first.eq_ignore_ascii_case(b"host:") || (has_version && HTTP_METHODS.contains(&first))
 }
 
-/// The words of a line; `None` if its quotes are unbalanced.
-pub(super) fn split(mut line: &[u8]) -> Option<Vec<Bytes>> {
+/// The words of a line; `None` if its quotes are unbalanced, or it has more than `words_max`.
+pub(crate) fn split<Word: From<Vec<u8>>>(mut line: &[u8], words_max: usize) -> Option<Vec<Word>> {
     let mut words = Vec::new();
     loop {
         line = line.trim_ascii_start();
         if line.is_empty() {
             return Some(words);
+        }
+        if words.len() == words_max {
+            return None;
         }
         let plain = |byte: &&u8| !byte.is_ascii_whitespace() && !matches!(byte, b'"' | b'\'');
         let mut word: Vec<u8> = line.iter().take_while(plain).copied().collect();

@@ -5,7 +5,7 @@
 
 mod decoder;
 mod encoder;
-mod inline;
+pub(crate) mod inline;
 #[cfg(test)]
 mod tests;
 

@@ -110,12 +110,64 @@ fn the_time_to_live_goes_through_a_file_of_json_and_is_told_to_be_lost_in_one_of
     let output = run(dev.manager(), &["import", "-", "--ttl", "2d"], lines.as_bytes());
     assert!(text(&output.stdout).starts_with("imported 2 values, 0 failed, 1 expired"), "{output:?}");
     assert_eq!(code(&dev.run(&["get", "over"])), 3);
-    assert!(expiry("for-a-while").unwrap().abs_diff(before) < 60_000, "what was left, and no more");
+    assert_eq!(expiry("for-a-while"), Some(before));
     assert!(expiry("for-good").unwrap() > before, "the option is for lines that do not say");
 
     let output = dev.run(&["export", "-", "--format", "tsv"]);
     assert_eq!((code(&output), text(&output.stdout).lines().count()), (0, 2));
     assert!(text(&output.stderr).contains("2 values have a time to live"), "{}", text(&output.stderr));
+}
+
+#[test]
+fn export_import_and_export_give_the_same_file_in_every_kind_of_keyspace() {
+    let dev = Dev::start(3, 3, None);
+    let lines: String = (0..100)
+        .map(|at| format!("{{\"key\":\"=k{at}\",\"value\":\"'{at}\",\"expires_ms\":41024448000{at:02}}}\n"))
+        .collect();
+    assert_eq!(code(&run(dev.manager(), &["import", "-"], lines.as_bytes())), 0);
+    let (json, csv) = (dev.ok(&["export", "-"]), dev.ok(&["export", "-", "--format", "csv"]));
+    assert!(json.lines().count() == 100 && json.lines().all(|line| lines.contains(line)), "{json}");
+    assert!(csv.contains("\n'=k7,''7,\"4102444800007\"\n"), "{csv}");
+    assert!(dev.ok(&["export", "-", "--format", "csv", "--raw"]).contains("\n=k7,'7,4102444800007\n"));
+    for (name, kind) in
+        [("lww", "--conflict=lww"), ("siblings", "--conflict=siblings"), ("strong", "--strong")]
+    {
+        dev.ok(&["keyspace", "create", name, kind]);
+        assert_eq!(code(&run(dev.manager(), &["-k", name, "import", "-"], csv.as_bytes())), 0);
+        assert_eq!(dev.ok(&["-k", name, "export", "-"]), json, "{name}");
+    }
+}
+
+#[test]
+fn records_with_one_key_do_not_wait_for_each_other_and_the_last_wins() {
+    let dev = Dev::start(1, 1, None);
+    let lines: String = (1..=5000).map(|at| format!("hot{}\t{at}\n", at % 2)).collect();
+    let output = run(dev.manager(), &["import", "-"], lines.as_bytes());
+    assert!(text(&output.stdout).starts_with("imported 5000 values, 0 failed"), "{output:?}");
+    assert!(text(&output.stderr).contains("4998 records repeat an earlier key, first \"hot1\" at line 3"));
+    assert_eq!(dev.ok(&["mget", "hot0", "hot1", "-o", "plain"]), "hot0\t5000\nhot1\t4999\n");
+    let syncs = dev.json(&["status"])["nodes"][0]["process"]["syncs"].as_u64().unwrap();
+    assert!(syncs < 1250, "{syncs} syncs: a write for each record would need 2500");
+}
+
+#[test]
+fn whatever_a_command_reads_is_refused_if_it_never_ends() {
+    let (dev, dir) = (Dev::strong(), TempDir::new().unwrap());
+    std::os::unix::fs::symlink("/dev/zero", dir.path().join("config.toml")).unwrap();
+    let ends = |command: &mut Command, said: &str| {
+        let zeros = std::fs::File::open("/dev/zero").unwrap();
+        let output = command.env("GTSTORE_MANAGER", dev.manager()).stdin(zeros).output().unwrap();
+        assert!(code(&output) > 0 && text(&output.stderr).contains(said), "{command:?}: {output:?}");
+    };
+    ends(Command::new(GTSTORE).arg("shell"), "a line of the script is over the limit");
+    ends(Command::new(GTSTORE).args(["put", "k", "--file", "-"]), "1048576");
+    ends(Command::new(GTSTORE).args(["-k", "s", "txn", "-"]), "over the limit");
+    ends(Command::new(GTSTORE).arg("status").env("GTSTORE_CONFIG", dir.path()), "over the limit");
+    let load = env!("CARGO_BIN_EXE_gtstore-load");
+    ends(Command::new(load).args(["compare", "/dev/zero", "/dev/zero"]), "over the limit");
+    let output = run(dev.manager(), &["shell"], format!("get{}\nput k v\n", " k".repeat(300_000)).as_bytes());
+    assert!(text(&output.stderr).contains("over the limit of 262144 words"), "{}", text(&output.stderr));
+    assert_eq!((code(&output), dev.ok(&["get", "k"])), (2, "v\n".to_owned()));
 }
 
 #[test]

@@ -111,6 +111,67 @@ fn a_terminal_is_shown_no_control_characters_and_its_ctrl_c_never_leaves() {
 }
 
 #[test]
+fn no_output_gives_a_terminal_a_control_of_a_key_or_value() {
+    let (dev, home) = (Dev::start(1, 1, None), TempDir::new().unwrap());
+    let hostile = "a\x1b]0;title\x07\u{9b}2J\u{202e}z";
+    dev.ok(&["put", hostile, hostile]);
+    dev.ok(&["put", "k", hostile]);
+    let mut lines =
+        vec!["get k --file -".to_owned(), "get k --file /dev/tty".to_owned(), "--get k".to_owned()];
+    for format in ["table", "plain", "json"] {
+        lines.extend(["get k", "mget k", "keys", "siblings k"].map(|line| format!("{line} -o {format}")));
+    }
+    for format in ["jsonl", "json-array", "tsv", "csv", "csv --raw"] {
+        lines.extend(["-", "/dev/tty"].map(|file| format!("export {file} --format {format}")));
+    }
+    let script: String = lines.iter().map(|line| format!("gtstore {line}; echo ended\n")).collect();
+    std::fs::write(home.path().join("all"), script).unwrap();
+    let mut terminal =
+        Terminal::of(&format!("NO_COLOR=1 GTSTORE_MANAGER={} sh all", dev.manager()), home.path());
+    for line in lines {
+        let shown = terminal.shows("ended");
+        assert!(shown.contains("title") && shown.is_ascii(), "{line}: {shown:?}");
+        assert!(!shown.contains("\x1b]") && !shown.contains('\x07'), "{line}: {shown:?}");
+    }
+}
+
+#[test]
+fn a_history_that_never_ends_is_not_read() {
+    let (dev, home) = (Dev::start(1, 1, None), TempDir::new().unwrap());
+    let history = home.path().join(".gtstore_history");
+    std::fs::File::create(&history).unwrap().set_len(1 << 40).unwrap();
+    for said in ["over the limit", "'exit' to leave"] {
+        let mut terminal = Terminal::of(&format!("gtstore shell -m {}", dev.manager()), home.path());
+        assert!(terminal.shows(PROMPT).split_whitespace().collect::<Vec<_>>().join(" ").contains(said));
+        terminal.answers("put a 1\r", "OK, stored");
+        std::fs::remove_file(&history).unwrap();
+        std::os::unix::fs::symlink("/dev/zero", &history).unwrap();
+    }
+}
+
+#[test]
+fn the_keys_of_job_control_reach_a_command_under_a_lock_once() {
+    let (dev, home) = (Dev::strong(), TempDir::new().unwrap());
+    let script =
+        "n=0; trap 'n=$((n+1)); echo int $n' INT; trap 'echo on' CONT; trap 'echo quit $n; exit 3' QUIT
+                  ulimit -c 0; echo ready; while :; do sleep 0.02; done";
+    std::fs::write(home.path().join("job"), script).unwrap();
+    let mut terminal = Terminal::of("PS1=ask: bash --norc", home.path());
+    terminal.types(&format!("gtstore -m {} -k s lock job -- sh job\r", dev.manager()));
+    terminal.shows("ready");
+    terminal.types(CTRL_C);
+    terminal.shows("int 1");
+    terminal.types("\x1a");
+    terminal.shows("Stopped");
+    dev.ends("-k s lock job --wait 1s -- true", 6, "is held");
+    terminal.types("fg; echo code $?\r");
+    terminal.shows("on\r");
+    terminal.types("\x1c");
+    terminal.shows("quit 1");
+    terminal.shows("code 3");
+}
+
+#[test]
 fn ctrl_c_at_the_prompt_of_dev_ends_the_command_and_loses_nothing() {
     for term in ["xterm", "dumb"] {
         let home = TempDir::new().unwrap();

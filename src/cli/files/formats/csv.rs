@@ -1,7 +1,12 @@
 //! Cells in optional quotes (RFC 4180), with any separator.
 //!
 //! `csv_core` accepts any input. This file adds the check that quotes are closed, and closed at the end of a cell.
+//!
+//! An export puts an apostrophe before a cell that would run as a formula. Other files have such apostrophes too, so it
+//! marks the row by quotes around its third cell, which never needs them. Other programs see no difference in that.
+//! In a marked row, an apostrophe at the start of the key or value is always an added one.
 
+use super::formula::is_formula;
 use super::input::{Input, check_length};
 use crate::cli::files::record::refusal_at;
 use crate::limits::cli::IMPORT_COLUMNS_MAX;
@@ -9,6 +14,8 @@ use crate::text::{EXPIRY, quoted};
 use crate::types::WallMs;
 use csv_core::{ReadFieldResult, ReaderBuilder, Terminator};
 use std::io::{self, Write};
+
+const HEADER: [&str; 3] = ["key", "value", EXPIRY];
 
 /// The cells of a row, or why it is malformed.
 pub(super) type Cells = Result<Vec<Vec<u8>>, String>;
@@ -64,6 +71,11 @@ impl Reader {
         }
     }
 
+    /// Whether the last cell that was read stood in quotes.
+    pub(super) fn ended_in_quotes(&self) -> bool {
+        self.raw.starts_with(b"\"")
+    }
+
     /// The next cell, and whether it ends the row that began on `line` and has `row_bytes` so far.
     fn next_cell(
         &mut self,
@@ -101,38 +113,47 @@ fn in_quotes(cell: &[u8]) -> Vec<u8> {
     [b'"'].into_iter().chain(doubled).chain([b'"']).collect()
 }
 
-/// Writes the first row of an export.
-pub(crate) fn write_header(out: &mut dyn Write) -> io::Result<()> {
-    writeln!(out, "key,value,{EXPIRY}")
+/// Whether a header is that of an export.
+pub(super) fn is_exported_header(cells: &[Vec<u8>]) -> bool {
+    cells.iter().eq(HEADER.map(str::as_bytes))
 }
 
-/// Writes one row.
+/// Writes the first row of an export.
+pub(crate) fn write_header(out: &mut dyn Write) -> io::Result<()> {
+    writeln!(out, "{}", HEADER.join(","))
+}
+
+/// Writes one row. Unless it `is_raw`, formulas are made text. Returns whether there was one.
 ///
 /// # Errors
 /// The key or value is not UTF-8: CSV has no escapes, and other programs would misread the whole file.
 pub(crate) fn write_row(
     out: &mut dyn Write,
-    key: &[u8],
-    value: &[u8],
-    expiry: Option<WallMs>,
-) -> io::Result<()> {
+    (key, value, expiry): (&[u8], &[u8], Option<WallMs>),
+    is_raw: bool,
+) -> io::Result<bool> {
+    let (Ok(key), Ok(value)) = (str::from_utf8(key), str::from_utf8(value)) else {
+        let why =
+            format!("{} has bytes that are not UTF-8, which CSV cannot hold; use jsonl or tsv", quoted(key));
+        return Err(io::Error::other(why));
+    };
+    let is_marked = !is_raw && (is_formula(key) || is_formula(value));
     for cell in [key, value] {
-        let Ok(text) = std::str::from_utf8(cell) else {
-            let why = format!(
-                "{} has bytes that are not UTF-8, which CSV cannot hold; use jsonl or tsv",
-                quoted(key)
-            );
-            return Err(io::Error::other(why));
-        };
-        if text.contains([',', '"', '\n', '\r', '\u{feff}']) || text.trim() != text {
-            out.write_all(&in_quotes(cell))?;
+        let is_guarded = is_marked && (is_formula(cell) || cell.starts_with('\''));
+        let cell = if is_guarded { &format!("'{cell}") } else { cell };
+        // A spreadsheet may split at these separators too.
+        let hides_formula = !is_raw && cell.split([';', '\t']).skip(1).any(is_formula);
+        if cell.contains([',', '"', '\n', '\r', '\u{feff}']) || cell.trim() != cell || hides_formula {
+            out.write_all(&in_quotes(cell.as_bytes()))?;
         } else {
-            out.write_all(cell)?;
+            out.write_all(cell.as_bytes())?;
         }
         out.write_all(b",")?;
     }
+    let mark = if is_marked { "\"" } else { "" };
     match expiry {
-        Some(at) => writeln!(out, "{}", at.0),
-        None => writeln!(out),
+        Some(at) => writeln!(out, "{mark}{}{mark}", at.0)?,
+        None => writeln!(out, "{mark}{mark}")?,
     }
+    Ok(is_marked)
 }

@@ -1,7 +1,7 @@
 //! What the formats read from: a buffered input that counts lines and caps their length, and a sample of its start.
 
 use crate::cli::files::record::refusal_at;
-use crate::limits::cli::IMPORT_LINE_BYTES_MAX;
+use crate::limits::cli::{IMPORT_GAP_BYTES_MAX, IMPORT_LINE_BYTES_MAX};
 use std::io::{self, ErrorKind};
 
 /// Windows programs start a file with this mark. Joined files have it at the start of later lines too.
@@ -22,6 +22,8 @@ pub(crate) struct Input {
     pub(super) line: u64,
     /// Line feed, or carriage return for the files of old Macs.
     pub(super) line_end: u8,
+    /// Bytes of the chunks that were used up since the last record.
+    gap_bytes: usize,
 }
 
 /// The start of a text.
@@ -37,20 +39,31 @@ pub(crate) struct Sample<'a> {
 
 impl Input {
     pub(crate) fn new(chunks: Chunks, line_end: u8) -> Self {
-        Self { chunks: Box::new(chunks.fuse()), chunk: Vec::new(), taken: 0, line: 1, line_end }
+        Self { chunks: Box::new(chunks.fuse()), chunk: Vec::new(), taken: 0, line: 1, line_end, gap_bytes: 0 }
     }
 
     /// Some of the next bytes; none only at the end.
     pub(super) fn peek(&mut self) -> io::Result<&[u8]> {
         while self.taken == self.chunk.len() {
             match self.chunks.next() {
-                Some(Ok(chunk)) => (self.chunk, self.taken) = (chunk, 0),
+                Some(Ok(_)) if self.gap_bytes > IMPORT_GAP_BYTES_MAX => {
+                    return Err(self.refusal(format!("no record has come for {IMPORT_GAP_BYTES_MAX} bytes")));
+                }
+                Some(Ok(chunk)) => {
+                    self.gap_bytes += self.chunk.len();
+                    (self.chunk, self.taken) = (chunk, 0);
+                }
                 Some(Err(error)) if error.kind() == ErrorKind::InvalidData => return Err(self.refusal(error)),
                 Some(Err(error)) => return Err(error),
                 None => break,
             }
         }
         Ok(&self.chunk[self.taken..])
+    }
+
+    /// Says that a record was found. Input without any is refused in the end, since it may be endless.
+    pub(super) fn end_gap(&mut self) {
+        self.gap_bytes = 0;
     }
 
     pub(super) fn peek_byte(&mut self) -> io::Result<Option<u8>> {

@@ -3,19 +3,21 @@
 //! Where two readings are likely it refuses, and names the options that choose one.
 
 use super::input::{SAMPLE_LINES, Sample};
-use super::table::{Dialect, Rows, Table, is_empty};
+use super::table::{Dialect, Rows, Table, field_names, is_empty};
 use super::tsv::{self, Backslash};
 use crate::cli::files::record::{LIFETIME_FIELDS, listed, refusal};
 use crate::cli::options::{Choices, FileFormat};
 use crate::text::quoted;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 /// The header is among this many first rows.
 const TITLE_ROWS_MAX: usize = 20;
 /// Column names that mean the key, the best first. Names match in any case.
 const KEY_NAMES: [&str; 7] = ["key", "name", "id", "setting", "variable", "property", "parameter"];
+/// Those for `--row`. A `name` among many columns is seldom unique.
+const ROW_KEY_NAMES: [&str; 2] = ["key", "id"];
 const VALUE_NAMES: [&str; 2] = ["value", "val"];
 
 /// A row of the sample. A malformed one has a single cell.
@@ -53,10 +55,21 @@ pub(crate) fn plan(sample: &Sample<'_>, choices: &Choices) -> io::Result<Table> 
     }
     let header = has_header.then_some(first.cells.as_slice());
     let (key, value) = columns(first, has_header, width, choices)?;
+    let mut names = BTreeSet::new();
+    if let Some(header) = header.filter(|_| choices.takes_row)
+        && let Some(twice) = field_names(header).take(width).find(|name| !names.insert(name.clone()))
+    {
+        return Err(refusal(format!(
+            "two columns are called {}; rename one for --row",
+            quoted(twice.as_bytes())
+        )));
+    }
     let lifetime = LIFETIME_FIELDS.iter().find_map(|field| Some((position(header?, field.0)?, *field)));
     Ok(Table {
         dialect: match dialect {
-            Dialect::Tabs(backslash) if cells == 2 && (key, value) == (0, 1) => Dialect::Pairs(backslash),
+            Dialect::Tabs(backslash) if cells == 2 && (key, value) == (0, Some(1)) => {
+                Dialect::Pairs(backslash)
+            }
             Dialect::Tabs(_) | Dialect::Pairs(_) | Dialect::Quoted { .. } => dialect,
         },
         first_line: if title.iter().all(|row| is_empty(&row.cells)) { 1 } else { first.line },
@@ -64,7 +77,7 @@ pub(crate) fn plan(sample: &Sample<'_>, choices: &Choices) -> io::Result<Table> 
         width,
         key,
         value,
-        lifetime: lifetime.filter(|(column, _)| ![key, value].contains(column)),
+        lifetime: lifetime.filter(|(column, _)| ![Some(key), value].contains(&Some(*column))),
     })
 }
 
@@ -195,6 +208,7 @@ fn named_header(rows: &[Row], choices: &Choices) -> Option<usize> {
     let has_any = |row: &Row, names: &[&str]| names.iter().any(|name| position(&row.cells, name).is_some());
     let is_header = |row: &Row| match chosen_names(choices).next() {
         Some(name) => row.cells.len() > 1 && has_any(row, &[name]),
+        None if choices.takes_row => has_any(row, &ROW_KEY_NAMES),
         None => has_any(row, &KEY_NAMES) && has_any(row, &VALUE_NAMES),
     };
     let at = rows.iter().take(TITLE_ROWS_MAX).position(is_header)?;
@@ -222,8 +236,13 @@ fn is_header_like(first: &Row, below: &[Row]) -> bool {
         && (is_usual && !below.is_empty() || below.len() > 1 && (0..first.cells.len()).any(has_no_words))
 }
 
-/// The columns of key and value.
-fn columns(first: &Row, has_header: bool, width: usize, choices: &Choices) -> io::Result<(usize, usize)> {
+/// The columns of key and value. There is none for the value if that is the whole row.
+fn columns(
+    first: &Row,
+    has_header: bool,
+    width: usize,
+    choices: &Choices,
+) -> io::Result<(usize, Option<usize>)> {
     let header = if has_header { first.cells.as_slice() } else { &[] };
     let cells = listed(first.cells.iter().take(width));
     let find = |choice: &Option<String>, usual: &[&str]| {
@@ -237,17 +256,22 @@ fn columns(first: &Row, has_header: bool, width: usize, choices: &Choices) -> io
             ))
         })
     };
+    if choices.takes_row {
+        let why = || refusal(format!("line {} has {cells}: choose the key's column with --key", first.line));
+        return Ok((find(&choices.key, &ROW_KEY_NAMES)?.ok_or_else(why)?, None));
+    }
     let (key, value) = (find(&choices.key, &KEY_NAMES)?, find(&choices.value, &VALUE_NAMES)?);
     // A usual name yields to a choice of the same column.
     let key = key.filter(|_| choices.key.is_some() || key != value);
     let value = value.filter(|_| choices.value.is_some() || key != value);
     match (key, value) {
-        (Some(key), Some(value)) => Ok((key, value)),
-        (Some(key @ ..2), None) if width == 2 && choices.key.is_some() => Ok((key, 1 - key)),
-        (None, Some(value @ ..2)) if width == 2 => Ok((1 - value, value)),
-        (_, None) if width == 2 => Ok((0, 1)),
+        (Some(key), Some(value)) => Ok((key, Some(value))),
+        (Some(key @ ..2), None) if width == 2 && choices.key.is_some() => Ok((key, Some(1 - key))),
+        (None, Some(value @ ..2)) if width == 2 => Ok((1 - value, Some(value))),
+        (_, None) if width == 2 => Ok((0, Some(1))),
         (_, _) => Err(refusal(format!(
-            "it has {width} columns, and line {} has {cells}: choose two with --key and --value, by name or by number",
+            "it has {width} columns, and line {} has {cells}: choose two with --key and --value, by name or by \
+             number, or store whole rows with --key and --row",
             first.line
         ))),
     }

@@ -5,6 +5,7 @@
 
 pub(super) mod csv;
 mod env;
+pub(super) mod formula;
 mod ini;
 pub(super) mod input;
 pub(super) mod json;
@@ -29,7 +30,7 @@ pub(super) enum Plan {
     Json(json::Json),
     Table(table::Table),
     RedisCommands,
-    RedisSnapshot,
+    RedisSnapshot(rdb::Server),
     Settings(Syntax),
 }
 
@@ -40,7 +41,7 @@ impl Plan {
             Plan::Json(json) => json.read(input, sink),
             Plan::Table(table) => table.read(input, sink),
             Plan::RedisCommands => redis::read(input, sink),
-            Plan::RedisSnapshot => rdb::read(input, sink),
+            Plan::RedisSnapshot(server) => rdb::read(*server, input, sink),
             Plan::Settings(syntax) => settings::read(*syntax, input, sink),
         }
     }
@@ -52,7 +53,7 @@ impl Plan {
             Plan::Json(json) => json.describe(),
             Plan::Table(table) => table.describe(),
             Plan::RedisCommands => "commands of Redis".to_owned(),
-            Plan::RedisSnapshot => "a snapshot of Redis (RDB)".to_owned(),
+            Plan::RedisSnapshot(server) => format!("a snapshot of {} (RDB)", server.name()),
             Plan::Settings(syntax) => settings::describe(*syntax).to_owned(),
         }
     }

@@ -6,7 +6,8 @@
 use super::input::{Input, Sample, check_length};
 use crate::cli::files::record::{Lifetime, Parsed, Record, Sink, Unit, refusal};
 use crate::limits::cli::IMPORT_COLUMNS_MAX;
-use crate::text::{from_hex, quoted};
+use crate::redis::resp::inline;
+use crate::text::quoted;
 use crate::types::WallMs;
 use std::io;
 
@@ -44,6 +45,7 @@ pub(super) fn read(input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
     let (mut held, mut count) = (None, 0u64);
     while let Some(words) = next_command(input)? {
         if let Some((name, arguments)) = words.split_first() {
+            input.end_gap();
             count += 1;
             let name = name.to_ascii_uppercase();
             let wrong = |why: String| refusal(format!("command {count}, {}: {why}", quoted(&name)));
@@ -140,51 +142,7 @@ fn next_command(input: &mut Input) -> io::Result<Option<Vec<Vec<u8>>>> {
     Ok(Some(words))
 }
 
-/// Splits a line into words by the rules of `redis-cli`. `None` if a quote is not closed.
+/// The words of a line. `None` if a quote is not closed, or they are too many.
 fn split(line: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let (mut words, mut rest) = (Vec::new(), line.trim_ascii_start());
-    while !rest.is_empty() {
-        let (mut word, mut quote) = (Vec::new(), None);
-        loop {
-            let (byte, used) = match (quote, rest) {
-                (Some(_), []) => return None,
-                (None, [] | [b' ' | b'\t', ..]) => break,
-                (None, [open @ (b'"' | b'\''), after @ ..]) => {
-                    (quote, rest) = (Some(*open), after);
-                    continue;
-                }
-                (Some(open), [close, after @ ..]) if *close == open => {
-                    rest = after.first().is_none_or(u8::is_ascii_whitespace).then_some(after)?;
-                    break;
-                }
-                (Some(b'"'), [b'\\', escape @ ..]) => unescape(escape)?,
-                (Some(b'\''), [b'\\', b'\'', ..]) => (b'\'', 2),
-                (_, [byte, ..]) => (*byte, 1),
-            };
-            word.push(byte);
-            rest = &rest[used..];
-        }
-        words.push(word);
-        rest = rest.trim_ascii_start();
-        if words.len() > IMPORT_COLUMNS_MAX {
-            return None;
-        }
-    }
-    Some(words)
-}
-
-/// The byte that an escape stands for, and the escape's length, given what follows its backslash.
-fn unescape(escape: &[u8]) -> Option<(u8, usize)> {
-    if let Some(&[byte]) = escape.strip_prefix(b"x").and_then(|hex| from_hex(hex.get(..2)?)).as_deref() {
-        return Some((byte, 4));
-    }
-    let byte = match *escape.first()? {
-        b'n' => b'\n',
-        b'r' => b'\r',
-        b't' => b'\t',
-        b'b' => 8,
-        b'a' => 7,
-        other => other,
-    };
-    Some((byte, 2))
+    inline::split(line, IMPORT_COLUMNS_MAX)
 }

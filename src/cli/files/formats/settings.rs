@@ -4,9 +4,9 @@
 
 use super::input::{Input, Sample};
 use super::{env, ini, properties, toml, yaml};
-use crate::cli::files::record::{Sink, refusal};
+use crate::cli::files::record::{Sink, refusal, refusal_at};
 use crate::cli::options::Syntax;
-use crate::limits::cli::IMPORT_SETTINGS_BYTES_MAX;
+use crate::limits::cli::{IMPORT_SETTINGS_BYTES_MAX, SETTINGS_DEPTH_MAX};
 use std::io;
 
 /// What a line outside any value looks like.
@@ -83,7 +83,14 @@ pub(crate) fn guess(sample: &Sample<'_>) -> Option<Syntax> {
 
 pub(super) fn read(syntax: Syntax, input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
     let (mut text, mut line) = (String::new(), Vec::new());
-    while input.read_line(&mut line)?.is_some() {
+    while let Some(number) = input.read_line(&mut line)? {
+        // None of the languages has them, and the YAML parser takes one for the end of the text.
+        if line.contains(&0) {
+            return Err(refusal_at(
+                number,
+                "it has a NUL byte, which settings never have: the file may be damaged",
+            ));
+        }
         if text.len() + line.len() > IMPORT_SETTINGS_BYTES_MAX {
             return Err(refusal(format!(
                 "a settings file may have at most {IMPORT_SETTINGS_BYTES_MAX} bytes; lines of KEY=VALUE can be read as \
@@ -92,7 +99,7 @@ pub(super) fn read(syntax: Syntax, input: &mut Input, sink: &mut Sink<'_>) -> io
         }
         text += std::str::from_utf8(&line)
             .map_err(|_| refusal("settings must be text; name their --encoding"))?;
-        text.push('\n');
+        text.extend((input.line > number).then_some('\n'));
     }
     match syntax {
         Syntax::Env => env::read(&text, sink),
@@ -101,6 +108,11 @@ pub(super) fn read(syntax: Syntax, input: &mut Input, sink: &mut Sink<'_>) -> io
         Syntax::Toml => toml::read(&text, sink),
         Syntax::Yaml => yaml::read(&text, sink),
     }
+}
+
+/// Refuses a file for its nesting.
+pub(super) fn too_deep(line: u64) -> io::Error {
+    refusal_at(line, format!("it is nested more than {SETTINGS_DEPTH_MAX} deep"))
 }
 
 pub(super) fn describe(syntax: Syntax) -> &'static str {

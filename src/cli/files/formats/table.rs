@@ -1,11 +1,13 @@
 //! Turns the rows of a table into records. `layout` finds the separator, the header and the columns.
 
 use super::csv::{self, Cells};
+use super::formula::is_formula;
 use super::input::{Input, is_blank};
 use super::tsv::{self, Backslash};
 use crate::cli::files::record::{Lifetime, Parsed, Record, Sink, Unit, listed};
 use crate::limits::cli::IMPORT_COLUMNS_MAX;
 use crate::text::{quoted, unescaped};
+use serde_json::{Map, Value};
 use std::io;
 
 /// How a table is read. Columns count from 0.
@@ -18,7 +20,8 @@ pub(crate) struct Table {
     /// The number of columns. Any further cells must be empty.
     pub(super) width: usize,
     pub(super) key: usize,
-    pub(super) value: usize,
+    /// `None` if the whole row is the value.
+    pub(super) value: Option<usize>,
     pub(super) lifetime: Option<(usize, (&'static str, Unit))>,
 }
 
@@ -63,11 +66,35 @@ impl Rows {
             Rows::Quoted(reader) => reader.next_row(input),
         }
     }
+
+    fn ended_in_quotes(&self) -> bool {
+        matches!(self, Rows::Quoted(reader) if reader.ended_in_quotes())
+    }
 }
 
 /// Whether a row is an empty line or has only separators.
 pub(super) fn is_empty(cells: &[Vec<u8>]) -> bool {
     cells.iter().all(Vec::is_empty) || matches!(cells, [only] if is_blank(only))
+}
+
+/// The names of the columns as JSON fields. A column without a name has its number.
+pub(super) fn field_names(header: &[Vec<u8>]) -> impl Iterator<Item = String> {
+    (1usize..).zip(header).map(|(number, name)| match name.trim_ascii() {
+        [] => number.to_string(),
+        name => String::from_utf8_lossy(name).into_owned(),
+    })
+}
+
+/// Removes the apostrophes that an export has added to a row with the mark that `csv` describes.
+fn remove_guards(cells: &mut [Vec<u8>], ended_in_quotes: bool, sink: &mut Sink<'_>) {
+    let [key, value, _] = cells else { return };
+    for cell in [key, value].into_iter().filter(|cell| cell.starts_with(b"'")) {
+        if ended_in_quotes {
+            cell.remove(0);
+        } else if str::from_utf8(&cell[1..]).is_ok_and(is_formula) {
+            sink.note("an apostrophe before a formula was kept: export has not written this row as it is");
+        }
+    }
 }
 
 impl Dialect {
@@ -88,7 +115,7 @@ impl Table {
     /// Key, tab and value, as `export` writes them.
     pub(crate) fn exported() -> Self {
         let dialect = Dialect::Pairs(Backslash::Escapes);
-        Self { dialect, first_line: 1, header: None, width: 2, key: 0, value: 1, lifetime: None }
+        Self { dialect, first_line: 1, header: None, width: 2, key: 0, value: Some(1), lifetime: None }
     }
 
     /// Reads an export exactly, but makes notes of what another program may have meant otherwise.
@@ -98,7 +125,14 @@ impl Table {
 
     pub(super) fn read(&self, input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
         let mut rows = Rows::new(self.dialect, input.line_end);
-        while let Some((line, cells)) = rows.next_row(input)? {
+        let (mut is_export, mut first_empty) = (false, None);
+        while let Some((line, mut cells)) = rows.next_row(input)? {
+            match &mut cells {
+                // Programs that put every cell in quotes do so in the header too.
+                Ok(cells) if csv::is_exported_header(cells) => is_export = !rows.ended_in_quotes(),
+                Ok(cells) if is_export => remove_guards(cells, rows.ended_in_quotes(), sink),
+                Ok(_) | Err(_) => {}
+            }
             let is_data = |cells: &Vec<Vec<u8>>| !is_empty(cells) && self.header.as_ref() != Some(cells);
             if line < self.first_line {
                 if cells.is_ok_and(|cells| cells.iter().filter(|cell| !cell.is_empty()).count() > 1) {
@@ -108,14 +142,20 @@ impl Table {
                 }
             } else if cells.as_ref().map_or(true, is_data) {
                 let parsed = cells.and_then(|cells| self.record(&cells, sink));
+                if parsed.as_ref().is_ok_and(|record| record.value.is_empty() && !record.key.is_empty()) {
+                    let first = *first_empty.get_or_insert(line);
+                    sink.note(&format!("a row has an empty value, first on line {first}"));
+                }
                 sink.at_line(line, parsed)?;
+                input.end_gap();
             }
         }
         Ok(())
     }
 
     fn record(&self, cells: &[Vec<u8>], sink: &mut Sink<'_>) -> Parsed {
-        let (Some(key), Some(value)) = (cells.get(self.key), cells.get(self.value)) else {
+        let (Some(key), Some(value)) = (cells.get(self.key), cells.get(self.value.unwrap_or(self.key)))
+        else {
             return Err(match cells.len() {
                 1 => format!("no {} between key and value", self.dialect.separator()),
                 count => format!("it has only {count} of {} cells", self.width),
@@ -133,7 +173,27 @@ impl Table {
             Some((cell, field)) if !tsv::is_null(cell) => Lifetime::parse(field, cell)?,
             Some(_) | None => None,
         };
-        Ok(Record { key: self.text_of(key, sink)?, value: self.text_of(value, sink)?, lifetime })
+        let value =
+            if self.value.is_some() { self.text_of(value, sink)? } else { self.json_of(cells, sink)? };
+        Ok(Record { key: self.text_of(key, sink)?, value, lifetime })
+    }
+
+    /// A row as JSON text: an object if the columns have names, else an array. Cells are strings, since a table does
+    /// not tell `007` from a number. Missing cells and NULL are null.
+    fn json_of(&self, cells: &[Vec<u8>], sink: &mut Sink<'_>) -> Result<Vec<u8>, String> {
+        let has_nulls = matches!(self.dialect, Dialect::Tabs(Backslash::MayEscape));
+        let mut values = Vec::new();
+        for column in 0..self.width {
+            let cell = cells.get(column).filter(|cell| !(has_nulls && tsv::is_null(cell)));
+            let text =
+                cell.map(|cell| self.text_of(cell, sink)).transpose()?.map(String::from_utf8).transpose();
+            values.push(Value::from(text.map_err(|_| "a cell is not UTF-8, which JSON cannot hold")?));
+        }
+        let json = match &self.header {
+            Some(header) => Value::from(field_names(header).zip(values).collect::<Map<_, _>>()),
+            None => values.into(),
+        };
+        Ok(json.to_string().into_bytes())
     }
 
     /// The bytes that a cell stands for. Where that is a guess, it makes a note.
@@ -177,15 +237,21 @@ impl Table {
         if self.first_line > 1 {
             text += &format!(", from line {} (a title is above it)", self.first_line);
         }
+        let values = |name: &dyn Fn(usize) -> String| match self.value {
+            Some(column) => format!("values in {}", name(column)),
+            None => "whole rows as values".to_owned(),
+        };
         let Some(header) = &self.header else {
-            let (key, value) = (self.key + 1, self.value + 1);
-            return format!("{text}, no header, keys in column {key}, values in column {value}");
+            let number = |column: usize| format!("column {}", column + 1);
+            return format!("{text}, no header, keys in {}, {}", number(self.key), values(&number));
         };
         let name = |column: usize| quoted(header.get(column).map_or(&[], |name| name.trim_ascii()));
-        text += &format!(", a header, keys in {}, values in {}", name(self.key), name(self.value));
+        text += &format!(", a header, keys in {}, {}", name(self.key), values(&name));
         let lifetime = self.lifetime.map(|(column, _)| column);
         text.extend(lifetime.map(|column| format!(", lifetimes in {}", name(column))));
-        let is_used = |column: usize| column == self.key || column == self.value || Some(column) == lifetime;
+        let is_used = |column: usize| {
+            column == self.key || self.value.is_none_or(|value| value == column) || Some(column) == lifetime
+        };
         let unused =
             listed(header.iter().take(self.width).enumerate().filter(|at| !is_used(at.0)).map(|at| at.1));
         if unused.is_empty() { text } else { format!("{text}, leaving out {unused}") }

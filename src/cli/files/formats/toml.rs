@@ -1,27 +1,27 @@
 //! TOML. Tables give dotted keys, and arrays are stored as JSON text.
 
+use super::settings::too_deep;
 use crate::cli::files::record::{Record, Sink, refusal, refusal_at};
 use crate::limits::KEY_BYTES_MAX;
+use crate::shell::config::toml::{Cause, Fault, parse};
 use ::toml::de::{DeTable, DeValue};
 use serde_json::Value;
 use std::io;
 
+/// Whether a text is TOML, perhaps too deep to be read.
 pub(super) fn is_valid(text: &str) -> bool {
-    DeTable::parse(text).is_ok()
+    !matches!(parse(text), Err(Fault { cause: Cause::Syntax(_), .. }))
 }
 
 pub(super) fn read(text: &str, sink: &mut Sink<'_>) -> io::Result<()> {
-    let table = DeTable::parse(text).map_err(|error| {
-        let before = text.bytes().take(error.span().map_or(0, |span| span.start));
-        refusal_at(
-            1 + before.filter(|&byte| byte == b'\n').count() as u64,
-            format!("not TOML: {}", error.message()),
-        )
+    let table = parse(text).map_err(|Fault { line, cause }| match cause {
+        Cause::TooDeep => too_deep(line),
+        Cause::Syntax(why) => refusal_at(line, format!("not TOML: {why}")),
     })?;
-    flatten("", table.get_ref(), sink)
+    flatten("", &table, sink)
 }
 
-/// The parser limits the depth of tables and arrays, and so of this recursion.
+/// [`parse`] limits the depth of tables and arrays, and so of this recursion.
 fn flatten(prefix: &str, table: &DeTable<'_>, sink: &mut Sink<'_>) -> io::Result<()> {
     if prefix.len() > KEY_BYTES_MAX {
         return Err(refusal("the name of a table is longer than a key may be"));

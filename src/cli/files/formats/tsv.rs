@@ -3,10 +3,11 @@
 //! `export`, jq and databases write `\t`, `\n` and `\\` for what a field cannot hold. Most other programs write
 //! backslashes as they are, and spreadsheets use quotes, which `csv` reads.
 
+use super::formula::is_formula;
 use super::input::Sample;
 use crate::limits::{SECTORS_DEFAULT, SECTORS_MAX};
 use crate::ring::{sector_of, tag_of};
-use crate::text::{escaped, unescaped};
+use crate::text::{escaped, is_bidi_control, push_hex, unescaped};
 use std::io::{self, Write};
 
 /// With this many keys a file is in the order of an export by chance less than once in a thousand times.
@@ -35,7 +36,6 @@ pub(crate) enum Likeness {
 pub(crate) fn likeness(sample: &Sample<'_>) -> Likeness {
     let key_of = |line: &[u8]| {
         let (key, value) = line.split_at(line.iter().position(|&byte| byte == b'\t')?);
-        let is_canonical = |field: &[u8]| escaped(&unescaped(field)).as_bytes() == field;
         (!key.is_empty() && is_canonical(key) && is_canonical(&value[1..])).then(|| unescaped(key))
     };
     let keys: Option<Vec<Vec<u8>>> = sample.lines().map(key_of).collect();
@@ -51,6 +51,30 @@ pub(crate) fn likeness(sample: &Sample<'_>) -> Likeness {
     } else {
         Likeness::Other
     }
+}
+
+/// Whether an export writes a field so. Earlier releases left bidirectional controls as they were.
+fn is_canonical(field: &[u8]) -> bool {
+    let Ok(field) = str::from_utf8(field) else { return false };
+    let mut current = String::with_capacity(field.len());
+    for letter in field.chars() {
+        if is_bidi_control(letter) {
+            push_hex(&mut current, letter.encode_utf8(&mut [0; 4]).as_bytes());
+        } else {
+            current.push(letter);
+        }
+    }
+    let raw = escaped(&unescaped(field.as_bytes()));
+    current == raw || as_text(&raw).is_some_and(|guarded| current == guarded)
+}
+
+/// An escaped field with its first character escaped too, if a spreadsheet would run it. That takes quotes away first.
+fn as_text(field: &str) -> Option<String> {
+    let first = field.chars().next().filter(|_| is_formula(field.trim_start_matches(['"', ' '])))?;
+    let (first, rest) = field.split_at(first.len_utf8());
+    let mut text = String::new();
+    push_hex(&mut text, first.as_bytes());
+    Some(text + rest)
 }
 
 /// Whether at least half of the lines have a tab that is not indentation.
@@ -87,7 +111,14 @@ pub(super) fn has_only_escapes(mut field: &[u8]) -> bool {
     true
 }
 
-/// Writes one line.
-pub(crate) fn write_line(out: &mut dyn Write, key: &[u8], value: &[u8]) -> io::Result<()> {
-    writeln!(out, "{}\t{}", escaped(key), escaped(value))
+/// Writes one line. Unless it `is_raw`, formulas are made text. Returns whether there was one.
+pub(crate) fn write_line(out: &mut dyn Write, key: &[u8], value: &[u8], is_raw: bool) -> io::Result<bool> {
+    let mut has_formula = false;
+    for (bytes, end) in [(key, '\t'), (value, '\n')] {
+        let field = escaped(bytes);
+        let guarded = if is_raw { None } else { as_text(&field) };
+        has_formula |= guarded.is_some();
+        write!(out, "{}{end}", guarded.unwrap_or(field))?;
+    }
+    Ok(has_formula)
 }

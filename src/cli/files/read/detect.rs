@@ -10,8 +10,8 @@ use std::io;
 
 /// The plan for a file that is not text, if it is one.
 pub(super) fn binary(head: &[u8], choices: &Choices) -> io::Result<Option<Plan>> {
-    if rdb::is_snapshot(head) {
-        fitting(Plan::RedisSnapshot, choices).map(Some)
+    if let Some(server) = rdb::server_of(head) {
+        fitting(Plan::RedisSnapshot(server), choices).map(Some)
     } else if redis::is_protocol(head) {
         fitting(Plan::RedisCommands, choices).map(Some)
     } else {
@@ -83,7 +83,7 @@ fn fitting(plan: Plan, choices: &Choices) -> io::Result<Plan> {
         Plan::Table(_) => return Ok(plan),
         _ if choices.implies_table() => "--header, --no-header and --separator",
         Plan::Json(json) if json.has_fields() => return Ok(plan),
-        _ if choices.names_fields() => "--key and --value",
+        _ if choices.names_fields() => "--key, --value and --row",
         _ => return Ok(plan),
     };
     Err(refusal(format!("it is taken for {}, to which {options} do not apply", plan.describe())))

@@ -2,7 +2,7 @@
 
 use super::foreign;
 use crate::cli::files::formats::input::Chunks;
-use crate::cli::files::record::refusal;
+use crate::cli::files::record::{listed, refusal};
 use crate::cli::options::{Charset, Choices, FileFormat};
 use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use std::borrow::Cow;
@@ -63,6 +63,31 @@ fn is_western(head: &[u8]) -> bool {
         let is_utf8 = std::str::from_utf8(run).is_ok();
         run.len() <= 2 && !is_utf8 && run.iter().all(|byte| *byte >= 0xc0 || SIGNS.contains(byte))
     })
+}
+
+/// A note that shows some words with accents, if Windows-1252 is a guess. The code pages of central Europe and Turkey
+/// pass for it, and only a person sees that `Dvoøák` is wrong.
+pub(super) fn doubt(head: &[u8], charset: Charset, choices: &Choices) -> Option<String> {
+    const SHOWN: usize = 3;
+    if charset != Charset::Text(WINDOWS_1252) || choices.charset.is_some() {
+        return None;
+    }
+    let text = WINDOWS_1252.decode_without_bom_handling(head).0;
+    let words = || text.split(|letter: char| letter.is_ascii() && !letter.is_ascii_alphabetic());
+    // These letters stand where the other code pages have their most common ones.
+    let suspects =
+        words().filter(|word| word.to_lowercase().contains(['ø', 'þ', 'ð', 'ý', 'æ', 'ì', 'õ', 'û']));
+    let mut shown = Vec::new();
+    for word in suspects.chain(words().filter(|word| !word.is_ascii())) {
+        if shown.len() < SHOWN && !shown.contains(&word) {
+            shown.push(word);
+        }
+    }
+    Some(format!(
+        "windows-1252 is a guess, which gives {}; if that is misspelled, name the --encoding, such as windows-1250 or \
+         windows-1254",
+        listed(shown)
+    ))
 }
 
 /// The head as UTF-8, to tell the format from. Malformed bytes are found later, by [`decoded`].

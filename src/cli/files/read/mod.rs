@@ -57,13 +57,15 @@ pub(super) fn read(
         }
     };
     listener.recognised(reading.describe(source.compression))?;
+    let doubt = encoding::doubt(&source.head, reading.charset, choices);
     if source.is_whole() {
         reading.run(Box::new(std::iter::once(Ok(source.head.clone()))), &mut |_, _| listener.checking())?;
     } else if origin.is_file() {
         reading.run(source.into_chunks(), &mut |_, _| listener.checking())?;
         source = origin.open()?;
     }
-    reading.run(source.into_chunks(), &mut |place, parsed| listener.found(place, parsed))
+    let notes = reading.run(source.into_chunks(), &mut |place, parsed| listener.found(place, parsed))?;
+    Ok(doubt.into_iter().chain(notes).collect())
 }
 
 impl Reading {

@@ -19,6 +19,8 @@ pub(super) struct Fields {
     key_base64: String,
     value_base64: String,
     writer: Writer,
+    /// Whether the whole object is the value.
+    takes_row: bool,
 }
 
 /// The program that wrote the objects.
@@ -37,7 +39,7 @@ impl Fields {
         let key = choices.key.clone().unwrap_or_else(|| "key".to_owned());
         let value = choices.value.clone().unwrap_or_else(|| "value".to_owned());
         let (key_base64, value_base64) = (format!("{key}_base64"), format!("{value}_base64"));
-        Self { key, value, key_base64, value_base64, writer: Writer::Any }
+        Self { key, value, key_base64, value_base64, writer: Writer::Any, takes_row: choices.takes_row }
     }
 
     pub(super) fn written_by(self, writer: Writer) -> Self {
@@ -71,6 +73,9 @@ impl Fields {
     pub(super) fn record(&self, members: &[Member<'_>], sink: &mut Sink<'_>) -> Parsed {
         let key = bytes_of(members, (&self.key, &self.key_base64), self.writer == Writer::Etcd)?;
         let key = key.ok_or_else(|| missing(members, &self.key, "--key"))?;
+        if self.takes_row {
+            return Ok(Record { key, value: scan::joined(members)?, lifetime: self.lifetime(members)? });
+        }
         let is_base64 = matches!(self.writer, Writer::Consul | Writer::Etcd);
         let value = match bytes_of(members, (&self.value, &self.value_base64), is_base64)? {
             Some(value) => value,
@@ -128,6 +133,7 @@ impl Fields {
     /// What follows the layout's name in a description.
     pub(super) fn describe(&self) -> String {
         match self.writer {
+            Writer::Any if self.takes_row => format!(", keys in \"{}\", whole objects as values", self.key),
             Writer::Any => format!(", keys in \"{}\", values in \"{}\"", self.key, self.value),
             Writer::RedisDump => " from redis-dump".to_owned(),
             Writer::Consul => " from Consul, values in base64".to_owned(),

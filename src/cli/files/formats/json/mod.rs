@@ -139,6 +139,7 @@ impl Json {
             Layout::Lines => {
                 while let Some(line) = input.read_line(&mut text)? {
                     if !matches!(text.trim_ascii(), [] | [0x1a]) {
+                        input.end_gap();
                         let parsed =
                             scan::object(&text).and_then(|members| self.fields.record(&members, sink));
                         sink.at_line(line, parsed)?;

@@ -5,6 +5,7 @@ use crate::cli::files::formats::input::Input;
 use crate::cli::files::record::refusal_at;
 use crate::limits::VALUE_BYTES_MAX;
 use crate::limits::cli::IMPORT_COLUMNS_MAX;
+use serde_core::de::IgnoredAny;
 use serde_json::Value;
 use std::borrow::Cow;
 use std::io;
@@ -103,6 +104,19 @@ pub(super) fn object(text: &[u8]) -> Result<Vec<Member<'_>>, String> {
     }
 }
 
+/// The text of an object with these members, without white space.
+pub(super) fn joined(members: &[Member<'_>]) -> Result<Vec<u8>, String> {
+    let mut text = vec![b'{'];
+    for (at, member) in members.iter().enumerate() {
+        let name = str::from_utf8(&member.name).map_err(|_| "the name of a field is not UTF-8")?;
+        text.extend((at > 0).then_some(b','));
+        text.extend(format!("{}:", Value::from(name)).bytes());
+        text.extend(member.text);
+    }
+    text.push(b'}');
+    Ok(stored_form(&text)?.unwrap_or_default())
+}
+
 pub(super) fn is_valid(text: &[u8]) -> bool {
     check(text).is_ok()
 }
@@ -112,7 +126,14 @@ fn check(text: &[u8]) -> Result<(), String> {
     if text.len() > VALUE_BYTES_MAX && compact(text).len() > VALUE_BYTES_MAX {
         return Err(format!("not JSON, or a list or object of more than {VALUE_BYTES_MAX} bytes"));
     }
-    serde_json::from_slice::<Value>(text).map(drop).map_err(|error| not_json(&error))
+    // Numbers keep their digits, so one that no float holds is no fault. Only parsing explains the others well.
+    let checked = match serde_json::from_slice::<Value>(text) {
+        Err(error) if error.to_string().starts_with("number out of range") => {
+            serde_json::from_slice::<IgnoredAny>(text).map(drop)
+        }
+        parsed => parsed.map(drop),
+    };
+    checked.map_err(|error| not_json(&error))
 }
 
 /// The parser's position is within the piece, which would mislead.
@@ -192,6 +213,7 @@ pub(super) fn read_value(input: &mut Input, text: &mut Vec<u8>) -> io::Result<u6
     if !input.read_until(text, |bytes| extent.end(bytes))? {
         return Err(refusal_at(line, "the JSON is cut short: the value that begins here does not end"));
     }
+    input.end_gap();
     Ok(line)
 }
 

@@ -89,3 +89,85 @@ fn a_wrong_line_of_settings_refuses_the_file() {
     piped("a: &x [1]\nb: *x\n").is_refused("line 2: the YAML has an alias");
     piped("a: 1\n---\nb: 2\n").is_refused("second document");
 }
+
+/// A snapshot without a checksum, which has `between` between two strings.
+fn snapshot_around(header: &str, between: &[&[u8]]) -> Vec<u8> {
+    [header.as_bytes(), b"\xfe\0\0\x01a\x011", &between.concat(), b"\0\x01b\x012\xff", &[0; 8]].concat()
+}
+
+#[test]
+fn a_key_of_any_other_type_fails_alone() {
+    const TIME: &[u8] = &[9; 8];
+    const ID: &[u8] = &[9; 16];
+    const PAIR: &[u8] = b"\x01f\x01v";
+    const TAGGED: &[u8] = b"\x02\x07\x031234\x0412345678\x05\x01s\0";
+    let group = [b"\x01\x01g\x01\x01\x01\x01", ID, TIME, b"\x01\x01\x01c", TIME, TIME, b"\x01", ID].concat();
+    let producers = b"\x09\x09\x01\x01p\x01\x01i\x01\x01\x01\0";
+    let values: [(&str, u8, &[&[u8]]); 12] = [
+        ("REDIS0006", 3, &[b"\x02\x01m\x031.5\x01n\xfe"]),
+        ("REDIS0012", 22, &[b"\x01\x05", PAIR]),
+        ("REDIS0012", 23, &[b"\x02lp"]),
+        ("REDIS0012", 24, &[TIME, b"\x01\x05", PAIR]),
+        ("REDIS0014", 25, &[TIME, b"\x02lp"]),
+        ("VALKEY080", 22, &[b"\x01", PAIR, TIME]),
+        ("REDIS0012", 7, &[b"\x81", TIME, TAGGED]),
+        ("REDIS0009", 15, &[b"\x01", PAIR, &[1; 3], b"\x01\x01g\x01\x01\0\x01\x01c", TIME, b"\0"]),
+        ("VALKEY080", 21, &[b"\x01", PAIR, &[1; 8], &group]),
+        ("REDIS0013", 26, &[b"\x01", PAIR, &[1; 8], &group, producers]),
+        ("REDIS0014", 27, &[b"\x01", PAIR, &[1; 8], &group, b"\x01", ID, producers]),
+        ("REDIS0014", 28, &[b"\x02\x01\x07\x05\x03\x01x\x06\x01", TIME]),
+    ];
+    for (header, kind, value) in values {
+        let told = piped(snapshot_around(header, &[&[kind], b"\x01k", &value.concat()]));
+        assert_eq!(told.says("record 2: \"k\" is ").pairs(), "a=1|b=2", "type {kind}");
+    }
+    piped(snapshot_around("REDIS0012", &[b"\xf7\x81", TIME, TAGGED])).is("a=1|b=2");
+    piped(snapshot_around("REDIS0013", &[b"\xf3\x01meta", TAGGED])).is("a=1|b=2");
+    piped(snapshot_around("VALKEY080", &[b"\xf3\x01j\x01\0\x05"])).is("a=1|b=2").says("Valkey").says("slots");
+    piped(snapshot_around("VALKEY080", &[b"\x19\x01k"])).is_refused("unknown type (25)");
+    piped(snapshot_around("VALKEY099", &[])).is_refused("of Valkey snapshots is not supported");
+}
+
+#[test]
+fn yaml_means_what_its_specification_says() {
+    let yaml = |text| named("a.yaml", text);
+    yaml("a: !!str null\nb: ! ~\nc: !!seq [!!str 1, !!int '2', ! 3]\n").is(r#"a=null|b=~|c=["1",2,"3"]"#);
+    yaml("a: [True, FALSE, yes, 0x1F, 0o7, +1, -.5, 2.e3, 1e999, 007, .inf, .]\n")
+        .is(r#"a=[true,false,"yes",31,7,1,-0.5,2.0e3,1e999,"007",".inf","."]"#);
+    yaml("a: |\n  x\nb: |\n  x").is("a=x\n|b=x");
+    yaml("a: |\n  x\n# end").is("a=x\n");
+    for tagged in
+        ["a: !Join ['-', [b]]\n", "a: !Sub {b: 1}\n", "a: !!set {b}\n", "a: !str 1\n", "!Top\na: 1\n"]
+    {
+        yaml(tagged).is_refused("the YAML has a tag");
+    }
+}
+
+#[test]
+fn settings_with_a_nul_byte_are_refused() {
+    named("a.yaml", "first: 1\n\0\nb: 2\n").is_refused("line 2: it has a NUL byte");
+    named("a.env", "FIRST=1\n\0\0B=2\n").is_refused("line 2: it has a NUL byte");
+}
+
+#[test]
+fn indented_lines_of_ini_continue_a_value() {
+    named("setup.cfg", "[o]\nneeds =\n  a>=2\n  # old\n\n  b==1\n\nlist:\n\tx\nc = 1\n")
+        .is("o.needs=\na>=2\n\nb==1|o.list=\nx|o.c=1")
+        .says("indented lines");
+    named("a.ini", "[a]\n\tb = 1\n    c = 2\n      [d]\n      e = 3\n").is("a.b=1|a.c=2|d.e=3");
+}
+
+#[test]
+fn the_depths_of_toml_add_up_to_one_limit() {
+    let nested = |tables: usize, parts: usize| {
+        let open = format!("{{{}a = ", "a.".repeat(parts - 1));
+        format!("y = 1.5\nx = [{}1{}]\n", open.repeat(tables), "}".repeat(tables))
+    };
+    assert_eq!(named("a.toml", nested(7, 8)).records.len(), 2);
+    for name in ["a.toml", "-"] {
+        named(name, nested(9, 8)).is_refused("line 2: it is nested more than 64 deep");
+        named(name, nested(75, 75)).is_refused("nested");
+    }
+    let flat: String = (0..100).map(|at| format!("[t{at}.u]\na.b = [{{c.d = 1}}, {{e = [2]}}]\n")).collect();
+    assert_eq!(named("a.toml", flat).records.len(), 100);
+}

@@ -153,6 +153,8 @@ fn json_is_read_in_every_layout_whatever_the_file_is_called() {
 fn numbers_lists_and_objects_keep_their_json_text() {
     let text = r#"{"a": 1.10, "b": 123456789012345678901234567890, "c": [1, "x y", {"z": null}], "d": true}"#;
     piped(text).is(r#"a=1.10|b=123456789012345678901234567890|c=[1,"x y",{"z":null}]|d=true"#);
+    piped(r#"{"a": 1e999, "b": [-1e999]}"#).is("a=1e999|b=[-1e999]");
+    piped(r#"{"a": [1e999 2]}"#).is_refused("not JSON");
     piped(r#"{"a": null}"#).says("\"a\" is null");
     piped(r#"{"a": [1 2]}"#).is_refused("not JSON");
 }
@@ -213,6 +215,7 @@ fn the_encodings_of_windows_are_converted_and_others_must_be_named() {
         piped(units(text, u16::to_be_bytes)).is("name=Zoë|b=😀").says("UTF-16BE");
     }
     piped(b"a\tgr\xf6\xdfer \x80\r\n\x1a").is("a=größer €").says("windows-1252");
+    piped(b"a\tZo\xeb\nb\tDvo\xf8\xe1k\n").says("windows-1252 is a guess, which gives \"Dvoøák\", \"Zoë\"");
     let russian = b"a\t1\nb\t\xcc\xe8\xf0\n";
     let in_charset =
         |name: &str| chosen("-", russian, &Choices { charset: name.parse().ok(), ..Choices::default() });
@@ -238,6 +241,9 @@ fn compressed_files_are_read_to_their_last_member_and_checked() {
         *damaged.last_mut().unwrap() ^= 1;
         piped(damaged).is_refused("damaged");
     }
+    let gzip = packed(b"a\t1\n", Compression::Gzip);
+    piped([&gzip[..], &[0; 20_000]].concat()).is("a=1");
+    piped([&gzip[..], &[0; 20_000], b"x"].concat()).is_refused("other data follows");
     // By the zstd program, after a skippable frame.
     piped(crate::text::from_hex(b"502a4d18010000000028b52ffd04582100006109310a27eb8fa8").unwrap()).is("a=1");
     piped(b"\x28\xb5\x2f\xfd\x00\xf8\x01\x00\x00").is_refused("window");
@@ -253,6 +259,7 @@ fn what_never_ends_is_refused_before_it_fills_the_memory() {
         ("key,value\na,1\n", b',', "more than 16384 cells"),
         ("[{\"key\":\"a\",\"value\":1},\n", b'[', "line 2: a record is longer than"),
         ("*3\r\n$3\r\nSET\r\n$99999999999\r\n", b'x', "longer than"),
+        ("[{\"key\":\"a\",\"value\":1},\n", b' ', "no record has come for"),
         ("A=1\n", b'\n', "a settings file may have at most"),
     ] {
         let endless = io::Cursor::new(start).chain(io::repeat(filler));
@@ -260,7 +267,7 @@ fn what_never_ends_is_refused_before_it_fills_the_memory() {
         assert!(refusal.contains(cause), "{start:?}: {refusal}");
     }
     named("a.yaml", format!("a: {}{}", "[".repeat(200), "]".repeat(200))).is_refused("nested");
-    named("a.toml", format!("a = {}", "[".repeat(100_000))).is_refused("not TOML");
+    named("a.toml", format!("a = {}", "[".repeat(100_000))).is_refused("nested");
     named("a.toml", format!("{}a = 1", "a.".repeat(100_000))).is_refused("");
 }
 

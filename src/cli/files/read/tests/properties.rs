@@ -52,6 +52,11 @@ const PIECES: &[&str] = &[
     "{\"key\":\"a\",\"value\":",
     "\\u",
     "PAR1",
+    "+",
+    "-",
+    "@",
+    "\u{202e}",
+    "expires_ms",
 ];
 const FORMATS: &[&str] = &[
     "",
@@ -91,9 +96,9 @@ fn records<S: Strategy<Value = Vec<u8>>>(field: fn(usize) -> S) -> impl Strategy
     })
 }
 
-fn exported(records: &[Record], style: (Form, Option<Compression>)) -> Vec<u8> {
+fn exported(records: &[Record], style: (Form, Option<Compression>), is_raw: bool) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let mut writer = Writer::new(&mut bytes, style).unwrap();
+    let mut writer = Writer::new(&mut bytes, style, is_raw).unwrap();
     for Record { key, value, lifetime } in records {
         writer.write(key, value, lifetime.map(|lifetime| WallMs(lifetime.left_ms(WallMs(0))))).unwrap();
     }
@@ -105,18 +110,48 @@ fn compression() -> impl Strategy<Value = Option<Compression>> {
     select(&[None, None, Some(Compression::Gzip), Some(Compression::Zstd)][..])
 }
 
+#[test]
+fn formulas_are_made_text_and_numbers_are_not() {
+    let written = |value: &str, form, is_raw| {
+        let text = String::from_utf8(exported(&[Record::new("k", value)], (form, None), is_raw)).unwrap();
+        text.lines().last().unwrap().to_owned()
+    };
+    for (value, csv, tabs) in [
+        ("=1+1", "k,'=1+1,\"\"", "k\t\\x3d1+1"),
+        ("-2+3", "k,'-2+3,\"\"", "k\t\\x2d2+3"),
+        (" @A1", "k,' @A1,\"\"", "k\t\\x20@A1"),
+        ("\"=1\"", "k,\"\"\"=1\"\"\",", "k\t\\x22=1\""),
+        ("a;=1", "k,\"a;=1\",", "k\ta;=1"),
+    ] {
+        assert_eq!([written(value, Form::Csv, false), written(value, Form::Tabs, false)], [csv, tabs]);
+    }
+    for value in ["-5", "+4930123", "-1.5e-3", "-.5", "'=1", "a=1"] {
+        assert_eq!(written(value, Form::Csv, false), format!("k,{value},"));
+        assert_eq!(written(value, Form::Tabs, false), format!("k\t{value}"));
+    }
+    assert_eq!([written("=1", Form::Csv, true), written("=1", Form::Tabs, true)], ["k,=1,", "k\t=1"]);
+}
+
+#[test]
+fn tabs_of_earlier_releases_are_still_known_for_an_export() {
+    let mut keys: Vec<String> = (0..20).map(|key| format!("={key}")).collect();
+    keys.sort_by_key(|key| (sector_of(key.as_bytes(), SECTORS_DEFAULT.into()), tag_of(key.as_bytes())));
+    let lines: String = keys.iter().map(|key| format!("{key}\tC:\\t\u{202e}\n")).collect();
+    assert!(piped(lines).records.iter().map(|record| &record.value).eq([b"C:\t\xe2\x80\xae"; 20]));
+}
+
 proptest! {
     #[test]
     fn exported_json_is_imported_exactly(records in records(field), compression in compression()) {
         for form in [Form::JsonLines, Form::JsonArray] {
-            prop_assert_eq!(&piped(exported(&records, (form, compression))).records, &records);
+            prop_assert_eq!(&piped(exported(&records, (form, compression), false)).records, &records);
         }
     }
 
     #[test]
-    fn exported_tabs_are_imported_exactly_whatever_they_resemble(mut records in records(field)) {
+    fn exported_tabs_are_imported_exactly_whatever_they_resemble(mut records in records(field), is_raw: bool) {
         records.iter_mut().for_each(|record| record.lifetime = None);
-        let bytes = exported(&records, (Form::Tabs, None));
+        let bytes = exported(&records, (Form::Tabs, None), is_raw);
         prop_assert_eq!(&named("all.tsv", &bytes).records, &records);
         prop_assert_eq!(&as_format("tsv", &bytes).records, &records);
     }
@@ -125,8 +160,26 @@ proptest! {
     fn exported_csv_is_imported_exactly(
         records in records(|least| tricky_text(least..5)),
         compression in compression(),
+        is_raw: bool,
     ) {
-        prop_assert_eq!(&piped(exported(&records, (Form::Csv, compression))).records, &records);
+        prop_assert_eq!(&piped(exported(&records, (Form::Csv, compression), is_raw)).records, &records);
+    }
+
+    #[test]
+    fn no_exported_cell_begins_a_formula(records in records(|least| tricky_text(least..5))) {
+        for (form, separator) in [(Form::Csv, b','), (Form::Tabs, b'\t')] {
+            // As a spreadsheet reads it, which takes quotes away in both forms.
+            let mut reader = csv_core::ReaderBuilder::new().delimiter(separator).build();
+            let (bytes, mut cell) = (exported(&records, (form, None), false), [0; 4096]);
+            let mut rest = bytes.as_slice();
+            while !rest.is_empty() {
+                let (_, used, made) = reader.read_field(rest, &mut cell);
+                let cell = str::from_utf8(&cell[..made]).unwrap().trim_start();
+                let is_number = cell.trim().parse::<f64>().is_ok();
+                prop_assert!(is_number || !cell.starts_with(['=', '+', '-', '@']), "{:?}", cell);
+                rest = &rest[used..];
+            }
+        }
     }
 
     #[test]

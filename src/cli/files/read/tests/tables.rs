@@ -101,3 +101,37 @@ fn a_slow_writer_is_awaited_until_the_format_shows() {
         piped(format!("{start}{rest}")).is("a=1");
     }
 }
+
+#[test]
+fn only_the_apostrophes_that_an_export_has_added_are_removed() {
+    piped("key,value,expires_ms\n''a,'=1,\"\"\nb,'-x,\"4102444800000\"\n").is("'a==1|b=-x");
+    piped("key,value,expires_ms\n'a,'=1,\n").is("'a='=1").says("an apostrophe before a formula was kept");
+    piped("\"key\",\"value\",\"expires_ms\"\n\"a\",\"'=1\",\"\"\n").is("a='=1");
+    piped("key,value,note\na,'=1,\"x\"\n").is("a='=1");
+}
+
+#[test]
+fn rows_with_an_empty_value_are_counted() {
+    let text = "id,name,sum\n1,Ann,3\nTotal,,3\nMean,,3\n";
+    chosen("-", text, &fields("id", "name"))
+        .is("1=Ann|Total=|Mean=")
+        .says("empty value, first on line 3 (2 times)");
+}
+
+#[test]
+fn a_whole_row_or_object_can_be_the_value() {
+    let rows = |key: Option<&str>, text: &str| {
+        chosen("-", text, &Choices { key: key.map(str::to_owned), takes_row: true, ..Choices::default() })
+    };
+    let people = "id;zip;;name\n7;007;x;\"Z\"\"oë\"\n8;1\n";
+    let stored =
+        r#"7={"id":"7","zip":"007","3":"x","name":"Z\"oë"}|8={"id":"8","zip":"1","3":null,"name":null}"#;
+    rows(Some("id"), people).is(stored).says("whole rows as values");
+    rows(None, people).is(stored);
+    rows(Some("2"), "1\ta\t\\N\n2\tb\ty\n").is(r#"a=["1","a",null]|b=["2","b","y"]"#);
+    rows(Some("id"), "{\"id\": 7, \"price\": 1.10, \"tags\": [\"a\"]}\n")
+        .is(r#"7={"id":7,"price":1.10,"tags":["a"]}"#);
+    rows(Some("id"), "id,a,a\n1,2,3\n").is_refused("two columns are called \"a\"");
+    rows(None, "1,2,3\n").is_refused("--key");
+    chosen("-", people, &Choices { key: Some("id".to_owned()), ..Choices::default() }).is_refused("--row");
+}

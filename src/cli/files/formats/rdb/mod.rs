@@ -1,11 +1,13 @@
-//! The strings of a Redis snapshot (`dump.rdb`), with their lifetimes. The format is that of `rdb.c` in Redis.
+//! The strings of a snapshot of Redis or Valkey (`dump.rdb`), with their lifetimes. The format is in `rdb.c`.
 //!
-//! Lists, sets and hashes are skipped, and fail one by one. Anything else refuses the file, since its length is not
-//! known here. The checksum at the end shows that the file was read as it was written.
+//! Keys of other types fail one by one: `skip` finds their ends. A type that it does not know refuses the file. The
+//! checksum at the end shows that the file was read as it was written.
+
+mod skip;
 
 use super::input::Input;
-use super::redis::{OTHER_DATABASE, not_a_string};
-use crate::cli::files::record::{Lifetime, Record, Sink, refusal, too_large};
+use super::redis::OTHER_DATABASE;
+use crate::cli::files::record::{Lifetime, Parsed, Record, Sink, refusal, too_large};
 use crate::limits::VALUE_BYTES_MAX;
 use crate::types::WallMs;
 use crc::{CRC_64_REDIS, Crc, Digest};
@@ -13,17 +15,46 @@ use std::io;
 use std::ops::RangeInclusive;
 
 /// From the first version that has a checksum to that of Redis 8.8. The last two only add kinds of data.
-const VERSIONS: RangeInclusive<u32> = 5..=14;
-const WAY_OUT: &str = "load it into Redis, and import what redis-dump writes";
+const REDIS_VERSIONS: RangeInclusive<u32> = 5..=14;
+/// Those of Valkey 9 and 10. Earlier releases write the format of Redis 7.2.
+const VALKEY_VERSIONS: RangeInclusive<u32> = 80..=82;
+const WAY_OUT: &str = "load it into its server, and import what redis-dump writes";
 static CHECKSUM: Crc<u64> = Crc::<u64>::new(&CRC_64_REDIS);
 
-/// Whether the bytes begin with `REDIS`, a version, and an opcode, which no text has there.
-pub(crate) fn is_snapshot(head: &[u8]) -> bool {
-    head.starts_with(b"REDIS00") && head.get(9).is_some_and(|&opcode| opcode >= 0xf5)
+/// The program that wrote a snapshot. Types from 22 on, and opcodes up to 243, mean different things in the two.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Server {
+    Redis,
+    Valkey,
+}
+
+/// The server, if the bytes begin with its name, a version, and an opcode, which no text has there.
+pub(crate) fn server_of(head: &[u8]) -> Option<Server> {
+    let server = [(b"REDIS00", Server::Redis), (b"VALKEY0", Server::Valkey)]
+        .into_iter()
+        .find_map(|(start, server)| head.starts_with(start).then_some(server));
+    server.filter(|_| head.get(9).is_some_and(|&opcode| opcode >= 0xf5))
+}
+
+impl Server {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Server::Redis => "Redis",
+            Server::Valkey => "Valkey",
+        }
+    }
+
+    fn versions(self) -> RangeInclusive<u32> {
+        match self {
+            Server::Redis => REDIS_VERSIONS,
+            Server::Valkey => VALKEY_VERSIONS,
+        }
+    }
 }
 
 struct Snapshot<'a> {
     input: &'a mut Input,
+    server: Server,
     checksum: Digest<'static, u64>,
 }
 
@@ -34,12 +65,12 @@ enum Length {
     Special(u8),
 }
 
-pub(super) fn read(input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
-    let mut file = Snapshot { input, checksum: CHECKSUM.digest() };
-    let [_, _, _, _, _, version @ ..] = file.array::<9>()?;
-    let version = String::from_utf8_lossy(&version);
-    if !version.parse().is_ok_and(|version| VERSIONS.contains(&version)) {
-        return Err(refusal(format!("version {version:?} of Redis snapshots is not supported; {WAY_OUT}")));
+pub(super) fn read(server: Server, input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
+    let mut file = Snapshot { input, server, checksum: CHECKSUM.digest() };
+    let (header, name) = (file.array::<9>()?, server.name());
+    let version = String::from_utf8_lossy(&header[name.len()..]);
+    if !version.parse().is_ok_and(|version| server.versions().contains(&version)) {
+        return Err(refusal(format!("version {version:?} of {name} snapshots is not supported; {WAY_OUT}")));
     }
     let mut expires_ms = None;
     loop {
@@ -56,6 +87,13 @@ pub(super) fn read(input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
             0xf9 => file.skip(1)?,
             0xf8 => file.length().map(drop)?,
             0xf5 => file.string().map(drop)?,
+            // What a module keeps beside its keys.
+            0xf7 => file.skip_module()?,
+            0xf3 if server == Server::Redis => file.skip_key_metadata()?,
+            0xf3 => {
+                file.skip_slot_import()?;
+                sink.note("the server was taking over slots, and had only some of their keys");
+            }
             kind => {
                 let lifetime = expires_ms.take().map(|ms| Lifetime::Until(WallMs(ms)));
                 let parsed = file.entry(kind)?;
@@ -66,40 +104,17 @@ pub(super) fn read(input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
 }
 
 fn damaged() -> io::Error {
-    refusal("the snapshot of Redis is damaged or cut short")
+    refusal("the snapshot is damaged or cut short")
 }
 
 impl Snapshot<'_> {
     /// Reads a key and its value.
-    fn entry(&mut self, kind: u8) -> io::Result<Result<Record, String>> {
-        let skip_element: fn(&mut Self) -> io::Result<()> = match kind {
-            // A string; a whole collection packed into one string; a collection of strings.
-            0 | 9..=13 | 16 | 17 | 20 | 1 | 2 | 14 => |file| file.string().map(drop),
-            // A field and its value.
-            4 => |file| file.string().and_then(|_| file.string()).map(drop),
-            // A member and its score.
-            5 => |file| file.string().and_then(|_| file.skip(8)),
-            // The kind and content of a list's node.
-            18 => |file| file.length().and_then(|_| file.string()).map(drop),
-            _ => {
-                return Err(refusal(format!(
-                    "it has a stream, module data or the like (type {kind}); {WAY_OUT}"
-                )));
-            }
-        };
+    fn entry(&mut self, kind: u8) -> io::Result<Parsed> {
         let Some(key) = self.string()? else { return Err(refusal("it has a key of more than a megabyte")) };
-        let elements = match kind {
-            0 => {
-                return Ok(self
-                    .string()?
-                    .ok_or_else(|| too_large(&key))
-                    .map(|value| Record::new(key, value)));
-            }
-            9..=13 | 16 | 17 | 20 => 1,
-            _ => self.length()?,
-        };
-        (0..elements).try_for_each(|_| skip_element(self))?;
-        Ok(Err(not_a_string(&key)))
+        if kind != 0 {
+            return Ok(Err(self.skip_value(kind, &key)?));
+        }
+        Ok(self.string()?.ok_or_else(|| too_large(&key)).map(|value| Record::new(key, value)))
     }
 
     fn finish(mut self) -> io::Result<()> {
@@ -163,15 +178,24 @@ impl Snapshot<'_> {
     }
 
     /// Consumes `length` bytes, and returns them unless they are too many to be a value.
-    fn bytes(&mut self, length: u64) -> io::Result<Option<Vec<u8>>> {
+    fn bytes(&mut self, mut length: u64) -> io::Result<Option<Vec<u8>>> {
         let mut bytes = (length <= VALUE_BYTES_MAX as u64).then(Vec::new);
-        let is_whole = self.input.read_exact(length, |piece| {
-            self.checksum.update(piece);
-            if let Some(bytes) = &mut bytes {
-                bytes.extend_from_slice(piece);
+        while length > 0 {
+            let part = length.min(VALUE_BYTES_MAX as u64);
+            let is_whole = self.input.read_exact(part, |piece| {
+                self.checksum.update(piece);
+                if let Some(bytes) = &mut bytes {
+                    bytes.extend_from_slice(piece);
+                }
+            })?;
+            if !is_whole {
+                return Err(damaged());
             }
-        })?;
-        if is_whole { Ok(bytes) } else { Err(damaged()) }
+            // A key that is skipped may have any size.
+            self.input.end_gap();
+            length -= part;
+        }
+        Ok(bytes)
     }
 }
 

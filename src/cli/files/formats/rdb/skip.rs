@@ -1,0 +1,149 @@
+//! Finds the end of what a snapshot has besides strings: collections, streams and the data of modules.
+//!
+//! Each element takes at least a byte, so a false count ends with the input.
+
+use super::{Server, Snapshot, WAY_OUT, damaged};
+use crate::cli::files::formats::redis::not_a_string;
+use crate::cli::files::record::refusal;
+use crate::text::quoted;
+use Part::{Each, Fixed, Length, Score, Slot, Text};
+use std::io;
+
+/// A part of a value in the file.
+#[derive(Clone, Copy)]
+enum Part {
+    /// A string.
+    Text,
+    /// A number in the encoding of lengths.
+    Length,
+    /// This many bytes.
+    Fixed(u64),
+    /// A score as decimal text.
+    Score,
+    /// An element of an array: a tag, then a string or a number.
+    Slot,
+    /// A count, then these parts that many times.
+    Each(&'static [Part]),
+}
+
+const TIME: Part = Fixed(8);
+const STREAM_ID: Part = Fixed(16);
+/// The types of streams, oldest first. Each adds parts to the one before.
+const STREAMS: [u8; 5] = [15, 19, 21, 26, 27];
+
+/// The parts of a list, set, sorted set or hash.
+fn collection(server: Server, kind: u8) -> Option<&'static [Part]> {
+    Some(match (server, kind) {
+        // Packed into one string.
+        (_, 9..=13 | 16 | 17 | 20) | (Server::Redis, 23) => &[Text],
+        (_, 1 | 2 | 14) => &[Each(&[Text])],
+        (_, 3) => &[Each(&[Text, Score])],
+        (_, 4) => &[Each(&[Text, Text])],
+        (_, 5) => &[Each(&[Text, Fixed(8)])],
+        (_, 18) => &[Each(&[Length, Text])],
+        // Hashes whose fields expire.
+        (Server::Redis, 22) => &[Each(&[Length, Text, Text])],
+        (Server::Redis, 24) => &[TIME, Each(&[Length, Text, Text])],
+        (Server::Redis, 25) => &[TIME, Text],
+        (Server::Valkey, 22) => &[Each(&[Text, Text, TIME])],
+        (_, _) => return None,
+    })
+}
+
+impl Snapshot<'_> {
+    /// Skips a value that is no string. Returns why its key fails.
+    pub(super) fn skip_value(&mut self, kind: u8, key: &[u8]) -> io::Result<String> {
+        if let Some(parts) = collection(self.server, kind) {
+            return self.skip_parts(parts).map(|()| not_a_string(key));
+        }
+        let what = match (self.server, kind) {
+            (_, 7) => self.skip_module().map(|()| "data of a module"),
+            (_, 15 | 19 | 21) | (Server::Redis, 26 | 27) => self.skip_stream(kind).map(|()| "a stream"),
+            (Server::Redis, 28) => self.skip_array().map(|()| "an array"),
+            (_, _) => Err(refusal(format!("it has data of an unknown type ({kind}); {WAY_OUT}"))),
+        }?;
+        Ok(format!("{} is {what}, not a string", quoted(key)))
+    }
+
+    /// Skips a module's id and what it has saved.
+    pub(super) fn skip_module(&mut self) -> io::Result<()> {
+        self.length()?;
+        self.skip_tagged()
+    }
+
+    /// Skips what modules have attached to the next key.
+    pub(super) fn skip_key_metadata(&mut self) -> io::Result<()> {
+        (0..self.length()?).try_for_each(|_| self.skip(4).and_then(|()| self.skip_tagged()))
+    }
+
+    /// Skips the name and the ranges of a migration of slots.
+    pub(super) fn skip_slot_import(&mut self) -> io::Result<()> {
+        self.skip_parts(&[Text, Each(&[Length, Length])])
+    }
+
+    /// Modules save each number and string behind a tag that gives its type.
+    fn skip_tagged(&mut self) -> io::Result<()> {
+        loop {
+            let part = match self.length()? {
+                0 => return Ok(()),
+                1 | 2 => Length,
+                3 => Fixed(4),
+                4 => Fixed(8),
+                5 => Text,
+                _ => return Err(damaged()),
+            };
+            self.skip_parts(&[part])?;
+        }
+    }
+
+    fn skip_stream(&mut self, kind: u8) -> io::Result<()> {
+        let since =
+            |version: usize, parts: &'static [Part]| if kind >= STREAMS[version - 1] { parts } else { &[] };
+        // The entries, their count and the last id; the first id, the last deleted one, and how many were added.
+        self.skip_parts(&[Each(&[Text, Text]), Length, Length, Length])?;
+        self.skip_parts(since(2, &[Length; 5]))?;
+        for _group in 0..self.length()? {
+            // The name and the last id, how many entries were read, and the pending ones.
+            self.skip_parts(&[Text, Length, Length])?;
+            self.skip_parts(since(2, &[Length]))?;
+            self.skip_parts(&[Each(&[STREAM_ID, TIME, Length])])?;
+            for _consumer in 0..self.length()? {
+                self.skip_parts(&[Text, TIME])?;
+                self.skip_parts(since(3, &[TIME]))?;
+                self.skip_parts(&[Each(&[STREAM_ID])])?;
+            }
+            // Pending entries without a consumer.
+            self.skip_parts(since(5, &[Each(&[STREAM_ID])]))?;
+        }
+        // Two settings, the ids that idempotent producers have used, and two counters.
+        self.skip_parts(since(
+            4,
+            &[Length, Length, Each(&[Text, Each(&[Text, Length, Length])]), Length, Length],
+        ))
+    }
+
+    fn skip_array(&mut self) -> io::Result<()> {
+        let (count, has_cursor) = (self.length()?, self.length()? != 0);
+        self.skip_parts(if has_cursor { &[Length] } else { &[] })?;
+        (0..count).try_for_each(|_| self.skip_parts(&[Length, Slot]))
+    }
+
+    fn skip_parts(&mut self, parts: &[Part]) -> io::Result<()> {
+        parts.iter().try_for_each(|part| match *part {
+            Text => self.string().map(drop),
+            Length => self.length().map(drop),
+            Fixed(bytes) => self.skip(bytes),
+            // The three highest lengths stand for infinities and "not a number".
+            Score => match self.array()? {
+                [bytes @ ..253] => self.skip(bytes.into()),
+                [253..=255] => Ok(()),
+            },
+            Slot => match self.length()? {
+                0 | 3 => self.string().map(drop),
+                1 | 2 => self.skip(8),
+                _ => Err(damaged()),
+            },
+            Each(parts) => (0..self.length()?).try_for_each(|_| self.skip_parts(parts)),
+        })
+    }
+}
