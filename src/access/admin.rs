@@ -3,7 +3,7 @@
 //! Programs match on the enums of the client protocol, so those cannot gain variants. A request therefore travels as
 //! the prefix of a dump of a keyspace whose name is invalid, and its reply as a value that was found.
 
-use super::certs::Expiry;
+use super::certs::{Concern, Expiry};
 use super::hashes::{Digest, PasswordHash};
 use super::lately::Unready;
 use super::list::{Mode, Version};
@@ -24,13 +24,15 @@ use bytes::Bytes;
 
 const KEYSPACE: &str = "/access";
 
-/// A request about access. All but the first three go to the manager.
+/// A request about access. All but the first four go to the manager.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AccessRequest {
     /// Who is logged in on this connection.
     WhoAmI,
     /// How this server guards its ports.
     Posture,
+    /// Its posture, and what is wrong with its certificate.
+    Report,
     /// Who reads or writes keys here without a login or without TLS.
     Clients,
     /// Which list each node holds.
@@ -111,6 +113,8 @@ pub enum AccessReply {
     You(CallerInfo),
     /// To `Posture`.
     Posture(Posture),
+    /// To `Report`.
+    Report(Report),
     /// To `Clients`.
     Clients(Vec<Unready>),
     /// To `Standing`.
@@ -173,6 +177,17 @@ pub struct Posture {
     pub expiry: Option<Expiry>,
 }
 
+/// What a server reports for `health`. [`Posture`] cannot grow, since released programs read it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Report {
+    /// How it guards its ports.
+    pub posture: Posture,
+    /// The certificate in its chain that needs attention first.
+    pub concern: Option<Concern>,
+    /// Why its certificate is not replaced although it should be.
+    pub renewal_failure: Option<String>,
+}
+
 /// The manager's view of the list's distribution.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Standing {
@@ -233,7 +248,7 @@ type Keyspaces = List<KEYSPACES_MAX, Max<KEYSPACE_NAME_BYTES_MAX>>;
 enums! {
     AccessRequest, "access request" {
         1 => WhoAmI, 2 => Posture, 3 => Standing, 4 => Users, 5 => Tokens, 6 => OwnPassword(hash), 7 => Change(change),
-        8 => Certs(request), 9 => Clients,
+        8 => Certs(request), 9 => Clients, 10 => Report,
     }
     Change, "access change" {
         1 => AddUser(user),
@@ -255,6 +270,7 @@ enums! {
         7 => Refused(refusal),
         8 => Certs { reply, version },
         9 => Clients(clients: List<CLIENTS_LISTED_MAX>),
+        10 => Report(report),
     }
     Refusal, "access refusal" {
         1 => Invalid(text: Text), 2 => Missing(text: Text), 3 => Conflict(text: Text), 4 => NotYet(text: Text),
@@ -271,6 +287,7 @@ structs! {
     }
     CallerInfo { user, proved_by: Name, is_encrypted }
     Posture { mode, is_exposed, saw_anonymous, saw_plain, expiry }
+    Report { posture, concern, renewal_failure: Optional<Text> }
     Standing { mode, version, audited: Keyspaces, nodes: List<MEMBERS_MAX> }
     UserInfo { name: Name, rights, limits, has_password }
     TokenInfo { id: Name, user: Name, note: Note, created, expires: NoneIsZero }

@@ -148,6 +148,7 @@ fn need_of(request: &AccessRequest) -> Need<'static> {
     match request {
         AccessRequest::WhoAmI
         | AccessRequest::Posture
+        | AccessRequest::Report
         | AccessRequest::Standing
         | AccessRequest::OwnPassword(_) => Need::Login,
         AccessRequest::Clients

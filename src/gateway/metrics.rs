@@ -7,7 +7,7 @@ use super::http::Response;
 use super::params::Params;
 use super::troubles::Troubles;
 use super::{Answered, Gateway, Next};
-use crate::access::admin::Posture;
+use crate::access::admin::Report;
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::histogram::{Histogram, end_us};
 use crate::node::{DiskFigures, NodeMetrics, StrongCounts};
@@ -126,10 +126,20 @@ impl Text {
         self.one("gtstore_log_lines_dropped_total", "counter", help, gateway.log_lines_dropped);
     }
 
-    fn certificate(&mut self, posture: Option<Posture>) {
-        if let Some(expiry) = posture.and_then(|posture| posture.expiry) {
-            let help = "Time until this server's certificate ends, or its authority if that ends first.";
+    fn certificate(&mut self, report: Option<Report>) {
+        if let Some(report) = report
+            && let Some(expiry) = report.posture.expiry
+        {
+            let help =
+                "Time until this server's certificate expires, or a CA in its chain if that expires first.";
             self.one("gtstore_certificate_left_seconds", "gauge", help, expiry.left_s);
+            let help = "1 while this server needs a new certificate, and cannot get or use one.";
+            self.one(
+                "gtstore_certificate_renewal_failing",
+                "gauge",
+                help,
+                u8::from(report.renewal_failure.is_some()),
+            );
         }
     }
 

@@ -73,7 +73,7 @@ impl Checkup {
             }
         }
         let open = answered(&survey.postures)
-            .filter(|(_, posture)| posture.is_exposed)
+            .filter(|(_, report)| report.posture.is_exposed)
             .map(|(node, _)| node)
             .collect();
         Self {

@@ -1,5 +1,6 @@
 //! Derives findings from a survey: first the keys that are refused, then the causes.
 
+use super::certificates;
 use super::finding::{Debt, Finding, Holdup, MANAGER, Sight, WaitsFor};
 use super::service::{Side, sides};
 use super::standing::joined;
@@ -117,20 +118,16 @@ fn causes(
     findings.extend(too_far(&survey.reports));
     findings.extend(unreaped(survey, &up));
     findings.extend(clocks(&survey.reports));
-    findings.extend(ending_certificates(survey));
+    findings.extend(certificates::at_risk(survey));
     findings
-}
-
-fn ending_certificates(survey: &Survey) -> impl Iterator<Item = Finding> {
-    answered(&survey.postures).filter_map(|(of, posture)| {
-        let expiry = posture.expiry.filter(|expiry| expiry.is_near)?;
-        Some(Finding::Certificate { of, left_s: expiry.left_s })
-    })
 }
 
 /// What is wrong with the links to a node, beyond a split.
 fn unreached(survey: &Survey, mut sight: Sight, sides: &[Side]) -> Option<Finding> {
     let node = sight.node;
+    if let Some(fault) = survey.shut_out.get(&node) {
+        return Some(Finding::ShutOut { node, fault: fault.clone() });
+    }
     if let Some(side) = sides.iter().find(|side| sides.len() > 1 && side.nodes.contains(&node)) {
         sight.keep_observers(|observer| observer == MANAGER || side.nodes.contains(&observer));
     }

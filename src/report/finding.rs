@@ -6,6 +6,7 @@ mod advice;
 mod text;
 
 use super::service::{Keys, Side};
+use crate::access::certs::Concern;
 use crate::types::{Health, NodeId, Room};
 use crate::wire::client::InDoubt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,8 +43,12 @@ pub(crate) enum Finding {
     Clock { of: NodeId, offset_ms: i64 },
     /// Deleted and expired keys are due for reaping, and stay.
     Unreaped { keys: u64, cause: Holdup },
-    /// The certificate of a node or of the manager, or its authority, ends in this time.
-    Certificate { of: NodeId, left_s: u64 },
+    /// A certificate in the chain of a node or of the manager expires soon, or is outside its dates.
+    Certificate { of: NodeId, concern: Concern },
+    /// A node or the manager needs a new certificate, and cannot get or use one.
+    Unrenewed { of: NodeId, why: String },
+    /// A node's certificate is refused. `fault` is a predicate, such as "is revoked".
+    ShutOut { node: NodeId, fault: String },
     /// The manager cannot store a new table.
     ManagerFull,
     /// At least one observer cannot reach a node.
@@ -165,7 +170,9 @@ impl Finding {
             Finding::NoManager { .. } => "manager",
             Finding::ManagerCutOff { .. } => "manager_cut_off",
             Finding::Clock { .. } => "clock",
-            Finding::Certificate { .. } => "certificate",
+            Finding::Certificate { .. } | Finding::Unrenewed { .. } | Finding::ShutOut { .. } => {
+                "certificate"
+            }
             Finding::Unreaped { .. } => "unreaped",
             Finding::ManagerFull => "manager_disk",
             Finding::Node(_) | Finding::Unheard { .. } => "node",
@@ -200,6 +207,7 @@ impl Finding {
         match self {
             Finding::Node(Sight { node, .. })
             | Finding::Unheard { node, .. }
+            | Finding::ShutOut { node, .. }
             | Finding::DiskStalled { node, .. }
             | Finding::TooFar { node, .. }
             | Finding::GivenUp { node, .. }
@@ -214,7 +222,7 @@ impl Finding {
                 cause: Holdup::Members(nodes) | Holdup::Excluded(nodes) | Holdup::StuckMoves(nodes),
                 ..
             } => nodes.first().copied().filter(|_| nodes.len() == 1),
-            Finding::Clock { of, .. } | Finding::Certificate { of, .. } => {
+            Finding::Clock { of, .. } | Finding::Certificate { of, .. } | Finding::Unrenewed { of, .. } => {
                 Some(*of).filter(|&of| of != MANAGER)
             }
             Finding::NotServing { .. }
@@ -252,13 +260,15 @@ impl Finding {
             Finding::Damaged { sectors, .. } | Finding::GivenUp { sectors, .. } => Some(u64::from(*sectors)),
             Finding::Unreaped { keys, .. } => Some(*keys),
             Finding::Clock { offset_ms, .. } => Some(offset_ms.unsigned_abs()),
-            Finding::Certificate { left_s, .. } => Some(*left_s),
+            Finding::Certificate { concern, .. } => concern.left_s,
             Finding::NotServing { .. }
             | Finding::ManagerCutOff { .. }
             | Finding::NoManager { .. }
             | Finding::ManagerFull
             | Finding::Node(_)
             | Finding::Unheard { .. }
+            | Finding::Unrenewed { .. }
+            | Finding::ShutOut { .. }
             | Finding::Learners { .. }
             | Finding::SharedAddress { .. }
             | Finding::NoRoom { .. } => None,

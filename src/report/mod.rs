@@ -7,11 +7,13 @@
 //! | `survey` | which nodes are asked what, and how replies are read |
 //! | `sides`, `service` | the sides of a partition, and the keys that each refuses |
 //! | `diagnosis`, `finding`, `checkup` | detecting problems; their text and advice; the health report |
+//! | `certificates` | the problems of certificates |
 //! | `status`, `standing`, `quorum` | reading one status: vitals, member states, a quorum |
 //! | `readiness` | whether one process is ready |
 //! | `heat`, `tally`, `ranges` | load per sector; progress of moves; the table as ranges |
 //! | `json`, `transaction` | the JSON forms |
 
+mod certificates;
 pub(crate) mod checkup;
 pub(crate) mod diagnosis;
 pub(crate) mod finding;

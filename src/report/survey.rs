@@ -8,8 +8,9 @@
 //! Only a status reply names its sender. A [`RollCall`] uses that to find out which member is really there;
 //! [`Roster::presumed`] guesses instead, and saves a round trip.
 
+use super::certificates::{refused_by_manager, refused_by_us};
 use super::finding::Dial;
-use crate::access::admin::{AccessReply, AccessRequest, Posture};
+use crate::access::admin::{AccessReply, AccessRequest, Report};
 pub(crate) use crate::client::listing::Page;
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::limits::PREPARED_OVERDUE_MS;
@@ -97,13 +98,13 @@ pub(crate) fn self_report() -> Question<SelfReport> {
     Question { request: SelfReport::request(), extract: SelfReport::from_reply }
 }
 
-/// How the server guards its ports.
-pub(crate) fn posture() -> Question<Posture> {
+/// How the server guards its ports, and the state of its certificate.
+pub(crate) fn posture() -> Question<Report> {
     let extract = |reply| {
-        let AccessReply::Posture(posture) = AccessReply::of(&reply)? else { return None };
-        Some(posture)
+        let AccessReply::Report(report) = AccessReply::of(&reply)? else { return None };
+        Some(report)
     };
-    Question { request: AccessRequest::Posture.message(), extract }
+    Question { request: AccessRequest::Report.message(), extract }
 }
 
 /// The server's process metrics.
@@ -295,7 +296,9 @@ pub(crate) struct Survey {
     /// Where the nodes that the manager does not hear look for it.
     pub(crate) dials: BTreeMap<NodeId, Dial>,
     /// How each node guards its ports, and the manager as node 0.
-    pub(crate) postures: Replies<Posture>,
+    pub(crate) postures: Replies<Report>,
+    /// The nodes whose certificate is refused, and what is wrong with it.
+    pub(crate) shut_out: BTreeMap<NodeId, String>,
     /// The prepared transactions, oldest first.
     pub(crate) prepared: Prepared,
 }
@@ -327,7 +330,11 @@ impl Survey {
         hints: Replies<Vec<HintStatus>>,
     ) -> Self {
         let RollCall { statuses, replaced, .. } = roll_call;
+        let refusal = |(&node, reply): (&NodeId, &Result<_, String>)| {
+            Some((node, refused_by_us(reply.as_ref().err()?)?))
+        };
         Self {
+            shut_out: statuses.iter().filter_map(refusal).collect(),
             status,
             table,
             views: successes(statuses),
@@ -350,6 +357,18 @@ impl Survey {
             (node, Dial { addr: process.manager, trouble: process.manager_trouble })
         };
         self.dials = successes(processes).into_iter().map(dial).collect();
+        for (&node, dial) in &self.dials {
+            let Some(fault) = refused_by_manager(&dial.trouble) else { continue };
+            self.shut_out.insert(node, fault);
+            // Clients do not learn of a revocation, so the node still answers them. That makes it no side of a split.
+            let mut rows =
+                self.views.values().filter(|view| view.observer != node).flat_map(|view| &view.nodes);
+            if !rows.any(|row| row.node == node && row.health.is_up()) {
+                self.views.remove(&node);
+                self.reports.remove(&node);
+                self.postures.remove(&node);
+            }
+        }
     }
 
     /// The call that lists the prepared transactions, if the cluster can have any and they are wanted.

@@ -167,6 +167,18 @@ tests:
         exp_samples: [{labels: '{alertname="GTStoreCertificateEnds",gtstore_cluster="a"}', value: 1}]
       - {eval_time: 3m, expr: *firing, exp_samples: []}
 
+  - name: a certificate cannot be renewed for a while
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_certificate_renewal_failing{job="kv",instance="a1"}', values: '0 1x6 0x3'}
+    promql_expr_test:
+      - {eval_time: 5m, expr: *firing, exp_samples: []}
+      - eval_time: 6m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreCertificateNotRenewed",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 8m, expr: *firing, exp_samples: []}
+
   - name: lines of the log are dropped
     interval: 1m
     input_series:

@@ -105,6 +105,15 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }}, or its authority, ends in {{ $value | humanizeDuration }}"
           description: "Nobody accepts the server after that. Run gtstore certs renew, or replace your own certificate."
+      - alert: GTStoreCertificateNotRenewed
+        expr: |
+          (gtstore_certificate_renewal_failing == 1)
+          * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} cannot be renewed"
+          description: "gtstore health says why. The server keeps its certificate until that expires."
       - alert: GTStoreLogLinesDropped
         expr: |
           (increase(gtstore_log_lines_dropped_total[5m]) > 0)

@@ -1,8 +1,9 @@
 //! How long a server's certificate still lasts, for `health` and the metrics.
 
 use crate::certificate::{Certificate, Fingerprint, Holder};
-use crate::limits::certs::ENDS_SOON_MS;
+use crate::limits::certs::{COMMON_NAME_BYTES_MAX, ENDS_SOON_MS};
 use crate::types::WallMs;
+use crate::wire::field::{Clipped, Optional};
 use crate::wire::layout::structs;
 
 /// The time until a server's certificate ends, or the first in its chain that ends earlier.
@@ -20,16 +21,51 @@ structs! {
     Expiry { left_s, is_near, renewable }
 }
 
+/// A certificate in a server's chain that somebody should look after.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Concern {
+    /// The name of the CA; `None` if it is the server's own certificate.
+    pub issuer: Option<String>,
+    /// The time until it expires, by the server's own clock; `None` if it is not valid yet.
+    pub left_s: Option<u64>,
+}
+
+structs! {
+    Concern { issuer: Optional<Clipped<COMMON_NAME_BYTES_MAX>>, left_s }
+}
+
 impl Expiry {
     /// That of a server with this certificate, and this chain above it.
     #[must_use]
     pub fn of(own: &Certificate, issuers: &[Certificate], now: WallMs) -> Self {
         let chain = || std::iter::once(own).chain(issuers);
-        let left_ms = |certificate: &Certificate| certificate.ends.0.saturating_sub(now.0);
-        // Short-lived certificates are renewed with a third left, so that is no cause for alarm.
-        let is_near =
-            chain().any(|it| left_ms(it) <= ENDS_SOON_MS.min(it.ends.0.saturating_sub(it.begins.0) / 6));
-        let renewable = own.holder.map(|holder| (holder, own.fingerprint));
-        Self { left_s: chain().map(left_ms).min().unwrap_or(0) / 1000, is_near, renewable }
+        Self {
+            left_s: chain().map(|it| left_ms(it, now)).min().unwrap_or(0) / 1000,
+            is_near: chain().any(|it| is_near(it, now)),
+            renewable: own.holder.map(|holder| (holder, own.fingerprint)),
+        }
     }
+}
+
+impl Concern {
+    /// The most urgent one of a server with this certificate, and this chain above it.
+    #[must_use]
+    pub fn of(own: &Certificate, issuers: &[Certificate], now: WallMs) -> Option<Self> {
+        let chain = std::iter::once((None, own)).chain(issuers.iter().map(|it| (Some(it.name.clone()), it)));
+        let concerns = chain
+            .filter(|(_, it)| now < it.begins || is_near(it, now))
+            .map(|(issuer, it)| Self { issuer, left_s: (now >= it.begins).then(|| left_ms(it, now) / 1000) });
+        concerns.min_by_key(|concern| concern.left_s)
+    }
+}
+
+fn left_ms(certificate: &Certificate, now: WallMs) -> u64 {
+    certificate.ends.0.saturating_sub(now.0)
+}
+
+/// Whether a certificate has expired, or soon will. Short-lived ones are renewed with a third left, so that is no cause
+/// for alarm.
+#[must_use]
+pub fn is_near(certificate: &Certificate, now: WallMs) -> bool {
+    left_ms(certificate, now) <= ENDS_SOON_MS.min(left_ms(certificate, certificate.begins) / 6)
 }

@@ -6,6 +6,6 @@ mod ledger;
 #[cfg(test)]
 mod tests;
 
-pub use expiry::Expiry;
+pub use expiry::{Concern, Expiry, is_near};
 pub use invitation::Invitation;
 pub use ledger::{Grant, Ledger, check_host};

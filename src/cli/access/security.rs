@@ -104,7 +104,7 @@ pub(in crate::cli) fn postures(store: &mut Store) -> Result<Replies<Posture>, Fa
     let status = ask_status(store)?;
     let mut postures = ask_members(store, &status, survey::posture);
     postures.insert(MANAGER, ask_one(store, Target::Manager, &survey::posture()));
-    Ok(postures)
+    Ok(postures.into_iter().map(|(server, reply)| (server, reply.map(|report| report.posture))).collect())
 }
 
 fn rows(standing: &Standing, postures: &Replies<Posture>) -> Vec<Row> {

@@ -144,8 +144,8 @@ A closed cluster, in four lines:
 
 'init' makes an authority in DIR, the manager's certificate beside it, and in DIR/admin that of
 the first administrator. Run again, it replaces the manager's certificate if that is missing,
-is outside its dates, or lacks a name of --host; and the authority's if that is outside its dates.
-With --admin it also replaces a DIR/admin that is missing or outside its dates.
+is outside its dates, or lacks a name of --host; and the authority's if that is outside its dates
+or about to expire. With --admin it also replaces a DIR/admin that is missing or out of date.
 
 'invite' prints an invitation. It is a secret, and works once. Its receiver makes a key, and the
 manager signs it: no key travels. A user must exist first ('gtstore user add').

@@ -1,6 +1,7 @@
 //! What the operator can do about each finding.
 
 use super::{Finding, Holdup, Sight, WaitsFor};
+use crate::access::certs::Concern;
 
 impl Finding {
     /// What the operator can do about it.
@@ -67,9 +68,23 @@ impl Finding {
                 "Set the wrong clock, and keep it right with NTP. Until then values with a lifetime may end early or \
                  late, and the wrong one of two concurrent writes may win."
             }
+            Finding::Certificate { concern: Concern { issuer: None, .. }, .. } => {
+                "Nobody accepts a server whose certificate is outside its dates. Check its clock. Run 'gtstore certs \
+                 renew', or replace your own certificate in its directory."
+            }
             Finding::Certificate { .. } => {
-                "Nobody accepts a server whose certificate has ended. Run 'gtstore certs renew', or replace your own \
-                 certificate in its folder; 'gtstore certs show DIR' tells what ends when."
+                "Clients refuse a chain with a CA that is outside its dates; 'gtstore certs show DIR' lists them. \
+                 Replace your own CA. For the cluster's, run 'gtstore certs init DIR' on the manager's directory, and \
+                 then 'gtstore certs renew'."
+            }
+            Finding::Unrenewed { .. } => {
+                "A server that cannot renew keeps its certificate until that expires. Remove the cause: it tries again \
+                 at least once a minute."
+            }
+            Finding::ShutOut { .. } => {
+                "A node whose certificate has expired or is revoked needs a new one: restart it with an invitation \
+                 from 'gtstore certs invite node NAME', or replace your own certificate. It keeps its data. If the \
+                 certificate should be valid, compare the clocks."
             }
             Finding::ManagerFull => {
                 "Free some space on the manager's disk, or check it: pending changes are then applied. Reads and \

@@ -1,10 +1,11 @@
 //! What each finding says: one line, which begins in lower case and has no full stop.
 
 use super::{Debt, Dial, Finding, Holdup, Sight, names};
+use crate::access::certs::Concern;
 use crate::limits::ROUND_TRIP_MS_MAX;
 use crate::report::service::{Keys, Side};
 use crate::text::{human_bytes, human_span, quoted};
-use crate::types::Room;
+use crate::types::{NodeId, Room};
 use crate::wire::client::InDoubt;
 use std::collections::BTreeSet;
 
@@ -68,10 +69,11 @@ impl Finding {
                 let side = if *offset_ms > 0 { "ahead of" } else { "behind" };
                 format!("the clock of {whose} is {span} {side} the median of the cluster's clocks")
             }
-            Finding::Certificate { of, left_s } => {
-                let whose = names(&BTreeSet::from([*of]));
-                format!("the certificate of {whose}, or its authority, ends in {}", human_span(*left_s))
+            Finding::Certificate { of, concern } => certificate(*of, concern),
+            Finding::Unrenewed { of, why } => {
+                format!("the certificate of {} cannot be renewed: {why}", names(&BTreeSet::from([*of])))
             }
+            Finding::ShutOut { node, fault } => format!("node {node} is shut out: its certificate {fault}"),
             Finding::ManagerFull => "the manager can change nothing: its disk is full or stalled".to_owned(),
             Finding::Node(sight) => sight.text(),
             Finding::SharedAddress { addr, nodes } => {
@@ -229,6 +231,16 @@ fn dialed<'a>(dials: impl IntoIterator<Item = &'a Dial>, who: &str) -> String {
     };
     let dials: Vec<String> = dials.into_iter().map(dial).collect();
     if dials.is_empty() { String::new() } else { format!("; {who} {}", dials.join(" or ")) }
+}
+
+fn certificate(of: NodeId, Concern { issuer, left_s }: &Concern) -> String {
+    let issuer = issuer.as_ref().map(|name| format!("the CA {} above ", quoted(name.as_bytes())));
+    let state = match left_s {
+        None => "is not valid yet".to_owned(),
+        Some(0) => "has expired".to_owned(),
+        Some(left_s) => format!("expires in {}", human_span(*left_s)),
+    };
+    format!("{}the certificate of {} {state}", issuer.unwrap_or_default(), names(&BTreeSet::from([of])))
 }
 
 fn unreaped(keys: u64, cause: &Holdup) -> String {

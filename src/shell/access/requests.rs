@@ -2,15 +2,18 @@
 
 use super::manager::ManagerAccess;
 use super::node::NodeAccess;
-use crate::access::admin::{AccessReply, AccessRequest, CallerInfo, Change, Posture, Refusal, UserEdit};
+use crate::access::admin::{
+    AccessReply, AccessRequest, CallerInfo, Change, Posture, Refusal, Report, UserEdit,
+};
 use crate::access::caller::Caller;
-use crate::access::certs::Expiry;
+use crate::access::certs::{Concern, Expiry};
 use crate::access::lately::Unready;
 use crate::access::registry::NO_USERS;
 use crate::access::{Mode, PasswordHash};
 use crate::limits::access::CLIENT_SEEN_LATELY_MS;
 use crate::shell::door::Door;
 use crate::shell::net::Net;
+use crate::shell::tls::Tls;
 use crate::types::{ConnId, Instant, Now, RequestId};
 use crate::wire::client::ClientRequest;
 use crate::wire::codec::DecodeError;
@@ -28,6 +31,8 @@ pub(in crate::shell) struct Asked {
     /// Gathered only if they are asked for.
     clients: Vec<Unready>,
     expiry: Option<Expiry>,
+    concern: Option<Concern>,
+    renewal_failure: Option<String>,
 }
 
 impl Asked {
@@ -53,6 +58,8 @@ impl Asked {
             caller: door.caller(conn),
             lately: (is_recent(anonymous), is_recent(plain)),
             expiry: net.tls().map(|tls| Expiry::of(&tls.certificate(), &tls.issuers(), now.wall)),
+            concern: net.tls().and_then(|tls| Concern::of(&tls.certificate(), &tls.issuers(), now.wall)),
+            renewal_failure: net.tls().and_then(Tls::failure),
         })
     }
 
@@ -60,19 +67,18 @@ impl Asked {
     fn common(&self, mode: Mode, is_exposed: bool) -> Result<AccessReply, &AccessRequest> {
         let (saw_anonymous, saw_plain) = self.lately;
         let caller = self.caller.as_deref();
+        let posture = Posture { mode, is_exposed, saw_anonymous, saw_plain, expiry: self.expiry };
         match &self.request {
             Ok(AccessRequest::WhoAmI) => Ok(AccessReply::You(CallerInfo {
                 user: caller.and_then(Caller::user).map(|user| user.as_ref().into()),
                 proved_by: caller.map_or("nothing", Caller::proved_by).to_owned(),
                 is_encrypted: caller.is_some_and(|caller| caller.line().is_encrypted),
             })),
-            Ok(AccessRequest::Posture) => Ok(AccessReply::Posture(Posture {
-                mode,
-                is_exposed,
-                saw_anonymous,
-                saw_plain,
-                expiry: self.expiry,
-            })),
+            Ok(AccessRequest::Posture) => Ok(AccessReply::Posture(posture)),
+            Ok(AccessRequest::Report) => {
+                let (concern, renewal_failure) = (self.concern.clone(), self.renewal_failure.clone());
+                Ok(AccessReply::Report(Report { posture, concern, renewal_failure }))
+            }
             Ok(AccessRequest::Clients) => Ok(AccessReply::Clients(self.clients.clone())),
             Ok(request) => Err(request),
             Err(error) => {
@@ -104,6 +110,7 @@ impl ManagerAccess {
             (
                 AccessRequest::WhoAmI
                 | AccessRequest::Posture
+                | AccessRequest::Report
                 | AccessRequest::Clients
                 | AccessRequest::Standing,
                 _,

@@ -3,7 +3,7 @@
 use super::authority::{AUTHORITY_KEY_FILE, Authority};
 use super::folder::{Folder, certificate_in, mend};
 use super::hosts::own_hosts;
-use crate::access::certs::Grant;
+use crate::access::certs::{Grant, is_near};
 use crate::certificate::{Certificate, Holder};
 use crate::limits::certs::{HOSTS_MAX, MEMBER_VALID_MS, USER_VALID_MS};
 use crate::shell::clock;
@@ -41,7 +41,7 @@ pub fn init(dir: &Path, hosts: &[String], admin: bool) -> Result<Vec<(PathBuf, C
                 authority
             }
         };
-    if authority.certificate.lapse(now).is_some() {
+    if now < authority.certificate.begins || is_near(&authority.certificate, now) {
         authority = authority.renew(dir, now)?;
         made.push((dir.join(CA_FILE), authority.certificate.clone()));
     }

@@ -12,10 +12,10 @@ use std::process::{Command, Output};
 use tempfile::TempDir;
 
 /// A directory in which the recipe of `docs/security.md` has made `server` and `admin`, and a script has gone on.
-struct Made(TempDir);
+pub(super) struct Made(TempDir);
 
 impl Made {
-    fn by(script: &str) -> Self {
+    pub(super) fn by(script: &str) -> Self {
         let made = Self(tempfile::tempdir().unwrap());
         let recipe = block_of("security.md", "sh");
         // KEY [options of x509]: signs the server's certificate again, for that key.
@@ -31,12 +31,16 @@ impl Made {
         assert!(ran.status.success(), "{script}: {ran:?}");
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
+    pub(super) fn unstarted_manager(&self) -> Server {
+        Server::manager(&self.path("data"), &["--tls", text(&self.path("server"))])
+    }
+
     fn manager(&self) -> Server {
-        let mut manager = Server::manager(&self.path("data"), &["--tls", text(&self.path("server"))]);
+        let mut manager = self.unstarted_manager();
         manager.start(None);
         manager
     }

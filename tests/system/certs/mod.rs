@@ -5,6 +5,7 @@ mod clocks;
 mod closing;
 mod dev;
 mod formats;
+mod health;
 mod intruders;
 mod life;
 mod names;

@@ -134,6 +134,7 @@ fn others() -> Vec<ClientRequest> {
     let access = [
         AccessRequest::WhoAmI,
         AccessRequest::Posture,
+        AccessRequest::Report,
         AccessRequest::Clients,
         AccessRequest::Standing,
         AccessRequest::Users,
@@ -168,7 +169,7 @@ fn others() -> Vec<ClientRequest> {
 }
 
 /// The number of names below.
-const NAMES: usize = 31;
+const NAMES: usize = 32;
 
 fn name(request: &ClientRequest) -> &'static str {
     match request {
@@ -179,6 +180,7 @@ fn name(request: &ClientRequest) -> &'static str {
         ClientRequest::Dump { keyspace, .. } => match AccessRequest::of(request).map(Result::unwrap) {
             Some(AccessRequest::WhoAmI) => "whoami",
             Some(AccessRequest::Posture) => "a server's mode",
+            Some(AccessRequest::Report) => "a server's mode and certificate",
             Some(AccessRequest::Clients) => "a server's clients without a login",
             Some(AccessRequest::Standing) => "security status",
             Some(AccessRequest::Users) => "list users",
