@@ -4,6 +4,7 @@ use crate::limits::tls::SECRET_BYTES_MAX;
 use crate::wire::codec::{DecodeError, Reader, Writer};
 use crate::wire::field::Field;
 use std::fmt;
+use subtle::ConstantTimeEq;
 
 /// A password or token. It has no `Display`, and its `Debug` hides it.
 #[derive(Clone)]
@@ -23,11 +24,10 @@ impl Secret {
 }
 
 impl PartialEq for Secret {
-    /// Compares digests, so that the time taken says nothing about where the texts differ.
+    /// Compares digests, so that the time taken says nothing about the lengths either.
     fn eq(&self, other: &Self) -> bool {
         let digest = |secret: &Self| ring::digest::digest(&ring::digest::SHA256, secret.0.as_bytes());
-        let (ours, theirs) = (digest(self), digest(other));
-        ours.as_ref().iter().zip(theirs.as_ref()).fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
+        digest(self).as_ref().ct_eq(digest(other).as_ref()).into()
     }
 }
 
