@@ -5,6 +5,7 @@
 //! the tests are skipped with a line that says why.
 
 mod cluster;
+mod console;
 mod eviction;
 mod firewall;
 mod hosts;
