@@ -6,12 +6,12 @@
 pub(crate) mod toml;
 
 use super::args::addr_list;
-use super::tls::{CA_FILE, Credentials};
+use super::tls::{CA_FILE, Credentials, locate};
+use super::whole_file;
 use crate::limits::cli::CONFIG_BYTES_MAX;
 use crate::secret::Secret;
 use ::toml::de::DeValue;
-use std::fs::File;
-use std::io::{ErrorKind, Read};
+use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -87,7 +87,7 @@ impl Config {
         if let Some(dir) = dir {
             let path = dir.join(FILE);
             config.file = Source::of_file(&path).map_err(|why| format!("{}: {why}", path.display()))?;
-            if config.file.tls.is_none() && dir.join(TLS_DIR).join(CA_FILE).exists() {
+            if config.file.tls.is_none() && locate(&dir.join(TLS_DIR), CA_FILE).exists() {
                 config.file.tls = Some(TLS_DIR.to_owned());
             }
             config.dir = dir;
@@ -153,22 +153,14 @@ impl Config {
 
 impl Source {
     fn of_file(path: &Path) -> Result<Self, String> {
-        let file = match File::open(path) {
-            Ok(file) => file,
+        let bytes = match whole_file::read_any(path, CONFIG_BYTES_MAX) {
+            Ok(bytes) => bytes,
             // A service may run with a home that it cannot enter.
             Err(error) if error.kind() == ErrorKind::NotFound || !path.exists() => return Ok(Self::default()),
             Err(error) => return Err(error.to_string()),
         };
-        let mut bytes = Vec::new();
-        (&file)
-            .take(CONFIG_BYTES_MAX as u64 + 1)
-            .read_to_end(&mut bytes)
-            .map_err(|error| error.to_string())?;
-        if bytes.len() > CONFIG_BYTES_MAX {
-            return Err(format!("it is over the limit of {CONFIG_BYTES_MAX} bytes"));
-        }
         let source = Self::parse(str::from_utf8(&bytes).map_err(|_| "it is not UTF-8 text")?)?;
-        let is_shared = file.metadata().map_err(|error| error.to_string())?.permissions().mode() & 0o077 != 0;
+        let is_shared = path.metadata().map_err(|error| error.to_string())?.permissions().mode() & 0o077 != 0;
         if is_shared && (source.password.is_some() || source.token.is_some()) {
             return Err(
                 "it holds a secret, and other users have access to it; run `chmod 600` on it".to_owned()

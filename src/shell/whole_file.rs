@@ -18,7 +18,7 @@ pub(super) fn read_any(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(bytes_max as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > bytes_max {
-        let text = format!("it has more than {} KiB, which is the limit", bytes_max >> 10);
+        let text = format!("it is over the limit of {} KiB", bytes_max >> 10);
         return Err(io::Error::new(ErrorKind::FileTooLarge, text));
     }
     Ok(bytes)

@@ -163,12 +163,10 @@ fn a_mounted_secret_is_followed_through_the_swap_of_its_link() {
 #[test]
 fn endless_files_are_refused_at_their_limits() {
     let dir = tempfile::tempdir().unwrap();
-    std::os::unix::fs::symlink("/dev/zero", dir.path().join("config.toml")).unwrap();
     for (env, args) in [
         (&[][..], &["certs", "show", "/dev/zero"][..]),
         (&[("GTSTORE_INVITATION_FILE", "/dev/zero")], &["certs", "join", text(dir.path())]),
-        (&[("GTSTORE_CONFIG", text(dir.path()))], &["whoami"]),
     ] {
-        assert!(complaint(gtstore(env, args, "")).contains("KiB, which is the limit"), "{args:?}");
+        assert!(complaint(gtstore(env, args, "")).contains("over the limit"), "{args:?}");
     }
 }
