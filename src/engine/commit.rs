@@ -94,6 +94,12 @@ impl Engine {
         self.log.last_request()
     }
 
+    /// The log position up to which everything is known to be written. No write beyond it has been acknowledged.
+    #[must_use]
+    pub fn written_position(&self) -> u64 {
+        self.log.written_position()
+    }
+
     /// The oldest disk request that is not synced, if there is one.
     #[must_use]
     pub fn oldest_unsynced(&self) -> Option<Ticket> {

@@ -9,11 +9,17 @@
 //!
 //! ```text
 //! file    | block | the same block again |
-//! block   | slot | past | zeros |
+//! block   | slot | past | stop | zeros |
 //! slot    | magic u64 | cluster u128 | node u32 | disk u128 | incarnation u32 | boot u64 | starts u32
 //!         | lacks synced writes u32 (0, 1) | crc32c u32 |
 //! past    | count u32 | former incarnations, the latest first: incarnation u32, log position u64 | crc32c u32 |
+//! stop    | after an orderly stop: log position u64 | low half of the XXH3-64 of the block so far u32 |
 //! ```
+//! Unsynced writes are lost with the machine's memory, so a start under another boot id doubts them. A node that stops
+//! in order has none, and marks that after its last sync. The next start then trusts the log on any machine, as it
+//! would have in the same boot, and removes the mark before it serves. The mark says nothing about snapshots: peers
+//! detect a restored directory with or without it.
+//!
 //! A node must be able to start on a full disk, to serve reads. So the two blocks are overwritten in place, one after
 //! the other, and the block with more starts wins. An incarnation begins when both are durable: if one is lost later,
 //! the other is still current. In format 1 the file ended after the second slot. It keeps that length while the disk
@@ -34,7 +40,8 @@ const MAGIC_1: u64 = u64::from_le_bytes(*b"GTSID001");
 const SLOT_BYTES: usize = 68;
 /// At least the disk's unit of writing, so that a torn write damages only one block.
 const BLOCK_BYTES: usize = 4096;
-const _: () = assert!(SLOT_BYTES + 8 + 12 * FORMER_LIVES_MAX <= BLOCK_BYTES);
+const STOP_BYTES: usize = 12;
+const _: () = assert!(SLOT_BYTES + 8 + 12 * FORMER_LIVES_MAX + STOP_BYTES <= BLOCK_BYTES);
 /// The final log position of an incarnation that has lost nothing.
 pub(super) const ALL: u64 = u64::MAX;
 /// The final log position of an incarnation whose log has not been recovered yet.
@@ -62,6 +69,8 @@ pub struct Identity {
     pub lacks_synced: bool,
     /// Former incarnations, the latest first.
     pub former: Vec<Lived>,
+    /// The node has stopped in order, with no shard in doubt, and its log synced at least up to this position.
+    pub stopped_at: Option<u64>,
 }
 
 /// An identity with a new incarnation, and the data that earlier incarnations may have lost.
@@ -71,7 +80,7 @@ pub struct Raised {
     pub identity: Identity,
     /// This is a restart, so data held only in memory is gone.
     pub lost_memory: bool,
-    /// The machine has rebooted or a sync has failed, so unsynced writes may be gone.
+    /// The machine has rebooted without an orderly stop, or a sync has failed, so unsynced writes may be gone.
     pub lost_unsynced: bool,
 }
 
@@ -89,7 +98,9 @@ impl Raised {
     ) -> Result<(), String> {
         let unread = self.identity.former.iter_mut().filter(|lived| lived.until == UNREAD);
         unread.for_each(|lived| lived.until = end);
-        self.lost_unsynced |= !is_whole;
+        // A log that ends before the mark was copied at another time than the identity.
+        let is_short = self.identity.stopped_at.take().is_some_and(|stopped_at| end < stopped_at);
+        self.lost_unsynced |= !is_whole || is_short;
         if !self.lost_unsynced {
             self.identity.boot_id = boot_id;
         }
@@ -185,6 +196,13 @@ impl Identity {
         let mut out = Writer::default();
         out.raw(&self.encode_slot());
         out.raw(&sealed(past));
+        if let Some(position) = self.stopped_at {
+            out.u64(position);
+            let checked = out.into_bytes();
+            return [&checked[..], &stop_sum(&checked)].concat().into();
+        }
+        // The zeros overwrite an earlier mark.
+        out.raw(&[0; STOP_BYTES]);
         out.into_bytes()
     }
 
@@ -219,6 +237,7 @@ impl Identity {
         let mut identity = Self::decode_slot(&slot)?;
         if bytes.len() > SLOT_BYTES && bytes.starts_with(&MAGIC.to_le_bytes()) {
             identity.former = decode_past(&bytes.slice(SLOT_BYTES..))?;
+            identity.stopped_at = decode_stop(bytes, SLOT_BYTES + 8 + 12 * identity.former.len());
         }
         Ok(identity)
     }
@@ -243,7 +262,17 @@ impl Identity {
         }
         reader.finish()?;
         let former = Vec::new();
-        Ok(Self { cluster_id, node, disk_uuid, incarnation, starts, boot_id, lacks_synced, former })
+        Ok(Self {
+            cluster_id,
+            node,
+            disk_uuid,
+            incarnation,
+            starts,
+            boot_id,
+            lacks_synced,
+            former,
+            stopped_at: None,
+        })
     }
 
     /// Overwrites the file in place. It must already have both slots.
@@ -264,6 +293,26 @@ impl Identity {
         self.boot_id = !boot_id;
         // Stops at the first error. One damaged block also causes the doubt, and the other must stay intact.
         self.overwrite(storage)
+    }
+
+    /// Marks an orderly stop of one of `lives`. All writes must be synced, and the log must reach `position`. It
+    /// changes the stored identity, because the one in memory may not have fitted on the disk.
+    ///
+    /// # Errors
+    /// The disk fails. The next start under another boot id then doubts unsynced writes.
+    pub fn mark_stop(
+        storage: &mut impl Storage,
+        lives: &[Incarnation],
+        boot_id: u64,
+        position: u64,
+    ) -> io::Result<()> {
+        let file = storage.read(FileName::Identity)?.filter(|file| !is_worn(file));
+        // Under another boot id, shards are still in doubt from before this start.
+        let is_sound = |stored: &Self| stored.boot_id == boot_id && lives.contains(&stored.incarnation);
+        match file.and_then(|file| Self::decode(&file).ok()).filter(is_sound) {
+            Some(stored) => Self { stopped_at: Some(position), ..stored }.overwrite(storage),
+            None => Ok(()),
+        }
     }
 
     /// Reads a directory's identity, or creates one for an empty directory, and durably begins a new incarnation. Call
@@ -299,15 +348,14 @@ impl Identity {
                 .to_owned());
         }
         let lost_memory = before.is_some();
-        let lost_unsynced = before.as_ref().is_some_and(|old| old.boot_id != boot_id || is_worn);
+        // The fault that damaged one block may have destroyed other data.
+        let is_intact = |old: &Self| !is_worn && (old.boot_id == boot_id || old.stopped_at.is_some());
+        let lost_unsynced = before.as_ref().is_some_and(|old| !is_intact(old));
         let mut identity = match before {
             None => Self { disk_uuid: DiskUuid(chance), boot_id, ..Self::default() },
-            // The fault that damaged one block may have destroyed other data.
-            Some(old) if is_worn => Self { boot_id: !boot_id, ..old },
-            // If the process dies during recovery, the next start must doubt the log.
-            Some(old) if old.boot_id == boot_id => Self { boot_id: !boot_id, ..old },
-            // Keep the old boot id, so that the next start still knows of the loss.
-            Some(old) => old,
+            // If the process dies during recovery, the next start must doubt the log, unless the mark vouches for it.
+            // The old boot id must go, too: the directory may return to that machine after writes on this one.
+            Some(old) => Self { boot_id: !boot_id, stopped_at: old.stopped_at.filter(|_| !is_worn), ..old },
         };
         if planted.is(Mutant::CountLives) {
             identity.starts += 1;
@@ -338,6 +386,19 @@ fn is_worn(file: &Bytes) -> bool {
     blocks(file).iter().any(|block| Identity::decode_block(block).is_err())
 }
 
+/// Decodes the mark of an orderly stop at offset `at` of a block. Its checksum covers the block, so a mark that an
+/// older version has left behind a changed slot is void.
+fn decode_stop(block: &Bytes, at: usize) -> Option<u64> {
+    let (checked, sum) = block.get(..at + STOP_BYTES)?.split_last_chunk()?;
+    let position = u64::from_le_bytes(*checked.last_chunk()?);
+    (*sum == stop_sum(checked)).then_some(position)
+}
+
+/// Not a CRC: over parts that end with their own CRCs, that would be the same for every slot.
+fn stop_sum(checked: &[u8]) -> [u8; 4] {
+    (XxHash3_64::oneshot(checked) as u32).to_le_bytes()
+}
+
 /// Decodes the list of former incarnations.
 fn decode_past(bytes: &Bytes) -> Result<Vec<Lived>, DecodeError> {
     let mut reader = Reader::new(bytes.clone());
@@ -356,180 +417,4 @@ fn decode_past(bytes: &Bytes) -> Result<Vec<Lived>, DecodeError> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::sim::{Rng, SimDisk};
-    use std::collections::BTreeSet;
-
-    #[test]
-    fn a_damaged_identity_is_never_taken_for_another() {
-        let former =
-            [(2, 700), (1, 600)].map(|(life, until)| Lived { life: Incarnation(life), until }).to_vec();
-        let identity =
-            Identity { node: NodeId(7), incarnation: Incarnation(3), former, ..Identity::default() };
-        let (bytes, slot) = (identity.encode(), identity.encode_slot());
-        let used = identity.encode_block().len();
-        assert_eq!((bytes.len(), slot.len()), (2 * BLOCK_BYTES, SLOT_BYTES));
-        assert_eq!(Identity::decode(&bytes).as_ref(), Ok(&identity));
-        assert_eq!(Identity::decode(&slot), Ok(Identity { former: Vec::new(), ..identity.clone() }));
-        for bit in 0..used * 8 {
-            let mut flipped = bytes.to_vec();
-            flipped[bit / 8] ^= 1 << (bit % 8);
-            assert!(is_worn(&flipped.clone().into()));
-            assert_eq!(
-                Identity::decode(&flipped.clone().into()).as_ref(),
-                Ok(&identity),
-                "the other one is good"
-            );
-            flipped[BLOCK_BYTES] ^= 1;
-            assert!(Identity::decode(&flipped.into()).is_err());
-        }
-    }
-
-    /// Starts with the random seed `chance`, and returns the new identity.
-    fn raise_with(disk: &mut SimDisk, chance: u128) -> Result<Identity, String> {
-        Identity::raise(disk, chance, 1, Planted::NONE).map(|raised| raised.identity)
-    }
-
-    fn raise(disk: &mut SimDisk) -> Result<u32, String> {
-        raise_with(disk, 1).map(|identity| identity.starts)
-    }
-
-    #[test]
-    fn no_life_has_the_number_of_another_one_also_in_a_directory_that_was_put_back() {
-        let mut disk = SimDisk::default();
-        let mut seen = BTreeSet::new();
-        for chance in 0..50 {
-            assert!(seen.insert(raise_with(&mut disk, chance).unwrap().incarnation));
-        }
-        let snapshot = disk.clone();
-        for chance in 50..100 {
-            assert!(seen.insert(raise_with(&mut disk, chance).unwrap().incarnation));
-        }
-        let later = raise_with(&mut disk, 100).unwrap();
-        let mut back = snapshot;
-        for chance in 101..150 {
-            let identity = raise_with(&mut back, chance).unwrap();
-            assert!(seen.insert(identity.incarnation));
-            assert!(!identity.has_lived(later.incarnation), "it has never been that one");
-            assert!(!later.has_lived(identity.incarnation));
-        }
-    }
-
-    #[test]
-    fn a_directory_of_the_first_format_has_had_every_life_up_to_its_own() {
-        let mut out = Writer::default();
-        out.u64(MAGIC_1);
-        out.u128(5);
-        out.u32(3);
-        out.u128(6);
-        out.u32(4);
-        out.u128(u128::MAX - 1);
-        let slot = sealed(out);
-        let mut file = slot.to_vec();
-        file.resize(BLOCK_BYTES, 0);
-        file.extend_from_slice(&slot);
-        let mut disk = SimDisk::default();
-        disk.append(FileName::Identity, &file).unwrap();
-        let raised = Identity::raise(&mut disk, 9, !1, Planted::NONE).unwrap();
-        assert!(!raised.lost_unsynced, "the boot is the same");
-        let identity = raised.identity;
-        assert_eq!((identity.node, identity.cluster_id, identity.starts), (NodeId(3), ClusterId(5), 5));
-        assert!(
-            (1..=4).all(|life| identity.has_lived(Incarnation(life))) && !identity.has_lived(Incarnation(5))
-        );
-        let read = |disk: &mut SimDisk| Identity::decode(&disk.read(FileName::Identity).unwrap().unwrap());
-        assert_eq!(read(&mut disk).unwrap().former, [Lived { life: Incarnation(4), until: UNREAD }]);
-        assert_eq!(disk.length(FileName::Identity), Some(2 * BLOCK_BYTES as u64));
-        // On a full disk the file keeps its length.
-        let mut disk = SimDisk::default();
-        disk.append(FileName::Identity, &file).unwrap();
-        disk.set_capacity(Some(0));
-        for starts in 5..8 {
-            assert_eq!(raise(&mut disk), Ok(starts));
-        }
-        assert_eq!(read(&mut disk).unwrap().former.len(), 3);
-        assert_eq!(disk.length(FileName::Identity), Some((BLOCK_BYTES + SLOT_BYTES) as u64));
-    }
-
-    #[test]
-    fn a_new_life_needs_no_room_and_no_crash_or_lost_block_brings_an_old_one_back() {
-        let mut disk = SimDisk::default();
-        assert_eq!(raise(&mut disk), Ok(1));
-        disk.set_capacity(Some(0));
-        assert_eq!(raise(&mut disk), Ok(2));
-        disk.record();
-        assert_eq!(raise(&mut disk), Ok(3));
-        let mut seen = BTreeSet::new();
-        for (steps, seed) in (0..=disk.steps()).flat_map(|steps| (0..50).map(move |seed| (steps, seed))) {
-            let mut crashed = disk.crash_at(steps, &mut Rng::new(seed));
-            let lived = if steps == disk.steps() { 3 } else { 2 };
-            for lost in [None, Some(0), Some(BLOCK_BYTES as u64)] {
-                let mut crashed = crashed.clone();
-                let is_torn = lost.is_some_and(|block| {
-                    crashed.flip(FileName::Identity, block, 1);
-                    Identity::decode(&crashed.read(FileName::Identity).unwrap().unwrap()).is_err()
-                });
-                // A torn block together with a lost block is reported as an error.
-                let next = raise(&mut crashed);
-                assert!(
-                    is_torn || next.as_ref().is_ok_and(|&next| next > lived),
-                    "{steps} {lost:?}: {next:?}"
-                );
-                assert_eq!(next.is_err(), is_torn);
-            }
-            seen.insert(raise(&mut crashed).unwrap());
-        }
-        assert_eq!(seen, BTreeSet::from([3, 4]));
-    }
-
-    #[test]
-    fn a_file_with_one_slot_gets_its_second_one() {
-        let mut disk = SimDisk::default();
-        let old = Identity { starts: 6, ..Identity::default() };
-        disk.append(FileName::Identity, &old.encode_slot()).unwrap();
-        assert_eq!(raise(&mut disk), Ok(7));
-        assert_eq!(disk.length(FileName::Identity), Some(2 * BLOCK_BYTES as u64));
-    }
-
-    #[test]
-    fn what_a_power_loss_or_a_failed_sync_took_is_not_forgotten_with_the_next_start() {
-        let mut disk = SimDisk::default();
-        let mut lost = |boot_id, fails| {
-            let mut raised = Identity::raise(&mut disk, 1, boot_id, Planted::NONE).unwrap();
-            raised.log_read(&mut disk, boot_id, (9, true)).unwrap();
-            if fails {
-                raised.identity.doubt_unsynced(&mut disk, boot_id).unwrap();
-            }
-            raised.lost_unsynced
-        };
-        assert_eq!(
-            [lost(1, false), lost(1, true), lost(1, false), lost(1, false)],
-            [false, false, true, true]
-        );
-        let mut disk = SimDisk::default();
-        let mut lost = |boot_id| {
-            let mut raised = Identity::raise(&mut disk, 1, boot_id, Planted::NONE).unwrap();
-            raised.log_read(&mut disk, boot_id, (9, true)).unwrap();
-            raised.lost_unsynced
-        };
-        assert_eq!([lost(1), lost(1), lost(2), lost(2)], [false, false, true, true]);
-    }
-
-    #[test]
-    fn nor_is_what_a_log_lacked_even_if_the_start_that_found_it_came_to_nothing() {
-        for is_told in [true, false] {
-            let mut disk = SimDisk::default();
-            let mut lost = |is_whole: Option<bool>| {
-                let mut raised = Identity::raise(&mut disk, 1, 1, Planted::NONE).unwrap();
-                if let Some(is_whole) = is_whole {
-                    raised.log_read(&mut disk, 1, (9, is_whole)).unwrap();
-                }
-                raised.lost_unsynced
-            };
-            assert_eq!([lost(Some(true)), lost(Some(true))], [false, false]);
-            lost(is_told.then_some(false));
-            assert_eq!([lost(Some(true)), lost(Some(true))], [true, true]);
-        }
-    }
-}
+mod tests;

@@ -5,7 +5,9 @@
 //! on no acknowledged write depends on it, and its process may be killed.
 
 use super::Node;
+use super::identity::Identity;
 use super::io::Output;
+use crate::engine::Storage;
 use crate::ring::MemberState;
 use crate::wire::manager::NodeToManager;
 
@@ -32,6 +34,16 @@ impl Node {
     pub fn why_not_left(&self) -> Option<&'static str> {
         (self.departure == Departure::Wanted)
             .then_some("this node has not left the cluster as it was to: it is still a member, with data")
+    }
+
+    /// Records an orderly stop, so that the next start trusts the log on any machine. Everything that was written must
+    /// be synced, and the node must get no further input.
+    ///
+    /// # Errors
+    /// The disk refuses the write.
+    pub fn mark_stop(&self, storage: &mut impl Storage) -> std::io::Result<()> {
+        let (lives, boot_id) = (self.env.replica.stored_lives(), self.env.base.options.boot_id);
+        Identity::mark_stop(storage, &lives, boot_id, self.engine().written_position())
     }
 
     /// Stops the node. With `--leave-on-stop` the first call has it leave first, and a second one stops it.

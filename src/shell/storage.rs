@@ -8,6 +8,7 @@ mod disk;
 mod first;
 mod inspect;
 mod links;
+mod managers;
 mod probes;
 mod redis;
 mod relays;
@@ -40,6 +41,7 @@ use crate::wire::peer::{PeerReply, PeerRequest};
 use ahash::AHashMap;
 use first::{Taken, look_for_first};
 use links::{Line, Links, own_id};
+use managers::Managers;
 use redis::Redis;
 use relays::Relays;
 use settings::Settings;
@@ -101,7 +103,8 @@ struct Process {
     server: Server,
     door: Door,
     renewal: Renewal,
-    /// The data directory, to record possible loss of unsynced writes if the disk fails.
+    managers: Managers,
+    /// The data directory, to record how the process ends: in order, or with a failed disk.
     files: Files,
     readers: Readers,
     node: Node,
@@ -141,11 +144,12 @@ impl Process {
     /// `taken` is the identity conflict that caused an in-process restart, if any.
     fn start(settings: &Settings, taken: Option<Taken>) -> Result<Self, String> {
         let (mut net, bound) = listen(settings.listen, &settings.tls)?;
-        let addr = settings.advertised(bound);
+        let (addr, dir) = (settings.advertised(bound), settings.data_dir(bound));
+        let managers = settings.managers(&dir);
         let web = Web::start(&settings.http, &mut net, bound, |hosts, id| gateway::Options {
             program: NAME,
             holds_keys: true,
-            seeds: settings.managers.clone(),
+            seeds: managers.addrs.clone(),
             origins: settings.http.origins.clone(),
             hosts: hosts.and(&addr).and(&settings.advertised_to_clients(bound)),
             compat: settings.http.compat.clone(),
@@ -153,7 +157,6 @@ impl Process {
         })?;
         let redis =
             Redis::start(&settings.redis, &mut net, bound.port(), &settings.advertised_to_clients(bound))?;
-        let dir = settings.data_dir(bound);
         let mut files = if taken.is_some() { open_again(&dir)? } else { Files::open(&dir)? };
         let ports = [Some(bound), web.as_ref().map(Web::bound), redis.as_ref().map(|redis| redis.bound)];
         let access = NodeAccess::start(
@@ -177,14 +180,15 @@ impl Process {
             .map_err(|error| format!("cannot start the threads that read: {error}"))?;
         let shared = files.share();
         let door = Door::start(&net, &dir, true)?;
-        let renewal = Renewal::start(&net, settings.managers.clone())?;
+        let renewal = Renewal::start(&net, managers.addrs.clone())?;
         let mut server = Server::start(net, files)?;
         announce(&format_args!("{NAME}: listening on {bound}"));
-        let links = Links::new(settings.managers.clone(), server.now().mono);
+        let links = Links::new(managers.addrs.clone(), server.now().mono);
         let mut process = Self {
             server,
             door,
             renewal,
+            managers,
             files: shared,
             readers,
             node,
@@ -209,7 +213,8 @@ impl Process {
 
     fn run(mut self) -> Result<End, String> {
         let served = self.serve();
-        let Self { server, mut files, mut node, end, .. } = self;
+        let Self { server, managers, mut files, mut node, end, .. } = self;
+        drop(managers);
         // If serving succeeded, a failure can only come from the final sync in `finish`.
         let may_lack_sync = served.is_ok() || server.has_lost_disk();
         let finished = served.and_then(|()| server.finish());
@@ -222,11 +227,16 @@ impl Process {
             }
             return Err(text);
         }
-        match (end, node.why_not_left()) {
-            (Some(End::Taken(taken)), _) => Ok(End::Taken(taken)),
-            (_, Some(text)) => Err(text.to_owned()),
-            (_, None) => Ok(End::Stopped),
+        if let Some(End::Taken(taken)) = end {
+            return Ok(End::Taken(taken));
         }
+        if let Err(error) = node.mark_stop(&mut files) {
+            log::warn!(
+                "the orderly stop cannot be recorded ({error}): after a reboot this node compares its copies with the \
+                 other owners', as after a power cut"
+            );
+        }
+        node.why_not_left().map_or(Ok(End::Stopped), |text| Err(text.to_owned()))
     }
 
     fn serve(&mut self) -> Result<(), String> {
@@ -358,6 +368,9 @@ impl Process {
         {
             self.reply(now, *conn, *request, &self.access.answer(&asked).message());
             return Ok(());
+        }
+        if matches!(input, Input::Manager(ManagerToNode::Joined { .. })) {
+            self.managers.remember();
         }
         let mut outputs = std::mem::take(&mut self.outputs);
         self.node.handle(now, input, &mut outputs);

@@ -85,7 +85,31 @@ impl World {
         self.tell_node(proc, Input::Stop);
     }
 
-    /// Schedules the restart of a node that has stopped.
+    /// Ends a node that has stopped in order, as the shell does: its queue is written and synced, and the stop is
+    /// marked. Every other time its machine is rebooted, which must cost it nothing.
+    pub(super) fn stopped_in_order(&mut self, proc: ProcId) {
+        let process = &mut self.procs[proc.0];
+        let is_synced = !process.sync_fails && {
+            // What does not fit on a full disk is dropped.
+            let mut queue = process.disk_queue.iter();
+            let written = queue.position(|request| process.writer.write(&mut process.disk, request).is_err());
+            process.disk_queue.drain(..written.unwrap_or(process.disk_queue.len()));
+            process.writer.sync(&mut process.disk).is_ok()
+        };
+        let is_marked = match &process.running {
+            Running::Node(node) => is_synced && node.mark_stop(&mut process.disk).is_ok(),
+            Running::Manager(_) | Running::Client(_) | Running::Down => false,
+        };
+        let mut rng = Rng::new(self.rng.any());
+        self.away(&mut rng, proc);
+        if is_marked && rng.once_in(2) {
+            self.note(|| format!("the machine of node{} is rebooted", proc.0));
+            self.procs[proc.0].disk.lose_power(&mut rng);
+            self.procs[proc.0].boot_id += 1;
+        }
+    }
+
+    /// Schedules the restart of a node that has ended.
     pub(super) fn stopped(&mut self, proc: ProcId) {
         let mut rng = Rng::new(self.rng.any());
         self.away(&mut rng, proc);

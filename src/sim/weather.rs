@@ -350,8 +350,10 @@ fn stall(world: &mut World, rng: &mut Rng, victim: ProcId) {
 
 /// A machine loses power, and comes back a while later.
 fn lose_power(world: &mut World, rng: &mut Rng, victim: ProcId) {
+    let was_running = matches!(world.procs[victim.0].running, Running::Node(_));
     world.crash(victim, true);
     let process = &mut world.procs[victim.0];
+    process.has_dropped |= was_running;
     process.disk.lose_power(rng);
     process.boot_id += 1;
     let away_us = rng.range(100_000, 4_000_000);

@@ -2,6 +2,7 @@
 //! processes.
 
 mod effects;
+mod restarts;
 
 use crate::common::client::Client;
 use crate::common::cluster::{Cluster, status_of};

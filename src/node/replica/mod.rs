@@ -47,7 +47,7 @@ use crate::engine::{Damage, DiskEvent, Engine, EngineSettings, FileName, Recover
 use crate::limits::BATCH_REQUESTS_MAX;
 use crate::mutant::{Mutant, Planted};
 use crate::ring::Durability;
-use crate::types::{Dot, Fence, Instant, KeyspaceId, Shard};
+use crate::types::{Dot, Fence, Incarnation, Instant, KeyspaceId, Shard};
 use crate::version::{KeyMarks, Object, VersionVector};
 use crate::wire::codec::DecodeError;
 use crate::wire::peer::{PeerReply, Refusal};
@@ -221,6 +221,12 @@ impl Replica {
     pub fn begin_incarnation(&mut self) -> bool {
         let next = self.next_identity.take_if(|next| self.engine.is_durable(next.1, Durability::Sync));
         next.map(|(identity, _)| self.identity = identity).is_some()
+    }
+
+    /// The present incarnation, and the one that is being written.
+    pub fn stored_lives(&self) -> Vec<Incarnation> {
+        let next = self.next_identity.iter().map(|(next, _)| next.incarnation);
+        next.chain([self.identity.incarnation]).collect()
     }
 
     /// Removes shards that other nodes own now.

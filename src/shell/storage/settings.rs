@@ -3,6 +3,7 @@
 use super::NAME;
 use super::disk::DiskOptions;
 use super::inspect::Inspection;
+use super::managers::Managers;
 use super::redis;
 use crate::access::certs::Invitation;
 use crate::limits::{
@@ -21,11 +22,10 @@ use crate::shell::{random, web};
 use crate::text::human_bytes;
 use getopts::{Matches, Options};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 const LISTEN_DEFAULT: &str = "127.0.0.1:7401";
-const MANAGER_DEFAULT: &str = "127.0.0.1:7400";
 const MANAGER_ENV: &str = "GTSTORE_MANAGER";
 const WEIGHT_DEFAULT: u16 = 100;
 /// Options that `--help` leaves out.
@@ -36,7 +36,8 @@ const HIDDEN: &[(&str, &str)] = &[("segment-bytes", "SIZE"), ("scrub-bytes-per-s
 pub(super) struct Settings {
     /// Inspect a directory instead of running a node.
     pub(super) inspection: Option<Inspection>,
-    pub(super) managers: Vec<String>,
+    /// Those of the option or the environment; empty if neither names any.
+    managers: Vec<String>,
     pub(super) listen: SocketAddr,
     advertise: Option<String>,
     data_dir: Option<PathBuf>,
@@ -55,8 +56,7 @@ impl Settings {
         let mut program = program();
         let matches = program.parse_also(args, HIDDEN)?;
         let settings = certs::given_invitation().and_then(|invitation| {
-            let invited_to = invitation.as_ref().map(|invitation| invitation.managers.join(","));
-            Self::from_matches(&matches, std::env::var(MANAGER_ENV).ok().or(invited_to))?.invited(invitation)
+            Self::from_matches(&matches, std::env::var(MANAGER_ENV).ok())?.invited(invitation)
         });
         settings.map_err(|what| program.usage_error(&what))
     }
@@ -70,11 +70,11 @@ impl Settings {
 
     fn from_matches(matches: &Matches, manager_env: Option<String>) -> Result<Self, String> {
         let managers =
-            matches.opt_str("manager").or(manager_env).unwrap_or_else(|| MANAGER_DEFAULT.to_owned());
+            matches.opt_str("manager").or(manager_env).map_or(Ok(Vec::new()), |list| addr_list(&list));
         let listen = matches.opt_str("listen").unwrap_or_else(|| LISTEN_DEFAULT.to_owned());
         let mut settings = Self {
             inspection: inspection(matches)?,
-            managers: addr_list(&managers).map_err(|error| format!("--manager: {error}"))?,
+            managers: managers.map_err(|error| format!("--manager: {error}"))?,
             listen: listen_addr(&listen).map_err(|error| format!("--listen: {error}"))?,
             advertise: addr_of(matches, "advertise")?,
             data_dir: matches.opt_str("data-dir").map(PathBuf::from),
@@ -132,7 +132,14 @@ impl Settings {
                 )
             });
         };
-        certs::join_once(dir, invitation, &self.managers, &self.tls.hosts)
+        let managers = self.managers(&self.data_dir(self.listen));
+        certs::join_once(dir, invitation, &managers.addrs, &self.tls.hosts)
+    }
+
+    /// The managers that the node in this data directory dials.
+    pub(super) fn managers(&self, dir: &Path) -> Managers {
+        let invited = self.invitation.as_ref().map_or(&[][..], |invitation| &invitation.managers);
+        Managers::choose(dir, &self.managers, invited)
     }
 
     /// Pins the bound addresses, so that an in-process restart reuses them.
@@ -252,7 +259,8 @@ fn program() -> Program {
         .optopt(
             "",
             "manager",
-            "where the manager is ($GTSTORE_MANAGER, else 127.0.0.1:7400); several are tried in turn",
+            "where the manager is ($GTSTORE_MANAGER, else where it was last time, else 127.0.0.1:7400); several are \
+             tried in turn",
             "HOST:PORT[,...]",
         )
         .optopt("", "listen", "where to listen (127.0.0.1:7401); port 0 picks a free one", "HOST:PORT")
@@ -361,8 +369,8 @@ mod tests {
     }
 
     #[test]
-    fn the_manager_is_the_options_then_the_environments_then_the_default() {
-        assert_eq!(settings(&[], None).unwrap().managers, [MANAGER_DEFAULT]);
+    fn the_manager_is_the_options_then_the_environments() {
+        assert_eq!(settings(&[], None).unwrap().managers, [""; 0]);
         assert_eq!(settings(&[], Some("a:1,b:2")).unwrap().managers, ["a:1", "b:2"]);
         assert_eq!(settings(&["--manager", "c:3"], Some("a:1")).unwrap().managers, ["c:3"]);
     }

@@ -67,7 +67,7 @@ impl World {
             }
             Output::IdentityChanged => {}
             Output::Left => self.let_go(proc),
-            Output::Stopped => self.stopped(proc),
+            Output::Stopped => self.stopped_in_order(proc),
             Output::Taken(_) => self.turned_away(proc),
             // A clone of a running machine exits, and the operator gives it an empty directory. A process that its
             // clone displaced while it was silent is restarted.

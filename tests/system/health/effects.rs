@@ -6,7 +6,6 @@ use crate::common::preload::Preload;
 use crate::common::process::{Port, Server};
 use crate::common::wait_until;
 use crate::http::{http, metric};
-use gtstore::node::identity::Identity;
 use gtstore::ring::Durability;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -39,14 +38,6 @@ fn all_say(cluster: &mut Cluster, headline: &str) {
             (is_told && metric(server, &format!("gtstore_health{{state=\"{state}\"}}")) == 1.0).then_some(())
         });
     }
-}
-
-/// Makes a node that has ended take its next start for one after a reboot.
-fn reboot(server: &Server) {
-    let path = server.dir.join("identity");
-    let mut identity = Identity::decode(&std::fs::read(&path).unwrap().into()).unwrap();
-    identity.boot_id ^= 1;
-    std::fs::write(path, identity.encode()).unwrap();
 }
 
 #[test]
@@ -124,7 +115,7 @@ fn learners_without_a_majority_are_an_outage_everywhere_and_in_the_clients_error
     let absent = id_of(&cluster, 2);
     cluster.nodes.iter_mut().for_each(Server::kill);
     for node in 0..2 {
-        reboot(&cluster.nodes[node]);
+        cluster.nodes[node].reboot();
         cluster.start_node(node);
     }
     all_say(&mut cluster, "Unavailable: the strong keys of keyspace quick are refused in all 64 sectors");

@@ -1,0 +1,103 @@
+//! The addresses of the managers, which a node remembers in its data directory: one `HOST:PORT` on each line.
+//!
+//! They are stored once a manager has admitted the node, so that a mistyped address does not replace a good one.
+
+use crate::shell::args::check_addr;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read, Write};
+use std::path::{Path, PathBuf};
+use std::thread::JoinHandle;
+
+const DEFAULT: &str = "127.0.0.1:7400";
+const NAME: &str = "managers";
+const DRAFT_NAME: &str = "managers.draft";
+/// Far more than any list of addresses takes.
+const BYTES_MAX: u64 = 64 << 10;
+
+/// The managers that a node dials, and their file.
+pub(super) struct Managers {
+    /// In the order in which they are tried.
+    pub(super) addrs: Vec<String>,
+    dir: PathBuf,
+    is_stored: bool,
+    writer: Option<JoinHandle<()>>,
+}
+
+impl Managers {
+    /// Those that are `named` by the option or the environment. Without any, those of the invitation and the
+    /// remembered ones, since either may be out of date.
+    pub(super) fn choose(dir: &Path, named: &[String], invited: &[String]) -> Self {
+        let remembered = read(&dir.join(NAME)).unwrap_or_else(|why| {
+            log::warn!("{} is ignored: {why}", dir.join(NAME).display());
+            Vec::new()
+        });
+        let mut addrs = named.to_vec();
+        for addr in remembered.iter().chain(invited).filter(|_| named.is_empty()) {
+            if !addrs.contains(addr) {
+                addrs.push(addr.clone());
+            }
+        }
+        if addrs.is_empty() {
+            addrs.push(DEFAULT.to_owned());
+        }
+        Self { is_stored: addrs == remembered, addrs, dir: dir.to_owned(), writer: None }
+    }
+
+    /// A manager has admitted the node. Stores the addresses if they are new, on a thread: the loop never syncs.
+    pub(super) fn remember(&mut self) {
+        if std::mem::replace(&mut self.is_stored, true) {
+            return;
+        }
+        let (dir, text) = (self.dir.clone(), self.addrs.join("\n") + "\n");
+        let write = move || replace(&dir, &text).unwrap_or_else(|error| warn_unstored(&error));
+        let writer = std::thread::Builder::new().name(NAME.to_owned()).spawn(write);
+        self.writer = writer.inspect_err(warn_unstored).ok();
+    }
+}
+
+impl Drop for Managers {
+    /// No write may outlast the directory's lock.
+    fn drop(&mut self) {
+        let _ = self.writer.take().map(JoinHandle::join);
+    }
+}
+
+fn warn_unstored(error: &io::Error) {
+    log::warn!("the manager's address cannot be stored ({error}): name it with --manager at the next start");
+}
+
+fn read(path: &Path) -> Result<Vec<String>, String> {
+    let mut text = String::new();
+    match File::open(path).and_then(|file| file.take(BYTES_MAX).read_to_string(&mut text)) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error.to_string()),
+        Ok(_) | Err(_) => text.split_whitespace().map(check_addr).collect(),
+    }
+}
+
+fn replace(dir: &Path, text: &str) -> io::Result<()> {
+    let mut draft = File::create(dir.join(DRAFT_NAME))?;
+    draft.write_all(text.as_bytes())?;
+    draft.sync_all()?;
+    fs::rename(dir.join(DRAFT_NAME), dir.join(NAME))?;
+    File::open(dir)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn named_managers_win_and_are_remembered_only_once_one_has_admitted_the_node() {
+        let dir = tempfile::tempdir().unwrap();
+        let list = |addrs: &str| addrs.split_terminator(',').map(str::to_owned).collect::<Vec<_>>();
+        let choose = |named, invited| Managers::choose(dir.path(), &list(named), &list(invited));
+        assert_eq!(choose("", "").addrs, [DEFAULT]);
+        choose("", "a:1,b:2").remember();
+        assert_eq!(choose("mistyped:1", "a:1").addrs, ["mistyped:1"]);
+        assert_eq!(choose("", "").addrs, ["a:1", "b:2"]);
+        choose("c:3", "").remember();
+        assert_eq!(choose("", "a:1,c:3").addrs, ["c:3", "a:1"]);
+        fs::write(dir.path().join(NAME), b"\xff").unwrap();
+        assert_eq!(choose("", "").addrs, [DEFAULT]);
+    }
+}
