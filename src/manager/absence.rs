@@ -5,7 +5,7 @@
 
 use super::Manager;
 use crate::limits::REPORT_STALE_MS;
-use crate::ring::{ChangeError, MemberState, Table, validate};
+use crate::ring::{ChangeError, MemberState, Slot, Table, validate};
 use crate::types::{Instant, NodeId};
 use std::collections::BTreeSet;
 
@@ -46,6 +46,59 @@ impl Manager {
         };
         let members = table.members.iter().filter(|entry| may_be_back(entry.1.state));
         members.map(|(&node, _)| node).filter(|&node| self.is_away(node, now)).collect()
+    }
+
+    /// Checks that neither the manager nor any live member hears a node.
+    pub(super) fn check_dead(&self, now: Instant, node: NodeId) -> Result<(), ChangeError> {
+        let mut members = self.table.present().map(|(member, _)| member);
+        if self.members.is_up(node, now) {
+            Err(ChangeError::Other(format!("node {node} is up; have it leave, or stop its process first")))
+        } else if let Some(other) = members.find(|&other| self.members.still_hears(other, node, now)) {
+            Err(ChangeError::Other(format!(
+                "node {node} is up: node {other} hears it, and only the manager does not; see `gtstore health`, or \
+                 stop its process first"
+            )))
+        } else if now < self.known_at() {
+            let why = "the manager was just started, or stood still, and does not know yet who is up";
+            Err(ChangeError::NotKnownYet(why.to_owned()))
+        } else if self.is_heard_elsewhere(now, &self.table, node) {
+            Err(ChangeError::NotKnownYet(format!("not all members have found node {node} to be down yet")))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether a node has reported that it does not hear most members.
+    pub(super) fn is_in_minority(&self, node: NodeId) -> bool {
+        self.table.is_minority(|other| self.members.may_hear(node, other))
+    }
+
+    /// Checks that `next` takes no sector from a node on the minority side of a partition. That node would hold the
+    /// move back (`node::handover`), and with it all later plans.
+    pub(super) fn check_sides(&self, now: Instant, before: &Table, next: &Table) -> Result<(), ChangeError> {
+        let slots = next.sectors.iter().flat_map(|sector| &sector.slots);
+        let old_owners: BTreeSet<NodeId> =
+            slots.filter(|slot| matches!(slot, Slot::Moving { .. })).map(Slot::holder).collect();
+        let is_stranded = |&node: &NodeId| self.members.is_up(node, now) && self.is_in_minority(node);
+        match old_owners.into_iter().filter(|&node| !before.is_lost(node)).find(is_stranded) {
+            None => Ok(()),
+            Some(node) => Err(ChangeError::Other(format!(
+                "node {node} hears fewer than half of the members, and writes that only its side has would be lost if \
+                 it handed sectors over; mend the network, or start or replace the nodes that are down, first"
+            ))),
+        }
+    }
+
+    /// Whether new members must wait for an owner that is away, because the owners that are up are too few for all
+    /// copies. If it is dead they take its place, and sectors that they had taken from the others would move back.
+    pub(super) fn is_successor_awaited(&self, now: Instant, table: &Table) -> bool {
+        let (owners, away) = (table.owners(), self.away(now, table));
+        let stays = |node: &NodeId| table.members.get(node).is_some_and(|member| member.may_own());
+        owners.iter().all(stays)
+            && owners.difference(&away).count() < usize::from(table.n)
+            && table
+                .present()
+                .any(|(node, member)| member.state == MemberState::Joining && !owners.contains(&node))
     }
 
     /// Runs `plan` without the members that are away, and returns the successor of `before` and the members left out.

@@ -14,7 +14,7 @@ use super::Manager;
 use crate::limits::{PLAN_SETTLE_MS, REPORT_MS};
 use crate::mutant::Mutant;
 use crate::ring::change::give_up;
-use crate::ring::{MemberState, Table};
+use crate::ring::{Durability, MemberState, Table};
 use crate::types::{Instant, NodeId, Now};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,6 +36,8 @@ pub(super) struct Silences {
     counted_at: Instant,
     /// No member is evicted before this time.
     not_before: Instant,
+    /// The members of which the log has said that they are kept for their single copies.
+    spared: BTreeSet<NodeId>,
 }
 
 impl Manager {
@@ -83,7 +85,17 @@ impl Manager {
             return;
         }
         self.silences.not_before = now.mono.after_ms(AGAIN_MS);
-        let Some(node) = self.evictable(now.mono, next) else { return };
+        let mut due = self.evictable(now.mono, next);
+        let spared = due.extract_if(.., |node| self.single_copies_of(next, *node).is_some()).collect();
+        let logged = std::mem::replace(&mut self.silences.spared, spared);
+        for &node in self.silences.spared.difference(&logged) {
+            log::warn!(
+                "node {node} has been away for too long, and is not evicted: it has the only copy of keys of keyspace \
+                 {}. Start it again, or give them up with `gtstore cluster replace {node}` or --evict-single-copies",
+                self.single_copies_of(next, node).unwrap_or_default()
+            );
+        }
+        let Some(&node) = due.first() else { return };
         let mut without = next.clone();
         give_up(&mut without, node);
         if let Err(error) = self.check_room(now.mono, &without) {
@@ -96,14 +108,23 @@ impl Manager {
         self.plan_at = Some(now.mono.after_ms(PLAN_SETTLE_MS));
     }
 
-    /// The longest-silent member that is due and safe to evict. During a rebuild only members that may block it
-    /// qualify, since any other may hold the last copy of some write.
-    fn evictable(&self, now: Instant, table: &Table) -> Option<NodeId> {
-        let most_heard = self.most_heard(now, table)?;
+    /// A keyspace whose only copy of some sector is on `node`, and must not be dropped. One in memory is lost with
+    /// every restart, and does not count.
+    fn single_copies_of<'a>(&self, table: &'a Table, node: NodeId) -> Option<&'a str> {
+        let is_first = || table.sectors.iter().any(|sector| sector.holders(1).any(|holder| holder == node));
+        let mut keyspaces = table.keyspaces.values().filter(|keyspace| !keyspace.is_draining());
+        let single = keyspaces.find(|it| it.settings.n == 1 && it.settings.durability != Durability::Memory);
+        single.filter(|_| !self.evicts_single_copies && is_first()).map(|keyspace| keyspace.name.as_str())
+    }
+
+    /// The members that are due and have other copies, the longest silent first. During a rebuild only members that
+    /// may block it qualify, since any other may hold the last copy of some write.
+    fn evictable(&self, now: Instant, table: &Table) -> Vec<NodeId> {
+        let Some(most_heard) = self.most_heard(now, table) else { return Vec::new() };
         let is_up = |node| self.members.is_up(node, now);
         let up = table.eligible().filter(|&(node, _)| is_up(node)).count();
         if up < usize::from(table.n) || !table.is_serving() {
-            return None;
+            return Vec::new();
         }
         let is_rebuilding = table.members.values().any(|member| member.state == MemberState::Lost);
         let awaited = is_rebuilding.then(|| match self.planted.is(Mutant::EvictOneAlone) {
@@ -117,15 +138,17 @@ impl Manager {
                 && since.after_ms(self.evict_after_ms.unwrap_or(u64::MAX)) <= most_heard
         };
         let due = self.silences.since.iter().filter(|&(&node, &since)| is_due(node, since));
-        due.filter(|(node, _)| awaited.as_ref().is_none_or(|awaited| awaited.contains(node)))
+        let mut due: Vec<_> = due
+            .filter(|(node, _)| awaited.as_ref().is_none_or(|awaited| awaited.contains(node)))
             .filter(|&(&node, _)| !self.is_heard_elsewhere(now, table, node))
             .filter(|&(&node, _)| self.is_held_elsewhere(now, table, node))
-            .min_by_key(|&(_, since)| since)
-            .map(|(&node, _)| node)
+            .collect();
+        due.sort_by_key(|&(_, since)| since);
+        due.into_iter().map(|(&node, _)| node).collect()
     }
 
     /// Whether some live member has not reported `node` as silent, and so may still hear it.
-    fn is_heard_elsewhere(&self, now: Instant, table: &Table, node: NodeId) -> bool {
+    pub(super) fn is_heard_elsewhere(&self, now: Instant, table: &Table, node: NodeId) -> bool {
         let mut others = table.present().map(|(other, _)| other).filter(|&other| other != node);
         let hears = |other| {
             !table.is_lost(other) && self.members.is_up(other, now) && self.members.may_hear(other, node)
@@ -136,7 +159,7 @@ impl Manager {
     /// Whether each sector of `node` has another copy on a live member whose copies are complete. A damaged or
     /// restored copy does not count, since it may need `node` to be refilled.
     ///
-    /// Keyspaces with fewer copies are checked too, except single-copy ones, which would block every eviction. A
+    /// Keyspaces with fewer copies are checked too, except single-copy ones: see `single_copies_of`. A
     /// strong keyspace needs half of its copies, so that one of every majority is left.
     fn is_held_elsewhere(&self, now: Instant, table: &Table, node: NodeId) -> bool {
         let is_live = |holder: NodeId| {

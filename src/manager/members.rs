@@ -121,7 +121,7 @@ impl Manager {
         match message {
             NodeToManager::Join(join) => {
                 self.wishes.joins.retain(|waiting| waiting.0 != conn);
-                if let Some(join) = self.defer_rival(conn, join) {
+                if let Some(join) = self.defer_rival(now.mono, conn, join) {
                     self.queue_join(now.mono, conn, join, out);
                 }
             }
@@ -132,6 +132,7 @@ impl Manager {
                     (seen.vitals, seen.has_reported) = (vitals, true);
                     seen.silent = silent.into_iter().collect();
                 }
+                node.into_iter().for_each(|node| self.void_arrivals_in_minority(node));
                 if node.is_some_and(|node| self.left_out.remove(&node)) {
                     self.plan_at = Some(now.mono.after_ms(PLAN_SETTLE_MS));
                 }

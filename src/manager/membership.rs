@@ -80,6 +80,21 @@ impl Manager {
         }
     }
 
+    /// Forgets what a node has reported as arrived, if it is on the minority side. It has taken writes since.
+    pub(super) fn void_arrivals_in_minority(&mut self, source: NodeId) {
+        if !self.arrivals.from.is_empty() && self.is_in_minority(source) {
+            let table = &self.table;
+            let is_its_own = |copy: &Arrived| {
+                table
+                    .sector(copy.sector)
+                    .slots
+                    .iter()
+                    .any(|slot| is_of(slot, copy) && slot.holder() == source)
+            };
+            self.arrivals.from.retain(|copy, _| !is_its_own(copy));
+        }
+    }
+
     /// Schedules the table that settles finished moves: at once if all have finished, otherwise after a delay that
     /// batches further arrivals.
     pub(super) fn settle_soon(&mut self) {
@@ -270,9 +285,8 @@ impl Manager {
         Ok(())
     }
 
-    /// Refuses to replace a node that is up, or to move data to or from a node that is away.
+    /// Refuses to replace a node that any member hears, or to move data to or from a node that is away.
     fn check_liveness(&self, now: Instant, change: Change) -> Result<(), ChangeError> {
-        let known_at = self.known_at();
         let gets = match change {
             Change::Join(node) | Change::Move { to: node, .. } | Change::Replace { by: Some(node), .. } => {
                 Some(node)
@@ -297,15 +311,7 @@ impl Manager {
                 );
                 Err(ChangeError::Other(text))
             }
-            Change::Replace { dead, .. } if self.members.is_up(dead, now) => {
-                let text = format!("node {dead} is up; have it leave, or stop its process first");
-                Err(ChangeError::Other(text))
-            }
-            Change::Replace { dead, .. } if now < known_at && self.table.members.contains_key(&dead) => {
-                let text = "the manager was just started, or stood still, and does not know yet who is up; \
-                            try again";
-                Err(ChangeError::Other(text.to_owned()))
-            }
+            Change::Replace { dead, .. } if may_be_back(dead) => self.check_dead(now, dead),
             Change::Replace { .. }
             | Change::Join(_)
             | Change::Leave(_)
@@ -347,6 +353,7 @@ impl Manager {
             // Explicit moves need no plan. Members that are away are only excluded as sources.
             let away = self.away(now, table);
             let next = enact(table, heat, &away)?;
+            self.check_sides(now, table, &next)?;
             return self.check_room(now, &next).map(|()| (next, away));
         }
         let (next, left_out) = self.planned(now, before, table, |away| enact(table, heat, away))?;
@@ -359,6 +366,10 @@ impl Manager {
                 Err(ChangeError::MostAway { .. }) if !leaves => {}
                 checked => checked?,
             }
+        }
+        // Dead nodes look like the other side of a partition, and replacing them is the way out.
+        if !table.staged.iter().any(|change| matches!(change, Change::Replace { .. })) {
+            self.check_sides(now, table, &next)?;
         }
         self.check_room(now, &next)?;
         Ok((next, left_out))

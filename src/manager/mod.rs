@@ -69,6 +69,8 @@ pub struct Options {
     /// Milliseconds of silence after which a member is evicted and its sectors are rebuilt on the others. With
     /// `None`, only an operator evicts.
     pub evict_after_ms: Option<u64>,
+    /// Whether that eviction may drop the keys of keyspaces with one copy.
+    pub evicts_single_copies: bool,
     /// A random id, used if the cluster is new.
     pub fresh_cluster: ClusterId,
     /// A planted bug, for the simulator.
@@ -92,6 +94,7 @@ pub struct Manager {
     members: Members,
     rivals: Vec<Rival>,
     evict_after_ms: Option<u64>,
+    evicts_single_copies: bool,
     silences: Silences,
     /// Since when the manager has run without a break: its start, or the end of its last stall.
     awake_since: Option<Instant>,
@@ -262,6 +265,7 @@ impl Manager {
             members: Members::default(),
             rivals: Vec::new(),
             evict_after_ms: options.evict_after_ms,
+            evicts_single_copies: options.evicts_single_copies,
             silences: Silences::default(),
             awake_since: None,
             awake_at: Instant::default(),
@@ -440,6 +444,10 @@ impl Manager {
         }
         if !first && self.may_come(now.mono) {
             self.plan_at = Some(self.known_at());
+            return;
+        }
+        if !first && self.is_successor_awaited(now.mono, next) {
+            self.plan_at = Some(now.mono.after_ms(PLAN_SETTLE_MS));
             return;
         }
         let place = |away: &BTreeSet<NodeId>| Ok(outlook::placed(next, away));

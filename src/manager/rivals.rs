@@ -13,13 +13,15 @@
 //! Only `Here` proves that the first process is alive, since other messages may have been sent before it died. Its
 //! silence counts from `Contested` on: before that the manager may have been stalled, or too busy to take its
 //! reports.
+//!
+//! A node that comes with the address of another member is a rival of that member in the same way. It may be the
+//! successor of a node that has lost its disk, or have a copy of that node's configuration.
 
 use super::Manager;
 use super::io::Output;
 use crate::limits::REPORT_STALE_MS;
-use crate::types::{ConnId, DiskUuid, Incarnation, Instant, NodeId};
+use crate::types::{ConnId, Incarnation, Instant, NodeId};
 use crate::wire::manager::{Join, ManagerToNode};
-use std::collections::BTreeSet;
 
 /// A deferred join.
 #[derive(Debug)]
@@ -34,7 +36,7 @@ pub(super) struct Rival {
 
 /// The decision about a rival.
 enum Verdict {
-    /// The first process has not been admitted yet.
+    /// The first process has not been admitted yet, or may be about to connect.
     Waits,
     /// The first process is this node, and has not replied yet.
     Asks(NodeId),
@@ -44,17 +46,44 @@ enum Verdict {
 }
 
 impl Manager {
-    /// Defers a join if another process uses its data directory. Otherwise returns the join.
-    pub(super) fn defer_rival(&mut self, conn: ConnId, join: Join) -> Option<Join> {
+    /// Defers a join if another process may use its data directory or its address. Otherwise returns the join.
+    pub(super) fn defer_rival(&mut self, now: Instant, conn: ConnId, join: Join) -> Option<Join> {
         self.rivals.retain(|rival| rival.conn != conn);
         let is_first = |(first, waiting): &(ConnId, Join)| {
-            *first != conn && waiting.disk_uuid == join.disk_uuid && waiting.incarnation != join.incarnation
+            *first != conn && waiting.incarnation != join.incarnation && waiting.disk_uuid == join.disk_uuid
         };
-        if self.members.rival(conn, &join).is_none() && !self.wishes.joins.iter().any(is_first) {
+        let is_contested = self.first_of(conn, &join).is_some()
+            || self.wishes.joins.iter().any(is_first)
+            || self.is_address_unsettled(now, &join);
+        if !is_contested {
             return Some(join);
         }
         self.rivals.push(Rival { conn, join, asked: None, is_refuted: false });
         None
+    }
+
+    /// The connected node whose data directory or address a join claims.
+    fn first_of(&self, conn: ConnId, join: &Join) -> Option<NodeId> {
+        let is_connected = |&node: &NodeId| self.members.connection(node).is_some();
+        self.members.rival(conn, join).or_else(|| self.others_at(join).find(is_connected))
+    }
+
+    /// The other members at a join's address. A member may keep an address that it has been admitted at.
+    fn others_at(&self, join: &Join) -> impl Iterator<Item = NodeId> {
+        let there = || self.table.present().filter(|(_, member)| member.addr == join.addr);
+        let is_its_own = there().any(|(_, member)| member.disk_uuid == join.disk_uuid);
+        there().map(|(node, _)| node).filter(move |_| !is_its_own)
+    }
+
+    /// Whether another node with a join's address waits to be admitted, or has not had the time to connect.
+    fn is_address_unsettled(&self, now: Instant, join: &Join) -> bool {
+        let is_other =
+            |(_, other): &(ConnId, Join)| other.addr == join.addr && other.disk_uuid != join.disk_uuid;
+        self.wishes.joins.iter().any(is_other) || (now < self.known_at() && self.awaits_member_at(join))
+    }
+
+    fn awaits_member_at(&self, join: &Join) -> bool {
+        self.others_at(join).any(|node| self.members.seen(node).is_none())
     }
 
     /// Records a node's `Here` reply to `Contested`.
@@ -70,10 +99,8 @@ impl Manager {
         if self.rivals.is_empty() {
             return;
         }
-        let mut waiting: BTreeSet<DiskUuid> =
-            self.wishes.joins.iter().map(|waiting| waiting.1.disk_uuid).collect();
         for mut rival in std::mem::take(&mut self.rivals) {
-            match self.judge(now, &rival, &waiting) {
+            match self.judge(now, &rival) {
                 Verdict::Waits => self.rivals.push(rival),
                 Verdict::Asks(node) => {
                     let asked = rival.asked.map(|asked| asked.0);
@@ -84,10 +111,16 @@ impl Manager {
                     }
                     self.rivals.push(rival);
                 }
-                Verdict::LetIn => {
-                    // Any further processes with this directory are now rivals of this one.
-                    waiting.insert(rival.join.disk_uuid);
-                    self.queue_join(now, rival.conn, rival.join, out);
+                // Any further processes with this directory or address are now rivals of this one.
+                Verdict::LetIn => self.queue_join(now, rival.conn, rival.join, out),
+                Verdict::TurnedAway(node) if self.members.rival(rival.conn, &rival.join).is_none() => {
+                    let text = format!(
+                        "node {node} runs, and advertises {} too; give this node an address of its own that the other \
+                         machines reach, with --advertise",
+                        rival.join.addr
+                    );
+                    log::warn!("a node may not join: {text}");
+                    out.push(Output::Node { conn: rival.conn, message: ManagerToNode::Rejected { text } });
                 }
                 Verdict::TurnedAway(node) => {
                     let first = self.table.members.get(&node).map_or("", |member| member.addr.as_str());
@@ -104,12 +137,12 @@ impl Manager {
         }
     }
 
-    /// Decides about a rival. `waiting` holds the directories of queued joins.
-    fn judge(&self, now: Instant, rival: &Rival, waiting: &BTreeSet<DiskUuid>) -> Verdict {
-        if waiting.contains(&rival.join.disk_uuid) {
+    fn judge(&self, now: Instant, rival: &Rival) -> Verdict {
+        let is_queued = self.wishes.joins.iter().any(|(_, first)| first.disk_uuid == rival.join.disk_uuid);
+        if is_queued || self.is_address_unsettled(now, &rival.join) {
             return Verdict::Waits;
         }
-        match self.members.rival(rival.conn, &rival.join) {
+        match self.first_of(rival.conn, &rival.join) {
             Some(node) if rival.is_refuted => Verdict::TurnedAway(node),
             Some(_) if self.silent_at(rival).is_some_and(|at| at <= now) => Verdict::LetIn,
             Some(node) => Verdict::Asks(node),
@@ -119,7 +152,7 @@ impl Manager {
 
     /// When the first process times out if it stays silent; `None` before it is sent `Contested`.
     fn silent_at(&self, rival: &Rival) -> Option<Instant> {
-        let first = self.members.rival(rival.conn, &rival.join)?;
+        let first = self.first_of(rival.conn, &rival.join)?;
         let (_, asked_at) = rival.asked?;
         let since = asked_at.max(self.members.heard(first)?).max(self.awake_since?);
         Some(since.after_ms(REPORT_STALE_MS))
@@ -127,7 +160,14 @@ impl Manager {
 
     /// The earliest time at which a contested process times out.
     pub(super) fn rivals_at(&self) -> Option<Instant> {
-        self.rivals.iter().filter_map(|rival| self.silent_at(rival)).min()
+        let known_at = self.known_at();
+        let awaits_member =
+            self.awake_at < known_at && self.rivals.iter().any(|rival| self.awaits_member_at(&rival.join));
+        self.rivals
+            .iter()
+            .filter_map(|rival| self.silent_at(rival))
+            .chain(awaits_member.then_some(known_at))
+            .min()
     }
 
     /// Drops the deferred join of a closed connection.

@@ -37,6 +37,7 @@ fn options() -> Options {
         profile: None,
         members_min: None,
         evict_after_ms: None,
+        evicts_single_copies: false,
         fresh_cluster: ClusterId(7),
         planted: Planted::default(),
     }
@@ -121,6 +122,7 @@ fn a_keyspace_that_is_there_already_is_answered_at_once() {
         profile: None,
         members_min: None,
         evict_after_ms: None,
+        evicts_single_copies: false,
         fresh_cluster: ClusterId(7),
         planted: Planted::NONE,
     };

@@ -68,7 +68,16 @@ pub(crate) fn advice(status: &ClusterStatus) -> Option<String> {
             "Given up: node {ids}: it cannot rejoin; with an empty directory its machine joins as a new node."
         )
     });
-    let lines: Vec<String> = [waiting, leaving, lost].into_iter().flatten().collect();
+    let dead = status.nodes.iter().find(|node| node.health == Health::Down && node.sectors.0 > 0);
+    let new = status.nodes.iter().find(|node| node.state == MemberState::Joining && node.sectors.0 == 0);
+    let successor = dead.zip(new).filter(|_| status.moving == 0).map(|(dead, new)| {
+        let (dead, new) = (dead.node, new.node);
+        format!(
+            "Joining: node {new}: it waits while node {dead} is down. If that is lost for good: 'gtstore cluster \
+             replace {dead} {new} --apply'."
+        )
+    });
+    let lines: Vec<String> = [successor, waiting, leaving, lost].into_iter().flatten().collect();
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 

@@ -25,6 +25,10 @@ pub enum ChangeError {
         /// N.
         needed: usize,
     },
+    /// Without this dead member, fewer than N could own sectors.
+    NoSuccessor(NodeId),
+    /// Whether a node is up is not known yet, for this reason. It will be within seconds.
+    NotKnownYet(String),
     /// Fewer than N live members could take over the sectors.
     TooFewUp {
         /// Live members that could own sectors.
@@ -59,6 +63,11 @@ pub enum ChangeError {
     Other(String),
 }
 
+impl ChangeError {
+    /// How the text of [`NotKnownYet`](Self::NotKnownYet) ends. A reply carries only the text.
+    pub const TRY_AGAIN: &str = "; try again in a few seconds";
+}
+
 impl fmt::Display for ChangeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -71,6 +80,12 @@ impl fmt::Display for ChangeError {
                 "{left} nodes would be left to own sectors, and each sector has {needed} copies on distinct nodes; \
                  add nodes first"
             ),
+            ChangeError::NoSuccessor(dead) => write!(
+                f,
+                "too few nodes would be left for the copies of each sector; start a new node with an empty directory \
+                 and --manual, then run `gtstore cluster replace {dead} NEW --apply` with its number"
+            ),
+            ChangeError::NotKnownYet(why) => write!(f, "{why}{}", Self::TRY_AGAIN),
             ChangeError::TooFewUp { up, needed } => write!(
                 f,
                 "only {up} nodes that are up would be left to own sectors, and each sector has {needed} copies on \
@@ -183,7 +198,10 @@ fn alter(table: &Table, away: &BTreeSet<NodeId>) -> Result<Table, ChangeError> {
     }
     let (left, needed) = (next.eligible().count(), usize::from(next.n));
     if left < needed && next.is_serving() {
-        return Err(ChangeError::TooFew { left, needed });
+        return Err(match table.staged.last() {
+            Some(&Change::Replace { dead, .. }) => ChangeError::NoSuccessor(dead),
+            Some(_) | None => ChangeError::TooFew { left, needed },
+        });
     }
     for &change in &table.staged {
         match change {

@@ -446,6 +446,13 @@ impl Table {
         others.filter(|&node| !self.is_lost(node)).collect()
     }
 
+    /// Whether a node that hears just these members, itself included, is on the minority side of a partition. The
+    /// others may then reap without it.
+    pub fn is_minority(&self, hears: impl Fn(NodeId) -> bool) -> bool {
+        let members = || self.present().map(|(node, _)| node).filter(|&node| !self.is_lost(node));
+        2 * members().filter(|&node| hears(node)).count() < members().count()
+    }
+
     /// How many sectors each present member holds a whole copy of, and how many it is first in.
     #[must_use]
     pub fn loads(&self) -> BTreeMap<NodeId, (usize, usize)> {

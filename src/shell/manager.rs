@@ -61,6 +61,7 @@ struct Settings {
     profile: Option<Profile>,
     min_nodes: Option<u16>,
     evict_after_ms: Option<u64>,
+    evicts_single_copies: bool,
     http: web::Settings,
     tls: tls::Settings,
     is_open_meant: bool,
@@ -94,6 +95,10 @@ impl Settings {
                 "--evict-after is {EVICT_AFTER_SECONDS_MIN} seconds or more: a restart is no loss"
             ));
         }
+        let evicts_single_copies = matches.opt_present("evict-single-copies");
+        if evicts_single_copies && evict_after.is_none() {
+            return Err("--evict-single-copies needs --evict-after SECONDS".to_owned());
+        }
         let profile = matches.opt_str("profile").map(|text| text.parse()).transpose();
         let listen = matches.opt_str("listen").unwrap_or_else(|| LISTEN_DEFAULT.to_owned());
         let listen = listen_addr(&listen).map_err(|error| format!("--listen: {error}"))?;
@@ -107,6 +112,7 @@ impl Settings {
             profile: profile.map_err(|error: String| format!("--profile: {error}"))?,
             min_nodes,
             evict_after_ms: evict_after.map(|seconds| seconds.saturating_mul(1000)),
+            evicts_single_copies,
             http,
             tls: tls::Settings { dates: tls::Dates::Caller, hosts, ..tls::Settings::from_matches(matches)? },
             is_open_meant: Exposure::is_meant(matches),
@@ -132,6 +138,7 @@ fn program() -> Program {
             "give a node up that has been away for so long, and rebuild its copies elsewhere (never)",
             "SECONDS",
         )
+        .optflag("", "evict-single-copies", "let --evict-after drop the keys of keyspaces that have one copy")
         .optopt(
             "",
             "sectors",
@@ -212,6 +219,7 @@ impl Process {
             profile: settings.profile,
             members_min: settings.min_nodes,
             evict_after_ms: settings.evict_after_ms,
+            evicts_single_copies: settings.evicts_single_copies,
             fresh_cluster: new_cluster_id(
                 random::id().map_err(|error| format!("no random numbers: {error}"))?,
             ),

@@ -27,6 +27,7 @@ pub(super) fn open_manager(
         profile: None,
         members_min: None,
         evict_after_ms,
+        evicts_single_copies: true,
         fresh_cluster: new_cluster_id(fresh),
         planted,
     };
@@ -65,7 +66,10 @@ pub(super) fn open_node(
     };
     let machine = Node::open(&mut process.disk, options)?;
     if std::mem::take(&mut process.has_dropped) && !machine.may_lack_unsynced() {
-        return Err("a failed sync has dropped what was written, and the node vouches for it".to_owned());
+        return Err(
+            "a failed sync or a power loss has dropped unsynced writes, and the node vouches for them"
+                .to_owned(),
+        );
     }
     Ok(Running::Node(Box::new(machine)))
 }

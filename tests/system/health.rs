@@ -2,6 +2,7 @@
 //! processes.
 
 mod effects;
+mod members;
 mod restarts;
 
 use crate::common::client::Client;

@@ -5,18 +5,26 @@
 
 use super::heat;
 use super::plan::{Outlook, print};
+use super::replace::{answering, certificate_note, confirm_loss, evicted_by};
 use super::transfers;
 use crate::cli::ask::ask_table_of;
 use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::interrupt;
 use crate::cli::options::{Balance, ClusterAction, Format, Globals, Named, Typed};
 use crate::client::{ErrorKind, Store, Target};
 use crate::ring::change::{enact, stage};
 use crate::ring::{Change, ChangeError, Slot, Table};
 use crate::shell::blocking::unexpected;
+use crate::shell::console::say;
 use crate::types::{Epoch, NodeId};
 use crate::wire::client::{ClientReply, ClientRequest, ClusterCommand, ClusterPlan};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
+use std::time::{Duration, Instant};
+
+/// How long a command is repeated while the manager does not know yet whether a node is down, and how often.
+const VERDICT_WITHIN: Duration = Duration::from_secs(6);
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
 /// `cluster ...`.
 pub(crate) fn run(
@@ -26,7 +34,9 @@ pub(crate) fn run(
     action: &ClusterAction,
 ) -> CommandResult {
     match action {
-        ClusterAction::Stage { changes, applies } => stage_all(store, globals, out, changes, *applies),
+        ClusterAction::Stage { changes, applies, yes } => {
+            stage_all(store, globals, out, changes, (*applies, *yes))
+        }
         ClusterAction::Plan { bytes_per_second, balance } => {
             match balance {
                 None => {}
@@ -40,7 +50,7 @@ pub(crate) fn run(
             outlook.bytes_per_second = *bytes_per_second;
             print(out, globals.format, &outlook, |out, outlook| write!(out, "{}", outlook.text()))
         }
-        ClusterAction::Apply { epoch } => apply(store, globals, out, *epoch),
+        ClusterAction::Apply { epoch, yes } => apply(store, globals, out, *epoch, *yes),
         ClusterAction::Revert => revert(store, globals, out),
         ClusterAction::Cancel => cancel(store, globals, out),
         ClusterAction::Transfers { watches: false } => transfers::transfers(store, globals, out),
@@ -69,7 +79,18 @@ fn weights(table: &Table) -> BTreeMap<NodeId, u16> {
 
 /// Sends a command to the manager. It replied a moment ago, so a missing reply means that the outcome is unknown.
 fn command(store: &mut Store, command: ClusterCommand) -> Result<ClusterPlan, Failure> {
-    match store.ask(Target::Manager, ClientRequest::Cluster(command)) {
+    let began = Instant::now();
+    let reply = loop {
+        match store.ask(Target::Manager, ClientRequest::Cluster(command.clone())) {
+            Err(error)
+                if error.text.ends_with(ChangeError::TRY_AGAIN) && began.elapsed() < VERDICT_WITHIN =>
+            {
+                interrupt::sleep(ASK_AGAIN_AFTER)?;
+            }
+            reply => break reply,
+        }
+    };
+    match reply {
         Ok(reply) => plan_in(reply),
         Err(error) if error.kind == ErrorKind::Refused => Err(refused(&error.text)),
         Err(error) => {
@@ -95,6 +116,8 @@ fn cannot(error: &ChangeError) -> Failure {
         }
         ChangeError::Standing(..)
         | ChangeError::TooFew { .. }
+        | ChangeError::NoSuccessor(_)
+        | ChangeError::NotKnownYet(_)
         | ChangeError::TooFewUp { .. }
         | ChangeError::MostAway { .. }
         | ChangeError::Moving(_)
@@ -155,12 +178,17 @@ fn stage_all(
     globals: &Globals,
     out: &mut dyn Write,
     typed: &[Typed],
-    applies: bool,
+    (applies, yes): (bool, bool),
 ) -> CommandResult {
     let table = ask_table_of(store, Target::Manager)?;
     let changes: Vec<Change> =
         typed.iter().map(|typed| typed.meant(|named| find(&table, named))).collect::<Result<_, _>>()?;
+    let dead = evicted_by(&changes);
+    check_silent(store, &table, &dead)?;
     check(&table, &changes, applies)?;
+    if applies {
+        confirm_loss(store, &table, &dead, yes)?;
+    }
     for (at, &change) in changes.iter().enumerate() {
         command(store, ClusterCommand::Stage(change)).map_err(|failure| match at {
             _ if applies => take_back(store, failure, &table.staged, &changes),
@@ -185,7 +213,16 @@ fn stage_all(
     }
     outlook.plan = command(store, ClusterCommand::Apply { epoch: outlook.plan.epoch })
         .map_err(|failure| take_back(store, failure, &table.staged, &changes))?;
-    print_applied(out, globals.format, outlook)
+    print_applied(out, globals.format, outlook)?;
+    certificate_note(store, &dead).into_iter().for_each(say);
+    Ok(())
+}
+
+/// Refuses to evict a node that answers.
+fn check_silent(store: &mut Store, table: &Table, dead: &BTreeSet<NodeId>) -> CommandResult {
+    answering(store, table, dead).map_or(Ok(()), |node| {
+        Err(refused(&format_args!("node {node} is up: it answers; have it leave, or stop its process first")))
+    })
 }
 
 /// Unstages the changes of a refused `--apply`, which would block the next one. `before` holds the changes that
@@ -215,10 +252,25 @@ fn is_of_one(staged: &[Change], before: &[Change], changes: &[Change]) -> bool {
     staged.iter().all(|change| changes.contains(change) && !before.contains(change))
 }
 
-fn apply(store: &mut Store, globals: &Globals, out: &mut dyn Write, epoch: Epoch) -> CommandResult {
+fn apply(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    epoch: Epoch,
+    yes: bool,
+) -> CommandResult {
     let mut outlook = look(store)?;
+    let dead = evicted_by(&outlook.plan.staged);
+    // Under another epoch the manager refuses.
+    if !dead.is_empty() && outlook.plan.epoch == epoch {
+        let table = ask_table_of(store, Target::Manager)?;
+        check_silent(store, &table, &dead)?;
+        confirm_loss(store, &table, &dead, yes)?;
+    }
     outlook.plan = command(store, ClusterCommand::Apply { epoch })?;
-    print_applied(out, globals.format, outlook)
+    print_applied(out, globals.format, outlook)?;
+    certificate_note(store, &dead).into_iter().for_each(say);
+    Ok(())
 }
 
 fn print_applied(out: &mut dyn Write, format: Format, outlook: Outlook) -> CommandResult {

@@ -1,5 +1,5 @@
 //! Commands that inspect or change the cluster. Most files are named after their command;
-//! `membership` has `cluster join` and its relatives, and `plan` prints their result.
+//! `membership` has `cluster join` and its relatives, `plan` prints their result, and `replace` guards evictions.
 
 pub(super) mod dump;
 pub(super) mod health;
@@ -10,6 +10,7 @@ pub(super) mod membership;
 mod plan;
 pub(super) mod query;
 pub(super) mod repair;
+mod replace;
 pub(super) mod ring;
 pub(super) mod status;
 pub(super) mod transfers;

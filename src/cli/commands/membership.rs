@@ -1,6 +1,6 @@
 //! Commands about members and the sectors they own: table entries, argument parsers and help texts.
 
-use super::{Spec, flag, value};
+use super::{Spec, YES, flag, value};
 use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
 use crate::cli::options::{ClusterAction, Command, Named, Typed};
@@ -28,7 +28,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "cluster replace",
         usage: "DEAD [NEW]",
         summary: "rebuild a dead node's copies elsewhere",
-        options: &[flag("apply")],
+        options: &[flag("apply"), YES],
         parse: replace,
         help: REPLACE_HELP,
     },
@@ -60,7 +60,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "cluster apply",
         usage: "--epoch E",
         summary: "carry out the staged changes",
-        options: &[value("epoch")],
+        options: &[value("epoch"), YES],
         parse: apply,
         help: APPLY_HELP,
     },
@@ -101,7 +101,7 @@ pub(super) const COMMANDS: &[Spec] = &[
 ];
 
 fn stage(given: &Arguments<'_>, changes: Vec<Typed>) -> Command {
-    Command::Cluster(ClusterAction::Stage { changes, applies: given.has("apply") })
+    Command::Cluster(ClusterAction::Stage { changes, applies: given.has("apply"), yes: given.has("yes") })
 }
 
 fn for_each_node(given: &Arguments<'_>, change: fn(Named) -> Typed) -> Result<Command, Failure> {
@@ -138,7 +138,8 @@ fn apply(given: &Arguments<'_>) -> Result<Command, Failure> {
     let given = Arguments { usage: "--epoch E, as 'gtstore cluster plan' shows it", ..*given };
     let [] = given.exactly()?;
     let epoch = given.value("epoch", "the number that 'gtstore cluster plan' shows")?;
-    Ok(Command::Cluster(ClusterAction::Apply { epoch: Epoch(epoch.ok_or_else(|| given.wrong())?) }))
+    let epoch = Epoch(epoch.ok_or_else(|| given.wrong())?);
+    Ok(Command::Cluster(ClusterAction::Apply { epoch, yes: given.has("yes") }))
 }
 
 fn node(word: &str) -> Result<Named, Failure> {
@@ -234,14 +235,22 @@ A node that is down cannot hand over: see 'gtstore help cluster replace'.
 ";
 
 const REPLACE_HELP: &str = "\
-gtstore cluster replace DEAD [NEW] [--apply]
+gtstore cluster replace DEAD [NEW] [--apply [--yes]]
 
-Stages that a node which is lost for good is given up, and its copies rebuilt from those of the
+Stages that a node which is lost for good is evicted, and its copies rebuilt from those of the
 other owners: on NEW, a node that waits or a member; else on whichever nodes have most room for
 them. Once that is applied the dead node is not let in again: should it come back, it ends at
-once, with its data untouched. Refused (6) while it answers: have it leave, or stop its process
-first.
-Sectors of which every copy is on dead nodes are lost; the plan says how many ('orphans').
+once, with its data untouched. Refused (6) while it answers, or the manager or any member hears
+it: have it leave, or stop its process first.
+
+To put a new machine in the place of node 3, copying nothing but what that node had:
+  gtstore-storage --manual ...          on the new machine, with an empty directory
+  gtstore status                        shows its number, here 4
+  gtstore cluster replace 3 4 --apply
+  gtstore certs revoke NAME             in a secure cluster: the dead node's certificate
+
+If the node has the last complete copy of some keys, those are lost: the command asks first, and
+without a terminal it refuses (2) unless --yes is given.
 Alone among changes it can be applied while sectors are moving; what the dead node owns beside
 those that move is planned for when the moves are over.
 ";
@@ -285,12 +294,14 @@ was in them. Where nothing is staged: what is under way.
 ";
 
 const APPLY_HELP: &str = "\
-gtstore cluster apply --epoch E
+gtstore cluster apply --epoch E [--yes]
 
 Carries out what is staged, if the table is still of epoch E, as 'cluster plan' has shown it.
 Refused (6) if it is not, and while sectors are moving: one plan at a time, but for dead nodes
-that are given up ('replace'). When it returns the
-moves have begun: 'gtstore cluster transfers --watch' waits for their end.
+that are evicted ('replace'). Also refused if a node that hears fewer than half of the members
+would hand sectors over. If the last copy of some keys would be lost it asks first, unless --yes
+is given. When it returns the moves have begun: 'gtstore cluster transfers --watch' waits for
+their end.
 ";
 
 const REVERT_HELP: &str = "\

@@ -15,6 +15,8 @@ pub(crate) enum ClusterAction {
         changes: Vec<Typed>,
         /// Also apply them at once.
         applies: bool,
+        /// Do not ask before last copies are dropped.
+        yes: bool,
     },
     /// Show what is staged.
     Plan {
@@ -24,6 +26,7 @@ pub(crate) enum ClusterAction {
     },
     Apply {
         epoch: Epoch,
+        yes: bool,
     },
     Revert,
     Cancel,

@@ -252,7 +252,7 @@ fn help_is_found_wherever_it_is_asked_for() {
 #[test]
 fn changes_of_the_membership_name_nodes_by_number_or_address() {
     let staged = |line| match run(line).1 {
-        Command::Cluster(ClusterAction::Stage { changes, applies }) => (changes, applies),
+        Command::Cluster(ClusterAction::Stage { changes, applies, .. }) => (changes, applies),
         other => panic!("{other:?}"),
     };
     let (node, addr) = (Named::Id(NodeId(4)), Named::Addr("n5:7401".to_owned()));
@@ -271,7 +271,7 @@ fn changes_of_the_membership_name_nodes_by_number_or_address() {
     };
     let plan = ClusterAction::Plan { bytes_per_second: Some(50 << 20), balance: None };
     assert_eq!(action("cluster plan --bytes-per-second 50MiB"), plan);
-    assert_eq!(action("cluster apply --epoch 7"), ClusterAction::Apply { epoch: Epoch(7) });
+    assert_eq!(action("cluster apply --epoch 7 --yes"), ClusterAction::Apply { epoch: Epoch(7), yes: true });
     assert_eq!(action("cluster transfers --watch"), ClusterAction::Transfers { watches: true });
 }
 

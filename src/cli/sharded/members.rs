@@ -42,7 +42,12 @@ pub(super) fn change(store: &mut Store, globals: &Globals, changes: Vec<Typed>) 
         // A node joins by itself unless it is started with `--manual`.
         return Ok(());
     }
-    membership::run(store, globals, &mut io::sink(), &ClusterAction::Stage { changes, applies: true })?;
+    membership::run(
+        store,
+        globals,
+        &mut io::sink(),
+        &ClusterAction::Stage { changes, applies: true, yes: false },
+    )?;
     if !is_settled(&wait_settled(store)?) {
         say("The change is made, and shards are still moving: see 'gtstore cluster transfers'.");
     }

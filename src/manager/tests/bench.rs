@@ -60,6 +60,7 @@ impl Bench {
             profile: None,
             members_min: None,
             evict_after_ms: None,
+            evicts_single_copies: false,
             fresh_cluster: ClusterId(7),
             planted: Planted::NONE,
         }

@@ -3,8 +3,9 @@
 use super::bench::{Bench, SECTORS};
 use super::*;
 use crate::limits::{ARRIVALS_GAP_MS, EPOCH_GAP_MS};
-use crate::ring::{Change, MemberState, Sector, Slot};
+use crate::ring::{Change, ChangeError, MemberState, Sector, Slot};
 use crate::types::SectorId;
+use crate::wire::Vitals;
 use crate::wire::client::{ClientRequest, ClusterCommand, ClusterPlan};
 use crate::wire::manager::{Arrived, NodeToManager};
 
@@ -12,7 +13,7 @@ use crate::wire::manager::{Arrived, NodeToManager};
 fn a_plan_for_a_dead_node_has_what_is_rebuilt_when_present_moves_are_over() {
     let mut bench = Bench::new(4);
     let held = bench.manager.table().loads()[&NodeId(2)].0;
-    bench.tell(Input::Gone { conn: ConnId(2) });
+    bench.die(2);
     // The machine returns with an empty directory and is given sectors, some from the dead node.
     bench.join(5);
     bench.pass(5_000);
@@ -282,4 +283,56 @@ fn a_node_that_waits_to_join_may_leave() {
         bench.pass(1000);
         assert_eq!(bench.state(3), state);
     }
+}
+
+#[test]
+fn a_node_is_not_replaced_while_any_member_may_hear_it() {
+    let mut bench = Bench::new(4);
+    let replace = || ClusterCommand::Stage(Change::Replace { dead: NodeId(2), by: None });
+    bench.die(2);
+    bench.heard.insert(2);
+    assert!(bench.ask(replace()).unwrap_err().ends_with(ChangeError::TRY_AGAIN));
+    bench.pass(5000);
+    assert!(bench.ask(replace()).unwrap_err().contains("node 1 hears it"));
+
+    bench.heard.clear();
+    bench.command(replace());
+    bench.heard.insert(2);
+    let epoch = bench.manager.table().epoch;
+    assert!(bench.ask(ClusterCommand::Apply { epoch }).is_err(), "it is back since it was staged");
+}
+
+#[test]
+fn a_new_node_waits_for_the_fate_of_an_owner_whose_place_only_it_can_take() {
+    for is_dead in [true, false] {
+        let mut bench = Bench::new(2);
+        bench.die(2);
+        bench.join(3);
+        bench.pass(10_000);
+        assert_eq!((bench.copies(3), bench.state(3)), (0, MemberState::Joining));
+        if is_dead {
+            bench.command(ClusterCommand::Stage(Change::Replace { dead: NodeId(2), by: None }));
+            assert_eq!(bench.apply().moves, u32::from(SECTORS));
+        } else {
+            bench.join(2);
+            assert!(bench.copies(3) > 0);
+        }
+    }
+}
+
+#[test]
+fn an_arrival_that_is_not_settled_yet_is_void_once_its_source_is_in_the_minority() {
+    let mut bench = Bench::new(5);
+    bench.command(ClusterCommand::Stage(Change::Leave(NodeId(1))));
+    bench.apply();
+    let moves = bench.manager.table().moves();
+    // The manager may make no table for a moment after the last.
+    bench.deliver();
+    let message = NodeToManager::Report { vitals: Vitals::default(), silent: [3, 4, 5].map(NodeId).to_vec() };
+    bench.tell(Input::Node { conn: ConnId(1), message });
+    bench.pass(5000);
+    assert_eq!(bench.manager.table().moves(), moves);
+    bench.deliver();
+    bench.pass(5000);
+    assert_eq!(bench.manager.table().moves(), 0);
 }

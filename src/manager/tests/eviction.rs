@@ -125,9 +125,10 @@ fn a_copy_that_is_itself_to_be_filled_does_not_stand_in_for_those_of_the_dead() 
 }
 
 #[test]
-fn a_keyspace_of_one_copy_keeps_nobody_from_being_given_up_and_one_of_two_does() {
-    for (copies, state) in [(1, Removed), (2, Normal)] {
-        let mut bench = cluster(3, 6);
+fn the_last_copy_of_a_keyspace_with_fewer_copies_is_dropped_only_if_it_is_single_and_that_is_allowed() {
+    for (copies, evicts_single_copies, state) in [(1, false, Normal), (1, true, Removed), (2, true, Normal)] {
+        let options = Options { n: Some(3), evict_after_ms: Some(EVICT_AFTER_MS), ..Bench::options() };
+        let mut bench = Bench::of(Options { evicts_single_copies, ..options }, 6, |_| "");
         let settings = KeyspaceSettings::majority(copies);
         let message = ClientRequest::CreateKeyspace { name: "few".to_owned(), settings };
         bench.tell(Input::Client { conn: ConnId(99), request: RequestId(1), message });

@@ -168,3 +168,32 @@ fn a_process_is_told_that_its_place_is_taken_though_the_table_of_that_moment_is_
         "{said:?}"
     );
 }
+
+#[test]
+fn a_new_node_gets_the_address_of_a_member_only_if_that_one_is_silent() {
+    for is_alive in [true, false] {
+        let mut door = Door::new();
+        door.join(1);
+        // It comes before the first is admitted, or even stored.
+        let second = Join {
+            disk_uuid: DiskUuid(77),
+            incarnation: Incarnation(2),
+            addr: "node1".to_owned(),
+            ..newcomer()
+        };
+        let mut said = door.say(2, NodeToManager::Join(second));
+        said.extend(door.sync());
+        assert!(said.contains(&(1, ManagerToNode::Contested { rival: Incarnation(2) })), "{said:?}");
+        if is_alive {
+            let said = door.say(1, NodeToManager::Here { rival: Incarnation(2) });
+            assert!(
+                matches!(&said[..], [(2, ManagerToNode::Rejected { text })] if text.contains("--advertise"))
+            );
+        }
+        for _ in 0..10 {
+            door.pass(1000);
+            door.sync();
+        }
+        assert_eq!(door.manager.table().members.len(), if is_alive { 1 } else { 2 });
+    }
+}

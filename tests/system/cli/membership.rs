@@ -130,9 +130,7 @@ fn nodes_that_wait_join_in_one_plan_one_leaves_and_a_dead_one_is_replaced() {
     let dead = growing.id(1);
     growing.refused(&format!("cluster replace {dead}"), 6, "is up");
     growing.cluster.nodes[1].kill();
-    wait_until("the manager knows that it is dead", || {
-        (code(&growing.run(&format!("cluster replace {dead} --apply"))) == 0).then_some(())
-    });
+    growing.ok(&format!("cluster replace {dead} --apply"));
     growing.ok("cluster transfers --watch");
     growing.wait_for_states("UN UN UN", 3);
     growing.assert_whole();

@@ -60,17 +60,14 @@ fn clients_are_given_the_address_for_them_and_servers_keep_to_the_other() {
 }
 
 #[test]
-fn two_nodes_with_one_address_are_told_as_that() {
+fn a_node_with_the_address_of_one_that_runs_is_refused() {
     let mut cluster = Cluster::new(1, 1);
     let taken = cluster.nodes[0].addr();
-    cluster.add_node(&["--manual", "--advertise", &taken]);
-    cluster.manager.process().logged.after(&format!("nodes 1 and 2 both advertise {taken}"));
-    let manager = cluster.manager.addr();
-    wait_until("both to be up", || {
-        status_of(&manager)
-            .filter(|status| status.nodes.iter().filter(|node| node.health.is_up()).count() == 2)
-    });
-    assert_eq!(tells(&["health", "-m", &manager], "nodes 1, 2 advertise the same address"), Some(7));
+    cluster.add_node(&["--advertise", &taken]);
+    let second = cluster.nodes[1].process();
+    second.logged.after(&format!("node 1 runs, and advertises {taken} too"));
+    assert_eq!(second.wait().code(), Some(1));
+    assert_eq!(tells(&["health", "-m", &cluster.manager.addr()], "the one node is up"), Some(0));
 }
 
 #[test]

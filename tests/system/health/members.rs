@@ -1,0 +1,82 @@
+//! Changes of the membership that would lose keys, or move more of them than they must.
+
+use super::{gtstore, id_of, text};
+use crate::common::cluster::Cluster;
+use crate::common::process::Port;
+use crate::common::secure::complaint;
+use crate::common::wait_until;
+use gtstore::client::{Change, ClientRequest, ClusterCommand, NodeId, Target};
+use serde_json::{Value, json};
+
+/// The exit code and all output of a command line.
+fn run(cluster: &Cluster, line: &str) -> (Option<i32>, String) {
+    let output = gtstore(cluster, &line.split(' ').collect::<Vec<_>>());
+    (output.status.code(), text(&output.stdout) + &text(&output.stderr))
+}
+
+#[track_caller]
+fn ends_with(cluster: &Cluster, line: &str, code: i32, words: &str) {
+    let (ended, said) = run(cluster, line);
+    assert!(ended == Some(code) && said.contains(words), "{line}: {ended:?}: {said}");
+}
+
+fn json_of(cluster: &Cluster, line: &str) -> Value {
+    serde_json::from_str(&run(cluster, &format!("{line} -o json")).1).unwrap()
+}
+
+#[test]
+fn a_node_that_its_peers_hear_is_not_replaced() {
+    let (mut cluster, nowhere) = (Cluster::new(4, 3), Port::any());
+    let node = id_of(&cluster, 3);
+    cluster.nodes[3].kill();
+    cluster.nodes[3].start(Some(&nowhere.addr()));
+    ends_with(&cluster, &format!("cluster replace {node} --apply"), 6, "is up");
+    // The manager refuses by itself, whatever program asks.
+    let replace = ClusterCommand::Stage(Change::Replace { dead: NodeId(node), by: None });
+    wait_until("the manager to name a node that hears it", || {
+        let refusal =
+            cluster.store().ask(Target::Manager, ClientRequest::Cluster(replace.clone())).unwrap_err();
+        refusal.text.contains("hears it, and only the manager does not").then_some(())
+    });
+    cluster.nodes[3].kill();
+    wait_until("its eviction", || {
+        (run(&cluster, &format!("cluster replace {node} --apply")).0 == Some(0)).then_some(())
+    });
+}
+
+#[test]
+fn the_last_copy_of_a_key_is_dropped_only_with_a_yes() {
+    let mut cluster = Cluster::new(4, 3);
+    ends_with(&cluster, "keyspace create single --n 1", 0, "OK");
+    let dead = id_of(&cluster, 3);
+    cluster.nodes[3].kill();
+    let question = "the keys of keyspace single in 16 of 64 sectors";
+    ends_with(&cluster, &format!("cluster replace {dead} --apply"), 2, question);
+    assert_eq!(json_of(&cluster, "cluster plan")["staged"], json!([]));
+
+    let epoch = json_of(&cluster, &format!("cluster replace {dead}"))["epoch"].clone();
+    ends_with(&cluster, &format!("cluster apply --epoch {epoch}"), 2, question);
+    ends_with(&cluster, &format!("cluster apply --epoch {epoch} --yes"), 0, "Applied");
+}
+
+#[test]
+fn replacing_one_of_three_nodes_moves_only_its_copies_and_names_its_certificate() {
+    let mut cluster = Cluster::secure(3, 3);
+    let dead = cluster.status_of(&cluster.nodes[2].addr()).unwrap().observer.to_string();
+    cluster.nodes[2].kill();
+    let refusal = complaint(cluster.run(&["cluster", "replace", &dead, "--apply"]));
+    assert!(
+        refusal.contains(&format!("--manual, then run `gtstore cluster replace {dead} NEW")),
+        "{refusal}"
+    );
+
+    // It is started like the others, without --manual.
+    cluster.add_secure_node(&[]);
+    let recipe = format!("'gtstore cluster replace {dead} 4 --apply'");
+    wait_until("the recipe", || cluster.ok(&["status"]).contains(&recipe).then_some(()));
+    let output = cluster.run(&["cluster", "replace", &dead, "4", "--apply", "-o", "json"]);
+    assert!(text(&output.stderr).contains("gtstore certs revoke"), "{output:?}");
+    let plan: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!([&plan["moves"], &plan["nodes"][3]["gets"]], [64, 64], "{plan}");
+    wait_until("a healthy cluster", || cluster.run(&["health"]).status.success().then_some(()));
+}
