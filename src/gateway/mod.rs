@@ -298,6 +298,12 @@ impl Gateway {
         self.is_exposed = is_exposed;
     }
 
+    /// Whether no call is in flight.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.calls.is_empty()
+    }
+
     /// The id of the embedded client.
     #[must_use]
     pub fn client_id(&self) -> ClientId {

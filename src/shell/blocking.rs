@@ -498,12 +498,7 @@ impl Store {
             return;
         }
         if std::mem::take(&mut self.is_renewed) {
-            for server in self.conns.close(&mut self.net) {
-                self.tell(Input::Closed {
-                    server,
-                    why: "reconnecting with a renewed certificate".to_owned(),
-                });
-            }
+            self.conns.close(&mut self.net).into_iter().for_each(|closed| self.tell(closed));
         }
         for (call, request, ttl_ms) in std::mem::take(&mut self.submitted) {
             self.tell(Input::Call { call, request, ttl_ms });

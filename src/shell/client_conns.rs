@@ -82,10 +82,11 @@ impl ClientConns {
         None
     }
 
-    /// Closes all connections, and returns their servers.
-    pub(super) fn close(&mut self, net: &mut Net) -> Vec<ServerId> {
+    /// Closes all connections, and returns the inputs that tell the client so.
+    pub(super) fn close(&mut self, net: &mut Net) -> Vec<Input> {
         std::mem::take(&mut self.servers).into_keys().for_each(|conn| net.close(conn));
-        std::mem::take(&mut self.conns).into_keys().collect()
+        let closed = |server| Input::Closed { server, why: "closed by this side".to_owned() };
+        std::mem::take(&mut self.conns).into_keys().map(closed).collect()
     }
 
     fn forget(&mut self, server: ServerId) -> Option<ConnId> {

@@ -9,6 +9,7 @@ use super::door::Door;
 use super::logging::{self, announce};
 use super::net::{Net, NetEvent};
 use super::random;
+use crate::certificate::Fingerprint;
 use crate::gateway::http::{Header, Request, Response};
 use crate::gateway::{Compat, Gateway, Hosts, Input, Options, Origins, Output, Role};
 use crate::machine::Machine;
@@ -128,6 +129,8 @@ pub(super) struct Web {
     gateway: Gateway,
     bound: SocketAddr,
     conns: ClientConns,
+    /// The server's certificate when those connections were last replaced.
+    certificate: Option<Fingerprint>,
     outputs: Vec<Output>,
     questions: Vec<(RequestId, ClientRequest)>,
     /// Upper bound on how long this turn's requests waited during a stall.
@@ -172,6 +175,7 @@ impl Web {
             gateway,
             bound,
             conns,
+            certificate: net.tls().map(|tls| tls.certificate().fingerprint),
             outputs: Vec::new(),
             questions: Vec::new(),
             lag_us: 0,
@@ -194,6 +198,7 @@ impl Web {
     pub(super) fn hear(&mut self, net: &mut Net, now: Now, door: &Door, event: NetEvent) {
         let input = match event {
             NetEvent::Asked { conn, mut request } => {
+                self.follow_certificate(net, now);
                 if let Ok(request) = &mut request {
                     request.is_host_certified = is_host_certified(net, conn, request);
                 }
@@ -243,6 +248,16 @@ impl Web {
     pub(super) fn tick(&mut self, net: &mut Net, now: Now) {
         if self.gateway.deadline().is_some_and(|due| due <= now.mono) {
             self.handle(net, now, Input::Tick);
+        }
+    }
+
+    /// Replaces the client's connections after a renewal, while they carry no call. Other servers refuse requests on
+    /// them once the old certificate has ended.
+    fn follow_certificate(&mut self, net: &mut Net, now: Now) {
+        let certificate = net.tls().map(|tls| tls.certificate().fingerprint);
+        if certificate != self.certificate && self.gateway.is_idle() {
+            self.certificate = certificate;
+            self.conns.close(net).into_iter().for_each(|closed| self.handle(net, now, Input::Client(closed)));
         }
     }
 

@@ -1,9 +1,11 @@
 //! Clients that run for longer than their first certificate lasts.
 
+use super::shown;
 use crate::common::cluster::Cluster;
 use crate::common::process::Process;
 use crate::common::secure::{gtstore, printed, text};
 use crate::common::wait_until;
+use crate::http::http;
 use gtstore::client::{Credentials, Durability, Error, SharedStore, Store, StoreOptions};
 use std::time::{Duration, Instant};
 
@@ -50,4 +52,23 @@ fn stores_locks_and_loads_outlive_their_first_certificate_without_an_error() {
     idle.put("idle", "2").unwrap();
     std::fs::write(&done, "").unwrap();
     assert!(lock.wait().success() && load.wait().success());
+}
+
+#[test]
+fn a_servers_own_http_gateway_outlives_its_first_certificate() {
+    let mut cluster = Cluster::secure(1, 1);
+    cluster.ok(&["security", "open", "--yes"]);
+    let (dir, mut console) = (cluster.tls("manager"), http(&mut cluster.manager));
+    let mut put = || {
+        let answer = console.ask("PUT", "/v1/kv/k", "", b"v");
+        assert!(answer.status < 300, "{}", answer.text());
+    };
+    put();
+    let old = shown(&dir, "id");
+    std::fs::remove_file(dir.join("cert.pem")).unwrap();
+    printed(gtstore(&[], &["certs", "init", text(&dir)], ""));
+    cluster.manager.process().logged.after("are in use");
+    put();
+    cluster.ok(&["certs", "revoke", &old]);
+    put();
 }
