@@ -186,6 +186,8 @@ pub struct Report {
     pub concern: Option<Concern>,
     /// Why its certificate is not replaced although it should be.
     pub renewal_failure: Option<String>,
+    /// The nodes that keep dialing it with a revoked certificate.
+    pub revoked: Vec<NodeId>,
 }
 
 /// The manager's view of the list's distribution.
@@ -287,7 +289,7 @@ structs! {
     }
     CallerInfo { user, proved_by: Name, is_encrypted }
     Posture { mode, is_exposed, saw_anonymous, saw_plain, expiry }
-    Report { posture, concern, renewal_failure: Optional<Text> }
+    Report { posture, concern, renewal_failure: Optional<Text>, revoked: List<MEMBERS_MAX> }
     Standing { mode, version, audited: Keyspaces, nodes: List<MEMBERS_MAX> }
     UserInfo { name: Name, rights, limits, has_password }
     TokenInfo { id: Name, user: Name, note: Note, created, expires: NoneIsZero }

@@ -8,6 +8,9 @@ pub const ENDED_SESSION_MS: u64 = 500;
 /// Longest pause between two looks at the wall clock, for tokens and certificates that end. With [`ENDED_SESSION_MS`]
 /// it stays below a second.
 pub const SESSION_LOOK_MS: u64 = 250;
+/// How long a node that was turned away for a revoked certificate is reported, in milliseconds. It redials within one
+/// second.
+pub const REVOKED_SHOWN_MS: u64 = 5000;
 /// Most different passwords that wait to be checked. More would wait longer than their clients do.
 pub const PASSWORD_CHECKS_MAX: usize = 64;
 /// Most of them from one host, so that a host which guesses leaves room for the others.

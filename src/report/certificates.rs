@@ -1,9 +1,11 @@
 //! The findings about certificates: those that will shut a server out, and those that do.
 //!
-//! A node that is shut out cannot report that. It shows in the errors of the connections to it and from it.
+//! A node that is shut out cannot report that. It shows in the errors of the connections to it and from it, and in
+//! the reports of the peers that turn it away.
 
 use super::finding::Finding;
 use super::survey::{Survey, answered};
+use crate::types::NodeId;
 use crate::wire::hello::DENIED;
 
 /// What is wrong with the certificate of a server that could not be asked, if the error is about that.
@@ -12,7 +14,7 @@ pub(super) fn refused_by_us(error: &str) -> Option<String> {
 }
 
 /// What is wrong with a node's own certificate, if its error in dialing the manager is about that.
-pub(super) fn refused_by_manager(error: &str) -> Option<String> {
+fn refused_by_manager(error: &str) -> Option<String> {
     fault(error, "the certificate ").or_else(|| fault(error, "our certificate "))
 }
 
@@ -20,6 +22,31 @@ pub(super) fn refused_by_manager(error: &str) -> Option<String> {
 fn fault(error: &str, subject: &str) -> Option<String> {
     let (_, rest) = error.split_once(&format!("{DENIED}: {subject}"))?;
     rest.split([';', '.', ')']).next().map(str::to_owned)
+}
+
+/// Finds the nodes that answer although they are shut out, since clients do not learn of a revocation. One that no peer
+/// hears is taken out of the survey, where it would pass for a side of a split.
+pub(super) fn find_shut_out(survey: &mut Survey) {
+    let is_heard = |node: NodeId| {
+        let mut rows =
+            survey.views.values().filter(|view| view.observer != node).flat_map(|view| &view.nodes);
+        rows.any(|row| row.node == node && row.health.is_up())
+    };
+    // The holder of a revoked certificate may claim any id, so this counts only for a node that is not heard.
+    let turned_away = answered(&survey.postures).flat_map(|(_, report)| &report.revoked);
+    let by_peers = turned_away.filter(|&&node| !is_heard(node)).map(|&node| (node, "is revoked".to_owned()));
+    let by_manager =
+        survey.dials.iter().filter_map(|(&node, dial)| Some((node, refused_by_manager(&dial.trouble)?)));
+    let found: Vec<_> =
+        by_peers.chain(by_manager).map(|(node, fault)| (node, fault, is_heard(node))).collect();
+    for (node, fault, is_heard) in found {
+        survey.shut_out.insert(node, fault);
+        if !is_heard {
+            survey.views.remove(&node);
+            survey.reports.remove(&node);
+            survey.postures.remove(&node);
+        }
+    }
 }
 
 /// The certificates that end soon, have not begun, or cannot be renewed.

@@ -8,7 +8,7 @@
 //! Only a status reply names its sender. A [`RollCall`] uses that to find out which member is really there;
 //! [`Roster::presumed`] guesses instead, and saves a round trip.
 
-use super::certificates::{refused_by_manager, refused_by_us};
+use super::certificates::{self, refused_by_us};
 use super::finding::Dial;
 use crate::access::admin::{AccessReply, AccessRequest, Report};
 pub(crate) use crate::client::listing::Page;
@@ -351,24 +351,13 @@ impl Survey {
         Roster::all(&self.status).only(|node| matches!(self.reports.get(&node), Some(Ok(_))) && unheard(node))
     }
 
-    /// Reads their replies.
+    /// Reads their replies, which complete the evidence on who is shut out.
     pub(crate) fn read_dials(&mut self, processes: Replies<Box<ProcessFigures>>) {
         let dial = |(node, process): (NodeId, Box<ProcessFigures>)| {
             (node, Dial { addr: process.manager, trouble: process.manager_trouble })
         };
         self.dials = successes(processes).into_iter().map(dial).collect();
-        for (&node, dial) in &self.dials {
-            let Some(fault) = refused_by_manager(&dial.trouble) else { continue };
-            self.shut_out.insert(node, fault);
-            // Clients do not learn of a revocation, so the node still answers them. That makes it no side of a split.
-            let mut rows =
-                self.views.values().filter(|view| view.observer != node).flat_map(|view| &view.nodes);
-            if !rows.any(|row| row.node == node && row.health.is_up()) {
-                self.views.remove(&node);
-                self.reports.remove(&node);
-                self.postures.remove(&node);
-            }
-        }
+        certificates::find_shut_out(self);
     }
 
     /// The call that lists the prepared transactions, if the cluster can have any and they are wanted.

@@ -327,7 +327,9 @@ impl Ledger {
         self.issued.iter().find(|issued| issued.holder == holder)
     }
 
-    fn is_revoked(&self, id: Holder) -> bool {
+    /// Whether the certificates with this id are revoked.
+    #[must_use]
+    pub fn is_revoked(&self, id: Holder) -> bool {
         self.revoked.iter().any(|revoked| revoked.id == id)
     }
 }

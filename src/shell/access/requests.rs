@@ -14,7 +14,7 @@ use crate::limits::access::CLIENT_SEEN_LATELY_MS;
 use crate::shell::door::Door;
 use crate::shell::net::Net;
 use crate::shell::tls::Tls;
-use crate::types::{ConnId, Instant, Now, RequestId};
+use crate::types::{ConnId, Instant, NodeId, Now, RequestId};
 use crate::wire::client::ClientRequest;
 use crate::wire::codec::DecodeError;
 use std::sync::Arc;
@@ -33,6 +33,7 @@ pub(in crate::shell) struct Asked {
     expiry: Option<Expiry>,
     concern: Option<Concern>,
     renewal_failure: Option<String>,
+    revoked: Vec<NodeId>,
 }
 
 impl Asked {
@@ -60,6 +61,7 @@ impl Asked {
             expiry: net.tls().map(|tls| Expiry::of(&tls.certificate(), &tls.issuers(), now.wall)),
             concern: net.tls().and_then(|tls| Concern::of(&tls.certificate(), &tls.issuers(), now.wall)),
             renewal_failure: net.tls().and_then(Tls::failure),
+            revoked: door.revoked(now.mono),
         })
     }
 
@@ -77,7 +79,12 @@ impl Asked {
             Ok(AccessRequest::Posture) => Ok(AccessReply::Posture(posture)),
             Ok(AccessRequest::Report) => {
                 let (concern, renewal_failure) = (self.concern.clone(), self.renewal_failure.clone());
-                Ok(AccessReply::Report(Report { posture, concern, renewal_failure }))
+                Ok(AccessReply::Report(Report {
+                    posture,
+                    concern,
+                    renewal_failure,
+                    revoked: self.revoked.clone(),
+                }))
             }
             Ok(AccessRequest::Clients) => Ok(AccessReply::Clients(self.clients.clone())),
             Ok(request) => Err(request),

@@ -10,10 +10,11 @@ use super::{Door, Kind, Waiting};
 use crate::access::audit::Entry;
 use crate::access::{Digest, Evidence, Principal, Refusal, Shown, login_of};
 use crate::gateway::http::Header;
+use crate::limits::MEMBERS_MAX;
 use crate::secret::Secret;
 use crate::shell::net::{Net, NetEvent, host};
 use crate::text::from_base64;
-use crate::types::{ConnId, Now};
+use crate::types::{ConnId, NodeId, Now};
 use crate::wire::hello::{Login, Role};
 use std::sync::Arc;
 
@@ -26,11 +27,25 @@ impl Door {
             Role::Client(_) => Kind::Client,
             Role::Peer(_) | Role::PeerBulk(_) | Role::Member(_) => Kind::Link,
         };
+        if let Role::Peer(node) = role {
+            self.note_if_revoked(net, now, conn, node);
+        }
         let is_no_member = matches!(kind, Kind::Link) && login.is_some();
         match self.open(net, now, conn, kind) {
             true if is_no_member => self.settle(net, now, conn, Shown::Refused(Refusal::NO_MEMBER), None),
             true => self.log_in(net, now, conn, login),
             false => {}
+        }
+    }
+
+    fn note_if_revoked(&mut self, net: &Net, now: Now, conn: ConnId, node: NodeId) {
+        let certificate = net.proof(conn).and_then(|proof| proof.certificate);
+        if certificate.is_some_and(|it| it.is_member && self.gate.list().certs.is_revoked(it.id())) {
+            // The id is only its claim.
+            if self.revoked.len() >= MEMBERS_MAX {
+                self.revoked.pop_last();
+            }
+            self.revoked.insert(node, now.mono);
         }
     }
 

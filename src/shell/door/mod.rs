@@ -23,12 +23,12 @@ use crate::access::audit::Entry;
 use crate::access::lately::Unready;
 use crate::access::{AccessList, Caller, Digest, Evidence, Gate, Line, Principal, Refusal, Shown};
 use crate::gateway::http::Request;
-use crate::limits::door::{ENDED_SESSION_MS, SESSION_LOOK_MS};
+use crate::limits::door::{ENDED_SESSION_MS, REVOKED_SHOWN_MS, SESSION_LOOK_MS};
 use crate::ring::Table;
-use crate::types::{ConnId, Instant, Now, WallMs};
+use crate::types::{ConnId, Instant, NodeId, Now, WallMs};
 use ahash::AHashMap;
 use passwords::Passwords;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
@@ -48,6 +48,8 @@ pub(super) struct Door {
     /// The sessions whose login has ended, and when each is closed.
     closing: VecDeque<(Instant, ConnId)>,
     look_at: Instant,
+    /// When each node was last turned away for a revoked certificate.
+    revoked: BTreeMap<NodeId, Instant>,
     /// HTTP requests that may go on.
     passed: Vec<NetEvent>,
     news: RedisNews,
@@ -110,6 +112,7 @@ impl Door {
             first_end: None,
             closing: VecDeque::new(),
             look_at: Instant(0),
+            revoked: BTreeMap::new(),
             passed: Vec::new(),
             news: RedisNews::default(),
         })
@@ -199,6 +202,12 @@ impl Door {
     pub(super) fn unready(&self, net: &Net, now: Instant) -> Vec<Unready> {
         let open = self.sessions.iter().filter(|&(&conn, _)| net.proof(conn).is_some());
         self.gate.unready(open.map(|(_, session)| &*session.caller), now)
+    }
+
+    /// The nodes that keep dialing this server with a revoked certificate.
+    pub(super) fn revoked(&self, now: Instant) -> Vec<NodeId> {
+        let recent = self.revoked.iter().filter(|(_, at)| now < at.after_ms(REVOKED_SHOWN_MS));
+        recent.map(|(&node, _)| node).collect()
     }
 
     /// When [`screen`](Self::screen) must next be called.

@@ -38,6 +38,14 @@ fn a_node_whose_certificate_is_revoked_is_named_as_such() {
     let mut cluster = mixed(3);
     cluster.ok(&["certs", "revoke", "node-2"]);
     wait_found(&mut cluster, "is shut out: its certificate is revoked");
+
+    cluster.manager.kill();
+    wait_until("the same without the manager", || {
+        let health =
+            String::from_utf8(cluster.run(&["-m", &cluster.nodes[0].addr(), "health"]).stdout).unwrap();
+        (health.contains("is shut out: its certificate is revoked") && !health.contains("split"))
+            .then_some(())
+    });
 }
 
 #[test]
