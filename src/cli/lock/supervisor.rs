@@ -15,7 +15,7 @@ use nix::sys::signal::{self, SigSet};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{FdFlags, fcntl_setfd};
-use rustix::process::{self, DumpableBehavior, Pid, Signal, getpgid, getpgrp, getpid};
+use rustix::process::{self, DumpableBehavior, Pid, Signal, getpid};
 use rustix_libc_wrappers::process::SignalExt;
 use signal_hook::consts::{SIGCHLD, SIGCONT, SIGHUP, SIGINT, SIGQUIT, SIGTSTP, SIGTTIN, SIGTTOU, SIGWINCH};
 use std::ffi::OsString;
@@ -157,11 +157,11 @@ impl Supervisor {
         // Once the holder has reaped the command, its id may be another process's.
         let is_there = |_: &Caught| tree::parent_of(self.command) == Some(self.holder.as_raw_pid());
         for Caught { signal, is_from_kernel } in self.relay.take_due(now).into_iter().filter(is_there) {
-            match getpgid(Some(self.command)) {
-                Ok(group) if is_apart && (is_from_kernel || signal == SIGCONT) => {
+            match tree::group_of(self.command) {
+                Some(group) if is_apart && (is_from_kernel || signal == SIGCONT) => {
                     send(signal, |signal| process::kill_process_group(group, signal));
                 }
-                Ok(_) | Err(_) => send(signal, |signal| process::kill_process(self.command, signal)),
+                Some(_) | None => send(signal, |signal| process::kill_process(self.command, signal)),
             }
         }
     }
@@ -169,7 +169,8 @@ impl Supervisor {
     /// Whether the command has left a process group that it would lead without the lock, as `timeout` does. Signals for
     /// that group are still meant for it then.
     fn is_command_apart(&self) -> bool {
-        getpgrp() == getpid() && getpgid(Some(self.command)).is_ok_and(|group| group != getpgrp())
+        tree::group_of(getpid()) == Some(getpid())
+            && tree::group_of(self.command).is_some_and(|group| group != getpid())
     }
 
     /// The signals that the witness has got since the last call. It follows the command out of the group.

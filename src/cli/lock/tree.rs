@@ -125,12 +125,17 @@ pub(super) fn parent_of(pid: Pid) -> Option<i32> {
     stat_field(pid, 1)?.parse().ok()
 }
 
+/// A process's group; `None` also if that lies outside this PID namespace, which `getpgid` of `rustix` cannot return.
+pub(super) fn group_of(pid: Pid) -> Option<Pid> {
+    Pid::from_raw(stat_field(pid, 2)?.parse().ok()?)
+}
+
 /// Whether a signal has stopped a process.
 pub(super) fn is_stopped(pid: Pid) -> bool {
     stat_field(pid, 0).is_some_and(|state| state == "T")
 }
 
-/// The state and then the parent follow the name, which may hold anything.
+/// State, parent and group follow the name, which may hold anything.
 fn stat_field(pid: Pid, index: usize) -> Option<String> {
     let stat = std::fs::read(format!("/proc/{}/stat", pid.as_raw_pid())).ok()?;
     String::from_utf8_lossy(&stat).rsplit_once(')')?.1.split_whitespace().nth(index).map(str::to_owned)

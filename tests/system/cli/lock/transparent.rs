@@ -1,7 +1,7 @@
 //! A command under `gtstore lock`, and its caller, fare as they do without the lock.
 
 use super::super::{Dev, GTSTORE, code, is_running, job, text};
-use crate::common::wait_until;
+use crate::common::{tell_left_out, wait_until};
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Lines, Read};
 use std::os::unix::ffi::OsStrExt;
@@ -212,4 +212,21 @@ fn a_stopped_child_of_the_caller_outlives_the_command() {
         "$@" true
         cut -d' ' -f3 /proc/$child/stat; kill -KILL $child"#;
     assert_eq!(with_and_without(&Dev::strong(), script), ["T\n", "T\n"]);
+}
+
+#[test]
+fn as_the_first_process_of_a_container_it_ends_with_the_code_of_the_signal() {
+    let in_container = |program: &str| {
+        let mut command = Command::new("unshare");
+        command.args(["--map-root-user", "--pid", "--fork", "--mount-proc", program]);
+        command
+    };
+    if !in_container("true").output().is_ok_and(|output| output.status.success()) {
+        return tell_left_out("no PID namespace can be made");
+    }
+    let dev = Dev::strong();
+    let script = "kill -TERM 1; exec sleep 600";
+    let output =
+        in_container(GTSTORE).args(locked(&dev).get_args()).args(["sh", "-c", script]).output().unwrap();
+    assert_eq!(code(&output), 143, "{output:?}");
 }
