@@ -92,7 +92,7 @@ fn remove_guards(cells: &mut [Vec<u8>], ended_in_quotes: bool, sink: &mut Sink<'
         if ended_in_quotes {
             cell.remove(0);
         } else if str::from_utf8(&cell[1..]).is_ok_and(is_formula) {
-            sink.note("an apostrophe before a formula was kept: export has not written this row as it is");
+            sink.note("an apostrophe before a formula was kept as part of its cell");
         }
     }
 }
