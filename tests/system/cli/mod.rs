@@ -458,7 +458,10 @@ fn the_shell_ends_with_the_code_that_exit_names() {
 fn a_lost_node_is_told_by_health_hints_and_the_answers_it_has_no_part_in() {
     let dev = Dev::start(4, 3, None);
     let well = dev.ok(&["health"]);
-    assert!(well.starts_with("All is well: 4 nodes are up, 1024 sectors have 3 copies each"), "{well}");
+    assert!(
+        well.starts_with("Healthy. All is well: 4 nodes are up, 1024 sectors have 3 copies each"),
+        "{well}"
+    );
     // A node by another name is no manager that does not answer.
     let by_name = dev.node_addr(0).replace("127.0.0.1", "localhost");
     assert_eq!(dev.ok(&["health", "-m", &by_name]), well);
