@@ -182,7 +182,10 @@ impl Process {
         let door = Door::start(&net, &dir, true)?;
         let renewal = Renewal::start(&net, managers.addrs.clone())?;
         let mut server = Server::start(net, files)?;
-        announce(&format_args!("{NAME}: listening on {bound}"));
+        // Scripts take the first line that ends in an address for the node's. Others wait for that line and then look
+        // for the Redis port, so both go in one write.
+        let redis_line = redis.as_ref().map(|redis| format!("\n{NAME}: Redis protocol at {}", redis.bound));
+        announce(&format_args!("{NAME}: listening on {bound}{}", redis_line.unwrap_or_default()));
         let links = Links::new(managers.addrs.clone(), server.now().mono);
         let mut process = Self {
             server,

@@ -4,7 +4,7 @@
 
 use crate::common::client::Client;
 use crate::common::cluster::Cluster;
-use crate::common::process::{Process, Server};
+use crate::common::process::{Lines, Process, Server};
 use crate::common::{MANAGER, STORAGE};
 
 fn clients(cluster: &Cluster) -> Vec<Client> {
@@ -119,4 +119,25 @@ fn a_command_line_that_makes_no_sense_exits_2_and_a_taken_address_1() {
         Process::start(MANAGER, &["--listen", &addr, "--data-dir", &dir.path().to_string_lossy()]);
     assert_eq!(process.wait().code(), Some(1));
     process.logged.after("cannot listen on");
+}
+
+#[test]
+fn the_lines_that_servers_print_at_their_start_keep_their_order_and_words() {
+    let mut cluster = Cluster::new(1, 1);
+    let (manager_addr, addr) = (cluster.manager.addr(), cluster.nodes[0].addr());
+    let node = cluster.nodes[0].process().said.clone();
+    let id = node.after("node 1 of cluster ").replace(&format!(" ready on {addr}"), "");
+    let manager = cluster.manager.process().said.clone();
+    let port = |lines: &Lines, before| lines.after(before).trim_end_matches('/').parse::<u16>().unwrap();
+    const HTTP: &str = "HTTP at http://127.0.0.1:";
+    const REDIS: &str = "Redis protocol at 127.0.0.1:";
+    let expected = [
+        format!("gtstore-manager: {HTTP}{}/", port(&manager, HTTP)),
+        format!("gtstore-manager: cluster {id} listening on {manager_addr}"),
+        format!("gtstore-storage: {HTTP}{}/", port(&node, HTTP)),
+        format!("gtstore-storage: listening on {addr}"),
+        format!("gtstore-storage: {REDIS}{}", port(&node, REDIS)),
+        format!("gtstore-storage: node 1 of cluster {id} ready on {addr}"),
+    ];
+    assert_eq!([manager.with(""), node.with("")].concat(), expected);
 }

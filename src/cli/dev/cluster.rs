@@ -320,18 +320,21 @@ impl Server {
     /// reconnect. If a port is taken, or the previous process still locks the directory, it is retried once on ports
     /// chosen by the OS.
     fn start(&mut self, listen: &str, watch: &mut Watch, stopping: &AtomicBool) -> Result<(), Failure> {
-        let (page, redis) = (RefCell::default(), RefCell::default());
+        let (page, addr) = (RefCell::default(), RefCell::new(None));
+        let is_node = self.process.name != MANAGER;
         let hear = |line: &str| {
             page_url(line).into_iter().for_each(|url| drop(page.replace(url)));
-            redis_addr(line).into_iter().for_each(|addr| drop(redis.replace(Some(addr))));
-            listening_addr(line)
+            listening_addr(line).into_iter().for_each(|heard| drop(addr.replace(Some(heard))));
+            // A node's Redis port follows its address.
+            let redis = if is_node { Some(redis_addr(line)?) } else { None };
+            Some((addr.take()?, redis))
         };
         // Ctrl-C at the prompt does not end this short wait, which learns the addresses.
         let is_stopping = || stopping.load(Ordering::Relaxed);
         let kept = [("--http", page_addr(&self.page)), ("--redis", self.redis.as_deref())];
         let kept: Vec<_> = kept.into_iter().filter_map(|(option, addr)| Some([option, addr?])).collect();
         watch.began(self.process.start(listen, &kept)?);
-        self.addr = match self.process.wait_for(hear, is_stopping) {
+        (self.addr, self.redis) = match self.process.wait_for(hear, is_stopping) {
             Err(failure) if may_pass(&failure) && !is_stopping() => {
                 std::thread::sleep(LET_GO);
                 watch.began(self.process.start(ANY_PORT, &[])?);
@@ -339,7 +342,7 @@ impl Server {
             }
             result => result?,
         };
-        (self.page, self.redis) = (page.into_inner(), redis.into_inner());
+        self.page = page.into_inner();
         Ok(())
     }
 }

@@ -1,13 +1,11 @@
 //! A node's Redis port: its options, and the link between the event loop, the [`Sessions`] and the [`Runner`].
 
-use super::NAME;
 use crate::node::Node;
 use crate::redis::run::{self, Local, Runner};
 use crate::redis::session::{self, Host, Order, Sessions, Wish};
 use crate::ring::{Durability, Table};
 use crate::shell::args::{At, reachable_addr};
 use crate::shell::door::{Door, RedisNews};
-use crate::shell::logging::announce;
 use crate::shell::net::{Flow, Net, RedisEvent};
 use crate::shell::{clock, process, random};
 use crate::text::host_of;
@@ -105,7 +103,7 @@ pub(super) struct Redis {
 }
 
 impl Redis {
-    /// Listens and announces the address, unless the port is off. `native` is the native protocol's port, and `outer`
+    /// Listens, unless the port is off. `native` is the native protocol's port, and `outer`
     /// the address at which clients reach that.
     ///
     /// # Errors
@@ -135,7 +133,6 @@ impl Redis {
         let options =
             session::Options { bound, addr: addr.clone(), durability, order, pid, run_id: chance()? };
         let runner = Runner::new(run::Options { id: ClientId(chance()?), durability });
-        announce(&format_args!("{NAME}: Redis protocol at {bound}"));
         Ok(Some(Self { sessions: Sessions::new(options, clock::mono()), runner, bound, addr }))
     }
 
