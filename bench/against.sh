@@ -45,7 +45,7 @@ reopen() {
   listen=$(address "$dir/$1.out")
   : >"$dir/$1.out"
   start_node "$1" --http off
-  until grep -q 'listening on' "$dir/$1.out"; do kill -0 "${started[-1]}"; sleep 0.005; done
+  pause=0.005 await grep -q 'listening on' "$dir/$1.out"
 }
 
 measure() {
@@ -54,7 +54,7 @@ measure() {
   await_nodes 3
   "$bin/gtstore" keyspace create bench --durability "$durability" >/dev/null
   for node in node-{1,2,3}; do
-    until "$bin/gtstore" -m "$(address "$dir/$node.out")" -k bench put ready yes >/dev/null 2>&1; do sleep 0.05; done
+    await "$bin/gtstore" -m "$(address "$dir/$node.out")" -k bench put ready yes
   done
   empty_kib=$(rss_kib "${started[@]: -3}")
   puts --distribution sequential --ops "$keys" --timeout-ms 10000 >"$dir/fill.json" ||
@@ -69,8 +69,7 @@ print(r["put"]["p50_us"], r["put"]["p99_us"], r["error_count"])' <"$dir/rate.jso
   record "p99 us at $rate puts/s" "$p99"
   [ "$errors" = 0 ] || echo "$bin, round $round: $errors puts failed"
 
-  kill "${started[@]: -3}"
-  wait "${started[@]: -3}"
+  stop TERM "${started[@]: -3}"
   started=("${started[0]}")
   began_ns=$(date +%s%N)
   for node in node-{1,2,3}; do reopen "$node"; done

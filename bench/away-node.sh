@@ -35,10 +35,10 @@ port=$(address "$dir/5.out"); port=${port##*:}
 
 load() { "$bin/gtstore-load" --keys "$keys" --value-bytes "$value_bytes" --ratio 0 --conns "$conns" --pipeline 4 -o json "$@" 2>/dev/null || true; }
 load --ops "$keys" >/dev/null
-load --duration "$((seconds + 10))" >"$dir/load" &
+load --duration "$((seconds + (seconds < 8 ? seconds : 8) + 2))" >"$dir/load" &
 loading=$!
 sleep 2
-kill -9 "$away"
+stop KILL "$away"
 killed=$SECONDS
 hint_most=0 disk_most=0
 look() {

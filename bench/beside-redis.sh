@@ -45,7 +45,7 @@ awk -v n="$keys" 'BEGIN {
     v = sprintf("%100s", ""); gsub(/ /, "v", v)
     for (i = 0; i < n; i++)
         printf "*3\r\n$3\r\nSET\r\n$16\r\nkey-%012d\r\n$100\r\n%s\r\n", i, v
-}' | redis-cli -s "$socket" --pipe >/dev/null
+}' | redis-cli -s "$socket" --pipe >/dev/null || { tail -n 30 "$dir/redis.log" >&2; exit 1; }
 full=$(rss "$redis_pid")
 echo "redis: $((full / keys)) bytes a key resident, $(((full - empty) / keys)) above the empty server"
 stop_redis
@@ -64,8 +64,8 @@ empty=$(rss "$node")
 awk -v n="$keys" 'BEGIN {
     v = sprintf("%100s", ""); gsub(/ /, "v", v)
     for (i = 0; i < n; i++) printf "key-%012d\t%s\n", i, v
-}' | ./target/release/gtstore --manager "$manager" import - --format tsv 2>/dev/null >"$dir/import"
-grep -q "imported $keys values, 0 failed" "$dir/import" || { cat "$dir/import" >&2; exit 1; }
+}' | ./target/release/gtstore --manager "$manager" import - --format tsv >"$dir/import" 2>&1 || true
+grep -q "imported $keys values, 0 failed" "$dir/import" || { tail -n 30 "$dir/import" "$dir"/gt/*.log >&2; exit 1; }
 full=$(rss "$node")
 echo "gtstore: $((full / keys)) bytes a key resident, $(((full - empty) / keys)) above the empty node"
 kill "$dev"

@@ -7,9 +7,13 @@
 # docs/measuring.md shows the charts that are in bench/cluster.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-cargo build --release --quiet --bins
+program=${GTSTORE_BIN-}/bench-cluster
+if [ ! -x "$program" ]; then
+  cargo build --release --quiet --bins
+  program=target/release/bench-cluster
+fi
 case " $*" in
   *" --charts"*) ;;
   *) mkdir -p target/cluster && set -- --charts target/cluster "$@" ;;
 esac
-exec target/release/bench-cluster "$@"
+exec "$program" "$@"

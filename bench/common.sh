@@ -1,6 +1,8 @@
 # Sourced by the scripts beside it, at the root of the project: a cluster of real processes on loopback, on
 # ports of the system's choice, in one new directory (below $TMPDIR, else /tmp). All of it ends with the
-# script. Needs a release build, and python3.
+# script. Needs a release build, and python3. If a server ends by itself, the script shows its log and fails.
+#
+# With GTSTORE_BENCH_SMOKE=1, as bench/smoke.sh sets it, a script does not fail for a figure that misses its goal.
 # shellcheck shell=bash
 
 # GTSTORE_BIN: the programs of another build.
@@ -13,21 +15,110 @@ top=$(mktemp -d)
 export GTSTORE_CONFIG=$top/config
 unset GTSTORE_TLS GTSTORE_USER GTSTORE_TOKEN
 dir=$top/1
-mkdir "$dir"
+# It has a link to the log of each server that should run, named after its pid.
+mkdir "$dir" "$top/watched"
 started=()
 # A command prefix for the servers, such as `taskset -c 0`.
 servers_with=()
 
+# watch_last LOG: adds the last background process to `started`, as a server that must not end by itself.
+watch_last() {
+  started+=($!)
+  ln -s "$1" "$top/watched/$!"
+}
+
+# stop SIGNAL PID...: ends processes on purpose, and waits for them.
+stop() {
+  local pid
+  for pid in "${@:2}"; do rm -f "$top/watched/$pid"; done
+  [ $# -gt 1 ] || return 0
+  { kill "-$1" "${@:2}" || true; wait "${@:2}" || true; } 2>/dev/null
+}
+
+# show_log LINK STATE: the end of a watched server's log, which may be a pipe.
+show_log() {
+  echo "The server of $(basename "$(readlink "$1")") $2; the end of that log:"
+  { timeout 1 cat "$1" || true; } | tail -n 30 | sed 's/^/  /'
+} >&2
+
+# Shows the log of each server that has ended by itself, once. Fails if there is one.
+check_servers() {
+  local link code=0
+  for link in "$top"/watched/*; do
+    if [ ! -d "/proc/${link##*/}" ] && mv "$link" "$top/failed" 2>/dev/null; then
+      show_log "$top/failed" "has failed"
+      code=1
+    fi
+  done
+  return $code
+}
+
+# await COMMAND...: repeats it until it succeeds. It pauses for $pause seconds. After two minutes it
+# shows all logs and fails.
+await() {
+  local until=$((SECONDS + 120)) link
+  until "$@" >/dev/null 2>&1; do
+    if [ $SECONDS -ge $until ]; then
+      for link in "$top"/watched/*; do show_log "$link" "still runs"; done
+      echo "waited in vain for: $*" >&2
+      exit 1
+    fi
+    sleep "${pause:-0.05}"
+  done
+}
+
+# descendants PID: the processes below one.
+descendants() {
+  local child children=()
+  read -ra children 2>/dev/null <"/proc/$1/task/$1/children" || true
+  for child in "${children[@]}"; do
+    echo "$child"
+    descendants "$child"
+  done
+}
+
 # Stops all servers and switches to a new $dir. Old files stay until exit, because removing them can stall other writes
 # for many seconds on some file systems.
 stop_all() {
-  for pid in "${started[@]}"; do kill "$pid" 2>/dev/null || true; done
-  [ "${#started[@]}" = 0 ] || wait "${started[@]}" 2>/dev/null || true
+  stop TERM "${started[@]}"
   started=()
   dir=$top/$((${dir##*/} + 1))
   mkdir "$dir"
 }
-trap 'stop_all || true; rm -rf "$top"' EXIT
+
+# end_others PID: ends all that the script has started, but this process. A server may be paused.
+end_others() {
+  local others
+  rm -f "$top"/watched/*
+  mapfile -t others < <(descendants $$ | grep -vx "$1")
+  { kill "${others[@]}"; kill -CONT "${others[@]}"; } 2>/dev/null || true
+}
+
+# Ends the script once a server has failed. The trap runs only after the command in the foreground has ended.
+watchdog() {
+  while check_servers; do
+    [ -d /proc/$$ ] && [ ! -e "$top/finishing" ] || return 0
+    sleep 0.2
+  done
+  kill -USR1 $$
+  end_others $BASHPID
+}
+
+finish() {
+  local code=$?
+  trap '' USR1
+  touch "$top/finishing"
+  wait "$watching" 2>/dev/null || true
+  check_servers || code=1
+  end_others $$
+  stop_all
+  rm -rf "$top"
+  exit $code
+}
+trap 'exit 1' USR1
+watchdog >/dev/null &
+watching=$!
+trap finish EXIT
 
 # The comment at the head of the script, as its help.
 usage() {
@@ -48,8 +139,8 @@ address() { sed -n 's/.*listening on \([0-9.:]*\)$/\1/p' "$1" 2>/dev/null | grep
 start_manager() {
   "${servers_with[@]}" "$bin/gtstore-manager" --listen 127.0.0.1:0 --data-dir "$dir/$1" "${@:2}" \
     >"$dir/$1.out" 2>"$dir/$1.log" &
-  started+=($!)
-  until address "$dir/$1.out" >/dev/null; do sleep 0.05; done
+  watch_last "$dir/$1.log"
+  await address "$dir/$1.out"
   GTSTORE_MANAGER=$(address "$dir/$1.out")
   export GTSTORE_MANAGER
 }
@@ -59,14 +150,16 @@ start_manager() {
 start_node() {
   "${servers_with[@]}" "$bin/gtstore-storage" --listen "${listen:-127.0.0.1:0}" --data-dir "$dir/$1" "${@:2}" \
     --manager "$GTSTORE_MANAGER" >"$dir/$1.out" 2>>"$dir/$1.log" &
-  started+=($!)
+  watch_last "$dir/$1.log"
 }
 
 # Prints the number of nodes and of moving sectors.
 members() { "$bin/gtstore" status -o json 2>/dev/null | python3 -c 'import json,sys; s=json.load(sys.stdin); print(len(s["nodes"]), s["moving"])'; }
 
 # await_nodes COUNT: waits until COUNT nodes serve and no sector is moving.
-await_nodes() { until [ "$(members)" = "$1 0" ] && "$bin/gtstore" health >/dev/null 2>&1; do sleep 0.2; done; }
+await_nodes() { pause=0.2 await is_well "$1"; }
+is_well() { has_members "$1" && "$bin/gtstore" health; }
+has_members() { [ "$(members)" = "$1 0" ]; }
 
 # CPU time of processes so far, in microseconds.
 cpu_us() {

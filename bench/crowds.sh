@@ -107,5 +107,6 @@ def measure(name, disturb):
 assert all(ask("PUT", f"large{at}", os.urandom(1 << 20)) for at in range(KEYS))
 stages = [("undisturbed", list), ("the log's pipe full", fill_log), (f"{connects} connects at once", connect_at_once),
           (f"{readers} slow readers", ask_and_do_not_read)]
-sys.exit(0 if all([measure(*stage) for stage in stages]) else 1)
+kept = all([measure(*stage) for stage in stages])
+sys.exit(0 if kept or os.environ.get("GTSTORE_BENCH_SMOKE") else 1)
 P

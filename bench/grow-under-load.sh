@@ -2,7 +2,7 @@
 # Measures the effect on clients of growing from 3 to 6 nodes in one change, under a steady load.
 #
 #   bench/grow-under-load.sh [--keys 430000] [--value-bytes 1000] [--rate 1000] [--seconds 20]
-#                            [--throttle 6MiB]
+#                            [--throttle 6MiB] [--sectors 1024]
 #
 # Runs twice, each time on a new cluster with 3 replicas: unthrottled, then with --transfer-bytes-per-second set to
 # --throttle. It writes random keys, as many times as there are keys, so 63 % have a value. Prints, with goals:
@@ -16,11 +16,12 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . bench/common.sh
 
-keys=430000 value_bytes=1000 rate=1000 seconds=20 throttle=6MiB
+keys=430000 value_bytes=1000 rate=1000 seconds=20 throttle=6MiB sectors=1024
 while [ $# -gt 0 ]; do
   case "$1" in
     --keys) keys=$(number --keys "${2-}"); shift ;;
     --value-bytes) value_bytes=$(number --value-bytes "${2-}"); shift ;;
+    --sectors) sectors=$(number --sectors "${2-}"); shift ;;
     --rate) rate=$(number --rate "${2-}"); shift ;;
     --seconds) seconds=$(number --seconds "${2-}"); shift ;;
     --throttle) throttle="${2:?--throttle takes a size}"; shift ;;
@@ -32,22 +33,24 @@ done
 load=("$bin/gtstore-load" --keys "$keys" --value-bytes "$value_bytes" --conns 20 --pipeline 4 -o json)
 
 grow() {
-  start_manager manager --rep 3 --min-nodes 3
+  start_manager manager --rep 3 --min-nodes 3 --sectors "$sectors"
   for node in 1 2 3; do start_node "$node" "$@"; done
   await_nodes 3
   "${load[@]}" --ratio 0 --ops "$keys" >/dev/null 2>&1
   "${load[@]}" --rate "$rate" --duration "$seconds" >"$dir/before" 2>/dev/null || true
   for node in 4 5 6; do start_node "$node" --manual "$@"; done
-  until [ "$(members)" = "6 0" ]; do sleep 0.2; done
+  pause=0.2 await has_members 6
 
   "${load[@]}" --rate "$rate" --duration 3600 >"$dir/during" 2>"$dir/during.log" &
   local loading=$!
   started+=("$loading")
+  await grep -q ops/s "$dir/during.log"
   # On a busy machine the answer may be late, and the change half staged or under way.
   until "$bin/gtstore" cluster join 4 5 6 --apply >/dev/null 2>&1; do
     [ "$(members)" = "6 0" ] || break
     "$bin/gtstore" cluster revert >/dev/null 2>&1 || true
   done
+  await "$bin/gtstore" cluster transfers
   "$bin/gtstore" cluster transfers --watch -o json | python3 -uc '
 import sys, time
 for line in sys.stdin: print(time.monotonic(), line, end="")' >"$dir/watched"
@@ -80,15 +83,20 @@ looks = []
 for line in open(f"{dir}/watched"):
     at, text = line.split(" ", 1)
     looks.append((float(at), json.loads(text)))
-looks = [(at, look) for at, look in looks if look["copies"]]
+looks = [(at, look) for at, look in looks if look["copies"]] or looks
 end = next(at for at, look in looks if not look["moving"])
 share = lambda look: look["keys"] / max(look["keys_total"], 1)
 print(f"  {looks[-1][1]['copies']} copies of sectors, {looks[-1][1]['bytes'] / 1e6:.0f} MB, in {end - looks[0][0]:.1f} s")
-at, look = next((at, look) for at, look in looks if share(look) >= .25 and look["seconds_left"] is not None)
+estimates = [(at, look) for at, look in looks if share(look) >= .25 and look["seconds_left"] is not None]
+early, late = ([entry for entry in looks if share(entry[1]) <= most] for most in (.1, .7))
+if not estimates or throttle and not 0 < len(early) < len(late):
+    print("  the move was too short to judge its estimate and its rate; use more --keys")
+    sys.exit()
+at, look = estimates[0]
 took = end - at
 row(f"{look['seconds_left']} s left, it was said at {100 * share(look):.0f} %; it took {took:.1f} s", abs(look["seconds_left"] - took) <= .2 * took, "goal: within 20 %")
 if throttle:
-    first, last = ([entry for entry in looks if share(entry[1]) <= most][-1] for most in (.1, .7))
+    first, last = early[-1], late[-1]
     givers = {pair["from"] for pair in last[1]["pairs"]}
     sent = lambda look, giver: sum(pair["bytes"] for pair in look["pairs"] if pair["from"] == giver)
     for giver in sorted(givers):

@@ -2,8 +2,8 @@
 //!
 //! `cargo bench --bench http` measures. `cargo bench --bench http -- --inputs 10000000 [--seed 7]` sends it
 //! that many random and damaged requests instead, cut at random; a panic ends it, with the input.
-//! `... -- --node HOST:PORT --http HOST:PORT --pid PID` reads one key of a running node again and again, by
-//! our own protocol and over HTTP in turn, and reports the node's CPU time per read.
+//! `... -- --node HOST:PORT --http HOST:PORT --pid PID [--reads 20000]` reads one key of a running node again and
+//! again, by our own protocol and over HTTP in turn, and reports the node's CPU time per read.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr)]
 
@@ -176,8 +176,7 @@ fn cpu_us(pid: &str) -> u64 {
     fields.skip(11).take(2).map(|ticks| ticks.parse::<u64>().unwrap() * 10_000).sum()
 }
 
-fn compare(node: &str, http: &str, pid: &str) {
-    const READS: u64 = 20_000;
+fn compare(node: &str, http: &str, pid: &str, reads: u64) {
     let mut store = Store::connect(node).unwrap();
     store.put("bench", "x".repeat(100)).unwrap();
     let mut stream = BufReader::new(TcpStream::connect(http).unwrap());
@@ -198,11 +197,11 @@ fn compare(node: &str, http: &str, pid: &str) {
     let mut totals = [0, 0];
     for round in 1..=5 {
         let before = cpu_us(pid);
-        (0..READS).for_each(|_| drop(store.get("bench").unwrap()));
+        (0..reads).for_each(|_| drop(store.get("bench").unwrap()));
         let between = cpu_us(pid);
-        (0..READS).for_each(|_| read_http());
+        (0..reads).for_each(|_| read_http());
         totals = [totals[0] + between - before, totals[1] + cpu_us(pid) - between];
-        let each = totals.map(|total| total as f64 / (round * READS) as f64);
+        let each = totals.map(|total| total as f64 / (round * reads) as f64);
         println!("own protocol {:.1} us a read, HTTP {:.1}", each[0], each[1]);
     }
     println!("HTTP costs {:.2} times as much", totals[1] as f64 / totals[0] as f64);
@@ -214,7 +213,9 @@ fn main() {
     let number = |name: &str| after(name)?.parse::<u64>().ok();
     match (number("--inputs"), after("--node"), after("--http"), after("--pid")) {
         (Some(inputs), ..) => fuzz(inputs as usize, number("--seed").unwrap_or(1)),
-        (None, Some(node), Some(http), Some(pid)) => compare(node, http, pid),
+        (None, Some(node), Some(http), Some(pid)) => {
+            compare(node, http, pid, number("--reads").unwrap_or(20_000));
+        }
         (None, ..) => measure(),
     }
 }

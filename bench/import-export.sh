@@ -75,9 +75,9 @@ command -v redis-server redis-cli >/dev/null || exit 0
 records_as '*3\r\n$3\r\nSET\r\n$10\r\n%s\r\n$20\r\n%s\r\n' >"$top/in.resp"
 for log in no yes; do
   redis-server --port 0 --unixsocket "$dir/redis" --dir "$dir" --save '' --appendonly $log --appendfsync always \
-    >"$dir/redis.log" &
-  started+=($!)
-  until redis-cli -s "$dir/redis" ping >/dev/null 2>&1; do sleep 0.05; done
+    >"$dir/redis.log" 2>&1 &
+  watch_last "$dir/redis.log"
+  await redis-cli -s "$dir/redis" ping
   measure "redis-cli --pipe, appendonly $log" redis-cli -s "$dir/redis" --pipe <"$top/in.resp"
   expect "errors: 0, replies: $records"
   stop_all

@@ -29,16 +29,16 @@ server=${started[1]} others=("${started[@]:2}")
 page=$(sed -n 's/.*HTTP at //p' "$dir/1.out")
 "$bin/gtstore-load" --rate "$rate" --conns 9 --keys 10000 --duration 3600 >/dev/null 2>&1 &
 started+=($!)
-sleep 3
+sleep $((seconds < 3 ? seconds : 3))
 
 browser=
 open_page() {
   local flags=(--headless --disable-gpu --no-first-run --disable-background-networking --remote-debugging-port=0)
   [ "$(id -u)" != 0 ] || flags+=(--no-sandbox) # It does not start as root otherwise.
-  chromium "${flags[@]}" --user-data-dir="$dir/browser" "$page#/$tab" >/dev/null 2>&1 &
+  TMPDIR=$top chromium "${flags[@]}" --user-data-dir="$dir/browser" "$page#/$tab" >/dev/null 2>&1 &
   browser=$!
   started+=("$browser")
-  sleep 5 # Its files, and the last 15 minutes, are asked for once.
+  sleep $((seconds < 5 ? seconds : 5)) # Its files, and the last 15 minutes, are asked for once.
 }
 answered() { curl -s "${page}metrics" | awk '/^gtstore_http_responses_total/ { sum += $2 } END { print sum }'; }
 

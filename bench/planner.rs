@@ -1,6 +1,7 @@
 //! Measures the time to plan a membership change.
 //!
-//! `cargo bench --bench planner`. Each figure is the best of five runs; the planner is one thread.
+//! `cargo bench --bench planner [-- --runs 5 --sectors 1024]`. The last cluster has 16 times the sectors.
+//! Each figure is the best of its runs; the planner is one thread.
 
 #![allow(clippy::print_stdout, clippy::expect_used, reason = "a bench reports and may give up")]
 
@@ -9,11 +10,17 @@ use gtstore::types::{ClusterId, DiskUuid, Epoch, NodeId, SectorId};
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-const RUNS: usize = 5;
+/// The number after an option.
+fn option(name: &str, usual: u16) -> u16 {
+    let given = std::env::args().skip_while(|arg| arg != name).nth(1);
+    given.map_or(usual, |number| number.parse().expect("a number"))
+}
 
 fn main() {
     println!("{:>6} {:>8} {:>6}  {:<22} {:>10} {:>8}", "nodes", "sectors", "zones", "change", "ms", "moved");
-    for (nodes, sectors, zones) in [(100, 1024, 0), (100, 1024, 10), (100, 1024, 3), (100, 16384, 10)] {
+    let usual = option("--sectors", 1024).min(1024);
+    for (nodes, sectors, zones) in [(100, usual, 0), (100, usual, 10), (100, usual, 3), (100, 16 * usual, 10)]
+    {
         let table = cluster(nodes, sectors, zones);
         report(&table, zones, "first placement", plan);
         let table = settled(&table);
@@ -105,7 +112,7 @@ fn settled(table: &Table) -> Table {
 fn report(table: &Table, zones: usize, what: &str, plan: impl Fn(&Table) -> gtstore::ring::Plan) {
     let mut best = f64::MAX;
     let mut made = gtstore::ring::Plan::default();
-    for _ in 0..RUNS {
+    for _ in 0..option("--runs", 5) {
         let start = Instant::now();
         made = plan(table);
         best = best.min(start.elapsed().as_secs_f64() * 1e3);

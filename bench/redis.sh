@@ -42,12 +42,13 @@ for name in redis-{1,2,3}; do
   port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
   mkdir "$dir/$name"
   redis-server --bind 127.0.0.1 --port "$port" --dir "$dir/$name" --save '' --repl-diskless-sync-delay 0 \
-    ${primary:+--replicaof 127.0.0.1 "$primary"} >"$dir/$name.log" &
-  started+=($!)
+    ${primary:+--replicaof 127.0.0.1 "$primary"} >"$dir/$name.log" 2>&1 &
+  watch_last "$dir/$name.log"
   primary=${primary:-$port}
 done
 theirs=("${started[@]:4}")
-until [ "$(redis-cli -p "$primary" info replication 2>/dev/null | grep -c state=online)" = 2 ]; do sleep 0.1; done
+has_replicas() { [ "$(redis-cli -p "$primary" info replication | grep -c state=online)" = 2 ]; }
+await has_replicas
 
 # Processor time of processes so far, in nanoseconds. The ticks of cpu_us are too coarse for the short runs.
 cpu_ns() { for pid in "$@"; do cat "/proc/$pid"/task/*/schedstat; done | awk '{ sum += $1 } END { printf "%.0f", sum }'; }

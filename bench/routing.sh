@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Compares direct routing to a key's owner with forwarding through any node.
 #
-#   bench/routing.sh [--nodes 6] [--rounds 5] [--seconds 3]
+#   bench/routing.sh [--nodes 6] [--rounds 5] [--seconds 3] [--keys 100000]
 #
-# 3 replicas, 50 connections, half gets and half puts, 100,000 keys with 100-byte values. First runs closed loops with 1
+# 3 replicas, 50 connections, half gets and half puts, values of 100 bytes. First runs closed loops with 1
 # and 16 requests in flight per connection. Then runs both routings at a quarter of that throughput, because latencies
 # are comparable only at equal rates. Prints the nodes' total CPU time per operation and the latency, as medians of
 # --rounds alternating rounds. Needs a release build and python3.
@@ -11,10 +11,11 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . bench/common.sh
 
-nodes=6 rounds=5 seconds=3
+nodes=6 rounds=5 seconds=3 keys=100000
 while [ $# -gt 0 ]; do
   case "$1" in
     --nodes) nodes=$(number --nodes "${2-}"); shift ;;
+    --keys) keys=$(number --keys "${2-}"); shift ;;
     --rounds) rounds=$(number --rounds "${2-}"); shift ;;
     --seconds) seconds=$(number --seconds "${2-}"); shift ;;
     *) usage ;;
@@ -27,14 +28,15 @@ for node in $(seq "$nodes"); do start_node "node-$node"; done
 await_nodes "$nodes"
 pids=("${started[@]:1}")
 "$bin/gtstore" keyspace create os --durability os >/dev/null
-"$bin/gtstore-load" -k os --fill --duration 1 >/dev/null 2>&1
+"$bin/gtstore-load" -k os --keys "$keys" --fill --duration 1 >/dev/null 2>&1
 
 # compare NAME ARGS: both ways with these arguments, in turns.
 compare() {
   for _ in $(seq "$rounds"); do
     for routing in forwarder direct; do
       before=$(cpu_us "${pids[@]}")
-      "$bin/gtstore-load" -k os --routing "$routing" --duration "$seconds" -o json "${@:2}" >"$dir/load" 2>/dev/null
+      "$bin/gtstore-load" -k os --keys "$keys" --routing "$routing" --duration "$seconds" -o json "${@:2}" \
+        >"$dir/load" 2>/dev/null
       echo "$1 $routing $(($(cpu_us "${pids[@]}") - before)) $(tr -d '\n' <"$dir/load")" >>"$dir/runs"
     done
   done

@@ -143,6 +143,7 @@ measured = [list(zip(*stage)) for stage in zip(*([p99_us(disturb) for disturb in
 for name, (figures, counts) in zip(stages, measured):
     note = f", {min(counts)} connections or more in a round" if min(counts) else ""
     kept.append(report(name, "us at p99   ", figures, measured[0][0], 1.2, note))
+if os.environ.get("GTSTORE_BENCH_SMOKE"): sys.exit()
 for (_, counts), least in zip(measured[1:], (0.9 * logins * (1 + seconds), handshakes)):
     if min(counts) < least: sys.exit("a disturbance has got too little processor time; lower --rate")
 print(f"{errors} requests failed")

@@ -47,13 +47,14 @@ loading=$!
 started+=("$loading")
 if [ "$away" = 1 ]; then
   sleep 2
-  { kill -9 "${started[nodes]}" && wait "${started[nodes]}"; } 2>/dev/null || true
+  stop KILL "${started[nodes]}"
   unset 'started[nodes]'
 fi
 
 python3 -u - "$dir" "$((nodes - away))" "$nodes" "$every" "$rate" "$loading" <<'P'
 import contextlib, http.client, json, os, re, statistics, sys, time
 dir, (running, nodes), (every, rate), loading = sys.argv[1], map(int, sys.argv[2:4]), map(float, sys.argv[4:6]), sys.argv[6]
+is_smoke = bool(os.environ.get("GTSTORE_BENCH_SMOKE"))
 FIGURES = ["memory, MiB", "index, keys", "log, MiB"]
 
 def sample(node):
@@ -87,7 +88,7 @@ print(f"{running} of {nodes} nodes: {load['operations']} keys, {load['ops_per_se
 
 half = samples[len(samples) // 2:]
 if len(half) < 5:
-    sys.exit("the run is too short for a verdict")
+    sys.exit(0 if is_smoke else "the run is too short for a verdict")
 print("means of the second half, in five parts:")
 faults = [] if load["ops_per_second"] >= 0.95 * rate else ["the load fell short of its rate"]
 for name, figures in zip(FIGURES, zip(*half)):
@@ -96,5 +97,5 @@ for name, figures in zip(FIGURES, zip(*half)):
     print(f"{name:>12}", *(f"{mean:>10.0f}" for mean in means), f"  within {spread:.1f} %")
     faults += [f"{name.split(',')[0]} varies by {spread:.1f} %"] * (spread > 5)
 print("verdict:", "NOT flat: " + "; ".join(faults) if faults else "flat")
-sys.exit(bool(faults))
+sys.exit(bool(faults) and not is_smoke)
 P

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures the effect of pausing one of five nodes (SIGSTOP) under load.
 #
-#   bench/stopped-node.sh [--seconds 60] [--percent 30]
+#   bench/stopped-node.sh [--seconds 60] [--percent 30] [--keys 50000]
 #
 # Prints throughput, p50 and p99 of gets and puts, and errors: with all nodes, and with one of five
 # stopped after one second; and the peak memory of any running node. R = W = 2 of
@@ -12,10 +12,11 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . bench/common.sh
 
-seconds=60 percent=30
+seconds=60 percent=30 keys=50000
 while [ $# -gt 0 ]; do
   case "$1" in
     --seconds) seconds=$(number --seconds "${2-}"); shift ;;
+    --keys) keys=$(number --keys "${2-}"); shift ;;
     --percent) percent=$(number --percent "${2-}"); shift ;;
     *) usage ;;
   esac
@@ -27,9 +28,9 @@ for node in 1 2 3 4 5; do start_node "$node"; done
 await_nodes 5
 stopped=${started[5]}
 
-load() { "$bin/gtstore-load" --keys 50000 --ratio 0.5 -o json "$@" 2>/dev/null || true; }
-load --ratio 0 --ops 100000 >/dev/null
-load --conns 50 --pipeline 8 --duration 10 >"$dir/peak.json"
+load() { "$bin/gtstore-load" --keys "$keys" --ratio 0.5 -o json "$@" 2>/dev/null || true; }
+load --ratio 0 --ops $((2 * keys)) >/dev/null
+load --conns 50 --pipeline 8 --duration $((seconds < 10 ? seconds : 10)) >"$dir/peak.json"
 rate=$(python3 -c "import json; print(round(json.load(open('$dir/peak.json'))['ops_per_second'] * $percent / 100))")
 load --conns 50 --pipeline 8 --rate "$rate" --duration "$seconds" >"$dir/before.json"
 load --conns 50 --pipeline 8 --rate "$rate" --duration "$seconds" >"$dir/during.json" &

@@ -2,7 +2,7 @@
 # The whole gate: format, lints, documentation, tests with their simulator sweep. Run it before every push.
 #
 #   tools/check.sh            everything
-#   tools/check.sh --no-test  without `cargo test`, for a caller that has just run it
+#   tools/check.sh --no-test  without `cargo test` and bench/smoke.sh, for a caller that has just run them
 #   tools/check.sh --seeds N  also N seeds of the simulator in a release build (the tests run 300)
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -38,6 +38,8 @@ RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --locked --features internal-docs
 if [ "$test" = yes ]; then
   step "tests"
   cargo test --locked
+  step "benchmarks, each for a moment"
+  bench/smoke.sh
 fi
 if [ "$seeds" != 0 ]; then
   step "simulator: $seeds seeds"

@@ -1,7 +1,8 @@
 //! Starts and queries a cluster of real processes through `gtstore dev`. Uses the programs in this binary's directory.
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -10,6 +11,9 @@ use std::time::{Duration, Instant};
 const REPORT_WITHIN: Duration = Duration::from_secs(30);
 /// Ticks of the system's CPU clock in a second, as `/proc` counts them on Linux.
 const TICKS: f64 = 100.0;
+
+/// Lines of a log that are shown.
+const LOG_LINES: usize = 30;
 
 /// The result of one load.
 pub struct Run {
@@ -29,8 +33,8 @@ pub struct Run {
 pub struct Cluster {
     dev: Child,
     manager: String,
-    /// Process ids of the nodes.
-    nodes: Vec<u64>,
+    /// The process id and the log of each node.
+    nodes: Vec<(u64, PathBuf)>,
 }
 
 impl Cluster {
@@ -39,8 +43,7 @@ impl Cluster {
         let (nodes, copies) = (nodes.to_string(), copies.to_string());
         let args = ["dev", "--any-ports", "--no-shell", "-o", "json", "--nodes", &nodes, "--rep", &copies];
         let mut command = Command::new(beside("gtstore")?);
-        // Discard its startup and shutdown logs.
-        command.args(args).stdout(Stdio::piped()).stderr(Stdio::null());
+        command.args(args).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut dev = command.spawn().map_err(|error| format!("cannot start gtstore: {error}"))?;
         let mut line = String::new();
         if let Some(told) = dev.stdout.take() {
@@ -48,11 +51,19 @@ impl Cluster {
         }
         // From here on, `Drop` stops the cluster on any error.
         let mut cluster = Self { dev, manager: String::new(), nodes: Vec::new() };
-        let told: Value =
-            serde_json::from_str(&line).map_err(|_| "no cluster: try `gtstore dev`".to_owned())?;
+        let Ok(told) = serde_json::from_str::<Value>(&line) else {
+            // It has the end of the log of the server that did not start.
+            let mut why = String::new();
+            let _ = cluster.dev.stderr.take().map(|mut said| said.read_to_string(&mut why));
+            return Err(format!("no cluster: {why}"));
+        };
         cluster.manager = told["manager"].as_str().unwrap_or_default().to_owned();
-        let pids = told["nodes"].as_array().into_iter().flatten().filter_map(|node| node["pid"].as_u64());
-        cluster.nodes = pids.collect();
+        let dir = PathBuf::from(told["data_dir"].as_str().unwrap_or_default());
+        let process = |(number, node): (u32, &Value)| {
+            Some((node["pid"].as_u64()?, dir.join(format!("node-{number}.log"))))
+        };
+        cluster.nodes =
+            (1..).zip(told["nodes"].as_array().into_iter().flatten()).filter_map(process).collect();
         Ok(cluster)
     }
 
@@ -113,16 +124,36 @@ impl Cluster {
     fn ask(&self, program: &str, args: &[&str]) -> Result<Value, String> {
         let mut command = Command::new(beside(program)?);
         command.args(["--manager", &self.manager, "-o", "json"]).args(args);
-        let output = command.output().map_err(|error| format!("cannot run {program}: {error}"))?;
+        let cannot = |error| format!("cannot run {program}: {error}");
+        let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(cannot)?;
+        let pid = child.id();
+        let run = std::thread::spawn(|| child.wait_with_output());
+        while !run.is_finished() {
+            self.check().inspect_err(|_| terminate(pid))?;
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        self.check()?;
+        let output = run.join().map_err(|_| "a thread has failed")?.map_err(cannot)?;
         // Ignore the exit code: a load with errors fails, but still reports them.
         serde_json::from_slice(&output.stdout)
             .map_err(|_| format!("{program}: {}", String::from_utf8_lossy(&output.stderr)))
     }
 
+    /// Fails with the end of its log if a node has exited.
+    fn check(&self) -> Result<(), String> {
+        // A process that nobody has waited for has no command line.
+        let is_running =
+            |pid| std::fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.is_empty());
+        let Some((_, path)) = self.nodes.iter().find(|(pid, _)| !is_running(pid)) else { return Ok(()) };
+        let log = std::fs::read_to_string(path).unwrap_or_default();
+        let end: Vec<&str> = log.lines().skip(log.lines().count().saturating_sub(LOG_LINES)).collect();
+        Err(format!("a node has exited; the end of {}:\n  {}", path.display(), end.join("\n  ")))
+    }
+
     /// CPU time that all nodes have taken so far.
     fn cpu_seconds(&self) -> Result<f64, String> {
         let mut ticks = 0;
-        for pid in &self.nodes {
+        for (pid, _) in &self.nodes {
             let path = format!("/proc/{pid}/stat");
             let text = std::fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
             // After the name, which may hold anything, come the state and 10 fields; then user and
@@ -137,10 +168,13 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         // SIGTERM lets `dev` stop its processes. SIGKILL would not.
-        let pid = self.dev.id().to_string();
-        let _ = Command::new("kill").arg(pid).status();
+        terminate(self.dev.id());
         let _ = self.dev.wait();
     }
+}
+
+fn terminate(pid: u32) {
+    let _ = pid.try_into().ok().and_then(Pid::from_raw).map(|pid| kill_process(pid, Signal::TERM));
 }
 
 /// The path of a program: in `$GTSTORE_BIN` if set, otherwise next to this binary.

@@ -21,13 +21,13 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 const NODES: usize = 7;
-const KEYS: u64 = 100_000;
 /// Copies of each key, and the most operations a second that others have published for this
 /// experiment.
 const COPIES: [(usize, f64); 3] = [(1, 2561.0), (3, 1643.0), (5, 1199.0)];
 
 /// The parsed command line.
 struct Asked {
+    keys: u64,
     ops: u64,
     conns: u64,
     pipeline: u64,
@@ -57,6 +57,7 @@ fn main() -> ExitCode {
 fn program() -> Program {
     let mut options = Options::new();
     options
+        .optopt("", "keys", "keys that are filled first (100000)", "K")
         .optopt("", "ops", "operations of each run, half of them gets (200000)", "N")
         .optopt("c", "conns", "connections (50)", "C")
         .optopt("p", "pipeline", "requests in flight on each (64)", "P")
@@ -72,6 +73,7 @@ fn program() -> Program {
 
 fn asked(matches: &Matches) -> Result<Asked, String> {
     let asked = Asked {
+        keys: value(matches, "keys", 100_000)?,
         ops: value(matches, "ops", 200_000)?,
         conns: value(matches, "conns", 50)?,
         pipeline: value(matches, "pipeline", 64)?,
@@ -88,11 +90,11 @@ fn experiment(asked: &Asked) -> Result<(), String> {
         for ((copies, _), runs) in COPIES.iter().zip(&mut runs) {
             eprintln!("round {round} of {}: {copies} copies", asked.rounds);
             let cluster = Cluster::start(NODES, *copies)?;
-            let filled = cluster.fill(KEYS)?;
+            let filled = cluster.fill(asked.keys)?;
             if *copies == 1 {
                 spread = cluster.keys_by_node(filled)?;
             }
-            runs.push(cluster.run(KEYS, asked.ops, asked.conns, asked.pipeline)?);
+            runs.push(cluster.run(asked.keys, asked.ops, asked.conns, asked.pipeline)?);
         }
     }
     let medians: Vec<Run> = runs.into_iter().map(median).collect();
@@ -142,10 +144,14 @@ fn speed_table(runs: &[Run]) -> Table {
     table
 }
 
+fn total(spread: &[(u64, u64)]) -> f64 {
+    spread.iter().map(|node| node.1 as f64).sum()
+}
+
 fn spread_table(spread: &[(u64, u64)]) -> Table {
     let mut table = table(vec!["node", "keys", "% of the mean"]);
     for &(node, keys) in spread {
-        let share = keys as f64 * 100.0 * spread.len() as f64 / KEYS as f64;
+        let share = keys as f64 * 100.0 * spread.len() as f64 / total(spread);
         table.add_row(vec![node.to_string(), grouped(keys as f64), format!("{share:.1}")]);
     }
     table
@@ -182,7 +188,11 @@ fn spread_chart(spread: &[(u64, u64)]) -> String {
         label: grouped(keys as f64),
         series: 0,
     };
-    bars("100,000 keys on 7 nodes", &[], &spread.iter().map(bar).collect::<Vec<_>>())
+    bars(
+        &format!("{} keys on {NODES} nodes", grouped(total(spread))),
+        &[],
+        &spread.iter().map(bar).collect::<Vec<_>>(),
+    )
 }
 
 fn save(folder: &Path, name: &str, text: &str) -> Result<(), String> {

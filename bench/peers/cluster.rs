@@ -1,7 +1,7 @@
 //! A GTStore cluster of one directory's programs: a manager, three nodes and a keyspace. A node can die or join.
 
 use super::native::KEYSPACE;
-use super::servers::{Servers, free_ports, local, wait_until};
+use super::servers::{Servers, free_ports, local};
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -38,12 +38,12 @@ impl Cluster {
             cluster.servers.contacts.push(contact);
         }
         let create = [&["keyspace", "create", KEYSPACE], keyspace].concat();
-        wait_until("the keyspace", || cluster.programs.succeeds(&create))?;
+        cluster.servers.wait_until("the keyspace", || cluster.programs.succeeds(&create))?;
         let quorum: &[&str] = if is_strong { &[] } else { &["-w", "3"] };
         let put = [quorum, &["-k", KEYSPACE, "put", "ready", "yes"]].concat();
         for contact in &cluster.servers.contacts {
             let node = Programs { bin: bin.to_owned(), manager: contact.to_string() };
-            wait_until("a node", || node.succeeds(&put))?;
+            cluster.servers.wait_until("a node", || node.succeeds(&put))?;
         }
         Ok(cluster)
     }

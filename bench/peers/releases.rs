@@ -10,7 +10,7 @@ use super::driver::{Driver, Random};
 use super::floor::VALUE_BYTES;
 use super::native::{Native, Writes};
 use super::rounds::{Turn, alternate, print_table};
-use super::servers::{new_dir, wait_until};
+use super::servers::new_dir;
 use std::cell::RefCell;
 use std::path::Path;
 use std::rc::Rc;
@@ -155,7 +155,9 @@ fn join(clusters: &mut [Cluster], dir: &Path) -> Result<[u64; 2], String> {
     for (at, cluster) in clusters.iter_mut().enumerate() {
         cluster.add_node(&dir.join(format!("joining-{at}")))?;
     }
-    wait_until("the join", || copies_to_move(clusters).is_ok_and(|copies| !copies.contains(&0)))?;
+    for cluster in &*clusters {
+        cluster.servers.wait_until("the join", || cluster.copies_to_move().is_ok_and(|copies| copies > 0))?;
+    }
     copies_to_move(clusters)
 }
 

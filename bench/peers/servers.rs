@@ -1,15 +1,21 @@
 //! Starts servers on free loopback ports with data in a new directory, reads their CPU time from `/proc`, and stops
-//! them by pid.
+//! them by pid. The log of one that has failed is printed when it is dropped.
 
+use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+use tempfile::NamedTempFile;
 
 const READY_WITHIN: Duration = Duration::from_secs(60);
 const READY_POLL: Duration = Duration::from_millis(50);
+
+/// Lines of a log that are shown.
+const LOG_LINES: usize = 30;
 
 /// One store, or several that replicate.
 #[derive(Default)]
@@ -22,15 +28,51 @@ pub struct Servers {
 }
 
 /// A child process that is terminated on drop.
-struct Started(Child);
+struct Started {
+    child: Child,
+    name: String,
+    /// Its standard output and standard error.
+    log: NamedTempFile,
+    /// Whether its death is part of the benchmark.
+    is_killed: bool,
+}
+
+impl Started {
+    fn has_exited(&self) -> bool {
+        !fs::read_to_string(format!("/proc/{}/status", self.child.id()))
+            .is_ok_and(|text| !text.contains("(zombie)"))
+    }
+
+    fn log(&self) -> String {
+        String::from_utf8_lossy(&fs::read(self.log.path()).unwrap_or_default()).into_owned()
+    }
+
+    /// The address in its line `... listening on HOST:PORT`.
+    fn addr(&self) -> Option<SocketAddr> {
+        let log = self.log();
+        log.split_inclusive('\n')
+            .find_map(|line| line.split_once("listening on ")?.1.strip_suffix('\n')?.parse().ok())
+    }
+
+    fn show_log(&self, state: &str) {
+        let log = self.log();
+        eprintln!("{} {state}; the end of its log:", self.name);
+        log.lines()
+            .skip(log.lines().count().saturating_sub(LOG_LINES))
+            .for_each(|line| eprintln!("  {line}"));
+    }
+}
 
 impl Drop for Started {
     fn drop(&mut self) {
-        if let Some(pid) = rustix::process::Pid::from_raw(self.0.id() as i32) {
-            // It may have exited already.
-            let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
+        let had_exited = self.has_exited();
+        let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
+        let Ok(status) = self.child.wait() else { return };
+        // A failing server closes its connections a moment before it exits.
+        let is_orderly = status.success() || status.signal() == Some(Signal::TERM.as_raw());
+        if !self.is_killed && (had_exited || !is_orderly) {
+            self.show_log(&format!("has failed ({status})"));
         }
-        let _ = self.0.wait();
     }
 }
 
@@ -49,7 +91,7 @@ impl Servers {
             servers.contacts.push(contact);
         }
         for (node, own) in servers.started.iter_mut().zip(&servers.contacts) {
-            let mut pipe = node.0.stdin.take().ok_or("no pipe")?;
+            let mut pipe = node.child.stdin.take().ok_or("no pipe")?;
             for addr in servers.contacts.iter().filter(|addr| *addr != own) {
                 writeln!(pipe, "{addr}").map_err(|error| error.to_string())?;
             }
@@ -75,10 +117,10 @@ impl Servers {
             if !children.is_empty() {
                 command.args(["--replicaof", "127.0.0.1", &ports[0].to_string()]);
             }
-            children.push(start(command.stdout(Stdio::null()))?);
+            children.push(start(&mut command)?);
         }
         let servers = Self::of(children, vec![local(ports[0])]);
-        wait_until("redis-server", || {
+        servers.wait_until("redis-server", || {
             let told = ask(local(ports[0]), b"INFO replication\r\n").unwrap_or_default();
             told.contains("role:master") && told.matches("state=online").count() == replicas
         })?;
@@ -90,9 +132,8 @@ impl Servers {
         let mut command = Command::new("memcached");
         // One thread, like the other servers. `-u` is required when run as root.
         command.args(["-l", "127.0.0.1", "-U", "0", "-t", "1", "-m", "1024", "-u", "nobody", "-p"]);
-        let servers =
-            Self::of(vec![start(command.arg(port.to_string()).stdout(Stdio::null()))?], vec![local(port)]);
-        wait_until("memcached", || ask(local(port), b"version\r\n").is_some())?;
+        let servers = Self::of(vec![start(command.arg(port.to_string()))?], vec![local(port)]);
+        servers.wait_until("memcached", || ask(local(port), b"version\r\n").is_some())?;
         Ok(servers)
     }
 
@@ -109,10 +150,10 @@ impl Servers {
             command.args(["--listen-client-urls", &url(client), "--advertise-client-urls", &url(client)]);
             command.args(["--listen-peer-urls", &url(peer), "--initial-advertise-peer-urls", &url(peer)]);
             command.args(["--log-level", "error", "--data-dir"]).arg(dir.join(format!("etcd-{at}")));
-            children.push(start(command.stdout(Stdio::null()))?);
+            children.push(start(&mut command)?);
         }
         let servers = Self::of(children, clients.iter().map(|port| local(*port)).collect());
-        wait_until("etcd", || {
+        servers.wait_until("etcd", || {
             let question = b"GET /health HTTP/1.0\r\n\r\n";
             clients
                 .iter()
@@ -132,19 +173,20 @@ impl Servers {
         Self { contacts, metrics: Vec::new(), started }
     }
 
-    /// Starts a server that picks its own port, and prints its address at the end of a line. Returns that address.
+    /// Starts a server that picks its own port, and says that it is `listening on` it. Returns that address.
     pub fn add(&mut self, command: &mut Command) -> Result<SocketAddr, String> {
-        let mut server = start(command.stdout(Stdio::piped()))?;
-        let lines = BufReader::new(server.0.stdout.as_mut().ok_or("no pipe")?).lines();
-        let addr = lines.map_while(Result::ok).find_map(|line| line.rsplit(' ').next()?.parse().ok());
-        self.started.push(server);
-        addr.ok_or_else(|| format!("{} did not start", command.get_program().display()))
+        self.started.push(start(command)?);
+        let server = &self.started[self.started.len() - 1];
+        self.wait_until(&server.name, || server.addr().is_some())?;
+        server.addr().ok_or_else(|| format!("{} has no address", server.name))
     }
 
     /// Ends the last server with SIGKILL, and removes its contact.
     pub fn kill_last(&mut self) -> Result<(), String> {
         self.contacts.pop();
-        self.started.pop().ok_or("no server")?.0.kill().map_err(|error| error.to_string())
+        let mut server = self.started.pop().ok_or("no server")?;
+        server.is_killed = true;
+        server.child.kill().map_err(|error| error.to_string())
     }
 
     /// The user and system CPU time of all running threads so far. `stat` would round it to 10 ms, which is too coarse
@@ -154,16 +196,35 @@ impl Servers {
             fs::read_to_string(task.path().join("schedstat")).ok()?.split(' ').next()?.parse().ok()
         };
         let process_ns = |server: &Started| {
-            let process = Path::new("/proc").join(server.0.id().to_string());
-            fs::read_to_string(process.join("status")).ok().filter(|status| !status.contains("(zombie)"))?;
-            fs::read_dir(process.join("task"))
+            fs::read_dir(format!("/proc/{}/task", server.child.id()))
                 .ok()?
                 .flatten()
                 .filter_map(thread_ns)
                 .reduce(|sum, ns| sum + ns)
         };
+        self.check()?;
         let sum: Option<u64> = self.started.iter().map(process_ns).sum();
-        sum.ok_or_else(|| "a server has exited, or /proc has no schedstat".to_owned())
+        sum.ok_or_else(|| "/proc has no schedstat".to_owned())
+    }
+
+    /// Fails if a server has exited.
+    pub fn check(&self) -> Result<(), String> {
+        let exited = self.started.iter().find(|server| server.has_exited());
+        exited.map_or(Ok(()), |server| Err(format!("{} has exited", server.name)))
+    }
+
+    /// Waits for a condition. Fails at once if a server exits, and with all logs if the time runs out.
+    pub fn wait_until(&self, name: &str, mut is_ready: impl FnMut() -> bool) -> Result<(), String> {
+        let until = Instant::now() + READY_WITHIN;
+        while !is_ready() {
+            self.check()?;
+            if Instant::now() >= until {
+                self.started.iter().for_each(|server| server.show_log("still runs"));
+                return Err(format!("{name} was not ready within {} s", READY_WITHIN.as_secs()));
+            }
+            std::thread::sleep(READY_POLL);
+        }
+        Ok(())
     }
 }
 
@@ -172,9 +233,23 @@ pub fn new_dir() -> Result<tempfile::TempDir, String> {
     tempfile::tempdir().map_err(|error| format!("no temporary directory: {error}"))
 }
 
+/// Whether a store's program is on the `PATH`. If not, says that its row is left out.
+pub fn is_installed(program: &str, row: &str) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let is_there = std::env::split_paths(&path).any(|dir| dir.join(program).is_file());
+    if !is_there {
+        eprintln!("{row} is left out: {program} is not installed");
+    }
+    is_there
+}
+
 fn start(command: &mut Command) -> Result<Started, String> {
     let name = command.get_program().to_string_lossy().into_owned();
-    command.stderr(Stdio::null()).spawn().map(Started).map_err(|error| format!("{name}: {error}"))
+    let failed = |error| format!("{name}: {error}");
+    let log = NamedTempFile::new().map_err(failed)?;
+    let output = || log.as_file().try_clone().map_err(failed);
+    let child = command.stdout(output()?).stderr(output()?).spawn().map_err(failed)?;
+    Ok(Started { child, name, log, is_killed: false })
 }
 
 pub fn local(port: u16) -> SocketAddr {
@@ -192,7 +267,7 @@ pub fn free_ports(count: usize) -> Result<Vec<u16>, String> {
 /// Sends a request and returns the start of the reply.
 fn ask(server: SocketAddr, question: &[u8]) -> Option<String> {
     let mut socket = TcpStream::connect(server).ok()?;
-    socket.set_read_timeout(Some(Duration::from_secs(1))).ok()?;
+    socket.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
     socket.write_all(question).ok()?;
     let mut answer = vec![0; 1 << 20];
     let mut length = 0;
@@ -211,15 +286,4 @@ pub fn metric(server: SocketAddr, name: &str) -> Result<f64, String> {
     let text = ask(server, b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n").unwrap_or_default();
     let value = text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
     value.ok_or_else(|| format!("{server} does not report {name}"))
-}
-
-pub fn wait_until(name: &str, is_ready: impl Fn() -> bool) -> Result<(), String> {
-    let until = Instant::now() + READY_WITHIN;
-    while !is_ready() {
-        if Instant::now() >= until {
-            return Err(format!("{name} was not ready within {} s", READY_WITHIN.as_secs()));
-        }
-        std::thread::sleep(READY_POLL);
-    }
-    Ok(())
 }

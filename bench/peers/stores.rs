@@ -7,7 +7,7 @@ use super::floor::{KEY_BYTES, VALUE_BYTES};
 use super::native::{KEYSPACE, Native, Writes};
 use super::protocols::{Bare, Etcd, Memcached, Redis};
 use super::rounds::{Turn, alternate, print_table};
-use super::servers::{Servers, new_dir};
+use super::servers::{Servers, is_installed, new_dir};
 use std::path::Path;
 
 const VALUE: [u8; VALUE_BYTES] = [b'v'; VALUE_BYTES];
@@ -72,6 +72,18 @@ pub enum Client {
     Direct(Programs),
 }
 
+impl Store {
+    /// The program of another project that it needs.
+    fn program(self) -> Option<&'static str> {
+        match self {
+            Store::Native | Store::Direct | Store::Floor => None,
+            Store::RedisReplicas | Store::RedisWait | Store::RedisAlone => Some("redis-server"),
+            Store::Memcached => Some("memcached"),
+            Store::Etcd => Some("etcd"),
+        }
+    }
+}
+
 /// Prints each table when it is ready, and returns them all.
 pub fn compare(settings: &Settings) -> Result<String, String> {
     settings.only.check(&STORES.map(|store| store.1))?;
@@ -104,14 +116,12 @@ fn table(
     let dir = new_dir()?;
     let (mut labels, mut running, mut clients) = (Vec::new(), Vec::new(), Vec::new());
     for &(store, label) in rows {
-        match start(settings, store, work == Work::Synced, dir.path()) {
-            Ok((servers, client)) => {
-                labels.push(label);
-                running.push(servers);
-                clients.push(client);
-            }
-            Err(why) if store == Store::Native => return Err(why),
-            Err(why) => eprintln!("{label} is left out: {why}"),
+        if store.program().is_none_or(|program| is_installed(program, label)) {
+            let (servers, client) = start(settings, store, work == Work::Synced, dir.path())
+                .map_err(|why| format!("{label}: {why}"))?;
+            labels.push(label);
+            running.push(servers);
+            clients.push(client);
         }
     }
     let servers: Vec<_> = running.iter().collect();

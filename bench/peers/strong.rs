@@ -8,7 +8,7 @@ use super::driver::{Driver, Outcome, Protocol, key};
 use super::native::{KEYSPACE, Native, Writes};
 use super::protocols::{Etcd, RedisCounter};
 use super::rounds::{Turn, alternate, print_table};
-use super::servers::{Servers, metric, new_dir};
+use super::servers::{Servers, is_installed, metric, new_dir};
 use super::stores::{Client, Work};
 use gtstore::client::{Action, ClientReply, ClientRequest, Command, Condition, Epoch, Target};
 use gtstore::wire::decode_table;
@@ -72,13 +72,11 @@ fn random_keys(settings: &Settings, works: &[(Work, &str, &str)], dir: &Path) ->
     let (mut rows, mut clients, mut text) = (Vec::new(), Vec::new(), String::new());
     let wanted = STORES.into_iter().filter(|row| row.0 == Store::Strong || settings.only.has(row.1));
     for (store, name, label) in wanted.filter(|row| works.iter().any(|work| row.0.does(work.0))) {
-        match start(settings, store, &dir.join(name)) {
-            Ok((servers, client)) => {
-                rows.push((label, servers));
-                clients.push((store, client));
-            }
-            Err(why) if store == Store::Strong => return Err(why),
-            Err(why) => eprintln!("{label} is left out: {why}"),
+        if !matches!(store, Store::Etcd | Store::EtcdLeader) || is_installed("etcd", label) {
+            let (servers, client) =
+                start(settings, store, &dir.join(name)).map_err(|why| format!("{label}: {why}"))?;
+            rows.push((label, servers));
+            clients.push((store, client));
         }
     }
     for &(work, _, name) in works {
@@ -133,12 +131,10 @@ fn counter(settings: &Settings, dir: &Path) -> Result<String, String> {
     let mut drivers =
         vec![Driver::connect(&servers.contacts, COUNTER_CLIENTS, || Box::new(Native::new(writes.clone())))?];
     let mut rows = vec![("strong", servers)];
-    match Servers::redis(dir, 2, true) {
-        Ok(redis) => {
-            drivers.push(Driver::connect(&redis.contacts, COUNTER_CLIENTS, || Box::new(RedisCounter))?);
-            rows.push(("Redis, 2 replicas, appendfsync always, WAIT 1", redis));
-        }
-        Err(why) => eprintln!("Redis is left out: {why}"),
+    if is_installed("redis-server", "Redis") {
+        let redis = Servers::redis(dir, 2, true)?;
+        drivers.push(Driver::connect(&redis.contacts, COUNTER_CLIENTS, || Box::new(RedisCounter))?);
+        rows.push(("Redis, 2 replicas, appendfsync always, WAIT 1", redis));
     }
     let command = Command::new(Condition::Always, Action::Add(1)).encoded();
     let (mut applied, mut refused) = (0, 0);

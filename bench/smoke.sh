@@ -1,0 +1,90 @@
+#!/usr/bin/env bash
+# Runs every benchmark that the docs name for a moment, to see that it still works. Its figures mean nothing.
+#
+#   bench/smoke.sh [WORD]      all of them, or those whose command has this word
+#
+# It uses the programs of `cargo test`, and builds the benches in that profile. Needs python3. What needs Redis, etcd,
+# memcached or chromium is left out where that is not installed.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+export GTSTORE_BIN=${CARGO_TARGET_DIR:-target}/debug GTSTORE_BENCH_SMOKE=1
+built=$(cargo test --locked --color never --no-run --bench peers --bench http --bench planner --bench anti_entropy 2>&1) ||
+  { echo "$built" >&2; exit 1; }
+# In memory a busy disk fails no request. bench/redis.sh runs a program from there.
+if [ -z "${TMPDIR-}" ] && grep ' /dev/shm ' /proc/mounts | grep -qv noexec &&
+  [ "$(df --output=avail -BG /dev/shm | tr -dc 0-9)" -ge 4 ]; then
+  export TMPDIR=/dev/shm
+fi
+# shellcheck source=bench/common.sh
+. bench/common.sh
+case ${1-} in -*) usage ;; esac
+
+# The HTTP bench measures a running node.
+start_manager manager --rep 1
+start_node node
+await_nodes 1
+node="--node $(address "$dir/node.out") --pid ${started[1]}"
+node+=" --http $(sed -n 's|.*HTTP at http://\(.*\)/$|\1|p' "$dir/node.out")"
+
+# The longest come first. `--bench NAME` stands for `cargo bench --bench NAME --`. A test compares them with the docs.
+brief="--rounds 1 --seconds 0.1 --keys 400 --conns 6 --pipelines 2"
+benchmarks=(
+  "--bench peers $brief --out $dir/stores.md"
+  "--bench peers $brief --out $dir/strong.md --strong --work put,txn2,counter"
+  "--bench peers $brief --out $dir/releases.md --against $bin --work context --transfer-kib 1"
+  "bench/grow-under-load.sh --keys 3000 --rate 100 --seconds 0.3 --throttle 1MiB --sectors 64"
+  "bench/short-lived.sh --away --seconds 10 --rate 200 --every 5"
+  "bench/short-lived.sh --redis --nodes 3 --seconds 1 --rate 200"
+  "bench/security.sh --rounds 1 --seconds 0.3 --rate 200 --logins 5 --handshakes 20"
+  "bench/away-node.sh --seconds 1 --conns 1 --keys 500 --value-bytes 100"
+  "bench/open-page.sh --rounds 1 --seconds 1 --rate 50"
+  "bench/stopped-node.sh --seconds 1 --percent 5 --keys 500"
+  "bench/cluster.sh --rounds 1 --keys 1000 --ops 1000 --conns 7 --pipeline 4 --charts $dir"
+  "bench/import-export.sh --records 1000 --nodes 1"
+  "bench/against.sh $bin --rounds 1 --keys 1000 --rate 500 --seconds 0.3"
+  "bench/redis.sh --rounds 1 --keys 300 --requests 480 --pipelines 2 --tests set,get,lpush"
+  "bench/routing.sh --nodes 4 --rounds 1 --seconds 0.3 --keys 1000"
+  "bench/anti-entropy-cost.sh --rounds 1 --seconds 0.3 --keys 1000"
+  "bench/crowds.sh --seconds 0.3 --connects 20 --readers 5"
+  "--bench planner --runs 1 --sectors 64"
+  "--bench anti_entropy --keys 2000"
+  "--bench http"
+  "--bench http --inputs 2000"
+  "--bench http --reads 200 $node"
+  "$bin/gtstore-sim --scale 10"
+)
+
+# run COMMAND: prints one line, and the benchmark's output if it fails.
+run() {
+  local words needs=() program output=$dir/$BASHPID began=$SECONDS
+  read -ra words <<<"$1"
+  case ${words[0]} in
+    --bench) words=("$(sed -n "s|.*(\(.*/deps/${words[1]}-[0-9a-f]*\))\$|\1|p" <<<"$built")" "${words[@]:2}") ;;
+    bench/redis.sh) needs=(redis-server redis-benchmark) ;;
+    bench/open-page.sh) needs=(chromium curl) ;;
+  esac
+  for program in "${needs[@]}"; do
+    command -v "$program" >/dev/null || { echo "left out: ${words[0]}, since $program is not installed"; return; }
+  done
+  if timeout 180 "${words[@]}" >"$output" 2>&1 </dev/null; then
+    printf 'ok     %3d s  %s\n' $((SECONDS - began)) "$1"
+  else
+    printf 'FAILED %3d s  %s\n%s\n' $((SECONDS - began)) "$1" "$(sed 's/^/    /' "$output")"
+    touch "$dir/failed"
+  fi
+}
+
+# Three at a time, since they mostly wait for servers.
+running=()
+for benchmark in "${benchmarks[@]}"; do
+  [[ $benchmark == *"${1-}"* ]] || continue
+  while [ ${#running[@]} -ge 3 ]; do
+    sleep 0.1
+    mapfile -t running < <(for pid in "${running[@]}"; do [ ! -d "/proc/$pid" ] || echo "$pid"; done)
+  done
+  run "$benchmark" &
+  running+=($!)
+done
+[ ${#running[@]} -gt 0 ] || usage
+wait "${running[@]}"
+[ ! -e "$dir/failed" ]
