@@ -5,6 +5,7 @@ pub mod audit;
 pub mod certs;
 pub mod cli;
 pub mod door;
+pub mod timeouts;
 pub mod tls;
 
 use std::time::Duration;
@@ -354,11 +355,10 @@ pub const SETTLE_MS: u64 = 500;
 /// How often a coordinator checks whether the write that replaced its own now outranks a concurrent one, in
 /// milliseconds. About the duration of one write.
 pub const OVERTAKEN_LOOK_MS: u64 = 5;
-/// How long a forwarder waits for a coordinator before it tries the next, in milliseconds.
+/// Least time that a forwarder waits for the coordinator of an eventual key before it tries the next, in milliseconds.
 pub const FORWARD_HOP_MS: u64 = 400;
-/// How long a coordinator may be completely silent before new requests go to other owners, in milliseconds.
-/// Requests already sent still get [`FORWARD_HOP_MS`]: so short a silence does not justify retrying a write
-/// elsewhere.
+/// How long beyond a round trip an awaited peer may be silent before it is probed, and new eventual requests go to
+/// other owners, in milliseconds. So short a silence does not justify retrying a write elsewhere.
 pub const FORWARD_LOOK_MS: u64 = 50;
 /// Most time that a forwarder holds back from the coordinator's deadline, in milliseconds, so that the final reply
 /// can arrive. Below [`CLIENT_GRACE_MS`], which covers the whole return path.
@@ -406,7 +406,7 @@ pub const KEEPER_FULL_MS: u64 = 10_000;
 pub const COMPARE_EVERY_MS: u64 = 10_000;
 /// Least time between two steps of a comparison, in milliseconds.
 pub const COMPARE_STEP_MS: u64 = 2;
-/// Timeout of an anti-entropy step, and the delay before the next attempt, in milliseconds.
+/// Delay after a failed anti-entropy step, in milliseconds.
 pub const COMPARE_RETRY_MS: u64 = 1000;
 /// Most shards in one comparison.
 pub const COMPARE_PLACES_MAX: usize = 1024;
@@ -513,7 +513,7 @@ pub const TRANSFER_CHUNK_BYTES: usize = 64 << 10;
 /// Sectors that a node streams to one receiver at once, so that sending overlaps with the receiver's syncs. More
 /// would only queue there, ahead of client requests.
 pub const TRANSFERS_TO_ONE: usize = 4;
-/// How long a transfer chunk may go unanswered before it is sent again, in milliseconds.
+/// Delay before a stream that cannot go on is tried again, in milliseconds.
 pub const TRANSFER_RETRY_MS: u64 = 1000;
 /// Delay before a refused chunk is resent, in milliseconds. Short, because the two nodes' tables differ only briefly.
 pub const TRANSFER_AGAIN_MS: u64 = 50;
@@ -594,10 +594,13 @@ pub const CLIENT_RETRY_WORTH_MS: u32 = 250;
 pub const CLIENT_GRACE_MS: u32 = 100;
 /// How long a client that found no server waits before it tries again, in milliseconds.
 pub const CLIENT_ASK_AGAIN_MS: u64 = 100;
-/// Age at which a client whose nodes lack a quorum asks for other contacts: if it knows one node, and if it knows more.
-pub const CLIENT_CONTACTS_KEPT_MS: (u64, u64) = (5000, 60_000);
+/// Age of its contacts at which a client asks for others when a node cannot serve it, in milliseconds.
+pub const CLIENT_CONTACTS_KEPT_MS: u64 = 1000;
 /// The lease of a lock, in milliseconds. A shorter one would not outlast a change of leader.
 pub const LOCK_LEASE_MS: std::ops::RangeInclusive<u32> = 1000..=86_400_000;
+/// A leader that looks at a lease writes what is left of it once this many milliseconds have passed. The next leader
+/// goes on from there.
+pub const LEASE_COUNTED_MS: u64 = 1000;
 /// Pause between the reads of a client that waits for a lock, in milliseconds: initial and maximum. It doubles.
 pub const LOCK_POLL_MS: (u64, u64) = (5, 100);
 /// With `fastest` routing, one in this many requests goes to a random owner.
@@ -618,12 +621,15 @@ pub const RECEIPTS_MAX: usize = 1024;
 pub const CALLS_PER_PROPOSAL: usize = RECEIPTS_MAX / 2;
 /// How far the stamp of a write to a strong key may be ahead of the cluster's time.
 pub const STRONG_STAMP_AHEAD_MS: u64 = 2000;
-/// When a proposal is first sent again to an owner that has not voted. Far above a usual sync.
-pub const PROPOSE_AGAIN_MS: u64 = 400;
+/// When a proposal is first sent again to an owner that has not voted: at least, and at most. Between them it follows
+/// the latest rounds.
+pub const PROPOSE_AGAIN_MS: (u64, u64) = (400, 2000);
 /// How long a leader waits for a register from its disk or its peers. Half the default deadline leaves time for both.
 pub const FETCH_MS: u64 = 1000;
-/// The mean pause before an election after one failed term, and after many. A rival needs about three syncs.
+/// The mean pause before an election after one failed term, and after many if rounds are quick.
 pub const ELECTION_PAUSE_MS: (u64, u64) = (8, 128);
+/// The rounds that a rival needs for its first write. If they are slow, they set that pause.
+pub const ELECTION_PAUSE_ROUNDS: u64 = 3;
 /// Least time between two looks at the deadlines and pauses of all strong requests.
 pub const QUEUE_LOOK_MS: u64 = 4;
 /// The pause between two steps of the sweep over strong shards, and between two passes.
@@ -632,8 +638,8 @@ pub const STRONG_SWEEP_MS: (u64, u64) = (5, 1000);
 pub const STRONG_SWEEP_SHARDS: usize = 128;
 /// Keys walked in one step of that sweep: about a quarter of a millisecond.
 pub const STRONG_SWEEP_KEYS: usize = 2000;
-/// How long a strong shard's dead keys wait while an owner's copy is being repaired.
-pub const REMOVAL_WAIT_MS: u64 = 30_000;
+/// Most bytes of keys that one checkpoint removes. Requests for its shard wait meanwhile.
+pub const CHECKPOINT_KEY_BYTES_MAX: usize = 512 << 10;
 /// How often the other clocks are read, if there is a strong keyspace.
 pub const CLOCK_ASK_MS: u64 = 1000;
 /// How often they are read otherwise, only to report clocks that differ.
@@ -661,15 +667,17 @@ pub const LOCK_ASK_MS: (u64, u64) = (20, 250);
 /// How long a record may take to answer before it is asked again, in milliseconds.
 pub const INQUIRY_AGAIN_MS: u64 = 500;
 /// Bounds on the age of a lock at which a request that waits for it aborts its run, in milliseconds. Between them it is
-/// half the transaction's timeout: under load, runs that abort each other early would never finish.
+/// half the transaction's timeout, or four phases if that is more: runs that abort each other early never finish.
 pub const LOCK_BREAK_MS: (u32, u32) = (1000, 5000);
 /// Age at which the sweep looks after a lock or an unfinished record that nobody waits for, in milliseconds.
 pub const STUCK_MS: u64 = 5000;
 /// Most of those that one walk through a shard takes up.
 pub const STUCK_AT_ONCE: usize = 1024;
-/// How long a leader keeps a step of a transaction, in milliseconds. One that waits for a lock stays while its
-/// coordinator repeats it.
+/// How long a leader keeps a step of a transaction after its coordinator has last sent it, in milliseconds.
 pub const STEP_MS: u64 = 1000;
+/// Least and most time after which an unanswered step is sent again, in milliseconds. It follows the latest phases.
+pub const STEP_AGAIN_MS: (u64, u64) = (400, 800);
+const _: () = assert!(STEP_AGAIN_MS.1 < STEP_MS);
 /// Bytes of replies to steps that a leader sends at once. Further steps that read values are refused as overload.
 pub const STEP_REPLY_BYTES_MAX: usize = LINK_BYTES_MAX / 2;
 /// The pause before a refused step is sent to the next owner, in milliseconds. It doubles, up to four times.

@@ -279,6 +279,28 @@ pub enum Mutant {
     TrustTombstones,
     /// A locked key is listed by its old value, although the lock may hold a committed write.
     ListThroughLocks,
+    /// A forwarder asks the next owner when the leader is slow, although it is heard.
+    LeaveSlowLeader,
+    /// An owner takes over from a leader that it does not hear, although others do.
+    LeadAcrossRift,
+    /// A write that has waited is begun just before its deadline.
+    BeginTooLate,
+    /// A move gives each chunk one second, however slow the disks are.
+    FixedBulkTimeout,
+    /// The leader of a fence round says nothing while it waits for a slow disk.
+    SilentRound,
+    /// Dead keys wait for the time of their stamps, also if the clocks were ahead.
+    ReapByStamps,
+    /// A lock's lease ends by the cluster's wall clocks.
+    LeaseByWallClock,
+    /// A transaction's TTL runs from the unlock of its key.
+    TtlFromUnlock,
+    /// A retry is applied although its keyspace's name has passed on.
+    RetryAcrossRename,
+    /// A restored node decides by its restored table that it has caught up with a peer.
+    CatchUpUnderOldTable,
+    /// A MULTI is applied without the commands that a limit has refused.
+    CutMulti,
 }
 
 impl Mutant {
@@ -412,6 +434,17 @@ impl Mutant {
         ("trust-listing", Mutant::TrustListing),
         ("trust-tombstones", Mutant::TrustTombstones),
         ("list-through-locks", Mutant::ListThroughLocks),
+        ("leave-slow-leader", Mutant::LeaveSlowLeader),
+        ("lead-across-rift", Mutant::LeadAcrossRift),
+        ("begin-too-late", Mutant::BeginTooLate),
+        ("fixed-bulk-timeout", Mutant::FixedBulkTimeout),
+        ("silent-round", Mutant::SilentRound),
+        ("reap-by-stamps", Mutant::ReapByStamps),
+        ("lease-by-wall-clock", Mutant::LeaseByWallClock),
+        ("ttl-from-unlock", Mutant::TtlFromUnlock),
+        ("retry-across-rename", Mutant::RetryAcrossRename),
+        ("catch-up-under-old-table", Mutant::CatchUpUnderOldTable),
+        ("cut-multi", Mutant::CutMulti),
     ];
 }
 

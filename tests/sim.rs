@@ -6,7 +6,9 @@
 use gtstore::mutant::{Mutant, Planted};
 use gtstore::sim::overload::{Yield, overload};
 use gtstore::sim::scale::{ScaleSettings, measure};
-use gtstore::sim::{LeftOut, Report, Settings, StrongReport, TransactionReport, run, run_redis};
+use gtstore::sim::{
+    LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_redis, run_trouble,
+};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -18,6 +20,9 @@ const OPS: usize = 1000;
 /// The same for Redis commands.
 const REDIS_SEEDS: u64 = 30;
 const REDIS_OPS: usize = 400;
+
+/// Seeds of each trouble that every change must pass.
+const TROUBLE_ROUNDS: u64 = 4;
 
 /// Seeds in which a planted bug must be caught. Most are within ten; those that need a rare
 /// meeting of faults take over a thousand.
@@ -243,10 +248,43 @@ fn redis_commands_keep_their_promises_and_are_mostly_answered() {
 
 #[test]
 fn bugs_under_redis_commands_are_caught() {
-    use Mutant::{IgnoreGuard, ListOneCopy, ListThroughLocks, NoReceipts, TrustListing, WatchOnlyValues};
-    for mutant in [IgnoreGuard, WatchOnlyValues, ListOneCopy, TrustListing, ListThroughLocks, NoReceipts] {
+    use Mutant::{
+        CutMulti, IgnoreGuard, ListOneCopy, ListThroughLocks, NoReceipts, TrustListing, WatchOnlyValues,
+    };
+    for mutant in
+        [IgnoreGuard, WatchOnlyValues, ListOneCopy, TrustListing, ListThroughLocks, NoReceipts, CutMulti]
+    {
         let catches = |seed| !run_redis(seed, REDIS_OPS, Planted::one(mutant)).broken.is_empty();
         assert!((0..REDIS_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
+    }
+}
+
+#[test]
+fn requests_succeed_through_every_trouble_or_soon_after() {
+    for seed in 0..TROUBLE_ROUNDS * TROUBLE_COUNT {
+        assert_eq!(run_trouble(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --troubles --seed {seed}");
+    }
+}
+
+#[test]
+fn bugs_under_troubles_are_caught() {
+    use Mutant::*;
+    let bugs = [
+        LeaveSlowLeader,
+        LeadAcrossRift,
+        BeginTooLate,
+        FixedBulkTimeout,
+        SilentRound,
+        ReapByStamps,
+        LeaseByWallClock,
+        TtlFromUnlock,
+    ];
+    for mutant in bugs {
+        let catches = |seed| run_trouble(seed, Planted::one(mutant)).is_err();
+        assert!(
+            (0..TROUBLE_ROUNDS * TROUBLE_COUNT).any(catches),
+            "{mutant:?} was planted and nothing noticed"
+        );
     }
 }
 

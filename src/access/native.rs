@@ -65,6 +65,7 @@ fn effects(action: &Action) -> (bool, bool) {
         Action::Ttl => (false, true),
         Action::Put(_) | Action::Delete => (true, false),
         Action::Add(_) | Action::Append(_) | Action::Expire(_) | Action::Persist => (true, true),
+        Action::Lease { .. } => (true, true),
         // Whether Redis commands write is only the client's claim.
         Action::Redis { .. } => (true, true),
     }

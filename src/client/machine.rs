@@ -209,6 +209,7 @@ impl Client {
             insists_until: if insists { now.mono.after_ms(INSIST_MS) } else { now.mono },
             began: self.time.to_true(now.mono),
             phase: Phase::Placing,
+            sent: now.mono,
             wake: now.mono,
             retries: 0,
             is_rerouted: false,
@@ -375,7 +376,11 @@ impl Client {
                 Some(_) | None => self.place_beside(now, id, row, out),
             },
             Phase::Sent { server, request, at, patience } => {
-                let silent = self.servers.peer(server).is_none_or(|peer| peer.heard <= at);
+                let peer = self.servers.peer(server);
+                let silent = peer.is_none_or(|peer| peer.heard <= at);
+                let is_queued = row.is_transaction()
+                    || (self.is_strong_write(&row)
+                        && peer.is_some_and(|peer| peer.is_at_work(row.sent, now)));
                 match patience {
                     Patience::Fresh => {
                         row.phase = Phase::Sent { server, request, at, patience: Patience::Probed };
@@ -390,8 +395,8 @@ impl Client {
                         self.park(id, row);
                         self.hang_up(now, server, "no answer in time", out);
                     }
-                    // It may wait for other transactions. A repeat would only join the same queues.
-                    Patience::Probed if row.is_transaction() => {
+                    // It waits for other writes of its keys. A repeat would only join the same queues.
+                    Patience::Probed if is_queued => {
                         row.phase = Phase::Sent { server, request, at: now.mono, patience: Patience::Fresh };
                         row.wake = now.mono.after_ms(CLIENT_HOP_MS / 2).min(row.deadline);
                         self.park(id, row);

@@ -4,7 +4,7 @@ use super::disk_wait::{DiskWait, DiskWaits};
 use super::io::{Lane, Output};
 use super::options::Options;
 use super::pending::{Owner, Pending, RowId, Wait};
-use super::view::View;
+use super::view::{Renames, View};
 use crate::limits::{PENDING_ROWS_MAX, REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR, UNOWED_ROWS_MAX};
 use crate::mutant::Mutant;
 use crate::types::{ConnId, Instant, KeyspaceId, NodeId, Now, RequestId};
@@ -22,6 +22,7 @@ pub struct Base {
     pub out: Vec<Output>,
     pub options: Options,
     pub view: View,
+    pub renames: Renames,
     pub pending: Pending,
     pub disk_waits: DiskWaits,
     /// The node finishes the requests in flight, and begins nothing new.
@@ -41,8 +42,8 @@ impl Base {
     pub fn new(options: Options, view: View) -> Self {
         let reuse_ids = options.planted.is(Mutant::ReuseRequestId);
         let pending = Pending::new(PENDING_ROWS_MAX, UNOWED_ROWS_MAX, reuse_ids);
-        let (now, out, disk_waits, table_checked_at) = Default::default();
-        Self { now, out, options, view, pending, disk_waits, is_stopping: false, table_checked_at }
+        let (now, out, renames, disk_waits, table_checked_at) = Default::default();
+        Self { now, out, options, view, renames, pending, disk_waits, is_stopping: false, table_checked_at }
     }
 
     /// Sends a request whose reply goes to a row.

@@ -111,10 +111,11 @@ impl Node {
         let Env { base, replica, peers, traffic } = &mut self.env;
         let mut deadline_of = |time_left| traffic.freshness.deadline(asker.conn, now, time_left);
         match message {
-            PeerRequest::Forward { time_left, begin_ms, request } => {
+            PeerRequest::Forward { time_left, begin_ms, keyspace, relays, request } => {
                 let deadline =
                     deadline_of(TimeLeft { ttl_ms: begin_ms, ..time_left }).and(deadline_of(time_left));
-                self.on_request(ReplyTo::Forwarder(asker), &request, deadline.ok_or(Reason::Expired));
+                let (to, deadline) = (ReplyTo::Forwarder(asker), deadline.ok_or(Reason::Expired));
+                self.requests.begin_forwarded(to, (&request, keyspace), relays, deadline, &mut self.env);
             }
             PeerRequest::Store { time_left, fence, owed_to, records } => {
                 match (owed_to, deadline_of(time_left)) {
@@ -146,11 +147,8 @@ impl Node {
             PeerRequest::Tend { shard, stale } => {
                 self.requests.strong.tend(from, shard, &stale, &mut self.env);
             }
-            PeerRequest::Steps(steps) => {
-                steps
-                    .iter()
-                    .for_each(|step| self.requests.strong.begin_step(Some(asker.conn), step, &mut self.env));
-            }
+            PeerRequest::Forget { shard, floor, dead } => replica.forget_dead(shard, floor, &dead, base),
+            PeerRequest::Steps(steps) => self.requests.on_steps(asker.conn, steps, &mut self.env),
             PeerRequest::Scan { epoch, scan, with_dead } => {
                 let page = self.requests.lister.list(epoch, scan, with_dead, &self.env)?;
                 self.env.base.reply(asker, PeerReply::Scanned(page));
@@ -202,6 +200,7 @@ impl Node {
 
     fn on_peer_reply(&mut self, from: NodeId, id: RowId, reply: PeerReply) {
         self.hear(from);
+        self.env.traffic.latencies.replied(id.into(), self.env.base.now.mono);
         if let PeerReply::Cluster(reply) = reply {
             return self.on_cluster_reply(from, reply);
         }
@@ -225,7 +224,7 @@ impl Node {
                 self.learn_fence(&heartbeat);
                 self.env.peers.compare_epoch(from, heartbeat.vitals.epoch, &mut self.env.base);
             }
-            ClusterReply::Heard { node, ms_ago } => self.env.peers.told_of(node, ms_ago),
+            ClusterReply::Heard { node, ms_ago } => self.env.peers.told_of(node, from, ms_ago),
             ClusterReply::Gossip { rumors } => self.hear_rumors(&rumors),
             ClusterReply::Time { asked, wall } => {
                 self.env.peers.note_round_trip(from, asked, self.env.base.now.mono);
@@ -368,7 +367,8 @@ fn is_request_traffic(input: &Input) -> bool {
                     | Request::Confirm(_)
                     | Request::Propose(_)
                     | Request::Steps(_)
-                    | Request::Tend { .. },
+                    | Request::Tend { .. }
+                    | Request::Forget { .. },
                 ..
             }
             | Input::PeerReply {

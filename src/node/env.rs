@@ -9,7 +9,7 @@ use super::traffic::Traffic;
 use crate::mutant::Mutant;
 use crate::register::ClusterTime;
 use crate::ring::{Slot, Table};
-use crate::types::{Health, Instant, NodeId, Now, Room, SectorId, Shard, WallMs};
+use crate::types::{Health, Instant, KeyspaceId, NodeId, Now, Room, SectorId, Shard, Stamp, WallMs};
 use crate::wire::client::Reason;
 use crate::wire::peer::PeerRequest;
 use std::sync::Arc;
@@ -103,14 +103,31 @@ impl Env {
             .filter(|&node| node != self.me() && self.reaches(node))
     }
 
-    /// The owner that should lead a strong shard: the first that is well, with room and no damage. Nodes that disagree
-    /// about this take terms from each other, which is slow but safe.
+    /// Whether a node is this one, or answers probes. It may be slow at everything else.
+    pub fn hears(&self, node: NodeId) -> bool {
+        node == self.me() || self.peers.is_responsive(node, self.now())
+    }
+
+    /// The owner that should lead a strong shard: the first that is well, with room and no damage. One that only other
+    /// nodes hear keeps its place. Nodes that disagree about this take terms from each other, which is slow but safe.
     pub fn leader_of(&self, shard: Shard) -> Option<NodeId> {
+        self.first_serving(shard, None)
+    }
+
+    /// The owner that gets a strong shard's requests: its leader, or the next owner while that is unresponsive.
+    pub fn acting_leader_of(&self, shard: Shard) -> Option<NodeId> {
+        self.first_serving(shard, Some(self.now()))
+    }
+
+    fn first_serving(&self, shard: Shard, responsive_at: Option<Instant>) -> Option<NodeId> {
         let mut best = None;
         for node in self.base.view.slots_of(shard).iter().map(Slot::holder) {
             let state = match node == self.me() {
                 true => Some((self.replica.room(), self.replica.engine.quarantined().next().is_some())),
-                false => self.peers.vitals_if_well(node).map(|vitals| (vitals.room, vitals.damaged > 0)),
+                false if self.is_planted(Mutant::LeadAcrossRift) && !self.reaches(node) => None,
+                false => {
+                    self.peers.vitals_if_serving(node, responsive_at).map(|it| (it.room, it.damaged > 0))
+                }
             };
             match state {
                 Some((Room::Enough, false)) => return Some(node),
@@ -132,6 +149,12 @@ impl Env {
             return Some(ClusterTime { earliest: now.wall, latest: now.wall });
         }
         self.peers.clocks.time(now)
+    }
+
+    /// Whether a strong keyspace may have got its name after a write with this stamp was first sent.
+    pub fn is_renamed_since(&self, keyspace: KeyspaceId, stamp: Stamp) -> bool {
+        self.base.renames.is_since(keyspace, stamp, self.now(), self.cluster_now())
+            && !self.is_planted(Mutant::RetryAcrossRename)
     }
 
     /// The cluster's time, or else this node's. For ages, on which no promise rests.

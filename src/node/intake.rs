@@ -51,7 +51,7 @@ impl Node {
         self.begin_group(&mut group);
     }
 
-    /// Serves a request that is decoded already: one from the HTTP gateway, or one that a peer forwards.
+    /// Serves a request that is decoded already: one from the HTTP gateway.
     pub(super) fn on_request(
         &mut self,
         to: ReplyTo,

@@ -223,6 +223,7 @@ impl Node {
         let (had_moved, is_revised) = (base.has_moved(), table.revised_at() > base.view.epoch());
         let ticket = replica.replace_file(FileName::Table, bytes.clone(), base);
         peers.follow(&table, base.view.me(), base.now.mono, &mut base.out);
+        base.renames.follow(base.view.table().map(AsRef::as_ref), &table, base.now.mono);
         base.view.adopt(table, bytes, ticket);
         replica.assess(&base.view);
         // Links in use need it, too: their peers may have met a clone while it had this node's place in the table.

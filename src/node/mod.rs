@@ -189,6 +189,7 @@ impl Node {
         }
         self.upkeep.anti_entropy.start(env);
         if let Some(table) = env.base.view.table() {
+            env.base.renames.follow(None, table, env.base.now.mono);
             env.peers.follow(table, env.base.view.me(), env.base.now.mono, &mut env.base.out);
             self.end_if_evicted();
             self.upkeep.transfers.follow_table(&mut self.env);

@@ -81,9 +81,10 @@ impl Node {
         }
     }
 
-    /// The state of reaping in the eventual shards that this node leads.
+    /// The state of reaping in the shards that this node leads.
     pub(super) fn backlog(&self) -> Backlog {
-        self.upkeep.reaping.backlog(&self.env)
+        let eventual = self.upkeep.reaping.backlog(&self.env);
+        Backlog { waiting: eventual.waiting + self.env.traffic.strong_backlog, ..eventual }
     }
 
     pub(super) fn vitals(&self) -> Vitals {

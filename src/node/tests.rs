@@ -203,11 +203,13 @@ pub(super) fn introduced() -> PeerReply {
     let present = Lived { life: Incarnation(1), until: u64::MAX };
     PeerReply::Cluster(ClusterReply::Introduced(Introduction {
         lives: vec![present],
-        missed: None,
-        common: None,
         is_sound: true,
-        reaped: Stamp(0),
+        ..Introduction::default()
     }))
+}
+
+fn forward(time_left: TimeLeft, keyspace: KeyspaceId, request: DataRequest) -> PeerRequest {
+    PeerRequest::Forward { time_left, begin_ms: 400, keyspace, relays: false, request }
 }
 
 /// Options of a node that is played with.
@@ -318,7 +320,7 @@ fn every_asker_for_a_write_that_is_being_stored_is_answered() {
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
     // The client's second attempt comes first: the other one was held up on its way.
     for (conn, request) in [(ConnId(2), RequestId(20)), (ConnId(3), RequestId(30))] {
-        let message = PeerRequest::Forward { time_left, begin_ms: 400, request: put(5, None, "once") };
+        let message = forward(time_left, KeyspaceId(0), put(5, None, "once"));
         stage.tell(Input::Peer { conn, from: NodeId(4), request, message });
     }
     stage.sync();

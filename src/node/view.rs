@@ -3,6 +3,10 @@
 //!
 //! Only [`membership`](super::membership) changes it.
 
+mod renames;
+
+pub use renames::Renames;
+
 use super::routes::{Route, Routes};
 use crate::engine::{Engine, FileName, Storage, Ticket};
 use crate::limits::COMPARE_PLACES_MAX;

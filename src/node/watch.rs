@@ -14,6 +14,7 @@ use super::io::{Lane, Output};
 use super::peers::{Next, RedisPort};
 use crate::engine::FileName;
 use crate::limits::{CLOCK_ASK_MS, CLOCK_WATCH_MS, STALL_MS};
+use crate::mutant::Mutant;
 use crate::types::{Epoch, Health, Lived, NodeId};
 use crate::wire::manager::NodeToManager;
 use crate::wire::peer::{ClusterReply, Heartbeat, Introduction, PeerRequest};
@@ -89,11 +90,11 @@ impl Node {
         if !peers.is_rival(peer, named) {
             let missed = peers.find_missed(peer, named, base.options.planted);
             let common = peers.incarnations.latest_common(peer, named);
-            let reaped = replica.reaped_stamp();
+            let (reaped, epoch) = (replica.reaped_stamp(), base.view.epoch());
             let (lives, is_sound) = (replica.incarnations_for(peer), replica.is_sound());
             base.reply(
                 asker,
-                ClusterReply::Introduced(Introduction { lives, missed, common, is_sound, reaped }),
+                ClusterReply::Introduced(Introduction { lives, missed, common, is_sound, reaped, epoch }),
             );
             if missed.is_none() {
                 self.upkeep.anti_entropy.peer_linked(peer, &self.env);
@@ -103,13 +104,16 @@ impl Node {
 
     /// A peer names its incarnations on a link that this node dialed, and any of ours that this directory has missed.
     pub(super) fn on_introduced(&mut self, peer: NodeId, introduction: &Introduction) {
-        let &Introduction { lives: ref named, missed, common, is_sound, reaped } = introduction;
+        let &Introduction { lives: ref named, missed, common, is_sound, reaped, epoch } = introduction;
         let env = &mut self.env;
         env.replica.learn_reaped(reaped, &mut env.base);
         let is_current = env.peers.find_missed(peer, named, env.base.options.planted).is_none();
         let met = if missed.is_some() { common } else { Some(env.replica.identity.incarnation) };
         env.peers.incarnations.note_met(peer, met, &env.replica.identity);
         if let Some(missed) = missed {
+            if !env.is_planted(Mutant::CatchUpUnderOldTable) {
+                env.replica.trust.await_table(epoch);
+            }
             // If both directories were restored, neither replaces the other's copies.
             self.upkeep.fall_behind(peer, missed, is_sound && is_current, env);
         }

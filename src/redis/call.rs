@@ -103,9 +103,14 @@ impl Call {
         };
         let writes = self.spec.flags.has(Flags::WRITE);
         if writes && view.changed_bytes() > REDIS_CHANGED_BYTES_MAX {
-            return Reply::fixed_error("ERR the transaction has written too much; split it into several");
+            return view.note_over_limit(Reply::fixed_error(
+                "ERR the transaction has written too much; split it into several",
+            ));
         }
         let (Ok(reply) | Err(reply)) = view.work().reserve(0).and_then(|()| handler(view, &self.args));
+        if reply == commands::TOO_MUCH_WORK {
+            return view.note_over_limit(reply);
+        }
         let weight = reply.weight();
         view.work().charge(weight);
         if !writes && weight > REDIS_REPLY_BYTES_MAX { commands::reply_too_large() } else { reply }

@@ -53,6 +53,7 @@ impl Register {
     pub(super) fn delete(&mut self) {
         self.last_version = self.last_version.max(self.version);
         (self.value, self.kind, self.expiry, self.version) = (None, Kind::String, None, 0);
+        self.lease = None;
     }
 
     /// Its value, unless that is a Redis collection.
@@ -82,7 +83,16 @@ impl Register {
         let fresh = ttl_ms.map(after);
         let kept = if self.value.is_some() { self.expiry } else { fresh };
         match *action {
-            Action::Put(ref value) => self.store(value.clone(), fresh, stamp, rules)?,
+            Action::Put(ref value) => {
+                self.store(value.clone(), fresh, stamp, rules)?;
+                self.lease = None;
+            }
+            Action::Lease { ref holder, ms } => {
+                if self.value.is_none() {
+                    self.store(holder.clone(), None, stamp, rules)?;
+                }
+                self.start_lease(ms, rules);
+            }
             Action::Add(by) => {
                 let held = self.string()?.map_or(Some(0), |held| integer(held)).ok_or(Status::NotANumber)?;
                 let sum = held.checked_add(by).ok_or(Status::Overflow)?;
@@ -102,8 +112,8 @@ impl Register {
                 return Err(Status::Missing);
             }
             Action::Delete | Action::Expire(0) => self.delete(),
-            Action::Expire(ttl_ms) => self.expiry = Some(after(ttl_ms)),
-            Action::Persist => self.expiry = None,
+            Action::Expire(ttl_ms) => (self.expiry, self.lease) = (Some(after(ttl_ms)), None),
+            Action::Persist => (self.expiry, self.lease) = (None, None),
             Action::Ttl => {
                 let left_ms =
                     |expiry: WallMs| i64::try_from(expiry.0.saturating_sub(now)).unwrap_or(i64::MAX);
@@ -160,6 +170,7 @@ impl Register {
         if value.len() > rules.value_bytes_max {
             return Err(Status::TooLarge);
         }
+        self.lease.take_if(|_| expiry != self.expiry);
         (self.value, self.expiry, self.version) = (Some(value), expiry, stamp.0);
         (self.kind, self.last_version) = (Kind::String, 0);
         Ok(())

@@ -9,10 +9,11 @@
 //!                                              '- or 2 | length u32 | the replies to Redis commands |
 //! ```
 //! A tombstone has the version of its last value. The kind of a Redis collection is one byte behind the receipts, and
-//! counts as part of them.
+//! counts as part of them. So does a lease, which follows the kind.
 //!
-//! A register with a part in transactions has a mark in the place of that count, and a longer value. If a transaction
-//! still needs it, it is *pinned*. Its expiry is then only inside, where compaction does not act on it.
+//! A register with a lease or a part in transactions has a mark in the place of that count, and a longer value. While
+//! either needs it, it is *pinned*. Its expiry is then only inside, where compaction does not act on it. With a lease
+//! the hold is optional, and has a byte before it that says whether it is there.
 //!
 //! ```text
 //! value    | the same head | bytes of receipts u16 | receipt ... | expiry u64 | hold | the client's value |
@@ -20,6 +21,7 @@
 //! So log, index, cache, compaction, moves and anti-entropy need no second kind of entry, and the index alone shows
 //! a register's age, its value's length, and whether it is dead.
 
+use super::lease::Lease;
 use super::{Kept, Receipt, Register};
 use crate::limits::{RECEIPTS_MAX, REDIS_RECEIPT_BYTES_MAX, STORED_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::redis::commands::Kind;
@@ -41,9 +43,13 @@ const COUNT: u64 = 0xffff;
 const PINNED: u64 = Envelope::PINNED;
 const UNPINNED: u64 = COUNT - 1;
 
-/// All receipts, the replies in them, and the kind.
-const RECEIPTS_BYTES_MAX: usize = RECEIPTS_MAX * RECEIPT_BYTES_MAX + REDIS_RECEIPT_BYTES_MAX + 1;
+/// The kind and the lease. They are told from a receipt by being shorter.
+const TRAILER_BYTES_MAX: usize = 1 + <Lease as Field>::BYTES_MIN;
+/// All receipts, the replies in them, and the trailer.
+const RECEIPTS_BYTES_MAX: usize =
+    RECEIPTS_MAX * RECEIPT_BYTES_MAX + REDIS_RECEIPT_BYTES_MAX + TRAILER_BYTES_MAX;
 
+const _: () = assert!(TRAILER_BYTES_MAX < RECEIPT_BYTES_MIN);
 const _: () = assert!(RECEIPTS_BYTES_MAX < UNPINNED as usize);
 // A lock has less than its transaction's request, and a few fixed fields.
 const _: () =
@@ -95,23 +101,28 @@ impl Register {
     #[must_use]
     pub fn seal(&self) -> Envelope {
         let value = self.value.as_deref().unwrap_or_default();
-        let hold_bytes = if self.hold.is_some() { HOLD_BYTES_USUAL } else { 0 };
-        let has_kind = self.kind != Kind::String;
-        let receipt_bytes = self.receipts.iter().map(Receipt::bytes).sum::<usize>() + usize::from(has_kind);
+        let is_long = self.hold.is_some() || self.lease.is_some();
+        let hold_bytes = if is_long { HOLD_BYTES_USUAL } else { 0 };
+        let trailer_bytes = self.lease.map_or(usize::from(self.kind != Kind::String), |_| TRAILER_BYTES_MAX);
+        let receipt_bytes = self.receipts.iter().map(Receipt::bytes).sum::<usize>() + trailer_bytes;
         let mut out = Writer::with_capacity(HEAD_BYTES + receipt_bytes + hold_bytes + value.len());
         let version = self.version.max(self.last_version);
         [version, self.changed.0, self.horizon.0].into_iter().for_each(|number| out.u64(number));
-        if self.hold.is_some() {
+        if is_long {
             out.u16(receipt_bytes as u16);
         }
         self.receipts.iter().for_each(|receipt| receipt.write(&mut out));
-        if has_kind {
+        if trailer_bytes > 0 {
             out.u8(self.kind as u8);
+            self.lease.iter().for_each(|lease| lease.write(&mut out));
         }
         let mut count = receipt_bytes as u64;
-        if let Some(hold) = &self.hold {
+        if is_long {
             Field::<NoneIsZero>::write(&self.expiry, &mut out);
-            hold.write(&mut out);
+            if self.lease.is_some() {
+                out.u8(self.hold.is_some().into());
+            }
+            self.hold.iter().for_each(|hold| hold.write(&mut out));
             count = if self.is_pinned() { PINNED } else { UNPINNED };
         }
         out.raw(value);
@@ -144,8 +155,8 @@ impl Register {
         };
         let mut reader = Reader::new(bytes.clone());
         let (version, changed, horizon) = (reader.u64()?, Stamp(reader.u64()?), Stamp(reader.u64()?));
-        let has_hold = sibling.stamp.0 & COUNT >= UNPINNED;
-        let receipt_bytes = usize::from(if has_hold { reader.u16()? } else { sibling.stamp.0 as u16 });
+        let is_long = sibling.stamp.0 & COUNT >= UNPINNED;
+        let receipt_bytes = usize::from(if is_long { reader.u16()? } else { sibling.stamp.0 as u16 });
         let rest_bytes = reader.left().checked_sub(receipt_bytes).ok_or(DecodeError::Truncated)?;
         // With room for the next one.
         let mut receipts = Vec::with_capacity(receipt_bytes / RECEIPT_BYTES_MIN + 1);
@@ -156,15 +167,16 @@ impl Register {
             true => Kind::of(reader.u8()?).ok_or(DecodeError::Invalid("kind"))?,
             false => Kind::String,
         };
-        let (expiry, hold) = match has_hold {
-            true => {
-                (Field::<NoneIsZero>::read(&mut reader, "expiry")?, Some(Field::read(&mut reader, "hold")?))
-            }
-            false => (sibling.expiry.filter(|_| !is_deleted), None),
+        let lease = (reader.left() > rest_bytes).then(|| Lease::read(&mut reader, "lease")).transpose()?;
+        let expiry = match is_long {
+            true => Field::<NoneIsZero>::read(&mut reader, "expiry")?,
+            false => sibling.expiry.filter(|_| !is_deleted),
         };
+        let has_hold = is_long && (lease.is_none() || reader.u8()? != 0);
+        let hold = has_hold.then(|| Field::read(&mut reader, "hold")).transpose()?;
         let value = (!is_deleted).then(|| bytes.slice(bytes.len() - reader.left()..));
         let (version, last_version) = if is_deleted { (0, version) } else { (version, 0) };
-        Ok(Self { value, kind, expiry, version, last_version, changed, horizon, receipts, hold })
+        Ok(Self { value, kind, expiry, version, last_version, changed, horizon, receipts, hold, lease })
     }
 }
 

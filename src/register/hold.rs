@@ -109,12 +109,12 @@ impl Register {
         Some((reply, self.changed != before))
     }
 
-    /// Whether a transaction still needs it, so that it must neither expire nor be reaped.
+    /// Whether a transaction or a lease still needs it, so that no wall clock may end it.
     pub(super) fn is_pinned(&self) -> bool {
         match self.hold.as_deref() {
             Some(Hold::Lock(_) | Hold::Directory(_)) => true,
             Some(Hold::Decided(verdict)) => !verdict.keys.is_empty(),
-            Some(Hold::Aborted(_)) | None => false,
+            Some(Hold::Aborted(_)) | None => self.lease.is_some(),
         }
     }
 

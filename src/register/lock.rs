@@ -2,7 +2,7 @@
 
 use super::action::{Acted, integer};
 use super::hold::{Hold, Holder, Lock};
-use super::{Register, Rules};
+use super::{ClusterTime, Register, Rules};
 use crate::limits::VALUE_BYTES_MAX;
 use crate::mutant::Mutant;
 use crate::types::Stamp;
@@ -22,7 +22,7 @@ impl Register {
     pub fn needs_time(&self) -> bool {
         let sets_lifetime =
             |op: &PartOp| op.ttl_ms.is_some() || op.action.as_ref().is_some_and(Action::sets_lifetime);
-        self.expiry.is_some()
+        (self.expiry.is_some() && self.lease.is_none())
             || self
                 .lock()
                 .is_some_and(|lock| lock.writes.then.iter().chain(&lock.writes.otherwise).any(sets_lifetime))
@@ -76,7 +76,9 @@ impl Register {
         if let End::Commit(commit) = end
             && (lock.stamp < commit.version || rules.planted.is(Mutant::LockAgain))
         {
-            self.run_ops(lock.writes.branch(commit.succeeded), commit.version, rules);
+            let decided = commit.at.filter(|_| !rules.planted.is(Mutant::TtlFromUnlock));
+            let time = ClusterTime { latest: decided.unwrap_or(rules.time.latest), ..rules.time };
+            self.run_ops(lock.writes.branch(commit.succeeded), commit.version, &Rules { time, ..*rules });
             floor = commit.version;
         }
         self.set_hold(None, floor, rules);

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | this one | applying a command exactly once |
 //! | `action` | what each command does to the value. `redis::batch` runs those of Redis |
+//! | `lease` | the lease of a lock's key, which goes by no wall clock |
 //! | `hold`, `lock`, `record` | the steps of transactions: on a key, and on the registers that decide and list them |
 //! | `envelope` | a register as the engine stores it |
 //! | `majority` | which sets of owners decide |
@@ -13,6 +14,7 @@
 mod action;
 mod envelope;
 mod hold;
+mod lease;
 mod lock;
 mod majority;
 mod record;
@@ -22,6 +24,7 @@ mod tests;
 pub use crate::wire::peer::is_pinned;
 pub use envelope::{last_change, value_bytes};
 pub use hold::{Holder, Lock, is_reserved};
+pub use lease::LeaderClock;
 pub use majority::{Majority, Owners};
 
 use crate::limits::{RECEIPT_MS, RECEIPTS_MAX, REDIS_RECEIPT_BYTES_MAX, STRONG_STAMP_AHEAD_MS};
@@ -32,6 +35,7 @@ use crate::wire::client::{Command, Effect, Status};
 use action::Applied;
 use bytes::Bytes;
 use hold::Hold;
+use lease::Lease;
 use twox_hash::XxHash3_64;
 
 /// The state of a strong key.
@@ -53,6 +57,8 @@ pub struct Register {
     horizon: Stamp,
     receipts: Vec<Receipt>,
     hold: Option<Box<Hold>>,
+    /// If the value has one, it ends by that, and `expiry` is only an estimate.
+    lease: Option<Lease>,
 }
 
 /// The result of one client's latest command, kept to answer a retry.
@@ -100,6 +106,8 @@ pub struct ClusterTime {
 pub struct Rules {
     /// The time.
     pub time: ClusterTime,
+    /// The monotonic time at the leader.
+    pub clock: LeaderClock,
     /// The cluster's limit on values.
     pub value_bytes_max: usize,
     /// A planted bug, for the simulator.
@@ -135,7 +143,8 @@ impl Register {
 
     /// Ends the value if its time is over and it is not locked. Returns whether it did.
     pub fn expire(&mut self, time: ClusterTime) -> bool {
-        let is_over = self.expiry.is_some_and(|expiry| expiry <= time.earliest) && self.lock().is_none();
+        let is_due = self.expiry.is_some_and(|expiry| expiry <= time.earliest) && self.lease.is_none();
+        let is_over = is_due && self.lock().is_none();
         if is_over {
             self.delete();
         }
@@ -145,6 +154,15 @@ impl Register {
     /// Runs an operation, unless it may have run before. A write to a locked key is refused, so the caller lets it
     /// wait unless the holder is prepared.
     pub fn run(&mut self, operation: &Operation, rules: &Rules) -> Ran {
+        self.run_or(Effect::HELD, operation, rules)
+    }
+
+    /// Refuses a write that can wait no longer for the key's lock, unless it has run before.
+    pub fn turn_away(&mut self, operation: &Operation, rules: &Rules) -> Ran {
+        self.run_or(Effect::CONTENDED, operation, rules)
+    }
+
+    fn run_or(&mut self, if_locked: Effect, operation: &Operation, rules: &Rules) -> Ran {
         let planted = rules.planted;
         if operation.command.is_read() {
             return match self.apply(operation, self.changed, rules) {
@@ -165,7 +183,7 @@ impl Register {
         let asked = if planted.is(Mutant::ReceiptBelowStamp) { Stamp(0) } else { operation.stamp };
         let stamp = self.next_stamp(asked, rules);
         let applied = match self.lock() {
-            Some(_) => Applied::Effect(Effect::HELD),
+            Some(_) => Applied::Effect(if_locked),
             None => self.apply(operation, stamp, rules),
         };
         let (ran, kept) = match applied {
@@ -249,6 +267,11 @@ impl Ran {
 }
 
 impl ClusterTime {
+    /// The upper bound, unless it only stands in for a time that is not known.
+    fn known(self) -> Option<WallMs> {
+        (self.earliest != WallMs(0)).then_some(self.latest)
+    }
+
     /// Receipts up to this stamp are no longer needed.
     #[must_use]
     pub fn receipts_end(self) -> Stamp {

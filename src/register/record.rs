@@ -73,6 +73,7 @@ impl Register {
                 && (prepared.is_committed.is_none() || rules.planted.is(Mutant::ResolveTwice))
             {
                 prepared.is_committed = Some(commits);
+                verdict.commit.iter_mut().for_each(|commit| commit.at = rules.time.known());
             }
         });
         self.state()

@@ -11,7 +11,7 @@ const NOON: u64 = 1_800_000_000_000;
 
 fn at(ms: u64) -> Rules {
     let time = ClusterTime { earliest: WallMs(NOON + ms), latest: WallMs(NOON + ms + 5) };
-    Rules { time, value_bytes_max: 20, planted: Planted::NONE }
+    Rules { time, clock: LeaderClock::default(), value_bytes_max: 20, planted: Planted::NONE }
 }
 
 fn operation((client, seq): (u128, u64), ms: u64, condition: Condition, action: Action) -> Operation {
@@ -152,5 +152,54 @@ proptest! {
         let (length, content) = (bytes.len() as u64, Content::Value(bytes.into()));
         let read = Register::open(&Sibling { stamp: Stamp(count), content, ..stored(&Register::default()) });
         prop_assert!(read.is_err() || 24 + count <= length);
+    }
+}
+
+/// Rules at a leader whose monotonic clock shows `mono_ms`, while the wall clocks show `wall_ms` after noon.
+fn led_by(node: u32, mono_ms: u64, wall_ms: u64) -> Rules {
+    let id = crate::types::Actor { node: NodeId(node), ..Default::default() };
+    Rules { clock: LeaderClock { id, now: crate::types::Instant(mono_ms * 1000) }, ..at(wall_ms) }
+}
+
+fn leased() -> Register {
+    let mut register = Register::default();
+    run(&mut register, Condition::Absent, Action::Lease { holder: "me".into(), ms: 5000 });
+    register
+}
+
+#[test]
+fn a_lease_ends_by_its_leaders_monotonic_clock_alone() {
+    let (mut register, an_hour_ahead) = (leased(), led_by(0, 4999, 3_600_000));
+    register.count_lease(&an_hour_ahead);
+    assert!(!register.expire(an_hour_ahead.time));
+    assert_eq!(register.expiry, Some(WallMs(an_hour_ahead.time.latest.0 + 1)));
+    assert!(register.count_lease(&led_by(0, 5000, 0)) && register.value.is_none());
+}
+
+#[test]
+fn the_next_leader_goes_on_from_what_was_left_of_a_lease() {
+    let mut register = leased();
+    assert!(!register.count_lease(&led_by(0, 900, 900)) && register.count_lease(&led_by(0, 3000, 3000)));
+    let mut register = Register::open(&stored(&register)).unwrap();
+    for (mono_ms, is_held) in [(700_000, true), (701_999, true), (702_000, false)] {
+        register.count_lease(&led_by(2, mono_ms, 3000));
+        assert_eq!(register.value.is_some(), is_held, "at {mono_ms} ms");
+    }
+}
+
+#[test]
+fn a_lease_goes_with_its_value_or_for_another_lifetime() {
+    for (action, stays) in [
+        (Action::Append("x".into()), true),
+        (Action::Ttl, true),
+        (Action::Put("you".into()), false),
+        (Action::Persist, false),
+        (Action::Expire(5000), false),
+        (Action::Delete, false),
+    ] {
+        let mut register = leased();
+        run(&mut register, Condition::Always, action.clone());
+        assert_eq!(is_pinned(register.seal().stamp), stays, "{action:?}");
+        assert_eq!(Register::open(&stored(&register)).as_ref(), Ok(&register));
     }
 }

@@ -61,7 +61,7 @@ pub(crate) fn json_effect(
 /// The word for an action that was applied, and the field that holds its [number](Effect::number).
 pub(super) fn applied(action: &Action, number: i64) -> (&'static str, Option<(&'static str, Value)>) {
     match action {
-        Action::Put(_) | Action::Redis { .. } => ("stored", None),
+        Action::Put(_) | Action::Lease { .. } | Action::Redis { .. } => ("stored", None),
         Action::Delete => ("deleted", None),
         Action::Add(_) => ("stored", Some(("value", number.to_string().into()))),
         Action::Append(_) => ("stored", Some(("bytes", number.into()))),

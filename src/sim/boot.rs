@@ -1,16 +1,21 @@
 //! Starts the state machines of simulated processes as the shell would, and checks that the cluster has formed.
 
 use super::process::{ProcId, Process, Running};
+use super::rng::Rng;
 use super::swarm::Tuning;
 use super::world::{MANAGER, World};
+use crate::client::{self, Client, Routing};
 use crate::engine::LogWriter;
-use crate::limits::COMPARE_EVERY_MS;
+use crate::limits::{COMPARE_EVERY_MS, REPLICAS_DEFAULT};
 use crate::manager::{self, Manager};
 use crate::mutant::Planted;
 use crate::node::{self, Node};
 use crate::ring::MemberState;
-use crate::types::NodeId;
+use crate::types::{ClientId, NodeId};
 use crate::version::new_cluster_id;
+
+/// Time limit for a cluster to form.
+const FORM_US: u64 = 60_000_000;
 
 /// Opens a manager on a process's disk, for `n` replicas and `sectors` sectors. `evict_after_ms` enables automatic
 /// eviction.
@@ -75,6 +80,48 @@ pub(super) fn open_node(
 }
 
 impl World {
+    /// Starts a manager and nodes for three copies, and waits until they serve. Returns a client at each node.
+    pub(super) fn form(
+        &mut self,
+        (nodes, sectors): (u8, u16),
+        tuning: Tuning,
+        rng: &mut Rng,
+        planted: Planted,
+    ) -> Result<Vec<ProcId>, String> {
+        let mut fresh = || u128::from(rng.any()) << 64 | u128::from(rng.any());
+        self.add("manager");
+        let manager =
+            open_manager(&mut self.procs[MANAGER.0], (REPLICAS_DEFAULT, sectors), None, fresh(), planted)?;
+        self.begin(MANAGER, manager);
+        let names: Vec<String> = (1..=nodes).map(|at| format!("node{at}")).collect();
+        for name in &names {
+            let proc = self.add(name);
+            let node = open_node(&mut self.procs[proc.0], tuning, fresh(), planted)?;
+            self.begin(proc, node);
+        }
+        while !self.is_whole(names.len()) {
+            if self.now_us > FORM_US {
+                return Err("the cluster did not form".to_owned());
+            }
+            self.step();
+        }
+        Ok(names.iter().map(|name| self.add_client(&format!("client of {name}"), name, rng)).collect())
+    }
+
+    /// Starts a client that first asks this server.
+    pub(super) fn add_client(&mut self, name: &str, seed: &str, rng: &mut Rng) -> ProcId {
+        let proc = self.add(name);
+        let options = client::Options {
+            id: ClientId(proc.0 as u128),
+            seeds: vec![seed.to_owned()],
+            routing: Routing::Forwarder,
+            ttl_ms: 0,
+            seed: rng.any(),
+        };
+        self.begin(proc, Running::Client(Box::new(Client::new(options))));
+        proc
+    }
+
     /// Starts a new incarnation of a process with the given state machine.
     pub(super) fn begin(&mut self, proc: ProcId, running: Running) {
         let process = &mut self.procs[proc.0];

@@ -24,6 +24,7 @@
 //! | `redis` | Redis commands under the same weather, and the checks of their replies |
 //! | `staleness` | how soon reads see a write, measured and computed |
 //! | `overload` | goodput under overload |
+//! | `trouble` | slowness, contention and steps of all clocks, through which requests must succeed |
 //! | `scale` | traffic of large clusters, idle and during membership changes |
 //! | `run` | one seed from start to verdict |
 
@@ -45,6 +46,7 @@ pub mod staleness;
 mod strong;
 mod swarm;
 mod transactions;
+mod trouble;
 mod weather;
 mod workload;
 mod world;
@@ -56,4 +58,5 @@ pub use rng::Rng;
 pub use run::{Report, Settings, Shape, run};
 pub use strong::{Excuse, StrongReport};
 pub use transactions::TransactionReport;
+pub use trouble::{TROUBLE_COUNT, run_trouble};
 pub use weather::{Fault, LeftOut};

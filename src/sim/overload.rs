@@ -7,23 +7,19 @@
 //! meanwhile waits: clients' requests last, as in the shell's loop. A refusal takes a tenth of
 //! that time.
 
-use super::boot::{open_manager, open_node};
 use super::climate::Climate;
-use super::process::{ProcId, Running};
+use super::process::ProcId;
 use super::rng::Rng;
 use super::swarm::Tuning;
 use super::world::{MANAGER, Outside, World};
-use crate::client::{self, Call, CallId, Client, Item, Routing};
+use crate::client::{self, Call, CallId, Item};
 use crate::mutant::Planted;
-use crate::types::ClientId;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
 const NODES: u8 = 3;
 const SECTORS: u16 = 16;
 const TUNING: Tuning = Tuning { cache_bytes: 1 << 20, ..Tuning::SMALL };
-/// Time limit for the cluster to form.
-const FORM_US: u64 = 60_000_000;
 /// A node's processing time per message sent. Three nodes then serve about 300 operations a second.
 const WORK_US: u64 = 3000;
 /// Calls in flight while the peak is measured.
@@ -68,9 +64,9 @@ struct Overload {
 /// The cluster did not form.
 pub fn overload(seed: u64, planted: Planted) -> Result<(Yield, Yield), String> {
     let mut rng = Rng::new(seed);
-    let world = World::new(rng.any(), Climate::FAIR);
-    let mut load = Overload { world, rng, clients: Vec::new(), calls: 0, begun: BTreeMap::new() };
-    load.form(planted)?;
+    let mut world = World::new(rng.any(), Climate::FAIR);
+    let clients = world.form((NODES, SECTORS), TUNING, &mut rng, planted)?;
+    let mut load = Overload { world, rng, clients, calls: 0, begun: BTreeMap::new() };
     load.world.work_us = WORK_US;
     let peak = load.measure(None);
     let gap_us = 1_000_000 / (3 * peak.done.max(1));
@@ -78,39 +74,6 @@ pub fn overload(seed: u64, planted: Planted) -> Result<(Yield, Yield), String> {
 }
 
 impl Overload {
-    fn form(&mut self, planted: Planted) -> Result<(), String> {
-        let mut fresh = || u128::from(self.rng.any()) << 64 | u128::from(self.rng.any());
-        self.world.add("manager");
-        let manager =
-            open_manager(&mut self.world.procs[MANAGER.0], (NODES, SECTORS), None, fresh(), planted)?;
-        self.world.begin(MANAGER, manager);
-        let names: Vec<String> = (1..=NODES).map(|at| format!("node{at}")).collect();
-        for name in &names {
-            let proc = self.world.add(name);
-            let node = open_node(&mut self.world.procs[proc.0], TUNING, fresh(), planted)?;
-            self.world.begin(proc, node);
-        }
-        while !self.world.is_whole(names.len()) {
-            if self.world.now_us > FORM_US {
-                return Err("the cluster did not form".to_owned());
-            }
-            self.world.step();
-        }
-        for name in names {
-            let proc = self.world.add(&format!("client of {name}"));
-            let options = client::Options {
-                id: ClientId(proc.0 as u128),
-                seeds: vec![name],
-                routing: Routing::Forwarder,
-                ttl_ms: 0,
-                seed: self.rng.any(),
-            };
-            self.world.begin(proc, Running::Client(Box::new(Client::new(options))));
-            self.clients.push(proc);
-        }
-        Ok(())
-    }
-
     /// Applies load: an open loop with one call every `gap_us`, or a closed loop if `None`.
     fn measure(&mut self, gap_us: Option<u64>) -> Yield {
         let (from_us, until_us) = (self.world.now_us + SETTLED_US, self.world.now_us + LOAD_US);

@@ -95,6 +95,10 @@ pub(super) struct Process {
     pub(super) has_dropped: bool,
     /// Syncs are slow until this time.
     pub(super) disk_slow_until: u64,
+    /// If set, every sync takes this long, whatever the climate.
+    pub(super) sync_us: Option<u64>,
+    /// No sync returns before this time.
+    pub(super) disk_stalled_until: u64,
     pub(super) writer: LogWriter,
     pub(super) links: BTreeMap<LinkKey, Link>,
     pub(super) sent: Traffic,
@@ -134,6 +138,8 @@ impl Process {
             sync_fails: false,
             has_dropped: false,
             disk_slow_until: 0,
+            sync_us: None,
+            disk_stalled_until: 0,
             writer: LogWriter::default(),
             links: BTreeMap::new(),
             sent: Traffic::default(),

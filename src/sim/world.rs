@@ -146,6 +146,8 @@ pub(super) struct World {
     pub(super) climate: Climate,
     /// If set, overrides the climate's latency for read and write messages.
     pub(super) legs: Option<Model>,
+    /// What a message between two nodes takes beyond the climate's latency.
+    pub(super) between_nodes_us: u64,
     /// A node's processing time per message sent; 0 makes work instantaneous.
     pub(super) work_us: u64,
     pub(super) procs: Vec<Process>,
@@ -185,6 +187,7 @@ impl World {
             rng: Rng::new(seed),
             climate,
             legs: None,
+            between_nodes_us: 0,
             work_us: 0,
             procs: Vec::new(),
             seen: Seen::default(),

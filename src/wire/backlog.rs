@@ -5,7 +5,7 @@ use super::layout::structs;
 use crate::limits::MEMBERS_MAX;
 use crate::types::NodeId;
 
-/// The state of reaping in the eventual shards that a node leads.
+/// The state of reaping in the shards that a node leads.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Backlog {
     /// Deleted and expired keys that were due and could not be reaped, as of the latest scan.

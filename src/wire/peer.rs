@@ -30,7 +30,8 @@ use super::Vitals;
 use super::client::{DataReply, DataRequest};
 use crate::ring::Changes;
 use crate::types::{
-    Epoch, Fence, Incarnation, Instant, Key, KeyspaceId, Lived, NodeId, SectorId, Shard, Stamp, WallMs,
+    Ballot, Epoch, Fence, Incarnation, Instant, Key, KeyspaceId, Lived, NodeId, SectorId, Shard, Stamp,
+    WallMs,
 };
 use crate::version::Object;
 use bytes::Bytes;
@@ -92,8 +93,12 @@ pub enum PeerRequest {
         /// The request's remaining time.
         time_left: TimeLeft,
         /// The request must begin within this many milliseconds of sending, or not at all. After that the forwarder
-        /// tries another owner.
+        /// may try another owner.
         begin_ms: u32,
+        /// The keyspace that the request's name means at the forwarder.
+        keyspace: KeyspaceId,
+        /// The forwarder is cut off from the leader, so the receiver is to pass the request on.
+        relays: bool,
         /// The client's request, with its attempt number updated.
         request: DataRequest,
     },
@@ -161,6 +166,15 @@ pub enum PeerRequest {
         shard: Shard,
         /// Keys of which some owner has a register from before the last checkpoint.
         stale: Vec<Key>,
+    },
+    /// A majority has accepted a checkpoint in which these keys are absent. It has no reply.
+    Forget {
+        /// The strong shard.
+        shard: Shard,
+        /// The checkpoint's ballot.
+        floor: Ballot,
+        /// The keys, which the receiver may still have because it could not accept that checkpoint.
+        dead: Vec<Key>,
     },
     /// Run these steps of transactions as their shards' leader. Each is answered when it is decided.
     Steps(Vec<StepRequest>),
@@ -270,6 +284,8 @@ pub enum Exception {
 pub enum PeerReply {
     /// The coordinator's answer to a forwarded request.
     Forwarded(DataReply),
+    /// The receiver can no longer lead, so another owner must take over a forwarded write that may have been applied.
+    Returned,
     /// Merged and durable.
     Stored {
         /// Indexes into the request's records, ascending. If all were refused alike, the reply is that refusal.
@@ -430,6 +446,8 @@ pub struct Introduction {
     pub is_sound: bool,
     /// No tombstone with a higher stamp has been reaped in the cluster.
     pub reaped: Stamp,
+    /// The epoch of the listener's table. A restored dialer needs it to know what the two share.
+    pub epoch: Epoch,
 }
 
 impl PeerReply {

@@ -156,6 +156,7 @@ family!(PeerRequest {
     Doubt,
     Propose,
     Tend,
+    Forget,
     Steps,
     Scan,
     ConfirmArrival,
@@ -177,7 +178,7 @@ family!(PeerRequest {
     Gossip
 });
 family!(
-    PeerReply { Forwarded, Stored, Confirmed, Voted, Stepped, Scanned, Refused },
+    PeerReply { Forwarded, Returned, Stored, Confirmed, Voted, Stepped, Scanned, Refused },
     Read(ReadReply: Same, Held, Absent),
     Compare(CompareReply: Differ, Listing, Objects),
     Reap(ReapReply: Agreed, FenceRaised),

@@ -12,6 +12,7 @@ mod staleness;
 mod strong;
 mod sweep;
 mod transactions;
+mod troubles;
 
 use getopts::{Matches, Options};
 #[cfg(feature = "planted-bugs")]
@@ -90,6 +91,7 @@ fn main() -> ExitCode {
         Ok(asked) if hunts => mutants::hunt(asked).unwrap_or_else(|text| program.usage_error(&text)),
         Ok(asked) if matches.opt_present("crash") => crash::sweep(&asked),
         Ok(asked) if matches.opt_present("redis") => redis::sweep(&asked),
+        Ok(asked) if matches.opt_present("troubles") => troubles::sweep(&asked),
         Ok(asked) if matches.opt_present("staleness") => staleness::sweep(&asked),
         Ok(asked) if matches.opt_present("scale") => match scale::sizes(&matches) {
             Ok(sizes) => scale::run(&asked, &sizes),
@@ -113,6 +115,11 @@ fn program() -> Program {
     );
     options.optflag("", "no-transactions", "give no run transactions");
     options.optflag("", "redis", "run Redis commands under faults, and check their replies");
+    options.optflag(
+        "",
+        "troubles",
+        "run slow disks, far nodes, hot keys and clock steps, and demand answers",
+    );
     options.optflag("", "crash", "crash one storage engine, at every operation of its disk");
     options.optflag("", "staleness", "measure how soon reads see a write (default seeds 0..40)");
     options.optopt(
@@ -147,6 +154,10 @@ fn program() -> Program {
             (
                 "gtstore-sim --transactions --seeds 0..300",
                 "each run with transactions, checked for serializability",
+            ),
+            (
+                "gtstore-sim --troubles --seeds 0..130",
+                "ten runs of each trouble, through which requests must succeed",
             ),
             ("gtstore-sim --crash --seeds 0..60", "about 100,000 crashes of one engine"),
             ("gtstore-sim --mutants --seeds 0..2000", "how soon each planted bug is caught"),

@@ -4,7 +4,7 @@ use super::sweep::over_seeds;
 use super::{Asked, planted};
 use gtstore::mutant::Mutant;
 use gtstore::sim::overload::overload;
-use gtstore::sim::{CrashSettings, Settings, crash_sweep, flip_sweep, run, run_redis};
+use gtstore::sim::{CrashSettings, Settings, crash_sweep, flip_sweep, run, run_redis, run_trouble};
 use std::process::ExitCode;
 
 /// The test that should catch a planted bug.
@@ -18,6 +18,8 @@ enum Hunt {
     Transactions,
     /// Such a cluster with Redis clients.
     Redis,
+    /// A cluster with one trouble, through which requests must succeed.
+    Troubles,
     /// A scenario in `src/node/tests`, which `cargo test` runs. Seeds seldom meet the bug.
     Scenario,
     /// One engine, crashed at every operation of its disk.
@@ -91,12 +93,23 @@ impl Hunt {
             | Mutant::TrustStoredNames
             | Mutant::TrustTombstones
             | Mutant::CoverRefusal
+            | Mutant::RetryAcrossRename
+            | Mutant::CatchUpUnderOldTable
             | Mutant::YieldAnyLock => Hunt::Scenario,
             Mutant::IgnoreGuard
             | Mutant::WatchOnlyValues
             | Mutant::ListOneCopy
             | Mutant::TrustListing
+            | Mutant::CutMulti
             | Mutant::ListThroughLocks => Hunt::Redis,
+            Mutant::LeaveSlowLeader
+            | Mutant::LeadAcrossRift
+            | Mutant::BeginTooLate
+            | Mutant::FixedBulkTimeout
+            | Mutant::SilentRound
+            | Mutant::ReapByStamps
+            | Mutant::LeaseByWallClock
+            | Mutant::TtlFromUnlock => Hunt::Troubles,
             Mutant::AdmitAll => Hunt::Overload,
             Mutant::KeepLeftovers => Hunt::None,
             _ => Hunt::Cluster,
@@ -109,6 +122,7 @@ impl Hunt {
             Hunt::Strong => "strong keys",
             Hunt::Transactions => "transactions",
             Hunt::Redis => "redis",
+            Hunt::Troubles => "troubles",
             Hunt::Scenario => "scenario",
             Hunt::Crashes => "crashes",
             Hunt::FlippedBits => "flipped bits",
@@ -127,6 +141,7 @@ impl Hunt {
                 !run(Settings { strong, transactions, ..asked.settings(seed, false) }).broken.is_empty()
             }
             Hunt::Redis => !run_redis(seed, asked.ops, asked.planted).broken.is_empty(),
+            Hunt::Troubles => run_trouble(seed, asked.planted).is_err(),
             Hunt::Crashes => crash_sweep(engine(400)).broken.is_some(),
             Hunt::FlippedBits => flip_sweep(engine(60)).broken.is_some(),
             Hunt::Overload => overload(seed, asked.planted).is_ok_and(|(peak, over)| !over.holds(peak)),

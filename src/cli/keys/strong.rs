@@ -60,7 +60,7 @@ pub(crate) fn action_name(action: &Action) -> &'static str {
         Action::Expire(_) => "expire",
         Action::Persist => "persist",
         Action::Ttl => "ttl",
-        Action::Redis { .. } => "redis",
+        Action::Lease { .. } | Action::Redis { .. } => "redis",
     }
 }
 
@@ -88,7 +88,7 @@ fn print_applied(
         Action::Ttl if format == Format::Table => return Ok(writeln!(out, "{}", lifetime(number))?),
         Action::Append(_) if format == Format::Table => "appended to",
         Action::Add(_) | Action::Append(_) | Action::Ttl => return Ok(writeln!(out, "{number}")?),
-        Action::Put(_) | Action::Redis { .. } => "stored",
+        Action::Put(_) | Action::Lease { .. } | Action::Redis { .. } => "stored",
         Action::Delete => "deleted",
         Action::Expire(_) => "set the lifetime of",
         Action::Persist => "removed the lifetime of",

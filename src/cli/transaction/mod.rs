@@ -202,7 +202,7 @@ fn print_text(
 /// What an operation has found or done, for people.
 fn outcome(op: &Op, result: &OpResult) -> String {
     match op.action {
-        Some(Action::Put(_) | Action::Redis { .. }) => "stored".to_owned(),
+        Some(Action::Put(_) | Action::Lease { .. } | Action::Redis { .. }) => "stored".to_owned(),
         Some(Action::Add(_)) => result.number.to_string(),
         Some(Action::Append(_)) => format!("{} bytes", result.number),
         _ if !result.existed => "(not found)".to_owned(),

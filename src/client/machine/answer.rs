@@ -33,10 +33,9 @@ impl Client {
         let Some(id) = self.sent.remove(&request) else { return };
         let Some(mut row) = self.take(id) else { return };
         let was_left = row.left.take_if(|left| left.request == request).is_some();
-        if let (Phase::Sent { at, .. }, false, Some(peer)) =
-            (row.phase, was_left, self.servers.peer_mut(server))
+        if let (Phase::Sent { .. }, false, Some(peer)) = (row.phase, was_left, self.servers.peer_mut(server))
         {
-            peer.measure(now, at);
+            peer.measure(now, row.sent);
         }
         if was_left && let ClientReply::Data(DataReply { by, result: DataResult::Refused(reason) }) = message
         {
@@ -123,6 +122,11 @@ impl Client {
         if let Some(time) = reply.cluster_time() {
             self.learn_time(now, &row, time);
         }
+        if let (false, Some(peer)) =
+            (matches!(reply.result, DataResult::Refused(_)), self.servers.peer_mut(server))
+        {
+            peer.served = now.mono;
+        }
         let by = reply.by;
         let answer = match reply.result {
             DataResult::Refused(reason) => return self.refused(now, id, row, server, reason, by, out),
@@ -198,8 +202,11 @@ impl Client {
             return self.restamp(now, id, row, out);
         }
         let error = Error::refused(row.intent(), reason, &by);
-        if reason == Reason::NoQuorum && self.route.may_lack_contacts(now) {
-            self.ask_contacts(now, out);
+        if matches!(reason, Reason::NoQuorum | Reason::Unconfirmed | Reason::NotServing { .. }) {
+            self.leave(now, server, out);
+        }
+        if reason == Reason::CONTENDED {
+            self.rename_write(&mut row);
         }
         let in_doubt = self.is_in_doubt(&row) && !reason.is_caller_fault();
         if reason == Reason::Unconfirmed && !in_doubt && self.is_worth_classifying(now, &row) {
@@ -233,7 +240,8 @@ impl Client {
         }
         let again = now.mono.after_ms(self.jitter.delay_ms(row.retries));
         // A retry that times out would turn a known outcome into an unknown one.
-        let in_time = row.deadline.ms_left(again) >= CLIENT_RETRY_WORTH_MS;
+        let waited_ms = if reason == Reason::CONTENDED { now.mono.micros_since(row.sent) / 1000 } else { 0 };
+        let in_time = u64::from(row.deadline.ms_left(again)) >= waited_ms.max(CLIENT_RETRY_WORTH_MS.into());
         if reason == Reason::NoQuorum && in_time && !std::mem::replace(&mut row.is_rerouted, true) {
             // A node that has just restarted has no links yet, and refuses every request. The budget would retry only
             // a tenth of them, so each call may try one other node at once.
@@ -252,6 +260,17 @@ impl Client {
         self.park(id, row);
     }
 
+    /// Sends further calls to another node than one that could not serve. It may be cut off from the others.
+    fn leave(&mut self, now: Now, server: ServerId, out: &mut Vec<Output>) {
+        if let Some(peer) = self.servers.peer_mut(server) {
+            peer.doubt(now, "it reaches too few other nodes");
+        }
+        self.route.move_on(server);
+        if self.route.may_lack_contacts(now) {
+            self.ask_contacts(now, out);
+        }
+    }
+
     /// Handles the refusal of an earlier attempt, after the call has moved to another server. If the current
     /// attempt may still succeed, the call waits for it and keeps this refusal to report otherwise.
     fn left_refused(
@@ -265,11 +284,14 @@ impl Client {
     ) {
         let in_time = row.deadline.ms_left(now.mono) >= CLIENT_RETRY_WORTH_MS;
         row.attempt_failed(reason);
-        if (reason.may_pass() && in_time) || self.is_in_doubt(&row) {
+        if (reason.may_pass() && in_time && reason != Reason::CONTENDED) || self.is_in_doubt(&row) {
             row.trouble = Trouble::Refused(reason, by);
             return self.park(id, row);
         }
         let error = Error::refused(row.intent(), reason, &by);
+        if reason == Reason::CONTENDED {
+            self.rename_write(&mut row);
+        }
         self.finish(now, &row, Err(error), out);
     }
 
@@ -301,7 +323,7 @@ impl Client {
             peer.listed_as = listed.map(|(_, addr)| addr).filter(|&addr| *addr != peer.addr).cloned();
         }
         let contacts = info.nodes.iter().map(|(_, addr)| self.servers.way_to(addr)).collect();
-        self.route.set_contacts(contacts);
+        self.route.set_contacts(contacts, &self.servers, now);
         self.forget_unnamed();
     }
 

@@ -300,6 +300,7 @@ impl Client {
         self.last_request += 1;
         let request = RequestId(self.last_request);
         self.sent.insert(request, id);
+        row.sent = now.mono;
         // A manager answers no probe while it plans, and no other server could take the command.
         let (patience, wake) = match matches!(message, ClientRequest::Cluster(_)) {
             true => (Patience::ToTheEnd, row.deadline),

@@ -67,12 +67,19 @@ impl Route {
         }
     }
 
-    /// Replaces the contacts. An empty list is ignored.
-    pub(crate) fn set_contacts(&mut self, contacts: Vec<ServerId>) {
-        if !contacts.is_empty() {
-            self.contacts = contacts;
-            self.at = 0;
+    /// Replaces the contacts. An empty list is ignored. A node that is cut off lists only itself, so earlier contacts
+    /// stay behind a list that has none but nodes which cannot serve, unless they have failed.
+    pub(crate) fn set_contacts(&mut self, mut contacts: Vec<ServerId>, servers: &Servers, now: Now) {
+        if contacts.is_empty() {
+            return;
         }
+        let serves = |&id: &ServerId| !servers.is_doubted(id, now);
+        if !contacts.iter().any(serves) {
+            self.contacts.retain(|&id| !contacts.contains(&id) && !servers.has_failed(id));
+            contacts.append(&mut self.contacts);
+        }
+        self.at = contacts.iter().position(serves).unwrap_or(0);
+        self.contacts = contacts;
     }
 
     /// Replaces the table if this one is newer.
@@ -116,9 +123,7 @@ impl Route {
     /// Whether a refusal is a reason to ask for contacts again. A list has only the nodes that were up at its time, and
     /// just those may be cut off now.
     pub(crate) fn may_lack_contacts(&self, now: Now) -> bool {
-        let kept_ms =
-            if self.contacts.len() == 1 { CLIENT_CONTACTS_KEPT_MS.0 } else { CLIENT_CONTACTS_KEPT_MS.1 };
-        self.asked.is_some_and(|at| now.mono >= at.after_ms(kept_ms))
+        self.asked.is_some_and(|at| now.mono >= at.after_ms(CLIENT_CONTACTS_KEPT_MS))
     }
 
     /// Every known node, contacts first.

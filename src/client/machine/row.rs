@@ -112,6 +112,8 @@ pub(crate) struct Row {
     /// When the call was made, in true monotonic time.
     pub(crate) began: Instant,
     pub(crate) phase: Phase,
+    /// When its latest attempt was sent.
+    pub(crate) sent: Instant,
     /// When the row wakes next. Also its key in the client's timers.
     pub(crate) wake: Instant,
     /// Retries after refusals.

@@ -52,6 +52,8 @@ pub(crate) struct Peer {
     pub(crate) connect_ms: u64,
     /// When it last answered anything.
     pub(crate) heard: Instant,
+    /// When it last carried out a read or write.
+    pub(crate) served: Instant,
     /// When it was last probed.
     pub(crate) probed: Instant,
     /// Its last failure, for error messages.
@@ -122,6 +124,7 @@ impl Servers {
             listed_as: None,
             connect_ms: 0,
             heard: Instant(0),
+            served: Instant(0),
             probed: Instant(0),
             why: String::new(),
             dial: Dial::Well,
@@ -145,11 +148,14 @@ impl Servers {
 
     /// Whether none of these servers is connected, and one of them has failed or is slow to welcome us.
     pub(crate) fn seem_unreachable(&self, ids: &[ServerId], now: Now) -> bool {
-        let has_failed = |&id: &ServerId| {
-            self.peer(id).is_some_and(|peer| peer.dial != Dial::Well) || self.is_slow(id, now)
-        };
+        let has_failed = |&id: &ServerId| self.has_failed(id) || self.is_slow(id, now);
         ids.iter().all(|&id| self.peer(id).is_none_or(|peer| peer.link != Link::Up))
             && ids.iter().any(has_failed)
+    }
+
+    /// Whether the last dial of a server has failed.
+    pub(crate) fn has_failed(&self, id: ServerId) -> bool {
+        self.peer(id).is_some_and(|peer| peer.dial != Dial::Well)
     }
 
     /// A clause for error messages, if a server is farther away than can be served.
@@ -297,6 +303,11 @@ impl Peer {
     pub(crate) fn doubt(&mut self, now: Now, why: &str) {
         why.clone_into(&mut self.why);
         self.doubted_until = now.mono.after_ms(PEER_SUSPECT_MS);
+    }
+
+    /// Whether a request that was sent at `sent` only waits its turn: others are served, or took half as long.
+    pub(crate) fn is_at_work(&self, sent: Instant, now: Now) -> bool {
+        now.mono < self.served.after_ms(CLIENT_HOP_MS) || now.mono.micros_since(sent) < 2 * self.latency_us
     }
 
     /// Records that a reply arrived.

@@ -1,27 +1,36 @@
-//! Notices a peer that is too far away to be served, from the round trips of the questions for its clock.
+//! The round trip to a peer, measured by the questions for its clock, and whether it is too far away to be served.
 
+use crate::limits::timeouts::ROUND_TRIP_ALLOWED_MS_MAX;
 use crate::limits::{PEER_SILENT_MS, ROUND_TRIP_MS_MAX};
 
 /// Slow round trips in a row that make a peer far. One or two may be a busy moment.
 const SLOW_TRIPS_MIN: u8 = 3;
 
-/// The latest run of slow round trips to one peer.
+/// The latest round trips to one peer.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Distance {
-    trips: u8,
-    last_ms: u32,
+    slow_trips: u8,
+    /// The newest first.
+    latest_ms: [u32; 3],
 }
 
 impl Distance {
     /// Records a round trip. One that is long enough to count as silence tells of an outage, not of a distance.
     pub(super) fn note(&mut self, took_ms: u32) {
         let is_slow = (ROUND_TRIP_MS_MAX + 1..=PEER_SILENT_MS).contains(&u64::from(took_ms));
-        *self = Self { trips: if is_slow { self.trips.saturating_add(1) } else { 0 }, last_ms: took_ms };
+        self.slow_trips = if is_slow { self.slow_trips.saturating_add(1) } else { 0 };
+        self.latest_ms = [took_ms, self.latest_ms[0], self.latest_ms[1]];
+    }
+
+    /// The round trip that timeouts allow for, in milliseconds. It is the median, which one stall does not move.
+    pub(super) fn round_trip_ms(self) -> u64 {
+        let [one, two, three] = self.latest_ms;
+        u64::from(three.clamp(one.min(two), one.max(two))).min(ROUND_TRIP_ALLOWED_MS_MAX)
     }
 
     /// The round trip in milliseconds, if the peer is too far away.
     pub(super) fn too_far_ms(self) -> Option<u32> {
-        (self.trips >= SLOW_TRIPS_MIN).then_some(self.last_ms)
+        (self.slow_trips >= SLOW_TRIPS_MIN).then_some(self.latest_ms[0])
     }
 }
 

@@ -30,7 +30,7 @@ impl Peers {
         let mut newest = None;
         for &(node, heartbeat) in rumors {
             if self.note_heartbeat(node, heartbeat) {
-                self.told_of(node, Some(0));
+                self.peers.entry(node).and_modify(|peer| peer.liveness.told(Some(0)));
                 newest = newest.max(Some((heartbeat.vitals.epoch, node)));
             }
         }

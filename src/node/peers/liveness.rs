@@ -12,9 +12,13 @@
 //! only a node that still hears the peer can. The verdict is local and steers only routing and hints. It is never
 //! final: rounds continue while the silence lasts, and one reply ends it.
 //!
+//! Requests that wait for a peer cannot wait for that verdict. They have it probed, and leave it once it is
+//! *unresponsive*: a probe has gone unanswered. A peer that is only slow answers probes.
+//!
 //! A stall of this node does not count as the peer's silence: see `Liveness::forgive`.
 
-use crate::limits::{PEER_ASK_AGAIN_MS, PEER_ASK_MS, PEER_SILENT_MS};
+use crate::limits::timeouts::{AWAIT_LOOK_MS, UNRESPONSIVE_MS};
+use crate::limits::{FORWARD_LOOK_MS, PEER_ASK_AGAIN_MS, PEER_ASK_MS, PEER_SILENT_MS};
 use crate::types::{Health, Instant};
 
 /// The failure detector's state for one peer.
@@ -24,6 +28,8 @@ pub struct Liveness {
     has_replied: bool,
     /// When the peer was last probed.
     probed: Instant,
+    /// When it was first probed since its last reply.
+    unanswered: Option<Instant>,
     silence: Option<Silence>,
 }
 
@@ -55,12 +61,12 @@ pub enum Next {
 impl Liveness {
     /// A new peer counts as just heard, so it has the usual time to reply.
     pub fn new(now: Instant) -> Self {
-        Self { heard: now, has_replied: false, probed: now, silence: None }
+        Self { heard: now, has_replied: false, probed: now, unanswered: None, silence: None }
     }
 
     /// Records a reply. Returns whether it ends a silence.
     pub fn hear(&mut self, now: Instant) -> bool {
-        (self.heard, self.has_replied) = (now, true);
+        (self.heard, self.has_replied, self.unanswered) = (now, true, None);
         self.silence.take().is_some()
     }
 
@@ -86,6 +92,7 @@ impl Liveness {
     /// Discounts a stall of this node. A reply that came after the stall must not be moved into the future.
     pub fn forgive(&mut self, now: Instant, stalled_us: u64) {
         self.heard = Instant(self.heard.0.saturating_add(stalled_us)).min(now);
+        self.unanswered = self.unanswered.map(|probed| probed.after_us(stalled_us).min(now));
         if let Some(silence) = &mut self.silence {
             silence.next_round = Instant(silence.next_round.0.saturating_add(stalled_us));
         }
@@ -101,17 +108,37 @@ impl Liveness {
             Some(silence) if now >= silence.next_round => Next::AskOthers { verdict: silence.next(now) },
             Some(_) => Next::Nothing,
             None if now >= probe_at => {
-                self.probed = now;
+                self.note_probe(now);
                 Next::Probe
             }
             None => Next::Nothing,
         }
     }
 
+    /// A request waits for the peer. Returns whether it is to be probed now.
+    pub fn hurry(&mut self, now: Instant, round_trip_ms: u64) -> bool {
+        let is_due = now >= self.heard.after_ms(FORWARD_LOOK_MS + round_trip_ms)
+            && now >= self.probed.after_ms(AWAIT_LOOK_MS);
+        if is_due {
+            self.note_probe(now);
+        }
+        is_due
+    }
+
+    /// From when on the peer is unresponsive unless it replies; none if no probe is unanswered.
+    pub fn unresponsive_at(&self, round_trip_ms: u64) -> Option<Instant> {
+        self.unanswered.map(|probed| probed.after_ms(UNRESPONSIVE_MS + round_trip_ms))
+    }
+
     /// When [`tick`](Self::tick) is next due.
     pub fn wake(&self, idle_ms: u64) -> Instant {
         let silent_at = self.heard.after_ms(PEER_SILENT_MS);
         self.silence.map_or_else(|| self.probe_at(idle_ms).min(silent_at), |silence| silence.next_round)
+    }
+
+    fn note_probe(&mut self, now: Instant) {
+        self.probed = now;
+        self.unanswered.get_or_insert(now);
     }
 
     fn probe_at(&self, idle_ms: u64) -> Instant {
@@ -212,6 +239,16 @@ mod tests {
         assert_eq!(peer.health(), Health::Up);
         assert_eq!(peer.tick(at(10_100), PROBE_MS), Next::Nothing);
         assert_eq!(peer.tick(at(10_600), PROBE_MS), Next::Probe);
+    }
+
+    #[test]
+    fn an_awaited_peer_is_unresponsive_only_after_a_probe_and_a_round_trip() {
+        let mut peer = Liveness::new(at(0));
+        assert_eq!((peer.hurry(at(300), 300), peer.unresponsive_at(300)), (false, None));
+        assert_eq!([400, 450, 500].map(|ms| peer.hurry(at(ms), 300)), [true, false, true]);
+        assert_eq!(peer.unresponsive_at(300), Some(at(1000)));
+        peer.hear(at(700));
+        assert_eq!(peer.unresponsive_at(300), None);
     }
 
     #[test]

@@ -10,7 +10,8 @@
 //! | [`incarnations`] | each peer's last known incarnation, by which a restored directory is noticed |
 //! | [`hedges`] | peers' latencies, and when a read asks one owner more |
 //! | [`clocks`] | the cluster's time |
-//! | [`distance`] | whether a peer is too far away |
+//! | [`distance`] | the round trip to a peer |
+//! | [`waiting`] | whether a request goes on waiting for a peer, and how one that is cut off is reached |
 //! | [`full_fallbacks`] | peers without room for hints |
 
 mod clocks;
@@ -21,6 +22,7 @@ mod hedges;
 mod incarnations;
 mod liveness;
 mod schedule;
+mod waiting;
 
 use super::identity::goes_on;
 use super::io::{Lane, Output};
@@ -28,7 +30,6 @@ use crate::limits::{PEER_SUSPECT_MS, PROBE_MS, ROUND_TRIP_MS_MAX};
 use crate::mutant::Planted;
 use crate::ring::Table;
 use crate::types::{Health, Incarnation, Instant, Lived, NodeId};
-use crate::wire::Vitals;
 use crate::wire::peer::Heartbeat;
 use clocks::Clocks;
 use distance::Distance;
@@ -66,6 +67,8 @@ struct Peer {
     refuses_until: Instant,
     liveness: Liveness,
     distance: Distance,
+    /// Another node that has lately said that it hears this one.
+    witness: Option<NodeId>,
     heartbeat: Heartbeat,
     /// The incarnation on the foreground link, once the peer has introduced itself.
     life: Option<Incarnation>,
@@ -95,6 +98,7 @@ impl Peer {
             refuses_until: Instant::default(),
             liveness: Liveness::new(now),
             distance: Distance::default(),
+            witness: None,
             heartbeat: Heartbeat::default(),
             life: None,
             restored: None,
@@ -235,13 +239,6 @@ impl Peers {
         answering.filter_map(|(&node, peer)| Some((node, peer.distance.too_far_ms()?))).collect()
     }
 
-    /// Records how long ago another node heard a peer; `None` if that node does not hear it either.
-    pub fn told_of(&mut self, node: NodeId, heard_ms_ago: Option<u32>) {
-        if let Some(peer) = self.peers.get_mut(&node) {
-            peer.liveness.told(heard_ms_ago);
-        }
-    }
-
     /// Discounts a stall of this node from every peer's silence.
     pub fn forgive(&mut self, now: Instant, stalled_us: u64) {
         self.peers.values_mut().for_each(|peer| peer.liveness.forgive(now, stalled_us));
@@ -267,11 +264,6 @@ impl Peers {
     /// of peers use [`is_trusted`](Self::is_trusted).
     pub fn is_well(&self, node: NodeId, lane: Lane) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.has_link(lane) && peer.is_well())
-    }
-
-    /// The vitals of a peer that is well.
-    pub fn vitals_if_well(&self, node: NodeId) -> Option<&Vitals> {
-        self.peers.get(&node).filter(|peer| peer.is_well()).map(|peer| &peer.heartbeat.vitals)
     }
 
     /// Whether a lane's link is open, even if the peer is silent.

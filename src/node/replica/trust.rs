@@ -20,7 +20,7 @@ use crate::node::base::{Asker, Base};
 use crate::node::identity::Raised;
 use crate::node::view::View;
 use crate::ring::Durability;
-use crate::types::{KeyspaceId, Lived, NodeId, SectorId, Shard};
+use crate::types::{Epoch, KeyspaceId, Lived, NodeId, SectorId, Shard};
 use crate::wire::peer::{PeerReply, Place, Refusal};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,6 +48,8 @@ pub struct Trust {
     restored: BTreeSet<Shard>,
     /// Peers that know a later state of this directory.
     missed: BTreeMap<NodeId, Missed>,
+    /// The latest table that one of them has. An earlier one does not tell which shards are shared with them.
+    awaited_epoch: Epoch,
     /// No shard is outdated any more, and the data fetched for that is being synced.
     is_syncing: bool,
     /// Peers that this directory has caught up with since, and the incarnation that each knew.
@@ -88,6 +90,11 @@ impl Trust {
         view.owned().for_each(|shard| self.doubt(shard));
         self.owned = Some(view.owned().collect());
         Some(shared)
+    }
+
+    /// A peer that knows a later state of this directory has the table of this epoch.
+    pub fn await_table(&mut self, epoch: Epoch) {
+        self.awaited_epoch = self.awaited_epoch.max(epoch);
     }
 
     /// An outdated shard was compared with an owner that is ahead, or has no such owner any more. It is now in doubt.
@@ -248,7 +255,8 @@ impl Replica {
         if trust.missed.is_empty() || self.next_identity.is_some() {
             return Vec::new();
         }
-        let begins_sync = trust.outdated.is_empty() && !std::mem::replace(&mut trust.is_syncing, true);
+        let is_current = trust.outdated.is_empty() && base.view.epoch() >= trust.awaited_epoch;
+        let begins_sync = is_current && !std::mem::replace(&mut trust.is_syncing, true);
         // The next start must doubt synced data, too, whichever peers it meets.
         if !std::mem::replace(&mut self.identity.lacks_synced, true) || begins_sync {
             self.store_identity(base);

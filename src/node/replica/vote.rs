@@ -2,7 +2,8 @@
 //!
 //! Every register enters the engine here, from a leader or as a copy from a move or a repair. So two things always
 //! hold. No stored ballot has a term above the promised one. And each key is in a state that some leader proposed: its
-//! register's if that is above the shard's floor, and otherwise the floor's checkpoint.
+//! register's if that is above the shard's floor, and otherwise the floor's checkpoint. The one exception is a key
+//! that a later, chosen checkpoint has removed.
 
 use super::Replica;
 use crate::engine::{HashedKey, Outline, Prefetch, Ticket, Votes};
@@ -10,7 +11,7 @@ use crate::limits::{PREFETCHED_KEYS, REAPED_AT_ONCE};
 use crate::mutant::Mutant;
 use crate::node::base::{Asker, Base};
 use crate::ring::Durability;
-use crate::types::{Ballot, Epoch, Key, Shard};
+use crate::types::{Ballot, Epoch, Key, Room, Shard};
 use crate::version::{Few, Object, Sibling};
 use crate::wire::peer::{Accepted, Envelope, Motion, PeerReply, Place, Proposal, Refusal, Report, Vote};
 use std::collections::{BTreeMap, BTreeSet};
@@ -117,6 +118,20 @@ impl Replica {
         self.voter.ticket(durability)
     }
 
+    /// Removes keys that are absent in a chosen checkpoint, although this node has not accepted it. Every majority has
+    /// an owner that did, and that outranks whatever this one reports of them.
+    pub fn forget_dead(&mut self, shard: Shard, floor: Ballot, dead: &[Key], base: &Base) {
+        let is_behind =
+            shard.0.is_strong() && base.view.owns(shard) && self.engine.votes(shard).floor <= floor;
+        if is_behind
+            && self.room() != Room::Full
+            && !self.engine.is_disk_behind(base.view.durability(shard.0))
+        {
+            self.remove(shard, dead, floor, base);
+            self.voter.repaired.insert(shard);
+        }
+    }
+
     /// Acknowledges that these shards, which are moving here, have each accepted a checkpoint during the move.
     /// Otherwise their leaders are asked for one, and the sender must ask again.
     pub fn confirm_arrival(&mut self, to: Asker, places: &[Place], base: &mut Base) -> Result<(), Refusal> {
@@ -218,8 +233,14 @@ impl Replica {
         } else {
             self.store_votes(shard, votes, durability);
         }
+        self.remove(shard, dead, votes.floor, base);
+    }
+
+    /// Removes those of these keys whose registers are not above `floor`.
+    fn remove(&mut self, shard: Shard, dead: &[Key], floor: Ballot, base: &Base) {
+        let durability = base.view.durability(shard.0);
         for key in dead {
-            let removed = self.engine.forget(shard, key, &votes.floor.dot().into(), durability);
+            let removed = self.engine.forget(shard, key, &floor.dot().into(), durability);
             self.voter.note(removed.ticket, durability);
         }
     }

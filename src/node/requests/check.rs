@@ -8,7 +8,7 @@ use crate::node::routes::Route;
 use crate::quorum::Tally;
 use crate::register::is_reserved;
 use crate::ring::{KeyspaceSettings, Profile, Slot};
-use crate::types::{Instant, NodeId, Stamp, WallMs};
+use crate::types::{Instant, KeyspaceId, NodeId, Stamp, WallMs};
 use crate::version::Context;
 use crate::wire::client::{Command, DataReply, DataResult, Provenance, Reason, RequestRef, WriteRef};
 use crate::wire::peer::Place;
@@ -67,6 +67,23 @@ impl Checked {
         Ok(Self { place, settings, quorum, strict, deadline, key_hash, route })
     }
 
+    /// Checks a request again, or at another node. Its keyspace's name must not have passed on.
+    pub(super) fn in_keyspace(
+        keyspace: KeyspaceId,
+        request: &RequestRef<'_>,
+        deadline: Instant,
+        env: &Env,
+    ) -> Result<Self, Reason> {
+        let checked = Self::new(request, deadline, env)?;
+        if checked.place.keyspace == keyspace { Ok(checked) } else { Err(Reason::UnknownKeyspace) }
+    }
+
+    /// Whether it is a retry of a strong write whose first attempt may have meant another keyspace by this name.
+    pub(super) fn may_have_run_elsewhere(&self, request: &RequestRef<'_>, env: &Env) -> bool {
+        let is_older = |write: &WriteRef<'_>| env.is_renamed_since(self.place.keyspace, write.stamp);
+        request.write.as_ref().is_some_and(|write| write.attempt > 0 && self.is_strong() && is_older(write))
+    }
+
     /// The request's key with its shard and hash.
     pub fn key<'a>(&self, bytes: &'a [u8]) -> HashedKey<'a> {
         HashedKey { shard: self.place.shard(), bytes, hash: self.key_hash }
@@ -87,9 +104,14 @@ impl Checked {
         self.quorum < self.settings.r
     }
 
+    /// Whether only its shard's leader can serve it.
+    pub(super) fn needs_leader(&self) -> bool {
+        self.is_strong() && !self.is_local()
+    }
+
     /// The owner that should coordinate, if the request needs a leader.
     pub(super) fn leader(&self, env: &Env) -> Option<NodeId> {
-        (self.is_strong() && !self.is_local()).then(|| env.leader_of(self.place.shard()))?
+        self.needs_leader().then(|| env.acting_leader_of(self.place.shard()))?
     }
 
     /// N - W + 1: that many owners include one of every acknowledged write.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Asking(owner) --answer--> relayed, row ends
-//!      |  link lost, hop timed out, or refused
+//!      |  link lost, refused, or waited for in vain
 //!      v
 //! next owner --none left--> Pausing --> first owner again, SENDS_MAX tries in all
 //!      |  all tries used
@@ -14,6 +14,10 @@
 //! listened to until the end. It is given a slightly earlier deadline, so that its last answer arrives before ours is
 //! due.
 //!
+//! The coordinator of an eventual key is left when it takes far longer than forwarded requests lately did. The leader
+//! of a strong shard is left only when it is unresponsive or cannot lead. However slow or busy it is, the next owner
+//! would be no faster, and would take the term from it for all keys of the shard.
+//!
 //! A write that may have been applied goes on as a further *attempt*. The next coordinator merges it as concurrent, and
 //! never overwrites a write that came between.
 
@@ -21,6 +25,7 @@ use super::check::Checked;
 use super::request::{NotBegun, ReplyTo, Request, Step};
 use crate::engine::Loaded;
 use crate::limits::{FORWARD_GRACE_MS, FORWARD_HOP_MS, FORWARD_LOOK_MS};
+use crate::mutant::Mutant;
 use crate::node::disk_wait::DiskWait;
 use crate::node::env::Env;
 use crate::node::io::Lane;
@@ -50,6 +55,8 @@ pub(super) struct Forward {
     sends: u8,
     /// The last refusal for lack of room, for the write or for its hint.
     no_room: Option<Reason>,
+    /// The leader has said that it is overloaded.
+    is_overloaded: bool,
     /// The most copies that an owner found unreadable.
     unreadable: u8,
     /// Owners tried since the last pause.
@@ -60,7 +67,8 @@ pub(super) struct Forward {
 
 #[derive(Debug)]
 enum Phase {
-    /// An owner was asked. If nothing at all is heard from it until `check_at`, later requests avoid it.
+    /// An owner was asked, or a relay to the leader. At `check_at` it is looked whether that node is heard. At `until`
+    /// it is left in any case.
     Asking { owner: NodeId, asked_at: Instant, check_at: Instant, until: Instant },
     /// No owner is left to ask just now.
     Pausing { until: Instant },
@@ -81,7 +89,7 @@ impl Request for Forward {
     fn on(&mut self, event: Event, env: &mut Env) -> Step {
         match event {
             Event::Reply(from, PeerReply::Forwarded(reply)) => self.on_reply(from, reply, env),
-            Event::Lost(peer, Lane::Foreground) => {
+            Event::Lost(peer, Lane::Foreground) | Event::Reply(peer, PeerReply::Returned) => {
                 self.silent.retain(|node| *node != peer);
                 if self.is_asking(peer) {
                     self.count_attempt();
@@ -135,6 +143,7 @@ impl Forward {
             by: checked.provenance(NodeId(0), env),
             sends: 0,
             no_room: None,
+            is_overloaded: false,
             unreadable: 0,
             tried: SmallVec::new(),
             silent: SmallVec::new(),
@@ -200,9 +209,14 @@ impl Forward {
     fn next_owner(&self, env: &Env) -> Option<NodeId> {
         let holders = self.checked.slots(env).iter().map(Slot::holder);
         let open = holders.filter(|&node| !self.tried.contains(&node) && env.reaches(node));
-        let leader = self.checked.leader(env).filter(|leader| !self.tried.contains(leader));
+        // A relay uses no second one, so requests cannot go in circles.
+        let is_within_reach = |&node: &NodeId| env.reaches(node) || matches!(self.to, ReplyTo::Client { .. });
+        let leader = self.checked.leader(env).filter(|it| !self.tried.contains(it)).filter(is_within_reach);
+        // All forwarders must agree on who stands in for a leader, so its speed does not count.
+        let is_prompt =
+            |&node: &NodeId| if self.checked.needs_leader() { env.hears(node) } else { env.trusts(node) };
         leader
-            .or_else(|| open.clone().find(|&node| env.trusts(node)))
+            .or_else(|| open.clone().find(is_prompt))
             .or_else(|| open.min_by_key(|&node| env.silence_ms(node)))
     }
 
@@ -212,16 +226,35 @@ impl Forward {
             self.phase = Phase::OwnTurn(Loaded::new());
             return;
         }
+        let relay = env.peers.relay_to(owner);
+        let owner = relay.unwrap_or(owner);
         self.silent.push(owner);
-        let now = env.now();
+        let (now, round_trip_ms) = (env.now(), env.peers.round_trip_ms(owner));
         let left_ms = self.checked.deadline.ms_left(now);
-        let hop_ms = FORWARD_HOP_MS.min(u64::from(left_ms / 2).max(1));
-        let (check_at, until) = (now.after_ms(hop_ms.min(FORWARD_LOOK_MS)), now.after_ms(hop_ms));
+        let half_ms = u64::from(left_ms / 2).max(1);
+        let until = match self.stays_with_leader(env) {
+            true => self.checked.deadline,
+            false if env.is_planted(Mutant::LeaveSlowLeader) => now.after_ms(FORWARD_HOP_MS.min(half_ms)),
+            false => {
+                let usual_ms = env.traffic.latencies.forwards.ms(now) * 3 / 2;
+                now.after_ms(usual_ms.max(FORWARD_HOP_MS + round_trip_ms).min(half_ms))
+            }
+        };
+        let check_at = until.min(now.after_ms(FORWARD_LOOK_MS + round_trip_ms));
         self.phase = Phase::Asking { owner, asked_at: now, check_at, until };
-        let time_left = TimeLeft { ttl_ms: left_ms - (left_ms / 10).min(FORWARD_GRACE_MS), sent_us: now.0 };
-        let begin_ms = u32::try_from(hop_ms).unwrap_or(u32::MAX);
-        let message = PeerRequest::Forward { time_left, begin_ms, request: self.request.clone() };
+        let return_ms = (left_ms / 10).min(FORWARD_GRACE_MS) + round_trip_ms.min(half_ms / 2) as u32;
+        let message = PeerRequest::Forward {
+            time_left: TimeLeft { ttl_ms: left_ms - return_ms, sent_us: now.0 },
+            begin_ms: FORWARD_HOP_MS.min(half_ms) as u32,
+            keyspace: self.checked.place.keyspace,
+            relays: relay.is_some(),
+            request: self.request.clone(),
+        };
         env.base.send(owner, Lane::Foreground, self.id, message);
+    }
+
+    fn stays_with_leader(&self, env: &Env) -> bool {
+        self.checked.needs_leader() && !env.is_planted(Mutant::LeaveSlowLeader)
     }
 
     fn listen(&mut self, env: &mut Env) -> Step {
@@ -233,9 +266,14 @@ impl Forward {
         if let Some(at) = self.silent.iter().position(|&node| node == from) {
             self.silent.remove(at);
         }
-        let DataResult::Refused(reason) = reply.result else { return self.relay(reply, env) };
+        let DataResult::Refused(reason) = reply.result else {
+            if !self.checked.is_strong() && self.tried.first() == Some(&from) {
+                env.traffic.latencies.forwards.note(self.started, env.base.now.mono);
+            }
+            return self.relay(reply, env);
+        };
         // It has a receipt, so it holds for every attempt.
-        if matches!(reason, Reason::CHANGED | Reason::HELD) {
+        if matches!(reason, Reason::CHANGED | Reason::HELD | Reason::CONTENDED) {
             return self.relay(reply, env);
         }
         if let Reason::NotOwner(epoch) = reason {
@@ -245,8 +283,12 @@ impl Forward {
         if reply.by.slots > 0 {
             self.by = reply.by.clone();
         }
-        // Too late to begin there is not too late elsewhere.
-        if reason.may_pass() || reason == Reason::Expired {
+        let is_busy = matches!(reason, Reason::Overloaded | Reason::Expired);
+        if is_busy && self.stays_with_leader(env) && self.is_asking(from) {
+            self.is_overloaded = reason == Reason::Overloaded;
+            self.ask_leader_again(env)
+        } else if is_busy || reason.may_pass() {
+            // Too late to begin there is not too late elsewhere.
             self.note_refusal(reason);
             self.go_on_without(from, env)
         } else if !self.is_asking(from) {
@@ -257,6 +299,15 @@ impl Forward {
         } else {
             self.relay(reply, env)
         }
+    }
+
+    /// The leader had no time for the request. It is asked again after a pause, unless little time is left.
+    fn ask_leader_again(&mut self, env: &mut Env) -> Step {
+        let (now, deadline) = (env.now(), self.checked.deadline);
+        self.phase = Phase::Pausing { until: now.after_ms(PAUSE_MS) };
+        self.tried.pop();
+        let is_late = now.micros_since(self.started) >= deadline.micros_since(now);
+        if is_late && !self.was_attempted() { self.listen(env) } else { Step::Wait }
     }
 
     /// No further answer will come from this owner.
@@ -275,17 +326,27 @@ impl Forward {
         if now >= self.checked.deadline {
             return self.fail(env);
         }
-        if let Phase::Asking { owner, asked_at, ref mut check_at, until } = self.phase {
+        if let Phase::Asking { owner, asked_at, until, .. } = self.phase {
             if now >= until || !env.peers.is_heard_since(owner, asked_at) {
                 env.peers.pass_over(owner, now);
             }
-            if now < until {
-                *check_at = until;
+            // An eventual write must not begin after its next attempt, so its coordinator has the time of `begin_ms`.
+            let leaves_at =
+                if self.stays_with_leader(env) { asked_at } else { asked_at.after_ms(FORWARD_HOP_MS) };
+            let check_at =
+                if until <= leaves_at { until } else { env.peers.expect(owner, &mut env.base).min(until) };
+            if now < until && (now < leaves_at || env.hears(owner) || !self.has_alternative(owner, env)) {
+                self.phase = Phase::Asking { owner, asked_at, check_at, until };
                 return Step::Wait;
             }
             self.count_attempt();
         }
         self.ask_next(env)
+    }
+
+    /// Whether another owner than an unresponsive one is heard.
+    fn has_alternative(&self, silent: NodeId, env: &Env) -> bool {
+        self.checked.slots(env).iter().map(Slot::holder).any(|node| node != silent && env.hears(node))
     }
 
     /// Remembers a refusal that is the best explanation if no other owner serves the request either.
@@ -311,6 +372,7 @@ impl Forward {
         let reason = match (self.no_room, self.unreadable) {
             _ if may_be_applied => Reason::Unconfirmed,
             (Some(reason), _) => reason,
+            (None, 0) if self.is_overloaded => Reason::Overloaded,
             (None, 0) => Reason::NoQuorum,
             (None, copies) => Reason::Unreadable { copies },
         };

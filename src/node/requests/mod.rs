@@ -37,9 +37,9 @@ use super::replica::WriteName;
 use crate::engine::Loaded;
 use crate::limits::{PENDING_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::mutant::Mutant;
-use crate::types::{Instant, NodeId, RequestId};
+use crate::types::{ConnId, Instant, KeyspaceId, NodeId, RequestId};
 use crate::wire::client::{DataReply, DataRequest, Reason, RequestRef, WriteRef};
-use crate::wire::peer::{Scan, StepId, StepReply};
+use crate::wire::peer::{Scan, StepId, StepReply, StepRequest};
 use confirm::{Added, Confirm};
 use forward::Forward;
 use read::Read;
@@ -115,6 +115,24 @@ impl Requests {
         }
     }
 
+    /// Begins a request that a peer has forwarded, or passes it on to the leader if it `relays`. Its name must still
+    /// mean `keyspace`: an earlier attempt may have been applied there.
+    pub fn begin_forwarded(
+        &mut self,
+        to: ReplyTo,
+        (request, keyspace): (&DataRequest, KeyspaceId),
+        relays: bool,
+        deadline: Result<Instant, Reason>,
+        env: &mut Env,
+    ) {
+        let request = request.borrowed();
+        match deadline.and_then(|deadline| Checked::in_keyspace(keyspace, &request, deadline, env)) {
+            Ok(checked) if relays && !self.is_full(env) => self.forward(to, &request, &checked, None, env),
+            Ok(checked) => self.begin(to, &request, &checked, &Loaded::new(), env),
+            Err(reason) => to.send(DataReply::refused(reason), env),
+        }
+    }
+
     /// Coordinates a request, forwards it, or refuses it. `loaded` has the values read for it from the disk.
     pub(crate) fn begin(
         &mut self,
@@ -128,6 +146,9 @@ impl Requests {
             return to.send(DataReply::refused(Reason::Overloaded), env);
         }
         let is_from_client = matches!(to, ReplyTo::Client { .. });
+        if is_from_client && checked.may_have_run_elsewhere(request, env) {
+            return to.send(checked.refusal(Reason::Unconfirmed, env), env);
+        }
         if !checked.route.is_holder {
             if is_from_client && !request.direct {
                 return self.forward(to, request, checked, None, env);
@@ -189,6 +210,16 @@ impl Requests {
     /// Passes an event to its transaction.
     pub fn on_transaction(&mut self, id: RowId, event: &Event, env: &mut Env) {
         self.transactions.on(id, event, &mut self.strong, env);
+    }
+
+    /// Begins the steps of a peer's transactions, or passes them on to their leaders.
+    pub fn on_steps(&mut self, conn: ConnId, steps: Vec<StepRequest>, env: &mut Env) {
+        for step in steps {
+            match step.relays {
+                true => self.transactions.relay(conn, step, &mut self.strong, env),
+                false => self.strong.begin_step(Some(conn), &step, env),
+            }
+        }
     }
 
     /// Passes a leader's replies to their transactions.
@@ -395,8 +426,8 @@ impl Requests {
     fn serve_own_turn(&mut self, forward: &mut Forward, mut step: Step, env: &mut Env) -> Step {
         while let Some(loaded) = forward.take_own_turn() {
             // Checked again, because the table may have changed.
-            let request = forward.request.borrowed();
-            let begun = match Checked::new(&request, forward.checked.deadline, env) {
+            let (request, keyspace) = (forward.request.borrowed(), forward.checked.place.keyspace);
+            let begun = match Checked::in_keyspace(keyspace, &request, forward.checked.deadline, env) {
                 Err(reason) => Err(reason.into()),
                 Ok(_) if self.is_full(env) => Err(Reason::Overloaded.into()),
                 Ok(checked) if !checked.route.is_holder => Err(Reason::NoQuorum.into()),

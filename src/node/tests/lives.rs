@@ -88,7 +88,7 @@ fn behind(is_sound: bool) -> Stage {
             missed,
             common: None,
             is_sound,
-            reaped: Stamp(0),
+            ..Introduction::default()
         })),
     );
     stage
@@ -118,6 +118,28 @@ fn a_node_that_was_put_back_goes_by_those_that_lack_nothing() {
     assert!(is_named, "{:?}", stage.out);
 }
 
+#[test]
+fn a_restored_node_has_not_caught_up_with_a_peer_before_it_has_that_ones_table() {
+    for (planted, is_outdated) in [(Planted::NONE, true), (Planted::one(Mutant::CatchUpUnderOldTable), false)]
+    {
+        // By its restored table it shares nothing with node 2, which has since taken node 4's place.
+        let options = Options { planted, ..options("node1") };
+        let mut stage = Stage::opened(SimDisk::default(), &table(1, settled(&[1, 3, 4])), options);
+        let lives = vec![Lived { life: Incarnation(1), until: u64::MAX }];
+        let missed = Some(Lived { life: Incarnation(6_000_000), until: 9 });
+        let introduction =
+            Introduction { lives, missed, is_sound: true, epoch: Epoch(3), ..Default::default() };
+        stage.answer(2, NO_ROW, ClusterReply::Introduced(introduction).into());
+        for _ in 0..3 {
+            stage.sync();
+            stage.now_us += 1_000_000;
+            stage.tell(Input::Tick);
+        }
+        stage.adopt(&table(3, settled(&[1, 3, 2])));
+        assert_eq!(stage.node.env.replica.trust.is_outdated(place().shard()), is_outdated);
+    }
+}
+
 /// Node 2, which lacks nothing, says that node 1's directory was restored. Stamps up to 950 ms were reaped.
 fn tell_of_restore(stage: &mut Stage, common: Option<Incarnation>) {
     let lives = vec![Lived { life: Incarnation(1), until: u64::MAX }];
@@ -131,6 +153,7 @@ fn tell_of_restore(stage: &mut Stage, common: Option<Incarnation>) {
             common,
             is_sound: true,
             reaped: Stamp::at(WallMs(950)),
+            epoch: Epoch(1),
         })
         .into(),
     );

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`freshness`] | how long did this request wait in a socket? |
 //! | [`admission`] | did it wait too long, and how many requests may a turn read? |
+//! | [`latencies`] | how long does work take just now, and so when has it failed? |
 //! | [`pace`] | how fast may sectors be streamed without slowing clients down? |
 //! | [`statistics`], [`heat`] | how many requests were served, how fast, and of which sectors? |
 //!
@@ -12,6 +13,7 @@
 mod admission;
 mod freshness;
 mod heat;
+mod latencies;
 mod pace;
 mod statistics;
 
@@ -21,6 +23,7 @@ use admission::Admission;
 pub use admission::is_late;
 use freshness::Freshness;
 use heat::Heat;
+use latencies::Latencies;
 use pace::Pace;
 use statistics::Statistics;
 pub use statistics::{Served, StrongCounts};
@@ -31,10 +34,13 @@ use std::collections::BTreeMap;
 pub struct Traffic {
     pub freshness: Freshness,
     pub admission: Admission,
+    pub latencies: Latencies,
     pub statistics: Statistics,
     pub strong: StrongCounts,
     /// For each directory that this node leads: its prepared transactions, and the age of the oldest in milliseconds.
     pub prepared: BTreeMap<KeyspaceId, (u64, u64)>,
+    /// Dead keys of the strong shards that this node leads, which were due and could not be removed.
+    pub strong_backlog: u64,
     pub heat: Heat,
     pub pace: Pace,
     /// Sectors are being streamed from here. Only then does `pace` measure latencies.
@@ -46,9 +52,11 @@ impl Traffic {
         Self {
             freshness: Freshness::default(),
             admission: Admission::new(options.planted),
+            latencies: Latencies::default(),
             statistics: Statistics::default(),
             strong: StrongCounts::default(),
             prepared: BTreeMap::new(),
+            strong_backlog: 0,
             heat: Heat::default(),
             pace: Pace::new(options.transfer_bytes_per_second),
             is_streaming: false,

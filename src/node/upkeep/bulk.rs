@@ -3,6 +3,8 @@
 //! The receiver merges, so sending a batch twice is harmless. Each caller decides what to send and when to retry.
 
 use crate::engine::{Fetched, Loaded, Outline, Wanted};
+use crate::limits::timeouts::BULK_WAIT_MS;
+use crate::mutant::Mutant;
 use crate::node::disk_wait::DiskWait;
 use crate::node::env::Env;
 use crate::node::io::Lane;
@@ -56,8 +58,9 @@ impl Batch {
     }
 
     /// Waits for those values. The task gets them in an event for the returned row.
-    pub(super) fn load(&self, task: Task, timeout_ms: u64, loaded: &Loaded, env: &mut Env) -> RowId {
-        let deadline = env.now().after_ms(timeout_ms);
+    pub(super) fn load(&self, task: Task, loaded: &Loaded, env: &mut Env) -> RowId {
+        // No read is lost, and a slow disk that is asked again only gets slower.
+        let deadline = env.now().after_ms(BULK_WAIT_MS.1);
         env.base.wait_for_disk(DiskWait::new(Owner::Upkeep(task), loaded, &self.on_disk, deadline))
     }
 
@@ -67,9 +70,12 @@ impl Batch {
     }
 }
 
-/// Sends a message on the bulk lane. The returned row gets the replies, or times out.
-pub(super) fn send(task: Task, to: &[NodeId], message: PeerRequest, timeout_ms: u64, env: &mut Env) -> RowId {
+/// Sends a message on the bulk lane. The returned row gets the replies, or times out if they take far longer than
+/// the latest ones.
+pub(super) fn send(task: Task, to: &[NodeId], message: PeerRequest, env: &mut Env) -> RowId {
     let id = env.base.pending.begin(Owner::Upkeep(task));
+    let measured_ms = env.traffic.latencies.bulk_sent(id.into(), env.base.now.mono);
+    let timeout_ms = if env.is_planted(Mutant::FixedBulkTimeout) { BULK_WAIT_MS.0 } else { measured_ms };
     env.base.pending.wait(id, Wait::until(env.now().after_ms(timeout_ms)));
     for (&peer, message) in to.iter().zip(std::iter::repeat_n(message, to.len())) {
         env.base.send(peer, Lane::Bulk, id, message);

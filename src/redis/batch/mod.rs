@@ -165,7 +165,8 @@ impl Head {
     }
 
     /// Runs all these commands in one step, as one of a transaction's `keys`. With several, it is refused as
-    /// [`Status::TooLarge`] if its replies, its work or its value's growth exceed its share.
+    /// [`Status::TooLarge`] if its replies, its work or its value's growth exceed its share. So are writes of which a
+    /// limit would refuse only some.
     #[must_use]
     pub fn run_all(self, calls: &[Call], keys: usize) -> Action {
         self.with_calls(&Order::All(keys.try_into().unwrap_or(u16::MAX)), calls.iter())
@@ -305,6 +306,7 @@ fn run_calls(
         + reader.left()
         + REDIS_TRIAL_BYTES_MAX / keys.max(1);
     view.work().share_among(keys);
+    let mut is_alone = keys == 1;
     while reader.left() > 0 {
         let words = Field::<Words>::read(&mut reader, "words").map_err(|_| Status::Unmet)?;
         let call = Call::parse(words).map_err(|_| Status::Unmet)?;
@@ -323,7 +325,11 @@ fn run_calls(
             return Err(Status::Unmet);
         }
         let fits = collector.add(&reply, is_read);
-        if keys > 1 && (!fits || reply == TOO_MUCH_WORK || view.changed_bytes() > bytes_max) {
+        is_alone &= reader.left() == 0;
+        let is_over_share = keys > 1 && (!fits || reply == TOO_MUCH_WORK || view.changed_bytes() > bytes_max);
+        let is_cut =
+            matches!(order, Order::All(_)) && setting.writes && (!fits || view.over_limit().is_some());
+        if is_over_share || (is_cut && !is_alone && !setting.planted.is(Mutant::CutMulti)) {
             return Err(Status::TooLarge);
         }
     }

@@ -2,7 +2,9 @@
 
 use super::*;
 use crate::limits::{REDIS_RECEIPT_BYTES_MAX, STORED_VALUE_BYTES_MAX};
+use crate::register::LeaderClock;
 use crate::register::{ClusterTime, Operation, Ran, Register, Rules};
+use crate::types::{Actor, Incarnation, Instant, NodeId};
 use crate::types::{Ballot, ClientId, OpId};
 use crate::version::{Content, Sibling};
 use crate::wire::client::{Command, Condition};
@@ -11,6 +13,7 @@ use proptest::prelude::*;
 const NOON: u64 = 1_800_000_000_000;
 const RULES: Rules = Rules {
     time: ClusterTime { earliest: WallMs(NOON), latest: WallMs(NOON + 5) },
+    clock: LeaderClock { id: Actor { node: NodeId(1), incarnation: Incarnation(1) }, now: Instant(0) },
     value_bytes_max: VALUE_BYTES_MAX,
     planted: Planted::NONE,
 };

@@ -7,6 +7,7 @@ use super::work::{self, Work};
 use crate::redis::reply::Reply;
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
+use std::cell::OnceCell;
 use twox_hash::XxHash3_64;
 
 const DAMAGED: Reply = Reply::fixed_error("ERR the key's stored value is damaged; DEL removes it");
@@ -67,6 +68,8 @@ pub struct View {
     /// The bytes of the values that have changed.
     changed_bytes: usize,
     work: Work,
+    /// The error of the first command that was refused although Redis would have run it.
+    over_limit: OnceCell<Reply>,
     /// Ordered by key.
     slots: SmallVec<[Slot; 1]>,
 }
@@ -135,6 +138,7 @@ impl View {
             value_bytes_max,
             changed_bytes: 0,
             work: Work::default(),
+            over_limit: OnceCell::new(),
             slots: SmallVec::new(),
         }
     }
@@ -163,6 +167,18 @@ impl View {
     #[must_use]
     pub fn work(&self) -> &Work {
         &self.work
+    }
+
+    /// The first error for one of this store's limits. Redis has none of them, so no application expects
+    /// the rest of a MULTI to be applied.
+    pub(in crate::redis) fn over_limit(&self) -> Option<&Reply> {
+        self.over_limit.get()
+    }
+
+    /// Records the error of a command that is over such a limit, and returns it.
+    pub(in crate::redis) fn note_over_limit(&self, error: Reply) -> Reply {
+        self.over_limit.get_or_init(|| error.clone());
+        error
     }
 
     /// The bytes of the values that [`View::take_changes`] would return.
@@ -346,11 +362,11 @@ impl View {
     pub(super) fn check_size(&self, bytes: usize) -> Result<(), Reply> {
         match bytes <= self.value_bytes_max {
             true => Ok(()),
-            false => Err(Reply::error(format!(
+            false => Err(self.note_over_limit(Reply::error(format!(
                 "ERR value exceeds maximum allowed size: a key holds at most {} bytes, and this one would have \
                  {bytes}; split it over several keys",
                 self.value_bytes_max
-            ))),
+            )))),
         }
     }
 

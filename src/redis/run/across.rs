@@ -14,7 +14,7 @@ use super::task::{Answers, Next, Scene, Task};
 use super::work::{Name, Work};
 use crate::limits::{REDIS_COMBINED_BYTES_MAX, REDIS_PAUSE_MS, REDIS_RETRY_MS, REDIS_TRANSACTION_KEYS_MAX};
 use crate::redis::batch::{Change, Head, Mark, Reprieve};
-use crate::redis::commands::View;
+use crate::redis::commands::{View, reply_too_large};
 use crate::redis::reply::Reply;
 use crate::wire::client::Reason;
 use std::collections::BTreeMap;
@@ -128,7 +128,12 @@ impl Across {
         let replies = self.work.calls.iter().map(|(database, call)| {
             call.run(views.entry(database).or_insert_with(|| scene.view(scene.time())))
         });
-        let reply = self.work.reply(replies);
+        let (reply, is_whole) = self.work.reply(replies);
+        let over_limit =
+            views.values().find_map(View::over_limit).cloned().or((!is_whole).then(reply_too_large));
+        if let Some(error) = over_limit.filter(|_| self.work.writes()) {
+            return Err(self.work.discarded(error));
+        }
         for (database, mut view) in views {
             for (key, stored) in view.take_changes() {
                 let outcome = outcomes.get_mut(&(database.clone(), key)).ok_or(UNEXPECTED)?;

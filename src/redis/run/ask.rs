@@ -62,7 +62,7 @@ pub(super) enum Ran {
     Replies(Vec<Bytes>),
     /// Nothing was changed, because the batch at this place was refused.
     Unmet(u16),
-    /// Nothing was changed, because one batch has passed its share of a transaction.
+    /// Nothing was changed, because one batch has passed its share of a transaction, or a limit.
     OverShare,
     /// Nothing was changed, because all replies together do not fit a transaction.
     TooManyReplies,
@@ -140,7 +140,9 @@ impl Answer {
             }
             (Some(TransactionReply::Rejected { status: Status::Unmet, op, .. }), _) => Ok(Ran::Unmet(op)),
             (None, Some(Status::Unmet)) => Ok(Ran::Unmet(0)),
-            (Some(TransactionReply::Rejected { .. }), _) => Ok(Ran::OverShare),
+            (Some(TransactionReply::Rejected { .. }), _) | (None, Some(Status::TooLarge)) => {
+                Ok(Ran::OverShare)
+            }
             (Some(TransactionReply::ResultsTooLarge), _) => Ok(Ran::TooManyReplies),
             (Some(TransactionReply::Blocked(_)), _) => Err(Reason::HELD),
             _ => Err(Reason::BAD_COMMAND),

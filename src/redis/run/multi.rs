@@ -90,7 +90,7 @@ impl Task for Multi {
             let joined = pieces.collect::<Option<Vec<_>>>().ok_or(REPLY_LOST)?.into_iter().reduce(join);
             replies.push(joined.unwrap_or_else(|| call.run(&mut scene.view(scene.time()))));
         }
-        Ok(Next::Done(self.work.reply(replies.into_iter())))
+        Ok(Next::Done(self.work.reply(replies.into_iter()).0))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Commands that must take effect together: those of a MULTI, or one that names several keys.
 
 use super::ask::{Ask, What};
-use super::errors::NO_TIME;
+use super::errors::{NO_TIME, refusal};
 use super::io::{Database, Watched};
 use super::task::{Next, Scene};
 use crate::limits::{REDIS_PAUSE_MS, REDIS_REPLY_BYTES_MAX, REDIS_RETRY_MS};
@@ -10,6 +10,7 @@ use crate::redis::call::{Access, Call};
 use crate::redis::commands::reply_too_large;
 use crate::redis::reply::Reply;
 use crate::types::Key;
+use crate::wire::client::Reason;
 use std::collections::BTreeMap;
 
 /// A key in its database.
@@ -71,19 +72,35 @@ impl Work {
         }
     }
 
-    /// The client's reply, from those of the commands. Those beyond the cap on its size become errors.
-    pub(super) fn reply(&self, replies: impl Iterator<Item = Reply>) -> Reply {
-        let mut room = REDIS_REPLY_BYTES_MAX;
+    /// The client's reply, from those of the commands. Those beyond the cap on its size become errors. Also returns
+    /// whether there were none such.
+    pub(super) fn reply(&self, replies: impl Iterator<Item = Reply>) -> (Reply, bool) {
+        let (mut room, mut is_whole) = (REDIS_REPLY_BYTES_MAX, true);
         let mut capped = replies.map(|reply| match room.checked_sub(reply.weight()) {
             Some(left) => {
                 room = left;
                 reply
             }
-            None => reply_too_large(),
+            None => {
+                is_whole = false;
+                reply_too_large()
+            }
         });
-        match self.form {
+        let reply = match self.form {
             Form::Single => capped.next().unwrap_or(Reply::Nil),
             Form::Exec | Form::Bundle => Reply::Array(capped.collect()),
+        };
+        (reply, is_whole)
+    }
+
+    /// The reply if nothing is applied, because a limit has refused one command with this error.
+    pub(super) fn discarded(&self, error: Reply) -> Reply {
+        match (self.form, error) {
+            (Form::Exec, Reply::Error(text)) => {
+                Reply::error(format!("{text}; the whole MULTI was discarded"))
+            }
+            (Form::Bundle, _) => refusal(Reason::TRANSACTION_TOO_LARGE),
+            (Form::Single | Form::Exec, error) => error,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Locks: a key of a strong keyspace whose value names its holder, and whose lifetime is the lease.
+//! Locks: a key of a strong keyspace whose value names its holder, and which ends with its lease (`register::lease`).
 //!
 //! The holder must never believe in its lease for longer than the cluster does. So it counts from the moment at which
 //! it *sent* the last successful request, on a monotonic clock, and gives up a tenth early.
@@ -154,7 +154,7 @@ impl Claim {
         let usual_ms = if options.timeout_ms == 0 { REQUEST_TTL_MS } else { options.timeout_ms };
         // A later reply would leave too little of the lease for a renewal.
         let (timeout_ms, lease_ms) = (usual_ms.min(lease_ms / 2), u64::from(lease_ms));
-        let options = StoreOptions { timeout_ms, r: 0, ttl_ms: Some(lease_ms), ..options.clone() };
+        let options = StoreOptions { timeout_ms, r: 0, ..options.clone() };
         let store = Store::open_with(options, like.credentials.clone())?;
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_else(|_| "?".to_owned());
         let unique = random::id().map_err(system)?;
@@ -186,7 +186,7 @@ impl Claim {
         let version = entry.version().ok_or_else(eventual)?;
         let sent = clock::mono();
         let fence = match entry.value() {
-            None => self.store.put_if_absent(&self.name, self.owner.clone())?,
+            None => self.lease(Condition::Absent, self.owner.clone())?,
             Some(owner) if *owner == self.owner => self.renew(version)?,
             Some(_) => None,
         };
@@ -201,7 +201,11 @@ impl Claim {
     }
 
     fn renew(&mut self, fence: u64) -> Result<Option<u64>, Error> {
-        self.store.change(&self.name, Condition::Version(fence), Action::Expire(self.lease_ms))
+        self.lease(Condition::Version(fence), Bytes::new())
+    }
+
+    fn lease(&mut self, condition: Condition, holder: Bytes) -> Result<Option<u64>, Error> {
+        self.store.change(&self.name, condition, Action::Lease { holder, ms: self.lease_ms as u32 })
     }
 
     /// Renews the lock four times in each lease until it is lost, and releases it when told to stop.

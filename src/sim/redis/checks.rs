@@ -3,7 +3,7 @@
 //! - A list's element is where its push was told, at most once, and nowhere if that failed. It is in all lists of its
 //!   MULTI or in none.
 //! - A read of a list is a prefix of the last one, and has all that was acknowledged before it.
-//! - Each token is on exactly one pile.
+//! - Each token is on exactly one pile, also after a MULTI that takes one and is over a limit.
 //! - KEYS has every key that was set, and none that was deleted or flushed.
 //! - EXEC fails if a watched key was set, although it is absent again.
 
@@ -49,6 +49,7 @@ impl Told {
     pub(super) fn of(reply: Reply) -> Self {
         let is_failure = |text: &str| {
             ["TRYAGAIN", "CLUSTERDOWN", "ERR the database's"].iter().any(|it| text.starts_with(it))
+                || text.ends_with("was discarded")
         };
         match &reply {
             Reply::Error(text) if text.starts_with("ERR outcome unknown") => Told::Unknown,
@@ -79,7 +80,7 @@ impl Checks {
             (&Op::Push { list, element }, _) => {
                 self.pushes.insert(element, (list, span, told.clone())).is_none()
             }
-            (_, Told::Failed) | (Op::Deal | Op::Move { .. }, _) => true,
+            (_, Told::Failed) | (Op::Deal | Op::Move { .. } | Op::Spill { .. }, _) => true,
             (Op::Set(_) | Op::Delete(_) | Op::Flush, _) => {
                 self.note_write(client, &op, told != Told::Unknown);
                 true

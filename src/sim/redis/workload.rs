@@ -3,6 +3,7 @@
 //! All share database 0, with lists that only grow and piles between which tokens move. Each also has a database of its
 //! own, so that it knows which keys that has. No key is written there twice.
 
+use crate::limits::VALUE_BYTES_MAX;
 use crate::redis::call::Call;
 use crate::redis::run::{Database, Job, Watched};
 use crate::sim::rng::Rng;
@@ -30,6 +31,11 @@ pub(super) enum Op {
     Move {
         source: u64,
         target: u64,
+    },
+    /// Takes a token in a MULTI whose other command is over the size limit, on the same key or on another.
+    Spill {
+        source: u64,
+        is_one_key: bool,
     },
     /// Reads all piles in a MULTI.
     Count,
@@ -72,7 +78,11 @@ impl Workload {
             3 => one_by_one(&[Op::Push { list: None, element: self.fresh() }, Op::Read { list }]),
             4 | 5 => {
                 let source = self.rng.below(PILES);
-                one_by_one(&[Op::Move { source, target: (source + 1) % PILES }, Op::Count])
+                let op = match self.rng.once_in(8) {
+                    true => Op::Spill { source, is_one_key: self.rng.once_in(4) },
+                    false => Op::Move { source, target: (source + 1) % PILES },
+                };
+                one_by_one(&[op, Op::Count])
             }
             6..9 => {
                 let keys: Vec<u64> = (0..count).map(|_| self.fresh()).collect();
@@ -125,6 +135,12 @@ impl Op {
                 ]);
             }
             Op::Move { source, target } => (shared, format!("RPOPLPUSH pile{source} pile{target}")),
+            Op::Spill { source, is_one_key } => {
+                let pile = format!("pile{source}");
+                let target = if *is_one_key { &pile } else { "spilled" };
+                let last = format!("SETRANGE {target} {VALUE_BYTES_MAX} x");
+                return all(vec![format!("LPOP {pile}"), format!("DEL {target}"), last]);
+            }
             Op::Count => return all((0..PILES).map(|pile| format!("LRANGE pile{pile} 0 -1")).collect()),
             Op::Set(keys) if keys.len() == 1 => (own, format!("SET{}", words(keys, " v"))),
             Op::Set(keys) => (own, format!("MSET{}", words(keys, " v"))),

@@ -210,7 +210,7 @@ impl State {
             }
             Action::Expire(_) => self.life = life,
             Action::Persist => self.life = Life::Endless,
-            Action::Ttl | Action::Redis { .. } => {}
+            Action::Ttl | Action::Lease { .. } | Action::Redis { .. } => {}
         }
         Ok(0)
     }

@@ -63,7 +63,8 @@ impl World {
             }
         }
         let (written, is_full) = (process.writer.written(), process.disk_full);
-        self.at(self.now_us + sync_us, What::DiskDone { proc, life });
+        let done_us = (self.now_us + process.sync_us.unwrap_or(sync_us)).max(process.disk_stalled_until);
+        self.at(done_us, What::DiskDone { proc, life });
         if is_full != was_full {
             let name = self.procs[proc.0].name.clone();
             self.note(|| format!("{name} has {} on its disk", if is_full { "no room" } else { "room" }));

@@ -213,6 +213,7 @@ impl World {
         let Some(conn) = self.conns.get(&id).filter(|conn| conn.open) else { return };
         let (from, to) = if to_dialer { (conn.listener, conn.dialer) } else { (conn.dialer, conn.listener) };
         let (ordered, reliable) = (conn.ordered, matches!(conn.link, LinkKey::Manager));
+        let distance_us = if matches!(conn.link, LinkKey::Peer(..)) { self.between_nodes_us } else { 0 };
         if self.journal.is_some() {
             let (from, to) = (self.name_of(from).to_owned(), self.name_of(to).to_owned());
             self.note(|| format!("{from} -> {to} {:x} {message:?}", request.0));
@@ -238,7 +239,7 @@ impl World {
         let doubled = !reliable && !is_request && self.rng.chance(self.climate.double_per_mille);
         let copies = if doubled { 2 } else { 1 };
         for copy in 0..copies {
-            let mut arrives = self.now_us + self.latency_of(kind);
+            let mut arrives = self.now_us + self.latency_of(kind) + distance_us;
             if !ordered && copy > 0 && self.rng.once_in(4) {
                 // Deliver the duplicate long after its request has finished.
                 arrives += self.rng.range(LATE_US.0, LATE_US.1);

@@ -257,6 +257,7 @@ impl World {
             | PeerRequest::FetchTable
             | PeerRequest::Propose(_)
             | PeerRequest::Tend { .. }
+            | PeerRequest::Forget { .. }
             | PeerRequest::Steps(_)
             | PeerRequest::Scan { .. }
             | PeerRequest::ConfirmArrival(_)

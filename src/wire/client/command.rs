@@ -83,6 +83,14 @@ pub enum Action {
         /// It may need room on the disk.
         grows: bool,
     },
+    /// Starts or renews the lease of a lock. No wall clock ends or prolongs it. The version of a present value stays.
+    #[doc(hidden)]
+    Lease {
+        /// The value that a missing key gets.
+        holder: Bytes,
+        /// Its length in milliseconds.
+        ms: u32,
+    },
 }
 
 /// The result of a [`Command`].
@@ -136,6 +144,7 @@ enums! {
         5 => Persist,
         6 => Ttl,
         7 => Redis { batch: Max<CARRIED_BYTES_MAX>, writes, grows },
+        8 => Lease { holder: Max<VALUE_BYTES_MAX>, ms },
     }
     Status, "status" {
         0 => Applied, 1 => Unmet, 2 => Missing, 3 => NotANumber, 4 => Overflow, 5 => TooLarge, 6 => WrongKind,
@@ -180,10 +189,13 @@ impl Command {
 impl Action {
     /// Whether it needs room on the disk.
     pub(crate) fn adds_value(&self) -> bool {
-        matches!(
-            self,
-            Action::Put(_) | Action::Add(_) | Action::Append(_) | Action::Redis { grows: true, .. }
-        )
+        match self {
+            Action::Put(_) | Action::Add(_) | Action::Append(_) => true,
+            Action::Redis { grows, .. } => *grows,
+            // A renewal names no holder, and must go on when the disk is nearly full.
+            Action::Lease { holder, .. } => !holder.is_empty(),
+            Action::Delete | Action::Expire(_) | Action::Persist | Action::Ttl => false,
+        }
     }
 
     /// Whether it never changes its key.
@@ -200,6 +212,9 @@ impl Action {
 impl Effect {
     /// In a receipt: a prepared transaction held the key. The client gets [`Reason::HELD`] for it.
     pub(crate) const HELD: Self = Self { status: Status::Unmet, version: 0, number: -1 };
+
+    /// In a receipt: the write could wait no longer for a lock. The client gets [`Reason::CONTENDED`] for it.
+    pub(crate) const CONTENDED: Self = Self { number: -2, ..Self::HELD };
 
     /// The result that carries it.
     pub(crate) fn into_result(self, key_mark: u32) -> DataResult {

@@ -123,7 +123,7 @@ impl Reason {
     pub const BAD_COMMAND: Self = Self::BadQuorum { n: u8::MAX };
     /// In a strong keyspace: a prepared transaction holds the key.
     pub const HELD: Self = Self::TooManySiblings { max: u16::MAX };
-    /// The transaction was still waiting for its keys at its deadline.
+    /// In a strong keyspace: the request has waited for transactions' locks until too little time was left.
     pub const CONTENDED: Self = Self::Unreadable { copies: 0 };
     /// The transaction has too many keys, operations or bytes.
     pub const TRANSACTION_TOO_LARGE: Self = Self::ValueTooLarge { max: 0 };
@@ -208,7 +208,7 @@ impl fmt::Display for Reason {
                  operations in each branch, and {VALUE_BYTES_MAX} bytes in all"
             ),
             Reason::CONTENDED => f.write_str(
-                "the transaction did not get its keys in time: others hold them, or their owners are slow; nothing \
+                "the request did not get its keys in time: others hold them, or their owners are slow; nothing \
                  was changed; try again, or allow more time",
             ),
             Reason::RESERVED_KEY => {

@@ -29,7 +29,7 @@ type Incarnations = List<{ FORMER_LIVES_MAX + 2 }>;
 
 messages! {
     PeerRequest {
-        0x41 as FORWARD_REQUEST => Forward { time_left, begin_ms, request },
+        0x41 as FORWARD_REQUEST => Forward { time_left, begin_ms, keyspace, relays, request },
         0x43 as READ => Read { time_left, place, fence, enforced, key: OneKey, kept, digest },
         0x44 => Transfer { role, place, fence, entries: Entries },
         0x45 => Probe { epoch },
@@ -57,6 +57,7 @@ messages! {
         0x5b => RoundFinished(round),
         0x5c => AskRedisAddr,
         0x5d => Scan { epoch, scan, with_dead },
+        0x5e => Forget { shard, floor, dead: List<REAPED_AT_ONCE, OneKey> },
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),
@@ -66,6 +67,7 @@ messages! {
         0x7a => Voted(votes: List<BATCH_REQUESTS_MAX>),
         0x7c => Stepped(replies: List<BATCH_REQUESTS_MAX>),
         0x7e => Scanned(page),
+        0x7f => Returned,
         ..Read(ReadReply),
         ..Compare(CompareReply),
         ..Reap(ReapReply),
@@ -107,7 +109,7 @@ structs! {
     Questions { keyspace, bytes: Shared<PEER_BODY_BYTES_MAX> }
     Lived { life, until }
     Heartbeat { starts, beat, lived, long_past, enforced, reaped, outdated_since, vitals }
-    Introduction { lives: Incarnations, is_sound, missed, common: NoneIsZero, reaped }
+    Introduction { lives: Incarnations, is_sound, missed, common: NoneIsZero, reaped, epoch }
     Listed { key, object }
 }
 

@@ -22,7 +22,7 @@ pub struct Address {
 }
 
 /// Matches a reply to its step.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct StepId {
     /// The sender's row.
     pub row: RequestId,
@@ -39,6 +39,10 @@ pub struct StepRequest {
     pub address: Address,
     /// What is asked.
     pub step: Step,
+    /// How long it may wait for a lock, in milliseconds. Later there would be no time left for the verdict.
+    pub wait_ms: u32,
+    /// The sender is cut off from the leader, so the receiver is to pass the step on.
+    pub relays: bool,
 }
 
 /// One coordinator's try at a transaction. Locks belong to a run, and at most one run of a transaction commits.
@@ -154,6 +158,8 @@ pub struct Commit {
     pub version: Stamp,
     /// Which branch applies.
     pub succeeded: bool,
+    /// When it was decided, in the cluster's time. TTLs run from then, or from the unlock if that was not known.
+    pub at: Option<WallMs>,
 }
 
 /// The decision on a transaction, as its record keeps it.
@@ -331,11 +337,10 @@ type Ops = List<TRANSACTION_OPS_MAX>;
 
 structs! {
     Address { keyspace, key: Max<KEY_BYTES_MAX> }
-    StepRequest { id, address, step }
+    StepRequest { id, address, step, wait_ms, relays }
     Run { number, transaction, stamp, node, starts, prepares, patience_ms }
     Part { tests: Ops, then: Ops, otherwise: Ops }
     PartOp { action, ttl_ms: NoneIsZero }
-    Commit { version, succeeded }
     Verdict { run, commit, keys: List<REDIS_TRANSACTION_KEYS_MAX>, reply: Max<CARRIED_BYTES_MAX>, prepared }
     Prepared { is_committed, at, digest, voters: List<{ InDoubt::VOTERS_MAX }> }
     Trial { stamp, version, holds, then, otherwise }
@@ -370,6 +375,25 @@ enums! {
         7 => WrongClock(stamp),
         8 => Listed(runs: Runs),
         9 => Refused(reason),
+    }
+}
+
+/// Stored in records, where earlier releases wrote no time. So it is a second bit beside `succeeded`.
+impl Field for Commit {
+    const BYTES_MIN: usize = 8 + 1;
+
+    fn write(&self, out: &mut Writer) {
+        out.u64(self.version.0);
+        out.u8(u8::from(self.succeeded) | u8::from(self.at.is_some()) << 1);
+        self.at.iter().for_each(|at| out.u64(at.0));
+    }
+
+    fn read(reader: &mut Reader, name: &'static str) -> Result<Self, DecodeError> {
+        let (version, flags @ 0..4) = (Stamp(reader.u64()?), reader.u8()?) else {
+            return Err(DecodeError::Invalid(name));
+        };
+        let at = (flags & 2 != 0).then(|| reader.u64().map(WallMs)).transpose()?;
+        Ok(Self { version, succeeded: flags & 1 != 0, at })
     }
 }
 

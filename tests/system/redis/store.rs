@@ -161,6 +161,25 @@ fn the_keys_of_a_transaction_share_its_limits() {
 }
 
 #[test]
+fn a_multi_is_discarded_as_a_whole_if_a_limit_refuses_one_command() {
+    let mut cluster = Cluster::new(3, 3);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    let job = "j".repeat(600_000);
+    assert_eq!(
+        pipeline(&mut client, &[format!("RPUSH queue {job}"), "ZADD due 1 job".to_owned()]),
+        ["1", "1"]
+    );
+    let push = format!("RPUSH queue {job}");
+    for first in ["ZREM due job", "RPUSH queue small", "RENAME due gone"] {
+        let reply = exec(&mut client, &[first, &push]);
+        assert!(reply.starts_with("-ERR value exceeds") && reply.ends_with("was discarded"), "{reply}");
+        assert_eq!(pipeline(&mut client, &["ZCARD due", "LLEN queue"]), ["1", "1"]);
+    }
+    // An error that Redis has too leaves the other commands applied, as it does there.
+    assert!(exec(&mut client, &["ZREM due job", "INCR queue"]).starts_with("[1, -WRONGTYPE"));
+}
+
+#[test]
 fn commands_of_a_pipeline_do_not_fail_for_the_limits_of_a_transaction() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);

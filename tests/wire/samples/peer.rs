@@ -100,8 +100,8 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
     Question { place: place(), digest: 0xdead_beef, key: &key() }.write(&mut question);
     let listed = vec![Listed { key: 33, object: 34 }, Listed { key: 35, object: 36 }];
     vec![
-        ("get", PeerRequest::Forward { time_left: time_left(), begin_ms: 400, request: get(true, true) }),
-        ("put", PeerRequest::Forward { time_left: time_left(), begin_ms: 400, request: put_value() }),
+        ("get", forward(get(true, true), false)),
+        ("put", forward(put_value(), true)),
         ("write", store(Some((op(), dot(3, 4))))),
         ("repair", store(None)),
         ("", PeerRequest::Confirm(Questions { keyspace: place().keyspace, bytes: question.into_bytes() })),
@@ -129,6 +129,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("", PeerRequest::Introduce { lives: vec![lived(77), lived(79)] }),
         ("", PeerRequest::Propose(proposals().into())),
         ("", PeerRequest::Tend { shard: place().shard(), stale: vec![key()] }),
+        ("", PeerRequest::Forget { shard: place().shard(), floor: Ballot(125), dead: vec![key()] }),
         ("", PeerRequest::Steps(steps::requests())),
         ("", PeerRequest::ConfirmArrival(vec![place()])),
         ("", PeerRequest::Scan { epoch: Epoch(94), scan: scan(), with_dead: true }),
@@ -163,6 +164,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
         ("", PeerReply::Cluster(ClusterReply::RedisAddr(Some("host:7379".to_owned())))),
         ("", PeerReply::Stepped(steps::replies())),
         ("", PeerReply::Scanned(page())),
+        ("", PeerReply::Returned),
         ("", PeerReply::Cluster(ClusterReply::Time { asked: Instant(90), wall: WallMs(91) })),
         (
             "exceptions",
@@ -231,6 +233,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
                 common: None,
                 is_sound: true,
                 reaped: Stamp(87),
+                epoch: Epoch(126),
             })),
         ),
         (
@@ -241,10 +244,21 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
                 missed: Some(lived(83)),
                 is_sound: false,
                 reaped: Stamp(87),
+                epoch: Epoch(126),
             })),
         ),
         ("overloaded", PeerReply::Refused(Refusal::Overloaded)),
         ("unreadable", PeerReply::Refused(Refusal::Unreadable)),
         ("full", PeerReply::Refused(Refusal::Full)),
     ]
+}
+
+fn forward(request: DataRequest, relays: bool) -> PeerRequest {
+    PeerRequest::Forward {
+        time_left: time_left(),
+        begin_ms: 400,
+        keyspace: place().keyspace,
+        relays,
+        request,
+    }
 }

@@ -8,7 +8,7 @@ use gtstore::wire::peer::{
 };
 use std::sync::Arc;
 
-const COMMIT: Commit = Commit { version: Stamp(101), succeeded: true };
+const COMMIT: Commit = Commit { version: Stamp(101), succeeded: true, at: None };
 
 fn transaction() -> TransactionId {
     "00112233445566778899aabbccdd2000".parse().unwrap_or_default()
@@ -55,7 +55,7 @@ pub(super) fn requests() -> Vec<StepRequest> {
         Step::Lock { run: run(), part: Arc::new(part), waits: true },
         Step::Unlock { run: 113, end: End::Abort },
         Step::Unlock { run: 113, end: End::Yield(Stamp(114)) },
-        Step::Unlock { run: 113, end: End::Commit(COMMIT) },
+        Step::Unlock { run: 113, end: End::Commit(Commit { at: Some(WallMs(125)), ..COMMIT }) },
         Step::Inspect,
         Step::Decide(verdict()),
         Step::Ask { run: run(), aborts: true },
@@ -67,7 +67,9 @@ pub(super) fn requests() -> Vec<StepRequest> {
         Step::Delist(117),
         Step::List,
     ];
-    (0..).zip(steps).map(|(at, step)| StepRequest { id: id(at), address: address(), step }).collect()
+    let request =
+        |(at, step)| StepRequest { id: id(at), address: address(), step, wait_ms: 126, relays: at == 1 };
+    (0..).zip(steps).map(request).collect()
 }
 
 pub(super) fn replies() -> Vec<(StepId, StepReply)> {

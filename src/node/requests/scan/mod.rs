@@ -48,9 +48,10 @@ enum Lack {
 
 impl Request for Gather {
     fn start(&mut self, env: &mut Env) -> Step {
-        (self.id, self.deadline) =
-            (env.base.pending.begin(Owner::Requests), env.now().after_ms(FORWARD_HOP_MS));
         self.awaited = env.base.view.other_members().filter(|&node| env.reaches(node)).collect();
+        let round_trip_ms = self.awaited.iter().map(|&node| env.peers.round_trip_ms(node)).max().unwrap_or(0);
+        (self.id, self.deadline) =
+            (env.base.pending.begin(Owner::Requests), env.now().after_ms(FORWARD_HOP_MS + round_trip_ms));
         for &node in &self.awaited {
             let message = PeerRequest::Scan { epoch: self.epoch, scan: self.scan, with_dead: self.with_dead };
             env.base.send(node, Lane::Foreground, self.id, message);

@@ -2,6 +2,7 @@
 
 use crate::engine::{Fetched, Loaded};
 use crate::mutant::Mutant;
+use crate::node::base::Asker;
 use crate::node::env::Env;
 use crate::node::requests::check::Checked;
 use crate::node::requests::request::{NotBegun, ReplyTo};
@@ -14,6 +15,7 @@ use crate::wire::client::{
     Action, Command, Condition, DataReply, DataRequest, DataResult, Effect, Provenance, Reason, RequestRef,
     Status, Terms, TransactionId, Version, Write,
 };
+use crate::wire::peer::PeerReply;
 use bytes::{Bytes, BytesMut};
 
 /// Copies keys and small values into shared blocks, which saves two allocations for each.
@@ -50,6 +52,21 @@ pub(in crate::node::requests) struct Call {
     /// Its place among all arrivals at this node.
     pub(super) arrival: u64,
     started: Instant,
+    /// A write that has not run by then is refused, because its round would end after the deadline.
+    pub(super) last_call: Instant,
+    /// What it is waiting behind.
+    pub(super) behind: Behind,
+}
+
+/// Why a call has not run yet.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Behind {
+    /// An election, or the votes on an earlier proposal.
+    Votes,
+    /// Other calls for its key, which are being served.
+    Calls,
+    /// A transaction's lock.
+    Lock,
 }
 
 /// The answer that a call gets if its round is carried.
@@ -80,6 +97,8 @@ impl Call {
             bytes: request.key.len(),
             arrival,
             started: env.now(),
+            last_call: checked.deadline,
+            behind: Behind::Votes,
         };
         let Some(write) = &request.write else { return Ok(call) };
         let value = write.value.map(|value| copies.of(value));
@@ -100,7 +119,12 @@ impl Call {
             check_room(checked.place.shard(), env)?;
         }
         call.operation = Some(Operation { id: write.op, stamp: write.stamp, command, ttl_ms: write.ttl_ms });
-        call.may_be_applied = write.attempt > 0;
+        call.may_be_applied = write.attempt > 0 && !call.is_read();
+        if !call.is_read() && !env.is_planted(Mutant::BeginTooLate) {
+            let timeout_ms = u64::from(checked.deadline.ms_left(env.now()));
+            let reserve_ms = env.traffic.latencies.rounds.reserve_ms(timeout_ms, env.now());
+            call.last_call = env.now().after_ms(timeout_ms - reserve_ms);
+        }
         call.bytes += write.value.map_or(0, <[u8]>::len);
         Ok(call)
     }
@@ -110,7 +134,8 @@ impl Call {
     }
 
     /// Runs the call on the register that is about to be proposed. Returns its outcome and whether the register has
-    /// changed, or nothing if it must wait for a lock.
+    /// changed, or nothing if it must wait for a lock. A write that can wait no longer is refused with a receipt, which
+    /// holds for its other attempts too.
     pub(super) fn run(
         &mut self,
         register: &mut Register,
@@ -121,13 +146,14 @@ impl Call {
             true => register.is_readable(holder, rules),
             false => register.lock().is_none() || holder == Holder::Prepared,
         };
-        if !may_run {
-            self.is_delayed = true;
+        if !may_run && (self.is_read() || rules.clock.now < self.last_call) {
+            (self.is_delayed, self.behind) = (true, Behind::Lock);
             return None;
         }
         let Some(operation) = &self.operation else { return Some((Outcome::Read(shown(register)), false)) };
-        let ran = register.run(operation, rules);
+        let ran = if may_run { register.run(operation, rules) } else { register.turn_away(operation, rules) };
         self.may_be_applied |= matches!(ran, Ran::Now(_) | Ran::Before(_) | Ran::Replied { .. })
+            && !matches!(ran, Ran::Now(Effect::CONTENDED))
             && !operation.command.is_read()
             && !rules.planted.is(Mutant::FailAfterProposal);
         let is_changed = ran.is_new();
@@ -149,6 +175,9 @@ impl Call {
         let result = match outcome {
             Outcome::Read(version) => found(version, key_mark),
             Outcome::Held(holder) => return self.to.send(DataReply::held(by, holder), env),
+            Outcome::Ran(Ran::Now(Effect::CONTENDED) | Ran::Before(Effect::CONTENDED)) => {
+                DataResult::Refused(Reason::CONTENDED)
+            }
             Outcome::Ran(Ran::Now(effect) | Ran::Before(effect)) => match effect.status {
                 _ if self.is_command => effect.into_result(key_mark),
                 Status::Applied => {
@@ -173,6 +202,35 @@ impl Call {
     pub(in crate::node::requests) fn refuse(&self, reason: Reason, env: &mut Env) {
         let reason = if self.may_be_applied { Reason::Unconfirmed } else { reason };
         self.to.send(self.checked.refusal(reason, env), env);
+    }
+
+    /// When it is refused if it has not run. One that waits for a lock or may have been applied needs its receipt.
+    pub(super) fn expiry(&self) -> Instant {
+        if self.may_be_applied || self.behind == Behind::Lock {
+            self.checked.deadline
+        } else {
+            self.last_call
+        }
+    }
+
+    /// Answers that its time is over. A forwarder must not take that for a reason to ask another owner.
+    pub(super) fn expire(&self, env: &mut Env) {
+        let reason = match (self.behind, self.to) {
+            (Behind::Lock, _) if self.is_read() => Reason::CONTENDED,
+            (Behind::Calls | Behind::Lock, _) => Reason::Overloaded,
+            (Behind::Votes, ReplyTo::Forwarder(_)) => Reason::Expired,
+            (Behind::Votes, ReplyTo::Client { .. }) => Reason::NoQuorum,
+        };
+        self.refuse(reason, env);
+    }
+
+    /// Leaves it to the forwarder to find another owner.
+    pub(super) fn hand_back(&self, to: Asker, env: &mut Env) {
+        if self.may_be_applied {
+            env.base.reply(to, PeerReply::Returned);
+        } else {
+            self.refuse(Reason::NoQuorum, env);
+        }
     }
 
     /// The request again, to be forwarded to another owner; none if its keyspace has been deleted.

@@ -2,78 +2,175 @@
 //! keys at a time. No messages here.
 
 use crate::engine::Outline;
-use crate::limits::{REAPED_AT_ONCE, RECEIPT_MS, STUCK_AT_ONCE, STUCK_MS, TRANSFER_CHUNK_BYTES};
+use crate::limits::{
+    CHECKPOINT_KEY_BYTES_MAX, REAPED_AT_ONCE, RECEIPT_MS, STRONG_STAMP_AHEAD_MS, STUCK_AT_ONCE, STUCK_MS,
+};
 use crate::mutant::Mutant;
 use crate::node::env::Env;
+use crate::node::replica::ballot_of;
 use crate::register::is_pinned;
-use crate::types::{Key, Shard, Stamp, WallMs};
+use crate::types::{Ballot, Instant, Key, Shard, Stamp, WallMs};
 
-/// A walk through the keys of one shard.
+/// The search for the dead keys of one shard.
 #[derive(Debug, Default)]
-pub(super) struct Walk {
-    after: Option<Key>,
-    pub(super) dead: Vec<Key>,
-    /// Registers that have been pinned for long.
-    pub(super) stuck: Vec<Key>,
-    bytes: usize,
+pub(super) struct DeadKeys {
+    /// No key can be removed before this time.
+    pub(super) due: WallMs,
+    /// The cluster's time at the sweep's last visit.
+    visited: WallMs,
+    walk: Option<Walk>,
+    /// Keys for the next checkpoint, and their bytes.
+    batch: (Vec<Key>, usize),
+    /// Dead keys that the latest walk has found, less those removed since.
+    unremoved: u64,
+    /// What the last finished walk has left of them.
+    backlog: u64,
+    /// Registers up to this ballot have outlived their receipts, by the monotonic clock.
+    aged: Ballot,
+    /// The next such ballot, and when it was the latest.
+    aging: (Ballot, Instant),
 }
 
-impl Walk {
-    /// Looks at up to `budget` keys, and lowers `due` to when the first of them can be removed. Returns whether the
-    /// walk is over.
-    pub(super) fn step(&mut self, shard: Shard, due: &mut WallMs, budget: &mut usize, env: &Env) -> bool {
-        let (after, now) = (self.after.take(), env.cluster_time().map_or(WallMs(0), |time| time.earliest));
+/// A walk through the shard's keys.
+#[derive(Debug, Default)]
+struct Walk {
+    after: Option<Key>,
+    /// The registers that it has reported as stuck.
+    stuck: usize,
+}
+
+impl DeadKeys {
+    /// The sweep visits the shard, whose leader has proposed up to `latest` and has no checkpoint under way. Returns
+    /// whether a walk begins.
+    pub(super) fn visit(&mut self, latest: Ballot, env: &Env) -> bool {
+        if env.now() >= self.aging.1.after_ms(kept_ms(env)) {
+            self.aged = std::mem::replace(&mut self.aging, (latest, env.now())).0;
+        }
+        let (Some(time), None) = (env.cluster_time(), &self.walk) else { return false };
+        if time.latest < std::mem::replace(&mut self.visited, time.earliest) {
+            // The clocks were ahead, and so may `due` be.
+            self.due = WallMs(0);
+        }
+        self.backlog = self.unremoved;
+        if self.due <= time.earliest {
+            (self.walk, self.due, self.unremoved) = (Some(Walk::default()), WallMs(u64::MAX), 0);
+            self.batch = Default::default();
+        }
+        self.walk.is_some()
+    }
+
+    /// Looks at up to `budget` keys, or until the batch is full, and adds to `stuck` those that have been pinned for
+    /// long. Returns whether the walk is over.
+    pub(super) fn walk_on(
+        &mut self,
+        shard: Shard,
+        budget: &mut usize,
+        stuck: &mut Vec<Key>,
+        env: &Env,
+    ) -> bool {
+        let Some(mut walk) = self.walk.take() else { return true };
+        if self.has_full_batch() {
+            // No checkpoint has taken it, so its keys are only counted.
+            self.batch = Default::default();
+        }
+        let (after, now) = (walk.after.take(), env.cluster_time().map_or(WallMs(0), |time| time.earliest));
         for (key, outline) in env.replica.engine.walk(shard, after.as_ref()) {
-            let removable = removable_at(&outline, env);
+            let removable = self.removable_at(shard, &outline, env);
             let mut at = removable;
             if let Some(stamp) = pinned_since(&outline, env) {
                 let is_stuck = stamp.wall().0.abs_diff(now.0) >= STUCK_MS;
-                self.stuck.extend((is_stuck && self.stuck.len() < STUCK_AT_ONCE).then(|| key.clone()));
-                at = WallMs(STUCK_MS + if is_stuck { now.0 } else { stamp.wall().0 });
+                if is_stuck && walk.stuck < STUCK_AT_ONCE {
+                    walk.stuck += 1;
+                    stuck.push(key.clone());
+                }
+                at = WallMs(STUCK_MS + if is_stuck { now.0 } else { stamp.wall().0.min(now.0) });
             }
-            *due = (*due).min(at);
+            self.due = self.due.min(at);
             if removable <= now {
-                self.bytes += key.len();
-                self.dead.push(key.clone());
+                (self.unremoved, self.batch.1) = (self.unremoved + 1, self.batch.1 + key.len());
+                self.batch.0.push(key.clone());
             }
             *budget = budget.saturating_sub(1);
-            if self.is_full() || *budget == 0 {
-                self.after = Some(key);
-                return self.is_full();
+            if self.has_full_batch() || *budget == 0 {
+                self.walk = Some(Walk { after: Some(key), ..walk });
+                return false;
             }
         }
         true
     }
 
+    /// The keys for a checkpoint. Some may have been written since.
+    pub(super) fn take_batch(&mut self) -> Vec<Key> {
+        std::mem::take(&mut self.batch).0
+    }
+
+    /// This many keys of the batches are dead no more: removed, or written again.
+    pub(super) fn note_gone(&mut self, count: usize) {
+        self.unremoved = self.unremoved.saturating_sub(count as u64);
+    }
+
+    pub(super) fn has_batch(&self) -> bool {
+        !self.batch.0.is_empty()
+    }
+
     /// Whether it has found as many keys as one checkpoint removes.
-    pub(super) fn is_full(&self) -> bool {
-        self.dead.len() >= REAPED_AT_ONCE || self.bytes >= TRANSFER_CHUNK_BYTES
+    pub(super) fn has_full_batch(&self) -> bool {
+        self.batch.0.len() >= REAPED_AT_ONCE || self.batch.1 >= CHECKPOINT_KEY_BYTES_MAX
+    }
+
+    /// The keys that were due and could not be removed.
+    pub(super) fn backlog(&self) -> u64 {
+        self.backlog
+    }
+
+    /// Whether a register can be removed now.
+    pub(super) fn is_dead(&self, shard: Shard, outline: &Outline, env: &Env) -> bool {
+        env.cluster_time().is_some_and(|time| self.removable_at(shard, outline, env) <= time.earliest)
+    }
+
+    /// If the clocks were ahead, the shard's horizon may be in the future, and with it the stamps of all new keys.
+    /// Those go by their ballots' age. Stamps far above the horizon do not, because they would take it there.
+    fn removable_at(&self, shard: Shard, outline: &Outline, env: &Env) -> WallMs {
+        let Some(sibling) = outline.winner().filter(|sibling| !pins(sibling.stamp, env)) else {
+            return WallMs(u64::MAX);
+        };
+        let (due, end) =
+            (due_of(sibling.stamp, sibling.expiry, env), sibling.expiry.unwrap_or(WallMs(u64::MAX)));
+        let is_future = sibling.stamp.wall().0 > self.visited.0.saturating_add(STUCK_MS);
+        if !is_future || env.is_planted(Mutant::ReapByStamps) {
+            return due;
+        }
+        let horizon = env.replica.engine.votes(shard).reaped.wall();
+        match ballot_of(outline) {
+            _ if sibling.stamp.wall().0 > horizon.0.saturating_add(RECEIPT_MS + STRONG_STAMP_AHEAD_MS) => due,
+            Some(ballot) if ballot <= self.aged => end,
+            Some(_) | None => end.max(WallMs(env.cluster_now().0 + kept_ms(env) + 1)),
+        }
     }
 }
 
-/// When a register with this stamp and expiry needs a walk: it has been pinned for long, or else it has ended and its
-/// receipts have run out.
-pub(super) fn due_of(stamp: Stamp, expiry: Option<WallMs>, env: &Env) -> WallMs {
-    if pins(stamp, env) {
-        return WallMs(stamp.wall().min(env.base.now.wall).0 + STUCK_MS);
+/// When a register that is written with this stamp and expiry needs a walk: it has been pinned for long, or else it has
+/// ended and its receipts have run out.
+pub(super) fn first_due(stamp: Stamp, expiry: Option<WallMs>, env: &Env) -> WallMs {
+    let stamp_by_now = stamp.min(Stamp::at(WallMs(env.base.now.wall.0 + STRONG_STAMP_AHEAD_MS)));
+    match pins(stamp, env) {
+        true => WallMs(stamp.wall().min(env.base.now.wall).0 + STUCK_MS),
+        false => due_of(stamp_by_now, expiry, env),
     }
-    let kept_ms = RECEIPT_MS.min(env.base.options.reap_after_ms);
-    expiry.unwrap_or(WallMs(u64::MAX)).max(WallMs(stamp.wall().0 + kept_ms + 1))
 }
 
-/// Whether a register can be removed now.
-pub(super) fn is_dead(outline: &Outline, env: &Env) -> bool {
-    env.cluster_time().is_some_and(|time| removable_at(outline, env) <= time.earliest)
-}
-
-fn removable_at(outline: &Outline, env: &Env) -> WallMs {
-    let unpinned = outline.winner().filter(|sibling| !pins(sibling.stamp, env));
-    unpinned.map_or(WallMs(u64::MAX), |sibling| due_of(sibling.stamp, sibling.expiry, env))
-}
-
-/// The stamp of a register that a transaction still needs.
+/// The stamp of a register that a transaction or a lease still needs.
 pub(super) fn pinned_since(outline: &Outline, env: &Env) -> Option<Stamp> {
     outline.winner().map(|sibling| sibling.stamp).filter(|&stamp| pins(stamp, env))
+}
+
+fn due_of(stamp: Stamp, expiry: Option<WallMs>, env: &Env) -> WallMs {
+    expiry.unwrap_or(WallMs(u64::MAX)).max(WallMs(stamp.wall().0 + kept_ms(env) + 1))
+}
+
+/// How long a dead key stays for its receipts.
+fn kept_ms(env: &Env) -> u64 {
+    RECEIPT_MS.min(env.base.options.reap_after_ms)
 }
 
 fn pins(stamp: Stamp, env: &Env) -> bool {

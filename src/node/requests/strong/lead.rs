@@ -9,15 +9,16 @@
 //! A term ends with the first proposal that fails. So all that this node stores under its present term was accepted
 //! by a majority, or is in flight. No lease and no clock is involved: any owner may take the next term at any time.
 
-use super::dead::is_dead;
+use super::dead::DeadKeys;
 use super::round::{Decision, Proposer, Rounds};
-use crate::limits::{ELECTION_PAUSE_MS, REMOVAL_WAIT_MS};
+use crate::limits::{ELECTION_PAUSE_MS, ELECTION_PAUSE_ROUNDS, REQUEST_TTL_MS, STUCK_MS};
 use crate::mutant::Mutant;
 use crate::node::env::Env;
+use crate::node::io::Lane;
 use crate::register::last_change;
 use crate::shard_map::ShardMap;
 use crate::types::{Ballot, Instant, Key, NodeId, Room, Shard, Stamp, Term, WallMs};
-use crate::wire::peer::{Motion, Place, Proposal};
+use crate::wire::peer::{Motion, PeerRequest, Place, Proposal};
 use twox_hash::XxHash3_64;
 
 /// The leads of all strong shards.
@@ -34,20 +35,22 @@ pub(super) struct Lead {
     /// The highest term that another owner is known to have promised.
     rival: Term,
     phase: Phase,
-    /// Terms that have failed in a row.
-    failures: u32,
+    /// Terms that have failed in a row, and when the last one did.
+    failures: (u32, Instant),
     /// Queues that wait for the election or the checkpoint.
     pub(super) parked: Vec<usize>,
-    /// No key of the shard can be removed before this time.
-    pub(super) due: WallMs,
-    /// The cluster's time at the sweep's last visit.
-    pub(super) visited: WallMs,
-    /// Keys for the next checkpoint to remove.
-    pub(super) dead: Vec<Key>,
+    pub(super) dead: DeadKeys,
     /// Owners that have asked for a checkpoint.
     askers: Vec<NodeId>,
-    /// While some owner's copy differs: until when removals wait for its repair.
-    repair_by: Option<Instant>,
+    /// What the checkpoint in flight removes.
+    removal: Removal,
+}
+
+/// The dead keys of a checkpoint, and the owners that are not expected to accept it.
+#[derive(Debug, Default)]
+struct Removal {
+    dead: Vec<Key>,
+    lagging: Vec<NodeId>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -80,7 +83,19 @@ pub(super) fn can_lead(shard: Shard, env: &Env) -> bool {
         && !env.base.has_moved()
         && !env.replica.withholds(shard)
         && env.replica.room() != Room::Full
+        && !is_disk_behind(shard, env)
         && majority.decides(majority.select(|node| env.reaches(node)), 0)
+}
+
+/// Whether a majority of a shard's owners answers this node's probes.
+pub(super) fn hears_majority(shard: Shard, env: &Env) -> bool {
+    let majority = env.base.view.majority(shard);
+    majority.decides(majority.select(|node| env.hears(node)), 0)
+}
+
+/// Whether this node's disk is so far behind that it refuses its own proposals.
+pub(super) fn is_disk_behind(shard: Shard, env: &Env) -> bool {
+    env.replica.engine.is_disk_behind(env.base.view.durability(shard.0))
 }
 
 impl Leads {
@@ -100,6 +115,10 @@ impl Leads {
         });
     }
 
+    pub(super) fn is_active(&self, shard: Shard) -> bool {
+        self.0.get(&shard).is_some_and(Lead::is_active)
+    }
+
     pub(super) fn of(&mut self, shard: Shard, env: &Env) -> &mut Lead {
         self.0.slot(shard).get_or_insert_with(|| Lead::new(env.base.view.place(shard)))
     }
@@ -107,19 +126,16 @@ impl Leads {
 
 impl Lead {
     fn new(place: Place) -> Self {
-        let (ballot, rival, failures, parked, due, visited, dead, askers, repair_by) = Default::default();
         Self {
             place,
-            ballot,
-            rival,
+            ballot: Ballot::default(),
+            rival: Term::default(),
             phase: Phase::Following(Instant(0)),
-            failures,
-            parked,
-            due,
-            visited,
-            dead,
-            askers,
-            repair_by,
+            failures: (0, Instant(0)),
+            parked: Vec::new(),
+            dead: DeadKeys::default(),
+            askers: Vec::new(),
+            removal: Removal::default(),
         }
     }
 
@@ -159,11 +175,35 @@ impl Lead {
     pub(super) fn tend(&mut self, asker: Option<NodeId>, rounds: &mut Rounds, env: &mut Env) {
         self.askers.extend(asker.filter(|asker| !self.askers.contains(asker)));
         self.stand(rounds, env);
-        let is_needed = !self.has_checkpoint(env) || !self.askers.is_empty() || !self.dead.is_empty();
+        let is_needed = !self.has_checkpoint(env) || !self.askers.is_empty() || self.dead.has_batch();
         if self.phase == Phase::Leading && is_needed {
             self.phase = Phase::Comparing;
             self.propose(Motion::Compare(self.root_to_compare(env)), Proposer::Lead, rounds, env);
         }
+    }
+
+    /// The sweep visits the shard. Returns whether a walk through its keys begins.
+    pub(super) fn visit(&mut self, env: &Env) -> bool {
+        self.check_term(env);
+        self.phase == Phase::Leading && self.dead.visit(self.ballot, env)
+    }
+
+    /// Has the other owners drop those of these stale keys that the last checkpoint lacks. Returns the rest, which must
+    /// be written again.
+    pub(super) fn forget_absent(&mut self, stale: &[Key], env: &mut Env) -> Vec<Key> {
+        self.check_term(env);
+        let shard = self.place.shard();
+        // A checkpoint of this term that is not in flight was chosen, or the term would have ended.
+        let is_chosen = self.has_checkpoint(env) && !self.is_deciding();
+        if !is_chosen || env.replica.withholds(shard) || env.replica.engine.votes(shard).is_learner {
+            return stale.to_vec();
+        }
+        let (held, dead) =
+            stale.iter().cloned().partition(|key| env.replica.engine.outline(shard, key).is_some());
+        let majority = env.base.view.majority(shard);
+        let lagging = majority.nodes(majority.select(|node| node != env.me())).collect();
+        self.announce(&Removal { dead, lagging }, env);
+        held
     }
 
     /// Takes the decision on any proposal for the shard.
@@ -176,8 +216,13 @@ impl Lead {
             Proposer::Queue { .. } if env.is_planted(Mutant::KeepTermInDoubt) => {}
             // An owner with a later promise would refuse everything in this term, and fall behind.
             _ if !decision.is_carried || self.rival > decision.term => self.resign(env),
-            Proposer::Queue { .. } => self.failures = 0,
-            Proposer::Lead if self.phase == Phase::Checkpointing => self.phase = Phase::Leading,
+            Proposer::Queue { .. } => self.failures.0 = 0,
+            Proposer::Lead if self.phase == Phase::Checkpointing => {
+                self.phase = Phase::Leading;
+                let removal = std::mem::take(&mut self.removal);
+                self.dead.note_gone(removal.dead.len());
+                self.announce(&removal, env);
+            }
             Proposer::Lead => self.on_compared(decision, rounds, env),
         }
     }
@@ -192,13 +237,13 @@ impl Lead {
         matches!(self.phase, Phase::Electing | Phase::Checkpointing)
     }
 
-    /// Whether a checkpoint would now remove dead keys, as far as is known.
-    pub(super) fn removes(&self, env: &Env) -> bool {
-        self.has_checkpoint(env) && self.repair_by.is_none() && !env.base.view.is_moving(self.place.sector)
+    /// Whether an election, a comparison or a checkpoint is in flight.
+    pub(super) fn is_tending(&self) -> bool {
+        self.is_deciding() || self.phase == Phase::Comparing
     }
 
     /// Whether all keys have been taken over in this term.
-    pub(super) fn has_checkpoint(&self, env: &Env) -> bool {
+    fn has_checkpoint(&self, env: &Env) -> bool {
         self.is_active() && env.replica.engine.votes(self.place.shard()).floor.term() == self.ballot.term()
     }
 
@@ -221,7 +266,7 @@ impl Lead {
         let shard = self.place.shard();
         let highest = self.rival.max(env.replica.engine.votes(shard).promised);
         (self.place, self.ballot) = (env.base.view.place(shard), Ballot::after(highest));
-        (self.phase, self.due) = (Phase::Electing, WallMs(0));
+        (self.phase, self.dead.due) = (Phase::Electing, WallMs(0));
         env.traffic.strong.elections += 1;
         match self.propose(Motion::Elect(self.root_to_compare(env)), Proposer::Lead, rounds, env) {
             true => Standing::Deciding,
@@ -246,59 +291,66 @@ impl Lead {
         let is_streamed = |node: NodeId| askers.contains(&node) || !env.base.view.is_arriving(shard.1, node);
         let differing = decision.differing.iter().filter(|&&node| is_streamed(node));
         env.replica.ledger.unhinted.extend(differing.map(|&node| (node, shard)));
-        // Removals would make a copy that is being repaired differ again, so they wait for a while.
-        let (now, differs) = (env.now(), !decision.differing.is_empty());
-        self.repair_by =
-            self.repair_by.or(Some(now.after_ms(REMOVAL_WAIT_MS))).filter(|&by| differs && now < by);
-        let mut dead = std::mem::take(&mut self.dead);
-        if self.repair_by.is_some() || env.base.view.is_moving(shard.1) {
-            dead.clear();
-        }
+        let dead = self.dead.take_batch();
         let is_needed = !self.has_checkpoint(env) || !askers.is_empty() || !dead.is_empty();
         // A register that anti-entropy has brought meanwhile may be below the majority's floor.
         let is_unchanged =
             !env.replica.voter.repaired.contains(&shard) || env.is_planted(Mutant::CheckpointAfterMerge);
         if is_needed && is_unchanged && (decision.is_same || env.is_planted(Mutant::CheckpointUncompared)) {
-            let admits = decision.is_unanimous || env.is_planted(Mutant::AdmitByMajority);
-            self.checkpoint(dead, decision.reports.reaped, admits, rounds, env);
+            self.checkpoint(dead, decision, rounds, env);
         }
     }
 
-    fn checkpoint(
-        &mut self,
-        mut dead: Vec<Key>,
-        mut reaped: Stamp,
-        admits: bool,
-        rounds: &mut Rounds,
-        env: &mut Env,
-    ) {
+    fn checkpoint(&mut self, mut dead: Vec<Key>, compared: &Decision, rounds: &mut Rounds, env: &mut Env) {
+        let (shard, found, mut reaped) = (self.place.shard(), dead.len(), compared.reports.reaped);
         // A key may have been written since the sweep found it.
         dead.retain(|key| {
             let outline =
-                env.replica.engine.outline(self.place.shard(), key).filter(|outline| is_dead(outline, env));
+                env.replica.engine.outline(shard, key).filter(|it| self.dead.is_dead(shard, it, env));
             outline.inspect(|outline| reaped = reaped.max(last_change(outline.highest_stamp()))).is_some()
         });
+        self.dead.note_gone(found - dead.len());
         if env.is_planted(Mutant::NoReapedHorizon) {
             reaped = Stamp(0);
         }
         env.traffic.strong.checkpoints += 1;
         env.traffic.strong.reaped += dead.len() as u64;
         self.phase = Phase::Checkpointing;
-        self.propose(
-            Motion::Checkpoint { root: self.root(env), dead, reaped, admits },
-            Proposer::Lead,
-            rounds,
-            env,
-        );
+        self.removal = Removal { dead: dead.clone(), lagging: compared.unconfirmed.clone() };
+        let admits = compared.is_unanimous || env.is_planted(Mutant::AdmitByMajority);
+        let motion = Motion::Checkpoint { root: self.root(env), dead, reaped, admits };
+        self.propose(motion, Proposer::Lead, rounds, env);
+    }
+
+    /// Tells owners what the last checkpoint has removed, once it is chosen. A copy that is being repaired or moved
+    /// refuses checkpoints, and would otherwise differ anew after each.
+    fn announce(&self, Removal { dead, lagging }: &Removal, env: &mut Env) {
+        let shard = self.place.shard();
+        let floor = env.replica.engine.votes(shard).floor;
+        if dead.is_empty() || floor.term() != self.ballot.term() {
+            return;
+        }
+        for &node in lagging {
+            if env.reaches(node) {
+                env.base.notify(
+                    node,
+                    Lane::Foreground,
+                    PeerRequest::Forget { shard, floor, dead: dead.clone() },
+                );
+            }
+        }
     }
 
     /// Ends the term. The random pause before the next one lets a rival finish its requests.
     fn resign(&mut self, env: &Env) {
-        let (first_ms, longest_ms) = ELECTION_PAUSE_MS;
-        let pause_us = (first_ms << self.failures.min(16)).min(longest_ms) * 1000;
+        let ((first_ms, longest_ms), now) = (ELECTION_PAUSE_MS, env.now());
+        let failures = if now < self.failures.1.after_ms(STUCK_MS) { self.failures.0 } else { 0 };
+        let rival_ms = env.traffic.latencies.rounds.ms(now) * u64::from(failures).min(ELECTION_PAUSE_ROUNDS);
+        let doubled_ms = (first_ms << failures.min(16)).min(longest_ms);
+        let pause_us = doubled_ms.max(rival_ms.min(u64::from(REQUEST_TTL_MS) / 4)) * 1000;
         let chance = XxHash3_64::oneshot_with_seed(env.me().0.into(), &self.ballot.0.to_le_bytes());
-        self.phase = Phase::Following(env.now().after_us(pause_us / 2 + chance % pause_us));
-        self.failures = self.failures.saturating_add(1);
+        self.phase = Phase::Following(now.after_us(pause_us / 2 + chance % pause_us));
+        (self.failures, self.removal) = ((failures.saturating_add(1), now), Removal::default());
     }
 
     fn root_to_compare(&self, env: &mut Env) -> u64 {

@@ -71,7 +71,7 @@ pub struct Strong {
     /// The row that counts them, and whose timer is the next look at deadlines and paused queues.
     row: Option<RowId>,
     look_at: Option<Instant>,
-    /// Calls that this node cannot finish, for the caller to forward.
+    /// Clients' calls that this node cannot finish, for the caller to forward.
     pub(super) returned: Vec<(Key, Call)>,
     /// Counts calls and steps.
     arrivals: u64,
@@ -95,13 +95,13 @@ impl Strong {
         if checked.is_local() {
             return call::read_local(to, request.key, checked, loaded, env);
         }
-        if !self.leads.of(shard, env).is_active() && !lead::can_lead(shard, env) {
+        if !self.may_lead(shard, env) {
             return Err(Reason::NoQuorum.into());
         }
         self.arrivals += 1;
         let call = Call::new(to, request, checked, (&mut self.copies, self.arrivals), env)?;
         (self.calls, self.bytes) = (self.calls + 1, self.bytes + call.bytes);
-        self.look_by(checked.deadline);
+        self.look_by(call.last_call);
         self.queue_of(checked.key(request.key)).calls.push((call, None));
         Ok(())
     }
@@ -119,7 +119,9 @@ impl Strong {
         let id = self.queue_id(HashedKey::new(shard, &request.address.key));
         let steps = &mut self.queues[id].steps;
         if let Some(first) = steps.iter_mut().find(|step| step.to == call.to) {
-            return first.repeat(call.deadline);
+            // Its coordinator has sent it again, so it stays, and keeps its place.
+            first.deadline = call.deadline;
+            return;
         }
         (self.calls, self.bytes) = (self.calls + 1, self.bytes + call.bytes);
         steps.push(call);
@@ -148,9 +150,11 @@ impl Strong {
         if !shard.0.is_strong() || !env.base.view.route_of(shard).is_holder || env.base.is_stopping {
             return;
         }
+        let lead = self.leads.of(shard, env);
         if stale.is_empty() {
-            self.leads.of(shard, env).tend(Some(from), &mut self.rounds, env);
+            return lead.tend(Some(from), &mut self.rounds, env);
         }
+        let stale = lead.forget_absent(stale, env);
         // Anti-entropy finds the others again.
         for key in stale.iter().take(PENDING_ROWS_MAX.saturating_sub(self.queues.len())) {
             self.queue_of(HashedKey::new(shard, key)).must_rewrite = true;
@@ -189,6 +193,9 @@ impl Strong {
             self.on_fetch(fetch, event, env);
         } else {
             self.rounds.on(row, event, env);
+            if self.rounds.is_stranded {
+                self.look_by(env.now().after_ms(QUEUE_LOOK_MS));
+            }
             self.take_decisions(env);
         }
     }
@@ -232,10 +239,7 @@ impl Strong {
         let shard = env.base.view.shard_of(&request.address).ok_or(Reason::NoQuorum)?;
         let serves = env.base.view.route_of(shard).is_holder && !env.replica.withholds(shard);
         // A node that stops still finishes its own transactions.
-        if !serves
-            || (env.base.is_stopping && from.is_some())
-            || !(self.leads.of(shard, env).is_active() || lead::can_lead(shard, env))
-        {
+        if !serves || (env.base.is_stopping && from.is_some()) || !self.may_lead(shard, env) {
             return Err(Reason::NoQuorum);
         }
         let begins = matches!(request.step, Step::Lock { .. } | Step::Peek(_) | Step::Enlist(_));
@@ -250,6 +254,14 @@ impl Strong {
             return Err(Reason::Overloaded);
         }
         Ok((shard, StepCall::new(from, request, shard, self.arrivals, env)?))
+    }
+
+    fn may_lead(&self, shard: Shard, env: &Env) -> bool {
+        if self.leads.is_active(shard) {
+            !lead::is_disk_behind(shard, env)
+        } else {
+            lead::can_lead(shard, env)
+        }
     }
 
     fn find(&self, key: HashedKey<'_>) -> Option<usize> {
@@ -283,12 +295,13 @@ impl Strong {
         let key = Address { keyspace: queue.shard.0, key: queue.key.clone() };
         self.inquiries.extend(watch.inquire(key, lock, (self.arrivals, has_reads), env));
         let ask_at = watch.ask_at;
-        queue.is_blocked = true;
-        self.look_by(ask_at);
+        let until = queue.wait_ends().map_or(ask_at, |at| at.min(ask_at));
+        queue.blocked_until = Some(until);
+        self.look_by(until);
     }
 
     fn unblock(&mut self, id: usize) {
-        if std::mem::take(&mut self.queues[id].is_blocked) {
+        if self.queues[id].blocked_until.take().is_some() {
             self.ready.push(id);
         }
     }
@@ -311,7 +324,7 @@ impl Strong {
         match need {
             Need::Propose(motion) => {
                 if let Motion::Accept { envelope, .. } = &motion {
-                    lead.due = lead.due.min(dead::due_of(envelope.stamp, envelope.expiry, env));
+                    lead.dead.due = lead.dead.due.min(dead::first_due(envelope.stamp, envelope.expiry, env));
                 }
                 let is_traced = queue.calls.iter().any(|(call, _)| call.is_traced);
                 if !lead.propose(motion, Proposer::Queue { id, is_traced }, &mut self.rounds, env) {
@@ -374,7 +387,7 @@ impl Strong {
         self.look_by(env.now().after_ms(QUEUE_LOOK_MS));
     }
 
-    /// Removes a queue. Its calls go on at another owner; a forwarder sees to that itself if nothing was applied.
+    /// Removes a queue. Its calls go on at another owner; a forwarder sees to that itself.
     fn close(&mut self, id: usize, env: &mut Env) {
         let Queue { key, hash, calls, steps, .. } = self.queues.remove(id);
         if let Some(mut ids) = self.by_hash.remove(&hash).filter(|ids| ids.len() > 1) {
@@ -388,35 +401,45 @@ impl Strong {
         for (call, _) in calls {
             (self.calls, self.bytes) = (self.calls - 1, self.bytes - call.bytes);
             match call.to {
-                ReplyTo::Forwarder(_) if !call.may_be_applied => call.refuse(Reason::NoQuorum, env),
-                ReplyTo::Forwarder(_) | ReplyTo::Client { .. } => self.returned.push((key.clone(), call)),
+                ReplyTo::Forwarder(to) => call.hand_back(to, env),
+                ReplyTo::Client { .. } => self.returned.push((key.clone(), call)),
             }
         }
     }
 
-    /// Resumes the queues whose pause is over, and answers the calls and steps whose deadline has passed.
+    /// Resumes the queues whose pause is over, and answers the calls and steps whose time is.
+    ///
+    /// Other nodes stay with a leader that they hear. So one that hears no majority hands their requests back.
     fn look(&mut self, env: &mut Env) {
         self.ready.append(&mut self.paused);
         let (now, mut next) = (env.now(), Instant(u64::MAX));
+        let is_any_stranded = std::mem::take(&mut self.rounds.is_stranded);
         for (id, queue) in &mut self.queues {
-            queue.calls.retain(|(call, _)| {
-                if now < call.checked.deadline {
-                    next = next.min(call.checked.deadline);
-                    return true;
+            let is_stranded = is_any_stranded && !lead::hears_majority(queue.shard, env);
+            queue.calls.retain(|(call, outcome)| {
+                let expiry = if outcome.is_some() { call.checked.deadline } else { call.expiry() };
+                match call.to {
+                    _ if now >= expiry => call.expire(env),
+                    ReplyTo::Forwarder(to) if is_stranded => call.hand_back(to, env),
+                    ReplyTo::Forwarder(_) | ReplyTo::Client { .. } => {
+                        next = next.min(if now < call.last_call { call.last_call } else { expiry });
+                        return true;
+                    }
                 }
                 (self.calls, self.bytes) = (self.calls - 1, self.bytes - call.bytes);
-                call.refuse(Reason::NoQuorum, env);
                 false
             });
-            for step in queue.steps.extract_if(.., |step| step.deadline <= now) {
+            let leaves = |step: &mut StepCall| step.deadline <= now || (is_stranded && step.to.0.is_some());
+            for step in queue.steps.extract_if(.., leaves) {
                 (self.calls, self.bytes) = (self.calls - 1, self.bytes - step.bytes);
-                self.stepped.push((step.to, StepReply::Refused(Reason::NoQuorum)));
+                let reason = if is_stranded { Reason::NoQuorum } else { Reason::Expired };
+                self.stepped.push((step.to, StepReply::Refused(reason)));
             }
             next = queue.steps.iter().map(|step| step.deadline).fold(next, Instant::min);
-            match queue.watch.as_ref().filter(|_| queue.is_blocked).map(|watch| watch.ask_at) {
-                Some(ask_at) if now < ask_at && !queue.is_done() => next = next.min(ask_at),
+            match queue.blocked_until {
+                Some(until) if now < until && !queue.is_done() => next = next.min(until),
                 Some(_) => {
-                    queue.is_blocked = false;
+                    queue.blocked_until = None;
                     self.ready.push(id);
                 }
                 None => {}

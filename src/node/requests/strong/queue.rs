@@ -9,7 +9,7 @@
 //! term, where their receipts show whether they were applied. Calls that meet a transaction's lock stay without an
 //! outcome ([`step`](super::step)).
 
-use super::call::{Call, Copies, Outcome};
+use super::call::{Behind, Call, Copies, Outcome};
 use super::round::{Decision, Reports};
 use super::step::{StepAsker, StepCall, Watch};
 use crate::engine::{Fetched, HashedKey, Loaded, Outline, Wanted};
@@ -17,8 +17,10 @@ use crate::limits::CALLS_PER_PROPOSAL;
 use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::replica::ballot_of;
-use crate::register::{ClusterTime, Holder, Lock, Operation, Register, Rules, is_pinned, last_change};
-use crate::types::{Ballot, Key, Shard, Stamp, Term, WallMs};
+use crate::register::{
+    ClusterTime, Holder, LeaderClock, Lock, Operation, Register, Rules, is_pinned, last_change,
+};
+use crate::types::{Ballot, Instant, Key, Shard, Stamp, Term, WallMs};
 use crate::version::{Few, Object};
 use crate::wire::client::Provenance;
 use crate::wire::peer::{Motion, Step, StepReply};
@@ -35,8 +37,8 @@ pub(super) struct Queue {
     pub(super) steps: Vec<StepCall>,
     /// The last lock that something has waited for.
     pub(super) watch: Option<Box<Watch>>,
-    /// Everything in it waits for that lock.
-    pub(super) is_blocked: bool,
+    /// Everything in it waits for that lock, until it is time to ask about it or to give up.
+    pub(super) blocked_until: Option<Instant>,
     /// An owner has a stale copy, so the register is to be written again even if no call changes it.
     pub(super) must_rewrite: bool,
     /// The proposal in flight is a Tell.
@@ -63,7 +65,7 @@ pub(super) enum Need {
 impl Queue {
     pub(super) fn new(HashedKey { shard, bytes, hash }: HashedKey<'_>, copies: &mut Copies) -> Self {
         let (calls, must_rewrite, is_asking, told, loaded, fetched) = Default::default();
-        let (steps, watch, is_blocked) = Default::default();
+        let (steps, watch, blocked_until) = Default::default();
         Self {
             shard,
             key: copies.of(bytes),
@@ -71,7 +73,7 @@ impl Queue {
             calls,
             steps,
             watch,
-            is_blocked,
+            blocked_until,
             must_rewrite,
             is_asking,
             told,
@@ -88,6 +90,7 @@ impl Queue {
                 earliest: WallMs(0),
                 latest: env.peers.clocks.own_time(env.base.now),
             }),
+            clock: LeaderClock { id: env.replica.identity.actor(), now: env.now() },
             value_bytes_max: env.table().map_or(0, |table| table.profile.value_bytes_max()),
             planted: env.base.options.planted,
         };
@@ -130,7 +133,10 @@ impl Queue {
         }
         let (mut count, mut bytes) = (0, 0);
         self.calls.retain(|(call, outcome)| {
-            let Some(outcome) = outcome.take() else { return true };
+            let Some(outcome) = outcome.take() else {
+                call.behind = if call.behind == Behind::Votes { Behind::Calls } else { call.behind };
+                return true;
+            };
             let key_mark = env.replica.key_marks(self.shard.0).of(&self.key);
             let trace = if call.is_traced { decision.by.trace.clone() } else { Vec::new() };
             call.answer(outcome, key_mark, Provenance { trace, ..decision.by }, env);
@@ -172,6 +178,12 @@ impl Queue {
         self.calls.is_empty() && self.steps.is_empty() && !self.must_rewrite
     }
 
+    /// When the first write or step that waits for the lock gives up.
+    pub(super) fn wait_ends(&self) -> Option<Instant> {
+        let writes = self.calls.iter().filter(|(call, _)| !call.is_read()).map(|(call, _)| call.last_call);
+        writes.chain(self.steps.iter().filter_map(StepCall::wait_end)).min()
+    }
+
     /// Runs what waits, and returns whether the register has changed. Unlocking comes first, so that one proposal
     /// ends a lock and serves those that have waited for it. The next lock comes last, so that nothing starves.
     fn run(&mut self, register: &mut Register, rules: &Rules) -> bool {
@@ -182,6 +194,7 @@ impl Queue {
         for step in self.steps.iter_mut().filter(|step| unlocks(step)) {
             is_changed |= step.run(register, Holder::Unknown, rules);
         }
+        is_changed |= register.count_lease(rules);
         is_changed |= register.expire(rules.time) && !rules.planted.is(Mutant::MissingBeforeAccepted);
         for (call, outcome) in self.calls.iter_mut().take(CALLS_PER_PROPOSAL) {
             let ran = call.run(register, holder(register, call.arrival), rules);

@@ -6,9 +6,10 @@
 //! The proposals of one turn with the same keyspace and owners form a round: one row, one message to each owner and
 //! one reply from each. Every proposal is decided by itself. Confirmations have rounds of their own, because they wait
 //! for no disk and need only the fewest owners. A round is sent again until an owner votes or is found to be down. A
-//! proposal times out only if an owner has dropped out of it, because that one may agree in a new term.
+//! proposal times out only if an owner has dropped out of it, because that one may agree in a new term. Both
+//! waits follow the latest rounds.
 
-use crate::limits::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, PROPOSE_AGAIN_MS};
+use crate::limits::{BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, FORWARD_LOOK_MS, PROPOSE_AGAIN_MS};
 use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::io::Lane;
@@ -28,6 +29,8 @@ pub(super) struct Rounds {
     sent: BTreeMap<RowId, Round>,
     /// For the caller to take.
     pub(super) decided: VecDeque<Decision>,
+    /// For the caller to take: some round has no majority among the owners that this node hears.
+    pub(super) is_stranded: bool,
 }
 
 /// Who awaits a decision.
@@ -46,6 +49,8 @@ pub(super) struct Decision {
     pub(super) shard: Shard,
     pub(super) term: Term,
     pub(super) is_carried: bool,
+    /// It has waited for the disks of a majority, and for no other owner.
+    is_replicated: bool,
     pub(super) reports: Reports,
     /// Every owner has agreed, and none has been out of touch since.
     pub(super) is_unanimous: bool,
@@ -53,6 +58,8 @@ pub(super) struct Decision {
     pub(super) is_same: bool,
     /// The owners that have another one.
     pub(super) differing: Vec<NodeId>,
+    /// In a comparison: all owners that have not reported the same copy.
+    pub(super) unconfirmed: Vec<NodeId>,
     /// Too few voters are left to include one of every earlier majority.
     pub(super) may_lack_writes: bool,
     pub(super) by: Provenance,
@@ -88,7 +95,11 @@ struct Round {
     /// Every owner was reachable at the start, so none can have lost data after another had voted.
     reached_all: bool,
     started: Instant,
+    /// After this long, a vote is late.
+    patience_ms: u64,
     again_at: Instant,
+    /// When it next looks whether the awaited owners are heard.
+    look_at: Instant,
     /// The timer has fired, so comparisons no longer wait for all owners.
     is_overdue: bool,
     trace: Trace,
@@ -154,7 +165,12 @@ impl Rounds {
             Event::Durable => round.count(env.me(), &[], env),
             Event::Lost(peer, Lane::Foreground) => round.lost |= round.majority.select(|node| node == peer),
             Event::TableChanged => round.lost |= round.majority.select(|node| !env.reaches(node)),
-            Event::Due => round.ask_again(id, env),
+            Event::Due => {
+                if env.now() >= round.again_at {
+                    round.ask_again(id, env);
+                }
+                self.is_stranded |= round.expect_votes(env);
+            }
             Event::Reply(..) | Event::Lost(..) | Event::Loaded(_) => {}
         }
         self.file(id, round, env);
@@ -162,8 +178,12 @@ impl Rounds {
 
     /// Takes a round's decisions, and keeps it if some are open.
     fn file(&mut self, id: RowId, mut round: Round, env: &mut Env) {
+        let before = self.decided.len();
         for at in 0..round.counts.len() {
             self.decided.extend(round.decide(at, env));
+        }
+        if self.decided.range(before..).any(|decision| round.is_timed(decision, env)) {
+            env.traffic.latencies.rounds.note(round.started, env.base.now.mono);
         }
         if round.counts.iter().all(|count| count.proposer.is_none()) {
             return env.base.pending.end(id);
@@ -171,7 +191,7 @@ impl Rounds {
         if round.asked & round.awaited() == 0 {
             round.ask(id, round.awaited(), env);
         }
-        env.base.pending.wait(id, Wait::until(round.again_at));
+        env.base.pending.wait(id, Wait::until(round.again_at.min(round.look_at)));
         self.sent.insert(id, round);
     }
 }
@@ -187,12 +207,14 @@ impl Round {
         let Draft { class: (keyspace, _, confirms), majority, proposals, counts, .. } = draft;
         let (now, own) = (env.now(), majority.select(|node| node == env.me()));
         let is_traced = counts.iter().any(Count::is_traced);
+        let patience_ms =
+            (env.traffic.latencies.rounds.ms(now) * 3 / 2).clamp(PROPOSE_AGAIN_MS.0, PROPOSE_AGAIN_MS.1);
         let (first, again_at) = match confirms {
             true => (
                 majority.fewest(own, majority.select(|node| env.trusts(node))),
                 now.after_us(env.peers.hedge_delay_us(now)),
             ),
-            false => (majority.all(), now.after_ms(PROPOSE_AGAIN_MS)),
+            false => (majority.all(), now.after_ms(patience_ms)),
         };
         let lost = majority.select(|node| !env.reaches(node));
         let mut round = Self {
@@ -204,7 +226,9 @@ impl Round {
             asked: own,
             voted: 0,
             started: now,
+            patience_ms,
             again_at,
+            look_at: now.after_ms(FORWARD_LOOK_MS),
             is_overdue: false,
             trace: Trace::new(env.me(), now, is_traced),
         };
@@ -240,9 +264,26 @@ impl Round {
         self.lost &= self.asked | self.majority.select(|node| !env.reaches(node));
         let (now, awaited) = (env.now(), self.awaited());
         env.peers.pass_over_silent(self.majority.nodes(awaited & self.asked), self.started, now);
-        let waited_us = now.micros_since(self.started);
-        self.ask(id, if waited_us < PROPOSE_AGAIN_MS * 1000 { awaited & !self.asked } else { awaited }, env);
-        (self.again_at, self.is_overdue) = (now.after_us(waited_us.max(PROPOSE_AGAIN_MS * 1000)), true);
+        let (waited_us, patience_us) = (now.micros_since(self.started), self.patience_ms * 1000);
+        self.ask(id, if waited_us < patience_us { awaited & !self.asked } else { awaited }, env);
+        (self.again_at, self.is_overdue) = (now.after_us(waited_us.max(patience_us)), true);
+    }
+
+    /// Has the silent owners probed. Returns whether those that are heard are no majority.
+    fn expect_votes(&mut self, env: &mut Env) -> bool {
+        let looks = self.majority.nodes(self.awaited()).map(|node| env.peers.expect(node, &mut env.base));
+        self.look_at = looks.min().unwrap_or(self.again_at);
+        !self.majority.decides(self.majority.select(|node| env.hears(node)), 0)
+    }
+
+    /// Whether a decision shows how long a round takes. One that has timed out does, or no later round would get more
+    /// time.
+    fn is_timed(&self, decision: &Decision, env: &Env) -> bool {
+        decision.is_replicated && (decision.is_carried || self.has_timed_out(env))
+    }
+
+    fn has_timed_out(&self, env: &Env) -> bool {
+        env.now() >= self.started.after_ms(2 * self.patience_ms)
     }
 
     /// Counts an owner's votes, once. This node's own were added when they were cast.
@@ -265,7 +306,7 @@ impl Round {
 
     /// Decides a proposal if its votes allow that. A comparison waits for all owners, to find those that differ.
     fn decide(&mut self, at: usize, env: &Env) -> Option<Decision> {
-        let (awaited, majority) = (self.awaited(), &self.majority);
+        let (awaited, majority, has_timed_out) = (self.awaited(), &self.majority, self.has_timed_out(env));
         let (Proposal { place, ballot, motion }, count) = (&self.proposals[at], &mut self.counts[at]);
         let proposer = count.proposer?;
         let agreed = count.agreed & self.voted;
@@ -273,12 +314,7 @@ impl Round {
         let waits = match is_carried {
             true => matches!(motion, Motion::Compare(_)) && awaited != 0 && !self.is_overdue,
             // The awaited owner's disk may hang, while one that has dropped out would agree in a new term.
-            false
-                if self.asked & !agreed & !awaited != 0
-                    && env.now() >= self.started.after_ms(2 * PROPOSE_AGAIN_MS) =>
-            {
-                false
-            }
+            false if self.asked & !agreed & !awaited != 0 && has_timed_out => false,
             false => majority.decides(agreed | awaited, count.learners),
         };
         if waits {
@@ -287,15 +323,19 @@ impl Round {
         let trace = if count.is_traced() { self.trace.steps() } else { Vec::new() };
         let (answered, needed, slots) = (majority.count(agreed), majority.needed(), majority.copies());
         count.proposer = None;
+        let compares = matches!(motion, Motion::Elect(_) | Motion::Compare(_));
+        let unconfirmed = if compares { majority.all() & (!agreed | count.differing) } else { 0 };
         Some(Decision {
             proposer,
             shard: place.shard(),
             term: ballot.term(),
             is_carried,
+            is_replicated: !matches!(motion, Motion::Confirm | Motion::Compare(_)),
             reports: count.reports,
             is_unanimous: agreed & !self.lost == majority.all() && self.reached_all,
             is_same: majority.decides(agreed & !count.differing, count.learners),
             differing: majority.nodes(count.differing).collect(),
+            unconfirmed: majority.nodes(unconfirmed).filter(|&node| node != env.me()).collect(),
             may_lack_writes: majority.count(agreed & !count.learners) + needed <= slots,
             by: Provenance { coordinator: env.me(), answered, fallbacks: 0, needed, slots, trace },
         })

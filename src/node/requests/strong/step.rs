@@ -29,6 +29,8 @@ pub(super) struct StepCall {
     /// Its place among all arrivals at this node.
     pub(super) arrival: u64,
     pub(super) deadline: Instant,
+    /// If it is still waiting for a lock then, it is told that the key is busy.
+    waits_until: Instant,
     pub(super) bytes: usize,
     /// Its reply if the proposal in flight is carried.
     pub(super) reply: Option<StepReply>,
@@ -80,6 +82,7 @@ impl StepCall {
             step: request.step.clone(),
             arrival,
             deadline: env.now().after_ms(STEP_MS),
+            waits_until: env.now().after_ms(request.wait_ms.into()),
             bytes: request.bytes(),
             reply: None,
             has_waited: false,
@@ -89,7 +92,9 @@ impl StepCall {
 
     /// Runs the step on the register that is about to be proposed. Returns whether that has changed.
     pub(super) fn run(&mut self, register: &mut Register, holder: Holder, rules: &Rules) -> bool {
-        let ran = register.step(&self.step, holder, rules);
+        let is_over = self.wait_end().is_some_and(|at| at <= rules.clock.now);
+        let ran = if is_over && self.has_waited { None } else { register.step(&self.step, holder, rules) };
+        let ran = ran.or(is_over.then_some((StepReply::Busy, false)));
         self.has_waited = ran.is_none();
         let Some((reply, is_changed)) = ran else { return false };
         // The coordinator takes a wrong clock to mean that its verdict was never stored.
@@ -99,11 +104,9 @@ impl StepCall {
         is_changed
     }
 
-    /// Its coordinator has sent it again. If it waits for a lock, it may go on waiting, and keeps its place.
-    pub(super) fn repeat(&mut self, deadline: Instant) {
-        if self.has_waited {
-            self.deadline = deadline;
-        }
+    /// When it stops waiting for the key, if it is to lock it.
+    pub(super) fn wait_end(&self) -> Option<Instant> {
+        matches!(self.step, Step::Lock { .. }).then_some(self.waits_until)
     }
 
     /// Whether it is yet to lock for this run.

@@ -1,54 +1,70 @@
 //! Visits the strong shards about once a second, a few in each turn.
 //!
 //! A shard that this node should lead gets its election before any request needs it, and a checkpoint if it has dead
-//! keys. Its keys are walked only when one of them is due. A shard in which this node is a learner asks its leader for
-//! a checkpoint. Old locks and records, and each directory of prepared transactions, are handed to `transaction`.
+//! keys. Its keys are walked only when one of them is due. A walk goes on beside the pass, one checkpoint after the
+//! other, so a shard with many dead keys gets as many checkpoints as it needs. A shard in which this node is a learner
+//! asks its leader for a checkpoint.
+//!
+//! Old locks and records, and each directory of prepared transactions, are handed to `transaction`.
 
-use super::dead::{Walk, pinned_since};
+use super::dead::pinned_since;
 use super::lead::Leads;
 use super::round::Rounds;
 use crate::limits::{STRONG_SWEEP_KEYS, STRONG_SWEEP_MS, STRONG_SWEEP_SHARDS};
 use crate::node::env::Env;
-use crate::types::{Instant, KeyspaceId, SectorId, Shard, WallMs};
+use crate::types::{Instant, KeyspaceId, SectorId, Shard};
 use crate::wire::peer::Address;
+use std::collections::VecDeque;
 
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
     pub(super) look_at: Instant,
-    /// When the directories are next listed. Passes may follow each other at once.
-    list_at: Instant,
     /// The next shard; none between two passes.
     cursor: Option<Shard>,
-    /// The unfinished walk through that shard.
-    walk: Option<Walk>,
-    /// A shard had more dead keys than one checkpoint removes, so the next pass begins at once.
-    is_behind: bool,
+    /// When the next pass begins.
+    pass_at: Instant,
+    /// The shards whose walks are unfinished.
+    walking: VecDeque<Shard>,
+    /// The dead keys that wait in the shards of this pass so far.
+    backlog: u64,
     /// For the caller to take.
     pub(super) stuck: Vec<Address>,
 }
 
 impl Sweep {
-    /// Visits the next shards, if it is time.
+    /// Goes on with the walks and visits the next shards, if it is time.
     pub(super) fn tick(&mut self, leads: &mut Leads, rounds: &mut Rounds, env: &mut Env) {
-        let (step_ms, rest_ms) = STRONG_SWEEP_MS;
         if env.now() < self.look_at {
             return;
         }
+        let mut budget = STRONG_SWEEP_KEYS / 2;
+        for _ in 0..self.walking.len() {
+            let Some(shard) = self.walking.pop_front_if(|_| budget > 0) else { break };
+            self.walk_on(shard, &mut budget, leads, rounds, env);
+        }
+        if env.now() >= self.pass_at {
+            self.pass_on(budget + STRONG_SWEEP_KEYS / 2, leads, rounds, env);
+        }
+        let is_busy = self.cursor.is_some() || !self.walking.is_empty();
+        self.look_at = if is_busy { env.now().after_ms(STRONG_SWEEP_MS.0) } else { self.pass_at };
+    }
+
+    fn pass_on(&mut self, mut budget: usize, leads: &mut Leads, rounds: &mut Rounds, env: &mut Env) {
         if self.cursor.is_none() && !env.base.is_stopping {
             self.find_directories(env);
         }
         let from = self.cursor.take().unwrap_or((KeyspaceId::FIRST_STRONG, SectorId(0)));
         let shards: Vec<Shard> = env.base.view.shards(from).take(STRONG_SWEEP_SHARDS + 1).collect();
-        let mut budget = STRONG_SWEEP_KEYS;
         for (at, shard) in shards.into_iter().enumerate() {
-            if at == STRONG_SWEEP_SHARDS || !self.visit(shard, &mut budget, leads, rounds, env) {
+            if at == STRONG_SWEEP_SHARDS || budget == 0 {
                 self.cursor = Some(shard);
-                break;
+                return;
             }
+            self.visit(shard, &mut budget, leads, rounds, env);
         }
-        let goes_on = self.cursor.is_some() || std::mem::take(&mut self.is_behind);
-        self.look_at = env.now().after_ms(if goes_on { step_ms } else { rest_ms });
+        env.traffic.strong_backlog = std::mem::take(&mut self.backlog);
+        self.pass_at = env.now().after_ms(STRONG_SWEEP_MS.1);
     }
 
     /// Finds the directories that this node leads and that are not empty, and forgets the counts of the others.
@@ -63,13 +79,9 @@ impl Sweep {
         });
         let led: Vec<Address> = led.collect();
         env.traffic.prepared.retain(|&id, _| led.iter().any(|directory| directory.keyspace == id));
-        if env.now() >= self.list_at {
-            self.list_at = env.now().after_ms(STRONG_SWEEP_MS.1);
-            self.stuck.extend(led);
-        }
+        self.stuck.extend(led);
     }
 
-    /// Returns false if the shard's walk needs another turn.
     fn visit(
         &mut self,
         shard: Shard,
@@ -77,35 +89,53 @@ impl Sweep {
         leads: &mut Leads,
         rounds: &mut Rounds,
         env: &mut Env,
-    ) -> bool {
+    ) {
         if env.replica.voter.learning.contains(&shard) && !env.replica.withholds(shard) {
             env.replica.voter.untended.entry(shard).or_default();
         }
-        let should_lead = env.leader_of(shard) == Some(env.me()) && !env.base.is_stopping;
-        if !should_lead && self.walk.is_none() {
-            return true;
+        if !should_lead(shard, leads, env) {
+            return;
         }
         let lead = leads.of(shard, env);
-        let time = env.cluster_time();
-        if let Some(time) = time
-            && time.latest < std::mem::replace(&mut lead.visited, time.earliest)
-        {
-            // The clocks were ahead, and so may `due` be.
-            lead.due = WallMs(0);
+        let begins_walk = self.walking.len() < STRONG_SWEEP_SHARDS && lead.visit(env);
+        self.backlog += lead.dead.backlog();
+        match begins_walk {
+            true => self.walk_on(shard, budget, leads, rounds, env),
+            false => lead.tend(None, rounds, env),
         }
-        let is_due = time.is_some_and(|time| lead.due <= time.earliest);
-        if self.walk.is_none() && is_due && lead.has_checkpoint(env) && !env.base.view.is_moving(shard.1) {
-            (self.walk, lead.due) = (Some(Walk::default()), WallMs(u64::MAX));
+    }
+
+    /// Walks on in a shard, and has its dead keys removed. It joins `walking` if it needs another turn.
+    fn walk_on(
+        &mut self,
+        shard: Shard,
+        budget: &mut usize,
+        leads: &mut Leads,
+        rounds: &mut Rounds,
+        env: &mut Env,
+    ) {
+        if env.base.view.is_deleted(shard.0) {
+            return;
         }
-        if let Some(walk) = self.walk.take_if(|walk| walk.step(shard, &mut lead.due, budget, env)) {
-            self.is_behind |= walk.is_full() && lead.removes(env);
-            lead.dead = walk.dead;
-            let stuck = walk.stuck.into_iter().map(|key| Address { keyspace: shard.0, key });
-            self.stuck.extend(stuck.filter(|_| !env.base.pending.is_crowded()));
+        let (should_lead, lead) = (should_lead(shard, leads, env), leads.of(shard, env));
+        if lead.is_tending() {
+            return self.walking.push_back(shard);
         }
-        if should_lead && self.walk.is_none() {
+        let mut stuck = Vec::new();
+        let is_over = lead.dead.walk_on(shard, budget, &mut stuck, env);
+        let stuck = stuck.into_iter().map(|key| Address { keyspace: shard.0, key });
+        self.stuck.extend(stuck.filter(|_| should_lead && !env.base.pending.is_crowded()));
+        if should_lead && (is_over || lead.dead.has_full_batch()) {
             lead.tend(None, rounds, env);
         }
-        self.walk.is_none()
+        if !is_over {
+            self.walking.push_back(shard);
+        }
     }
+}
+
+/// A leader that is cut off from this node may have no majority. Requests have then given this node the term.
+fn should_lead(shard: Shard, leads: &Leads, env: &Env) -> bool {
+    let is_meant = |leader| leader == env.me() || (leads.is_active(shard) && !env.reaches(leader));
+    !env.base.is_stopping && env.leader_of(shard).is_some_and(is_meant)
 }

@@ -2,15 +2,16 @@
 //! It knows nothing of leaders, messages or repeats.
 
 use crate::limits::FINISH_MS;
+use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::requests::request::ReplyTo;
 use crate::node::requests::strong::Inquiry;
 use crate::register::Holder;
-use crate::types::{Instant, Stamp};
+use crate::types::{ConnId, Instant, Stamp};
 use crate::wire::client::{
     DataReply, DataResult, Provenance, Reason, TransactionCall, TransactionReply, WriteRef,
 };
-use crate::wire::peer::{Address, Step, StepReply};
+use crate::wire::peer::{Address, Step, StepId, StepReply};
 use bytes::Bytes;
 
 /// The replies of a phase in the order of its steps, or why one has none. Any of the steps may have been applied.
@@ -34,6 +35,8 @@ pub(super) enum Next {
     Steps(Steps),
     /// Another job takes its place.
     Job(Box<dyn Job>),
+    /// It is done, and a peer awaits the reply to its step.
+    Relayed(ConnId, StepId, StepReply),
     /// It is done, and a queue awaits what it has found.
     Inquired(Inquiry, Holder),
     Done,
@@ -46,6 +49,17 @@ pub(super) struct Steps {
     pub(super) deadline: Instant,
     /// Refused steps are repeated until the deadline. Otherwise the phase fails after a few refusals.
     pub(super) insists: bool,
+    pub(super) asker: For,
+}
+
+/// For whom steps are sent.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum For {
+    /// A client with this timeout in milliseconds. Its waits for locks leave time for the rest of its transaction.
+    Client(u64),
+    /// A peer that is cut off from the leader, and whose step may wait until then.
+    Peer(Instant),
+    Nobody,
 }
 
 /// The client of a job.
@@ -53,6 +67,7 @@ pub(super) struct Steps {
 pub(super) struct Client {
     to: ReplyTo,
     pub(super) deadline: Instant,
+    pub(super) timeout_ms: u64,
     /// The request may have changed something, in this attempt or in another.
     pub(super) may_be_applied: bool,
     pub(super) bytes: usize,
@@ -61,7 +76,12 @@ pub(super) struct Client {
 impl Next {
     /// Steps that no client waits for.
     pub(super) fn behind(steps: Vec<(Address, Step)>, env: &Env) -> Self {
-        Self::Steps(Steps { steps, deadline: env.now().after_ms(FINISH_MS), insists: true })
+        Self::Steps(Steps {
+            steps,
+            deadline: env.now().after_ms(FINISH_MS),
+            insists: true,
+            asker: For::Nobody,
+        })
     }
 }
 
@@ -72,19 +92,37 @@ impl Client {
         deadline: Instant,
         call: &TransactionCall,
         bytes: usize,
+        env: &Env,
     ) -> Self {
-        Self { to, deadline, may_be_applied: write.attempt > 0 && !call.is_read(), bytes }
+        let timeout_ms = deadline.ms_left(env.now()).into();
+        Self { to, deadline, timeout_ms, may_be_applied: write.attempt > 0 && !call.is_read(), bytes }
     }
 
     /// Steps that it waits for. They fail early if a register is out of reach, so that no other key stays locked.
     pub(super) fn awaits(&self, steps: Vec<(Address, Step)>) -> Next {
-        Next::Steps(Steps { steps, deadline: self.deadline, insists: false })
+        Next::Steps(Steps {
+            steps,
+            deadline: self.deadline,
+            insists: false,
+            asker: For::Client(self.timeout_ms),
+        })
     }
 
     /// The step that decides its request. It is repeated until the deadline, because only its reply can tell.
     pub(super) fn awaits_decision(&mut self, address: Address, step: Step) -> Next {
         self.may_be_applied = true;
-        Next::Steps(Steps { steps: vec![(address, step)], deadline: self.deadline, insists: true })
+        Next::Steps(Steps {
+            steps: vec![(address, step)],
+            deadline: self.deadline,
+            insists: true,
+            asker: For::Client(self.timeout_ms),
+        })
+    }
+
+    /// Whether a verdict that is sent now would be answered before the deadline, as the latest phases were.
+    pub(super) fn has_time_to_decide(&self, env: &Env) -> bool {
+        let reserve_ms = env.traffic.latencies.phases.reserve_ms(self.timeout_ms, env.now());
+        env.now().after_ms(reserve_ms) <= self.deadline || env.is_planted(Mutant::BeginTooLate)
     }
 
     /// Sends an encoded [`TransactionReply`].

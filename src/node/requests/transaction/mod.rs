@@ -10,6 +10,7 @@
 //! | [`run`] | the job that locks and decides |
 //! | [`finish`] | the jobs that unlock: after a verdict, for a waiting queue, or by hand |
 //! | [`listing`] | the job that lists prepared transactions |
+//! | [`relay`] | the job that passes on the step of a coordinator that is cut off from its leader |
 //! | [`phase`] | getting each step of a phase answered |
 //!
 //! This file keeps the jobs, and carries steps and replies between them and [`Strong`], here or on other nodes. The
@@ -20,6 +21,7 @@ mod job;
 mod listing;
 mod phase;
 mod plan;
+mod relay;
 mod run;
 
 use super::request::ReplyTo;
@@ -29,7 +31,7 @@ use crate::node::base::{Asker, NO_ROW};
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Wait};
-use crate::types::{Instant, NodeId};
+use crate::types::{ConnId, Instant, NodeId};
 use crate::wire::client::{Reason, TransactionCall, WriteRef};
 use crate::wire::peer::{PeerReply, PeerRequest, StepId, StepReply, StepRequest};
 use bytes::Bytes;
@@ -37,8 +39,9 @@ use finish::{Inquire, Recover, Resolve};
 use job::{Client, Job, Next};
 use listing::Listing;
 use phase::Phase;
+use relay::Relay;
 use run::Runner;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use twox_hash::XxHash3_64;
 
 /// See the module.
@@ -48,6 +51,8 @@ pub struct Transactions {
     rows: Vec<Option<(Box<dyn Job>, Phase)>>,
     /// The steps of this turn, by the node that gets them.
     outbox: Outbox,
+    /// The steps of peers that are being passed on. Their repeats are not.
+    relayed: BTreeSet<(ConnId, StepId)>,
     begun: u64,
 }
 
@@ -65,7 +70,7 @@ impl Transactions {
     ) -> Result<(), Reason> {
         env.serving_table()?;
         let call = TransactionCall::decode(Bytes::copy_from_slice(value)).map_err(|_| Reason::BAD_COMMAND)?;
-        let client = Client::new(to, write, deadline, &call, value.len());
+        let client = Client::new(to, write, deadline, &call, value.len(), env);
         let job: Box<dyn Job> = match call {
             TransactionCall::Commit(id) => Box::new(Resolve { client, id, commits: true }),
             TransactionCall::Abort(id) => Box::new(Resolve { client, id, commits: false }),
@@ -76,6 +81,15 @@ impl Transactions {
         };
         self.start(job, strong, env);
         Ok(())
+    }
+
+    /// Passes a peer's step on to its leader.
+    pub(super) fn relay(&mut self, conn: ConnId, step: StepRequest, strong: &mut Strong, env: &mut Env) {
+        if env.base.pending.is_crowded() {
+            strong.stepped.push(((Some(conn), step.id), StepReply::Refused(Reason::Overloaded)));
+        } else if self.relayed.insert((conn, step.id)) {
+            self.start(Box::new(Relay(conn, step)), strong, env);
+        }
     }
 
     /// Handles an event of a job's row.
@@ -171,7 +185,7 @@ impl Transactions {
     /// Passes a phase's outcome to its job, or waits further.
     fn go_on(&mut self, row: RowId, strong: &mut Strong, env: &mut Env) {
         let Some((mut job, mut phase)) = self.rows[row.index()].take() else { return };
-        let Some(outcome) = phase.take_outcome() else {
+        let Some(outcome) = phase.take_outcome(env) else {
             env.base.pending.wait(row, Wait { owed_bytes: job.owed_bytes(), ..Wait::until(phase.wake()) });
             self.rows[row.index()] = Some((job, phase));
             return;
@@ -192,6 +206,10 @@ impl Transactions {
                 self.go_on(row, strong, env);
             }
             Next::Job(other) => self.start(other, strong, env),
+            Next::Relayed(conn, id, reply) => {
+                self.relayed.remove(&(conn, id));
+                strong.stepped.push(((Some(conn), id), reply));
+            }
             Next::Inquired(inquiry, holder) => strong.on_inquired(&inquiry, holder, env),
             Next::Done => {}
         }

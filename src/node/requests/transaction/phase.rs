@@ -1,9 +1,11 @@
-//! Gets each step of one phase answered: sends it to its shard's leader, and to the next owner if that refuses or is
-//! silent. It does not know what the steps mean.
+//! Gets each step of one phase answered: sends it to its shard's leader, and to the next owner if that cannot lead or
+//! is unresponsive. It does not know what the steps mean.
 
 use super::Outbox;
-use super::job::{Replies, Steps};
-use crate::limits::{FORWARD_HOP_MS, STEP_PAUSE_MS, STEP_TRIES_MAX, VALUE_BYTES_MAX};
+use super::job::{For, Replies, Steps};
+use crate::limits::timeouts::AWAIT_LOOK_MS;
+use crate::limits::{FORWARD_LOOK_MS, STEP_AGAIN_MS, STEP_PAUSE_MS, STEP_TRIES_MAX, VALUE_BYTES_MAX};
+use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::pending::RowId;
 use crate::ring::Slot;
@@ -18,9 +20,14 @@ pub(super) struct Phase {
     row: RowId,
     errands: Vec<Errand>,
     unanswered: usize,
+    started: Instant,
     deadline: Instant,
+    /// Until when its steps may wait for a lock.
+    waits_until: Instant,
     insists: bool,
-    /// When the unanswered steps are sent again.
+    /// A leader that is cut off from this node is reached through a relay. A relay uses no second one.
+    uses_relays: bool,
+    /// When it next looks at the unanswered steps.
     again_at: Instant,
     refusal: Option<Reason>,
     has_failed: bool,
@@ -33,7 +40,7 @@ struct Errand {
     address: Address,
     step: Step,
     state: State,
-    /// Owners that have refused it or were silent, counting repeats.
+    /// Owners that could not serve it, counting repeats.
     failures: u8,
     sends: u8,
 }
@@ -48,19 +55,22 @@ enum State {
 impl Phase {
     pub(super) fn start(
         row: RowId,
-        Steps { steps, deadline, insists }: Steps,
+        Steps { steps, deadline, insists, asker }: Steps,
         outbox: &mut Outbox,
         env: &Env,
     ) -> Self {
         let errand = |(address, step)| Errand { address, step, state: State::Paused, failures: 0, sends: 0 };
         let errands: Vec<Errand> = steps.into_iter().map(errand).collect();
-        let (unanswered, again_at) = (errands.len(), env.now().after_ms(FORWARD_HOP_MS));
+        let (unanswered, again_at) = (errands.len(), env.now().after_ms(FORWARD_LOOK_MS));
         let mut phase = Self {
             row,
             errands,
             unanswered,
+            started: env.now(),
             deadline,
+            waits_until: waits_until(asker, deadline, env),
             insists,
+            uses_relays: !matches!(asker, For::Peer(_)),
             again_at,
             refusal: None,
             has_failed: false,
@@ -103,39 +113,46 @@ impl Phase {
         }
     }
 
-    pub(super) fn on_due(&mut self, outbox: &mut Outbox, env: &Env) {
+    /// A leader that is heard keeps its steps. They are sent again all the same, or it would drop them.
+    pub(super) fn on_due(&mut self, outbox: &mut Outbox, env: &mut Env) {
         let now = env.now();
         if now >= self.deadline {
             return self.fail(self.refusal.unwrap_or(Reason::CONTENDED));
         }
-        self.again_at = now.after_ms(FORWARD_HOP_MS);
+        let again_ms = (env.traffic.latencies.phases.ms(now) * 5 / 4).clamp(STEP_AGAIN_MS.0, STEP_AGAIN_MS.1);
+        self.again_at = now.after_ms(AWAIT_LOOK_MS);
         for at in 0..self.errands.len() {
-            let errand = &mut self.errands[at];
-            match errand.state {
+            match self.errands[at].state {
                 State::Answered(_) => {}
                 State::Paused => self.send(at, outbox, env),
-                State::Sent(_, sent) if now < sent.after_ms(FORWARD_HOP_MS) => {
-                    self.again_at = self.again_at.min(sent.after_ms(FORWARD_HOP_MS));
-                }
-                State::Sent(node, _) => {
-                    // A leader that is heard from keeps the step. During a wait for a lock it may only answer probes.
-                    let may_wait = matches!(errand.step, Step::Lock { waits: true, .. } | Step::Peek(_));
-                    let is_silent = u64::from(env.silence_ms(node)) >= FORWARD_HOP_MS << u8::from(may_wait);
-                    errand.failures = errand.failures.saturating_add(is_silent.into());
-                    self.send(at, outbox, env);
+                State::Sent(node, sent) => {
+                    let look_at = env.peers.expect(node, &mut env.base).min(sent.after_ms(again_ms));
+                    let is_left =
+                        !env.hears(node) && self.errands[at].next_owner(self.uses_relays, env) != Some(node);
+                    if is_left || look_at <= now {
+                        self.send(at, outbox, env);
+                    } else {
+                        self.again_at = self.again_at.min(look_at);
+                    }
                 }
             }
         }
     }
 
     /// The replies once all have come, or the reason why they will not.
-    pub(super) fn take_outcome(&mut self) -> Option<Replies> {
+    pub(super) fn take_outcome(&mut self, env: &mut Env) -> Option<Replies> {
         if self.has_failed {
             return self.refusal.map(Err);
         }
+        if self.unanswered > 0 {
+            return None;
+        }
+        if self.errands.first().is_some_and(|errand| is_timed(&errand.step)) {
+            env.traffic.latencies.phases.note(self.started, env.base.now.mono);
+        }
         let reply =
             |errand: Errand| if let State::Answered(reply) = errand.state { Some(reply) } else { None };
-        (self.unanswered == 0).then(|| Ok(self.errands.drain(..).filter_map(reply).collect()))
+        Some(Ok(self.errands.drain(..).filter_map(reply).collect()))
     }
 
     pub(super) fn wake(&self) -> Instant {
@@ -151,21 +168,29 @@ impl Phase {
             (errand.state, self.unanswered) = (State::Answered(reply), self.unanswered - 1);
             return;
         }
-        let Some(owner) = errand.next_owner(env) else { return self.pause(at, Reason::NoQuorum, env) };
+        let Some(owner) = errand.next_owner(self.uses_relays, env) else {
+            return self.pause(at, Reason::NoQuorum, env);
+        };
+        let relay = env.peers.relay_to(owner);
+        let (owner, wait_ms) = (relay.unwrap_or(owner), self.waits_until.ms_left(env.now()));
         (errand.state, errand.sends) = (State::Sent(owner, env.now()), errand.sends.saturating_add(1));
         let id = StepId { row: self.row.into(), at: at as u16 };
-        let request = StepRequest { id, address: errand.address.clone(), step: errand.step.clone() };
+        let (address, step) = (errand.address.clone(), errand.step.clone());
+        let request = StepRequest { id, address, step, wait_ms, relays: relay.is_some() };
         outbox.entry(owner).or_default().push(request);
     }
 
     fn pause(&mut self, at: usize, reason: Reason, env: &Env) {
         let errand = &mut self.errands[at];
         // A leader that is only busy must not lose its term to the next owner.
-        let is_busy = reason == Reason::Overloaded;
+        let is_busy = matches!(reason, Reason::Overloaded | Reason::Expired);
         (errand.state, errand.failures) = (State::Paused, errand.failures.saturating_add((!is_busy).into()));
         let pause_ms = STEP_PAUSE_MS << errand.failures.min(4);
-        (self.refusal, self.again_at) = (Some(reason), self.again_at.min(env.now().after_ms(pause_ms)));
-        self.has_failed |= !self.insists && (is_busy || errand.failures >= STEP_TRIES_MAX);
+        self.again_at = self.again_at.min(env.now().after_ms(pause_ms));
+        if reason != Reason::Expired {
+            self.refusal = Some(reason);
+            self.has_failed |= !self.insists && (is_busy || errand.failures >= STEP_TRIES_MAX);
+        }
     }
 
     fn fail(&mut self, reason: Reason) {
@@ -175,9 +200,9 @@ impl Phase {
 
 impl Errand {
     /// The leader, and after each failure the next holder that can be reached.
-    fn next_owner(&self, env: &Env) -> Option<NodeId> {
+    fn next_owner(&self, uses_relays: bool, env: &Env) -> Option<NodeId> {
         let shard = env.base.view.shard_of(&self.address)?;
-        let leader = env.leader_of(shard);
+        let leader = env.acting_leader_of(shard).filter(|&leader| uses_relays || env.reaches(leader));
         if self.failures == 0 && leader.is_some() {
             return leader;
         }
@@ -186,6 +211,24 @@ impl Errand {
         let owners: SmallVec<[NodeId; 8]> = leader.into_iter().chain(others).collect();
         owners.get(usize::from(self.failures) % owners.len().max(1)).copied()
     }
+}
+
+/// After a wait for a lock a transaction needs the lock's round, one for its other keys, and its verdict.
+fn waits_until(asker: For, deadline: Instant, env: &Env) -> Instant {
+    let (phases, now) = (&env.traffic.latencies.phases, env.now());
+    match asker {
+        For::Client(timeout_ms) if !env.is_planted(Mutant::BeginTooLate) => {
+            let needed_ms = (phases.reserve_ms(timeout_ms, now) + 2 * phases.ms(now)).min(timeout_ms * 3 / 4);
+            Instant(deadline.0.saturating_sub(needed_ms * 1000))
+        }
+        For::Peer(until) => until,
+        For::Client(_) | For::Nobody => deadline,
+    }
+}
+
+/// Whether a phase that begins with this step is one replicated write, without a wait for a lock.
+fn is_timed(step: &Step) -> bool {
+    matches!(step, Step::Lock { waits: false, .. } | Step::Decide(_) | Step::Unlock { .. })
 }
 
 /// Answers a step that cleans up in a deleted keyspace. That has drained, so a run with its record there has either

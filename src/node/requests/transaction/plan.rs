@@ -101,7 +101,7 @@ impl Plan {
         let writes = self.parts.iter().any(|part| part.branch(succeeded).iter().any(PartOp::writes));
         Ok((
             Results { id, succeeded, version: if writes { version.0 } else { 0 }, ops },
-            Commit { version, succeeded },
+            Commit { version, succeeded, at: None },
         ))
     }
 }

@@ -19,7 +19,7 @@ use crate::register::ClusterTime;
 use crate::ring::tag_beside;
 use crate::types::{OpId, Stamp};
 use crate::wire::client::{Reason, TransactionCall, TransactionId, TransactionReply, WriteRef};
-use crate::wire::peer::{Address, End, Prepared, Run, Step, StepReply, Trial, Verdict};
+use crate::wire::peer::{Address, Commit, End, Prepared, Run, Step, StepReply, Trial, Verdict};
 use bytes::Bytes;
 use ring::digest::{SHA256, digest};
 use std::sync::Arc;
@@ -103,11 +103,7 @@ impl Job for Runner {
                 self.begin_run()
             }),
         };
-        next.unwrap_or_else(|reason| {
-            self.client.refuse(reason, env);
-            // No verdict of this run was sent, so it can never commit.
-            if self.kind == Kind::Reads && self.run.stamp == Stamp(0) { Next::Done } else { self.release() }
-        })
+        next.unwrap_or_else(|reason| self.give_up(reason, env))
     }
 
     fn owed_bytes(&self) -> Option<usize> {
@@ -144,7 +140,8 @@ impl Runner {
         // A read needs no protection from retries. It has a record of its own, and gets a stamp if it has to lock.
         let (seed, stamp) = if is_read { (number, Stamp(0)) } else { (0, write.stamp) };
         let transaction = plan.home.as_ref().map(|home| id_of(write.op, seed, home)).unwrap_or_default();
-        let patience_ms = (client.deadline.ms_left(env.now()) / 2).clamp(LOCK_BREAK_MS.0, LOCK_BREAK_MS.1);
+        let patience_ms = (client.timeout_ms / 2).max(4 * env.traffic.latencies.phases.ms(env.now()));
+        let patience_ms = patience_ms.clamp(LOCK_BREAK_MS.0.into(), LOCK_BREAK_MS.1.into()) as u32;
         let (node, starts) = (env.me(), env.replica.identity.starts);
         let run = Run { number, transaction, stamp, node, starts, prepares, patience_ms };
         Ok(Self { client, kind, plan, run, trials: Vec::new(), peeked: Vec::new(), stage: Stage::Restarting })
@@ -271,6 +268,10 @@ impl Runner {
         if !is_busy {
             return self.lock_all();
         }
+        if asked == 1 {
+            // A single lock was waited for, as long as that left time for the verdict.
+            return self.give_up(Reason::CONTENDED, env);
+        }
         let mut steps = vec![self.lock(lowest, true)];
         self.peeked.retain(|&at| at < lowest);
         for (key, trial) in self.plan.keys.iter().zip(&mut self.trials).skip(lowest) {
@@ -303,14 +304,15 @@ impl Runner {
             Kind::Votes(digest) if results.succeeded => waiting(digest, vec![env.me()]),
             Kind::Votes(_) | Kind::Writes | Kind::Reads => None,
         };
-        let commit = (prepared.is_some() || results.version != 0).then_some(commit);
+        let at = env.cluster_time().map(|time| time.latest).filter(|_| prepared.is_none());
+        let commit = (prepared.is_some() || results.version != 0).then_some(Commit { at, ..commit });
         let keys = if commit.is_some() { self.plan.keys.clone() } else { Vec::new() };
         let reply = if prepared.is_some() {
             TransactionReply::Prepared(results)
         } else {
             TransactionReply::Applied(results)
         };
-        self.propose(Verdict { run: self.run, commit, keys, reply: reply.encoded(), prepared })
+        self.propose(Verdict { run: self.run, commit, keys, reply: reply.encoded(), prepared }, env)
     }
 
     /// A rejection is a verdict, too: a delayed attempt must not commit after the client was told "no".
@@ -318,17 +320,23 @@ impl Runner {
         if env.is_planted(Mutant::RejectWithoutVerdict) {
             return self.answer_and_release(reply.encoded(), env);
         }
-        self.propose(Verdict {
-            run: self.run,
-            commit: None,
-            keys: Vec::new(),
-            reply: reply.encoded(),
-            prepared: None,
-        })
+        self.propose(
+            Verdict { run: self.run, commit: None, keys: Vec::new(), reply: reply.encoded(), prepared: None },
+            env,
+        )
     }
 
     /// A read needs its verdict only to learn that it has kept all its locks.
-    fn propose(&mut self, mut verdict: Verdict) -> Next {
+    fn propose(&mut self, mut verdict: Verdict, env: &mut Env) -> Next {
+        // A retry's verdict may be stored already, and no other answer would tell.
+        if self.kind != Kind::Reads && !self.client.may_be_applied && !self.client.has_time_to_decide(env) {
+            return self.give_up(Reason::CONTENDED, env);
+        }
+        // The first attempt may have its record in another keyspace. By now the keys' leaders have sent their tables.
+        let is_renamed = |key: &Address| env.is_renamed_since(key.keyspace, self.run.stamp);
+        if self.client.may_be_applied && self.plan.keys.iter().any(is_renamed) {
+            return self.give_up(Reason::Unconfirmed, env);
+        }
         let reply =
             if self.kind == Kind::Reads { std::mem::take(&mut verdict.reply) } else { verdict.reply.clone() };
         let (verdict, is_repeat) = (Arc::new(verdict), self.client.may_be_applied);
@@ -374,6 +382,12 @@ impl Runner {
                 Next::Job(Box::new(Inquire::to_end(self.run, std::mem::take(&mut self.plan.keys))))
             }
         }
+    }
+
+    /// Refuses the request. No verdict of this run was sent, so it can never commit.
+    fn give_up(&self, reason: Reason, env: &mut Env) -> Next {
+        self.client.refuse(reason, env);
+        if self.kind == Kind::Reads && self.run.stamp == Stamp(0) { Next::Done } else { self.release() }
     }
 
     /// Gives up a run that can never commit, to begin another.

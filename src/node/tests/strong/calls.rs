@@ -65,7 +65,7 @@ impl Cluster {
 
     fn forward(&mut self, at: u32, request: DataRequest) -> RequestId {
         let time_left = TimeLeft { ttl_ms: 2000, sent_us: self.now().mono.0 };
-        self.request(at, PeerRequest::Forward { time_left, begin_ms: 400, request })
+        self.request(at, crate::node::tests::forward(time_left, SHARD.0, request))
     }
 
     pub(super) fn answer(&mut self, id: RequestId) -> String {

@@ -86,3 +86,16 @@ fn a_reaped_key_that_a_repair_brings_during_an_election_gets_no_checkpoint() {
         [cluster.get(5)]
     });
 }
+
+#[test]
+fn an_owner_whose_copy_differs_drops_dead_keys_all_the_same() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    cluster.put(1, "a");
+    cluster.connect(&[1, 2]);
+    assert_eq!(cluster.act(1, Action::Delete), "applied");
+    cluster.connect(&[1, 2, 3]);
+    cluster.until(|cluster| !cluster.stores_key(1));
+    assert!(!cluster.stores_key(3), "it has missed the delete, and nothing has repaired it");
+    cluster.connect(&[2, 3]);
+    assert_eq!(cluster.get(3), "missing");
+}

@@ -302,6 +302,9 @@ impl Cluster {
             | Output::Reply { request, message: ClientReply::Data(reply), .. } => {
                 self.results.insert(request, reply.result);
             }
+            Output::PeerReply { conn: CALLER, request, message: PeerReply::Returned } => {
+                self.results.insert(request, DataResult::Refused(Reason::Unconfirmed));
+            }
             Output::PeerReply { conn: CALLER, message: PeerReply::Stepped(replies), .. } => {
                 self.stepped.extend(replies.into_iter().map(|(id, reply)| (id.row, reply)));
             }

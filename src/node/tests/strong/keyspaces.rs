@@ -129,3 +129,46 @@ fn a_write_that_waits_at_the_deletion_goes_to_no_other_keyspace() {
     assert_eq!(cluster.results[&queued], DataResult::Refused(Reason::UnknownKeyspace));
     assert!((1..=3).all(|node| cluster.node(node).engine().size().0 == 0));
 }
+
+/// Adds 1 in "doomed" and in the usual keyspace. The name "doomed" then passes on, and the client repeats its request.
+fn repeated_across_a_rename(planted: Planted, restarts: bool) -> [String; 1] {
+    let mut cluster = with_two_keyspaces(planted);
+    let add = |name| Op::increment(key(), 1).in_keyspace(name);
+    let mut write = cluster.call(&Run(Transaction::new().then(add("doomed")).then(add(KEYSPACE))));
+    let id = cluster.submit(2, &write);
+    assert!(cluster.reply(id).is_some());
+    cluster.change_table(|table| table.edit_keyspace(DOOMED, &Edit::Rename("old".to_owned())).unwrap());
+    let settings = KeyspaceSettings::strong(3, Durability::Sync);
+    cluster.change_table(|table| assert!(table.create_keyspace("doomed", settings).is_ok()));
+    if restarts {
+        cluster.cut_power(3);
+    }
+    cluster.pass(5000);
+    write.attempt = 1;
+    let id = cluster.submit(3, &write);
+    cluster.reply(id);
+    [cluster.get(1)]
+}
+
+#[test]
+fn a_transaction_that_is_repeated_across_a_rename_is_applied_once() {
+    for restarts in [false, true] {
+        shows(Mutant::RetryAcrossRename, ["1"], ["2"], |planted| repeated_across_a_rename(planted, restarts));
+    }
+}
+
+#[test]
+fn a_write_that_is_repeated_across_a_rename_does_not_reach_the_new_keyspace() {
+    shows(Mutant::RetryAcrossRename, ["unknown"], ["applied"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        let mut add = cluster.command(Condition::Always, Action::Add(1));
+        assert_eq!(cluster.attempt(1, &add), "applied");
+        let (old, settings) = (Edit::Rename("old".to_owned()), KeyspaceSettings::strong(3, Durability::Sync));
+        cluster.change_table(|table| table.edit_keyspace(KeyspaceId::FIRST_STRONG, &old).unwrap());
+        cluster.change_table(|table| assert!(table.create_keyspace(KEYSPACE, settings).is_ok()));
+        assert_eq!(cluster.attempt(1, &add), "failed", "a forwarder means the keyspace that it knows");
+        add.attempt = 1;
+        let id = cluster.submit(2, &add);
+        [cluster.answer(id)]
+    });
+}

@@ -119,12 +119,15 @@ impl Cluster {
     pub(super) fn step(&mut self, at: u32, address: Address, step: Step) -> StepReply {
         self.calls += 1;
         let id = StepId { row: RequestId(self.calls), at: 0 };
-        self.request(at, PeerRequest::Steps(vec![StepRequest { id, address, step }]));
+        self.request(
+            at,
+            PeerRequest::Steps(vec![StepRequest { id, address, step, wait_ms: 2000, relays: false }]),
+        );
         self.until(|cluster| cluster.stepped.contains_key(&id.row));
         self.stepped[&id.row].clone()
     }
 }
 
 fn commit(locked: Stamp) -> Commit {
-    Commit { version: locked.next(), succeeded: true }
+    Commit { version: locked.next(), succeeded: true, at: None }
 }

@@ -11,7 +11,7 @@
 
 use super::serve::{LISTED_AT_ONCE, Objects, hash_of};
 use crate::engine::{LEAVES, Loaded};
-use crate::limits::{COMPARE_RETRY_MS, LISTED_KEYS_MAX};
+use crate::limits::LISTED_KEYS_MAX;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, RowId, Task};
@@ -71,7 +71,7 @@ enum Awaited {
 
 /// Where an exchange stands after a step or an event.
 pub(super) enum Progress {
-    /// It awaits a reply or the disk, for [`COMPARE_RETRY_MS`] at most.
+    /// It awaits a reply or the disk.
     Waiting,
     /// It is ready for its next step.
     Ready,
@@ -104,8 +104,11 @@ impl Exchange {
         }
     }
 
-    /// Sends the next request.
+    /// Sends the next request, unless one is in flight.
     pub(super) fn step(&mut self, env: &mut Env) -> Progress {
+        if self.awaited.is_some() {
+            return if can_compare(self.peer, env) { Progress::Waiting } else { Progress::Ended };
+        }
         self.listed = None;
         self.keys.take_if(|keys| keys.offered.is_empty() && keys.wanted.is_empty());
         match self.keys {
@@ -130,7 +133,10 @@ impl Exchange {
                 let awaited = self.stop_waiting(env)?;
                 Some(self.on_reply(awaited, reply, env))
             }
-            Event::Loaded(Ok(loaded)) => Some(self.send_wanted(&loaded, env)),
+            Event::Loaded(Ok(loaded)) => {
+                self.stop_waiting(env);
+                Some(self.send_wanted(&loaded, env))
+            }
             Event::Lost(peer, Lane::Bulk) if peer == self.peer => Some(Progress::Failed),
             Event::Loaded(Err(_)) | Event::Due => Some(Progress::Failed),
             Event::Reply(..) | Event::Lost(..) | Event::Durable | Event::TableChanged => None,
@@ -197,7 +203,7 @@ impl Exchange {
         let Some(Keys { place, wanted, .. }) = &mut self.keys else { return Progress::Ready };
         let Objects { batch, taken, .. } = Objects::read(place.shard(), wanted.iter(), loaded, env);
         if batch.needs_disk() {
-            self.awaited = Some((batch.load(Task::Compare, COMPARE_RETRY_MS, loaded, env), Awaited::Disk));
+            self.awaited = Some((batch.load(Task::Compare, loaded, env), Awaited::Disk));
             return Progress::Waiting;
         }
         wanted.drain(..taken);
@@ -210,8 +216,7 @@ impl Exchange {
         if !can_compare(self.peer, env) {
             return Progress::Ended;
         }
-        self.awaited =
-            Some((bulk::send(Task::Compare, &[self.peer], message, COMPARE_RETRY_MS, env), awaited));
+        self.awaited = Some((bulk::send(Task::Compare, &[self.peer], message, env), awaited));
         Progress::Waiting
     }
 

@@ -1,7 +1,7 @@
 //! The passive side of anti-entropy: the replies to an owner that compares its copies with this node's.
 
 use crate::engine::Loaded;
-use crate::limits::{COMPARE_RETRY_MS, TRANSFER_CHUNK_BYTES};
+use crate::limits::TRANSFER_CHUNK_BYTES;
 use crate::node::base::Asker;
 use crate::node::env::Env;
 use crate::node::pending::{Event, RowId, Task};
@@ -116,7 +116,7 @@ impl Fetches {
         } else {
             // The keys must not pin the receive buffer.
             let keys = keys.iter().map(|key| Key::copy_from_slice(key)).collect();
-            self.0.insert(batch.load(Task::Fetch, COMPARE_RETRY_MS, loaded, env), (to, place, keys));
+            self.0.insert(batch.load(Task::Fetch, loaded, env), (to, place, keys));
         }
     }
 

@@ -15,9 +15,7 @@ mod receivers;
 
 use super::bulk::{self, Batch, ENTRY_OVERHEAD_BYTES, value_bytes};
 use crate::engine::{Loaded, Outline};
-use crate::limits::{
-    HINT_RETRY_MS, HINTS_WALKED_PER_TURN, TRANSFER_CHUNK_BYTES, TRANSFER_RETRY_MS, WATCH_MS,
-};
+use crate::limits::{HINT_RETRY_MS, HINTS_WALKED_PER_TURN, TRANSFER_CHUNK_BYTES, WATCH_MS};
 use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::io::Lane;
@@ -197,7 +195,7 @@ impl Walk {
             hints.retain(|hint| hint.read((shelf, kind, shard), &mut batch, loaded, env));
             if batch.needs_disk() {
                 self.cursor = from;
-                self.phase = Phase::Reading(batch.load(Task::Handoff, TRANSFER_RETRY_MS, loaded, env));
+                self.phase = Phase::Reading(batch.load(Task::Handoff, loaded, env));
                 return true;
             }
             if !batch.entries.is_empty() {
@@ -320,7 +318,7 @@ impl Delivery {
         }
         let awaited: Vec<NodeId> = to.nodes.into_iter().filter(|&node| node != env.me()).collect();
         let message = batch.into_message(to.role, env.base.view.place(shard), env);
-        let row = bulk::send(Task::Handoff, &awaited, message, TRANSFER_RETRY_MS, env);
+        let row = bulk::send(Task::Handoff, &awaited, message, env);
         if env.is_planted(Mutant::HintForgottenWhenSent) {
             remove(from.shelf, &hints, env);
         }

@@ -8,6 +8,7 @@
 
 use super::attendance::Attendance;
 use crate::limits::{REAP_AGAIN_MS, REAP_RETRY_MS, REAP_STEP_MS_MAX, STRAY_SHARDS_MAX};
+use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::io::Lane;
 use crate::node::pending::{Event, Owner, RowId, Task, Wait};
@@ -28,6 +29,8 @@ pub(super) struct Round {
     /// The present step.
     request: FenceRequest,
     step_deadline: Instant,
+    /// When the members hear of the step again.
+    remind_at: Instant,
     /// Members that have not replied, and members that were not ready and are asked again.
     awaited: Vec<NodeId>,
     not_ready: Vec<NodeId>,
@@ -55,6 +58,7 @@ impl Round {
             promised: Fence(0),
             request: FenceRequest { round, step, fence, excluded, enforced, reaped },
             step_deadline: env.now(),
+            remind_at: env.now(),
             awaited: Vec::new(),
             not_ready: Vec::new(),
             is_refused: false,
@@ -67,8 +71,8 @@ impl Round {
     /// Asks all members that take part for the present step.
     pub(super) fn ask_all(&mut self, env: &mut Env) -> Outcome {
         self.step_deadline = env.now().after_ms(REAP_STEP_MS_MAX);
-        let others = env.base.view.other_members().filter(|node| !self.request.excluded.contains(node));
-        self.ask(others.chain([env.me()]).collect(), env);
+        self.remind_at = env.now().after_ms(REAP_RETRY_MS);
+        self.ask(self.others(env).into_iter().chain([env.me()]).collect(), env);
         self.advance(env)
     }
 
@@ -86,10 +90,14 @@ impl Round {
             {
                 return Outcome::Failed;
             }
-            Event::Due if self.own.is_some() => self.set_timer(REAP_RETRY_MS, env),
             Event::Due => {
-                let members = self.not_ready.drain(..).chain(self.awaited.drain(..)).collect();
-                self.ask(members, env);
+                self.remind(env);
+                if self.awaited.is_empty() {
+                    let members = std::mem::take(&mut self.not_ready);
+                    self.ask(members, env);
+                } else {
+                    self.set_timer(REAP_RETRY_MS, env);
+                }
             }
             Event::Loaded(_) | Event::TableChanged => {}
         }
@@ -112,6 +120,27 @@ impl Round {
                 self.take_own_reply(env);
             }
         }
+    }
+
+    /// Repeats the step while it lasts. A slow member's late reply still counts, and those that have replied hear that
+    /// the round goes on, so that they begin no rival.
+    fn remind(&mut self, env: &mut Env) {
+        if env.now() < self.remind_at || env.is_planted(Mutant::SilentRound) {
+            return;
+        }
+        self.remind_at = env.now().after_ms(REAP_RETRY_MS);
+        for member in self.others(env) {
+            let request = PeerRequest::RaiseFence(self.request.clone());
+            if self.awaited.contains(&member) {
+                env.base.send(member, Lane::Bulk, self.row, request);
+            } else {
+                env.base.notify(member, Lane::Bulk, request);
+            }
+        }
+    }
+
+    fn others(&self, env: &Env) -> Vec<NodeId> {
+        env.base.view.other_members().filter(|node| !self.request.excluded.contains(node)).collect()
     }
 
     fn take_own_reply(&mut self, env: &Env) {

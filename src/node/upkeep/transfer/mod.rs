@@ -228,13 +228,14 @@ impl Transfers {
                 self.postpone(slot, from, env);
                 self.stream(env);
             }
-            // Room does not come back quickly, so the chunk is sent again only when it times out.
+            // Room does not come back quickly, so the chunk is sent again only after a pause.
             Event::Reply(_, PeerReply::Refused(Refusal::Full))
                 if let Some(stream) = self.streams.get_mut(&slot) =>
             {
                 if stream.hold_up() {
                     log::warn!("node {to} does not take sector {sector} yet: it has no room, or is busy");
                 }
+                env.base.pending.wait(id, Wait::until(chunk.retry_at));
             }
             // Tables or fences are being exchanged, which takes only a moment.
             Event::Reply(..) => {
@@ -339,7 +340,7 @@ impl Transfers {
             }
             Next::Chunk(batch, _) if batch.needs_disk() => {
                 stream.phase = Phase::Reading;
-                self.loads.insert(batch.load(Task::Transfer, TRANSFER_RETRY_MS, loaded, env), (slot, from));
+                self.loads.insert(batch.load(Task::Transfer, loaded, env), (slot, from));
             }
             Next::Chunk(batch, next) => {
                 let bytes: usize =
@@ -373,8 +374,7 @@ impl Transfers {
     }
 
     fn send(&mut self, chunk: Chunk, message: PeerRequest, env: &mut Env) {
-        self.chunks
-            .insert(bulk::send(Task::Transfer, &[chunk.slot.to], message, TRANSFER_RETRY_MS, env), chunk);
+        self.chunks.insert(bulk::send(Task::Transfer, &[chunk.slot.to], message, env), chunk);
     }
 
     fn end_chunk(&mut self, id: RowId, has_arrived: bool, env: &mut Env) {

@@ -1,0 +1,73 @@
+//! What requests that wait for a peer ask of it: is it still there, and if only others hear it, who can pass them on.
+
+use super::{Peer, Peers};
+use crate::limits::PEER_SILENT_MS;
+use crate::limits::timeouts::AWAIT_LOOK_MS;
+use crate::node::base::Base;
+use crate::node::io::Lane;
+use crate::types::{Health, Instant, NodeId};
+use crate::wire::Vitals;
+use crate::wire::peer::PeerRequest;
+
+impl Peers {
+    /// A request has waited for a peer for a while. Probes it if it is silent, and returns when to look again.
+    pub fn expect(&mut self, node: NodeId, base: &mut Base) -> Instant {
+        let now = base.now.mono;
+        let look_at = now.after_ms(AWAIT_LOOK_MS);
+        let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.foreground_up) else { return look_at };
+        let round_trip_ms = peer.distance.round_trip_ms();
+        if peer.liveness.hurry(now, round_trip_ms) {
+            base.notify(node, Lane::Foreground, PeerRequest::Probe { epoch: base.view.epoch() });
+        }
+        peer.liveness
+            .unresponsive_at(round_trip_ms)
+            .filter(|&at| at > now)
+            .map_or(look_at, |at| at.min(look_at))
+    }
+
+    /// Records how long ago `witness` heard a peer; `None` if it does not hear it either.
+    pub fn told_of(&mut self, node: NodeId, witness: NodeId, heard_ms_ago: Option<u32>) {
+        let Some(peer) = self.peers.get_mut(&node) else { return };
+        peer.liveness.told(heard_ms_ago);
+        if heard_ms_ago.is_some_and(|ago| u64::from(ago) < PEER_SILENT_MS) {
+            peer.witness = Some(witness);
+        } else {
+            peer.witness.take_if(|known| *known == witness);
+        }
+    }
+
+    /// Whether a peer is well, and has left no probe unanswered.
+    pub fn is_responsive(&self, node: NodeId, now: Instant) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.is_responsive(now))
+    }
+
+    /// The node through which a peer is reached that is cut off from this one.
+    pub fn relay_to(&self, node: NodeId) -> Option<NodeId> {
+        self.peers.get(&node).and_then(|peer| self.relay_of(peer))
+    }
+
+    /// The vitals of a peer that is well or can be reached through a relay. With `now`, it must be responsive too.
+    pub fn vitals_if_serving(&self, node: NodeId, now: Option<Instant>) -> Option<&Vitals> {
+        let peer = self.peers.get(&node)?;
+        let is_heard = now.map_or(peer.is_well(), |now| peer.is_responsive(now));
+        (is_heard || self.relay_of(peer).is_some()).then_some(&peer.heartbeat.vitals)
+    }
+
+    /// The usual round trip to a peer, in milliseconds.
+    pub fn round_trip_ms(&self, node: NodeId) -> u64 {
+        self.peers.get(&node).map_or(0, |peer| peer.distance.round_trip_ms())
+    }
+
+    fn relay_of(&self, peer: &Peer) -> Option<NodeId> {
+        peer.witness.filter(|&witness| {
+            peer.liveness.health() == Health::CutOff && self.is_well(witness, Lane::Foreground)
+        })
+    }
+}
+
+impl Peer {
+    fn is_responsive(&self, now: Instant) -> bool {
+        self.is_well()
+            && self.liveness.unresponsive_at(self.distance.round_trip_ms()).is_none_or(|at| now < at)
+    }
+}

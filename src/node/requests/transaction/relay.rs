@@ -1,0 +1,32 @@
+//! The job that passes a step on to its leader, for a coordinator that is cut off from that one.
+
+use super::job::{For, Job, Next, Replies, Steps, only};
+use crate::limits::{REQUEST_TTL_MS_MAX, STEP_MS};
+use crate::node::env::Env;
+use crate::types::ConnId;
+use crate::wire::client::Reason;
+use crate::wire::peer::{StepReply, StepRequest};
+
+/// A step, and the connection on which it came.
+#[derive(Debug)]
+pub(super) struct Relay(pub(super) ConnId, pub(super) StepRequest);
+
+impl Job for Relay {
+    fn start(&mut self, env: &mut Env) -> Next {
+        let StepRequest { ref address, ref step, wait_ms, .. } = self.1;
+        let waits_until = env.now().after_ms(wait_ms.min(REQUEST_TTL_MS_MAX).into());
+        Next::Steps(Steps {
+            steps: vec![(address.clone(), step.clone())],
+            deadline: waits_until.after_ms(STEP_MS),
+            insists: false,
+            asker: For::Peer(waits_until),
+        })
+    }
+
+    fn on(&mut self, replies: Replies, _: &mut Env) -> Next {
+        // A relay's deadline is no reason for the coordinator to leave the leader.
+        let refused =
+            |reason| StepReply::Refused(if reason == Reason::CONTENDED { Reason::Expired } else { reason });
+        Next::Relayed(self.0, self.1.id, only(replies).unwrap_or_else(refused))
+    }
+}

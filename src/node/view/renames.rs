@@ -1,0 +1,38 @@
+//! When this node learned that a name of a strong keyspace may have passed on.
+//!
+//! A client names keyspaces, and its receipts and records are kept under their ids. So a retry whose first attempt is
+//! older than such a change may not find them, and must not be applied: its outcome is unknown.
+
+use crate::limits::{REQUEST_TTL_MS_MAX, STRONG_STAMP_AHEAD_MS};
+use crate::ring::Table;
+use crate::types::{Instant, KeyspaceId, Stamp, WallMs};
+use std::collections::BTreeMap;
+
+/// By strong keyspace: when it was new or changed in this node's table.
+#[derive(Debug, Default)]
+pub struct Renames(BTreeMap<KeyspaceId, Instant>);
+
+impl Renames {
+    /// The node goes from one table to the next, or starts with a table whose age it does not know. A change of
+    /// durability counts too, because it can move a transaction's record.
+    pub fn follow(&mut self, before: Option<&Table>, table: &Table, now: Instant) {
+        // No client repeats a write for longer.
+        self.0.retain(|_, seen| now < seen.after_ms(REQUEST_TTL_MS_MAX.into()));
+        if table.revisions.range(KeyspaceId::FIRST_STRONG..).next().is_none() {
+            return;
+        }
+        for (&id, keyspace) in table.keyspaces.range(KeyspaceId::FIRST_STRONG..) {
+            if before.and_then(|before| before.keyspaces.get(&id)) != Some(keyspace) {
+                self.0.insert(id, now);
+            }
+        }
+    }
+
+    /// Whether a write with this stamp may be older than the keyspace's name. `time` is the cluster's at `now`.
+    pub fn is_since(&self, keyspace: KeyspaceId, stamp: Stamp, now: Instant, time: WallMs) -> bool {
+        let age_ms = self.0.get(&keyspace).map(|&seen| now.micros_since(seen) / 1000);
+        age_ms.is_some_and(|age_ms| {
+            age_ms < REQUEST_TTL_MS_MAX.into() && stamp.wall().0 + age_ms <= time.0 + STRONG_STAMP_AHEAD_MS
+        })
+    }
+}

@@ -1,0 +1,76 @@
+//! The lease of a lock's key. It is a length of time, counted by its leader's monotonic clock, so that no wall clock
+//! can end or prolong it.
+//!
+//! The register keeps what is left of it, and on whose clock. Another leader cannot know how much has passed since, and
+//! goes on from there. So a lease never ends early, and a change of leader prolongs it by the time since it was last
+//! written. The key's expiry only shows the lease to readers.
+
+use super::{Register, Rules};
+use crate::limits::LEASE_COUNTED_MS;
+use crate::mutant::Mutant;
+use crate::types::{Actor, Incarnation, Instant, NodeId, WallMs};
+use crate::wire::codec::{DecodeError, Reader, Writer};
+use crate::wire::field::Field;
+
+/// A reading of one process's monotonic clock.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct LeaderClock {
+    /// The incarnation whose clock it is.
+    pub id: Actor,
+    /// What it shows.
+    pub now: Instant,
+}
+
+/// What was left of a lease when a leader last counted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Lease {
+    counted: LeaderClock,
+    left_ms: u32,
+}
+
+impl Register {
+    /// Counts its lease down, and deletes the value when that is over. Returns whether the register has changed.
+    pub fn count_lease(&mut self, rules: &Rules) -> bool {
+        let Some(Lease { counted, left_ms }) = self.lease.filter(|_| self.lock().is_none()) else {
+            return false;
+        };
+        let is_own = counted.id == rules.clock.id;
+        let passed_ms = if is_own { rules.clock.now.micros_since(counted.now) / 1000 } else { 0 };
+        let Some(left_ms @ 1..) = u64::from(left_ms).checked_sub(passed_ms) else {
+            self.delete();
+            return true;
+        };
+        let is_shown = |expiry: WallMs| expiry.0.abs_diff(rules.time.latest.0 + left_ms) < LEASE_COUNTED_MS;
+        let shown = self.expiry.filter(|&expiry| is_shown(expiry));
+        if is_own && passed_ms < LEASE_COUNTED_MS && shown.is_some() {
+            return false;
+        }
+        self.start_lease(left_ms as u32, rules);
+        self.expiry = shown.or(self.expiry);
+        true
+    }
+
+    /// Gives the value a lease of this many milliseconds from now.
+    pub(super) fn start_lease(&mut self, left_ms: u32, rules: &Rules) {
+        self.lease = Some(Lease { counted: rules.clock, left_ms })
+            .filter(|_| !rules.planted.is(Mutant::LeaseByWallClock));
+        self.expiry = Some(WallMs(rules.time.latest.0.saturating_add(left_ms.into())));
+    }
+}
+
+impl Field for Lease {
+    const BYTES_MIN: usize = 4 + 4 + 8 + 4;
+
+    fn write(&self, out: &mut Writer) {
+        out.u32(self.counted.id.node.0);
+        out.u32(self.counted.id.incarnation.0);
+        out.u64(self.counted.now.0);
+        out.u32(self.left_ms);
+    }
+
+    fn read(reader: &mut Reader, _: &'static str) -> Result<Self, DecodeError> {
+        let id = Actor { node: NodeId(reader.u32()?), incarnation: Incarnation(reader.u32()?) };
+        let counted = LeaderClock { id, now: Instant(reader.u64()?) };
+        Ok(Self { counted, left_ms: reader.u32()? })
+    }
+}

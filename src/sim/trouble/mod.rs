@@ -1,0 +1,59 @@
+//! One trouble at a time on a cluster that is otherwise well, with checks of what clients feel of it.
+//!
+//! The weather of other runs asks only that answers are right. Here requests must also succeed: while the cluster is
+//! merely slow, and again soon after a trouble has ended.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `stage` | the cluster, its clients and their calls |
+//! | `slowness` | far nodes, slow and stalled disks, hot keys, lost leaders |
+//! | `upkeep` | the removal of dead keys, and moves, under such troubles |
+//! | `clocks` | steps of all wall clocks at once |
+
+mod clocks;
+mod slowness;
+mod stage;
+mod upkeep;
+
+use crate::mutant::Planted;
+use stage::Stage;
+
+/// What a trouble does to a stage. The error says which promise was broken.
+type Script = fn(&mut Stage) -> Result<(), String>;
+
+/// Each trouble, with the number of its nodes. Seeds take them in turn.
+const TROUBLES: [(&str, u8, Script); 14] = [
+    ("far nodes", 3, slowness::far_nodes),
+    ("slow disks", 3, slowness::slow_disks),
+    ("a stall", 3, slowness::stall),
+    ("a lost leader", 4, slowness::lost_leader),
+    ("a rift", 3, slowness::rift),
+    ("a leader without its owners", 4, slowness::stranded_leader),
+    ("a crowd on one key", 3, slowness::crowd),
+    ("pauses in turn", 3, upkeep::pauses_in_turn),
+    ("a join on very slow disks", 3, upkeep::slow_join),
+    ("deletes on very slow disks", 3, upkeep::slow_reaping),
+    ("a node that dies while it joins", 3, upkeep::stuck_move),
+    ("a lock under stepping clocks", 3, clocks::lock),
+    ("clocks that were ahead", 3, clocks::dead_keys),
+    ("a TTL in a transaction", 3, clocks::ttl_of_commit),
+];
+
+/// Seeds that cover each trouble once.
+pub const TROUBLE_COUNT: u64 = TROUBLES.len() as u64;
+
+/// Runs the trouble of one seed.
+///
+/// # Errors
+/// The trouble's name, and the promise that was broken.
+pub fn run_trouble(seed: u64, planted: Planted) -> Result<(), String> {
+    let (name, nodes, script) = TROUBLES[(seed % TROUBLE_COUNT) as usize];
+    let played =
+        Stage::new(seed, nodes, planted).and_then(|mut stage| script(&mut stage).and(stage.finish()));
+    played.map_err(|broken| format!("{name}: {broken}"))
+}
+
+/// Fails with the text unless the promise holds.
+fn insist(holds: bool, broken: impl FnOnce() -> String) -> Result<(), String> {
+    if holds { Ok(()) } else { Err(broken()) }
+}

@@ -1,0 +1,143 @@
+//! Troubles that make a cluster slow or take a leader away. A hot key must be served through them, or soon after.
+
+use super::insist;
+use super::stage::{Stage, command, get, transact};
+use crate::client::Call;
+use crate::limits::{REQUEST_TTL_MS, ROUND_TRIP_MS_MAX};
+use crate::wire::client::{Action, Condition, Op, Transaction};
+
+const HOT: &str = "hot";
+/// The time between two calls on the hot key.
+const GAP_MS: u64 = 20;
+/// One in this many calls is a transaction.
+const TRANSACTION_EVERY: usize = 10;
+const IN_TIME_MS: u64 = REQUEST_TTL_MS as u64;
+/// The longest call of a cluster that is well.
+const QUICK_MS: u64 = 100;
+/// The longest call whose leader is lost.
+const FAILOVER_MS: u64 = 500;
+
+/// Mostly increments of the hot key, some reads of it, and a few transactions in its shard that share no key.
+fn mixed(number: usize) -> Call {
+    let beside = |name: &str| Op::increment(format!("{{{HOT}}}{name}{number}"), 1);
+    match number % TRANSACTION_EVERY {
+        0 => transact(Transaction::new().then(beside("a")).then(beside("b"))),
+        1 | 2 => get(HOT),
+        _ => command(HOT, Condition::Always, Action::Add(1)),
+    }
+}
+
+pub(super) fn far_nodes(stage: &mut Stage) -> Result<(), String> {
+    let round_trip_ms =
+        if stage.rng.once_in(2) { ROUND_TRIP_MS_MAX } else { stage.rng.range(80, ROUND_TRIP_MS_MAX) };
+    stage.world.between_nodes_us = round_trip_ms * 1000 / 2;
+    serves_without_elections(stage, &format!("at a round trip of {round_trip_ms} ms"))
+}
+
+pub(super) fn slow_disks(stage: &mut Stage) -> Result<(), String> {
+    let sync_ms = if stage.rng.once_in(2) { 250 } else { stage.rng.range(60, 250) };
+    stage.set_syncs(sync_ms);
+    serves_without_elections(stage, &format!("with syncs of {sync_ms} ms"))
+}
+
+/// Some disks or processes stand still under load.
+pub(super) fn stall(stage: &mut Stage) -> Result<(), String> {
+    let (sync_ms, stall_ms) = (stage.rng.range(1, 60), stage.rng.range(500, 5000));
+    let (is_of_disks, victims) = (stage.rng.once_in(2), stage.rng.range(1, 7));
+    stage.set_syncs(sync_ms);
+    stage.load(2000, GAP_MS, mixed);
+    for node in (0..stage.nodes.len()).filter(|node| victims >> node & 1 == 1) {
+        match is_of_disks {
+            true => {
+                stage.world.procs[stage.nodes[node].0].disk_stalled_until =
+                    stage.world.now_us + stall_ms * 1000;
+            }
+            false => stage.pause(node, stall_ms),
+        }
+    }
+    stage.load(stall_ms + 2000, GAP_MS, mixed);
+    let after = stage.load(4000, GAP_MS, mixed);
+    let what = if is_of_disks { "disks" } else { "processes" };
+    stage.all_succeed(
+        after,
+        15 * sync_ms + QUICK_MS,
+        &format!("2 s after a stall of {what} {victims:03b} for {stall_ms} ms"),
+    )
+}
+
+/// The hot key's leader is killed, paused or cut off for five seconds.
+pub(super) fn lost_leader(stage: &mut Stage) -> Result<(), String> {
+    let leader = stage.owners(HOT)[0];
+    let others: Vec<usize> = (0..stage.nodes.len()).filter(|&node| node != leader).collect();
+    stage.load_through(&others, 1000, GAP_MS, mixed);
+    let (proc, way) = (stage.nodes[leader], stage.rng.below(4));
+    for &other in &others {
+        let other = stage.nodes[other];
+        stage
+            .world
+            .blocked
+            .extend([(proc, other), (other, proc)].into_iter().take(way.saturating_sub(1) as usize));
+    }
+    match way {
+        0 => stage.world.crash(proc, false),
+        1 => stage.pause(leader, 5000),
+        _ => {}
+    }
+    let calls = stage.load_through(&others, 4000, GAP_MS, mixed);
+    let how = ["killed", "paused", "cut off one way", "cut off"][way as usize];
+    stage.all_succeed(calls, FAILOVER_MS, &format!("with the leader {how}"))
+}
+
+/// The leader and one other owner cannot reach each other. The third reaches both.
+pub(super) fn rift(stage: &mut Stage) -> Result<(), String> {
+    let owners = stage.owners(HOT);
+    let other = owners[1 + stage.rng.below(2) as usize];
+    stage.world.part(stage.nodes[owners[0]], stage.nodes[other]);
+    stage.load(3000, GAP_MS, mixed);
+    serves_without_elections(stage, "in a rift between two owners")
+}
+
+/// The leader reaches no other owner, but a node that owns nothing of its shard reaches all.
+pub(super) fn stranded_leader(stage: &mut Stage) -> Result<(), String> {
+    let owners = stage.owners(HOT);
+    let bridge: Vec<usize> = (0..stage.nodes.len()).filter(|node| !owners.contains(node)).collect();
+    stage.load_through(&bridge, 1000, GAP_MS, mixed);
+    owners[1..].iter().for_each(|&other| stage.world.part(stage.nodes[owners[0]], stage.nodes[other]));
+    let calls = stage.load_through(&bridge, 8000, GAP_MS, mixed);
+    stage.all_succeed(calls, 2 * FAILOVER_MS, "through a node that hears all owners")
+}
+
+/// Transactions ask for one key many times as often as it can be locked. Plain writes meet their locks.
+pub(super) fn crowd(stage: &mut Stage) -> Result<(), String> {
+    let sync_ms = stage.rng.range(20, 80);
+    stage.set_syncs(sync_ms);
+    // The hot key is the lower or the higher one, and others wait for a key that a waiting transaction holds.
+    let own = if stage.rng.once_in(2) { "account" } else { "user" };
+    let calls = stage.load(10_000, GAP_MS, |number| match number % 5 {
+        0 => command(&format!("{own}{}", (number - 1) % 100), Condition::Always, Action::Add(1)),
+        _ => transact(
+            Transaction::new()
+                .then(Op::increment(HOT, 1))
+                .then(Op::increment(format!("{own}{}", number % 100), 1)),
+        ),
+    });
+    let (_, unknown) = stage.count(calls);
+    insist(unknown == 0, || format!("with syncs of {sync_ms} ms, {unknown} outcomes are unknown"))?;
+    let total =
+        stage.ask(0, command(HOT, Condition::Always, Action::Add(0))).ok().and_then(|answer| answer.effect());
+    // A transaction holds the key for up to four rounds, of which each waits for two syncs at most.
+    let (committed, expected) = (total.map_or(0, |effect| effect.number), 10_000 / (8 * sync_ms as i64));
+    insist(committed >= expected, || format!("with syncs of {sync_ms} ms, only {committed} have committed"))?;
+    let after = stage.load(2000, 50, mixed);
+    stage.all_succeed(after, IN_TIME_MS, "after the crowd")
+}
+
+/// Once the nodes have measured the trouble, every call succeeds and every leader keeps its term.
+fn serves_without_elections(stage: &mut Stage, when: &str) -> Result<(), String> {
+    stage.pass(3000);
+    let before = stage.elections();
+    let calls = stage.load(8000, GAP_MS, mixed);
+    stage.all_succeed(calls, IN_TIME_MS, when)?;
+    let elections = stage.elections() - before;
+    insist(elections == 0, || format!("{when}, there were {elections} elections"))
+}

@@ -1,0 +1,223 @@
+//! A cluster on a fair network with a strong keyspace, a client at each node, and the record of their calls.
+
+use super::insist;
+use crate::client::{self, Call, CallId, ErrorKind, Item, Outcome, Target};
+use crate::mutant::Planted;
+use crate::ring::{Durability, KeyspaceSettings};
+use crate::sim::boot::open_node;
+use crate::sim::climate::Climate;
+use crate::sim::process::ProcId;
+use crate::sim::rng::Rng;
+use crate::sim::swarm::Tuning;
+use crate::sim::world::{Outside, World};
+use crate::types::Shard;
+use crate::wire::client::{Action, ClientRequest, Command, Condition, Transaction, TransactionCall};
+use std::ops::Range;
+
+pub(super) const KEYSPACE: &str = "strong";
+const SECTORS: u16 = 16;
+const TUNING: Tuning = Tuning { cache_bytes: 1 << 20, segment_bytes: 1 << 20, ..Tuning::SMALL };
+
+/// See the module.
+pub(super) struct Stage {
+    pub(super) world: World,
+    pub(super) rng: Rng,
+    pub(super) nodes: Vec<ProcId>,
+    /// The client of each node.
+    clients: Vec<ProcId>,
+    calls: Vec<Made>,
+    planted: Planted,
+}
+
+/// A call.
+pub(super) struct Made {
+    pub(super) began_ms: u64,
+    /// When it ended, and how.
+    pub(super) ended: Option<(u64, Outcome)>,
+}
+
+/// A run of consecutive calls.
+pub(super) type Calls = Range<usize>;
+
+impl Stage {
+    pub(super) fn new(seed: u64, nodes: u8, planted: Planted) -> Result<Self, String> {
+        let mut rng = Rng::new(seed);
+        let mut world = World::new(rng.any(), Climate::FAIR);
+        let clients = world.form((nodes, SECTORS), TUNING, &mut rng, planted)?;
+        let nodes = world.nodes().map(|(proc, _)| proc).collect();
+        let mut stage = Self { world, rng, nodes, clients, calls: Vec::new(), planted };
+        let settings = KeyspaceSettings::strong(3, Durability::Sync);
+        let request = ClientRequest::CreateKeyspace { name: KEYSPACE.to_owned(), settings };
+        let admin = stage.world.add_client("admin", "manager", &mut stage.rng);
+        stage.clients.push(admin);
+        stage
+            .ask(stage.nodes.len(), Call::Ask { to: Target::Manager, request })
+            .map_err(|error| error.text)?;
+        stage.clients.pop();
+        stage.pass(3000);
+        Ok(stage)
+    }
+
+    /// Fails if a process has ended by itself.
+    pub(super) fn finish(&self) -> Result<(), String> {
+        insist(self.world.fatal.is_empty(), || self.world.fatal.join("; "))
+    }
+
+    pub(super) fn now_ms(&self) -> u64 {
+        self.world.now_us / 1000
+    }
+
+    pub(super) fn pass(&mut self, ms: u64) {
+        let until_us = self.world.now_us + ms * 1000;
+        self.world.order(ms * 1000, Outside::Fault);
+        while self.world.now_us < until_us {
+            self.step();
+        }
+    }
+
+    /// Begins a call at the client of the node with this index.
+    pub(super) fn call(&mut self, client: usize, request: Call) -> usize {
+        let call = CallId(self.calls.len() as u64);
+        self.calls.push(Made { began_ms: self.now_ms(), ended: None });
+        self.world.tell_client(self.clients[client], client::Input::Call { call, request, ttl_ms: 0 });
+        self.calls.len() - 1
+    }
+
+    /// Makes a call, and waits for its outcome.
+    pub(super) fn ask(&mut self, client: usize, request: Call) -> Outcome {
+        let call = self.call(client, request);
+        loop {
+            match &self.calls[call].ended {
+                Some((_, outcome)) => return outcome.clone(),
+                None => self.step(),
+            }
+        }
+    }
+
+    /// For `ms`, begins a call every `gap_ms` at the next client, whether or not earlier ones have ended. `make` gets
+    /// the call's number.
+    pub(super) fn load(&mut self, ms: u64, gap_ms: u64, make: impl Fn(usize) -> Call) -> Calls {
+        let all: Vec<usize> = (0..self.clients.len()).collect();
+        self.load_through(&all, ms, gap_ms, make)
+    }
+
+    /// Does [`load`](Self::load) with some of the clients.
+    pub(super) fn load_through(
+        &mut self,
+        clients: &[usize],
+        ms: u64,
+        gap_ms: u64,
+        make: impl Fn(usize) -> Call,
+    ) -> Calls {
+        let first = self.calls.len();
+        for &client in clients.iter().cycle().take((ms / gap_ms) as usize) {
+            self.call(client, make(self.calls.len()));
+            self.pass(gap_ms);
+        }
+        first..self.calls.len()
+    }
+
+    /// The calls, once all have ended.
+    pub(super) fn ended(&mut self, calls: Calls) -> impl Iterator<Item = (u64, &Outcome)> {
+        while self.calls[calls.clone()].iter().any(|call| call.ended.is_none()) {
+            self.pass(100);
+        }
+        self.calls[calls]
+            .iter()
+            .filter_map(|call| call.ended.as_ref().map(|(at, it)| (at - call.began_ms, it)))
+    }
+
+    /// Insists that all these calls succeed, each within `within_ms`.
+    pub(super) fn all_succeed(&mut self, calls: Calls, within_ms: u64, when: &str) -> Result<(), String> {
+        let count = calls.len();
+        let is_bad = |(took_ms, outcome): &(u64, &Outcome)| outcome.is_err() || *took_ms > within_ms;
+        let bad: Vec<_> = self.ended(calls).filter(is_bad).collect();
+        insist(bad.is_empty(), || {
+            let (took_ms, error) =
+                (bad[0].0, bad[0].1.as_ref().err().map_or("it succeeded", |error| &error.text));
+            format!(
+                "{when}, {} of {count} calls failed or were late; the first after {took_ms} ms: {error}",
+                bad.len()
+            )
+        })
+    }
+
+    /// How many of these calls have succeeded, and how many have an unknown outcome.
+    pub(super) fn count(&mut self, calls: Calls) -> (usize, usize) {
+        self.ended(calls).fold((0, 0), |(done, unknown), (_, outcome)| match outcome {
+            Ok(_) => (done + 1, unknown),
+            Err(error) => (done, unknown + usize::from(error.kind == ErrorKind::Unknown)),
+        })
+    }
+
+    /// The elections that all nodes have begun.
+    pub(super) fn elections(&self) -> u64 {
+        self.world.nodes().map(|(_, node)| node.strong_counts().elections).sum()
+    }
+
+    /// The most keys that a node holds in the strong keyspace or the default one, dead or alive.
+    pub(super) fn keys_held(&self, keyspace: &str) -> u64 {
+        let is_wanted = |shard: &Shard| shard.0.is_strong() == (keyspace == KEYSPACE);
+        let held = |node: &crate::node::Node| {
+            let shards = node.engine().places(Shard::default()).filter(is_wanted);
+            shards.map(|shard| node.engine().walk(shard, None).count() as u64).sum()
+        };
+        self.world.nodes().map(|(_, node)| held(node)).max().unwrap_or(0)
+    }
+
+    /// The indexes of a strong key's owners, its leader first.
+    pub(super) fn owners(&self, key: &str) -> Vec<usize> {
+        let Some(table) = self.world.nodes().find_map(|(_, node)| node.table()) else { return Vec::new() };
+        let procs =
+            table.slots(table.sector_of(key.as_bytes()), 3).iter().map(|it| self.world.proc_of(it.holder()));
+        procs.filter_map(|proc| self.nodes.iter().position(|&node| Some(node) == proc)).collect()
+    }
+
+    /// Stops a node's process for a while.
+    pub(super) fn pause(&mut self, node: usize, ms: u64) {
+        self.world.procs[self.nodes[node].0].paused_until = self.world.now_us + ms * 1000;
+    }
+
+    /// Gives every sync on every disk this length.
+    pub(super) fn set_syncs(&mut self, ms: u64) {
+        self.world.procs.iter_mut().for_each(|process| process.sync_us = Some(ms * 1000));
+    }
+
+    /// Starts a node: a further one, or one that was killed.
+    pub(super) fn start(&mut self, proc: ProcId) -> Result<(), String> {
+        let running = open_node(&mut self.world.procs[proc.0], TUNING, self.rng.any().into(), self.planted)?;
+        self.world.begin(proc, running);
+        Ok(())
+    }
+
+    fn step(&mut self) {
+        self.world.step();
+        for (_, call, outcome) in std::mem::take(&mut self.world.done) {
+            self.calls[call.0 as usize].ended = Some((self.now_ms(), outcome));
+        }
+    }
+}
+
+/// A command on a strong key.
+pub(super) fn command(key: &str, condition: Condition, action: Action) -> Call {
+    Command::new(condition, action).call(Item::new(KEYSPACE, key.to_owned()))
+}
+
+pub(super) fn get(key: &str) -> Call {
+    Call::Get { item: Item::new(KEYSPACE, key.to_owned()) }
+}
+
+/// A put of a new key that expires after half a second.
+pub(super) fn short_lived(keyspace: &str, number: usize) -> Call {
+    let item = Item { ttl_ms: Some(500), ..Item::new(keyspace, format!("short{number}")) };
+    Call::Put { item, value: "v".into(), context: None }
+}
+
+/// A transaction in the strong keyspace.
+pub(super) fn transact(transaction: Transaction) -> Call {
+    transaction_call(TransactionCall::Run(transaction))
+}
+
+pub(super) fn transaction_call(call: TransactionCall) -> Call {
+    call.call(KEYSPACE).unwrap_or_else(|_| get(""))
+}
