@@ -8,6 +8,7 @@ use crate::wire::client::{ClientReply, ClusterCommand, ContactInfo, DataReply, D
 use crate::wire::encode_table;
 
 mod addresses;
+mod cut_off;
 mod denied;
 mod slow;
 mod strong;

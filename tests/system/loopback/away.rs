@@ -188,7 +188,7 @@ fn a_node_that_was_killed_is_down_within_two_seconds() {
 }
 
 /// Has a node drop messages from and to the others of these ids.
-fn drop_from(server: &Server, ids: &[NodeId]) {
+pub(super) fn drop_from(server: &Server, ids: &[NodeId]) {
     let reply = Client::of(&server.addr()).ask(&ClientRequest::Faults { drop_from: ids.to_vec() });
     assert_eq!(reply, Ok(ClientReply::FaultsSet));
 }

@@ -3,10 +3,12 @@
 use crate::common::cluster::{Cluster, status_of};
 use crate::common::preload::Preload;
 use crate::common::process::Server;
-use crate::common::wait_until;
-use gtstore::client::{Store, StoreOptions};
+use crate::common::{PATIENCE, wait_until};
+use gtstore::client::{Action, Command, Condition, Store, StoreOptions};
+use gtstore::ring::Durability;
 use std::fs;
 use std::ops::Range;
+use std::time::Duration;
 
 const HOUR_MS: u64 = 3_600_000;
 const HOURS_OFF: u64 = 5;
@@ -102,4 +104,27 @@ fn values_outlive_one_clock_that_is_ahead_for_long() {
 #[test]
 fn values_outlive_two_nodes_whose_clocks_were_believed() {
     outlives_wrong_clocks(0..2, &["--reap-after", "1"], have_values_emptied);
+}
+
+#[test]
+fn no_step_of_all_clocks_frees_a_held_lock_or_keeps_an_abandoned_one() {
+    let Some(clock) = Preload::new("wall") else { return };
+    let mut cluster = Cluster::new(3, 3);
+    for at in 0..3 {
+        cluster.nodes[at].kill();
+        clock.load_into(&mut cluster.nodes[at]);
+        cluster.start_node(at);
+    }
+    cluster.settle();
+    cluster.create_strong("locks", Durability::Sync);
+    let (mut store, lease) = (cluster.store_in("locks", 0), Duration::from_secs(8));
+    let held = store.lock("held", lease).unwrap();
+    clock.order(&(HOURS_OFF * 3600).to_string());
+    assert!(!matches!(store.try_lock("held", lease, lease / 2), Ok(Some(_))), "a second holder");
+    assert!(held.is_held());
+
+    let take = Command::new(Condition::Absent, Action::Lease { holder: "dead".into(), ms: 2000 });
+    wait_until("a lock that nobody renews", || store.execute("abandoned", &take).ok());
+    clock.order("0");
+    assert!(store.try_lock("abandoned", lease, PATIENCE).unwrap().is_some(), "it lasts for hours");
 }

@@ -16,6 +16,7 @@ mod expiry;
 mod failed_sync;
 mod failures;
 mod keyspaces;
+mod leaders;
 mod members;
 mod membership;
 mod repair;
