@@ -132,8 +132,15 @@ impl Ledger {
 
     /// Records a certificate that `certs init` has signed, unless it is refused or there is no room.
     pub fn adopt(&mut self, certificate: &Certificate, now: WallMs) {
-        if let Some(grant) = Grant::after(certificate).filter(|_| self.refusal(certificate).is_none()) {
-            let _ = self.record(&grant, certificate.ends, now);
+        let Some(grant) = Grant::after(certificate).filter(|_| self.refusal(certificate).is_none()) else {
+            return;
+        };
+        let is_later = self.holder(grant.holder).is_some_and(|issued| issued.ends < certificate.ends);
+        if let Ok(issued) = self.record(&grant, certificate.ends, now)
+            && is_later
+        {
+            // The manager's last certificate is replaced, and must not pass for one of a wrong clock.
+            issued.signed = (0, 0);
         }
     }
 
@@ -288,11 +295,12 @@ impl Ledger {
     }
 
     /// Whether a certificate has expired only because the manager's clock was behind: it is its holder's latest, and
-    /// has replaced one that was signed on a later day and is still valid. The key of any other may have leaked.
+    /// has replaced one that was signed on a later day and is valid now. The key of any other may have leaked.
     fn was_signed_behind(&self, old: &Certificate, grant: &Grant, now: WallMs) -> bool {
         let Some(Issued { ends, signed: (day, 1..), .. }) = self.holder(grant.holder) else { return false };
         let is_latest = old.begins.0.saturating_add(BACKDATE_MS) / DAY_MS == *day;
-        is_latest && ends.0.saturating_sub(grant.terms.valid_ms) / DAY_MS > *day && *ends > now
+        let replaced_signed = WallMs(ends.0.saturating_sub(grant.terms.valid_ms));
+        is_latest && replaced_signed.0 / DAY_MS > *day && (replaced_signed..*ends).contains(&now)
     }
 
     fn decide_invited(

@@ -220,6 +220,27 @@ fn a_certificate_of_a_wrong_clock_is_renewed_and_no_other_that_has_expired() {
 }
 
 #[test]
+fn an_expired_certificate_stays_so_when_init_signs_its_successor() {
+    let mut ledger = Ledger::default();
+    let expired = join(&mut ledger, "admin", false, 1);
+    let now = later(3 * DAY_MS);
+    let successor = signed(&Grant::after(&expired).unwrap(), now);
+    ledger.adopt(&successor, now);
+    assert!(renew(&mut ledger, &expired, now).unwrap_err().contains("has expired"));
+    assert!(renew(&mut ledger, &successor, now).is_ok());
+}
+
+#[test]
+fn a_clock_that_was_ahead_once_does_not_prolong_a_later_certificate() {
+    let mut ledger = Ledger::default();
+    let first = join(&mut ledger, "ann", false, 1);
+    let ahead = later(400 * DAY_MS);
+    let future = renew(&mut ledger, &signed(&Grant::after(&first).unwrap(), ahead), ahead).unwrap();
+    let healed = renew(&mut ledger, &future, NOW).unwrap();
+    assert!(renew(&mut ledger, &healed, later(2 * DAY_MS)).unwrap_err().contains("has expired"));
+}
+
+#[test]
 fn dropping_a_user_ends_a_certificate_from_the_future_too() {
     let mut ledger = Ledger::default();
     let first = join(&mut ledger, "ann", false, 1);
