@@ -405,6 +405,11 @@ impl Store {
         Ok(self.done.pop_front())
     }
 
+    /// Whether a server has been reached, and each so far has had this capability of [`hello`](crate::wire::hello).
+    pub(crate) fn servers_have(&self, capability: u64) -> bool {
+        self.conns.servers_have(capability)
+    }
+
     /// Lets another thread end the current or next wait in [`next_done_or_woken`](Self::next_done_or_woken).
     pub(crate) fn waker(&self) -> Arc<mio::Waker> {
         self.net.waker()

@@ -17,6 +17,8 @@ pub(super) struct ClientConns {
     id: ClientId,
     /// Further bits for the `capabilities` of each Hello.
     pub(super) capabilities: u64,
+    /// The capabilities that every server so far has had; `None` before the first Welcome.
+    agreed: Option<u64>,
     conns: BTreeMap<ServerId, ConnId>,
     servers: BTreeMap<ConnId, ServerId>,
 }
@@ -24,7 +26,7 @@ pub(super) struct ClientConns {
 impl ClientConns {
     /// Creates an empty map for the client `id`.
     pub(super) fn new(id: ClientId) -> Self {
-        Self { id, capabilities: 0, conns: BTreeMap::new(), servers: BTreeMap::new() }
+        Self { id, capabilities: 0, agreed: None, conns: BTreeMap::new(), servers: BTreeMap::new() }
     }
 
     /// Translates a network event into a client input. Returns `None` for other connections.
@@ -33,6 +35,7 @@ impl ClientConns {
         match event {
             NetEvent::Connected { .. } => Some(Input::Connected { server }),
             NetEvent::Welcomed { welcome, .. } => {
+                self.agreed = Some(self.agreed.unwrap_or(u64::MAX) & welcome.capabilities);
                 Some(Input::Welcomed { server, by: welcome.server, cluster_id: welcome.cluster_id })
             }
             NetEvent::Frame { conn, frame } => match ClientReply::decode(frame.kind, frame.body) {
@@ -82,6 +85,11 @@ impl ClientConns {
         None
     }
 
+    /// Whether a server has been reached, and each so far has had this capability.
+    pub(super) fn servers_have(&self, capability: u64) -> bool {
+        self.agreed.is_some_and(|agreed| agreed & capability != 0)
+    }
+
     /// Closes all connections, and returns the inputs that tell the client so.
     pub(super) fn close(&mut self, net: &mut Net) -> Vec<Input> {
         std::mem::take(&mut self.servers).into_keys().for_each(|conn| net.close(conn));
@@ -93,5 +101,35 @@ impl ClientConns {
         let conn = self.conns.remove(&server)?;
         self.servers.remove(&conn);
         Some(conn)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::ClusterId;
+    use crate::wire::hello::{EXPIRY_TIMES, PACKS, Server, Welcome};
+
+    #[test]
+    fn a_capability_counts_only_if_every_server_has_had_it() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let (mut net, mut conns) = (Net::new().unwrap(), ClientConns::new(ClientId(1)));
+        let (addr, cluster_id) = (listener.local_addr().unwrap().to_string(), ClusterId(1));
+        let mut seen = vec![conns.servers_have(EXPIRY_TIMES)];
+        for (number, capabilities) in (0..).zip([PACKS | EXPIRY_TIMES, PACKS, PACKS | EXPIRY_TIMES]) {
+            let (server, incarnation) = (ServerId(number), Incarnation(0));
+            conns.carry_out(&mut net, Output::Dial { server, addr: addr.clone(), cluster_id });
+            let welcome = Welcome {
+                version: 1,
+                cluster_id,
+                server: Server::Manager,
+                incarnation,
+                capabilities,
+                nonce: 0,
+            };
+            conns.input(&mut net, NetEvent::Welcomed { conn: conns.conns[&server], welcome });
+            seen.push(conns.servers_have(EXPIRY_TIMES));
+        }
+        assert_eq!(seen, [false, true, false, false]);
     }
 }

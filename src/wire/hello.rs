@@ -27,8 +27,11 @@ const SERVER_VERSIONS: (u16, u16) = (6, 6);
 pub const PACKS: u64 = 1;
 /// The bit of `capabilities` by which a client inside a server asks for the addresses that nodes use among themselves.
 pub const INSIDE: u64 = 2;
+/// The bit of `capabilities` for a time of expiry in a write's `ttl_ms`. A server without it reads that as a span that
+/// never ends.
+pub const EXPIRY_TIMES: u64 = 4;
 /// All capabilities of this build.
-const CAPABILITIES: u64 = PACKS;
+const CAPABILITIES: u64 = PACKS | EXPIRY_TIMES;
 
 /// Marks the text of a failed dial that a repeat cannot mend: a wrong login, or a certificate that is not trusted.
 pub const DENIED: &str = "access denied";

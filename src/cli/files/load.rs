@@ -10,6 +10,7 @@ use crate::shell::blocking::{IN_FLIGHT_BYTES, entry, written};
 use crate::shell::clock::Clock;
 use crate::shell::console::say;
 use crate::text::quoted;
+use crate::wire::hello::EXPIRY_TIMES;
 use ahash::AHashMap;
 use bytes::Bytes;
 use std::collections::hash_map::Entry;
@@ -186,8 +187,11 @@ impl<'a> Load<'a> {
     fn put(&mut self, writing: Waiting, value: Vec<u8>, context: Option<Context>, tally: &mut Tally) {
         let mut item = self.item(&writing.key, self.store.options().w);
         item.ttl_ms = match writing.lifetime {
-            // A TTL of 0 would mean no expiry.
-            Some(until @ Lifetime::Until(at)) => at.as_ttl().or_else(|| Some(tally.left_ms(until).max(1))),
+            Some(until @ Lifetime::Until(at)) => {
+                let exact = at.as_ttl().filter(|_| self.store.servers_have(EXPIRY_TIMES));
+                // A TTL of 0 would mean no expiry.
+                Some(exact.unwrap_or_else(|| tally.left_ms(until).max(1)))
+            }
             Some(Lifetime::For(ms)) => Some(ms),
             None => item.ttl_ms,
         };
