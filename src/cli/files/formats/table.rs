@@ -88,12 +88,18 @@ pub(super) fn field_names(header: &[Vec<u8>]) -> impl Iterator<Item = String> {
 /// Removes the apostrophes that an export has added to a row with the mark that `csv` describes.
 fn remove_guards(cells: &mut [Vec<u8>], ended_in_quotes: bool, sink: &mut Sink<'_>) {
     let [key, value, _] = cells else { return };
+    let is_guarded = |cell: &[u8]| {
+        cell.strip_prefix(b"'").and_then(|rest| str::from_utf8(rest).ok()).is_some_and(is_formula)
+    };
+    // An export marks only rows with a formula. Other programs have their own reasons for quotes.
+    if !is_guarded(key) && !is_guarded(value) {
+        return;
+    }
+    if !ended_in_quotes {
+        return sink.note("an apostrophe before a formula was kept as part of its cell");
+    }
     for cell in [key, value].into_iter().filter(|cell| cell.starts_with(b"'")) {
-        if ended_in_quotes {
-            cell.remove(0);
-        } else if str::from_utf8(&cell[1..]).is_ok_and(is_formula) {
-            sink.note("an apostrophe before a formula was kept as part of its cell");
-        }
+        cell.remove(0);
     }
 }
 

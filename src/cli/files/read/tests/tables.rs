@@ -107,6 +107,8 @@ fn only_the_apostrophes_that_an_export_has_added_are_removed() {
     piped("key,value,expires_ms\n''a,'=1,\"\"\nb,'-x,\"4102444800000\"\n").is("'a==1|b=-x");
     piped("key,value,expires_ms\n'a,'=1,\n").is("'a='=1").says("an apostrophe before a formula was kept");
     piped("\"key\",\"value\",\"expires_ms\"\n\"a\",\"'=1\",\"\"\n").is("a='=1");
+    // PostgreSQL's FORCE_QUOTE leaves the header without quotes.
+    piped("key,value,expires_ms\n\"'s\",\"'tis\",\"\"\n").is("'s='tis");
     piped("key,value,note\na,'=1,\"x\"\n").is("a='=1");
 }
 
