@@ -152,6 +152,14 @@ fn a_connection_keeps_its_choices_until_reset() {
 }
 
 #[test]
+fn a_monitor_is_shown_a_number_for_a_named_keyspace() {
+    let mut stage = Stage::new();
+    assert_eq!((stage.ask(ONE, "SELECT default"), stage.ask(TWO, "MONITOR")), ("+OK".into(), "+OK".into()));
+    stage.ask(ONE, "GET k");
+    assert_eq!(stage.heard(TWO), r#"+1099511627.776000 [16 default@192.0.2.9:5] "GET" "k""#);
+}
+
+#[test]
 fn one_client_can_watch_pause_and_close_another() {
     let mut stage = Stage::new();
     assert_eq!(stage.ask(TWO, "CONFIG SET slowlog-log-slower-than 0;MONITOR"), "+OK +OK");

@@ -4,7 +4,7 @@ use super::pipeline::Reach;
 use crate::histogram::Histogram;
 use crate::redis::call::Call;
 use crate::redis::reply::Reply;
-use crate::redis::run::Database;
+use crate::redis::run::{DATABASES, Database};
 use crate::types::{ConnId, Instant, Now, WallMs};
 use bytes::Bytes;
 use core::net::SocketAddr;
@@ -87,7 +87,7 @@ impl Activity {
             return;
         }
         let (seconds, ms) = (now.wall.0 / 1000, now.wall.0 % 1000);
-        let _ = write!(self.lines, "+{seconds}.{ms:03}000 [{} {peer}]", label(database));
+        let _ = write!(self.lines, "+{seconds}.{ms:03}000 [{}]", origin(database, peer));
         // These may carry a password.
         let shown = if matches!(call.spec.name, "auth" | "hello") { 1 } else { SHOWN_WORDS_MAX };
         for word in call.args.iter().take(shown) {
@@ -151,11 +151,11 @@ impl Activity {
     }
 }
 
-/// A database as SELECT names it.
-fn label(database: &Database) -> String {
+/// Where a command comes from, for MONITOR. Clients read a number without a sign, and then one word.
+fn origin(database: &Database, peer: SocketAddr) -> String {
     match database {
-        Database::Numbered(number) => number.to_string(),
-        Database::Named(name) => name.to_string(),
+        Database::Numbered(number) => format!("{number} {peer}"),
+        Database::Named(name) => format!("{DATABASES} {name}@{peer}"),
     }
 }
 
