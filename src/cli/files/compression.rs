@@ -2,6 +2,7 @@
 
 use super::record::refusal;
 use crate::limits::cli::{IMPORT_GAP_BYTES_MAX, IMPORT_ZSTD_WINDOW_BYTES_MAX};
+use crate::text::human_bytes;
 use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
@@ -119,7 +120,7 @@ struct Frames<R> {
 impl<R: Read> Frames<R> {
     fn new(input: R) -> Self {
         let mut decoder = FrameDecoder::new();
-        decoder.set_max_window_size(IMPORT_ZSTD_WINDOW_BYTES_MAX);
+        decoder.set_max_window_size(affordable_window_bytes());
         Self { input: BufReader::new(input), decoder, is_in_frame: false }
     }
 
@@ -133,10 +134,31 @@ impl<R: Read> Frames<R> {
                     return Err(ErrorKind::UnexpectedEof.into());
                 }
             }
+            Err(FrameDecoderError::WindowSizeTooBig { requested, max }) => {
+                let (requested, max) = (human_bytes(requested), human_bytes(max));
+                return Err(refusal(format!(
+                    "its zstd window of {requested} is over the limit of {max}; unpack it with 'zstd -d' first"
+                )));
+            }
             Err(error) => return Err(io::Error::other(error)),
         }
         Ok(())
     }
+}
+
+/// The largest window for which this process gets memory. The decoder panics if an allocation fails, and holds three
+/// times the window while its buffer grows.
+fn affordable_window_bytes() -> u64 {
+    let is_affordable = |window_bytes: &u64| {
+        let mut trial = Vec::<u8>::new();
+        let is_reserved =
+            usize::try_from(3 * window_bytes).is_ok_and(|bytes| trial.try_reserve(bytes).is_ok());
+        // The optimizer would take an unused allocation to succeed.
+        std::hint::black_box(trial);
+        is_reserved
+    };
+    let halves = std::iter::successors(Some(IMPORT_ZSTD_WINDOW_BYTES_MAX), |bytes| Some(bytes / 2));
+    halves.take_while(|&bytes| bytes > 0).find(is_affordable).unwrap_or(0)
 }
 
 impl<R: Read> Read for Frames<R> {

@@ -171,6 +171,21 @@ fn whatever_a_command_reads_is_refused_if_it_never_ends() {
 }
 
 #[test]
+fn a_zstd_window_that_memory_cannot_hold_is_refused() {
+    let dir = TempDir::new().unwrap();
+    // Two frames with a window of 128 MiB, each with one raw block.
+    let file = dir.path().join("wide.tsv.zst");
+    std::fs::write(&file, b"\x28\xb5\x2f\xfd\x00\x88\x21\x00\x00a\t1\n".repeat(2)).unwrap();
+    let import = |limit: &str| {
+        let script = format!("ulimit -v {limit} && exec \"$0\" import --dry-run \"$1\"");
+        Command::new("sh").args(["-c", &script, GTSTORE]).arg(&file).output().unwrap()
+    };
+    let (roomy, tight) = (import("4000000"), import("200000"));
+    assert_eq!(code(&roomy), 0, "{roomy:?}");
+    assert!(code(&tight) == 2 && text(&tight.stderr).contains("zstd window of 128"), "{tight:?}");
+}
+
+#[test]
 fn an_import_stops_at_a_line_without_an_end() {
     let dev = Dev::start(1, 1, None);
     let output = dev.run(&["import", "/dev/zero"]);
