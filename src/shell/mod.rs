@@ -72,4 +72,4 @@ pub mod tls;
 mod trash;
 #[cfg(feature = "programs")]
 mod web;
-mod whole_file;
+pub(crate) mod whole_file;

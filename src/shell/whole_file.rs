@@ -1,4 +1,4 @@
-//! Small files that are read and replaced whole: certificates, keys, settings and the access list.
+//! Small files that are read and replaced whole: certificates, keys, settings, tables and the access list.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read, Write};
@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// Reads a regular file of at most `bytes_max`. Anything else is refused before it is opened, since a pipe may block.
-pub(super) fn read(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
+pub(crate) fn read(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
     if !fs::metadata(path)?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
@@ -26,7 +26,7 @@ pub(super) fn read_any(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
 
 /// Replaces a file atomically and durably. It has its `mode` before it has any content.
 pub(super) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
-    let draft = path.with_added_extension("tmp");
+    let draft = path.with_added_extension("draft");
     // A leftover would keep its own mode.
     let _ = fs::remove_file(&draft);
     let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&draft)?;

@@ -4,11 +4,16 @@
 
 use crate::cli::options::DevOptions;
 use crate::engine::FileName;
+use crate::limits::MANAGER_BODY_BYTES_MAX;
 use crate::node::identity::Identity;
 use crate::ring::{MemberState, Table};
+use crate::shell::whole_file;
 use crate::types::NodeId;
 use crate::wire::decode_table;
 use std::path::Path;
+
+/// A table travels in one message from the manager, and an identity is far smaller.
+const FILE_BYTES_MAX: usize = MANAGER_BODY_BYTES_MAX;
 
 /// The result of the inspection.
 #[derive(Debug)]
@@ -44,7 +49,8 @@ impl Found {
     /// Compares the directory with the manager's table, if there is one.
     pub(super) fn look(dir: &Path, table: &Path, options: &DevOptions) -> Self {
         // The manager itself reports an unreadable table.
-        let table = std::fs::read(table).ok().and_then(|bytes| decode_table(bytes.into()).ok());
+        let table =
+            whole_file::read(table, FILE_BYTES_MAX).ok().and_then(|bytes| decode_table(bytes.into()).ok());
         let former: Vec<Former> = table.iter().flat_map(|table| former(dir, table)).collect();
         let members = table.as_ref().map_or_else(Members::default, Members::of);
         let (numbers, last_number) = numbers_to_start(dir, members, &former, options);
@@ -73,7 +79,7 @@ fn is_over(state: MemberState) -> bool {
 fn former(dir: &Path, table: &Table) -> impl Iterator<Item = Former> {
     node_numbers(dir, "").into_iter().filter_map(move |number| {
         let path = dir.join(format!("node-{number}")).join(FileName::Identity.to_text());
-        let identity = Identity::decode(&std::fs::read(path).ok()?.into()).ok()?;
+        let identity = Identity::decode(&whole_file::read(&path, FILE_BYTES_MAX).ok()?.into()).ok()?;
         let member = table.members.get(&identity.node)?;
         let is_its = identity.cluster_id == table.cluster_id && identity.disk_uuid == member.disk_uuid;
         (is_its && is_over(member.state)).then_some(Former {

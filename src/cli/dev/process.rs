@@ -4,7 +4,7 @@ use crate::cli::exit::{Exit, Failure};
 use crate::shell::certs::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{File, OpenOptions};
-use std::io::{BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -18,6 +18,8 @@ const STOP_PATIENCE: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(10);
 /// Lines of its log that are shown when a server ends unexpectedly.
 const LOG_TAIL: usize = 8;
+/// Bytes at the end of the log that are read for them.
+const LOG_TAIL_BYTES_MAX: u64 = 64 << 10;
 
 /// A server process, running or not.
 #[derive(Debug)]
@@ -135,11 +137,7 @@ impl Process {
             State::Stopped => "not started".to_owned(),
         };
         self.state = State::Stopped;
-        let text = std::fs::read(&self.log).unwrap_or_default();
-        let start = usize::try_from(self.log_start).unwrap_or(0);
-        let text = String::from_utf8_lossy(text.get(start..).unwrap_or_default()).into_owned();
-        let lines: Vec<&str> = text.lines().collect();
-        let tail = lines[lines.len().saturating_sub(LOG_TAIL)..].join("\n  ");
+        let tail = last_lines(&self.log, self.log_start).unwrap_or_default().join("\n  ");
         let log = self.log.display();
         Failure::new(
             Exit::Error,
@@ -215,7 +213,17 @@ pub(super) fn pid_of(number: u32) -> Option<Pid> {
     Pid::from_raw(number.try_into().ok()?)
 }
 
-fn copy_lines(from: impl std::io::Read, mut log: File, mut tell: impl FnMut(String)) {
+/// The last lines of a log, from the offset `start` on.
+fn last_lines(log: &Path, start: u64) -> io::Result<Vec<String>> {
+    let (mut file, mut bytes) = (File::open(log)?, Vec::new());
+    let start = start.max(file.metadata()?.len().saturating_sub(LOG_TAIL_BYTES_MAX));
+    file.seek(SeekFrom::Start(start))?;
+    file.take(LOG_TAIL_BYTES_MAX).read_to_end(&mut bytes)?;
+    let text = String::from_utf8_lossy(&bytes);
+    Ok(text.lines().skip(text.lines().count().saturating_sub(LOG_TAIL)).map(str::to_owned).collect())
+}
+
+fn copy_lines(from: impl Read, mut log: File, mut tell: impl FnMut(String)) {
     for line in BufReader::new(from).lines() {
         let Ok(line) = line else { return };
         // Keep reading even if the log cannot be written.
@@ -301,5 +309,15 @@ mod tests {
         assert_eq!(listening_addr(line).as_deref(), Some("127.0.0.1:7401"));
         assert_eq!(ready_node("gtstore-storage: node 3 of cluster 00ff ready on 127.0.0.1:7401"), Some(3));
         assert_eq!(ready_node(line), None);
+    }
+
+    #[test]
+    fn only_the_end_of_a_log_is_read() {
+        let mut log = tempfile::NamedTempFile::new().unwrap();
+        let huge = 1 << 36;
+        log.seek(SeekFrom::Start(huge)).unwrap();
+        log.write_all(b"\n1\n2\n3\n4\n5\n6\n7\n8\n9\n").unwrap();
+        assert_eq!(last_lines(log.path(), 0).unwrap().concat(), "23456789");
+        assert_eq!(last_lines(log.path(), huge + 15).unwrap(), ["8", "9"]);
     }
 }

@@ -3,16 +3,16 @@
 //! They are stored once a manager has admitted the node, so that a mistyped address does not replace a good one.
 
 use crate::shell::args::check_addr;
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read, Write};
+use crate::shell::whole_file;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
 
 const DEFAULT: &str = "127.0.0.1:7400";
 const NAME: &str = "managers";
-const DRAFT_NAME: &str = "managers.draft";
+const MODE: u32 = 0o644;
 /// Far more than any list of addresses takes.
-const BYTES_MAX: u64 = 64 << 10;
+const BYTES_MAX: usize = 64 << 10;
 
 /// The managers that a node dials, and their file.
 pub(super) struct Managers {
@@ -48,8 +48,10 @@ impl Managers {
         if std::mem::replace(&mut self.is_stored, true) {
             return;
         }
-        let (dir, text) = (self.dir.clone(), self.addrs.join("\n") + "\n");
-        let write = move || replace(&dir, &text).unwrap_or_else(|error| warn_unstored(&error));
+        let (path, text) = (self.dir.join(NAME), self.addrs.join("\n") + "\n");
+        let write = move || {
+            whole_file::replace(&path, text.as_bytes(), MODE).unwrap_or_else(|error| warn_unstored(&error));
+        };
         let writer = std::thread::Builder::new().name(NAME.to_owned()).spawn(write);
         self.writer = writer.inspect_err(warn_unstored).ok();
     }
@@ -67,19 +69,11 @@ fn warn_unstored(error: &io::Error) {
 }
 
 fn read(path: &Path) -> Result<Vec<String>, String> {
-    let mut text = String::new();
-    match File::open(path).and_then(|file| file.take(BYTES_MAX).read_to_string(&mut text)) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error.to_string()),
-        Ok(_) | Err(_) => text.split_whitespace().map(check_addr).collect(),
+    match whole_file::read(path, BYTES_MAX) {
+        Ok(bytes) => String::from_utf8_lossy(&bytes).split_whitespace().map(check_addr).collect(),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(error.to_string()),
     }
-}
-
-fn replace(dir: &Path, text: &str) -> io::Result<()> {
-    let mut draft = File::create(dir.join(DRAFT_NAME))?;
-    draft.write_all(text.as_bytes())?;
-    draft.sync_all()?;
-    fs::rename(dir.join(DRAFT_NAME), dir.join(NAME))?;
-    File::open(dir)?.sync_all()
 }
 
 #[cfg(test)]
@@ -97,7 +91,7 @@ mod tests {
         assert_eq!(choose("", "").addrs, ["a:1", "b:2"]);
         choose("c:3", "").remember();
         assert_eq!(choose("", "a:1,c:3").addrs, ["c:3", "a:1"]);
-        fs::write(dir.path().join(NAME), b"\xff").unwrap();
+        std::fs::write(dir.path().join(NAME), b"\xff").unwrap();
         assert_eq!(choose("", "").addrs, [DEFAULT]);
     }
 }

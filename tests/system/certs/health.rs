@@ -68,7 +68,7 @@ fn a_node_whose_certificate_has_expired_is_named_as_such_and_returns_with_an_inv
 #[test]
 fn a_renewal_that_fails_shows_until_it_succeeds() {
     let mut cluster = mixed(1);
-    let obstacle = cluster.tls("node-0").join("key.pem.next.tmp");
+    let obstacle = cluster.tls("node-0").join("key.pem.next.draft");
     fs::create_dir(&obstacle).unwrap();
     let is_failing = |cluster: &mut Cluster| {
         http(&mut cluster.nodes[0])

@@ -97,7 +97,7 @@ fn a_server_renews_by_itself_and_health_tells_of_a_near_end() {
 fn renew_names_a_server_that_has_got_a_certificate_but_does_not_use_it() {
     let cluster = Cluster::secure(1, 1);
     // The draft of ca.pem cannot be written, which shows only after the manager has signed.
-    fs::create_dir(cluster.tls("node-0").join("ca.pem.tmp")).unwrap();
+    fs::create_dir(cluster.tls("node-0").join("ca.pem.draft")).unwrap();
     let renewed = cluster.run(&["certs", "renew"]);
     assert_eq!(renewed.status.code(), Some(4));
     assert!(complaint(renewed).contains("not renewed yet: node-0."));
