@@ -60,7 +60,8 @@ pub(crate) fn action_name(action: &Action) -> &'static str {
         Action::Expire(_) => "expire",
         Action::Persist => "persist",
         Action::Ttl => "ttl",
-        Action::Lease { .. } | Action::Redis { .. } => "redis",
+        Action::Lease { .. } => "lock",
+        Action::Redis { .. } => "redis",
     }
 }
 
