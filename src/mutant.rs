@@ -113,6 +113,8 @@ pub enum Mutant {
     VouchAfterLoss,
     /// A node whose sync has failed is started again as if it had not.
     TrustFailedSync,
+    /// The mark of an orderly stop stays when the node runs again, and so hides a later power loss.
+    KeepStopMark,
     /// A node takes an access list that is older than its own.
     TakeOlderList,
     /// A node confirms an access list before it is durable.
@@ -359,6 +361,7 @@ impl Mutant {
         ("take-any-context", Mutant::TakeAnyContext),
         ("vouch-after-loss", Mutant::VouchAfterLoss),
         ("trust-failed-sync", Mutant::TrustFailedSync),
+        ("keep-stop-mark", Mutant::KeepStopMark),
         ("skip-anti-entropy", Mutant::SkipAntiEntropy),
         ("serve-quarantined", Mutant::ServeQuarantined),
         ("lift-after-one-owner", Mutant::LiftAfterOneOwner),

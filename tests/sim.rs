@@ -322,13 +322,14 @@ planted! {
     new_owner_counts_alone_is_caught: NewOwnerCountsAlone, 33;
     switch_without_stream_is_caught: SwitchWithoutStream, 5;
     snapshot_before_epoch_is_caught: SnapshotBeforeEpoch, 939;
-    unbound_arrivals_is_caught: UnboundArrivals, 935;
+    unbound_arrivals_is_caught: UnboundArrivals, 939;
     wait_for_equal_copies_is_caught: WaitForEqualCopies, 11;
     know_by_address_is_caught: KnowByAddress, 718;
     tell_before_durable_is_caught: TellBeforeDurable, 558;
     count_lives_is_caught: CountLives, 21;
     go_on_when_put_back_is_caught: GoOnWhenPutBack, 8;
     take_any_context_is_caught: TakeAnyContext, 0;
+    keep_stop_mark_is_caught: KeepStopMark, 14;
     trust_failed_sync_is_caught: TrustFailedSync, 0;
     evict_when_cut_off_is_caught: EvictWhenCutOff, 47;
     evict_one_alone_is_caught: EvictOneAlone, 19;

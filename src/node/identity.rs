@@ -82,6 +82,7 @@ pub struct Raised {
     pub lost_memory: bool,
     /// The machine has rebooted without an orderly stop, or a sync has failed, so unsynced writes may be gone.
     pub lost_unsynced: bool,
+    planted: Planted,
 }
 
 impl Raised {
@@ -99,7 +100,8 @@ impl Raised {
         let unread = self.identity.former.iter_mut().filter(|lived| lived.until == UNREAD);
         unread.for_each(|lived| lived.until = end);
         // A log that ends before the mark was copied at another time than the identity.
-        let is_short = self.identity.stopped_at.take().is_some_and(|stopped_at| end < stopped_at);
+        let is_short = self.identity.stopped_at.is_some_and(|stopped_at| end < stopped_at);
+        self.identity.stopped_at.take_if(|_| !self.planted.is(Mutant::KeepStopMark));
         self.lost_unsynced |= !is_whole || is_short;
         if !self.lost_unsynced {
             self.identity.boot_id = boot_id;
@@ -372,7 +374,7 @@ impl Identity {
             written => written,
         };
         written.map_err(|error| cannot_write(&error))?;
-        Ok(Raised { identity, lost_memory, lost_unsynced })
+        Ok(Raised { identity, lost_memory, lost_unsynced, planted })
     }
 }
 

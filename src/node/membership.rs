@@ -141,10 +141,7 @@ impl Node {
         let silent = peers.all().filter(|&peer| peers.health(peer) > Health::Suspected).collect();
         self.tell_manager(NodeToManager::Report { vitals, silent });
         self.report_space();
-        let streamed = self.upkeep.transfers.streamed();
-        if !streamed.is_empty() {
-            self.tell_manager(NodeToManager::Streamed(streamed));
-        }
+        self.report_arrivals();
         self.report_drained();
         self.report_departure();
     }

@@ -20,6 +20,7 @@ mod dispatch;
 mod drain;
 mod env;
 mod faults;
+mod handover;
 pub mod identity;
 mod intake;
 pub mod io;
@@ -59,6 +60,7 @@ use base::Base;
 use drain::Drain;
 use env::Env;
 use faults::Faults;
+use handover::Handover;
 use io::{Input, Output};
 use lasting::Lasting;
 use leave::Departure;
@@ -82,6 +84,7 @@ pub struct Node {
     departure: Departure,
     drain: Drain,
     lasting: Lasting,
+    handover: Handover,
     is_manager_up: bool,
     /// When the next report to the manager is due.
     report_at: Instant,
@@ -116,6 +119,7 @@ impl Node {
             departure: Departure::default(),
             drain: Drain::default(),
             lasting: Lasting::default(),
+            handover: Handover::default(),
             is_manager_up: false,
             report_at: Instant::default(),
             clients: 0,

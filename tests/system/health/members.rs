@@ -5,6 +5,7 @@ use crate::common::cluster::Cluster;
 use crate::common::process::Port;
 use crate::common::secure::complaint;
 use crate::common::wait_until;
+use crate::http::{http, metric};
 use gtstore::client::{Change, ClientRequest, ClusterCommand, NodeId, Target};
 use serde_json::{Value, json};
 
@@ -79,4 +80,68 @@ fn replacing_one_of_three_nodes_moves_only_its_copies_and_names_its_certificate(
     let plan: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!([&plan["moves"], &plan["nodes"][3]["gets"]], [64, 64], "{plan}");
     wait_until("a healthy cluster", || cluster.run(&["health"]).status.success().then_some(()));
+}
+
+/// The owners of the key `{t}k`.
+fn owners(cluster: &Cluster) -> Vec<u64> {
+    let owners = json_of(cluster, "owners {t}k")["owners"].clone();
+    owners.as_array().unwrap().iter().map(|owner| owner["id"].as_u64().unwrap()).collect()
+}
+
+#[test]
+fn a_move_on_the_minority_side_waits_and_a_write_of_that_side_survives() {
+    let mut cluster = Cluster::with_node_args(5, 3, &["--allow-fault-injection", "--reap-after", "1"]);
+    let ids: Vec<u64> = (0..5).map(|at| id_of(&cluster, at).into()).collect();
+    let at = |node: u64| ids.iter().position(|&id| id == node).unwrap();
+    let (sector, before) = (json_of(&cluster, "owners {t}k")["sector"].clone(), owners(&cluster));
+    let new = *ids.iter().find(|id| !before.contains(id)).unwrap();
+    let move_there = format!("cluster move {new} {sector} {sector}");
+    let plan = json_of(&cluster, &move_there);
+    let gives = |row: &&Value| row["sectors_after"].as_u64() < row["sectors"].as_u64();
+    let old = plan["nodes"].as_array().unwrap().iter().find(gives).unwrap()["id"].as_u64().unwrap();
+    let many: Vec<u64> = ids.iter().copied().filter(|&id| id != old && id != new).collect();
+    let partition = |cluster: &mut Cluster, groups: Value| {
+        let body = json!({ "partition": groups }).to_string();
+        assert_eq!(
+            http(&mut cluster.nodes[0]).ask("PUT", "/v1/cluster/faults", "", body.as_bytes()).status,
+            200
+        );
+    };
+
+    // The move is applied before any node has noticed the partition. On a machine too slow for that, it is refused.
+    partition(&mut cluster, json!([[old, new], many]));
+    let (code, said) = run(&cluster, &format!("cluster apply --epoch {}", plan["epoch"]));
+    if code != Some(0) {
+        assert!(said.contains("hears fewer than half of the members"), "{said}");
+        return crate::common::tell_left_out("the move was refused, so none was held back");
+    }
+    wait_until("a write on the minority side", || {
+        let put =
+            http(&mut cluster.nodes[at(old)]).ask("PUT", "/v1/kv/%7Bt%7Dk?w=1&quorum=strict", "", b"kept");
+        (put.status == 200).then_some(())
+    });
+    cluster.nodes[at(old)].process().logged.after("hands over no sector");
+
+    // The majority reaps without the two, so they must catch up when they return.
+    let stays = *before.iter().find(|&&owner| owner != old).unwrap();
+    for (key, method) in (0..20).flat_map(|key| [(key, "PUT"), (key, "DELETE")]) {
+        http(&mut cluster.nodes[at(stays)]).ask(method, &format!("/v1/kv/other{key}"), "", b"");
+    }
+    wait_until("a round without them", || {
+        many.iter()
+            .any(|&node| metric(&mut cluster.nodes[at(node)], "gtstore_reaped_total") > 0.0)
+            .then_some(())
+    });
+    assert_eq!(owners(&cluster), before);
+
+    partition(&mut cluster, json!([]));
+    wait_until("the hand-over", || owners(&cluster).contains(&new).then_some(()));
+    wait_until("a healthy cluster", || (run(&cluster, "health").0 == Some(0)).then_some(()));
+    assert_eq!(http(&mut cluster.nodes[at(stays)]).get("/v1/kv/%7Bt%7Dk?r=3").text(), "kept");
+
+    partition(&mut cluster, json!([[old, new], many]));
+    wait_until("a refusal", || {
+        let obstacle = json_of(&cluster, &format!("cluster leave {old}"))["obstacle"].to_string();
+        obstacle.contains("hears fewer than half of the members").then_some(())
+    });
 }

@@ -1,0 +1,82 @@
+//! Decides which of the streamed sectors this node may give up, and reports those to the manager.
+//!
+//! A write may exist only on its coordinator and on the node that it has streamed to. If the others reap without the
+//! two, the coordinator keeps that write and the receiver drops it (`replica::excluded`). So the coordinator must stay
+//! an owner while it is on the minority side of a partition, and afterwards until the other owners have its writes.
+
+use super::Node;
+use super::io::Lane;
+use crate::ring::{Slot, Table};
+use crate::types::{Instant, NodeId, Room};
+use crate::wire::manager::{Arrived, NodeToManager};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Handover {
+    /// The complete streams of this node's own slots, and when each was first found complete.
+    complete: BTreeMap<Arrived, Instant>,
+    /// Whether the log has said that they are held back.
+    is_held_back: bool,
+}
+
+impl Node {
+    /// Tells the manager which streams are complete, and safe to settle.
+    pub(super) fn report_arrivals(&mut self) {
+        let Some(table) = self.table().cloned() else { return };
+        let (me, now) = (self.env.me(), self.env.now());
+        // A source of a rebuild stays an owner, so nothing holds that back.
+        let is_own = |&Arrived { sector, to, since }: &Arrived| {
+            table.sector(sector).slots.contains(&Slot::Moving { old: me, new: to, since })
+        };
+        let (own, mut arrived): (Vec<_>, Vec<_>) =
+            self.upkeep.transfers.streamed().into_iter().partition(is_own);
+        let known = std::mem::take(&mut self.handover.complete);
+        self.handover.complete =
+            own.iter().map(|&slot| (slot, known.get(&slot).copied().unwrap_or(now))).collect();
+        if own.iter().any(|slot| !known.contains_key(slot)) {
+            // Their replies allow the next report.
+            self.env.peers.linked().collect::<Vec<_>>().into_iter().for_each(|peer| self.probe(peer));
+        }
+        let is_held_back = !own.is_empty() && self.is_in_minority(&table, Instant(0));
+        if !std::mem::replace(&mut self.handover.is_held_back, is_held_back) && is_held_back {
+            log::warn!(
+                "this node hears fewer than half of the members: it hands over no sector until it hears more, or \
+                 those that are dead are replaced"
+            );
+        }
+        if !own.is_empty() {
+            arrived.extend(self.safe_to_hand_over(&table));
+        }
+        if !arrived.is_empty() {
+            self.tell_manager(NodeToManager::Streamed(arrived));
+        }
+    }
+
+    fn safe_to_hand_over(&self, table: &Table) -> Vec<Arrived> {
+        let (peers, anti_entropy) = (&self.env.peers, &self.upkeep.anti_entropy);
+        // A partition takes a second to be noticed, so only replies from after the stream's end count.
+        let mut ends: BTreeSet<Instant> = self.handover.complete.values().copied().collect();
+        ends.retain(|&end| !self.is_in_minority(table, end));
+        let uncompared = anti_entropy.awaited(&self.env);
+        // An owner that is down or full cannot catch up, and the move does not wait for it.
+        let is_catching_up = |owner: NodeId| {
+            peers.is_well(owner, Lane::Foreground)
+                && peers.heartbeat(owner).vitals.room == Room::Enough
+                && !table.is_lost(owner)
+                && (uncompared.contains(&owner) || anti_entropy.gaps_of(owner) > 0)
+        };
+        let safe = self.handover.complete.iter().filter(|(slot, end)| {
+            ends.contains(end) && !table.sector(slot.sector).holders(usize::MAX).any(is_catching_up)
+        });
+        safe.map(|(&slot, _)| slot).collect()
+    }
+
+    /// Whether fewer than half of the members are well, and have replied after `since`.
+    fn is_in_minority(&self, table: &Table, since: Instant) -> bool {
+        let (me, peers) = (self.env.me(), &self.env.peers);
+        table.is_minority(|node| {
+            node == me || (peers.is_well(node, Lane::Foreground) && peers.is_heard_since(node, since))
+        })
+    }
+}
