@@ -376,11 +376,7 @@ impl Client {
                 Some(_) | None => self.place_beside(now, id, row, out),
             },
             Phase::Sent { server, request, at, patience } => {
-                let peer = self.servers.peer(server);
-                let silent = peer.is_none_or(|peer| peer.heard <= at);
-                let is_queued = row.is_transaction()
-                    || (self.is_strong_write(&row)
-                        && peer.is_some_and(|peer| peer.is_at_work(row.sent, now)));
+                let silent = self.servers.peer(server).is_none_or(|peer| peer.heard <= at);
                 match patience {
                     Patience::Fresh => {
                         row.phase = Phase::Sent { server, request, at, patience: Patience::Probed };
@@ -395,8 +391,9 @@ impl Client {
                         self.park(id, row);
                         self.hang_up(now, server, "no answer in time", out);
                     }
-                    // It waits for other writes of its keys. A repeat would only join the same queues.
-                    Patience::Probed if is_queued => {
+                    // It waits for other writes of its keys. A repeat would only join the same queues, and a node
+                    // that is cut off says so in time.
+                    Patience::Probed if row.is_transaction() || self.is_strong_write(&row) => {
                         row.phase = Phase::Sent { server, request, at: now.mono, patience: Patience::Fresh };
                         row.wake = now.mono.after_ms(CLIENT_HOP_MS / 2).min(row.deadline);
                         self.park(id, row);
@@ -428,7 +425,7 @@ impl Client {
         if self.route.move_on(server) {
             self.ask_contacts(now, out);
         }
-        if (row.is_repeatable() || self.is_strong_write(&row)) && self.budget.spend() {
+        if row.is_repeatable() && self.budget.spend() {
             row.count_attempt();
             if let Some(older) = row.left.replace(Left { server, request }) {
                 self.sent.remove(&older.request);

@@ -111,11 +111,12 @@ impl Node {
         let Env { base, replica, peers, traffic } = &mut self.env;
         let mut deadline_of = |time_left| traffic.freshness.deadline(asker.conn, now, time_left);
         match message {
-            PeerRequest::Forward { time_left, begin_ms, keyspace, relays, request } => {
+            PeerRequest::Forward { time_left, begin_ms, keyspace, only_recalls, relays, request } => {
                 let deadline =
                     deadline_of(TimeLeft { ttl_ms: begin_ms, ..time_left }).and(deadline_of(time_left));
                 let (to, deadline) = (ReplyTo::Forwarder(asker), deadline.ok_or(Reason::Expired));
-                self.requests.begin_forwarded(to, (&request, keyspace), relays, deadline, &mut self.env);
+                let meant = (keyspace, only_recalls);
+                self.requests.begin_forwarded(to, (&request, meant), relays, deadline, &mut self.env);
             }
             PeerRequest::Store { time_left, fence, owed_to, records } => {
                 match (owed_to, deadline_of(time_left)) {

@@ -108,12 +108,14 @@ impl Call {
             ));
         }
         let (Ok(reply) | Err(reply)) = view.work().reserve(0).and_then(|()| handler(view, &self.args));
-        if reply == commands::TOO_MUCH_WORK {
-            return view.note_over_limit(reply);
-        }
         let weight = reply.weight();
         view.work().charge(weight);
-        if !writes && weight > REDIS_REPLY_BYTES_MAX { commands::reply_too_large() } else { reply }
+        let reply =
+            if !writes && weight > REDIS_REPLY_BYTES_MAX { commands::reply_too_large() } else { reply };
+        let is_limit = |reply: &Reply| {
+            [commands::TOO_MUCH_WORK, commands::reply_too_large(), commands::glob::too_long()].contains(reply)
+        };
+        if matches!(reply, Reply::Error(_)) && is_limit(&reply) { view.note_over_limit(reply) } else { reply }
     }
 }
 

@@ -134,6 +134,11 @@ pub enum Ran {
     Superseded,
 }
 
+/// An operation's client and count, as in a receipt.
+fn name_of(operation: &Operation) -> (u64, u64) {
+    (XxHash3_64::oneshot(&operation.id.client.0.to_le_bytes()), operation.id.seq)
+}
+
 impl Register {
     /// A key without a value, whose receipts up to `horizon` are gone.
     #[must_use]
@@ -154,15 +159,6 @@ impl Register {
     /// Runs an operation, unless it may have run before. A write to a locked key is refused, so the caller lets it
     /// wait unless the holder is prepared.
     pub fn run(&mut self, operation: &Operation, rules: &Rules) -> Ran {
-        self.run_or(Effect::HELD, operation, rules)
-    }
-
-    /// Refuses a write that can wait no longer for the key's lock, unless it has run before.
-    pub fn turn_away(&mut self, operation: &Operation, rules: &Rules) -> Ran {
-        self.run_or(Effect::CONTENDED, operation, rules)
-    }
-
-    fn run_or(&mut self, if_locked: Effect, operation: &Operation, rules: &Rules) -> Ran {
         let planted = rules.planted;
         if operation.command.is_read() {
             return match self.apply(operation, self.changed, rules) {
@@ -170,7 +166,7 @@ impl Register {
                 Applied::Replies(replies) => Ran::Replied { replies: replies.all, is_new: false },
             };
         }
-        let (client, seq) = (XxHash3_64::oneshot(&operation.id.client.0.to_le_bytes()), operation.id.seq);
+        let (client, seq) = name_of(operation);
         let known = self.receipts.iter().position(|receipt| receipt.client == client);
         match known.map(|at| &self.receipts[at]).filter(|_| !planted.is(Mutant::NoReceipts)) {
             Some(receipt) if receipt.seq == seq => return receipt.kept.repeat(),
@@ -183,7 +179,7 @@ impl Register {
         let asked = if planted.is(Mutant::ReceiptBelowStamp) { Stamp(0) } else { operation.stamp };
         let stamp = self.next_stamp(asked, rules);
         let applied = match self.lock() {
-            Some(_) => Applied::Effect(if_locked),
+            Some(_) => Applied::Effect(Effect::HELD),
             None => self.apply(operation, stamp, rules),
         };
         let (ran, kept) = match applied {
@@ -206,6 +202,14 @@ impl Register {
             None => self.receipts.push(receipt),
         }
         ran
+    }
+
+    /// Answers an operation from its receipt. Without one, nobody can tell whether it has run.
+    #[must_use]
+    pub fn recall_receipt(&self, operation: &Operation) -> Ran {
+        let name = name_of(operation);
+        let receipt = self.receipts.iter().find(|receipt| (receipt.client, receipt.seq) == name);
+        receipt.map_or(Ran::Superseded, |receipt| receipt.kept.repeat())
     }
 
     /// Drops the receipts that are too old or too many.

@@ -97,6 +97,8 @@ pub enum PeerRequest {
         begin_ms: u32,
         /// The keyspace that the request's name means at the forwarder.
         keyspace: KeyspaceId,
+        /// The write may have run in a keyspace that had this name before, so only its receipt may answer it.
+        only_recalls: bool,
         /// The forwarder is cut off from the leader, so the receiver is to pass the request on.
         relays: bool,
         /// The client's request, with its attempt number updated.

@@ -122,11 +122,6 @@ impl Client {
         if let Some(time) = reply.cluster_time() {
             self.learn_time(now, &row, time);
         }
-        if let (false, Some(peer)) =
-            (matches!(reply.result, DataResult::Refused(_)), self.servers.peer_mut(server))
-        {
-            peer.served = now.mono;
-        }
         let by = reply.by;
         let answer = match reply.result {
             DataResult::Refused(reason) => return self.refused(now, id, row, server, reason, by, out),
@@ -205,9 +200,6 @@ impl Client {
         if matches!(reason, Reason::NoQuorum | Reason::Unconfirmed | Reason::NotServing { .. }) {
             self.leave(now, server, out);
         }
-        if reason == Reason::CONTENDED {
-            self.rename_write(&mut row);
-        }
         let in_doubt = self.is_in_doubt(&row) && !reason.is_caller_fault();
         if reason == Reason::Unconfirmed && !in_doubt && self.is_worth_classifying(now, &row) {
             (row.trouble, row.avoid) = (Trouble::Refused(reason, by), Some(server));
@@ -240,7 +232,8 @@ impl Client {
         }
         let again = now.mono.after_ms(self.jitter.delay_ms(row.retries));
         // A retry that times out would turn a known outcome into an unknown one.
-        let waited_ms = if reason == Reason::CONTENDED { now.mono.micros_since(row.sent) / 1000 } else { 0 };
+        let was_queued = matches!(reason, Reason::CONTENDED | Reason::Overloaded);
+        let waited_ms = if was_queued { now.mono.micros_since(row.sent) / 1000 } else { 0 };
         let in_time = u64::from(row.deadline.ms_left(again)) >= waited_ms.max(CLIENT_RETRY_WORTH_MS.into());
         if reason == Reason::NoQuorum && in_time && !std::mem::replace(&mut row.is_rerouted, true) {
             // A node that has just restarted has no links yet, and refuses every request. The budget would retry only
@@ -284,14 +277,11 @@ impl Client {
     ) {
         let in_time = row.deadline.ms_left(now.mono) >= CLIENT_RETRY_WORTH_MS;
         row.attempt_failed(reason);
-        if (reason.may_pass() && in_time && reason != Reason::CONTENDED) || self.is_in_doubt(&row) {
+        if (reason.may_pass() && in_time) || self.is_in_doubt(&row) {
             row.trouble = Trouble::Refused(reason, by);
             return self.park(id, row);
         }
         let error = Error::refused(row.intent(), reason, &by);
-        if reason == Reason::CONTENDED {
-            self.rename_write(&mut row);
-        }
         self.finish(now, &row, Err(error), out);
     }
 

@@ -52,8 +52,6 @@ pub(crate) struct Peer {
     pub(crate) connect_ms: u64,
     /// When it last answered anything.
     pub(crate) heard: Instant,
-    /// When it last carried out a read or write.
-    pub(crate) served: Instant,
     /// When it was last probed.
     pub(crate) probed: Instant,
     /// Its last failure, for error messages.
@@ -124,7 +122,6 @@ impl Servers {
             listed_as: None,
             connect_ms: 0,
             heard: Instant(0),
-            served: Instant(0),
             probed: Instant(0),
             why: String::new(),
             dial: Dial::Well,
@@ -303,11 +300,6 @@ impl Peer {
     pub(crate) fn doubt(&mut self, now: Now, why: &str) {
         why.clone_into(&mut self.why);
         self.doubted_until = now.mono.after_ms(PEER_SUSPECT_MS);
-    }
-
-    /// Whether a request that was sent at `sent` only waits its turn: others are served, or took half as long.
-    pub(crate) fn is_at_work(&self, sent: Instant, now: Now) -> bool {
-        now.mono < self.served.after_ms(CLIENT_HOP_MS) || now.mono.micros_since(sent) < 2 * self.latency_us
     }
 
     /// Records that a reply arrived.

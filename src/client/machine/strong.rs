@@ -96,20 +96,13 @@ impl Client {
 
     /// Sends a write again under a new id and stamp. No attempt of it may have been applied.
     pub(super) fn restamp(&mut self, now: Now, id: RowId, mut row: Row, out: &mut Vec<Output>) {
-        self.rename_write(&mut row);
+        if let Job::Write { write, applied, .. } = &mut row.job {
+            self.names.free(write.op);
+            *applied = Applied::Unsent;
+        }
         row.restamps += 1;
         row.phase = Phase::Placing;
         self.place(now, id, row, out);
-    }
-
-    /// Makes a new write of one that no attempt can apply any more. Its key would answer the old id from a receipt.
-    pub(super) fn rename_write(&mut self, row: &mut Row) {
-        self.forget_requests(row);
-        row.left = None;
-        if let Job::Write { write, applied, .. } = &mut row.job {
-            self.names.free(write.op);
-            (write.attempt, *applied) = (0, Applied::Unsent);
-        }
     }
 }
 
@@ -125,5 +118,5 @@ impl Row {
 /// Whether a refusal holds for all attempts of a write. A key would have answered from its receipt if an earlier
 /// attempt had been applied, and an eventual keyspace applies no command.
 pub(super) fn settles_all_attempts(reason: Reason) -> bool {
-    matches!(reason, Reason::CHANGED | Reason::HELD | Reason::CONTENDED | Reason::NOT_STRONG)
+    matches!(reason, Reason::CHANGED | Reason::HELD | Reason::NOT_STRONG)
 }

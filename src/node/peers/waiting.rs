@@ -47,9 +47,11 @@ impl Peers {
     }
 
     /// The vitals of a peer that is well or can be reached through a relay. With `now`, it must be responsive too.
+    /// Without, it counts while its link is up and there is no verdict on it.
     pub fn vitals_if_serving(&self, node: NodeId, now: Option<Instant>) -> Option<&Vitals> {
         let peer = self.peers.get(&node)?;
-        let is_heard = now.map_or(peer.is_well(), |now| peer.is_responsive(now));
+        let is_undecided = peer.foreground_up && peer.liveness.health() == Health::Suspected;
+        let is_heard = now.map_or(peer.is_well() || is_undecided, |now| peer.is_responsive(now));
         (is_heard || self.relay_of(peer).is_some()).then_some(&peer.heartbeat.vitals)
     }
 

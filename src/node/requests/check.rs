@@ -23,6 +23,8 @@ pub struct Checked {
     /// Only owners count toward the quorum.
     pub(super) strict: bool,
     pub(super) deadline: Instant,
+    /// A strong write that may have run in another keyspace. It is answered from its receipt, and never applied.
+    pub(super) only_recalls: bool,
     /// The key's hash and its sector's route. Both serve only to begin the request.
     pub(super) key_hash: u64,
     pub(super) route: Route,
@@ -64,24 +66,33 @@ impl Checked {
         let trust = &env.replica.trust;
         let strict = request.strict
             || (trust.is_restored() && request.write.is_none() && trust.is_in_doubt(place.shard()));
-        Ok(Self { place, settings, quorum, strict, deadline, key_hash, route })
+        Ok(Self { place, settings, quorum, strict, deadline, only_recalls: false, key_hash, route })
     }
 
     /// Checks a request again, or at another node. Its keyspace's name must not have passed on.
     pub(super) fn in_keyspace(
-        keyspace: KeyspaceId,
+        (keyspace, only_recalls): (KeyspaceId, bool),
         request: &RequestRef<'_>,
         deadline: Instant,
         env: &Env,
     ) -> Result<Self, Reason> {
         let checked = Self::new(request, deadline, env)?;
-        if checked.place.keyspace == keyspace { Ok(checked) } else { Err(Reason::UnknownKeyspace) }
+        if checked.place.keyspace == keyspace {
+            Ok(Self { only_recalls, ..checked })
+        } else {
+            Err(Reason::UnknownKeyspace)
+        }
     }
 
     /// Whether it is a retry of a strong write whose first attempt may have meant another keyspace by this name.
     pub(super) fn may_have_run_elsewhere(&self, request: &RequestRef<'_>, env: &Env) -> bool {
         let is_older = |write: &WriteRef<'_>| env.is_renamed_since(self.place.keyspace, write.stamp);
         request.write.as_ref().is_some_and(|write| write.attempt > 0 && self.is_strong() && is_older(write))
+    }
+
+    /// Whether half of the time from `started` to the deadline has passed.
+    pub(super) fn is_half_spent(&self, started: Instant, now: Instant) -> bool {
+        now.micros_since(started) >= self.deadline.micros_since(now)
     }
 
     /// The request's key with its shard and hash.

@@ -247,6 +247,7 @@ impl Forward {
             time_left: TimeLeft { ttl_ms: left_ms - return_ms, sent_us: now.0 },
             begin_ms: FORWARD_HOP_MS.min(half_ms) as u32,
             keyspace: self.checked.place.keyspace,
+            only_recalls: self.checked.only_recalls,
             relays: relay.is_some(),
             request: self.request.clone(),
         };
@@ -273,7 +274,10 @@ impl Forward {
             return self.relay(reply, env);
         };
         // It has a receipt, so it holds for every attempt.
-        if matches!(reason, Reason::CHANGED | Reason::HELD | Reason::CONTENDED) {
+        if matches!(reason, Reason::CHANGED | Reason::HELD) {
+            return self.relay(reply, env);
+        }
+        if reason == Reason::CONTENDED && !self.was_attempted() {
             return self.relay(reply, env);
         }
         if let Reason::NotOwner(epoch) = reason {
@@ -283,7 +287,7 @@ impl Forward {
         if reply.by.slots > 0 {
             self.by = reply.by.clone();
         }
-        let is_busy = matches!(reason, Reason::Overloaded | Reason::Expired);
+        let is_busy = matches!(reason, Reason::Overloaded | Reason::Expired | Reason::CONTENDED);
         if is_busy && self.stays_with_leader(env) && self.is_asking(from) {
             self.is_overloaded = reason == Reason::Overloaded;
             self.ask_leader_again(env)
@@ -301,12 +305,13 @@ impl Forward {
         }
     }
 
-    /// The leader had no time for the request. It is asked again after a pause, unless little time is left.
+    /// The leader had no time for the request. It is asked again after a pause that grows, unless little time is left.
     fn ask_leader_again(&mut self, env: &mut Env) -> Step {
-        let (now, deadline) = (env.now(), self.checked.deadline);
-        self.phase = Phase::Pausing { until: now.after_ms(PAUSE_MS) };
+        let now = env.now();
+        let pause_ms = PAUSE_MS.max(now.micros_since(self.started) / 1000 / 4);
+        self.phase = Phase::Pausing { until: now.after_ms(pause_ms) };
         self.tried.pop();
-        let is_late = now.micros_since(self.started) >= deadline.micros_since(now);
+        let is_late = self.checked.is_half_spent(self.started, now);
         if is_late && !self.was_attempted() { self.listen(env) } else { Step::Wait }
     }
 
@@ -335,13 +340,23 @@ impl Forward {
                 if self.stays_with_leader(env) { asked_at } else { asked_at.after_ms(FORWARD_HOP_MS) };
             let check_at =
                 if until <= leaves_at { until } else { env.peers.expect(owner, &mut env.base).min(until) };
-            if now < until && (now < leaves_at || env.hears(owner) || !self.has_alternative(owner, env)) {
+            let is_heard = now < leaves_at || env.hears(owner);
+            let is_stranded = !is_heard && !self.has_alternative(owner, env);
+            // The client of a strong write stays with a node that answers, so it is told while it can ask another.
+            if is_stranded && self.is_strong_write() && self.checked.is_half_spent(self.started, now) {
+                return self.fail(env);
+            }
+            if now < until && (is_heard || is_stranded) {
                 self.phase = Phase::Asking { owner, asked_at, check_at, until };
                 return Step::Wait;
             }
             self.count_attempt();
         }
         self.ask_next(env)
+    }
+
+    fn is_strong_write(&self) -> bool {
+        self.checked.is_strong() && matches!(self.request, DataRequest::Put { .. })
     }
 
     /// Whether another owner than an unresponsive one is heard.

@@ -115,18 +115,18 @@ impl Requests {
         }
     }
 
-    /// Begins a request that a peer has forwarded, or passes it on to the leader if it `relays`. Its name must still
-    /// mean `keyspace`: an earlier attempt may have been applied there.
+    /// Begins a request that a peer has forwarded, or passes it on to the leader if it `relays`. `meant` is what the
+    /// forwarder has checked: the keyspace that its name must still mean, and whether it only recalls.
     pub fn begin_forwarded(
         &mut self,
         to: ReplyTo,
-        (request, keyspace): (&DataRequest, KeyspaceId),
+        (request, meant): (&DataRequest, (KeyspaceId, bool)),
         relays: bool,
         deadline: Result<Instant, Reason>,
         env: &mut Env,
     ) {
         let request = request.borrowed();
-        match deadline.and_then(|deadline| Checked::in_keyspace(keyspace, &request, deadline, env)) {
+        match deadline.and_then(|deadline| Checked::in_keyspace(meant, &request, deadline, env)) {
             Ok(checked) if relays && !self.is_full(env) => self.forward(to, &request, &checked, None, env),
             Ok(checked) => self.begin(to, &request, &checked, &Loaded::new(), env),
             Err(reason) => to.send(DataReply::refused(reason), env),
@@ -146,8 +146,8 @@ impl Requests {
             return to.send(DataReply::refused(Reason::Overloaded), env);
         }
         let is_from_client = matches!(to, ReplyTo::Client { .. });
-        if is_from_client && checked.may_have_run_elsewhere(request, env) {
-            return to.send(checked.refusal(Reason::Unconfirmed, env), env);
+        if is_from_client && !checked.only_recalls && checked.may_have_run_elsewhere(request, env) {
+            return self.begin(to, request, &Checked { only_recalls: true, ..*checked }, loaded, env);
         }
         if !checked.route.is_holder {
             if is_from_client && !request.direct {
@@ -426,8 +426,9 @@ impl Requests {
     fn serve_own_turn(&mut self, forward: &mut Forward, mut step: Step, env: &mut Env) -> Step {
         while let Some(loaded) = forward.take_own_turn() {
             // Checked again, because the table may have changed.
-            let (request, keyspace) = (forward.request.borrowed(), forward.checked.place.keyspace);
-            let begun = match Checked::in_keyspace(keyspace, &request, forward.checked.deadline, env) {
+            let (request, Checked { place, only_recalls, deadline, .. }) =
+                (forward.request.borrowed(), forward.checked);
+            let begun = match Checked::in_keyspace((place.keyspace, only_recalls), &request, deadline, env) {
                 Err(reason) => Err(reason.into()),
                 Ok(_) if self.is_full(env) => Err(Reason::Overloaded.into()),
                 Ok(checked) if !checked.route.is_holder => Err(Reason::NoQuorum.into()),

@@ -13,6 +13,8 @@ pub struct Latencies {
     pub rounds: Longest,
     /// A phase of a transaction that waits for no lock.
     pub phases: Longest,
+    /// A transaction's verdict, which waits for no other request.
+    pub verdicts: Longest,
     /// A forwarded request to an eventual keyspace.
     pub forwards: Longest,
     /// A message of a move, a hint delivery or a repair.
@@ -27,6 +29,8 @@ pub struct Longest {
     window_began: Instant,
     current_ms: u64,
     previous_ms: u64,
+    /// A moving average, in microseconds.
+    usual_us: u64,
 }
 
 impl Latencies {
@@ -50,15 +54,23 @@ impl Longest {
     /// Records work that began at `began` and ends now.
     pub fn note(&mut self, began: Instant, now: Instant) {
         if now >= self.window_began.after_ms(LATENCY_WINDOW_MS) {
-            let previous_ms = if self.is_stale(now) { 0 } else { self.current_ms };
-            *self = Self { window_began: now, current_ms: 0, previous_ms };
+            let (previous_ms, usual_us) =
+                if self.is_stale(now) { (0, 0) } else { (self.current_ms, self.usual_us) };
+            *self = Self { window_began: now, current_ms: 0, previous_ms, usual_us };
         }
-        self.current_ms = self.current_ms.max(now.micros_since(began) / 1000);
+        let took_us = now.micros_since(began);
+        self.current_ms = self.current_ms.max(took_us / 1000);
+        self.usual_us = if self.usual_us == 0 { took_us } else { (3 * self.usual_us + took_us) / 4 };
     }
 
     /// In milliseconds; 0 if there was no such work lately.
     pub fn ms(&self, now: Instant) -> u64 {
         if self.is_stale(now) { 0 } else { self.current_ms.max(self.previous_ms) }
+    }
+
+    /// The usual latency in milliseconds, for guesses that cost little if they are wrong.
+    pub fn usual_ms(&self, now: Instant) -> u64 {
+        (self.usual_us / 1000).min(self.ms(now))
     }
 
     /// The end of a request's timeout in which such work is no longer begun, in milliseconds: its outcome would be

@@ -1,7 +1,7 @@
 //! When this node learned that a name of a strong keyspace may have passed on.
 //!
 //! A client names keyspaces, and its receipts and records are kept under their ids. So a retry whose first attempt is
-//! older than such a change may not find them, and must not be applied: its outcome is unknown.
+//! older than such a change may not find them, and must not be applied. Without them its outcome is unknown.
 
 use crate::limits::{REQUEST_TTL_MS_MAX, STRONG_STAMP_AHEAD_MS};
 use crate::ring::Table;
@@ -18,10 +18,9 @@ impl Renames {
     pub fn follow(&mut self, before: Option<&Table>, table: &Table, now: Instant) {
         // No client repeats a write for longer.
         self.0.retain(|_, seen| now < seen.after_ms(REQUEST_TTL_MS_MAX.into()));
-        if table.revisions.range(KeyspaceId::FIRST_STRONG..).next().is_none() {
-            return;
-        }
-        for (&id, keyspace) in table.keyspaces.range(KeyspaceId::FIRST_STRONG..) {
+        let Some((&first, _)) = table.revisions.range(KeyspaceId::FIRST_STRONG..).next() else { return };
+        // Ids rise, so a lower one has had its name since before any was given up.
+        for (&id, keyspace) in table.keyspaces.range(first..) {
             if before.and_then(|before| before.keyspaces.get(&id)) != Some(keyspace) {
                 self.0.insert(id, now);
             }

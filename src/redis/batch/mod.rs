@@ -327,8 +327,9 @@ fn run_calls(
         let fits = collector.add(&reply, is_read);
         is_alone &= reader.left() == 0;
         let is_over_share = keys > 1 && (!fits || reply == TOO_MUCH_WORK || view.changed_bytes() > bytes_max);
-        let is_cut =
-            matches!(order, Order::All(_)) && setting.writes && (!fits || view.over_limit().is_some());
+        // The commands on other keys may write.
+        let may_write = matches!(order, Order::All(_)) && (setting.writes || keys > 1);
+        let is_cut = may_write && (!fits || view.over_limit().is_some());
         if is_over_share || (is_cut && !is_alone && !setting.planted.is(Mutant::CutMulti)) {
             return Err(Status::TooLarge);
         }

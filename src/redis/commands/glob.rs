@@ -10,8 +10,13 @@ use crate::redis::reply::Reply;
 pub fn checked<P: AsRef<[u8]>>(pattern: P) -> Result<P, Reply> {
     match pattern.as_ref().len() <= REDIS_PATTERN_BYTES_MAX {
         true => Ok(pattern),
-        false => Err(Reply::error(format!("ERR pattern too long: at most {REDIS_PATTERN_BYTES_MAX} bytes"))),
+        false => Err(too_long()),
     }
+}
+
+/// The error for a pattern over the limit.
+pub(in crate::redis) fn too_long() -> Reply {
+    Reply::error(format!("ERR pattern too long: at most {REDIS_PATTERN_BYTES_MAX} bytes"))
 }
 
 /// Whether all of `text` matches. Only the last star is retried, so the time is at most the product of the lengths.

@@ -41,7 +41,8 @@ pub(super) fn random(
     let length = view.entries(&args[1], kind)?.len();
     let positions = match count {
         Some(..0) if length > 0 && size > REDIS_PICKS_MAX => {
-            return Err(Reply::error(format!("ERR count is out of range: at least -{REDIS_PICKS_MAX}")));
+            let text = format!("ERR count is out of range: at least -{REDIS_PICKS_MAX}");
+            return Err(view.note_over_limit(Reply::error(text)));
         }
         Some(..0) if length > 0 => (0..size).map(|_| view.random_below(length)).collect(),
         _ => distinct(view, length, size),

@@ -85,10 +85,6 @@ impl Flights {
         let Some(at) = self.take_place(id) else { return };
         let flight = &mut self.flights[at];
         flight.may_be_applied |= reason == Reason::Unconfirmed && flight.ask.writes();
-        if reason == Reason::CONTENDED {
-            // It holds for every attempt, and the key would repeat it from its receipt.
-            (flight.name, flight.may_be_applied) = (None, false);
-        }
         if time.is_some() && !flight.may_be_applied {
             (flight.name, flight.corrected) = (None, time);
         }

@@ -22,7 +22,7 @@ use stage::Stage;
 type Script = fn(&mut Stage) -> Result<(), String>;
 
 /// Each trouble, with the number of its nodes. Seeds take them in turn.
-const TROUBLES: [(&str, u8, Script); 14] = [
+const TROUBLES: [(&str, u8, Script); 16] = [
     ("far nodes", 3, slowness::far_nodes),
     ("slow disks", 3, slowness::slow_disks),
     ("a stall", 3, slowness::stall),
@@ -30,6 +30,8 @@ const TROUBLES: [(&str, u8, Script); 14] = [
     ("a rift", 3, slowness::rift),
     ("a leader without its owners", 4, slowness::stranded_leader),
     ("a crowd on one key", 3, slowness::crowd),
+    ("a few rivals on slow disks", 3, slowness::rivals),
+    ("a client at a node that is cut off", 4, slowness::cut_off_contact),
     ("pauses in turn", 3, upkeep::pauses_in_turn),
     ("a join on very slow disks", 3, upkeep::slow_join),
     ("deletes on very slow disks", 3, upkeep::slow_reaping),

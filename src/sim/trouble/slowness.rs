@@ -132,6 +132,46 @@ pub(super) fn crowd(stage: &mut Stage) -> Result<(), String> {
     stage.all_succeed(after, IN_TIME_MS, "after the crowd")
 }
 
+/// A few clients repeat transactions and increments on one key, while a transaction takes most of its timeout.
+pub(super) fn rivals(stage: &mut Stage) -> Result<(), String> {
+    let (sync_ms, own) = (stage.rng.range(150, 400), if stage.rng.once_in(2) { "account" } else { "user" });
+    stage.set_syncs(sync_ms);
+    stage.load(3000, 100, |_| command(HOT, Condition::Always, Action::Add(1)));
+    let transfer = |client| {
+        transact(
+            Transaction::new().then(Op::increment(HOT, 1)).then(Op::increment(format!("{own}{client}"), 1)),
+        )
+    };
+    let calls = stage.repeat(1, 20_000, transfer);
+    let (alone, _) = stage.count(calls);
+    let calls = stage.repeat(4, 20_000, transfer);
+    let (together, unknown) = stage.count(calls);
+    // Under contention a transaction waits for up to seven syncs.
+    let fits = 7 * sync_ms <= IN_TIME_MS;
+    insist((2 * together >= alone || !fits) && unknown == 0, || {
+        format!(
+            "with syncs of {sync_ms} ms, four clients commit {together} and one {alone}; {unknown} are unknown"
+        )
+    })?;
+    let calls = stage.repeat(10, 20_000, |client| match client < 4 {
+        true => transfer(client),
+        false => command(HOT, Condition::Always, Action::Add(1)),
+    });
+    let (_, unknown) = stage.count(calls);
+    insist(unknown == 0, || format!("with syncs of {sync_ms} ms, {unknown} outcomes are unknown"))
+}
+
+/// A client's node is cut off from all others, and still answers the client.
+pub(super) fn cut_off_contact(stage: &mut Stage) -> Result<(), String> {
+    let (at, add) = (stage.rng.below(4) as usize, |_| command(HOT, Condition::Always, Action::Add(1)));
+    stage.load_through(&[at], 1000, GAP_MS, add);
+    for other in (0..stage.nodes.len()).filter(|&other| other != at) {
+        stage.world.part(stage.nodes[at], stage.nodes[other]);
+    }
+    let calls = stage.load_through(&[at], 5000, 200, add);
+    stage.all_succeed(calls, IN_TIME_MS, "with the client's node cut off")
+}
+
 /// Once the nodes have measured the trouble, every call succeeds and every leader keeps its term.
 fn serves_without_elections(stage: &mut Stage, when: &str) -> Result<(), String> {
     stage.pass(3000);

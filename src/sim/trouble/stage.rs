@@ -117,6 +117,20 @@ impl Stage {
         first..self.calls.len()
     }
 
+    /// For `ms`, has this many callers make one call after the other. `make` gets the caller's number.
+    pub(super) fn repeat(&mut self, callers: usize, ms: u64, make: impl Fn(usize) -> Call) -> Calls {
+        let (first, until_ms, mut latest) = (self.calls.len(), self.now_ms() + ms, vec![None; callers]);
+        while self.now_ms() < until_ms {
+            for (caller, latest) in latest.iter_mut().enumerate() {
+                if latest.is_none_or(|call: usize| self.calls[call].ended.is_some()) {
+                    *latest = Some(self.call(caller % self.clients.len(), make(caller)));
+                }
+            }
+            self.pass(10);
+        }
+        first..self.calls.len()
+    }
+
     /// The calls, once all have ended.
     pub(super) fn ended(&mut self, calls: Calls) -> impl Iterator<Item = (u64, &Outcome)> {
         while self.calls[calls.clone()].iter().any(|call| call.ended.is_none()) {

@@ -213,9 +213,6 @@ impl Effect {
     /// In a receipt: a prepared transaction held the key. The client gets [`Reason::HELD`] for it.
     pub(crate) const HELD: Self = Self { status: Status::Unmet, version: 0, number: -1 };
 
-    /// In a receipt: the write could wait no longer for a lock. The client gets [`Reason::CONTENDED`] for it.
-    pub(crate) const CONTENDED: Self = Self { number: -2, ..Self::HELD };
-
     /// The result that carries it.
     pub(crate) fn into_result(self, key_mark: u32) -> DataResult {
         let carrier = Version { dot: Dot::default(), stamp: Stamp(0), expiry: None, value: encode(&self) };

@@ -29,7 +29,7 @@ type Incarnations = List<{ FORMER_LIVES_MAX + 2 }>;
 
 messages! {
     PeerRequest {
-        0x41 as FORWARD_REQUEST => Forward { time_left, begin_ms, keyspace, relays, request },
+        0x41 as FORWARD_REQUEST => Forward { time_left, begin_ms, keyspace, only_recalls, relays, request },
         0x43 as READ => Read { time_left, place, fence, enforced, key: OneKey, kept, digest },
         0x44 => Transfer { role, place, fence, entries: Entries },
         0x45 => Probe { epoch },

@@ -175,6 +175,10 @@ fn a_multi_is_discarded_as_a_whole_if_a_limit_refuses_one_command() {
         assert!(reply.starts_with("-ERR value exceeds") && reply.ends_with("was discarded"), "{reply}");
         assert_eq!(pipeline(&mut client, &["ZCARD due", "LLEN queue"]), ["1", "1"]);
     }
+    assert_eq!(client.ask("SADD set member"), "1");
+    for last in ["SRANDMEMBER set -200000", &format!("SSCAN set 0 MATCH {}", "a".repeat(2000))] {
+        assert!(exec(&mut client, &["ZREM due job", last]).ends_with("was discarded"));
+    }
     // An error that Redis has too leaves the other commands applied, as it does there.
     assert!(exec(&mut client, &["ZREM due job", "INCR queue"]).starts_with("[1, -WRONGTYPE"));
 }

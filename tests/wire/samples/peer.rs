@@ -258,6 +258,7 @@ fn forward(request: DataRequest, relays: bool) -> PeerRequest {
         time_left: time_left(),
         begin_ms: 400,
         keyspace: place().keyspace,
+        only_recalls: !relays,
         relays,
         request,
     }

@@ -79,12 +79,14 @@ fn a_command_is_unknown_only_at_its_deadline_and_asking_for_a_lifetime_never_is(
 }
 
 #[test]
-fn a_command_that_one_node_sits_on_is_repeated_at_another() {
+fn a_command_stays_with_a_slow_node_until_that_says_that_it_is_cut_off() {
     let mut world = World::new(Routing::Forwarder);
     world.call(command(Action::Add(1)));
     let (slow, request, first) = world.sent();
-    world.pass_until_sent_or_done();
+    world.pass_ms(1200);
+    assert!(world.sends.is_empty(), "a repeat would make its outcome unknown if it is refused");
     world.answer(&slow, request, DataResult::Refused(Reason::Unconfirmed));
+    world.pass_until_sent_or_done();
     assert_eq!(world.answer_write(SUM.into_result(0)), Write { attempt: 1, ..write_of(&first) });
     assert_eq!(world.outcome().unwrap().effect(), Some(SUM));
 }

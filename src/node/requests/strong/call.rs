@@ -53,7 +53,7 @@ pub(in crate::node::requests) struct Call {
     pub(super) arrival: u64,
     started: Instant,
     /// A write that has not run by then is refused, because its round would end after the deadline.
-    pub(super) last_call: Instant,
+    last_call: Instant,
     /// What it is waiting behind.
     pub(super) behind: Behind,
 }
@@ -134,8 +134,7 @@ impl Call {
     }
 
     /// Runs the call on the register that is about to be proposed. Returns its outcome and whether the register has
-    /// changed, or nothing if it must wait for a lock. A write that can wait no longer is refused with a receipt, which
-    /// holds for its other attempts too.
+    /// changed, or nothing if it must wait for a lock.
     pub(super) fn run(
         &mut self,
         register: &mut Register,
@@ -146,14 +145,15 @@ impl Call {
             true => register.is_readable(holder, rules),
             false => register.lock().is_none() || holder == Holder::Prepared,
         };
-        if !may_run && (self.is_read() || rules.clock.now < self.last_call) {
+        if !may_run {
             (self.is_delayed, self.behind) = (true, Behind::Lock);
             return None;
         }
         let Some(operation) = &self.operation else { return Some((Outcome::Read(shown(register)), false)) };
-        let ran = if may_run { register.run(operation, rules) } else { register.turn_away(operation, rules) };
+        let only_recalls = self.checked.only_recalls && !self.is_read();
+        let ran =
+            if only_recalls { register.recall_receipt(operation) } else { register.run(operation, rules) };
         self.may_be_applied |= matches!(ran, Ran::Now(_) | Ran::Before(_) | Ran::Replied { .. })
-            && !matches!(ran, Ran::Now(Effect::CONTENDED))
             && !operation.command.is_read()
             && !rules.planted.is(Mutant::FailAfterProposal);
         let is_changed = ran.is_new();
@@ -175,9 +175,6 @@ impl Call {
         let result = match outcome {
             Outcome::Read(version) => found(version, key_mark),
             Outcome::Held(holder) => return self.to.send(DataReply::held(by, holder), env),
-            Outcome::Ran(Ran::Now(Effect::CONTENDED) | Ran::Before(Effect::CONTENDED)) => {
-                DataResult::Refused(Reason::CONTENDED)
-            }
             Outcome::Ran(Ran::Now(effect) | Ran::Before(effect)) => match effect.status {
                 _ if self.is_command => effect.into_result(key_mark),
                 Status::Applied => {
@@ -204,20 +201,21 @@ impl Call {
         self.to.send(self.checked.refusal(reason, env), env);
     }
 
-    /// When it is refused if it has not run. One that waits for a lock or may have been applied needs its receipt.
+    /// When it is refused if it has not run. One that may have been applied needs its receipt.
     pub(super) fn expiry(&self) -> Instant {
-        if self.may_be_applied || self.behind == Behind::Lock {
-            self.checked.deadline
-        } else {
-            self.last_call
-        }
+        if self.may_be_applied { self.checked.deadline } else { self.last_call }
+    }
+
+    /// Whether it is a write that has used half of its time. Its client could still be served by another node.
+    pub(super) fn is_half_spent(&self, now: Instant) -> bool {
+        !self.is_read() && self.checked.is_half_spent(self.started, now)
     }
 
     /// Answers that its time is over. A forwarder must not take that for a reason to ask another owner.
     pub(super) fn expire(&self, env: &mut Env) {
         let reason = match (self.behind, self.to) {
-            (Behind::Lock, _) if self.is_read() => Reason::CONTENDED,
-            (Behind::Calls | Behind::Lock, _) => Reason::Overloaded,
+            (Behind::Lock, _) => Reason::CONTENDED,
+            (Behind::Calls, _) => Reason::Overloaded,
             (Behind::Votes, ReplyTo::Forwarder(_)) => Reason::Expired,
             (Behind::Votes, ReplyTo::Client { .. }) => Reason::NoQuorum,
         };

@@ -78,7 +78,9 @@ impl DeadKeys {
             let removable = self.removable_at(shard, &outline, env);
             let mut at = removable;
             if let Some(stamp) = pinned_since(&outline, env) {
-                let is_stuck = stamp.wall().0.abs_diff(now.0) >= STUCK_MS;
+                // A stamp in the future says nothing of its age.
+                let is_stuck = stamp.wall().0.saturating_add(STUCK_MS) <= now.0
+                    || ballot_of(&outline).is_some_and(|ballot| stamp.wall() > now && ballot <= self.aged);
                 if is_stuck && walk.stuck < STUCK_AT_ONCE {
                     walk.stuck += 1;
                     stuck.push(key.clone());

@@ -101,7 +101,7 @@ impl Strong {
         self.arrivals += 1;
         let call = Call::new(to, request, checked, (&mut self.copies, self.arrivals), env)?;
         (self.calls, self.bytes) = (self.calls + 1, self.bytes + call.bytes);
-        self.look_by(call.last_call);
+        self.look_by(call.expiry());
         self.queue_of(checked.key(request.key)).calls.push((call, None));
         Ok(())
     }
@@ -409,7 +409,8 @@ impl Strong {
 
     /// Resumes the queues whose pause is over, and answers the calls and steps whose time is.
     ///
-    /// Other nodes stay with a leader that they hear. So one that hears no majority hands their requests back.
+    /// Other nodes stay with a leader that they hear. So one that hears no majority hands their requests back. So do
+    /// clients with their writes, which it refuses while there is time to ask another node.
     fn look(&mut self, env: &mut Env) {
         self.ready.append(&mut self.paused);
         let (now, mut next) = (env.now(), Instant(u64::MAX));
@@ -421,8 +422,11 @@ impl Strong {
                 match call.to {
                     _ if now >= expiry => call.expire(env),
                     ReplyTo::Forwarder(to) if is_stranded => call.hand_back(to, env),
+                    ReplyTo::Client { .. } if is_stranded && call.is_half_spent(now) => {
+                        call.refuse(Reason::NoQuorum, env);
+                    }
                     ReplyTo::Forwarder(_) | ReplyTo::Client { .. } => {
-                        next = next.min(if now < call.last_call { call.last_call } else { expiry });
+                        next = next.min(expiry);
                         return true;
                     }
                 }

@@ -178,10 +178,9 @@ impl Queue {
         self.calls.is_empty() && self.steps.is_empty() && !self.must_rewrite
     }
 
-    /// When the first write or step that waits for the lock gives up.
+    /// When the first step that waits for the lock gives up.
     pub(super) fn wait_ends(&self) -> Option<Instant> {
-        let writes = self.calls.iter().filter(|(call, _)| !call.is_read()).map(|(call, _)| call.last_call);
-        writes.chain(self.steps.iter().filter_map(StepCall::wait_end)).min()
+        self.steps.iter().filter_map(StepCall::wait_end).min()
     }
 
     /// Runs what waits, and returns whether the register has changed. Unlocking comes first, so that one proposal

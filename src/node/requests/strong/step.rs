@@ -174,5 +174,5 @@ impl Watch {
 fn is_orphan(run: Run, env: &Env) -> bool {
     let starts =
         if run.node == env.me() { env.replica.identity.starts } else { env.peers.heartbeat(run.node).starts };
-    starts > run.starts || !env.reaches(run.node)
+    starts > run.starts || !(env.reaches(run.node) || env.peers.relay_to(run.node).is_some())
 }

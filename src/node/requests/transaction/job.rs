@@ -55,11 +55,10 @@ pub(super) struct Steps {
 /// For whom steps are sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum For {
-    /// A client with this timeout in milliseconds. Its waits for locks leave time for the rest of its transaction.
-    Client(u64),
+    /// This node. A step may wait for a lock until then.
+    Itself(Instant),
     /// A peer that is cut off from the leader, and whose step may wait until then.
     Peer(Instant),
-    Nobody,
 }
 
 /// The client of a job.
@@ -76,12 +75,8 @@ pub(super) struct Client {
 impl Next {
     /// Steps that no client waits for.
     pub(super) fn behind(steps: Vec<(Address, Step)>, env: &Env) -> Self {
-        Self::Steps(Steps {
-            steps,
-            deadline: env.now().after_ms(FINISH_MS),
-            insists: true,
-            asker: For::Nobody,
-        })
+        let deadline = env.now().after_ms(FINISH_MS);
+        Self::Steps(Steps { steps, deadline, insists: true, asker: For::Itself(deadline) })
     }
 }
 
@@ -100,12 +95,12 @@ impl Client {
 
     /// Steps that it waits for. They fail early if a register is out of reach, so that no other key stays locked.
     pub(super) fn awaits(&self, steps: Vec<(Address, Step)>) -> Next {
-        Next::Steps(Steps {
-            steps,
-            deadline: self.deadline,
-            insists: false,
-            asker: For::Client(self.timeout_ms),
-        })
+        self.awaits_locks(steps, self.deadline)
+    }
+
+    /// Such steps, of which a lock is waited for until `waits_until`.
+    pub(super) fn awaits_locks(&self, steps: Vec<(Address, Step)>, waits_until: Instant) -> Next {
+        Next::Steps(Steps { steps, deadline: self.deadline, insists: false, asker: For::Itself(waits_until) })
     }
 
     /// The step that decides its request. It is repeated until the deadline, because only its reply can tell.
@@ -115,14 +110,22 @@ impl Client {
             steps: vec![(address, step)],
             deadline: self.deadline,
             insists: true,
-            asker: For::Client(self.timeout_ms),
+            asker: For::Itself(self.deadline),
         })
     }
 
-    /// Whether a verdict that is sent now would be answered before the deadline, as the latest phases were.
-    pub(super) fn has_time_to_decide(&self, env: &Env) -> bool {
-        let reserve_ms = env.traffic.latencies.phases.reserve_ms(self.timeout_ms, env.now());
-        env.now().after_ms(reserve_ms) <= self.deadline || env.is_planted(Mutant::BeginTooLate)
+    /// The last moment to begin this many phases and then a verdict, going by the latest ones. A later verdict might be
+    /// unanswered at the deadline.
+    pub(super) fn last_start(&self, phases: u64, env: &Env) -> Instant {
+        let (latencies, now) = (&env.traffic.latencies, env.now());
+        if env.is_planted(Mutant::BeginTooLate) {
+            return self.deadline;
+        }
+        let like_verdict =
+            if latencies.verdicts.ms(now) > 0 { &latencies.verdicts } else { &latencies.phases };
+        let needed_ms =
+            like_verdict.reserve_ms(self.timeout_ms, now) + phases * latencies.phases.usual_ms(now);
+        Instant(self.deadline.0.saturating_sub(needed_ms * 1000))
     }
 
     /// Sends an encoded [`TransactionReply`].

@@ -5,7 +5,6 @@ use super::Outbox;
 use super::job::{For, Replies, Steps};
 use crate::limits::timeouts::AWAIT_LOOK_MS;
 use crate::limits::{FORWARD_LOOK_MS, STEP_AGAIN_MS, STEP_PAUSE_MS, STEP_TRIES_MAX, VALUE_BYTES_MAX};
-use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::node::pending::RowId;
 use crate::ring::Slot;
@@ -62,13 +61,14 @@ impl Phase {
         let errand = |(address, step)| Errand { address, step, state: State::Paused, failures: 0, sends: 0 };
         let errands: Vec<Errand> = steps.into_iter().map(errand).collect();
         let (unanswered, again_at) = (errands.len(), env.now().after_ms(FORWARD_LOOK_MS));
+        let (For::Itself(waits_until) | For::Peer(waits_until)) = asker;
         let mut phase = Self {
             row,
             errands,
             unanswered,
             started: env.now(),
             deadline,
-            waits_until: waits_until(asker, deadline, env),
+            waits_until,
             insists,
             uses_relays: !matches!(asker, For::Peer(_)),
             again_at,
@@ -147,8 +147,12 @@ impl Phase {
         if self.unanswered > 0 {
             return None;
         }
-        if self.errands.first().is_some_and(|errand| is_timed(&errand.step)) {
-            env.traffic.latencies.phases.note(self.started, env.base.now.mono);
+        if let Some(errand) = self.errands.first().filter(|errand| is_timed(&errand.step)) {
+            let (latencies, now) = (&mut env.traffic.latencies, env.base.now.mono);
+            latencies.phases.note(self.started, now);
+            if matches!(errand.step, Step::Decide(_)) {
+                latencies.verdicts.note(self.started, now);
+            }
         }
         let reply =
             |errand: Errand| if let State::Answered(reply) = errand.state { Some(reply) } else { None };
@@ -210,19 +214,6 @@ impl Errand {
         let others = holders.filter(|&node| Some(node) != leader && env.reaches(node));
         let owners: SmallVec<[NodeId; 8]> = leader.into_iter().chain(others).collect();
         owners.get(usize::from(self.failures) % owners.len().max(1)).copied()
-    }
-}
-
-/// After a wait for a lock a transaction needs the lock's round, one for its other keys, and its verdict.
-fn waits_until(asker: For, deadline: Instant, env: &Env) -> Instant {
-    let (phases, now) = (&env.traffic.latencies.phases, env.now());
-    match asker {
-        For::Client(timeout_ms) if !env.is_planted(Mutant::BeginTooLate) => {
-            let needed_ms = (phases.reserve_ms(timeout_ms, now) + 2 * phases.ms(now)).min(timeout_ms * 3 / 4);
-            Instant(deadline.0.saturating_sub(needed_ms * 1000))
-        }
-        For::Peer(until) => until,
-        For::Client(_) | For::Nobody => deadline,
     }
 }
 

@@ -17,7 +17,7 @@ use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::register::ClusterTime;
 use crate::ring::tag_beside;
-use crate::types::{OpId, Stamp};
+use crate::types::{Instant, OpId, Stamp};
 use crate::wire::client::{Reason, TransactionCall, TransactionId, TransactionReply, WriteRef};
 use crate::wire::peer::{Address, Commit, End, Prepared, Run, Step, StepReply, Trial, Verdict};
 use bytes::Bytes;
@@ -75,7 +75,7 @@ impl Job for Runner {
         };
         if self.kind == Kind::Reads || (!self.client.may_be_applied && env.cluster_time().is_some_and(usual))
         {
-            return self.begin_run();
+            return self.begin_run(env);
         }
         self.enter(Stage::Recalling, vec![(self.record(), Step::Recall(self.run.stamp))])
     }
@@ -89,7 +89,7 @@ impl Job for Runner {
             Stage::Checking => replies.and_then(trials).map(|trials| self.on_checked(&trials, env)),
             Stage::Recalling => return self.on_recalled(only(replies), env),
             Stage::Enlisting => only(replies).map(|reply| match reply {
-                StepReply::Done => self.lock_all(),
+                StepReply::Done => self.lock_all(env),
                 _ => self.reject(&TransactionReply::TooManyPrepared, env),
             }),
             Stage::Locking(asked) => replies.map(|replies| self.on_locked(replies, asked, env)),
@@ -100,7 +100,7 @@ impl Job for Runner {
             Stage::Restarting => replies.map(|_| {
                 (self.run.number, self.run.starts) =
                     (self.run.number.wrapping_add(1), env.replica.identity.starts);
-                self.begin_run()
+                self.begin_run(env)
             }),
         };
         next.unwrap_or_else(|reason| self.give_up(reason, env))
@@ -149,7 +149,7 @@ impl Runner {
 
     fn on_recalled(&mut self, outcome: Result<StepReply, Reason>, env: &mut Env) -> Next {
         match outcome {
-            Ok(StepReply::Undecided { .. }) => return self.begin_run(),
+            Ok(StepReply::Undecided { .. }) if !self.is_across_rename(env) => return self.begin_run(env),
             Ok(StepReply::Decided(verdict)) => {
                 self.client.answer(verdict.reply.clone(), env);
                 return Finish::after(&verdict);
@@ -162,14 +162,14 @@ impl Runner {
         Next::Done
     }
 
-    fn begin_run(&mut self) -> Next {
+    fn begin_run(&mut self, env: &Env) -> Next {
         self.trials = vec![None; self.plan.keys.len()];
         match self.kind {
             Kind::Reads => {
                 self.peeked = (0..self.trials.len()).collect();
                 self.peek()
             }
-            Kind::Writes => self.lock_all(),
+            Kind::Writes => self.lock_all(env),
             Kind::Prepares | Kind::Votes(_) => {
                 let directory = Address::directory(self.run.transaction.keyspace());
                 self.enter(Stage::Enlisting, vec![(directory, Step::Enlist(self.run))])
@@ -215,7 +215,7 @@ impl Runner {
         self.run.stamp = self.run.stamp.max(Stamp::at(env.cluster_now()));
         self.trials.fill(None);
         self.peeked.clear();
-        self.lock_all()
+        self.lock_all(env)
     }
 
     fn end_read(&mut self, env: &mut Env) -> Next {
@@ -235,10 +235,11 @@ impl Runner {
     }
 
     /// Tries for all keys that the run does not hold, which are the highest. The last one may be waited for.
-    fn lock_all(&mut self) -> Next {
+    fn lock_all(&mut self, env: &Env) -> Next {
         let open = self.trials.iter().take_while(|trial| trial.is_some()).count()..self.trials.len();
         let steps = open.clone().map(|at| self.lock(at, open.len() == 1)).collect();
-        self.enter(Stage::Locking(open.len()), steps)
+        self.stage = Stage::Locking(open.len());
+        self.client.awaits_locks(steps, self.client.last_start(1, env))
     }
 
     fn lock(&self, at: usize, waits: bool) -> (Address, Step) {
@@ -265,12 +266,14 @@ impl Runner {
         let Some(lowest) = self.trials.iter().position(Option::is_none) else {
             return if self.peeked.is_empty() { self.make_verdict(env) } else { self.peek() };
         };
-        if !is_busy {
-            return self.lock_all();
-        }
-        if asked == 1 {
-            // A single lock was waited for, as long as that left time for the verdict.
+        // A run that cannot finish must not take a key, or it would make the next ones late too.
+        let phases = if is_busy && lowest + 1 < self.trials.len() { 2 } else { 1 };
+        let waits_until = self.client.last_start(phases, env);
+        if (is_busy && asked == 1) || self.is_late(waits_until, env) {
             return self.give_up(Reason::CONTENDED, env);
+        }
+        if !is_busy {
+            return self.lock_all(env);
         }
         let mut steps = vec![self.lock(lowest, true)];
         self.peeked.retain(|&at| at < lowest);
@@ -278,7 +281,19 @@ impl Runner {
             let end = trial.take().map(|trial| End::Yield(trial.stamp));
             steps.extend(end.map(|end| (key.clone(), Step::Unlock { run: self.run.number, end })));
         }
-        self.enter(Stage::Locking(1), steps)
+        self.stage = Stage::Locking(1);
+        self.client.awaits_locks(steps, waits_until)
+    }
+
+    /// Whether the request should fail now. A retry goes on: its verdict may be stored, and no other answer would tell.
+    fn is_late(&self, last_start: Instant, env: &Env) -> bool {
+        !self.client.may_be_applied && env.now() > last_start
+    }
+
+    /// Whether it is a retry whose first attempt may have its record in another keyspace.
+    fn is_across_rename(&self, env: &Env) -> bool {
+        let is_renamed = |key: &Address| env.is_renamed_since(key.keyspace, self.run.stamp);
+        self.client.may_be_applied && self.plan.keys.iter().any(is_renamed)
     }
 
     fn on_blocked(&mut self, holder: TransactionId, env: &mut Env) -> Next {
@@ -328,13 +343,11 @@ impl Runner {
 
     /// A read needs its verdict only to learn that it has kept all its locks.
     fn propose(&mut self, mut verdict: Verdict, env: &mut Env) -> Next {
-        // A retry's verdict may be stored already, and no other answer would tell.
-        if self.kind != Kind::Reads && !self.client.may_be_applied && !self.client.has_time_to_decide(env) {
+        if self.kind != Kind::Reads && self.is_late(self.client.last_start(0, env), env) {
             return self.give_up(Reason::CONTENDED, env);
         }
-        // The first attempt may have its record in another keyspace. By now the keys' leaders have sent their tables.
-        let is_renamed = |key: &Address| env.is_renamed_since(key.keyspace, self.run.stamp);
-        if self.client.may_be_applied && self.plan.keys.iter().any(is_renamed) {
+        // By now the keys' leaders have sent their tables.
+        if self.is_across_rename(env) {
             return self.give_up(Reason::Unconfirmed, env);
         }
         let reply =

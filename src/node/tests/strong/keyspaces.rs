@@ -172,3 +172,20 @@ fn a_write_that_is_repeated_across_a_rename_does_not_reach_the_new_keyspace() {
         [cluster.answer(id)]
     });
 }
+
+#[test]
+fn a_retry_gets_its_receipt_at_a_node_that_has_restarted_since_some_rename() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    for name in ["old", KEYSPACE] {
+        let rename = Edit::Rename(name.to_owned());
+        cluster.change_table(|table| table.edit_keyspace(KeyspaceId::FIRST_STRONG, &rename).unwrap());
+    }
+    let mut add = cluster.command(Condition::Always, Action::Add(1));
+    let id = cluster.submit(2, &add);
+    assert_eq!(cluster.answer(id), "applied");
+    cluster.cut_power(3);
+    cluster.pass(3000);
+    add.attempt = 1;
+    let id = cluster.submit(3, &add);
+    assert_eq!(cluster.answer(id), "applied");
+}

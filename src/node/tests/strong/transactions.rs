@@ -286,14 +286,12 @@ fn a_restarted_coordinator_is_not_waited_for() {
 }
 
 #[test]
-fn a_write_that_waits_for_a_lock_until_too_late_is_refused_for_all_its_attempts() {
+fn a_write_that_waits_for_a_lock_until_too_late_fails_and_is_not_applied_afterwards() {
     let mut cluster = Cluster::of_three(Planted::NONE);
     let run = crate::wire::peer::Run { patience_ms: 5000, ..cluster.run() };
     cluster.lock(1, run, &key(), Action::Put("locked".into()));
-    let mut add = cluster.command(Condition::Always, Action::Add(1));
-    add.attempt = 1;
+    let add = cluster.command(Condition::Always, Action::Add(1));
     assert_eq!(cluster.attempt(1, &add), "failed");
     cluster.unlock(1, run, &key(), End::Abort);
-    add.attempt = 0;
-    assert_eq!([cluster.attempt(1, &add), cluster.get(1)], ["failed", "missing"]);
+    assert_eq!(cluster.get(1), "missing");
 }
