@@ -2,12 +2,12 @@
 //!
 //! A write may exist only on its coordinator and on the node that it has streamed to. If the others reap without the
 //! two, the coordinator keeps that write and the receiver drops it (`replica::excluded`). So the coordinator must stay
-//! an owner while it is on the minority side of a partition, and afterwards until the other owners have its writes.
+//! an owner while it is on the minority side of a partition, and afterwards until it has compared its outdated copy.
 
 use super::Node;
 use super::io::Lane;
 use crate::ring::{Slot, Table};
-use crate::types::{Instant, NodeId, Room};
+use crate::types::{Instant, SectorId};
 use crate::wire::manager::{Arrived, NodeToManager};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +45,10 @@ impl Node {
                  those that are dead are replaced"
             );
         }
-        if !own.is_empty() {
+        if is_held_back {
+            // The heartbeats that answer the next probes tell whether the others have reaped meanwhile.
+            self.handover.complete.clear();
+        } else if !own.is_empty() {
             arrived.extend(self.safe_to_hand_over(&table));
         }
         if !arrived.is_empty() {
@@ -54,21 +57,13 @@ impl Node {
     }
 
     fn safe_to_hand_over(&self, table: &Table) -> Vec<Arrived> {
-        let (peers, anti_entropy) = (&self.env.peers, &self.upkeep.anti_entropy);
         // A partition takes a second to be noticed, so only replies from after the stream's end count.
         let mut ends: BTreeSet<Instant> = self.handover.complete.values().copied().collect();
         ends.retain(|&end| !self.is_in_minority(table, end));
-        let uncompared = anti_entropy.awaited(&self.env);
-        // An owner that is down or full cannot catch up, and the move does not wait for it.
-        let is_catching_up = |owner: NodeId| {
-            peers.is_well(owner, Lane::Foreground)
-                && peers.heartbeat(owner).vitals.room == Room::Enough
-                && !table.is_lost(owner)
-                && (uncompared.contains(&owner) || anti_entropy.gaps_of(owner) > 0)
-        };
-        let safe = self.handover.complete.iter().filter(|(slot, end)| {
-            ends.contains(end) && !table.sector(slot.sector).holders(usize::MAX).any(is_catching_up)
-        });
+        let outdated: BTreeSet<SectorId> =
+            self.env.replica.trust.unreaped.iter().map(|shard| shard.1).collect();
+        let complete = self.handover.complete.iter();
+        let safe = complete.filter(|(slot, end)| ends.contains(end) && !outdated.contains(&slot.sector));
         safe.map(|(&slot, _)| slot).collect()
     }
 
