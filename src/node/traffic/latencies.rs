@@ -74,9 +74,10 @@ impl Longest {
     }
 
     /// The end of a request's timeout in which such work is no longer begun, in milliseconds: its outcome would be
-    /// unknown at the deadline. It is at most half, so that new requests are always tried, and are measured.
+    /// unknown at the deadline. A sync may wait for the one before it, so the next can be slower than the
+    /// latest. It is at most half, so that new requests are always tried, and are measured.
     pub fn reserve_ms(&self, timeout_ms: u64, now: Instant) -> u64 {
-        (self.ms(now) * 5 / 4 + (timeout_ms / 10).min(RESERVE_MARGIN_MS_MAX)).min(timeout_ms / 2)
+        (self.ms(now) * 3 / 2 + (timeout_ms / 10).min(RESERVE_MARGIN_MS_MAX)).min(timeout_ms / 2)
     }
 
     fn is_stale(&self, now: Instant) -> bool {
