@@ -22,11 +22,11 @@
 //!
 //! ```text
 //! file | magic u64 | count u32 | peer ... | crc32c u32 |
-//! peer | node u32 | its incarnation u32 | log position u64 | ours that it met u32 | 8 x its former incarnation u32 |
+//! peer | node u32 | its incarnation u32 | log position u64 | ours that it met u32 | count u32 | a former one u32 ... |
 //! ```
 
 use crate::engine::{FileName, Storage};
-use crate::limits::{LIVES_KEPT_EVERY_MS, MEMBERS_MAX};
+use crate::limits::{FORMER_LIVES_MAX, LIVES_KEPT_EVERY_MS, MEMBERS_MAX};
 use crate::mutant::{Mutant, Planted};
 use crate::node::identity::{Identity, goes_on, sealed};
 use crate::ring::Table;
@@ -35,9 +35,9 @@ use crate::wire::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-const MAGIC: u64 = u64::from_le_bytes(*b"GTSLIV01");
-/// Former incarnations remembered of each peer. For an older snapshot the restored node relies on its own record.
-const FORMER_KEPT: usize = 8;
+const MAGIC: u64 = u64::from_le_bytes(*b"GTSLIV02");
+/// The first format has no count, and this many former incarnations of each peer; 0 where there were fewer.
+const FIRST_FORMAT: (u64, usize) = (u64::from_le_bytes(*b"GTSLIV01"), 8);
 
 /// The known incarnations of all peers.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -53,12 +53,12 @@ pub struct Incarnations {
 }
 
 /// The record of one peer.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Known {
     /// Its latest incarnation that continued the known history, and its last reported durable log position.
     theirs: Lived,
-    /// The incarnations before that one, the latest first; 0 where there were fewer.
-    former: [Incarnation; FORMER_KEPT],
+    /// The incarnations before that one, the latest first: all that it has named, since a snapshot may be of any.
+    former: Vec<Incarnation>,
     /// This directory's latest incarnation that the peer is known to have met.
     met: Incarnation,
 }
@@ -87,6 +87,7 @@ impl Incarnations {
             out.u32(known.theirs.life.0);
             out.u64(known.theirs.until);
             out.u32(known.met.0);
+            out.count(known.former.len());
             known.former.iter().for_each(|life| out.u32(life.0));
         }
         sealed(out)
@@ -98,18 +99,19 @@ impl Incarnations {
             return Err(DecodeError::Invalid("checksum"));
         }
         let mut reader = Reader::new(bytes.slice(..checked));
-        if reader.u64()? != MAGIC {
+        let magic = reader.u64()?;
+        if magic != MAGIC && magic != FIRST_FORMAT.0 {
             return Err(DecodeError::Invalid("format"));
         }
-        let count = reader.count("nodes", MEMBERS_MAX, 20 + 4 * FORMER_KEPT)?;
+        let count = reader.count("nodes", MEMBERS_MAX, 24)?;
         let known = (0..count).map(|_| {
             let node = NodeId(reader.u32()?);
             let theirs = Lived { life: Incarnation(reader.u32()?), until: reader.u64()? };
-            let mut known = Known { theirs, met: Incarnation(reader.u32()?), ..Known::default() };
-            for life in &mut known.former {
-                *life = Incarnation(reader.u32()?);
-            }
-            Ok((node, known))
+            let met = Incarnation(reader.u32()?);
+            let count =
+                if magic == MAGIC { reader.count("lives", FORMER_LIVES_MAX, 4)? } else { FIRST_FORMAT.1 };
+            let former = (0..count).map(|_| reader.u32().map(Incarnation)).collect::<Result<_, _>>()?;
+            Ok((node, Known { theirs, former, met }))
         });
         let known = known.collect::<Result<_, DecodeError>>()?;
         reader.finish()?;
@@ -152,7 +154,7 @@ impl Incarnations {
     /// of them becomes the known one.
     pub(super) fn find_missed(&mut self, node: NodeId, named: &[Lived], planted: Planted) -> Option<Lived> {
         let present = named.first()?.life;
-        let known = self.known.get(&node).copied().unwrap_or_default();
+        let known = self.known.entry(node).or_default();
         let until = if planted.is(Mutant::TrustLivesAlone) { 0 } else { known.theirs.until };
         if known.theirs.life != Incarnation(0) && !goes_on(named, Lived { until, ..known.theirs }) {
             // The evidence must outlast a restart of both nodes.
@@ -160,9 +162,8 @@ impl Incarnations {
             return Some(known.theirs);
         }
         if known.theirs.life != present {
-            let former =
-                std::array::from_fn(|at| named.get(at + 1).map_or(Incarnation(0), |lived| lived.life));
-            self.known.insert(node, Known { theirs: Lived { life: present, until: 0 }, former, ..known });
+            known.theirs = Lived { life: present, until: 0 };
+            known.former = named.iter().skip(1).take(FORMER_LIVES_MAX).map(|lived| lived.life).collect();
             self.is_changed = true;
         }
         None
@@ -193,4 +194,39 @@ impl Incarnations {
 #[must_use]
 pub fn lives_fault(bytes: &Bytes) -> Option<DecodeError> {
     Incarnations::decode(bytes).err()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PEER: NodeId = NodeId(2);
+
+    /// The incarnations up to this one, the latest first.
+    fn lives(latest: u32) -> Vec<Lived> {
+        (1..=latest).rev().map(|life| Lived { life: Incarnation(life), until: 0 }).collect()
+    }
+
+    #[test]
+    fn the_incarnation_of_a_snapshot_is_known_after_many_later_ones_and_a_restart() {
+        let mut known = Incarnations::default();
+        assert_eq!(known.find_missed(PEER, &lives(200), Planted::NONE), None);
+        let known = Incarnations::decode(&known.encode()).unwrap();
+        let restored = [vec![Lived { life: Incarnation(999), until: 0 }], lives(3)].concat();
+        assert_eq!(known.latest_common(PEER, &restored), Some(Incarnation(3)));
+    }
+
+    #[test]
+    fn a_file_of_the_first_format_is_read() {
+        let mut out = Writer::default();
+        out.u64(FIRST_FORMAT.0);
+        [1, PEER.0, 3].into_iter().for_each(|number| out.u32(number));
+        out.u64(77);
+        [5, 2, 1, 0, 0, 0, 0, 0, 0].into_iter().for_each(|number| out.u32(number));
+        let mut known = Incarnations::decode(&sealed(out)).unwrap();
+        assert_eq!(known.met_by(PEER), Some(Incarnation(5)));
+        assert_eq!(known.latest_common(PEER, &lives(2)), Some(Incarnation(2)));
+        let missed = known.find_missed(PEER, &lives(2), Planted::NONE);
+        assert_eq!(missed, Some(Lived { life: Incarnation(3), until: 77 }));
+    }
 }
