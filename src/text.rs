@@ -201,6 +201,11 @@ pub(crate) fn bytes_of_json(object: &Map<String, Value>, name: &str) -> Result<V
     }
 }
 
+/// A number with a noun whose plural ends in s: `1 key`, `2 keys`.
+pub(crate) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 /// A number of bytes for a person: `0 B`, `12.3 KiB`.
 pub(crate) fn human_bytes(bytes: u64) -> String {
     const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];

@@ -12,7 +12,7 @@ use crate::cli::{interrupt, terminal};
 use crate::client::{Error, ListedKey, Listing, Reason, Store};
 use crate::shell::blocking::{IN_FLIGHT, IN_FLIGHT_BYTES};
 use crate::shell::console::say;
-use crate::text::quoted;
+use crate::text::{counted, quoted};
 use crate::wire::hello::LACKS_RIGHT;
 use std::io::{self, IsTerminal, Write};
 
@@ -66,7 +66,7 @@ pub(crate) fn export(
     progress.clear();
     let tally = match copied {
         Ok(tally) if interrupt::is_raised() => {
-            let text = format!("interrupted after {} keys{}", tally.done, target.abandon());
+            let text = format!("interrupted after {}{}", counted(tally.done, "key"), target.abandon());
             return Err(Failure::new(Exit::Interrupted, text));
         }
         Ok(tally) => tally,
@@ -100,7 +100,7 @@ pub(crate) fn export(
             return Err(Failure::new(Exit::Usage, format!("some keys cannot be exported{kept}")));
         }
         (None, Some(exit)) if tally.failed == 1 => (exit, "one key could not be read".to_owned()),
-        (None, Some(exit)) => (exit, format!("{} keys could not be read", tally.failed)),
+        (None, Some(exit)) => (exit, format!("{} could not be read", counted(tally.failed, "key"))),
         (None, None) => return Ok(()),
     };
     Err(Failure::new(exit, format!("{why}{kept}; see `gtstore health`")))
@@ -219,9 +219,9 @@ impl Tally {
     fn tell(&self, asked: &Export, form: Form, progress: &Progress) {
         if form == Form::Tabs && self.expiring > 0 {
             say(format_args!(
-                "gtstore: {} values have a time to live, which tab-separated lines cannot carry: imported from this \
-                 file they never expire; --format jsonl carries it",
-                self.expiring
+                "gtstore: tab-separated lines cannot carry the time to live of {}: what is imported from this file \
+                 never expires; --format jsonl carries it",
+                counted(self.expiring as u64, "value")
             ));
         }
         if asked.is_quiet && self.is_whole() {
@@ -243,9 +243,9 @@ impl Tally {
         }
         let but = if self.is_whole() { "" } else { ", NOT WHOLE" };
         let Self { done, values, failed, .. } = *self;
-        let values = if values == done { String::new() } else { format!(" ({values} values)") };
-        let keys = if done == 1 { "key" } else { "keys" };
-        say(format_args!("exported {done} {keys}{values}, {failed} failed{but} ({})", progress.rate(done)));
+        let values = if values == done { String::new() } else { format!(" ({})", counted(values, "value")) };
+        let keys = counted(done, "key");
+        say(format_args!("exported {keys}{values}, {failed} failed{but} ({})", progress.rate(done)));
     }
 }
 

@@ -16,7 +16,7 @@ use crate::client::Store;
 use crate::limits::cli::INTERRUPT_POLL;
 use crate::ring::Conflict;
 use crate::shell::console::say;
-use crate::text::{escaped, human_span, json_bytes, quoted};
+use crate::text::{counted, escaped, human_span, json_bytes, quoted};
 use serde_json::{Map, Value};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
@@ -210,8 +210,8 @@ impl<'a> Run<'a> {
         let open =
             in_flight.map(|place| format!("; from {place} of {} on, some may be stored", name_of(file)));
         let text = format!(
-            "interrupted after {} values, which stay{}. The import can be repeated",
-            self.tally.stored,
+            "interrupted after storing {}{}. The import can be repeated",
+            counted(self.tally.stored, "value"),
             open.unwrap_or_default()
         );
         Failure::new(Exit::Interrupted, text)
@@ -238,7 +238,7 @@ impl<'a> Run<'a> {
                     also(there, "already there") + &also(expired, "expired"),
                     self.progress.rate(stored + there),
                 );
-                writeln!(out, "imported {stored} values, {failed} failed{also} ({rate})")
+                writeln!(out, "imported {}, {failed} failed{also} ({rate})", counted(stored, "value"))
             }
         }
     }
@@ -274,8 +274,8 @@ impl<'a> Run<'a> {
             }
             Format::Plain => Ok(()),
             Format::Table => {
-                let expired = also(expired, "expired");
-                writeln!(out, "would import {stored} values, {failed} failed{expired}; nothing was stored")
+                let (values, expired) = (counted(stored, "value"), also(expired, "expired"));
+                writeln!(out, "would import {values}, {failed} failed{expired}; nothing was stored")
             }
         }
     }

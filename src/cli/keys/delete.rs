@@ -9,7 +9,7 @@ use crate::cli::progress::Progress;
 use crate::cli::{interrupt, terminal};
 use crate::client::{Call, Entry, Error, Key, Reason, Store, Written};
 use crate::shell::blocking;
-use crate::text::quoted;
+use crate::text::{counted, quoted};
 use std::collections::BTreeSet;
 use std::io::Write;
 
@@ -62,7 +62,7 @@ pub(crate) fn by_prefix(
     let deleted = if yes || ask(store, prefix)? { delete_all(store, prefix)? } else { 0 };
     match globals.format {
         Format::Table if deleted == 0 => writeln!(out, "Nothing to delete: {}", none_found(store, prefix))?,
-        Format::Table => writeln!(out, "OK, deleted {}", count_of(deleted))?,
+        Format::Table => writeln!(out, "OK, deleted {}", counted(deleted, "key"))?,
         Format::Plain => writeln!(out, "OK\t{deleted}")?,
         Format::Json => print_json(out, object([("result", "deleted".into()), ("deleted", deleted.into())]))?,
     }
@@ -96,7 +96,7 @@ fn ask(store: &mut Store, prefix: &[u8]) -> Result<bool, Failure> {
     if let more @ 1.. = count - first.len() as u64 {
         lines.push(format!("  and {more} more"));
     }
-    lines.push(format!("Delete {} {}?", count_of(count), in_keyspace(store)));
+    lines.push(format!("Delete {} {}?", counted(count, "key"), in_keyspace(store)));
     terminal::confirm(&lines.join("\n"), false).map(|()| true)
 }
 
@@ -121,7 +121,7 @@ fn delete_all(store: &mut Store, prefix: &[u8]) -> Result<u64, Failure> {
         // Deletions that were in flight are not counted.
         let text = format!(
             "{failure}\nDeleted so far: at least {}. Repeat the command for the rest.",
-            count_of(deleted)
+            counted(deleted, "key")
         );
         Failure { text, ..failure }
     })
@@ -142,8 +142,4 @@ fn print(out: &mut dyn Write, format: Format, key: &[u8], result: Result<Written
 
 fn failed(key: &[u8], error: &Error) -> Failure {
     Failure::of(&format!("del {}", quoted(key)), error)
-}
-
-fn count_of(keys: u64) -> String {
-    if keys == 1 { "1 key".to_owned() } else { format!("{keys} keys") }
 }

@@ -115,7 +115,7 @@ fn the_time_to_live_goes_through_a_file_of_json_and_is_told_to_be_lost_in_one_of
 
     let output = dev.run(&["export", "-", "--format", "tsv"]);
     assert_eq!((code(&output), text(&output.stdout).lines().count()), (0, 2));
-    assert!(text(&output.stderr).contains("2 values have a time to live"), "{}", text(&output.stderr));
+    assert!(text(&output.stderr).contains("the time to live of 2 values"), "{}", text(&output.stderr));
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn an_import_stops_at_a_line_without_an_end() {
     assert!(text(&output.stderr).contains("it is binary data"), "{}", text(&output.stderr));
     let long = [b"first\t1\n", &vec![b'x'; (8 << 20) + 1][..], b"\nlast\t1\n"].concat();
     let output = run(dev.manager(), &["import", "-"], &long);
-    assert_eq!((code(&output), text(&output.stdout).starts_with("imported 1 values, 0 failed")), (2, true));
+    assert_eq!((code(&output), text(&output.stdout).starts_with("imported 1 value, 0 failed")), (2, true));
     assert!(text(&output.stderr).contains("line 2: a record is longer than"), "{}", text(&output.stderr));
     assert_eq!(dev.ok(&["get", "first"]), "1\n");
     assert_eq!(code(&dev.run(&["get", "last"])), 3);
@@ -236,10 +236,7 @@ fn what_is_exported_under_a_name_is_what_the_name_says_and_comes_back() {
 fn a_dry_run_and_a_refused_file_store_nothing() {
     let (dev, dir) = (Dev::start(1, 1, None), TempDir::new().unwrap());
     let output = run(dev.manager(), &["import", "-", "--dry-run"], b"key;value\r\na;1\r\n");
-    assert_eq!(
-        text(&output.stdout),
-        "  \"a\" = \"1\"\nwould import 1 values, 0 failed; nothing was stored\n"
-    );
+    assert_eq!(text(&output.stdout), "  \"a\" = \"1\"\nwould import 1 value, 0 failed; nothing was stored\n");
     assert!(text(&output.stderr).contains("is taken for semicolon-separated text, a header"), "{output:?}");
 
     let [good, bad] = ["good.env", "bad.json"].map(|name| dir.path().join(name).to_str().unwrap().to_owned());

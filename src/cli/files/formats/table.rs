@@ -208,14 +208,15 @@ impl Table {
             Dialect::Tabs(backslash) | Dialect::Pairs(backslash) => Some(backslash),
             Dialect::Quoted { .. } => None,
         };
+        // An export writes no second tab, so this is a guess in every format.
+        if backslash.is_some() && cell.contains(&b'\t') {
+            sink.note("a line has more columns than two, and the value is all after the first tab");
+        }
         if backslash == Some(Backslash::Escapes) {
             return Ok(unescaped(cell));
         }
         if cell.starts_with(b" ") || cell.ends_with(b" ") {
             sink.note("spaces at the start or end of a cell were kept");
-        }
-        if backslash.is_some() && cell.contains(&b'\t') {
-            sink.note("a line has more columns than two, and the value is all after the first tab");
         }
         if backslash.is_some() && matches!(cell, [b'"', .., b'"']) {
             sink.note("quotes around a cell were kept; --format csv removes them");

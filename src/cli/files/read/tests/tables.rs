@@ -64,6 +64,8 @@ fn backslashes_are_never_changed_in_silence() {
 #[test]
 fn the_format_tsv_is_key_tab_and_the_rest() {
     as_format("tsv", "key\tvalue\na\t\"1\"\t\\d\\t\nb\t\\N\n").is("key=value|a=\"1\"\t\\d\t|b=\\N");
+    as_format("tsv", "a\t1\tx\n").is("a=1\tx").says("more columns than two");
+    assert_eq!(as_format("tsv", "a\t1\\tx\n").is("a=1\tx").notes, [""; 0]);
 }
 
 #[test]
