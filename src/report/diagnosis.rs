@@ -46,7 +46,7 @@ pub(crate) fn diagnose(survey: &Survey) -> Diagnosis {
 
 fn refusals(side: &Side) -> impl Iterator<Item = Finding> {
     let all = [
-        Finding::NoQuorum { keys: side.unserved.clone(), stood_in: false },
+        Finding::NoQuorum { keys: side.unserved.clone() },
         Finding::NoMajority { keys: side.no_majority.clone() },
         Finding::NoWrites { keys: side.unwritable.clone() },
     ];
@@ -55,9 +55,8 @@ fn refusals(side: &Side) -> impl Iterator<Item = Finding> {
 
 /// The sectors that only fallbacks keep served.
 fn stood_in(side: &Side) -> Option<Finding> {
-    let mut keys = side.no_quorum.clone();
-    keys.sectors = &keys.sectors - &side.unserved.sectors;
-    (!keys.sectors.is_empty()).then_some(Finding::NoQuorum { keys, stood_in: true })
+    let sectors = side.no_quorum.sectors.difference(&side.unserved.sectors).count();
+    (sectors > 0).then_some(Finding::StoodIn { sectors, in_all: side.no_quorum.sectors.len() })
 }
 
 /// The learners that wait for an owner that is not on their side.

@@ -22,9 +22,10 @@ pub(crate) enum Finding {
     NotServing { members: usize, needed: usize },
     /// The nodes form groups that do not hear each other.
     Split { sides: Vec<Side> },
-    /// Eventual keys without a quorum of live owners. Requests for them are refused unless fallbacks are available
-    /// (`stood_in`).
-    NoQuorum { keys: Keys, stood_in: bool },
+    /// Eventual keys without a quorum of live owners, even with fallbacks.
+    NoQuorum { keys: Keys },
+    /// Sectors without a quorum of live owners that fallbacks serve. `in_all` adds those of [`Finding::NoQuorum`].
+    StoodIn { sectors: usize, in_all: usize },
     /// Strong keys without a majority of live owners that vote.
     NoMajority { keys: Keys },
     /// Keys whose puts are refused, because too many of their owners' disks are full or stalled.
@@ -161,7 +162,7 @@ impl Finding {
     pub(crate) fn kind(&self) -> &'static str {
         match self {
             Finding::NotServing { .. } => "not_serving",
-            Finding::NoQuorum { .. } => "no_quorum",
+            Finding::NoQuorum { .. } | Finding::StoodIn { .. } => "no_quorum",
             Finding::NoMajority { .. } => "no_majority",
             Finding::Split { .. } => "split",
             Finding::NoWrites { .. } => "no_writes",
@@ -196,7 +197,7 @@ impl Finding {
         matches!(
             self,
             Finding::NotServing { .. }
-                | Finding::NoQuorum { stood_in: false, .. }
+                | Finding::NoQuorum { .. }
                 | Finding::NoMajority { .. }
                 | Finding::NoWrites { .. }
         )
@@ -235,6 +236,7 @@ impl Finding {
             | Finding::NoManager { .. }
             | Finding::ManagerFull
             | Finding::SharedAddress { .. }
+            | Finding::StoodIn { .. }
             | Finding::Short { .. }
             | Finding::Lost { .. }
             | Finding::InDoubt { .. } => None,
@@ -244,12 +246,14 @@ impl Finding {
     /// The number of sides, sectors, keys, hints, requests or transactions, or a time in milliseconds.
     pub(crate) fn count(&self) -> Option<u64> {
         match self {
-            Finding::NoQuorum { keys, .. } | Finding::NoMajority { keys } | Finding::NoWrites { keys } => {
+            Finding::NoQuorum { keys } | Finding::NoMajority { keys } | Finding::NoWrites { keys } => {
                 Some(keys.sectors.len() as u64)
             }
             Finding::Split { sides } => Some(sides.len() as u64),
             Finding::DiskStalled { ms, .. } => Some(*ms),
-            Finding::Short { sectors, .. } | Finding::Lost { sectors, .. } => Some(*sectors as u64),
+            Finding::StoodIn { sectors, .. }
+            | Finding::Short { sectors, .. }
+            | Finding::Lost { sectors, .. } => Some(*sectors as u64),
             Finding::InDoubt { overdue, .. } => Some(*overdue as u64),
             Finding::TooFar { round_trip_ms, .. } => Some(u64::from(*round_trip_ms)),
             Finding::Owed { debt, .. } => Some(debt.hints),

@@ -9,10 +9,12 @@ import { noNodes, standing } from "./standing.js";
 function tile(name, href) {
   const value = el("p.value", null, "–");
   const note = el("p.note");
-  const node = el("a.tile", { href }, el("p.name", null, name), value, note);
+  const heading = el("p.name", null, name);
+  const node = el("a.tile", { href }, heading, value, note);
   return {
     node,
-    set: (text, words) => {
+    set: (text, words, otherName) => {
+      setText(heading, otherName ?? name);
       setText(value, text);
       setText(note, words);
     },
@@ -60,10 +62,11 @@ export function overview(page) {
     drawVerdict(verdict, health);
     const counted = (...kinds) =>
       health.findings.reduce((sum, { kind, count }) => sum + (kinds.includes(kind) ? count : 0), 0);
-    // A node that is cut off knows which sectors lack a quorum, but not which lack a copy.
-    const sectors = Math.max(counted("short", "lost"), counted("no_quorum"));
+    // In a split cluster sectors lack a quorum, although all their copies are on nodes that are up.
+    const [sectors, noQuorum] = [counted("short", "lost"), counted("no_quorum")];
     const isServed = !health.findings.some(({ kind }) => kind === "not_serving");
     if (!isServed) tiles.short.set("–", "none has an owner yet");
+    else if (noQuorum > sectors) tiles.short.set(count(noQuorum), "too few owners in reach", "Sectors without a quorum");
     else tiles.short.set(count(sectors), sectors ? "some owners are away" : "every one has all its copies");
     shown.notes = notesOnNodes(health);
     drawNodes(nodes, shown);

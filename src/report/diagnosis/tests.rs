@@ -73,7 +73,15 @@ fn a_node_that_all_find_down_is_down_and_who_differs_is_named() {
     let cut = survey(&[(1, &[UP, UP, Health::CutOff]), (2, &[UP, UP, UP]), (3, &[DOWN, UP, UP])]);
     assert_eq!(
         texts(&cut),
-        ["node 1 is down to node 3; up to node 2", "node 3 is cut off to node 1; up to node 2"]
+        [
+            "node 1 is seen as down by node 3, and as up by node 2",
+            "node 3 is seen as cut off by node 1, and as up by node 2"
+        ]
+    );
+    let just_killed = survey(&[(1, &[UP, UP, DOWN]), (2, &[UP, UP, Health::Suspected])]);
+    assert_eq!(
+        texts(&just_killed),
+        ["node 3 did not answer this check; it is seen as down by node 1, and as suspected by node 2"]
     );
 }
 
@@ -122,15 +130,34 @@ fn a_split_is_one_line_with_what_each_side_refuses() {
     let table = table(&[&[1, 2, 3], &[2, 3, 4], &[3, 4, 1], &[4, 1, 2]], 3);
     let halves =
         Survey { table: table.clone(), ..survey(&[(1, &left), (2, &left), (3, &right), (4, &right)]) };
-    let expected = "Unavailable: the cluster is split into {1, 2} and {3, 4}: each side refuses the strong keys in 2 \
-                    of 4 sectors.";
+    let expected = "Unavailable: the cluster is split into {1, 2} and {3, 4}: each side refuses the strong keys of \
+                    keyspace locks in 2 of 4 sectors.";
     assert_eq!(headline(&halves), expected);
     assert!(findings(&halves).iter().all(|finding| finding.kind() != "node"), "{:?}", texts(&halves));
 
     let one_alone = Survey { table, ..survey(&[(1, &[UP, UP, UP, DOWN]), (4, &[DOWN, DOWN, DOWN, UP])]) };
     let expected = "Degraded: all keys are served, but the cluster is split into {1, 2, 3} and {4}: {1, 2, 3} serves \
-                    all keys; {4} refuses the strong keys in all 4 sectors and the eventual keys in all 4 sectors.";
+                    all keys; {4} refuses the strong keys of keyspace locks in all 4 sectors, and the eventual \
+                    keys of keyspace default in all 4 sectors.";
     assert_eq!(headline(&one_alone), expected);
+}
+
+#[test]
+fn the_sectors_without_a_quorum_are_as_many_in_the_text_as_in_the_metric() {
+    let (left, right) = ([UP, UP, DOWN, DOWN], [DOWN, DOWN, UP, UP]);
+    let mut table = table(&[&[1, 3, 4], &[2, 1, 3], &[3, 1, 2], &[4, 3, 1]], 0);
+    let one = Keyspace { name: "one".to_owned(), settings: KeyspaceSettings::majority(1) };
+    table.as_mut().unwrap().keyspaces.insert(KeyspaceId(1), one);
+    let survey = Survey { table, ..survey(&[(1, &left), (2, &left), (3, &right), (4, &right)]) };
+    let Diagnosis { findings, best, .. } = diagnose(&survey);
+    assert_eq!(best.no_quorum.sectors.len(), 3);
+    let counts = findings.iter().filter(|finding| finding.kind() == "no_quorum").filter_map(Finding::count);
+    assert_eq!(counts.collect::<Vec<_>>(), [2, 1]);
+    let texts = texts(&survey);
+    assert!(texts[0].contains("refuses the eventual keys of keyspace one in 2 of 4 sectors"), "{texts:?}");
+    let expected = "3 sectors have no quorum of owners that are up: some keys are refused in 2 of them, and other \
+                    nodes stand in for the other 1, but not for strict reads and writes";
+    assert_eq!(texts.last().unwrap(), expected);
 }
 
 #[test]

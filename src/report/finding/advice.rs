@@ -11,13 +11,12 @@ impl Finding {
                 "Start more nodes with gtstore-storage."
             }
             Finding::NotServing { .. } => "Look again in a moment.",
-            Finding::NoQuorum { stood_in: true, .. } => {
-                "Most reads and writes go on: other nodes stand in. Those of keys without any owner that is up, and \
-                 with '--strict', wait until owners are back."
+            Finding::StoodIn { .. } => {
+                "Where other nodes stand in, only reads and writes with '--strict' need the owners back."
             }
             Finding::NoQuorum { .. } => {
-                "Reads and writes go on once enough owners are back. Until then a key that has one copy on a node \
-                 that is up can be read with '-r 1'."
+                "Keys that are refused are served again once enough owners are back. Until then a key that has one \
+                 copy on a node that is up can be read with '-r 1'."
             }
             Finding::NoMajority { .. } => {
                 "No node stands in for the owner of a strong key. Until a majority is back, 'get --local' reads one \

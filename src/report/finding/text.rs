@@ -4,7 +4,7 @@ use super::{Debt, Dial, Finding, Holdup, Sight, names};
 use crate::access::certs::Concern;
 use crate::limits::ROUND_TRIP_MS_MAX;
 use crate::report::service::{Keys, Side};
-use crate::text::{human_bytes, human_span, quoted};
+use crate::text::{counted, human_bytes, human_span, quoted};
 use crate::types::{NodeId, Room};
 use crate::wire::client::InDoubt;
 use std::collections::BTreeSet;
@@ -23,11 +23,8 @@ impl Finding {
                 "nothing is served yet: sectors are being given to nodes".to_owned()
             }
             Finding::Split { sides } => split(sides),
-            Finding::NoQuorum { keys, stood_in: true } => format!(
-                "{} no quorum of owners that are up: other nodes stand in, but not for strict reads and writes",
-                have(keys.sectors.len())
-            ),
-            Finding::NoQuorum { keys, stood_in: false } => format!(
+            Finding::StoodIn { sectors, in_all } => stood_in(*sectors, *in_all),
+            Finding::NoQuorum { keys } => format!(
                 "reads and writes of {} are refused in {}: no quorum of owners is up",
                 keys.keyspaces(),
                 keys.share()
@@ -88,7 +85,8 @@ impl Finding {
                 names(peers)
             ),
             Finding::GivenUp { node, sectors } => {
-                format!("node {node} is given up as dead: its copies of {sectors} sectors are being rebuilt")
+                let sectors = counted((*sectors).into(), "sector");
+                format!("node {node} is given up as dead: its copies of {sectors} are being rebuilt")
             }
             Finding::Short { sectors, n, fewest } => {
                 format!(
@@ -101,8 +99,10 @@ impl Finding {
             }
             Finding::Owed { node, debt: Debt { hints, bytes, holders }, .. } => {
                 let (bytes, holders) = (human_bytes(*bytes), names(holders));
-                let writes = if *hints == 1 { "write" } else { "writes" };
-                format!("node {node} is owed {hints} {writes} ({bytes} of hints, kept by {holders})")
+                format!(
+                    "node {node} is owed {} ({bytes} of hints, kept by {holders})",
+                    counted(*hints, "write")
+                )
             }
             Finding::Lacking { node, copies } => {
                 let copies = if *copies == 1 { "1 copy".to_owned() } else { format!("{copies} copies") };
@@ -158,10 +158,9 @@ impl Sight {
                 format!("node {node} is {health}, as seen by {}", names(by))
             }
             (Some(_), _) => {
-                let by = self.seen.iter().rev().map(|(health, by)| format!("{health} to {}", names(by)));
-                let silent = (!self.answers).then(|| "it does not answer here".to_owned());
-                let all: Vec<String> = by.chain(silent).collect();
-                format!("node {node} is {}", all.join("; "))
+                let by = self.seen.iter().rev().map(|(health, by)| format!("as {health} by {}", names(by)));
+                let silent = if self.answers { "" } else { " did not answer this check; it" };
+                format!("node {node}{silent} is seen {}", by.collect::<Vec<_>>().join(", and "))
             }
         }
     }
@@ -195,17 +194,17 @@ impl Side {
 
     fn effect(&self) -> String {
         let kinds = [
-            (&self.no_majority, "the strong keys"),
-            (&self.unserved, "the eventual keys"),
-            (&self.unwritable, "puts"),
+            (&self.no_majority, "the strong keys of"),
+            (&self.unserved, "the eventual keys of"),
+            (&self.unwritable, "puts to"),
         ];
         let refused = kinds.iter().filter(|(keys, _)| !keys.sectors.is_empty());
         let refused: Vec<String> =
-            refused.map(|(keys, what)| format!("{what} in {}", keys.share())).collect();
+            refused.map(|(keys, what)| format!("{what} {} in {}", keys.keyspaces(), keys.share())).collect();
         if refused.is_empty() {
             "serves all keys".to_owned()
         } else {
-            format!("refuses {}", refused.join(" and "))
+            format!("refuses {}", refused.join(", and "))
         }
     }
 }
@@ -223,6 +222,16 @@ fn split(sides: &[Side]) -> String {
             .join("; "),
     };
     format!("the cluster is split into {}: {effect}", names.join(" and "))
+}
+
+fn stood_in(sectors: usize, in_all: usize) -> String {
+    let help = match in_all - sectors {
+        0 => "other nodes stand in".to_owned(),
+        refused => format!(
+            "some keys are refused in {refused} of them, and other nodes stand in for the other {sectors}"
+        ),
+    };
+    format!("{} no quorum of owners that are up: {help}, but not for strict reads and writes", have(in_all))
 }
 
 fn dialed<'a>(dials: impl IntoIterator<Item = &'a Dial>, who: &str) -> String {

@@ -54,8 +54,8 @@ fn a_partition_is_the_first_line_with_its_sides_and_what_each_refuses() {
     partition(&mut cluster, json!([[1, 2], [3, 4]]));
     all_say(
         &mut cluster,
-        "Unavailable: the cluster is split into {1, 2} and {3, 4}: each side refuses the strong keys in 32 of 64 \
-         sectors.\n",
+        "Unavailable: the cluster is split into {1, 2} and {3, 4}: each side refuses the strong keys of keyspace \
+         accounts in 32 of 64 sectors.\n",
     );
     for server in running(&mut cluster) {
         assert_eq!(
