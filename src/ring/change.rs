@@ -26,7 +26,12 @@ pub enum ChangeError {
         needed: usize,
     },
     /// Without this dead member, fewer than N could own sectors.
-    NoSuccessor(NodeId),
+    NoSuccessor {
+        /// The member to be evicted.
+        dead: NodeId,
+        /// A node that waits to join, and could take its place.
+        waiting: Option<NodeId>,
+    },
     /// Whether a node is up is not known yet, for this reason. It will be within seconds.
     NotKnownYet(String),
     /// Fewer than N live members could take over the sectors.
@@ -80,7 +85,12 @@ impl fmt::Display for ChangeError {
                 "{left} nodes would be left to own sectors, and each sector has {needed} copies on distinct nodes; \
                  add nodes first"
             ),
-            ChangeError::NoSuccessor(dead) => write!(
+            ChangeError::NoSuccessor { dead, waiting: Some(new) } => write!(
+                f,
+                "too few nodes would be left for the copies of each sector; node {new} is waiting to join: run \
+                 `gtstore cluster replace {dead} {new} --apply`"
+            ),
+            ChangeError::NoSuccessor { dead, waiting: None } => write!(
                 f,
                 "too few nodes would be left for the copies of each sector; start a new node with an empty directory \
                  and --manual, then run `gtstore cluster replace {dead} NEW --apply` with its number"
@@ -199,7 +209,10 @@ fn alter(table: &Table, away: &BTreeSet<NodeId>) -> Result<Table, ChangeError> {
     let (left, needed) = (next.eligible().count(), usize::from(next.n));
     if left < needed && next.is_serving() {
         return Err(match table.staged.last() {
-            Some(&Change::Replace { dead, .. }) => ChangeError::NoSuccessor(dead),
+            Some(&Change::Replace { dead, .. }) => {
+                let waiting = next.present().find(|(_, member)| member.state == Waiting);
+                ChangeError::NoSuccessor { dead, waiting: waiting.map(|(node, _)| node) }
+            }
             Some(_) | None => ChangeError::TooFew { left, needed },
         });
     }

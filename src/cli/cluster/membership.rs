@@ -5,13 +5,14 @@
 
 use super::heat;
 use super::plan::{Outlook, print};
-use super::replace::{answering, certificate_note, confirm_loss, evicted_by};
+use super::replace::{answering, certificate_note, confirm_loss, evicted_by, losses};
 use super::transfers;
 use crate::cli::ask::ask_table_of;
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::interrupt;
 use crate::cli::options::{Balance, ClusterAction, Format, Globals, Named, Typed};
 use crate::client::{ErrorKind, Store, Target};
+use crate::report::survey::Replies;
 use crate::ring::change::{enact, stage};
 use crate::ring::{Change, ChangeError, Slot, Table};
 use crate::shell::blocking::unexpected;
@@ -63,7 +64,8 @@ fn look(store: &mut Store) -> Result<Outlook, Failure> {
     let plan = plan_in(store.ask(Target::Manager, ClientRequest::Cluster(ClusterCommand::Plan))?)?;
     let table = ask_table_of(store, Target::Manager)?;
     let obstacle = (!plan.obstacle.is_empty()).then(|| ChangeError::Other(plan.obstacle.clone()));
-    Ok(Outlook { plan, obstacle, weights: weights(&table), ..Outlook::default() })
+    let losses = losses(&table, &evicted_by(&plan.staged), &Replies::new());
+    Ok(Outlook { plan, obstacle, weights: weights(&table), losses, ..Outlook::default() })
 }
 
 /// The members' weights, including staged changes.
@@ -116,7 +118,7 @@ fn cannot(error: &ChangeError) -> Failure {
         }
         ChangeError::Standing(..)
         | ChangeError::TooFew { .. }
-        | ChangeError::NoSuccessor(_)
+        | ChangeError::NoSuccessor { .. }
         | ChangeError::NotKnownYet(_)
         | ChangeError::TooFewUp { .. }
         | ChangeError::MostAway { .. }
@@ -207,7 +209,7 @@ fn stage_all(
         write!(out, "{}", outlook.staged_text())?;
         // The rows of a plan with an obstacle show no change.
         if outlook.obstacle.is_none() {
-            writeln!(out, "{}", outlook.rows_text())?;
+            writeln!(out, "{}", outlook.rows_text(""))?;
         }
         out.flush()?;
     }
@@ -367,6 +369,17 @@ mod tests {
             let failure = found(text).unwrap_err();
             assert_eq!((failure.exit, failure.text.contains(said)), (Exit::Usage, true), "{failure}");
         }
+    }
+
+    #[test]
+    fn a_node_that_waits_is_named_as_the_successor() {
+        let normal = MemberState::Normal;
+        let table = table(&[(1, "a:1", normal), (2, "b:1", normal), (3, "c:1", MemberState::Waiting)]);
+        let replace = |by| check(&table, &[Change::Replace { dead: NodeId(2), by }], true);
+        let failure = replace(None).unwrap_err();
+        let advice = "node 3 is waiting to join: run `gtstore cluster replace 2 3 --apply`";
+        assert_eq!((failure.exit, failure.text.ends_with(advice)), (Exit::Conflict, true), "{failure}");
+        assert_eq!(replace(Some(NodeId(3))), Ok(()));
     }
 
     #[test]

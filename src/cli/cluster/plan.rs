@@ -27,6 +27,8 @@ pub(super) struct Outlook {
     pub(super) bytes_per_second: Option<u64>,
     /// The members' weights, including staged changes.
     pub(super) weights: BTreeMap<NodeId, u16>,
+    /// A line for each keyspace that has keys only on the nodes to be evicted.
+    pub(super) losses: Vec<String>,
 }
 
 /// Prints the plan as JSON, as plain rows, or through `text` for table output.
@@ -62,7 +64,7 @@ impl Outlook {
         let hint = "How long that takes is told with --bytes-per-second SIZE, and measured by 'gtstore cluster \
                     transfers'\nonce it moves.\n";
         let hint = if plan.moves > 0 && self.bytes_per_second.is_none() { hint } else { "" };
-        format!("{}{}{hint}\n{}", self.staged_text(), self.rows_text(), self.what_next(false))
+        format!("{}{}\n{}", self.staged_text(), self.rows_text(hint), self.what_next(false))
     }
 
     /// The staged changes, one per line.
@@ -71,31 +73,31 @@ impl Outlook {
         format!("Staged, at epoch {}:\n{staged}\n", self.plan.epoch)
     }
 
-    /// One row per node, then the totals.
-    pub(super) fn rows_text(&self) -> String {
+    /// One row per node, then the totals with `hint` below them, and last what is lost.
+    pub(super) fn rows_text(&self, hint: &str) -> String {
         let mut headings = vec!["Node", "State", "Sectors", "First in", "Copies to get", "Bytes to get"];
         // The column is omitted if all nodes have the default weight.
         let has_weights = self.weights.values().any(|&weight| weight != WEIGHT_USUAL);
         headings.extend(has_weights.then_some("Weight"));
         let weight = |row: &PlanRow| has_weights.then(|| self.weight(row.node).to_string());
         let rows = self.plan.rows.iter().map(|each| row(each).into_iter().chain(weight(each)).collect());
-        let ClusterPlan { moves, orphans, .. } = self.plan;
+        let moves = self.plan.moves;
         let mut text = table(&headings, &[0, 2, 3, 4, 5, 6], rows.collect());
         text += &match moves {
             0 => "\nNo copy of a sector has to move.\n".to_owned(),
             _ => {
                 let (bytes, time) = (human_bytes(self.bytes()), self.time().unwrap_or_default());
-                format!("\n{}, {bytes} in all.{time}\n", copies_move(moves))
+                format!("\n{}, {bytes} in all.{time}\n{hint}", copies_move(moves))
             }
         };
         if moves > 0 && self.plan.rows.iter().any(|row| row.state.1 == MemberState::Lost) {
             text += "What a dead node held is rebuilt: all other owners send what they have of it, and 'gtstore \
                      cluster\ntransfers' counts what each of them sends.\n";
         }
-        if orphans > 0 {
+        if !self.losses.is_empty() {
             text += &format!(
-                "\nWARNING: every copy of {orphans} sectors is on nodes that are given up: what was in them \
-                 is lost for good.\n"
+                "\nWARNING: these keys are lost for good, since all their copies are on nodes that are given up:\n{}\n",
+                self.losses.join("\n")
             );
         }
         text
@@ -291,8 +293,13 @@ mod tests {
     #[test]
     fn what_is_lost_or_in_the_way_is_not_passed_over() {
         let mut outlook = outlook();
-        outlook.plan.orphans = 2;
-        assert!(outlook.text().contains("WARNING: every copy of 2 sectors is on nodes that are given up"));
+        outlook.losses = vec!["  the keys of keyspace one in 2 of 8 sectors".to_owned()];
+        let text = outlook.text();
+        let (before, warning) = text.split_once("WARNING: these keys are lost for good").unwrap();
+        assert!(
+            before.contains("How long that takes") && warning.contains("keyspace one in 2 of 8"),
+            "{text}"
+        );
         outlook.obstacle = Some(ChangeError::Moving(4));
         let text = outlook.text();
         assert!(

@@ -65,7 +65,7 @@ fn roster(table: &Table) -> Roster {
 }
 
 /// A line for each keyspace with sectors that a dead node holds, and no other node has whole.
-fn losses(table: &Table, dead: &BTreeSet<NodeId>, reports: &Replies<SelfReport>) -> Vec<String> {
+pub(super) fn losses(table: &Table, dead: &BTreeSet<NodeId>, reports: &Replies<SelfReport>) -> Vec<String> {
     let keyspaces = table.keyspaces.iter().filter(|(_, keyspace)| !keyspace.is_draining());
     let loss = keyspaces.filter_map(|(&id, keyspace)| {
         let is_lost = |&sector: &SectorId| {

@@ -56,6 +56,11 @@ fn the_last_copy_of_a_key_is_dropped_only_with_a_yes() {
     assert_eq!(json_of(&cluster, "cluster plan")["staged"], json!([]));
 
     let epoch = json_of(&cluster, &format!("cluster replace {dead}"))["epoch"].clone();
+    let (_, plan) = run(&cluster, "cluster plan");
+    assert!(
+        plan.contains("given up:\n  the keys of keyspace ") && !plan.contains("keyspace default"),
+        "{plan}"
+    );
     ends_with(&cluster, &format!("cluster apply --epoch {epoch}"), 2, question);
     ends_with(&cluster, &format!("cluster apply --epoch {epoch} --yes"), 0, "Applied");
 }
