@@ -15,6 +15,7 @@ mod transactions;
 mod trying;
 
 pub(super) use membership::CLUSTER_HELP;
+pub(super) use strong::lock_without_dashes;
 pub(super) use trying::{PROCESS_COMMANDS, PROCESSES};
 
 use super::arguments::Arguments;

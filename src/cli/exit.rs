@@ -83,6 +83,11 @@ impl Failure {
         Self::new(Exit::Usage, format!("{text}\nTry 'gtstore help {command}'."))
     }
 
+    /// The same failure, pointing to the prompt's own `help`.
+    pub(crate) fn at_prompt(&self) -> Self {
+        Self { text: self.text.replace("\nTry 'gtstore help", "\nTry 'help"), ..self.clone() }
+    }
+
     /// A failed call, prefixed with the operation.
     pub(crate) fn of(what: &str, error: &Error) -> Self {
         Self { text: format!("{what}: {error}"), ..error.clone().into() }

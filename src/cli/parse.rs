@@ -54,6 +54,9 @@ pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Fail
     let given = Arguments { name: spec.name, usage: spec.usage, words, matches: &matches };
     let mut foreign = specific.iter().filter(|option| !spec.options.contains(option)).map(Opt::name);
     if let Some(option) = foreign.find(|option| given.has(option)) {
+        if lacks_dashes(spec.name, &args) {
+            return Err(commands::lock_without_dashes());
+        }
         let dashes = dashes(option);
         let meant = clause(closest_option(option, spec.options).as_deref());
         let text = format!("{dashes}{option} is not an option of '{}'{meant}", spec.name);
@@ -127,9 +130,19 @@ fn find<'a>(first: &str, rest: &'a [String]) -> Result<(&'static Spec, &'a [Stri
     ))
 }
 
+/// Whether this is `lock` without `--`. A wrong option is then most likely one of the command to run.
+fn lacks_dashes(command: &str, args: &[String]) -> bool {
+    command == "lock" && !args.iter().any(|arg| arg == "--")
+}
+
 /// Turns a `getopts` error into a usage error.
 fn not_understood(fail: &Fail, args: &[String]) -> Failure {
-    let command = args.iter().find(|arg| commands::first_words().contains(&arg.as_str()));
+    let is_keyspace = |at: usize| at > 0 && matches!(args[at - 1].as_str(), "-k" | "--keyspace");
+    let mut words = args.iter().enumerate().filter(|&(at, _)| !is_keyspace(at)).map(|(_, arg)| arg);
+    let command = words.find(|arg| commands::first_words().contains(&arg.as_str()));
+    if command.is_some_and(|command| lacks_dashes(command, args)) {
+        return commands::lock_without_dashes();
+    }
     let typed = |name: &str| format!("{}{name}", dashes(name));
     let text = match fail {
         Fail::UnrecognizedOption(name) => {
@@ -141,6 +154,9 @@ fn not_understood(fail: &Fail, args: &[String]) -> Failure {
             let specs = commands::all().filter(|spec| command.is_none_or(|first| spec.first_word() == first));
             match closest_option(word.unwrap_or(name), specs.flat_map(|spec| spec.options)) {
                 Some(meant) => format!("there is no option '{typed}'{}", clause(Some(&meant))),
+                None if command.is_some_and(|command| command == "lock") => {
+                    format!("there is no option '{typed}'; those of the command to run go after '--'")
+                }
                 None => format!(
                     "there is no option '{typed}'; a key or value that begins with '-' goes after '--', \
                      as in: put -- KEY {typed}"

@@ -110,10 +110,15 @@ fn persist(given: &Arguments<'_>) -> Result<Command, Failure> {
     Ok(when(key, condition(given)?.unwrap_or(Condition::Always), Action::Persist))
 }
 
+/// The failure for a command under a lock that does not follow `--`.
+pub(crate) fn lock_without_dashes() -> Failure {
+    Failure::usage_of("lock", "the command to run goes after '--', as in: lock NAME -- ls -l")
+}
+
 fn lock(given: &Arguments<'_>) -> Result<Command, Failure> {
     // Without `--` before the command, its options would be taken for ours.
     let ([name, command @ ..], Some(..=2)) = (given.words, given.matches.free_trailing_start()) else {
-        return Err(given.wrong());
+        return Err(if given.words.len() > 1 { lock_without_dashes() } else { given.wrong() });
     };
     if command.is_empty() {
         return Err(given.wrong());

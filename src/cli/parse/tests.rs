@@ -292,6 +292,14 @@ fn a_negative_increment_is_not_an_option() {
 }
 
 #[test]
+fn a_command_under_a_lock_is_said_to_go_after_the_dashes() {
+    for command in ["ls", "ls -l", "ls --all", "sort -k", "grep -r x", "cp --ttl 1", "ls -l -- file"] {
+        let failure = parsed(&format!("-k keys lock job {command}")).unwrap_err();
+        assert!(failure.text.contains("command to run go") && !failure.text.contains("put"), "{failure}");
+    }
+}
+
+#[test]
 fn a_command_under_a_lock_keeps_its_options() {
     let (_, Command::Lock(locked)) = run("lock job -- ls --help --r -- -k") else { panic!() };
     assert_eq!(locked.command, ["ls", "--help", "--r", "--", "-k"]);

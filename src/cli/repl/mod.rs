@@ -125,7 +125,7 @@ impl Shell<'_> {
         let _ = Messages(self.out).flush();
         // Requests fail while a signal stops the cluster.
         if !self.cluster.is_some_and(LocalCluster::is_stopping) {
-            tell(failure);
+            tell(&failure.at_prompt());
         }
         self.failed = self.failed.or((!self.is_interactive).then_some(failure.exit));
     }

@@ -442,6 +442,13 @@ fn a_dev_cluster_keeps_the_copies_and_the_profile_it_was_made_with() {
 }
 
 #[test]
+fn the_shell_points_to_its_own_help() {
+    let dev = Dev::start(1, 1, None);
+    let said = text(&run(dev.manager(), &["shell"], b"lock job -- true\nget\n").stderr);
+    assert!(said.contains("\nTry 'help'.\n") && said.ends_with("\nTry 'help get'.\n"), "{said}");
+}
+
+#[test]
 fn the_shell_ends_with_the_code_that_exit_names() {
     let dev = Dev::start(1, 1, None);
     let ends = |script: &str| code(&run(dev.manager(), &["shell"], script.as_bytes()));
