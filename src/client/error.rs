@@ -204,7 +204,10 @@ impl fmt::Display for Error {
         write!(f, "{}: ", self.kind)?;
         if self.slots > 0 && self.answered >= self.needed && self.reason == Some(Reason::NoQuorum) {
             write!(f, "{} of {} replicas are up: ", self.answered, self.slots)?;
-        } else if self.slots > 0 {
+        } else if self.slots > 0
+            && self.answered < self.needed
+            && !self.reason.is_some_and(Reason::is_caller_fault)
+        {
             write!(f, "{} of {} replicas answered, {} needed: ", self.answered, self.slots, self.needed)?;
         }
         f.write_str(&self.text)
@@ -234,6 +237,19 @@ mod tests {
         let by = Provenance { answered: 2, needed: 2, slots: 3, ..Provenance::default() };
         let text = Error::refused(Intent::Read, Reason::NoQuorum, &by).to_string();
         assert!(text.starts_with("failed: 2 of 3 replicas are up: too few of them can vouch"), "{text}");
+    }
+
+    #[test]
+    fn replicas_are_not_counted_where_their_number_is_not_the_cause() {
+        for (reason, answered, begins) in [
+            (Reason::WRONG_KIND, 2, "not accepted: the key holds a Redis"),
+            (Reason::HELD, 1, "conflict: a prepared transaction holds"),
+            (Reason::CONTENDED, 2, "failed: the request did not get its keys"),
+        ] {
+            let by = Provenance { answered, needed: 2, slots: 3, ..Provenance::default() };
+            let text = Error::refused(Intent::WriteUnapplied, reason, &by).to_string();
+            assert!(text.starts_with(begins), "{text}");
+        }
     }
 
     #[test]
