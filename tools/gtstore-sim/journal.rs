@@ -2,24 +2,23 @@
 
 use crate::Asked;
 use gtstore::shell::console::say;
-use gtstore::sim::Report;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 /// Handles `--follow` and `--log`.
-pub(crate) fn tell(asked: &Asked, report: &Report) {
+pub(crate) fn tell(asked: &Asked, seed: u64, journal: &[String]) {
     if let Some(text) = &asked.follow {
-        follow(report, text);
+        follow(journal, text);
     }
     if asked.log.is_some() {
-        write(asked, report);
+        write(asked, seed, journal);
     }
 }
 
 /// Prints the lines that contain `text`, each with its message's fate.
-fn follow(report: &Report, text: &str) {
+fn follow(journal: &[String], text: &str) {
     let mut is_of_it = false;
-    for line in &report.journal {
+    for line in journal {
         // An indented line gives the fate of the preceding message.
         let is_more = line.get(12..).is_some_and(|rest| rest.starts_with("     "));
         is_of_it = if is_more { is_of_it } else { line.contains(text) };
@@ -30,10 +29,10 @@ fn follow(report: &Report, text: &str) {
 }
 
 /// Writes the log to the file that was asked for, or to one below the temporary directory.
-pub(crate) fn write(asked: &Asked, report: &Report) {
-    let usual = || std::env::temp_dir().join(format!("gtstore-sim-{}.log", report.seed));
+pub(crate) fn write(asked: &Asked, seed: u64, journal: &[String]) {
+    let usual = || std::env::temp_dir().join(format!("gtstore-sim-{seed}.log"));
     let path: PathBuf = asked.log.clone().unwrap_or_else(usual);
-    match write_to(&path, &report.journal) {
+    match write_to(&path, journal) {
         Ok(()) => println!("event log: {}", path.display()),
         Err(error) => say(format_args!("gtstore-sim: cannot write {}: {error}", path.display())),
     }

@@ -256,7 +256,7 @@ fn sweep(asked: &Asked) -> ExitCode {
         ops.fetch_add(calls as u64, Ordering::Relaxed);
         events.fetch_add(report.events, Ordering::Relaxed);
         if asked.verbose {
-            journal::tell(asked, &report);
+            journal::tell(asked, report.seed, &report.journal);
             print_report(&report);
         }
         (!report.broken.is_empty()).then_some(report)
@@ -320,7 +320,7 @@ fn print_failure(report: Report, asked: &Asked, shrinks: bool) {
     }
     if !was_told {
         // Rerun with the journal enabled.
-        journal::write(asked, &run(Settings { left_out, ..asked.settings(seed, true) }));
+        journal::write(asked, seed, &run(Settings { left_out, ..asked.settings(seed, true) }).journal);
     }
 }
 

@@ -1,12 +1,15 @@
 //! `gtstore-sim --troubles`: one trouble in each seed, through which or after which requests must succeed.
 
-use super::Asked;
 use super::sweep::over_seeds;
-use gtstore::sim::run_trouble;
+use super::{Asked, journal};
+use gtstore::sim::{run_trouble, trouble_journal};
 use std::process::ExitCode;
 
 /// Runs the seeds, and prints what each has broken.
 pub(crate) fn sweep(asked: &Asked) -> ExitCode {
+    if asked.verbose && (asked.follow.is_some() || asked.log.is_some()) {
+        journal::tell(asked, asked.seeds.start, &trouble_journal(asked.seeds.start, asked.planted));
+    }
     let swept = over_seeds(asked, |seed| run_trouble(seed, asked.planted).err().map(|broken| (seed, broken)));
     for (seed, broken) in &swept.failed {
         let mutant = asked.mutant.as_ref().map(|name| format!(" --mutant {name}")).unwrap_or_default();

@@ -49,10 +49,25 @@ pub const TROUBLE_COUNT: u64 = TROUBLES.len() as u64;
 /// # Errors
 /// The trouble's name, and the promise that was broken.
 pub fn run_trouble(seed: u64, planted: Planted) -> Result<(), String> {
+    play(seed, planted, false).0
+}
+
+/// The event log of one seed's trouble.
+#[must_use]
+pub fn trouble_journal(seed: u64, planted: Planted) -> Vec<String> {
+    play(seed, planted, true).1
+}
+
+fn play(seed: u64, planted: Planted, keeps_journal: bool) -> (Result<(), String>, Vec<String>) {
     let (name, nodes, script) = TROUBLES[(seed % TROUBLE_COUNT) as usize];
-    let played =
-        Stage::new(seed, nodes, planted).and_then(|mut stage| script(&mut stage).and(stage.finish()));
-    played.map_err(|broken| format!("{name}: {broken}"))
+    let mut journal = None;
+    let played = Stage::new(seed, nodes, planted).and_then(|mut stage| {
+        stage.world.journal = keeps_journal.then(Vec::new);
+        let played = script(&mut stage).and(stage.finish());
+        journal = stage.world.journal;
+        played
+    });
+    (played.map_err(|broken| format!("{name}: {broken}")), journal.unwrap_or_default())
 }
 
 /// Fails with the text unless the promise holds.
