@@ -232,9 +232,12 @@ impl Client {
         }
         let again = now.mono.after_ms(self.jitter.delay_ms(row.retries));
         // A retry that times out would turn a known outcome into an unknown one.
+        // After a wait in a queue it also needs most of its time, since a leader tries a request however little it has.
         let was_queued = matches!(reason, Reason::CONTENDED | Reason::Overloaded);
-        let waited_ms = if was_queued { now.mono.micros_since(row.sent) / 1000 } else { 0 };
-        let in_time = u64::from(row.deadline.ms_left(again)) >= waited_ms.max(CLIENT_RETRY_WORTH_MS.into());
+        let spent_ms =
+            if was_queued { self.time.to_true(now.mono).micros_since(row.began) / 1000 } else { 0 };
+        let in_time =
+            u64::from(row.deadline.ms_left(again)) >= (2 * spent_ms).max(CLIENT_RETRY_WORTH_MS.into());
         if reason == Reason::NoQuorum && in_time && !std::mem::replace(&mut row.is_rerouted, true) {
             // A node that has just restarted has no links yet, and refuses every request. The budget would retry only
             // a tenth of them, so each call may try one other node at once.

@@ -305,13 +305,14 @@ impl Forward {
         }
     }
 
-    /// The leader had no time for the request. It is asked again after a pause that grows, unless little time is left.
+    /// The leader had no time for the request. It is asked again after a pause that grows, but only in the first third
+    /// of the time: it tries a request however little that has.
     fn ask_leader_again(&mut self, env: &mut Env) -> Step {
         let now = env.now();
         let pause_ms = PAUSE_MS.max(now.micros_since(self.started) / 1000 / 4);
         self.phase = Phase::Pausing { until: now.after_ms(pause_ms) };
         self.tried.pop();
-        let is_late = self.checked.is_half_spent(self.started, now);
+        let is_late = 2 * now.micros_since(self.started) >= self.checked.deadline.micros_since(now);
         if is_late && !self.was_attempted() { self.listen(env) } else { Step::Wait }
     }
 

@@ -132,9 +132,11 @@ pub(super) fn crowd(stage: &mut Stage) -> Result<(), String> {
     stage.all_succeed(after, IN_TIME_MS, "after the crowd")
 }
 
-/// A few clients repeat transactions and increments on one key, while a transaction takes most of its timeout.
+/// A few clients repeat transactions and increments on one key, while a transaction takes most of its timeout:
+/// up to eight syncs.
 pub(super) fn rivals(stage: &mut Stage) -> Result<(), String> {
-    let (sync_ms, own) = (stage.rng.range(150, 400), if stage.rng.once_in(2) { "account" } else { "user" });
+    let (sync_ms, own) =
+        (stage.rng.range(150, IN_TIME_MS / 8), if stage.rng.once_in(2) { "account" } else { "user" });
     stage.set_syncs(sync_ms);
     stage.load(3000, 100, |_| command(HOT, Condition::Always, Action::Add(1)));
     let transfer = |client| {
@@ -146,9 +148,7 @@ pub(super) fn rivals(stage: &mut Stage) -> Result<(), String> {
     let (alone, _) = stage.count(calls);
     let calls = stage.repeat(4, 20_000, transfer);
     let (together, unknown) = stage.count(calls);
-    // Under contention a transaction waits for up to seven syncs.
-    let fits = 7 * sync_ms <= IN_TIME_MS;
-    insist((2 * together >= alone || !fits) && unknown == 0, || {
+    insist(2 * together >= alone && unknown == 0, || {
         format!(
             "with syncs of {sync_ms} ms, four clients commit {together} and one {alone}; {unknown} are unknown"
         )

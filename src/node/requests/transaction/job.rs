@@ -95,12 +95,19 @@ impl Client {
 
     /// Steps that it waits for. They fail early if a register is out of reach, so that no other key stays locked.
     pub(super) fn awaits(&self, steps: Vec<(Address, Step)>) -> Next {
-        self.awaits_locks(steps, self.deadline)
+        Next::Steps(Steps {
+            steps,
+            deadline: self.deadline,
+            insists: false,
+            asker: For::Itself(self.deadline),
+        })
     }
 
-    /// Such steps, of which a lock is waited for until `waits_until`.
-    pub(super) fn awaits_locks(&self, steps: Vec<(Address, Step)>, waits_until: Instant) -> Next {
-        Next::Steps(Steps { steps, deadline: self.deadline, insists: false, asker: For::Itself(waits_until) })
+    /// Such steps, which may wait for a lock while there is twice the time for this many phases. In a long queue every
+    /// run gets its lock at the last moment, and must still finish.
+    pub(super) fn awaits_locks(&self, steps: Vec<(Address, Step)>, phases: u64, env: &Env) -> Next {
+        let asker = For::Itself(self.last_start(2 * phases, env));
+        Next::Steps(Steps { steps, deadline: self.deadline, insists: false, asker })
     }
 
     /// The step that decides its request. It is repeated until the deadline, because only its reply can tell.

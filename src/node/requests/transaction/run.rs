@@ -17,7 +17,7 @@ use crate::mutant::Mutant;
 use crate::node::env::Env;
 use crate::register::ClusterTime;
 use crate::ring::tag_beside;
-use crate::types::{Instant, OpId, Stamp};
+use crate::types::{OpId, Stamp};
 use crate::wire::client::{Reason, TransactionCall, TransactionId, TransactionReply, WriteRef};
 use crate::wire::peer::{Address, Commit, End, Prepared, Run, Step, StepReply, Trial, Verdict};
 use bytes::Bytes;
@@ -239,7 +239,7 @@ impl Runner {
         let open = self.trials.iter().take_while(|trial| trial.is_some()).count()..self.trials.len();
         let steps = open.clone().map(|at| self.lock(at, open.len() == 1)).collect();
         self.stage = Stage::Locking(open.len());
-        self.client.awaits_locks(steps, self.client.last_start(1, env))
+        self.client.awaits_locks(steps, 1, env)
     }
 
     fn lock(&self, at: usize, waits: bool) -> (Address, Step) {
@@ -268,8 +268,7 @@ impl Runner {
         };
         // A run that cannot finish must not take a key, or it would make the next ones late too.
         let phases = if is_busy && lowest + 1 < self.trials.len() { 2 } else { 1 };
-        let waits_until = self.client.last_start(phases, env);
-        if (is_busy && asked == 1) || self.is_late(waits_until, env) {
+        if (is_busy && asked == 1) || self.is_late(phases, env) {
             return self.give_up(Reason::CONTENDED, env);
         }
         if !is_busy {
@@ -282,12 +281,13 @@ impl Runner {
             steps.extend(end.map(|end| (key.clone(), Step::Unlock { run: self.run.number, end })));
         }
         self.stage = Stage::Locking(1);
-        self.client.awaits_locks(steps, waits_until)
+        self.client.awaits_locks(steps, phases, env)
     }
 
-    /// Whether the request should fail now. A retry goes on: its verdict may be stored, and no other answer would tell.
-    fn is_late(&self, last_start: Instant, env: &Env) -> bool {
-        !self.client.may_be_applied && env.now() > last_start
+    /// Whether this many phases and the verdict no longer fit. A retry goes on all the same: its verdict may be stored,
+    /// and no other answer would tell.
+    fn is_late(&self, phases: u64, env: &Env) -> bool {
+        !self.client.may_be_applied && env.now() > self.client.last_start(phases, env)
     }
 
     /// Whether it is a retry whose first attempt may have its record in another keyspace.
@@ -343,7 +343,7 @@ impl Runner {
 
     /// A read needs its verdict only to learn that it has kept all its locks.
     fn propose(&mut self, mut verdict: Verdict, env: &mut Env) -> Next {
-        if self.kind != Kind::Reads && self.is_late(self.client.last_start(0, env), env) {
+        if self.kind != Kind::Reads && self.is_late(0, env) {
             return self.give_up(Reason::CONTENDED, env);
         }
         // By now the keys' leaders have sent their tables.
