@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 program=${GTSTORE_BIN-}/bench-cluster
 if [ ! -x "$program" ]; then
-  cargo build --release --quiet --bins
+  cargo build --release --quiet --features tools --bins
   program=target/release/bench-cluster
 fi
 case " $*" in

@@ -33,8 +33,8 @@
 //! | context | the versions of a key that a client has seen; a write with a context replaces those versions |
 //!
 //! # Features
-//! By default the crate also holds the servers, the simulator and the command line. For the library alone, use
-//! `default-features = false, features = ["client"]`.
+//! By default the crate also holds the servers and the command line. For the library alone, use
+//! `default-features = false, features = ["client"]`. The feature `tools` adds the simulator.
 //!
 //! # Stability
 //! Use only paths under [`client`], which re-exports every type that its signatures need. The other modules are
@@ -113,7 +113,7 @@ pub mod secret;
 pub(crate) mod shard_map;
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod shell;
-#[cfg(feature = "programs")]
+#[cfg(feature = "tools")]
 #[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
 pub mod sim;
 #[cfg(feature = "programs")]

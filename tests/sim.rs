@@ -136,7 +136,8 @@ fn first_broken(seeds: impl Iterator<Item = u64>, kind: Kind, planted: Planted) 
 fn insist(broken: Option<Report>) {
     if let Some(report) = broken {
         panic!(
-            "seed {} is broken:\n  {}\nreplay: cargo run --release --bin gtstore-sim -- --seed {} --ops {OPS} {}",
+            "seed {} is broken:\n  {}\nreplay: \
+             cargo run --release --features tools --bin gtstore-sim -- --seed {} --ops {OPS} {}",
             report.seed,
             report.broken.join("\n  "),
             report.seed,

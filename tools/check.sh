@@ -43,6 +43,6 @@ if [ "$test" = yes ]; then
 fi
 if [ "$seeds" != 0 ]; then
   step "simulator: $seeds seeds"
-  cargo run --release --locked --bin gtstore-sim -- --seeds "0..$seeds"
+  cargo run --release --locked --features tools --bin gtstore-sim -- --seeds "0..$seeds"
 fi
 step "all is well"

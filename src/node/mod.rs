@@ -242,16 +242,19 @@ impl Node {
     }
 
     /// The fence that the node has adopted, and the one that it enforces.
+    #[cfg(feature = "tools")]
     pub(crate) fn fences(&self) -> (Fence, Fence) {
         (self.env.replica.fence(), self.env.replica.enforced_fence())
     }
 
     /// The number of keys and hints that it has dropped because they may have been reaped without it.
+    #[cfg(feature = "tools")]
     pub(crate) fn discarded(&self) -> u64 {
         self.env.replica.discarded
     }
 
     /// Whether an earlier incarnation may have lost unsynced writes.
+    #[cfg(feature = "tools")]
     pub(crate) fn may_lack_unsynced(&self) -> bool {
         self.env.replica.trust.has_lost(Durability::Os)
     }

@@ -101,7 +101,10 @@ macro_rules! messages {
             $variant:ident $({ $($named:tt)* })? $(($($unnamed:tt)*))? $(if $guard:expr)?,)*
         $(..$nested:ident($family:ty),)*
     })*) => {$(
-        $($(pub(crate) const $constant: u8 = $kind;)?)*
+        $($(
+            #[cfg_attr(not(feature = "tools"), allow(dead_code, reason = "the simulator names most kinds"))]
+            pub(crate) const $constant: u8 = $kind;
+        )?)*
 
         #[allow(unused_variables, unused_imports, reason = "which are used depends on the rows")]
         const _: () = {

@@ -50,6 +50,7 @@ pub trait Message: Sized + std::fmt::Debug {
 }
 
 /// Whether messages of this kind carry a table, or changes to one, between servers.
+#[cfg(feature = "tools")]
 #[must_use]
 pub(crate) fn tells_table(kind: u8) -> bool {
     peer::TABLE_KINDS.contains(&kind) || manager::TABLE_KINDS.contains(&kind)

@@ -7,11 +7,11 @@ mod records;
 mod scan;
 mod step;
 
+#[cfg(feature = "tools")]
 pub(super) use encoding::TABLE_KINDS;
-pub(crate) use encoding::{
-    ABSENT, CONFIRM, CONFIRMED, FORWARD_REQUEST, FORWARDED, HELD, READ, SAME, STORE, STORED,
-    TRANSFER_ENTRIES_MAX,
-};
+#[cfg(feature = "tools")]
+pub(crate) use encoding::{ABSENT, CONFIRM, CONFIRMED, FORWARD_REQUEST, HELD, READ, SAME, STORE, STORED};
+pub(crate) use encoding::{FORWARDED, TRANSFER_ENTRIES_MAX};
 
 pub use super::time_left::TimeLeft;
 pub use proposal::{Accepted, Envelope, Motion, Proposal, Report, Vote, is_pinned};

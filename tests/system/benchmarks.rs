@@ -13,7 +13,7 @@ fn benchmarks_in(text: &str) -> BTreeSet<String> {
     let words: Vec<&str> = text.split(|letter| !is_name(letter)).filter(|word| !word.is_empty()).collect();
     let name = |pair: &[&str]| match (pair[0], pair[1].trim_end_matches('.').trim_start_matches("../")) {
         ("--bench", target) => Some(format!("--bench {target}")),
-        (program, "--scale") if program.ends_with("gtstore-sim") => Some("gtstore-sim --scale".to_owned()),
+        (_, "--scale") => Some("gtstore-sim --scale".to_owned()),
         (_, script) => (script.starts_with("bench/") && script.ends_with(".sh")).then(|| script.to_owned()),
     };
     words.windows(2).filter_map(name).collect()
