@@ -24,6 +24,8 @@ step() { printf '\n== %s\n' "$1"; }
 
 step "format"
 cargo fmt --all -- --check
+step "lints of scripts and manifests"
+tools/lint.sh
 step "lints"
 cargo clippy --locked -- -D warnings
 step "lints, of the client library alone"
