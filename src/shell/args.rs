@@ -2,7 +2,7 @@
 //! values such as addresses and sizes.
 
 use super::console::say;
-pub use super::net::check_addr;
+pub use super::net::{MANAGER_PORT, check_addr, with_default_port};
 use getopts::{Matches, Options};
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -152,12 +152,13 @@ fn best_to_listen_on(found: impl Iterator<Item = SocketAddr>) -> Option<SocketAd
     found.min_by_key(|addr| addr.ip() != Ipv4Addr::LOCALHOST)
 }
 
-/// Splits `HOST:PORT[,HOST:PORT...]` and checks the syntax of each address. Nothing is resolved.
+/// Splits the addresses of a cluster, `HOST[:PORT][,...]`, and checks their syntax. A host without a port gets
+/// [`MANAGER_PORT`]. Nothing is resolved.
 ///
 /// # Errors
 /// Names the first malformed address.
 pub fn addr_list(text: &str) -> Result<Vec<String>, String> {
-    text.split(',').map(|addr| check_addr(addr.trim())).collect()
+    text.split(',').map(|addr| with_default_port(addr.trim(), MANAGER_PORT)).collect()
 }
 
 /// Checks a `HOST:PORT` that this process advertises.
@@ -237,8 +238,8 @@ mod tests {
 
     #[test]
     fn addresses_are_hosts_with_ports() {
-        assert_eq!(addr_list("a:1, [::1]:2").unwrap(), ["a:1", "[::1]:2"]);
-        for wrong in ["", "a", ":1", "a:", "a:x", "a:70000", "a:1,,b:2", "a\tb:1", "a b:1"] {
+        assert_eq!(addr_list("a:1, [::1]:2, b").unwrap(), ["a:1", "[::1]:2", "b:7400"]);
+        for wrong in ["", ":1", "a:", "a:x", "a:70000", "a:1,,b:2", "a\tb:1", "a b:1"] {
             assert!(addr_list(wrong).is_err(), "{wrong}");
         }
         for wrong in ["0.0.0.0:1", "[::]:7401", "a:0", "a"] {

@@ -20,7 +20,7 @@ pub use transaction::Draft;
 
 use super::client_conns::ClientConns;
 use super::clock::Clock;
-use super::net::{Net, NetEvent};
+use super::net::{MANAGER_PORT, Net, NetEvent, with_default_port};
 use super::random;
 use super::tls::Credentials;
 use crate::client::{
@@ -52,7 +52,8 @@ const _: () = assert!(IN_FLIGHT_BYTES as u64 * 8 * 1000 < 20_000_000 * REQUEST_T
 /// The settings of a [`Store`], for [`Store::open`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StoreOptions {
-    /// The seed addresses to contact first, as `HOST:PORT`: managers, storage nodes, or both.
+    /// The seed addresses to contact first, as `HOST[:PORT]`: managers, storage nodes, or both. The default port is
+    /// 7400, that of a manager.
     pub addrs: Vec<String>,
     /// How the client chooses a node for each request.
     pub routing: Routing,
@@ -101,7 +102,7 @@ pub struct Store {
 }
 
 impl StoreOptions {
-    /// Default options for the addresses in `HOST:PORT[,HOST:PORT...]`.
+    /// Default options for the addresses in `HOST[:PORT][,...]`.
     #[must_use]
     pub fn new(addrs: &str) -> Self {
         let addrs = addrs.split(',').map(str::trim).filter(|addr| !addr.is_empty());
@@ -110,7 +111,8 @@ impl StoreOptions {
 }
 
 impl Store {
-    /// Connects with default options. `addrs` is `HOST:PORT[,HOST:PORT...]`: managers, storage nodes, or both.
+    /// Connects with default options. `addrs` is `HOST[:PORT][,...]`: managers, storage nodes, or both. The default
+    /// port is 7400, that of a manager.
     ///
     /// # Errors
     /// No server replies at any of the addresses, or [`open`](Self::open) fails.
@@ -140,11 +142,17 @@ impl Store {
     ///
     /// # Errors
     /// A password or token is too long or would be sent unencrypted. Otherwise as for `open`.
-    pub fn open_with(options: StoreOptions, credentials: Credentials) -> Result<Self, Error> {
+    pub fn open_with(mut options: StoreOptions, credentials: Credentials) -> Result<Self, Error> {
         credentials.check()?;
         if options.addrs.is_empty() {
             let text = "no address given: name a manager or storage node as HOST:PORT";
             return Err(Error::new(ErrorKind::Usage, text));
+        }
+        for addr in &mut options.addrs {
+            // A malformed address is reported when it is dialled: another one may answer.
+            if let Ok(whole) = with_default_port(addr, MANAGER_PORT) {
+                *addr = whole;
+            }
         }
         let system =
             |error: std::io::Error| Error::new(ErrorKind::Refused, format!("cannot make a client: {error}"));

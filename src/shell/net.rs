@@ -37,7 +37,7 @@ mod web;
 mod web_state;
 mod writing;
 
-pub use address::check_addr;
+pub use address::{MANAGER_PORT, check_addr, with_default_port};
 pub use event::{DoorEvent, NetEvent, Proof, RedisEvent, Traffic};
 pub use redis_state::Flow;
 

@@ -22,10 +22,11 @@ const USAGE: [&str; 2] = ["gtstore [OPTIONS] COMMAND [ARGUMENTS]", "gtstore help
 
 const OPTIONS: &str = "\
 Options, before or after the command
-  -m, --manager HOST:PORT[,...]
-                       where the cluster is: managers or storage nodes. If not given, the
-                       environment's GTSTORE_MANAGER, or else 127.0.0.1:7400. A storage node answers
-                       everything but changes of keyspaces and 'cluster' (its 'transfers' apart)
+  -m, --manager HOST[:PORT][,...]
+                       where the cluster is: managers or storage nodes; the default port is 7400.
+                       If not given, the environment's GTSTORE_MANAGER, or else 127.0.0.1. A storage
+                       node answers everything but changes of keyspaces and 'cluster' (its
+                       'transfers' apart)
   --tls DIR|off        the folder with the cluster's ca.pem, and your cert.pem and key.pem if you
                        log in with those. If not given, GTSTORE_TLS, or ~/.config/gtstore/tls
   --user NAME          log in with a password: GTSTORE_PASSWORD, or else it is asked for. A token

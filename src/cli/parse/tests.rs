@@ -114,7 +114,7 @@ fn what_makes_no_sense_is_a_usage_error() {
         "repair -k default",
         "owners k --strict",
         "status -r 1",
-        "get k --manager nonsense",
+        "get k --manager non:sense",
         "get k --routing magic",
         "siblings",
         "siblings k --keep 1",

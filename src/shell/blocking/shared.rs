@@ -145,6 +145,13 @@ mod tests {
     }
 
     #[test]
+    fn a_host_without_a_port_is_a_manager_at_its_default_port() {
+        let store = SharedStore::open(StoreOptions::new("db1, ::1, db2:7401")).unwrap();
+        let addrs = store.with(|store| Ok::<_, Error>(store.options().addrs.clone())).unwrap();
+        assert_eq!(addrs, ["db1:7400", "[::1]:7400", "db2:7401"]);
+    }
+
+    #[test]
     fn a_store_begins_at_the_latest_stamp_of_all_others() {
         let shared = shared();
         let stamp = |store: &mut Store| Ok::<_, Error>(store.client.latest_stamp());

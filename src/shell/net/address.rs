@@ -1,8 +1,10 @@
-//! The syntax of `HOST:PORT`, with a message for each common mistake.
+//! The syntax of `HOST:PORT`, with a message for each common mistake, and the default port.
 
 use crate::limits::ADDR_BYTES_MAX;
 use std::net::Ipv6Addr;
 
+/// The port of a manager, unless another is named. A client takes it for a host without a port.
+pub const MANAGER_PORT: u16 = 7400;
 /// In an IPv6 address without brackets, a last group below this is taken for part of the address, not for a port.
 const BARE_PORT_MIN: u16 = 1024;
 
@@ -21,17 +23,15 @@ pub fn check_addr(text: &str) -> Result<String, String> {
     let (host, port) = text.rsplit_once(':').unwrap_or((text, ""));
     let port = port.parse::<u16>().ok();
     let is_bracketed = host.starts_with('[') && host.ends_with(']');
-    // A zone, as in fe80::1%eth0, is the resolver's to check.
-    let is_ipv6 = |text: &str| text.split('%').next().is_some_and(|ip| ip.parse::<Ipv6Addr>().is_ok());
-    let is_bare_with_port = is_ipv6(host) && port.is_some_and(|port| port >= BARE_PORT_MIN);
-    let unbracketed = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
-    if is_ipv6(unbracketed) && !is_bare_with_port && !is_bracketed {
-        let ip = unbracketed.escape_debug();
-        return Err(format!("'{shown}' is an IPv6 address without a port: write [{ip}]:PORT"));
+    if let Some(ip) = ipv6_alone(text) {
+        return Err(format!(
+            "'{shown}' is an IPv6 address without a port: write [{}]:PORT",
+            ip.escape_debug()
+        ));
     }
     if host.is_empty()
         || port.is_none()
-        || (host.contains(':') && !is_bracketed && !is_bare_with_port)
+        || (host.contains(':') && !is_bracketed && !is_bare_with_port(text))
         || text.contains(|letter: char| letter.is_control() || letter.is_whitespace())
         || text.len() > ADDR_BYTES_MAX
     {
@@ -40,9 +40,67 @@ pub fn check_addr(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
+/// Turns `HOST[:PORT]` into `HOST:PORT`. An IPv6 address without a port may have brackets or not.
+///
+/// # Errors
+/// The address is malformed.
+pub fn with_default_port(text: &str, port: u16) -> Result<String, String> {
+    // A resolver would read a number as an IPv4 address.
+    if text.parse::<u64>().is_ok() {
+        return Err(format!("'{text}' has no host: write HOST:PORT, as in 127.0.0.1:{port}"));
+    }
+    let whole = match ipv6_alone(text) {
+        Some(ip) => format!("[{ip}]:{port}"),
+        None if text.contains([':', '/', '[', ']']) => return check_addr(text),
+        None => format!("{text}:{port}"),
+    };
+    // The message quotes what was typed.
+    check_addr(&whole).or_else(|_| check_addr(text))
+}
+
+/// The IPv6 address without its brackets, if the text is one and has no port.
+fn ipv6_alone(text: &str) -> Option<&str> {
+    let ip = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    (is_ipv6(ip) && !is_bare_with_port(text)).then_some(ip)
+}
+
+/// Whether the text is an IPv6 address and a port without brackets, as in `::1:7403`.
+fn is_bare_with_port(text: &str) -> bool {
+    let is_port = |port: &str| port.parse::<u16>().is_ok_and(|port| port >= BARE_PORT_MIN);
+    text.rsplit_once(':').is_some_and(|(host, port)| is_ipv6(host) && is_port(port))
+}
+
+/// A zone, as in `fe80::1%eth0`, is the resolver's to check.
+fn is_ipv6(text: &str) -> bool {
+    text.split('%').next().is_some_and(|ip| ip.parse::<Ipv6Addr>().is_ok())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_host_without_a_port_gets_the_default_port() {
+        for (typed, whole) in [
+            ("db1", "db1:7400"),
+            ("10.0.0.1", "10.0.0.1:7400"),
+            ("::1", "[::1]:7400"),
+            ("[::1]", "[::1]:7400"),
+            ("2001:db8::1:7", "[2001:db8::1:7]:7400"),
+            ("[2001:db8::1:7401]", "[2001:db8::1:7401]:7400"),
+            ("fe80::a%eth0", "[fe80::a%eth0]:7400"),
+            ("db1:80", "db1:80"),
+            ("[::1]:80", "[::1]:80"),
+            ("::1:7403", "::1:7403"),
+        ] {
+            assert_eq!(with_default_port(typed, MANAGER_PORT).as_deref(), Ok(whole));
+        }
+        let long = "h".repeat(ADDR_BYTES_MAX);
+        for wrong in ["", "7401", ":7401", "db1:", "db1:x", "db 1", "[db1]", "db1/", "http://db1", &long] {
+            let error = with_default_port(wrong, MANAGER_PORT).unwrap_err();
+            assert!(error.starts_with(&format!("'{wrong}' ")), "{error}");
+        }
+    }
 
     #[test]
     fn each_mistake_is_told_as_what_it_is() {

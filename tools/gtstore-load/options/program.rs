@@ -12,7 +12,7 @@ pub fn program() -> Program {
             "",
             "manager",
             "the manager, or any node ($GTSTORE_MANAGER, else 127.0.0.1:7400); several are tried in turn",
-            "HOST:PORT[,...]",
+            "HOST[:PORT][,...]",
         )
         .optopt("", "tls", "the folder of certificates, as for gtstore ($GTSTORE_TLS)", "DIR|off")
         .optopt("", "user", "log in with $GTSTORE_PASSWORD; a token goes in $GTSTORE_TOKEN", "NAME")

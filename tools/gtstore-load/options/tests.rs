@@ -25,11 +25,11 @@ fn a_bare_command_line_is_ten_seconds_of_half_gets_half_puts() {
 
 #[test]
 fn every_option_is_heard() {
-    let line = "--manager a:1,b:2 --conns 3 --pipeline 7 --ops 9 --ratio 0.75 --value-bytes 100-4K --keys 11 \
+    let line = "--manager a:1,b --conns 3 --pipeline 7 --ops 9 --ratio 0.75 --value-bytes 100-4K --keys 11 \
                 --key-prefix p -k other --seed 5 --routing direct -r 1 -w 3 --timeout-ms 50 -o json \
                 --strict --fill --verify --distribution latest --rate 7 --json a --csv b --hdr c --html d";
     let settings = settings(&line.split_whitespace().collect::<Vec<_>>()).unwrap();
-    assert_eq!(settings.managers, ["a:1", "b:2"]);
+    assert_eq!(settings.managers, ["a:1", "b:7400"]);
     assert_eq!((settings.conns, settings.pipeline, settings.until), (3, 7, Until::Ops(9)));
     assert_eq!(settings.mix, [(OpKind::Get, 0.75), (OpKind::Put, 0.25)]);
     assert_eq!((settings.spread, settings.value_bytes, settings.keys), (Spread::Latest, (100, 4096), 11));
@@ -84,7 +84,7 @@ fn values_that_cannot_work_are_refused_by_name() {
         (&["-w", "x"], "-w"),
         (&["--timeout-ms", "0"], "--timeout-ms"),
         (&["-o", "xml"], "-o"),
-        (&["--manager", "nowhere"], "--manager"),
+        (&["--manager", "no:where"], "--manager"),
     ] {
         let error = settings(args).unwrap_err();
         assert!(error.contains(names), "{args:?}: {error}");
