@@ -3,7 +3,10 @@
 //!
 //! Options come first, then the environment, then `config.toml`. No error shows a value, since it may be a secret.
 
+mod saving;
 pub(crate) mod toml;
+
+pub(crate) use saving::save_manager;
 
 use super::args::addr_list;
 use super::tls::{CA_FILE, Credentials, locate};

@@ -3,7 +3,7 @@
 use super::{date, failed, kind};
 use crate::access::certs::Invitation;
 use crate::certificate::Certificate;
-use crate::cli::exit::{CommandResult, Failure};
+use crate::cli::exit::{CommandResult, Failure, warn};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{object, plain, print_json};
 use crate::cli::terminal;
@@ -79,14 +79,33 @@ pub(super) fn join(
     }
     let certificate = certs::join(&dir, &invitation, &[]).map_err(failed)?;
     tell(out, format, &dir, certificate)?;
-    if format == Format::Table && !invitation.is_member {
-        writeln!(out, "\n    export GTSTORE_MANAGER={}", invitation.managers.join(","))?;
-        if usual_folder(&invitation).ok().as_ref() != Some(&dir) {
-            writeln!(out, "    export GTSTORE_TLS={}", dir.display())?;
-        }
-        writeln!(out, "    gtstore whoami")?;
+    if invitation.is_member { Ok(()) } else { configure(out, format, &dir, &invitation.managers) }
+}
+
+/// Lets later commands find the cluster if `dir` is the usual folder, and prints what they still need. Another folder
+/// may be for a program, or for a second cluster.
+fn configure(out: &mut dyn Write, format: Format, dir: &Path, managers: &[String]) -> CommandResult {
+    let is_usual = |base: &PathBuf| base.join(config::TLS_DIR).canonicalize().ok() == dir.canonicalize().ok();
+    let saved = config::dir().filter(is_usual).map(|base| config::save_manager(&base, managers));
+    if let Some(Err(why)) = &saved {
+        out.flush()?;
+        warn(why);
     }
-    Ok(())
+    if format != Format::Table {
+        return Ok(());
+    }
+    let (managers, saved) = (escaped(managers.join(",").as_bytes()), saved.and_then(Result::ok));
+    if let Some(file) = &saved {
+        writeln!(out, "{} names its cluster, {managers}", file.display())?;
+    }
+    writeln!(out)?;
+    for (name, value) in [("GTSTORE_MANAGER", managers), ("GTSTORE_TLS", dir.display().to_string())] {
+        // The environment comes before the file.
+        if saved.is_none() || std::env::var(name).is_ok_and(|set| !set.is_empty() && set != value) {
+            writeln!(out, "    export {name}={value}")?;
+        }
+    }
+    Ok(writeln!(out, "    gtstore whoami")?)
 }
 
 fn read_invitation() -> Result<Invitation, Failure> {

@@ -158,9 +158,10 @@ manager signs it: no key travels. A user must exist first ('gtstore user add').
   --at HOST:PORT   where the receiver reaches the manager, if not where this command does
 
 'join' reads the invitation from $GTSTORE_INVITATION, from the file $GTSTORE_INVITATION_FILE, or
-from standard input. Without DIR a user's certificate goes to the configuration folder, where
-later commands find it. It asks before it replaces a certificate, or needs -y, --yes. A node needs
-no 'join': gtstore-storage reads the same variables.
+from standard input. Without DIR a user's certificate goes to the configuration folder, and the
+manager's address into config.toml there, so that later commands need no options. No setting in
+that file is replaced. 'join' asks before it replaces a certificate, or needs -y, --yes. A node
+needs no 'join': gtstore-storage reads the same variables.
 
 'renew' makes all servers renew now, and waits for them; exit code 4 if one has not. They also
 do so by themselves when a third of the time is left. 'renew DIR' renews a user's certificate,

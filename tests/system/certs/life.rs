@@ -52,6 +52,28 @@ fn an_invitation_is_shown_only_to_its_own_manager() {
 }
 
 #[test]
+fn after_a_join_commands_find_the_cluster_unless_the_configuration_names_another() {
+    let cluster = Cluster::secure(0, 1);
+    cluster.ok(&["user", "add", "ann"]);
+    let (config, manager) = (cluster.path("config"), cluster.manager.addr());
+    let (file, env) = (config.join("config.toml"), [("GTSTORE_CONFIG", text(&config))]);
+    let join = |more: &[&str]| {
+        let invitation = cluster.ok(&["certs", "invite", "user", "ann"]);
+        printed(gtstore(&env, &[&["certs", "join", "--yes"], more].concat(), &invitation))
+    };
+    let export = format!("export GTSTORE_MANAGER={manager}");
+    assert!(join(&[text(&cluster.tls("job"))]).contains(&export) && !file.exists());
+
+    assert!(!join(&[]).contains("export"));
+    assert_eq!(std::fs::read_to_string(&file).unwrap(), format!("manager = \"{manager}\"\n"));
+    assert!(printed(gtstore(&env, &["whoami"], "")).contains("ann"));
+
+    std::fs::write(&file, "manager = 'other.invalid'").unwrap();
+    assert!(join(&[]).contains(&export));
+    assert_eq!(std::fs::read_to_string(&file).unwrap(), "manager = 'other.invalid'");
+}
+
+#[test]
 fn a_user_joins_without_naming_a_folder_and_its_certificate_ends_with_the_user() {
     let cluster = Cluster::secure(1, 1);
     assert!(complaint(cluster.run(&["certs", "invite", "user", "ann"])).contains("user add"));
