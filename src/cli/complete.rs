@@ -112,7 +112,7 @@ fn of_placeholder(placeholder: &str) -> Offer {
 }
 
 /// The names of the keyspaces; none if the cluster does not answer at once.
-fn keyspaces(cluster: StoreOptions) -> Offer {
+pub(super) fn keyspaces(cluster: StoreOptions) -> Offer {
     let store =
         Store::open_with(StoreOptions { timeout_ms: HINT_TIMEOUT_MS, ..cluster }, credentials::current())
             .ok();

@@ -49,6 +49,12 @@ pub(crate) fn command(typed: &str, also: &[&str]) -> Failure {
     if !also.contains(&typed) && commands::is_process_command(typed) {
         return Failure::usage_of("dev", &format!("'{typed}' works only at the prompt of 'gtstore dev'"));
     }
+    if !also.contains(&typed) && typed == "use" {
+        return Failure::usage_of(
+            "shell",
+            "'use' works only at the prompt; here, add -k KEYSPACE to a command",
+        );
+    }
     let synonym = SYNONYMS.iter().find(|entry| entry.0.contains(&lower.as_str())).map(|entry| entry.1);
     let second = || commands::all().find(|spec| spec.second_word() == Some(typed)).map(|spec| spec.name);
     let known = commands::first_words().into_iter().chain(["help"]).chain(also.iter().copied());
@@ -108,6 +114,7 @@ mod tests {
         for typed in ["frobnicate", "x", "", "ü"] {
             assert!(!said(typed).contains("did you mean"), "{}", said(typed));
         }
+        assert!(said("use").contains("-k KEYSPACE"));
         assert!(said("kill").contains("only at the prompt of 'gtstore dev'"));
     }
 }

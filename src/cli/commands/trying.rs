@@ -129,12 +129,14 @@ gtstore shell [--words sharded]
 A prompt for commands without 'gtstore' in front. Quotes and backslashes work as in sh; variables
 and patterns are not expanded. History is kept in ~/.gtstore_history.
 
+  use [KEYSPACE]        chooses the keyspace for the commands that follow, or prints it; -k still
+                        names another for one command
   Tab                   completes commands, options, keyspaces and files
   Ctrl-C                ends the command under way, or takes back the line; it never leaves
   exit [CODE], Ctrl-D   leaves
 
 A script (standard input is no terminal) ends with the exit code of its first failure, unless
-exit names one. Ctrl-C ends a script.
+exit names one. Ctrl-C ends a script, and so does a 'use' that fails.
 
 With --words sharded it is a prompt for users and posts instead: get, put,
 append, delete, multiget, multiput, gdprdelete, query, join, leave and move. Its keys are in

@@ -131,7 +131,7 @@ pub(super) fn text(screen: Screen, about: Option<&str>) -> Result<String, Failur
     if commands::is_process_command(first) {
         return Ok(render(screen, &processes()));
     }
-    let first = if ["exit", "quit"].contains(&first) { "shell" } else { first };
+    let first = if ["exit", "quit", "use"].contains(&first) { "shell" } else { first };
     let text = source(about).or_else(|| source(first)).or_else(|| source(&format!("cluster {first}")));
     text.map(|text| render(screen, text)).ok_or_else(|| suggest::command(first, &[]))
 }
@@ -140,6 +140,7 @@ pub(super) fn text(screen: Screen, about: Option<&str>) -> Result<String, Failur
 pub(super) fn at_prompt(screen: Screen, has_processes: bool) -> String {
     let processes = if has_processes { processes() + "\n" } else { String::new() };
     let more = "'help COMMAND' explains one, and 'help help' adds options and exit codes.\n\
+                'use KEYSPACE' chooses the keyspace for the commands that follow.\n\
                 Tab completes, Ctrl-C ends a command, and 'exit' leaves.\n";
     render(screen, &format!("{}{processes}{more}", list()))
 }

@@ -159,7 +159,7 @@ pub(super) struct Words {
 /// The words that begin a line.
 pub(super) fn first_words(vocabulary: Vocabulary, has_processes: bool) -> Vec<&'static str> {
     let mut firsts = match vocabulary {
-        Vocabulary::Own => [&commands::first_words(), SHORT].concat(),
+        Vocabulary::Own => [&commands::first_words(), SHORT, &["use"]].concat(),
         Vocabulary::Sharded => sharded::WORDS.map(|(word, ..)| word).to_vec(),
     };
     firsts.retain(|name| !["shell", "dev", "lock", "completions", "man"].contains(name));
@@ -187,6 +187,7 @@ impl Words {
                 Offer::of(["manager"])
             }
             [..] if self.vocabulary == Vocabulary::Sharded => Offer::Words(Vec::new()),
+            [first] if first == "use" => complete::keyspaces(self.cluster.clone()),
             [..] => complete::offer(&self.cluster, before, word),
         }
     }

@@ -6,16 +6,19 @@
 mod input;
 mod line;
 
+use super::ask::{ask_table, settings_in};
 use super::execute::execute;
-use super::exit::{CommandResult, Exit, Failure, tell};
+use super::exit::{CommandResult, Exit, Failure, tell, warn};
 use super::interrupt::{self, Muted};
 use super::options::{Command, Globals, Source, Vocabulary};
 use super::parse::{Parsed, parse};
 use super::screen::Screen;
 use super::stdout::Messages;
 use super::{commands, help, sharded, suggest, terminal, words};
-use crate::client::Store;
+use crate::client::{Store, StoreOptions};
+use crate::ring::Keyspace;
 use crate::shell::console::say;
+use crate::text::escaped;
 use input::{Input, Typed, Words};
 use std::io::{self, IsTerminal, Write};
 
@@ -33,7 +36,8 @@ pub(crate) trait LocalCluster {
 
 struct Shell<'a> {
     store: Store,
-    globals: &'a Globals,
+    /// The options that the shell was started with, and the keyspace of the last `use`.
+    globals: Globals,
     out: &'a mut dyn Write,
     vocabulary: Vocabulary,
     cluster: Option<&'a dyn LocalCluster>,
@@ -47,6 +51,8 @@ enum Next {
     Read,
     /// With this exit code, if one was asked for.
     Leave(Option<u8>),
+    /// Runs none of the lines that were given with this one: they were meant for another keyspace.
+    Abandon(Failure),
 }
 
 /// Reads and runs lines until the user leaves.
@@ -61,11 +67,9 @@ pub(crate) fn run(
     cluster: Option<&dyn LocalCluster>,
 ) -> CommandResult {
     let is_interactive = io::stdin().is_terminal();
-    let (store, prompt, greeting) = match vocabulary {
-        Vocabulary::Own => {
-            (store, "gtstore> ", is_interactive.then_some("Type 'help' for commands, 'exit' to leave."))
-        }
-        Vocabulary::Sharded => (sharded::open(store)?, "sharded> ", Some(sharded::GREETING)),
+    let (store, greeting) = match vocabulary {
+        Vocabulary::Own => (store, is_interactive.then_some("Type 'help' for commands, 'exit' to leave.")),
+        Vocabulary::Sharded => (sharded::open(store)?, Some(sharded::GREETING)),
     };
     if is_interactive {
         interrupt::catch()?;
@@ -76,16 +80,23 @@ pub(crate) fn run(
         writeln!(Messages(out), "{greeting}")?;
     }
     let mut input = Input::open(Words::new(vocabulary, cluster.is_some(), store.options().clone()))?;
+    let globals = globals.clone();
     let mut shell = Shell { store, globals, out, vocabulary, cluster, is_interactive, failed: None };
     let asked = loop {
         Messages(shell.out).flush()?;
-        let typed = input.read(prompt)?;
+        let typed = input.read(&shell.prompt())?;
         interrupt::clear();
         match shell.take(typed)? {
             // A signal has stopped the cluster, so there is nothing to ask.
             _ if cluster.is_some_and(LocalCluster::is_stopping) => break None,
             Next::Leave(code) if shell.may_leave() => break code,
             Next::Leave(_) | Next::Read => {}
+            Next::Abandon(failure) if is_interactive => shell.fail(&failure),
+            Next::Abandon(failure) => {
+                shell.fail(&failure);
+                warn("the rest of the script was not run");
+                break None;
+            }
         }
     };
     match (asked, shell.failed) {
@@ -96,6 +107,35 @@ pub(crate) fn run(
 }
 
 impl Shell<'_> {
+    /// It names the keyspace, unless that is the default one.
+    fn prompt(&self) -> String {
+        match (self.vocabulary, self.keyspace()) {
+            (Vocabulary::Sharded, _) => "sharded> ".to_owned(),
+            (Vocabulary::Own, Keyspace::DEFAULT) => "gtstore> ".to_owned(),
+            (Vocabulary::Own, name) => format!("gtstore:{}> ", escaped(name.as_bytes())),
+        }
+    }
+
+    fn keyspace(&self) -> &str {
+        Some(self.globals.store.keyspace.as_str())
+            .filter(|name| !name.is_empty())
+            .unwrap_or(Keyspace::DEFAULT)
+    }
+
+    /// `use [KEYSPACE]`.
+    fn use_keyspace(&mut self, args: &[String]) -> CommandResult {
+        let name = match args {
+            [] => return Ok(writeln!(self.out, "{}", escaped(self.keyspace().as_bytes()))?),
+            [name] => name.clone(),
+            [..] => return Err(Failure::usage_of("shell", "usage: use [KEYSPACE]")),
+        };
+        let options = StoreOptions { keyspace: name, ..self.globals.store.clone() };
+        let store = interrupt::open_store(options.clone())?;
+        settings_in(&ask_table(&mut self.store)?, &store)?;
+        (self.store, self.globals.store) = (store, options);
+        Ok(())
+    }
+
     /// Acts on what was typed. Only a failure that ends the shell is returned.
     fn take(&mut self, typed: Typed) -> Result<Next, Failure> {
         match typed {
@@ -113,6 +153,7 @@ impl Shell<'_> {
                         Err(failure) if failure.exit == Exit::NoReader => return Err(failure),
                         result if interrupt::clear() => return self.recover(result.err()),
                         Ok(Next::Read) => {}
+                        Ok(Next::Abandon(failure)) => return Ok(Next::Abandon(failure)),
                         Err(failure) => self.fail(&failure),
                     }
                 }
@@ -170,12 +211,15 @@ impl Shell<'_> {
             (Some(first), Some(cluster), _) if commands::is_process_command(first) => {
                 cluster.run(&words, self.out)?;
             }
+            (Some("use"), _, Vocabulary::Own) => {
+                return Ok(self.use_keyspace(&words[1..]).map_or_else(Next::Abandon, |()| Next::Read));
+            }
             (Some(_), _, Vocabulary::Own) => self.run_command(&line::in_full(&words))?,
             (Some(_), _, Vocabulary::Sharded) => {
                 let words: Vec<&str> = words.iter().map(String::as_str).collect();
                 sharded::run(
                     &mut self.store,
-                    self.globals,
+                    &self.globals,
                     &mut Messages(&mut Muted(self.out)),
                     line,
                     &words,
@@ -194,7 +238,7 @@ impl Shell<'_> {
                 &input::first_words(self.vocabulary, self.cluster.is_some()),
             ));
         }
-        let text = match parse(words, self.globals)? {
+        let text = match parse(words, &self.globals)? {
             Parsed::Run(own, command) => return self.execute(&own, &command),
             Parsed::Version(format) => return help::version(self.out, format),
             Parsed::Nothing => return Err(Failure::usage("options alone are no command")),

@@ -27,3 +27,23 @@ fn a_keyspace_is_changed_renamed_and_deleted_and_each_refusal_says_why() {
     dev.ends("keyspace create baskets", 0, "");
     assert_eq!(dev.ends("keys -k baskets -o plain", 0, ""), "");
 }
+
+#[test]
+fn use_chooses_the_keyspace_of_later_lines_and_a_wrong_one_ends_a_script() {
+    let dev = Dev::start(1, 1, None);
+    dev.ok(&["keyspace", "create", "accounts"]);
+    let script =
+        "use\nuse accounts\nuse\nput a 1\nput b 2 -k default\nput c 3\nuse defualt\ndel --all --yes\n";
+    let output = super::run(dev.manager(), &["shell"], script.as_bytes());
+    let said = super::text(&output.stderr);
+    assert!(super::code(&output) == 2 && said.contains("did you mean 'default'?"), "{output:?}");
+    assert!(output.stdout.starts_with(b"default\naccounts\n"), "{output:?}");
+    assert_eq!([dev.ok(&["keys", "-k", "accounts"]), dev.ok(&["keys"])], ["a\nc\n", "b\n"]);
+
+    let dir = tempfile::tempdir().unwrap();
+    let mut terminal =
+        super::terminal::Terminal::of(&format!("gtstore -m {} shell", dev.manager()), dir.path());
+    terminal.shows("gtstore> ");
+    terminal.types("use acc\t\r");
+    terminal.shows("gtstore:accounts> ");
+}
