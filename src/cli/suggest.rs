@@ -3,6 +3,7 @@
 use super::commands;
 use super::exit::{Exit, Failure};
 use crate::limits::KEYSPACE_NAME_BYTES_MAX;
+use crate::redis::run::Database;
 use crate::ring::{Keyspace, Table};
 
 /// Bytes of an unknown command that its message repeats.
@@ -80,7 +81,9 @@ pub(crate) fn wrong_keyspace(table: &Table, names: &[&str], must_be_strong: bool
 }
 
 fn eventual(table: &Table, keyspace: &Keyspace) -> Failure {
-    let strong = table.keyspaces.iter().find(|(id, _)| id.is_strong());
+    // A Redis database holds its application's keys, and FLUSHDB deletes all others with them.
+    let is_database = |name: &str| matches!(Database::named(name), Database::Numbered(_));
+    let strong = table.keyspaces.iter().find(|(id, strong)| id.is_strong() && !is_database(&strong.name));
     let choice = strong.map_or("NAME", |(_, strong)| &strong.name);
     let text = format!(
         "this needs a strong keyspace, and {:?} is eventual; choose one with -k {choice}\n\

@@ -169,9 +169,11 @@ and nothing is changed. -o plain prints the new length in bytes, -o json gives i
 const TTL_HELP: &str = "\
 gtstore ttl KEY
 
-Prints the time until a value in a strong keyspace expires, by the cluster's clock. No such
-key: exit code 3. -o plain prints milliseconds, or -1 if it never expires. -o json gives them as
-'ttl_ms', or null.
+Prints the time until a value expires. No such key: exit code 3. -o plain prints milliseconds, or
+-1 if it never expires. -o json gives them as 'ttl_ms', or null.
+
+A strong keyspace counts by the cluster's clock. In an eventual keyspace it is this machine's clock,
+and of concurrent values the one that expires last counts.
 ";
 
 const EXPIRE_HELP: &str = "\

@@ -4,9 +4,10 @@ use super::print_written;
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::print_json;
-use crate::client::{Action, Command, Condition, Status, Store, Written};
+use crate::client::{Action, Command, Condition, Effect, Entry, Error, Reason, Status, Store, Written};
 use crate::report::json::json_effect;
 use crate::shell::blocking::{applied, executed};
+use crate::shell::clock::Clock;
 use crate::text::{human_span, quoted};
 use std::io::Write;
 
@@ -20,6 +21,10 @@ pub(crate) fn run(
 ) -> CommandResult {
     let what = format!("{} {}", name(command), quoted(key));
     let outcome = store.call(command.call(store.item(key, 0))).and_then(executed);
+    let outcome = outcome.or_else(|error| match (&command.action, error.reason) {
+        (Action::Ttl, Some(Reason::NOT_STRONG)) => eventual_ttl(store, key),
+        _ => Err(error),
+    });
     let (effect, written) = outcome.map_err(|error| Failure::of(&what, &error))?;
     match globals.format {
         Format::Json => {
@@ -40,6 +45,17 @@ pub(crate) fn run(
         Failure::of(&what, &error)
     };
     Err(if globals.format == Format::Json { Failure::new(failure.exit, "") } else { failure })
+}
+
+/// `ttl` in an eventual keyspace, which runs no commands. A read has the time of expiry, and our clock does the rest.
+fn eventual_ttl(store: &mut Store, key: &[u8]) -> Result<(Effect, Written), Error> {
+    let Entry { values, context, by, .. } = store.get(key)?;
+    let status = if values.is_empty() { Status::Missing } else { Status::Applied };
+    // The key lasts as long as any of its concurrent values.
+    let last_ms = values.iter().try_fold(0, |last_ms, version| Some(version.expiry?.0.max(last_ms)));
+    let left_ms = last_ms.map(|last_ms| last_ms.saturating_sub(Clock::start().now().wall.0));
+    let number = left_ms.map_or(-1, |left_ms| i64::try_from(left_ms).unwrap_or(i64::MAX));
+    Ok((Effect { status, version: 0, number }, Written { written: status == Status::Applied, context, by }))
 }
 
 /// The command's name on the command line.

@@ -50,12 +50,31 @@ fn a_keyspace_keeps_its_kind_and_an_eventual_one_names_the_way_out() {
     dev.ends("keyspace create t --strong --durability memory", 2, "sync or os");
     dev.ends("keyspace create t --strong -r 1", 2, "majorities");
     let lines = "put k v --if-absent,put k v --if-version 0,cas k a b,incr k,append k v,del k --must-exist,\
-                 ttl k,expire k 1s,persist k,lock k -- true";
+                 expire k 1s,persist k,lock k -- true";
     for line in lines.split(',') {
         dev.ends(line, 2, "keyspace create NAME --strong");
     }
     dev.ends("get k --local", 2, "-r 1");
     dev.ends("get k", 3, "not found");
+}
+
+#[test]
+fn ttl_reads_an_eventual_keyspace_too_and_no_redis_database_is_recommended() {
+    let dev = Dev::start(1, 1, None);
+    dev.ends("keyspace create carts --conflict siblings", 0, "");
+    let left_ms = || dev.ends("-k carts ttl k -o plain", 0, "").parse::<i64>().unwrap();
+    dev.ends("-k carts ttl k", 3, "not found");
+    dev.ends("-k carts put k a --ttl 2h", 0, "");
+    dev.ends("-k carts put k b --ttl 1h", 0, "");
+    assert!((7_000_000..=7_201_000).contains(&left_ms()), "the later of two concurrent values counts");
+    assert!(json(&dev.ends("-k carts ttl k -o json", 0, ""))["ttl_ms"].as_u64() > Some(7_000_000));
+    dev.ends("-k carts put k c", 0, "");
+    assert_eq!(left_ms(), -1);
+
+    dev.ends("keyspace create redis-0 --strong", 0, "");
+    dev.ends("incr k", 2, "choose one with -k NAME");
+    dev.ends("keyspace create s --strong", 0, "");
+    dev.ends("incr k", 2, "choose one with -k s");
 }
 
 #[test]
