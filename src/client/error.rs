@@ -1,7 +1,7 @@
 //! The error of a call: a kind that says whether a write was applied, and a message that says what failed, how
 //! many replicas replied, and what to do next.
 
-use crate::wire::client::{Outcome, Provenance, Reason, Retry, TraceStep, TransactionId};
+use crate::wire::client::{Outcome, Provenance, Reason, Retry, TraceStep, TransactionId, collection_in};
 use std::fmt;
 
 /// How a call failed, and whether a write may have been applied.
@@ -93,6 +93,12 @@ impl Error {
             (_, Reason::HELD) => {
                 TransactionId::in_trace(&by.trace).map_or_else(|| reason.to_string(), held_by)
             }
+            (Intent::Read, Reason::WRONG_KIND) => match collection_in(&by.trace) {
+                Some((kind, command)) => {
+                    format!("the key holds a Redis {kind}; read it through the Redis port, with {command}")
+                }
+                None => reason.to_string(),
+            },
             (Intent::Read | Intent::WriteUnapplied, Reason::NoQuorum)
                 if by.slots > 0 && by.answered >= by.needed =>
             {

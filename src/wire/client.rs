@@ -18,6 +18,7 @@ mod transaction;
 mod value;
 
 pub(crate) use borrowed::{RequestRef, WriteRef, write_found, write_stored, write_value};
+pub(crate) use command::collection_in;
 pub use command::{Action, Command, Condition, Effect, Status};
 pub(crate) use encoding::{DATA_REPLY, DATA_REQUEST};
 pub use figures::{FigureStep, Figures, Work};

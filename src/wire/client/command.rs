@@ -279,6 +279,12 @@ impl DataReply {
         Self::refused_with(Reason::WRONG_CLOCK, by, vec![Dot { actor: Actor::default(), seq: time.0 }])
     }
 
+    /// Refuses to read a Redis collection as a value. `kind` is the number under which its kind is stored.
+    #[cfg(feature = "programs")]
+    pub(crate) fn wrong_kind(by: Provenance, kind: u8) -> Self {
+        Self::refused_with(Reason::WRONG_KIND, by, vec![Dot { actor: Actor::default(), seq: kind.into() }])
+    }
+
     /// A refusal that says more in the dots of its trace.
     pub(super) fn refused_with(reason: Reason, mut by: Provenance, dots: Vec<Dot>) -> Self {
         let (node, role) = (by.coordinator, TraceRole::Coordinator);
@@ -291,6 +297,19 @@ impl DataReply {
         let step =
             self.by.trace.last().filter(|_| self.result == DataResult::Refused(Reason::WRONG_CLOCK))?;
         Some(Stamp(step.dots.first()?.seq))
+    }
+}
+
+/// The collection that the trace of a `DataReply::wrong_kind` names, and the Redis command that reads it. An older
+/// server names none.
+pub(crate) fn collection_in(trace: &[TraceStep]) -> Option<(&'static str, &'static str)> {
+    let [TraceStep { dots, answered_us: None, .. }] = trace else { return None };
+    match dots.first()?.seq {
+        1 => Some(("hash", "HGETALL")),
+        2 => Some(("list", "LRANGE")),
+        3 => Some(("set", "SMEMBERS")),
+        4 => Some(("sorted set", "ZRANGE")),
+        _ => None,
     }
 }
 

@@ -53,6 +53,15 @@ fn a_string_is_shared_with_other_protocols_and_a_collection_is_never_taken_for_o
     assert!(matches!(client.run("TTL count"), Value::Integer(90..=100)));
 
     assert_eq!(store.get("list").unwrap_err().reason, Some(Reason::WRONG_KIND));
+    assert_eq!(pipeline(&mut client, &["HSET hash f v", "SADD set m", "ZADD sorted 1 m"]), ["1"; 3]);
+    for (key, kind) in [("hash", "hash"), ("list", "list"), ("set", "set"), ("sorted", "sorted set")] {
+        for error in [store.get(key).unwrap_err(), wait_until("a copy", || store.get_local(key).err())] {
+            assert!(
+                error.to_string().starts_with(&format!("not accepted: the key holds a Redis {kind};")),
+                "{error}"
+            );
+        }
+    }
     assert!(store.increment("list", 1).is_err() && store.append("list", "x").is_err());
     assert!(store.commit(Transaction::new().then(Op::get("list")).then(Op::put("other", "x"))).is_err());
     for line in ["GET list", "INCR list", "APPEND list x", "LLEN count"] {

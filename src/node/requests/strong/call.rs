@@ -72,7 +72,8 @@ pub(super) enum Behind {
 /// The answer that a call gets if its round is carried.
 #[derive(Debug)]
 pub(super) enum Outcome {
-    Read(Result<Option<Version>, Reason>),
+    /// The value, or the kind of collection that the key holds instead.
+    Read(Result<Option<Version>, Kind>),
     Ran(Ran),
     /// A prepared transaction holds the key. It is named if it still does.
     Held(Option<TransactionId>),
@@ -173,7 +174,8 @@ impl Call {
             *(if self.is_delayed { &mut counts.writes_delayed } else { &mut counts.writes_direct }) += 1;
         }
         let result = match outcome {
-            Outcome::Read(version) => found(version, key_mark),
+            Outcome::Read(Ok(version)) => found(version, key_mark),
+            Outcome::Read(Err(kind)) => return self.to.send(DataReply::wrong_kind(by, kind as u8), env),
             Outcome::Held(holder) => return self.to.send(DataReply::held(by, holder), env),
             Outcome::Ran(Ran::Now(effect) | Ran::Before(effect)) => match effect.status {
                 _ if self.is_command => effect.into_result(key_mark),
@@ -274,8 +276,14 @@ pub(super) fn read_local(
     if let Some(time) = env.cluster_time() {
         register.expire(time);
     }
-    let result = found(shown(&register), env.replica.key_marks(checked.place.keyspace).of(key));
-    to.send(DataReply { by: Provenance { answered: 1, ..checked.provenance(env.me(), env) }, result }, env);
+    let by = Provenance { answered: 1, ..checked.provenance(env.me(), env) };
+    let reply = match shown(&register) {
+        Ok(version) => {
+            DataReply { by, result: found(version, env.replica.key_marks(checked.place.keyspace).of(key)) }
+        }
+        Err(kind) => DataReply::wrong_kind(by, kind as u8),
+    };
+    to.send(reply, env);
     Ok(())
 }
 
@@ -288,19 +296,18 @@ pub(super) fn check_room(shard: Shard, env: &Env) -> Result<(), Reason> {
     if fit.count() > holders().count() / 2 { Ok(()) } else { Err(Reason::DiskFull { node }) }
 }
 
-fn shown(register: &Register) -> Result<Option<Version>, Reason> {
+fn shown(register: &Register) -> Result<Option<Version>, Kind> {
     if register.kind != Kind::String {
-        return Err(Reason::WRONG_KIND);
+        return Err(register.kind);
     }
     let (dot, stamp) = (Dot { actor: Actor::default(), seq: register.version }, Stamp(register.version));
     Ok(register.value.clone().map(|value| Version { dot, stamp, expiry: register.expiry, value }))
 }
 
-fn found(version: Result<Option<Version>, Reason>, key_mark: u32) -> DataResult {
+fn found(version: Option<Version>, key_mark: u32) -> DataResult {
     let context = |version| Context::of_version(version, key_mark);
     match version {
-        Ok(Some(version)) => DataResult::Found { context: context(version.stamp.0), values: vec![version] },
-        Ok(None) => DataResult::Missing { context: context(0) },
-        Err(reason) => DataResult::Refused(reason),
+        Some(version) => DataResult::Found { context: context(version.stamp.0), values: vec![version] },
+        None => DataResult::Missing { context: context(0) },
     }
 }
