@@ -2,13 +2,13 @@
 //!
 //! This module only sends and waits. [`survey`] decides whom to ask and reads the replies.
 
-use super::exit::Failure;
+use super::exit::{Failure, warn};
 use super::suggest;
 use crate::client::{CallId, Error, ErrorKind, Reason, Store, Target};
 use crate::report::survey::{self, Page, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
 use crate::ring::{Keyspace, KeyspaceSettings, Table};
 use crate::shell::blocking::unexpected;
-use crate::types::{NodeId, SectorId};
+use crate::types::{Health, NodeId, SectorId};
 use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus};
 use std::collections::BTreeMap;
 
@@ -96,6 +96,21 @@ pub(crate) fn ask_each<T>(
             done.insert(other, outcome);
         }
     }))
+}
+
+/// Whether no server hears the node.
+pub(crate) fn is_down(status: &ClusterStatus, node: NodeId) -> bool {
+    status.nodes.iter().any(|row| row.node == node && row.health == Health::Down)
+}
+
+/// Warns that a node has not replied. `what` it was asked ends the sentence. Of a node that the cluster knows to be
+/// down, the error of our own connection says nothing new.
+pub(crate) fn warn_silent(status: &ClusterStatus, node: NodeId, what: &str, why: &str) {
+    if is_down(status, node) {
+        warn(format_args!("node {node} is down, and does not say {what}"));
+    } else {
+        warn(format_args!("node {node} does not say {what}: {why}"));
+    }
 }
 
 /// Finds out which nodes of a roster are really at their addresses.

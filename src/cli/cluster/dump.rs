@@ -1,6 +1,6 @@
 //! `dump`: the whole table, or the keys that one node holds.
 
-use crate::cli::ask::{ask_table, dump_page, roll_call, settings_in};
+use crate::cli::ask::{ask_status, ask_table, dump_page, is_down, roll_call, settings_in};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{object, print_json, print_rows};
@@ -133,7 +133,10 @@ pub(crate) fn dump_node(
     }
     let mut after = None;
     loop {
-        let (entries, next) = dump_page(store, &member.addr, after)?;
+        let (entries, next) = dump_page(store, &member.addr, after).map_err(|failure| {
+            let is_down = ask_status(store).is_ok_and(|status| is_down(&status, NodeId(node)));
+            if is_down { Failure::new(failure.exit, format!("node {node} is down")) } else { failure }
+        })?;
         for entry in &entries {
             print_dump_entry(out, globals.format, entry)?;
         }

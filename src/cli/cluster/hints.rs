@@ -1,7 +1,7 @@
 //! `hints`: the writes that nodes hold for unreachable owners.
 
-use crate::cli::ask::{ask_members, ask_status};
-use crate::cli::exit::{CommandResult, Exit, Failure, warn};
+use crate::cli::ask::{ask_members, ask_status, warn_silent};
+use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::interrupt;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{print_json, print_rows};
@@ -42,7 +42,7 @@ pub(crate) fn hints(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
     out.flush()?;
     for (node, answer) in &answers {
         if let Err(why) = answer {
-            warn(format_args!("node {node} does not say what it keeps: {why}"));
+            warn_silent(&status, *node, "which hints it holds", why);
         }
     }
     if all_silent(&answers) {

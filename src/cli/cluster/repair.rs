@@ -1,6 +1,6 @@
 //! `repair`: has every node compare its copies with the other owners now, and waits for that.
 
-use crate::cli::ask::{ask_each, ask_status, roll_call};
+use crate::cli::ask::{ask_each, ask_status, roll_call, warn_silent};
 use crate::cli::exit::{CommandResult, Exit, Failure, warn};
 use crate::cli::interrupt;
 use crate::cli::options::{Format, Globals, Repair};
@@ -10,7 +10,7 @@ use crate::client::Store;
 use crate::report::json::json_silent;
 use crate::report::survey::{self, Replies, Roster, all_silent};
 use crate::types::{NodeId, SectorId};
-use crate::wire::client::RepairStatus;
+use crate::wire::client::{ClusterStatus, RepairStatus};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -52,7 +52,7 @@ pub(crate) fn repair(
     }
     // Flush, so that the result precedes any message on standard error.
     out.flush()?;
-    conclude(&rows, asked)
+    conclude(&status, &rows, asked)
 }
 
 /// Polls until all nodes are done or `--timeout-ms`, if given, has passed.
@@ -100,10 +100,10 @@ fn wait(store: &mut Store, nodes: &Roster, rows: &mut Rows) -> CommandResult {
 }
 
 /// Reports incomplete repairs on standard error and chooses the exit code.
-fn conclude(rows: &Rows, asked: Repair) -> CommandResult {
+fn conclude(status: &ClusterStatus, rows: &Rows, asked: Repair) -> CommandResult {
     for (node, said) in rows {
         match said {
-            Err(why) => warn(format_args!("node {node} does not say how far it is: {why}")),
+            Err(why) => warn_silent(status, *node, "how far it is", why),
             Ok(row) if row.missed > 0 => warn(format_args!(
                 "node {node} could not compare {} of its shards: their other owners are away, or \
                  cannot do it now; see 'gtstore health'",

@@ -2,8 +2,8 @@
 //!
 //! The table lists the moves, the source nodes report progress, and [`Tally`] adds it up.
 
-use crate::cli::ask::{ask_members, ask_status, ask_table};
-use crate::cli::exit::{CommandResult, Failure, warn};
+use crate::cli::ask::{ask_members, ask_status, ask_table, warn_silent};
+use crate::cli::exit::{CommandResult, Failure};
 use crate::cli::interrupt;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{plain, print_json, table};
@@ -46,7 +46,7 @@ pub(crate) fn transfers(store: &mut Store, globals: &Globals, out: &mut dyn Writ
     out.flush()?;
     interrupt::check()?;
     for (node, why) in &seen.silent {
-        warn(format_args!("node {node} does not say how far it is: {why}"));
+        warn_silent(&seen.status, *node, "how far it is", why);
     }
     Ok(())
 }
@@ -92,6 +92,7 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
 /// The results of a poll other than progress.
 #[derive(Default)]
 struct Seen {
+    status: ClusterStatus,
     /// Members that are still joining, leaving or being replaced.
     unsettled: BTreeMap<NodeId, MemberState>,
     /// Source nodes that did not report progress, and why.
@@ -118,7 +119,7 @@ fn look(store: &mut Store, tally: &mut Tally, start: Instant) -> Result<Seen, Fa
     let down = status.nodes.iter().filter(is_down).map(|node| node.node).collect();
     let is_down_target = |node: &&NodeStatus| node.health == Health::Down && tally.waits_to_reach(node.node);
     let down_targets = status.nodes.iter().filter(is_down_target).map(|node| node.node).collect();
-    Ok(Seen { unsettled: unsettled(&status), silent, down, down_targets })
+    Ok(Seen { unsettled: unsettled(&status), silent, down, down_targets, status })
 }
 
 fn unsettled(status: &ClusterStatus) -> BTreeMap<NodeId, MemberState> {

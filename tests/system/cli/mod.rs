@@ -504,7 +504,8 @@ fn a_lost_node_is_told_by_health_hints_and_the_answers_it_has_no_part_in() {
         hints.lines().all(|line| owed_to(line) == Some(lost.to_string())) && !hints.is_empty(),
         "{hints}"
     );
-    assert!(text(&dev.run(&["hints"]).stderr).contains(&format!("node {lost} does not say")));
+    let warning = format!("gtstore: node {lost} is down, and does not say which hints it holds\n");
+    wait_until(&warning, || (text(&dev.run(&["hints"]).stderr) == warning).then_some(()));
 
     let down = format!("node {lost} is down, as seen by nodes ");
     let findings: Vec<serde_json::Value> = wait_until("the verdict of all", || {

@@ -20,7 +20,8 @@ fn a_repair_names_who_does_not_answer_and_what_it_could_not_compare() {
     kill("KILL", dev.pids()[2]);
     wait_until("all see that a node is down", || {
         let rows = |at| text(&super::run(dev.node_addr(at), &["status", "-o", "plain"], b"").stdout);
-        (0..2).all(|at| rows(at).contains("DN")).then_some(())
+        let by_manager = dev.ok(&["status", "-o", "plain"]);
+        [rows(0), rows(1), by_manager].iter().all(|rows| rows.contains("DN")).then_some(())
     });
     let output = dev.run(&["repair", "--sector", "7", "-o", "json"]);
     let said = text(&output.stderr);
@@ -34,7 +35,8 @@ fn a_repair_names_who_does_not_answer_and_what_it_could_not_compare() {
             "{told}"
         );
     }
-    assert!(said.contains(&format!("node {dead} does not say how far it is")), "{said}");
+    assert!(said.contains(&format!("node {dead} is down, and does not say how far it is")), "{said}");
+    dev.ends(&format!("dump --node {dead}"), 4, &format!("node {dead} is down"));
     assert!(said.contains("could not compare 1 of its shards"), "{said}");
 
     assert_eq!(code(&dev.run(&["repair", "--sector", "7", "--no-wait"])), 0, "it was begun");
