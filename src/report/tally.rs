@@ -118,6 +118,16 @@ impl Tally {
         self.copies.iter().any(|(((_, to), _), copy)| *to == node && !copy.done)
     }
 
+    /// How many copies have arrived and how many move, counted as a plan does. A copy that is rebuilt for a dead node
+    /// has several sources, each of which counts in [`Sums`]. It has arrived when the last of them is done.
+    pub(crate) fn moves(&self) -> (u64, u64) {
+        let mut moves = BTreeMap::new();
+        for (&((_, to), sector), copy) in &self.copies {
+            *moves.entry((to, sector)).or_insert(true) &= copy.done;
+        }
+        (moves.values().filter(|&&is_done| is_done).count() as u64, moves.len() as u64)
+    }
+
     /// Totals and rates for each pair.
     pub(crate) fn pairs(&self) -> BTreeMap<Pair, Sums> {
         let mut pairs = self.added_up();
@@ -155,7 +165,12 @@ impl Tally {
         let pairs: Vec<Value> = self.pairs().iter().map(pair).collect();
         let mut all = object([("moving", self.is_moving().into())]);
         all.append(&mut self.sums().json());
-        all.insert("pairs".to_owned(), pairs.into());
+        let (moves_done, moves) = self.moves();
+        all.extend(object([
+            ("pairs", pairs.into()),
+            ("moves", moves.into()),
+            ("moves_done", moves_done.into()),
+        ]));
         all
     }
 
@@ -314,6 +329,18 @@ mod tests {
             said.iter().all(|&(at, left)| left.abs_diff(second - at) * 5 <= second - at),
             "{said:?}, {second}"
         );
+    }
+
+    #[test]
+    fn a_copy_with_two_sources_is_one_move_and_arrives_with_the_second() {
+        let mut tally = Tally::default();
+        let row = |done| {
+            [TransferStatus { sector: SectorId(0), to: NodeId(2), keys: 0, keys_total: 0, bytes: 0, done }]
+        };
+        for (is_done, moves) in [(false, (0, 1)), (true, (1, 1))] {
+            tally.add(Instant(0), &table(1), [(NodeId(1), &row(true)[..]), (NodeId(3), &row(is_done)[..])]);
+            assert_eq!((tally.moves(), tally.sums().copies), (moves, 2));
+        }
     }
 
     #[test]

@@ -91,8 +91,8 @@ impl Outlook {
             }
         };
         if moves > 0 && self.plan.rows.iter().any(|row| row.state.1 == MemberState::Lost) {
-            text += "What a dead node held is rebuilt: all other owners send what they have of it, and 'gtstore \
-                     cluster\ntransfers' counts what each of them sends.\n";
+            text += "What a dead node held is rebuilt: all other owners send what they have of it, so more \
+                     bytes\nare sent than are stored.\n";
         }
         if !self.losses.is_empty() {
             text += &format!(

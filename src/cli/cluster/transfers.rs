@@ -136,7 +136,7 @@ fn unsettled(status: &ClusterStatus) -> BTreeMap<NodeId, MemberState> {
 fn report(tally: &Tally, seen: &Seen) -> String {
     let mut text = String::new();
     if tally.sums().copies > 0 {
-        let headings = ["From", "To", "Copies", "", "Keys", "Sent", "A second", "Time left"];
+        let headings = ["From", "To", "Sectors", "", "Keys", "Sent", "A second", "Time left"];
         text = table(&headings, &[0, 1, 2, 4, 5, 6, 7], rows(tally, Format::Table)) + "\n";
     }
     text + &line(tally, seen) + "\n"
@@ -145,7 +145,7 @@ fn report(tally: &Tally, seen: &Seen) -> String {
 /// The summary line.
 fn line(tally: &Tally, seen: &Seen) -> String {
     let sums = tally.sums();
-    let Sums { copies, done, bytes, .. } = sums;
+    let ((done, copies), bytes) = (tally.moves(), sums.bytes);
     let mut text = if copies == 0 {
         "Nothing is moving".to_owned()
     } else if copies == done {

@@ -325,15 +325,17 @@ gtstore cluster transfers [--watch]
 
 Copies of sectors on their way, by who sends them and who gets them: how many have arrived,
 their keys and bytes, bytes in a second and the time left, measured over half a second, and by
---watch over ten. (A copy that is rebuilt for a dead node is sent by all its other owners.)
+--watch over ten. A copy that is rebuilt for a dead node is sent by all its other owners: it is
+in the row of each, and counts once in the last line, as in 'cluster plan'.
 --watch looks twice a second, in place on a terminal, else a line for each change, and ends when
 nothing moves any more and nobody is joining or leaving. What had arrived before the first look
 is not in its counts. Works without the manager.
 
 -o plain: from, to, copies done, copies, keys, keys in all, bytes sent, bytes in a second,
 seconds left. -o json: moving, copies, done, keys, keys_total, bytes, bytes_per_second,
-seconds_left, pairs[from, to and the same], silent (nodes that are to send something, and do
-not answer).
+seconds_left, pairs[from, to and the same], moves and moves_done (the counts of the last line;
+copies and done are the sums of the rows), silent (nodes that are to send something, and do not
+answer).
 ";
 
 const QUERY_HELP: &str = "\

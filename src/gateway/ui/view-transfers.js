@@ -60,7 +60,7 @@ function moves(page) {
     const speed = all.bytes_per_second ? ` at ${rate(all.bytes_per_second)}` : "";
     const time = all.seconds_left ? ` About ${left(all.seconds_left)} left.` : "";
     const words =
-      `${count(all.done)} of ${counted(all.copies, "copy", "copies")} of sectors handed over: ` +
+      `${count(all.moves_done)} of ${counted(all.moves, "copy", "copies")} of sectors handed over: ` +
       `${count(all.keys)} of ${count(all.keys_total)} keys, ${bytes(all.bytes)}${speed}.${time}`;
     show(all.pairs, words, sectorsDone(all.pairs), all.copies);
   });
