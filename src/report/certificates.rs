@@ -13,6 +13,11 @@ pub(super) fn refused_by_us(error: &str) -> Option<String> {
     fault(error, "its certificate ")
 }
 
+/// Why a server that was reached could not be asked, if TLS or the login is the cause.
+pub(super) fn denial(error: &str) -> Option<String> {
+    fault(error, "")
+}
+
 /// What is wrong with a node's own certificate, if its error in dialing the manager is about that.
 fn refused_by_manager(error: &str) -> Option<String> {
     fault(error, "the certificate ").or_else(|| fault(error, "our certificate "))

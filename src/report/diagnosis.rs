@@ -10,6 +10,7 @@ use crate::ring::{MemberState, Sector, Slot, Table};
 use crate::types::{Health, NodeId, Room};
 use crate::wire::SelfReport;
 use crate::wire::client::{ClusterStatus, NodeStatus};
+use crate::wire::hello::NO_TLS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A reaping backlog that no absent member explains is a finding from this many keys and this age on, in milliseconds.
@@ -134,6 +135,9 @@ fn unreached(survey: &Survey, mut sight: Sight, sides: &[Side]) -> Option<Findin
         sight.seen.iter().filter(|(health, _)| !health.is_up()).flat_map(|(_, observers)| observers);
     if sight.is_well() {
         None
+    } else if let Some(why) = survey.denials.get(&node).filter(|_| sight.seen.keys().all(|seen| seen.is_up()))
+    {
+        Some(if why == NO_TLS { Finding::NoTls { node } } else { Finding::Denies { node, why: why.clone() } })
     } else if sight.answers && deaf.all(|&observer| observer == MANAGER) {
         Some(Finding::Unheard { node, dials: survey.dials.get(&node).cloned() })
     } else {

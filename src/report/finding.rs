@@ -36,6 +36,10 @@ pub(crate) enum Finding {
     DiskStalled { node: NodeId, ms: u64 },
     /// A node serves, and only the manager does not hear it.
     Unheard { node: NodeId, dials: Option<Dial> },
+    /// A node is up, but we speak TLS and it does not.
+    NoTls { node: NodeId },
+    /// A node is up, but denies us the connection for another reason.
+    Denies { node: NodeId, why: String },
     /// The manager does not answer.
     NoManager { why: String },
     /// The manager answers, but hears no node, although these nodes answer.
@@ -176,7 +180,9 @@ impl Finding {
             }
             Finding::Unreaped { .. } => "unreaped",
             Finding::ManagerFull => "manager_disk",
-            Finding::Node(_) | Finding::Unheard { .. } => "node",
+            Finding::Node(_) | Finding::Unheard { .. } | Finding::NoTls { .. } | Finding::Denies { .. } => {
+                "node"
+            }
             Finding::SharedAddress { .. } => "shared_address",
             Finding::TooFar { .. } => "distance",
             Finding::GivenUp { .. } => "given_up",
@@ -208,6 +214,8 @@ impl Finding {
         match self {
             Finding::Node(Sight { node, .. })
             | Finding::Unheard { node, .. }
+            | Finding::NoTls { node }
+            | Finding::Denies { node, .. }
             | Finding::ShutOut { node, .. }
             | Finding::DiskStalled { node, .. }
             | Finding::TooFar { node, .. }
@@ -271,6 +279,8 @@ impl Finding {
             | Finding::ManagerFull
             | Finding::Node(_)
             | Finding::Unheard { .. }
+            | Finding::NoTls { .. }
+            | Finding::Denies { .. }
             | Finding::Unrenewed { .. }
             | Finding::ShutOut { .. }
             | Finding::Learners { .. }

@@ -8,7 +8,7 @@
 //! Only a status reply names its sender. A [`RollCall`] uses that to find out which member is really there;
 //! [`Roster::presumed`] guesses instead, and saves a round trip.
 
-use super::certificates::{self, refused_by_us};
+use super::certificates::{self, denial, refused_by_us};
 use super::finding::Dial;
 use crate::access::admin::{AccessReply, AccessRequest, Report};
 pub(crate) use crate::client::listing::Page;
@@ -299,6 +299,8 @@ pub(crate) struct Survey {
     pub(crate) postures: Replies<Report>,
     /// The nodes whose certificate is refused, and what is wrong with it.
     pub(crate) shut_out: BTreeMap<NodeId, String>,
+    /// The nodes that were reached but denied the connection, and why.
+    pub(crate) denials: BTreeMap<NodeId, String>,
     /// The prepared transactions, oldest first.
     pub(crate) prepared: Prepared,
 }
@@ -330,11 +332,12 @@ impl Survey {
         hints: Replies<Vec<HintStatus>>,
     ) -> Self {
         let RollCall { statuses, replaced, .. } = roll_call;
-        let refusal = |(&node, reply): (&NodeId, &Result<_, String>)| {
-            Some((node, refused_by_us(reply.as_ref().err()?)?))
+        let causes = |read: fn(&str) -> Option<String>| {
+            statuses.iter().filter_map(|(&node, reply)| Some((node, read(reply.as_ref().err()?)?))).collect()
         };
         Self {
-            shut_out: statuses.iter().filter_map(refusal).collect(),
+            shut_out: causes(refused_by_us),
+            denials: causes(denial),
             status,
             table,
             views: successes(statuses),

@@ -35,6 +35,8 @@ const CAPABILITIES: u64 = PACKS | EXPIRY_TIMES;
 
 /// Marks the text of a failed dial that a repeat cannot mend: a wrong login, or a certificate that is not trusted.
 pub const DENIED: &str = "access denied";
+/// Follows [`DENIED`] if a client with TLS has met a server without.
+pub const NO_TLS: &str = "it does not speak TLS";
 /// Stands between the user and the right in the refusal of a request, which has no code of its own.
 pub const LACKS_RIGHT: &str = " lacks a right: ";
 

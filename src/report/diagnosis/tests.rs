@@ -247,6 +247,20 @@ fn a_node_that_only_the_manager_does_not_hear_is_named_with_the_address_that_it_
 }
 
 #[test]
+fn a_node_that_is_up_and_denies_the_check_is_not_blamed_on_the_network() {
+    let mut survey = survey(&[(1, &[UP, UP, UP])]);
+    survey.denials = [(NodeId(2), NO_TLS.to_owned()), (NodeId(3), "the token is unknown".to_owned())].into();
+    let said = texts(&survey);
+    assert!(
+        said[0].starts_with("node 2 has no TLS yet") && said[1].ends_with(": the token is unknown"),
+        "{said:?}"
+    );
+    assert!(
+        findings(&survey).iter().all(|found| found.kind() == "node" && !found.advice().contains("network"))
+    );
+}
+
+#[test]
 fn a_node_that_is_given_up_is_no_longer_said_to_be_down() {
     let mut survey = survey(&[(1, &[UP, DOWN])]);
     survey.status.nodes[1].state = MemberState::Lost;

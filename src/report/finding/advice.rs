@@ -37,6 +37,14 @@ impl Finding {
                 "A node whose disk is stalled stores no copies, so stop no other node. Check its disk and the \
                  kernel's log. It goes on by itself when the disk does."
             }
+            Finding::NoTls { .. } => {
+                "A node without TLS: restart it with --tls DIR and an invitation from 'gtstore certs invite node \
+                 NAME'. Until all nodes have TLS, 'gtstore --tls off health' checks them all."
+            }
+            Finding::Denies { .. } => {
+                "A node that refuses a login which others take: 'gtstore security status' shows whether it has the \
+                 latest access list, and its log says why it refuses."
+            }
             Finding::Unheard { .. } => {
                 "A node that only the manager does not hear must not be replaced. If it dials the wrong address, \
                  restart it with the right one as '--manager'. Otherwise check the network between the two."

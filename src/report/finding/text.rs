@@ -53,6 +53,12 @@ impl Finding {
             Finding::Unheard { node, dials } => {
                 format!("node {node} serves, but the manager does not hear it{}", dialed(dials, "it dials"))
             }
+            Finding::NoTls { node } => {
+                format!("node {node} has no TLS yet, so a client with TLS cannot ask it")
+            }
+            Finding::Denies { node, why } => {
+                format!("node {node} is up, but this check cannot log in there: {why}")
+            }
             Finding::NoManager { why } => format!("the manager does not answer ({why})"),
             Finding::ManagerCutOff { nodes, dials } => format!(
                 "the manager is cut off: it hears no node, but replies come from {}{}",

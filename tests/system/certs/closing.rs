@@ -107,6 +107,11 @@ fn close(cluster: &mut Cluster, load: &Load) {
     for at in 0..NODES {
         cluster.settle();
         complaint(cluster.run(&["security", "close"]));
+        wait_until("health to name the nodes without TLS", || {
+            let health = String::from_utf8(cluster.run(&["health"]).stdout).unwrap();
+            (health.matches("has no TLS yet").count() == NODES - at && !health.contains("network"))
+                .then_some(())
+        });
         let name = format!("node-{at}");
         let (invitation, tls) = (cluster.ok(&["certs", "invite", "node", &name]), cluster.tls(&name));
         let node = &mut cluster.nodes[at];

@@ -1,7 +1,7 @@
 //! Why a TLS session has failed, in words that say what to do.
 
 use crate::shell::tls::fault;
-use crate::wire::hello::DENIED;
+use crate::wire::hello::{DENIED, NO_TLS};
 use rustls::{AlertDescription, Error};
 use std::fmt;
 
@@ -54,7 +54,7 @@ impl fmt::Display for Failure {
             Self::Untrusted(why) => write!(f, "{DENIED}: {why}"),
             Self::Distrusted(why) => write!(f, "{DENIED}: our certificate {why}"),
             Self::Plain => {
-                write!(f, "{DENIED}: it does not speak TLS; start it with --tls, or connect without")
+                write!(f, "{DENIED}: {NO_TLS}; start it with --tls, or connect without")
             }
             Self::Unanswered => {
                 f.write_str("it closed the connection in the TLS handshake; does it run with --tls?")
