@@ -10,6 +10,7 @@ use super::{Answered, Next};
 use crate::access::{Caller, Keys, Need, Refusal, Role, native};
 use crate::client::{Call, Item};
 use crate::ring::Table;
+use crate::text::host_of;
 use crate::types::Instant;
 
 const LOGIN: Need<'_> = Need::Login;
@@ -97,9 +98,29 @@ pub(super) fn admit(caller: &Caller, now: Instant, request: &Request, path: &[u8
 }
 
 /// The page's files need no login, since they hold its form. They need TLS wherever the login does.
-pub(super) fn admit_to_page(caller: &Caller) -> Result<(), Response> {
-    let is_safe = caller.line().is_encrypted || caller.list().mode.allows_plain();
-    if is_safe { Ok(()) } else { Err(refused(&Refusal::NeedsTls)) }
+pub(super) fn admit_to_page(caller: &Caller, request: &Request) -> Result<(), Response> {
+    if caller.line().is_encrypted || caller.list().mode.allows_plain() {
+        return Ok(());
+    }
+    Err(to_https(request).unwrap_or_else(|| refused(&Refusal::NeedsTls)))
+}
+
+/// Sends a browser to the web console over TLS, which the same port speaks. Programs get the error, since they may
+/// have sent a secret and should not go on as if all were well.
+///
+/// A `Host` without a port has come through port 80 or a proxy, so the port for TLS is not known. The redirect is
+/// temporary, because the cluster may be opened again.
+fn to_https(request: &Request) -> Option<Response> {
+    let text = |header| String::from_utf8(request.header(header)?.to_vec()).ok();
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:[]".contains(&byte);
+    let host = text(Header::Host).filter(|host| host.bytes().all(is_plain) && host_of(host) != host)?;
+    let is_browser =
+        text(Header::Accept)?.contains("text/html") && request.header(Header::Authorization).is_none();
+    // `guard::check` has accepted the host as a name of this server.
+    let url = format!("https://{host}/");
+    let response =
+        Response::new(307, "text/plain; charset=utf-8", format!("This cluster needs TLS: {url}\n"));
+    (is_browser && request.target() == "/").then(|| response.with("Location", &url))
 }
 
 /// Checks the calls of one step. If one is refused, none is made.

@@ -35,7 +35,7 @@ pub(super) fn begin(
         return Ok(Next::Respond(granted));
     }
     if is_page {
-        caller.as_deref().map_or(Ok(()), access::admit_to_page)?;
+        caller.as_deref().map_or(Ok(()), |caller| access::admit_to_page(caller, request))?;
         reads(request)?;
         return ui::file(request, path.strip_prefix(b"/ui/").unwrap_or(b"index.html"));
     }

@@ -38,7 +38,7 @@ impl Response {
         Self { status, content_type, body: body.into(), ..Self::default() }
     }
 
-    /// Adds a header. Name and value must not contain line breaks, and must never come from a client.
+    /// Adds a header. Name and value must not contain line breaks, and never come from a client unchecked.
     #[must_use]
     pub fn with(mut self, name: &str, value: &str) -> Self {
         debug_assert!(!value.contains(['\r', '\n']));
@@ -84,6 +84,7 @@ fn reason(status: u16) -> &'static str {
         204 => "No Content",
         300 => "Multiple Choices",
         304 => "Not Modified",
+        307 => "Temporary Redirect",
         400 => "Bad Request",
         401 => "Unauthorized",
         403 => "Forbidden",

@@ -152,6 +152,19 @@ fn without_tls_only_the_health_checks_answer_and_with_it_a_certificate_is_a_logi
     for path in ["/v1/about", "/", "/ui/login.js"] {
         assert_eq!(http.ask("GET", path, &bearer(&token), b"").json()["code"], "tls_needed", "{path}");
     }
+    let browser = "Accept: text/html,*/*;q=0.8\r\n";
+    for (path, host, more, wanted) in [
+        ("/", "localhost:8401", browser, (307, Some("https://localhost:8401/"))),
+        ("/", "[::1]:8401", browser, (307, Some("https://[::1]:8401/"))),
+        ("/", "localhost:8401", "", (403, None)),
+        ("/", "localhost", browser, (403, None)),
+        ("/v1/about", "localhost:8401", browser, (403, None)),
+        ("/", "other.example:8401", browser, (421, None)),
+    ] {
+        http.send(format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n{more}\r\n").as_bytes());
+        let answer = http.answer("GET");
+        assert_eq!((answer.status, answer.header("location").as_deref()), wanted, "{host}{path} {more}");
+    }
     let mut redis = Redis::connect(&closed.redis).unwrap();
     assert!(redis.ask(&format!("AUTH {token}")).contains("TLS") && redis.ask("PING").starts_with("-NOAUTH"));
     assert!(closed.native(&token).ask(&ClientRequest::Status).unwrap_err().contains("TLS"));
