@@ -248,3 +248,31 @@ fn a_wrong_command_line_exits_2_and_a_cluster_that_is_not_there_1() {
         assert!(code == Some(2) && text.contains("keyspace"), "{wrong:?}: {text}");
     }
 }
+
+#[test]
+fn a_cluster_that_is_closed_under_a_load_is_said_to_refuse_it() {
+    let cluster = Cluster::secure(1, 1);
+    cluster.ok(&["security", "open", "--yes"]);
+    let manager = cluster.manager.addr();
+    let mut load =
+        Process::start(LOAD, &command(&manager, &["--tls", "off", "--duration", "600", "--rate", "200"]));
+    wait_until("the load's first key", || (!cluster.ok(&["keys"]).is_empty()).then_some(()));
+    cluster.ok(&["security", "close", "--yes"]);
+    load.logged.after("refused: the cluster is closed");
+    load.signal("INT");
+    load.wait();
+    let told: Value = serde_json::from_str(&format!("{{{}", load.said.after("{"))).unwrap();
+    assert!(told["errors"].is_object() && told["errors"]["wrong"].is_null(), "{told}");
+}
+
+#[test]
+fn a_missing_right_is_counted_as_refused_and_named() {
+    let cluster = Cluster::secure(1, 1);
+    cluster.ok(&["user", "add", "ann", "--read", "*"]);
+    let (tls, manager) = (cluster.certify("user", "ann"), cluster.manager.addr());
+    let args = command(&manager, &["--tls", tls.to_str().unwrap(), "--ops", "20", "--ratio", "0"]);
+    let output = Command::new(LOAD).args(args).output().unwrap();
+    let told: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!((&told["errors"]["refused"]["put"], &told["error_count"]), (&20.into(), &20.into()), "{told}");
+    assert_eq!(String::from_utf8_lossy(&output.stderr).matches("refused: ann lacks a right").count(), 1);
+}

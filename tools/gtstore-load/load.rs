@@ -69,7 +69,7 @@ pub enum Ending {
     Complete,
     /// A signal stopped it.
     Stopped,
-    /// No node was reachable. Holds the error message.
+    /// No node was reachable, or let us in. Holds the error message.
     GaveUp(String),
 }
 
@@ -123,6 +123,10 @@ pub struct Load {
     tick_at: Instant,
     /// When any connection was last open.
     connected: Instant,
+    /// Why a node has denied a connection since the last one opened.
+    denial: Option<String>,
+    /// Whether the reason of a refusal has been printed.
+    was_refused: bool,
     /// When the next progress line is due.
     line_at: Instant,
     stats: Stats,
@@ -235,6 +239,8 @@ impl Load {
             phase: Phase::Opening { since: now },
             tick_at: now,
             connected: now,
+            denial: None,
+            was_refused: false,
             line_at: now,
             stats: Stats::new(now, None)?,
         })

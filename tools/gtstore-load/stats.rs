@@ -42,6 +42,8 @@ pub enum Trouble {
     Conflict,
     /// The request is invalid: it exceeds a limit, or has a bad quorum or keyspace.
     Rejected,
+    /// The node wants a login or TLS, or the user lacks a right: nothing was done.
+    Refused,
     /// An incorrect reply: a value that was never written, or a reply of the wrong kind.
     Wrong,
     /// Verification found a key missing, or holding a value that an acknowledged write had replaced.
@@ -50,7 +52,7 @@ pub enum Trouble {
 
 impl Trouble {
     /// All errors with their names, in reporting order.
-    pub const ALL: [(Trouble, &'static str); 16] = [
+    pub const ALL: [(Trouble, &'static str); 17] = [
         (Trouble::Wrong, "wrong"),
         (Trouble::Lost, "lost"),
         (Trouble::Unknown, "unknown"),
@@ -67,6 +69,7 @@ impl Trouble {
         (Trouble::Unreadable, "unreadable"),
         (Trouble::Conflict, "conflict"),
         (Trouble::Rejected, "rejected"),
+        (Trouble::Refused, "refused"),
     ];
 
     /// Whether this error means lost or corrupt data.

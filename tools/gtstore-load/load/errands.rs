@@ -32,10 +32,12 @@ impl Load {
         if up > 0 {
             self.connected = now;
         } else if now >= self.connected.after_ms(ALONE_MS_MAX) {
-            return Some(Ending::GaveUp(format!(
-                "no node could be reached for {} s; see `gtstore status`",
-                ALONE_MS_MAX / 1000
-            )));
+            return Some(Ending::GaveUp(match &self.denial {
+                Some(why) => format!("refused: {why}"),
+                None => {
+                    format!("no node could be reached for {} s; see `gtstore status`", ALONE_MS_MAX / 1000)
+                }
+            }));
         }
         // An interrupted load is still verified. A second signal ends the verification too.
         let is_stopped = !self.is_reading_back && self.stop.load(Ordering::Relaxed);

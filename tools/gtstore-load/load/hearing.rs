@@ -14,6 +14,7 @@ use gtstore::wire::client::{
 };
 use gtstore::wire::decode_table;
 use gtstore::wire::frame::Frame;
+use gtstore::wire::hello::DENIED;
 
 /// Minimum interval between table requests.
 const TABLE_GAP_MS: u64 = 200;
@@ -29,9 +30,16 @@ impl Load {
         match event {
             NetEvent::Frame { conn, frame } if frame.request == TABLE => self.on_table(conn, frame),
             NetEvent::Frame { conn, frame } => self.on_answer(now, conn, frame),
-            NetEvent::Welcomed { conn, .. } => self.fleet.welcomed(conn, now.mono),
+            NetEvent::Welcomed { conn, .. } => {
+                self.denial = None;
+                self.fleet.welcomed(conn, now.mono);
+            }
             NetEvent::Closed { conn, why } => {
                 log::debug!("connection closed: {why}");
+                if let Some((_, why)) = why.split_once(&format!("{DENIED}: ")) {
+                    self.note_refusal(why);
+                    self.denial = Some(why.escape_debug().to_string());
+                }
                 self.fleet.closed(conn, now.mono);
                 self.lose(now.mono, &[conn]);
             }
@@ -62,6 +70,10 @@ impl Load {
                 return self.go_on(now, worker, InFlight { write: None, ..request }, None);
             }
             Ok(ClientReply::Data(reply)) => self.judge(now.mono, conn, &request, part, reply),
+            Ok(ClientReply::Error(why)) => {
+                self.note_refusal(&why);
+                (Done::Failed(Trouble::Refused), None)
+            }
             Ok(_) | Err(_) => (Done::Failed(Trouble::Wrong), None),
         };
         match done {
@@ -80,6 +92,13 @@ impl Load {
                 }
             }
             Done::Right | Done::Missing | Done::Failed(_) => self.finish(now.mono, worker, done),
+        }
+    }
+
+    /// Prints the reason of the first refusal. Later ones mostly differ only in their key.
+    fn note_refusal(&mut self, why: &str) {
+        if !std::mem::replace(&mut self.was_refused, true) {
+            crate::say(format_args!("refused: {}", why.escape_debug()));
         }
     }
 
