@@ -84,7 +84,8 @@ pub fn find(net: &mut Net, addrs: &[String]) -> Result<Cluster, String> {
         }
     }
     Err(format!(
-        "no answer from {}: {last}. Is the manager running? Say where it is with --manager HOST:PORT",
+        "no answer from {}: {last}. Is the manager running? Say where it is with --manager HOST[:PORT]; \
+         a node's address works too",
         addrs.join(", ")
     ))
 }

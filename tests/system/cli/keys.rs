@@ -120,3 +120,11 @@ fn a_write_that_a_prepared_transaction_blocks_says_so_in_json() {
         assert_eq!((&line["result"], &line["id"]), (&"held".into(), &id), "{args:?}");
     }
 }
+
+#[test]
+fn without_the_manager_the_error_says_that_a_node_serves_and_it_does() {
+    let (dev, gone) = (Dev::start(1, 1, None), crate::common::process::Port::any());
+    dev.ok(&["put", "k", "v"]);
+    dev.ends(&format!("-m {} get k", gone.addr()), 4, "the nodes still serve keys: name one");
+    assert_eq!(dev.ends(&format!("-m {},{} get k", gone.addr(), dev.node_addr(0)), 0, ""), "v");
+}
