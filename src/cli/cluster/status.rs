@@ -32,14 +32,21 @@ const HEADINGS: [&str; 12] = [
     "Data",
     "Working on",
     "Epoch",
-    "Starts",
+    "Incarnation",
+];
+
+/// What the columns mean whose headings do not say it.
+const LEGEND: [(&str, &str); 3] = [
+    ("First in", "sectors whose requests it is the first choice to coordinate"),
+    ("Working on", "requests in flight"),
+    ("Incarnation", "rises at each start, and when it drops sectors that have moved"),
 ];
 
 /// The column that is shown if some node holds deleted or expired keys.
 const DEAD_KEYS: &str = "Dead keys";
 
 /// The columns that a narrow terminal does without, the least needed first.
-const SPARE: [&str; 7] = ["Epoch", "Working on", "Starts", "First in", DEAD_KEYS, "Health", "Zone"];
+const SPARE: [&str; 7] = ["Epoch", "Working on", "Incarnation", "First in", DEAD_KEYS, "Health", "Zone"];
 
 /// A column that is shown only if some node has something to report in it.
 struct Column {
@@ -85,7 +92,8 @@ pub(crate) fn status(store: &mut Store, globals: &Globals, out: &mut dyn Write) 
         }
         Format::Table => {
             writeln!(out, "{}\n{}", coloured(&found, &found.headline()), found.causes())?;
-            write!(out, "{}{}", status_head(status), status_table(status, reports))?;
+            let table = status_table(status, reports);
+            write!(out, "{}{}\n{table}", status_head(status), legend(&table))?;
             if let Some(text) = standing::advice(status) {
                 writeln!(out, "\n{text}")?;
             }
@@ -150,13 +158,19 @@ fn status_head(status: &ClusterStatus) -> String {
     };
     format!(
         "Cluster {}, {serving}: {} copies, {} sectors, table epoch {}, as {by} sees it\n\
-         {}\n\n",
+         {}\n",
         status.cluster_id,
         status.n,
         status.sectors,
         status.epoch,
         standing::LETTERS.replace("; ", "\n       ")
     )
+}
+
+/// A line for each column of [`LEGEND`] that the table had room for.
+fn legend(table: &str) -> String {
+    let shown = LEGEND.iter().filter(|(heading, _)| table.contains(heading));
+    shown.map(|(heading, meaning)| format!("{heading}: {meaning}\n")).collect()
 }
 
 fn status_table(status: &ClusterStatus, reports: &Replies<SelfReport>) -> String {
@@ -237,6 +251,12 @@ mod tests {
         assert_eq!(shown(&node(false, 0), 0), ["-"; 5], "never heard of since the manager started");
         assert_eq!(shown(&node(true, 1), 1)[2], "-", "another node's requests are not told to nodes");
         assert_eq!(shown(&node(true, 1), 2)[2], "3");
+    }
+
+    #[test]
+    fn the_legend_explains_the_columns_that_are_shown_and_no_others() {
+        assert_eq!(legend(&HEADINGS.join("  ")).lines().count(), LEGEND.len());
+        assert_eq!(legend("State  Node  Working on"), "Working on: requests in flight\n");
     }
 
     #[test]

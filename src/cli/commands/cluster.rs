@@ -98,8 +98,8 @@ it has; W waiting, owning nothing until 'cluster join', as a node that is starte
 does; G given up, its copies being rebuilt on other nodes, and not let in again. A node that
 has left is no longer shown.
 'First in' counts the sectors whose preferred coordinator it is, 'Working on' its requests in
-flight, and 'Starts' its incarnations: one for each start, and one whenever it has dropped
-sectors. 'Keys' are those that can be read. Keys and data are as each node last reported them,
+flight. 'Incarnation' rises at each start, and whenever it has dropped sectors, so it does not
+count restarts. 'Keys' are those that can be read. Keys and data are as each node last reported them,
 up to half a second ago, and include sectors that have moved away until it drops them.
 
 These columns are there only when a node has something to say in them:

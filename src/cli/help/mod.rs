@@ -65,7 +65,7 @@ Output that programs may rely on
   -o plain  tab-separated, no headings. get: the value's bytes and a newline, each
             value on its own line. mget: key, value (with \\\\ \\t \\n \\r \\xNN). put, del:
             OK, coordinator, context. status: state, node, address, zone, sectors,
-            first in, keys, bytes, working on, epoch, starts, damaged sectors, health,
+            first in, keys, bytes, working on, epoch, incarnation, damaged sectors, health,
             bytes of hints kept, disk (ok, low, full), copies to repair, requests refused.
             In a strong keyspace a write adds the version.
             Columns are only ever added at the end.
