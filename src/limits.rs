@@ -72,6 +72,8 @@ pub const TABLE_CHECK_MS: u64 = 500;
 pub const KEYSPACE_NAME_BYTES_MAX: usize = 64;
 /// Longest address in bytes: a host name of 255 and a port.
 pub const ADDR_BYTES_MAX: usize = 262;
+/// The port of a storage node, unless another is named.
+pub const NODE_PORT: u16 = 7401;
 /// Longest explanation in an error message.
 pub const TEXT_BYTES_MAX: usize = 512;
 

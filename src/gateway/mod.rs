@@ -293,6 +293,11 @@ impl Gateway {
         self.log_lines_dropped = lines;
     }
 
+    /// Replaces the names that it answers to.
+    pub fn set_hosts(&mut self, hosts: Hosts) {
+        self.options.hosts = hosts;
+    }
+
     /// Sets whether the page warns that the cluster is open to its network.
     pub fn set_exposed(&mut self, is_exposed: bool) {
         self.is_exposed = is_exposed;

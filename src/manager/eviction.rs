@@ -41,6 +41,15 @@ pub(super) struct Silences {
 }
 
 impl Manager {
+    /// Changes the [options](super::Options) of eviction. Silence was not counted while eviction was off, so it counts
+    /// from now when that is turned on.
+    pub fn set_eviction(&mut self, now: Instant, after_ms: Option<u64>, evicts_single_copies: bool) {
+        if self.evict_after_ms.is_none() {
+            self.silences = Silences { counted_at: now, ..Silences::default() };
+        }
+        (self.evict_after_ms, self.evicts_single_copies) = (after_ms, evicts_single_copies);
+    }
+
     /// Updates the silence times. Called before an input is handled, so that a member that is up now has been up
     /// since the previous input.
     pub(super) fn count_silence(&mut self, now: Instant) {

@@ -126,6 +126,16 @@ impl Node {
         })
     }
 
+    /// Takes over the options that may change while it runs: the limits on transfers and hints, and `leave_on_stop`.
+    pub fn retune(&mut self, fresh: &Options) {
+        if self.env.base.options.transfer_bytes_per_second != fresh.transfer_bytes_per_second {
+            self.upkeep.transfers.forget_limit(&mut self.env);
+        }
+        let options = &mut self.env.base.options;
+        options.transfer_bytes_per_second = fresh.transfer_bytes_per_second;
+        (options.hint_bytes_max, options.leave_on_stop) = (fresh.hint_bytes_max, fresh.leave_on_stop);
+    }
+
     /// Records that a sync has failed, so that the next start doubts unsynced data. The process must then end.
     ///
     /// # Errors

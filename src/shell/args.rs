@@ -6,7 +6,6 @@ pub use super::net::{MANAGER_PORT, check_addr, with_default_port};
 use getopts::{Matches, Options};
 use std::fmt::Display;
 use std::io::{self, Write};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::process::ExitCode;
 use std::str::FromStr;
 
@@ -36,7 +35,7 @@ impl Program {
     }
 
     /// Like [`parse`](Self::parse), with extra options (name, hint) that `--help` omits. These are rarely needed and
-    /// documented only in `docs/operations.md`.
+    /// documented only in `docs/settings.md`.
     ///
     /// # Errors
     /// As for [`parse`](Self::parse).
@@ -106,52 +105,6 @@ pub fn given<T: FromStr>(matches: &Matches, option: &str) -> Result<Option<T>, S
     text.map(|text| text.parse().map_err(|_| format!("--{option} cannot be '{text}'"))).transpose()
 }
 
-/// `HOST:PORT` as an address to listen on. A name is resolved, which may block.
-///
-/// # Errors
-/// The address is malformed or does not resolve.
-pub fn listen_addr(text: &str) -> Result<SocketAddr, String> {
-    if let Ok(addr) = text.parse() {
-        return Ok(addr);
-    }
-    check_addr(text)?;
-    let found = text.to_socket_addrs().map_err(|error| format!("cannot resolve '{text}': {error}"))?;
-    best_to_listen_on(found).ok_or_else(|| format!("'{text}' has no address"))
-}
-
-/// Where a server's further port listens, such as that for HTTP.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum At {
-    /// On loopback, at a port derived from the native port, or else at a free one.
-    Usual,
-    Addr(SocketAddr),
-    Off,
-}
-
-impl At {
-    /// The address, if one was given.
-    pub(super) fn addr(&self) -> Option<SocketAddr> {
-        match self {
-            Self::Addr(addr) => Some(*addr),
-            Self::Usual | Self::Off => None,
-        }
-    }
-
-    /// Reads an option that takes `HOST:PORT|off`.
-    pub(super) fn of_option(matches: &Matches, name: &str) -> Result<Self, String> {
-        match matches.opt_str(name).as_deref() {
-            None => Ok(Self::Usual),
-            Some("off") => Ok(Self::Off),
-            Some(text) => listen_addr(text).map(Self::Addr).map_err(|error| format!("--{name}: {error}")),
-        }
-    }
-}
-
-/// The first address of a name. But `localhost` may have `::1` first, and every default names 127.0.0.1.
-fn best_to_listen_on(found: impl Iterator<Item = SocketAddr>) -> Option<SocketAddr> {
-    found.min_by_key(|addr| addr.ip() != Ipv4Addr::LOCALHOST)
-}
-
 /// Splits the addresses of a cluster, `HOST[:PORT][,...]`, and checks their syntax. A host without a port gets
 /// [`MANAGER_PORT`]. Nothing is resolved.
 ///
@@ -159,23 +112,6 @@ fn best_to_listen_on(found: impl Iterator<Item = SocketAddr>) -> Option<SocketAd
 /// Names the first malformed address.
 pub fn addr_list(text: &str) -> Result<Vec<String>, String> {
     text.split(',').map(|addr| with_default_port(addr.trim(), MANAGER_PORT)).collect()
-}
-
-/// Checks a `HOST:PORT` that this process advertises.
-///
-/// # Errors
-/// The address is malformed, is a wildcard, or has port 0.
-pub fn reachable_addr(text: &str) -> Result<String, String> {
-    let addr = check_addr(text)?;
-    let (host, port) = text.rsplit_once(':').unwrap_or((text, ""));
-    let ip: Option<IpAddr> = host.trim_start_matches('[').trim_end_matches(']').parse().ok();
-    if ip.is_some_and(|ip| ip.is_unspecified()) {
-        return Err(format!("'{text}' is no address to reach anybody at: name this machine, as in n1:7401"));
-    }
-    if port.parse() == Ok(0) {
-        return Err(format!("'{text}' has port 0, at which nobody is reached: name the port listened on"));
-    }
-    Ok(addr)
 }
 
 /// A number of bytes: plain, or with `K`, `M` or `G` (also `KiB`, `MiB`, `GiB`) for powers of 1024.
@@ -242,14 +178,6 @@ mod tests {
         for wrong in ["", ":1", "a:", "a:x", "a:70000", "a:1,,b:2", "a\tb:1", "a b:1"] {
             assert!(addr_list(wrong).is_err(), "{wrong}");
         }
-        for wrong in ["0.0.0.0:1", "[::]:7401", "a:0", "a"] {
-            assert!(reachable_addr(wrong).is_err(), "{wrong}");
-        }
-        assert_eq!(reachable_addr("[::1]:7401").unwrap(), "[::1]:7401");
-        assert_eq!(listen_addr("127.0.0.1:0").unwrap().port(), 0);
-        assert!(listen_addr("127.0.0.1").is_err());
-        let localhost = ["[::1]:1", "127.0.0.1:1"].map(|addr| addr.parse::<SocketAddr>().unwrap());
-        assert_eq!(best_to_listen_on(localhost.into_iter()), Some(localhost[1]));
     }
 
     #[test]

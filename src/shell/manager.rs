@@ -1,7 +1,6 @@
-//! The manager's process: its command line and its loop around [`Manager`].
+//! The manager's process: its settings and its loop around [`Manager`].
 
 use super::access::{Asked, Exposure, ManagerAccess};
-use super::args::{Program, given, listen_addr};
 use super::certs::{self, Renewal};
 use super::door::Door;
 use super::files::Files;
@@ -9,11 +8,11 @@ use super::logging::announce;
 use super::net::NetEvent;
 use super::random;
 use super::server::{self, Server, Turn, listen};
+use super::settings::{self, Configured, Reloads, Setting, Values, table};
 use super::tls;
 use super::web::{self, Web};
 use crate::access::registry;
-use crate::gateway;
-use crate::limits::{REPLICAS_MAX, SECTORS_MAX};
+use crate::gateway::{self, Hosts};
 use crate::machine::Machine;
 use crate::manager::io::{Input, Output};
 use crate::manager::{Manager, Options};
@@ -27,31 +26,27 @@ use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Role};
 use crate::wire::manager::{ManagerToNode, NodeToManager};
 use ahash::AHashMap;
-use getopts::Matches;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 /// The program's name, as in its messages and ready lines.
-pub const NAME: &str = "gtstore-manager";
-const LISTEN_DEFAULT: &str = "127.0.0.1:7400";
+pub const NAME: &str = settings::Server::Manager.name();
 const DATA_DIR_DEFAULT: &str = "gtstore-data/manager";
 
 /// Runs a manager until it is told to stop; `args` are those after the program's name.
 #[must_use]
 pub fn main(args: &[String]) -> ExitCode {
-    let settings = match Settings::from_args(args) {
-        Ok(settings) => settings,
-        Err(code) => return code,
-    };
-    server::main(NAME, || Process::start(&settings).and_then(Process::run))
+    match settings::read::<Settings>(args) {
+        Ok((settings, values)) => {
+            server::main(values, |reloads| Process::start(&settings, reloads)?.run(reloads))
+        }
+        Err(code) => code,
+    }
 }
 
-/// Lower bound on the eviction delay, which leaves a machine time to restart.
-const EVICT_AFTER_SECONDS_MIN: u64 = 10;
-
-/// The parsed command line.
+/// The manager's settings.
 #[derive(Debug)]
 struct Settings {
     listen: SocketAddr,
@@ -67,109 +62,46 @@ struct Settings {
     is_open_meant: bool,
 }
 
-impl Settings {
-    fn from_args(args: &[String]) -> Result<Self, ExitCode> {
-        let mut program = program();
-        let matches = program.parse(args)?;
-        Self::from_matches(&matches).map_err(|what| program.usage_error(&what))
-    }
+impl Configured for Settings {
+    const SERVER: settings::Server = settings::Server::Manager;
 
-    fn from_matches(matches: &Matches) -> Result<Self, String> {
-        let rep: Option<u8> = given(matches, "rep")?;
-        if let Some(rep) = rep.filter(|&rep| rep == 0 || usize::from(rep) > REPLICAS_MAX) {
-            return Err(format!("--rep is 1 to {REPLICAS_MAX}, not {rep}"));
-        }
-        let sectors: Option<u16> = given(matches, "sectors")?;
-        if let Some(q) = sectors.filter(|q| !q.is_power_of_two() || usize::from(*q) > SECTORS_MAX) {
-            return Err(format!("--sectors is a power of two up to {SECTORS_MAX}, not {q}"));
-        }
-        let min_nodes: Option<u16> = given(matches, "min-nodes")?;
+    fn of(values: &Values) -> Result<Self, String> {
+        let (rep, min_nodes) = (values.number::<u8>(&table::REP), values.number::<u16>(&table::MIN_NODES));
         if let (Some(least), Some(rep)) = (min_nodes, rep)
             && least < u16::from(rep)
         {
             return Err(format!("--min-nodes {least} is fewer than the {rep} copies of --rep"));
         }
-        let evict_after: Option<u64> = given(matches, "evict-after")?;
-        if evict_after.is_some_and(|seconds| seconds < EVICT_AFTER_SECONDS_MIN) {
-            return Err(format!(
-                "--evict-after is {EVICT_AFTER_SECONDS_MIN} seconds or more: a restart is no loss"
-            ));
+        let sectors = values.number::<u16>(&table::SECTORS);
+        if let Some(count) = sectors.filter(|count| !count.is_power_of_two()) {
+            return Err(format!("--sectors is a power of two, not {count}"));
         }
-        let evicts_single_copies = matches.opt_present("evict-single-copies");
-        if evicts_single_copies && evict_after.is_none() {
+        let evicts_single_copies = values.flag(&table::EVICT_SINGLE_COPIES);
+        if evicts_single_copies && !values.is_given(&table::EVICT_AFTER) {
             return Err("--evict-single-copies needs --evict-after SECONDS".to_owned());
         }
-        let profile = matches.opt_str("profile").map(|text| text.parse()).transpose();
-        let listen = matches.opt_str("listen").unwrap_or_else(|| LISTEN_DEFAULT.to_owned());
-        let listen = listen_addr(&listen).map_err(|error| format!("--listen: {error}"))?;
-        let http = web::Settings::from_matches(matches)?;
-        let hosts = certs::hosts_of([listen.to_string()].into_iter().chain(http.addrs()));
+        let listen = settings::listen(values)?;
+        let http = web::Settings::of(values, listen)?;
+        let hosts = certs::hosts_of(http.addrs().into_iter().chain([listen.to_string()]));
         Ok(Self {
             listen,
-            data_dir: matches.opt_str("data-dir").unwrap_or_else(|| DATA_DIR_DEFAULT.to_owned()).into(),
+            data_dir: values.path(&table::DATA_DIR).unwrap_or_else(|| DATA_DIR_DEFAULT.into()),
             rep,
             sectors,
-            profile: profile.map_err(|error: String| format!("--profile: {error}"))?,
+            profile: values.text(&table::PROFILE).map(|name| name.parse()).transpose()?,
             min_nodes,
-            evict_after_ms: evict_after.map(|seconds| seconds.saturating_mul(1000)),
+            evict_after_ms: values.ms(&table::EVICT_AFTER),
             evicts_single_copies,
             http,
-            tls: tls::Settings { dates: tls::Dates::Caller, hosts, ..tls::Settings::from_matches(matches)? },
-            is_open_meant: Exposure::is_meant(matches),
+            tls: tls::Settings::of(values, tls::Dates::Caller, hosts)?,
+            is_open_meant: values.flag(&table::OPEN),
         })
     }
-}
 
-fn program() -> Program {
-    let mut options = getopts::Options::new();
-    options
-        .optopt("", "listen", "where to listen (127.0.0.1:7400); port 0 picks a free one", "HOST:PORT")
-        .optopt("", "data-dir", "where the table is kept (gtstore-data/manager)", "DIR")
-        .optopt("", "rep", "copies of each key (3); fixed when the cluster is made", "K")
-        .optopt(
-            "",
-            "min-nodes",
-            "nodes that must have joined before anything is served (--rep); fixed when the cluster is made",
-            "K",
-        )
-        .optopt(
-            "",
-            "evict-after",
-            "give a node up that has been away for so long, and rebuild its copies elsewhere (never)",
-            "SECONDS",
-        )
-        .optflag("", "evict-single-copies", "let --evict-after drop the keys of keyspaces that have one copy")
-        .optopt(
-            "",
-            "sectors",
-            "slices of the hash space, a power of two up to 16384 (1024); fixed when the cluster is made",
-            "Q",
-        )
-        .optopt(
-            "",
-            "profile",
-            "key and value limits: 'default' (1024 B, 1 MiB) or 'gtstore' (20 B, 1000 B); fixed when \
-             the cluster is made",
-            "NAME",
-        );
-    tls::Settings::add_options(&mut options);
-    Exposure::add_option(&mut options);
-    web::add_options(&mut options);
-    Program {
-        name: NAME,
-        summary: "keeps the membership and the table of a GTStore cluster.\n\
-                  Reads and writes of keys go on while it is down.",
-        examples: &[
-            ("gtstore-manager", "a manager on 127.0.0.1:7400; then start storage nodes"),
-            ("gtstore certs init tls; gtstore-manager --tls tls", "one of a closed cluster"),
-            (
-                "gtstore-manager --listen 0.0.0.0:7400 --data-dir /var/lib/gtstore/manager",
-                "one that other machines can reach",
-            ),
-            ("gtstore-manager --rep 1 --data-dir /tmp/one", "a cluster that keeps one copy of each key"),
-            ("RUST_LOG=debug gtstore-manager", "one that logs more, on standard error"),
-        ],
-        options,
+    fn derived(&self) -> Vec<(&'static Setting, String)> {
+        let http = self.http.addr(self.listen.port()).map(|addr| (&table::HTTP, addr.to_string()));
+        let dir = self.data_dir.display().to_string();
+        [(&table::LISTEN, self.listen.to_string()), (&table::DATA_DIR, dir)].into_iter().chain(http).collect()
     }
 }
 
@@ -209,7 +141,7 @@ enum Asker {
 }
 
 impl Process {
-    fn start(settings: &Settings) -> Result<Self, String> {
+    fn start(settings: &Settings, reloads: &Reloads<Settings>) -> Result<Self, String> {
         settings.tls.dir.as_deref().map_or(Ok(()), |dir| certs::prepare_manager(dir, &settings.tls.hosts))?;
         let (mut net, addr) = listen(settings.listen, &settings.tls)?;
         let mut files = Files::open(&settings.data_dir)?;
@@ -228,11 +160,11 @@ impl Process {
         let manager = Manager::open(&mut files, options)?;
         let identity = manager.identity();
         net.set_identity(identity);
-        let web = Web::start(&settings.http, &mut net, addr, |hosts, id| gateway::Options {
+        let web = Web::start(&settings.http, &mut net, addr, |id| gateway::Options {
             program: NAME,
             holds_keys: false,
             seeds: vec![addr.to_string()],
-            hosts,
+            hosts: Hosts::new(settings.http.names.clone()),
             origins: settings.http.origins.clone(),
             compat: settings.http.compat.clone(),
             id,
@@ -242,7 +174,7 @@ impl Process {
             Exposure::new(settings.is_open_meant, [addr].into_iter().chain(web.as_ref().map(Web::bound)));
         let access = ManagerAccess::start(&settings.data_dir, &net, manager.table(), exposure)?;
         let renewal = Renewal::start(&net, vec![reached_at(addr).to_string()])?;
-        let server = Server::start(net, files)?;
+        let server = Server::start(net, files, reloads)?;
         announce(&format_args!("{NAME}: cluster {} listening on {addr}", identity.cluster_id));
         let conns = AHashMap::new();
         Ok(Self {
@@ -258,7 +190,7 @@ impl Process {
         })
     }
 
-    fn run(mut self) -> Result<(), String> {
+    fn run(mut self, reloads: &Reloads<Settings>) -> Result<(), String> {
         let (mut turn, mut now) = (Turn::default(), self.server.now().mono);
         let started = self.server.now();
         self.list_changed(started);
@@ -266,6 +198,9 @@ impl Process {
             let web = self.web.as_ref().and_then(Web::deadline);
             let deadline = self.manager.deadline().into_iter().chain(web).chain(self.door.deadline()).min();
             self.server.wait(&mut turn, now, deadline)?;
+            if let Some(fresh) = reloads.take() {
+                self.reload(turn.now, fresh);
+            }
             self.door.screen(&mut self.server.net, turn.now, Some(self.manager.table()), &mut turn.net);
             if let Some(web) = &mut self.web {
                 web.begin_turn(turn.now, turn.lag_us);
@@ -295,6 +230,15 @@ impl Process {
             now = self.server.end_turn();
         }
         self.server.finish()
+    }
+
+    /// Puts reloaded settings in force.
+    fn reload(&mut self, now: Now, fresh: Settings) {
+        self.manager.set_eviction(now.mono, fresh.evict_after_ms, fresh.evicts_single_copies);
+        self.server.net.tls().into_iter().for_each(|tls| fresh.tls.want_hosts(tls));
+        if let Some(web) = &mut self.web {
+            web.set_hosts(Hosts::new(fresh.http.names));
+        }
     }
 
     /// Puts the access list in force: at the start, and after each change.

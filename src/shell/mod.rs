@@ -21,7 +21,8 @@
 //! | [`config`] | the user's configuration file and environment |
 //! | [`console`] | messages on standard error, which never fail |
 //! | [`process`] | process metrics and limits |
-//! | [`storage`], [`manager`] | the two processes: command line, loop |
+//! | [`settings`] | the servers' settings: one table for flags, environment and file |
+//! | [`storage`], [`manager`] | the two processes and their loops |
 //! | [`blocking`] | the client with real sockets: [`Store`](blocking::Store) |
 //! | [`args`], [`clock`], [`random`] | command lines; time; chance |
 
@@ -63,6 +64,8 @@ pub mod random;
 mod read_thread;
 #[cfg(feature = "programs")]
 mod server;
+#[cfg(feature = "programs")]
+pub mod settings;
 #[cfg(feature = "programs")]
 mod signals;
 #[cfg(feature = "programs")]

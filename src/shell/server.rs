@@ -17,6 +17,7 @@ use super::log_thread::LogThread;
 use super::logging;
 use super::net::{Net, NetEvent};
 use super::process;
+use super::settings::{Configured, Reloads, Values, table};
 use super::signals::StopSignals;
 use super::tls;
 use crate::engine::{DiskEvent, DiskRequest};
@@ -70,11 +71,16 @@ pub(super) struct Turn {
 
 impl Server {
     /// Starts the log thread on `files` and installs the signal handlers.
-    pub(super) fn start(mut net: Net, files: Files) -> Result<Self, String> {
+    pub(super) fn start(
+        mut net: Net,
+        files: Files,
+        reloads: &Reloads<impl Configured>,
+    ) -> Result<Self, String> {
         let log = LogThread::start(files, net.waker())
             .map_err(|error| format!("cannot start the log thread: {error}"))?;
-        let signals =
-            StopSignals::install(&mut net).map_err(|error| format!("cannot take signals over: {error}"))?;
+        reloads.wake(&net);
+        let signals = StopSignals::install(&mut net, reloads.takes_sighup())
+            .map_err(|error| format!("cannot take signals over: {error}"))?;
         net.fit(process::allow_open_files());
         let mut clock = Clock::start();
         let started = clock.now().wall;
@@ -284,13 +290,17 @@ impl Meter {
     }
 }
 
-/// Runs a server's process: `serve`, with logging around it. Returns the exit code.
-pub(super) fn main(name: &str, serve: impl FnOnce() -> Result<(), String>) -> ExitCode {
+/// Runs a server's process: `serve`, with logging and reloads around it. Returns the exit code.
+pub(super) fn main<S: Configured>(
+    values: Values,
+    serve: impl FnOnce(&Reloads<S>) -> Result<(), String>,
+) -> ExitCode {
     // This is quickest before the first thread starts.
     process::allow_open_files();
-    let outcome = logging::start().and_then(|()| serve());
+    let outcome = logging::start(values.text(&table::LOG_LEVEL).as_deref())
+        .and_then(|()| serve(&Reloads::start(values)?));
     audit::finish();
-    logging::exit(name, outcome)
+    logging::exit(S::SERVER.name(), outcome)
 }
 
 /// Creates a [`Net`] that listens on `addr`, with TLS if it is asked for, and returns it with the bound address.

@@ -1,7 +1,7 @@
 //! Stop signals: SIGTERM, SIGINT and SIGHUP.
 //!
-//! SIGHUP means that the terminal has closed. A signal that was ignored at the start stays ignored: SIGHUP under
-//! `nohup`, SIGINT behind `&` in a script.
+//! SIGHUP means that the terminal has closed, unless the server has a file of settings to reload. A stop signal that
+//! was ignored at the start stays ignored: SIGHUP under `nohup`, SIGINT behind `&` in a script.
 
 use super::net::Net;
 use super::process;
@@ -30,8 +30,9 @@ pub(crate) struct StopSignals {
 
 impl StopSignals {
     /// Installs handlers that wake `net`'s poll. Wakes it immediately if a signal has already arrived.
-    pub(crate) fn install(net: &mut Net) -> io::Result<Self> {
-        let stop_signals = process::heeded(&STOP_SIGNALS);
+    pub(crate) fn install(net: &mut Net, sighup_reloads: bool) -> io::Result<Self> {
+        let mut stop_signals = process::heeded(&STOP_SIGNALS);
+        stop_signals.retain(|&signal| signal != SIGHUP || !sighup_reloads);
         let has_come = match HAS_COME.get() {
             Some(flag) => flag,
             None => {

@@ -22,6 +22,7 @@ use super::logging::announce;
 use super::net::NetEvent;
 use super::read_thread::Readers;
 use super::server::{self, Server, Turn, listen};
+use super::settings::{self as shared, Reloads};
 use super::web::Web;
 use crate::engine::DiskRequest;
 use crate::gateway;
@@ -59,30 +60,33 @@ const CALM_TURN_US: u64 = 5000;
 const LET_GO_WITHIN: Duration = Duration::from_secs(5);
 
 /// The program's name, as in its messages and ready lines.
-pub const NAME: &str = "gtstore-storage";
+pub const NAME: &str = shared::Server::Node.name();
 
 /// Runs a storage node until it is stopped, or inspects a data directory. `args` excludes the program's name.
 #[must_use]
 pub fn main(args: &[String]) -> ExitCode {
-    let settings = match Settings::from_args(args) {
-        Ok(settings) => settings,
+    let (mut settings, values) = match shared::read::<Settings>(args) {
+        Ok(read) => read,
         Err(code) => return code,
     };
     if let Some(inspection) = &settings.inspection {
         return inspection.run();
     }
-    server::main(NAME, || run(settings))
+    if let Err(what) = settings.read_invitation(&values) {
+        return values.server().program().usage_error(&what);
+    }
+    server::main(values, |reloads| run(settings, reloads))
 }
 
 /// Runs until shutdown. If another process has this node's identity, restarts in-process at the same addresses.
-fn run(mut settings: Settings) -> Result<(), String> {
+fn run(mut settings: Settings, reloads: &Reloads<Settings>) -> Result<(), String> {
     settings.get_certificate()?;
     let mut taken = None;
     loop {
-        let process = Process::start(&settings, taken.take())?;
+        let process = Process::start(&settings, reloads, taken.take())?;
         let (listen, http) = (process.bound, process.web.as_ref().map(Web::bound));
         let redis = process.redis.as_ref().map(|redis| redis.bound);
-        match process.run()? {
+        match process.run(&mut settings, reloads)? {
             End::Stopped => return Ok(()),
             End::Taken(by) => taken = Some(by),
         }
@@ -142,16 +146,16 @@ enum Asker {
 
 impl Process {
     /// `taken` is the identity conflict that caused an in-process restart, if any.
-    fn start(settings: &Settings, taken: Option<Taken>) -> Result<Self, String> {
+    fn start(settings: &Settings, reloads: &Reloads<Settings>, taken: Option<Taken>) -> Result<Self, String> {
         let (mut net, bound) = listen(settings.listen, &settings.tls)?;
         let (addr, dir) = (settings.advertised(bound), settings.data_dir(bound));
         let managers = settings.managers(&dir);
-        let web = Web::start(&settings.http, &mut net, bound, |hosts, id| gateway::Options {
+        let web = Web::start(&settings.http, &mut net, bound, |id| gateway::Options {
             program: NAME,
             holds_keys: true,
             seeds: managers.addrs.clone(),
             origins: settings.http.origins.clone(),
-            hosts: hosts.and(&addr).and(&settings.advertised_to_clients(bound)),
+            hosts: settings.http_hosts(bound),
             compat: settings.http.compat.clone(),
             id,
         })?;
@@ -181,7 +185,7 @@ impl Process {
         let shared = files.share();
         let door = Door::start(&net, &dir, true)?;
         let renewal = Renewal::start(&net, managers.addrs.clone())?;
-        let mut server = Server::start(net, files)?;
+        let mut server = Server::start(net, files, reloads)?;
         // Scripts take the first line that ends in an address for the node's. Others wait for that line and then look
         // for the Redis port, so both go in one write.
         let redis_line = redis.as_ref().map(|redis| format!("\n{NAME}: Redis protocol at {}", redis.bound));
@@ -214,8 +218,8 @@ impl Process {
         Ok(process)
     }
 
-    fn run(mut self) -> Result<End, String> {
-        let served = self.serve();
+    fn run(mut self, settings: &mut Settings, reloads: &Reloads<Settings>) -> Result<End, String> {
+        let served = self.serve(settings, reloads);
         let Self { server, managers, mut files, mut node, end, .. } = self;
         drop(managers);
         // If serving succeeded, a failure can only come from the final sync in `finish`.
@@ -242,7 +246,7 @@ impl Process {
         node.why_not_left().map_or(Ok(End::Stopped), |text| Err(text.to_owned()))
     }
 
-    fn serve(&mut self) -> Result<(), String> {
+    fn serve(&mut self, settings: &mut Settings, reloads: &Reloads<Settings>) -> Result<(), String> {
         let mut turn = Turn { net: std::mem::take(&mut self.kept), ..Turn::default() };
         let mut now = self.server.now().mono;
         while self.end.is_none() && !turn.is_overdue {
@@ -250,6 +254,9 @@ impl Process {
             self.server.net.expect(self.node.requests_to_read());
             let deadline = if self.relays.is_due(&self.server.net) { Some(now) } else { self.deadline() };
             self.server.wait(&mut turn, now, deadline)?;
+            if let Some(fresh) = reloads.take() {
+                self.reload(settings, fresh);
+            }
             self.door.screen(&mut self.server.net, turn.now, None, &mut turn.net);
             self.relays.release(&mut self.server.net);
             if let Some(web) = &mut self.web {
@@ -274,6 +281,16 @@ impl Process {
             now = self.server.end_turn();
         }
         Ok(())
+    }
+
+    /// Puts reloaded settings in force, and keeps them for an in-process restart.
+    fn reload(&mut self, settings: &mut Settings, fresh: Settings) {
+        settings.take_reloadable(fresh);
+        self.node.retune(&settings.node);
+        self.server.net.tls().into_iter().for_each(|tls| settings.tls.want_hosts(tls));
+        if let Some(web) = &mut self.web {
+            web.set_hosts(settings.http_hosts(self.bound));
+        }
     }
 
     /// Passes network events to the node, in order. Consecutive reads and writes of clients become one input.

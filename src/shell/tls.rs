@@ -32,5 +32,5 @@ pub use files::{CA_FILE, CERT_FILE, KEY_FILE, locate};
 pub use folder::Tls;
 pub use keys::Dates;
 #[cfg(feature = "programs")]
-pub use settings::Settings;
+pub(super) use {config::server_name, settings::Settings};
 pub(super) use {keys::Side, pem::Pem};

@@ -3,25 +3,23 @@
 //! The gateway's requests to the local node or manager are queued as [`questions`](Web::questions). The event loop
 //! passes them on as client requests and returns the replies through [`told`](Web::told).
 
-use super::args::{At, check_addr};
 use super::client_conns::ClientConns;
 use super::door::Door;
 use super::logging::{self, announce};
 use super::net::{Net, NetEvent};
 use super::random;
+use super::settings::{Port, Values, table};
 use crate::certificate::Fingerprint;
 use crate::gateway::http::{Header, Request, Response};
 use crate::gateway::{Compat, Gateway, Hosts, Input, Options, Origins, Output, Role};
 use crate::machine::Machine;
 use crate::node::NodeMetrics;
 use crate::redis::session;
-use crate::ring::{Keyspace, KeyspaceSettings};
 use crate::text::host_of;
 use crate::types::{ClientId, ConnId, Instant, Now, RequestId};
 use crate::wire::client::{ClientReply, ClientRequest};
 use crate::wire::hello;
-use getopts::Matches;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 /// Default offset of the HTTP port from the native port.
@@ -29,99 +27,51 @@ const PORTS_ABOVE: u16 = 1000;
 /// Start of the ephemeral ports. One that is free now may already be meant for another process.
 const SYSTEM_PORTS: u16 = 32_768;
 
-/// The HTTP options of the command line.
+/// The settings of HTTP.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Settings {
-    at: At,
-    hosts: Vec<String>,
+    port: Port,
+    /// Those of `--host` and `--http-host`.
+    pub(super) names: Vec<String>,
     pub(super) origins: Origins,
     pub(super) compat: Compat,
 }
 
-/// Adds the options of HTTP to a server's.
-pub(super) fn add_options(options: &mut getopts::Options) {
-    options
-        .optopt(
-            "",
-            "http",
-            "where to answer HTTP: the page, keys, metrics (127.0.0.1, 1000 above the port of --listen); \
-             'off' for nowhere",
-            "HOST:PORT|off",
-        )
-        .optopt(
-            "",
-            "http-host",
-            "names that browsers, proxies and other clients may send as Host, beside localhost, addresses, and \
-             over TLS the names in the certificate",
-            "NAME[,...]",
-        )
-        .optopt(
-            "",
-            "http-origin",
-            "origins whose web pages may read and write, as http://localhost:3000 (none)",
-            "ORIGIN[,...]",
-        )
-        .optopt(
-            "",
-            "http-keyspace",
-            "the keyspace of earlier stores' clients, at /?key=, /get and /put (default)",
-            "NAME",
-        );
-}
-
-/// Adds the option that only a storage node has.
-pub(super) fn add_role_option(options: &mut getopts::Options) {
-    options.optopt(
-        "",
-        "http-role",
-        "how to answer the two-phase-commit store's clients (leader); a follower votes on writes, in the oldest \
-         strong keyspace unless --http-keyspace names another",
-        "leader|follower",
-    );
-}
-
 impl Settings {
-    pub(super) fn from_matches(matches: &Matches) -> Result<Self, String> {
-        let at = At::of_option(matches, "http")?;
-        let names = matches.opt_str("http-host").unwrap_or_default();
-        let hosts: Vec<String> =
-            names.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect();
-        if hosts.iter().any(|name| name.contains(':') || check_addr(&format!("{name}:1")).is_err()) {
-            return Err("--http-host takes names without ports, as in n1.example,n2.example".to_owned());
+    /// `native` is where the native protocol listens.
+    pub(super) fn of(values: &Values, native: SocketAddr) -> Result<Self, String> {
+        let port = Port::of(values, &table::HTTP, native)?;
+        let role = if values.is(&table::HTTP_ROLE, "follower") { Role::Follower } else { Role::Leader };
+        if role == Role::Follower && port == Port::Off {
+            return Err("a follower needs HTTP; remove --http off".to_owned());
         }
-        let origins = Origins::parse(&matches.opt_str("http-origin").unwrap_or_default()).map_err(|item| {
-            format!("--http-origin takes origins without paths or wildcards, as in https://app.example, not {item:?}")
-        })?;
-        let role = matches.opt_defined("http-role").then(|| matches.opt_str("http-role")).flatten();
-        let role = match role.as_deref() {
-            None | Some("leader") => Role::Leader,
-            Some("follower") if at == At::Off => {
-                return Err("a follower needs HTTP; remove --http off".to_owned());
-            }
-            Some("follower") => Role::Follower,
-            Some(other) => return Err(format!("--http-role is leader or follower, not {other:?}")),
-        };
-        let keyspace = matches.opt_str("http-keyspace");
-        if keyspace
-            .as_ref()
-            .is_some_and(|name| Keyspace::check(name, &KeyspaceSettings::majority(1), 1).is_err())
-        {
-            return Err(
-                "--http-keyspace takes the name of a keyspace; see `gtstore keyspace list`".to_owned()
-            );
-        }
-        Ok(Self { at, hosts, origins, compat: Compat { role, keyspace: keyspace.unwrap_or_default() } })
+        Ok(Self {
+            port,
+            names: values.text(&table::HOST).into_iter().chain(values.list(&table::HTTP_HOST)).collect(),
+            origins: Origins::parse(&values.list(&table::HTTP_ORIGIN).join(","))?,
+            compat: Compat { role, keyspace: values.text(&table::HTTP_KEYSPACE).unwrap_or_default() },
+        })
+    }
+
+    /// The address that is tried first by a server with this native port.
+    pub(super) fn addr(&self, native: u16) -> Option<SocketAddr> {
+        self.port.addr(usual_port(native))
     }
 
     /// The names and the address by which clients are told to reach HTTP.
     pub(super) fn addrs(&self) -> Vec<String> {
-        self.at.addr().iter().map(SocketAddr::to_string).chain(self.hosts.iter().cloned()).collect()
+        self.names.iter().cloned().chain(self.addr(0).map(|addr| addr.to_string())).collect()
     }
 
     /// Pins the bound address, so that an in-process restart reuses it.
     pub(super) fn stay_at(&mut self, addr: SocketAddr) {
-        self.at = At::Addr(addr);
+        self.port = Port::Exact(addr);
     }
+}
+
+/// The default port for a server with this native port; 0 for a free one.
+fn usual_port(native: u16) -> u16 {
+    native.checked_add(PORTS_ABOVE).filter(|&port| native > 0 && port < SYSTEM_PORTS).unwrap_or(0)
 }
 
 /// The gateway, and the connections of the client inside it.
@@ -151,21 +101,14 @@ impl Web {
         settings: &Settings,
         net: &mut Net,
         native: SocketAddr,
-        about: impl FnOnce(Hosts, ClientId) -> Options,
+        about: impl FnOnce(ClientId) -> Options,
     ) -> Result<Option<Self>, String> {
-        let bound = match settings.at {
-            At::Off => return Ok(None),
-            At::Addr(addr) => net.listen_http(addr),
-            At::Usual => {
-                let port = native.port().checked_add(PORTS_ABOVE).filter(|&port| port < SYSTEM_PORTS);
-                let loopback = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-                net.listen_http(loopback(port.unwrap_or(0))).or_else(|_| net.listen_http(loopback(0)))
-            }
-        };
+        let bound = settings.port.bind(usual_port(native.port()), |addr| net.listen_http(addr));
         let bound =
             bound.map_err(|error| format!("cannot listen for HTTP: {error}; choose another --http"))?;
+        let Some(bound) = bound else { return Ok(None) };
         let id = ClientId(random::id().map_err(|error| format!("no random numbers: {error}"))?);
-        let options = about(Hosts::new(settings.hosts.iter().cloned()), id);
+        let options = about(id);
         let scheme = if net.tls().is_some() { "https" } else { "http" };
         announce(&format_args!("{}: HTTP at {scheme}://{bound}/", options.program));
         let gateway = Gateway::new(options);
@@ -219,6 +162,11 @@ impl Web {
     /// Passes a reply from the local node or manager to the gateway.
     pub(super) fn told(&mut self, net: &mut Net, now: Now, request: RequestId, message: ClientReply) {
         self.handle(net, now, Input::Told { request, message });
+    }
+
+    /// Replaces the names that it answers to.
+    pub(super) fn set_hosts(&mut self, hosts: Hosts) {
+        self.gateway.set_hosts(hosts);
     }
 
     /// Says whether the page warns that the cluster is open.
@@ -296,33 +244,4 @@ fn is_host_certified(net: &Net, conn: ConnId, request: &Request) -> bool {
         let host = host.trim_end_matches('.');
         tls.certificate().names(host) || host.eq_ignore_ascii_case(tls.member_name())
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_for_browsers_have_no_ports() {
-        let mut options = getopts::Options::new();
-        add_options(&mut options);
-        let hosts = |names: &str| {
-            let matches = options.parse(["--http-host", names]).unwrap();
-            Settings::from_matches(&matches).map(|settings| settings.hosts)
-        };
-        assert_eq!(hosts("n1.example, n2"), Ok(vec!["n1.example".to_owned(), "n2".to_owned()]));
-        for wrong in ["n1:1", "n1.example,n2:8401", "n 1"] {
-            assert!(hosts(wrong).is_err(), "{wrong}");
-        }
-    }
-
-    #[test]
-    fn a_role_or_keyspace_that_cannot_work_is_refused_at_the_start() {
-        let mut options = getopts::Options::new();
-        add_options(&mut options);
-        add_role_option(&mut options);
-        for wrong in ["--http-role voter", "--http-role follower --http off", "--http-keyspace a/b"] {
-            assert!(Settings::from_matches(&options.parse(wrong.split(' ')).unwrap()).is_err(), "{wrong}");
-        }
-    }
 }

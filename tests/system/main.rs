@@ -28,4 +28,5 @@ mod network;
 mod processes;
 mod redis;
 mod rights;
+mod settings;
 mod users;

@@ -2,6 +2,7 @@
 
 use crate::cli::exit::{Exit, Failure};
 use crate::shell::certs::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE};
+use crate::shell::settings::Server;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
@@ -64,7 +65,15 @@ impl Process {
         };
         let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(failed)?;
         self.log_start = log.metadata().map_err(failed)?.len();
-        let mut child = Command::new(&self.executable)
+        let mut command = Command::new(&self.executable);
+        // They are meant for the user's own servers.
+        let is_setting = |name: &str| {
+            [Server::Manager, Server::Node].iter().any(|server| name.starts_with(server.prefix()))
+        };
+        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_setting)) {
+            command.env_remove(name);
+        }
+        let mut child = command
             .arg0(self.program)
             .args(&self.args)
             .args(["--listen", listen])

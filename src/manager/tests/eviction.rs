@@ -44,6 +44,20 @@ fn of_two_that_are_gone_at_once_both_are_given_up_and_all_they_had_is_rebuilt() 
 }
 
 #[test]
+fn silence_counts_from_when_eviction_is_turned_on() {
+    let mut bench = cluster(3, 4);
+    bench.die(4);
+    settle(&mut bench, EVICT_AFTER_MS / 2);
+    bench.manager.set_eviction(Instant(bench.now_ms * 1000), None, false);
+    settle(&mut bench, 2 * EVICT_AFTER_MS);
+    bench.manager.set_eviction(Instant(bench.now_ms * 1000), Some(EVICT_AFTER_MS), false);
+    settle(&mut bench, EVICT_AFTER_MS - 1000);
+    assert_eq!(bench.state(4), Normal);
+    settle(&mut bench, 30_000);
+    assert_eq!(bench.state(4), Removed);
+}
+
+#[test]
 fn a_strong_keyspace_never_loses_a_majority_to_automatic_eviction() {
     let mut bench = cluster(3, 6);
     let settings = KeyspaceSettings::strong(3, crate::ring::Durability::Sync);

@@ -181,6 +181,11 @@ impl Pace {
         self.paid_at.1 = pay(self.paid_at.1, CREDIT_US.1, allowed_per_second);
     }
 
+    /// Cancels the wait that the operator's limit has caused.
+    pub fn forget_limit(&mut self) {
+        self.paid_at.1 = Instant::default();
+    }
+
     /// Ends a second, and evaluates the rate every [`JUDGED_SECONDS`].
     fn judge(&mut self) {
         self.has_clients = self.sending.requests() + self.resting.requests() > 0;

@@ -1,7 +1,6 @@
-//! Whether a server lets anybody in beyond loopback, and the option `--open`, which says that this is meant.
+//! Whether a server lets anybody in beyond loopback. `--open` says that this is meant.
 
 use crate::access::{AccessList, Mode};
-use getopts::{Matches, Options};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -10,15 +9,6 @@ use std::sync::Arc;
 pub(in crate::shell) struct Exposure(Option<SocketAddr>);
 
 impl Exposure {
-    pub(in crate::shell) fn add_option(options: &mut Options) {
-        options.optflag("", "open", "serving anybody beyond loopback is meant: do not warn of it");
-    }
-
-    /// Whether `--open` was given.
-    pub(in crate::shell) fn is_meant(matches: &Matches) -> bool {
-        matches.opt_present("open")
-    }
-
     /// The exposure of a server that listens on these addresses.
     pub(in crate::shell) fn new(is_meant: bool, bound: impl IntoIterator<Item = SocketAddr>) -> Self {
         Self(bound.into_iter().find(|addr| !is_meant && !addr.ip().to_canonical().is_loopback()))

@@ -31,16 +31,21 @@ pub const INVITATION_FILE_VARIABLE: &str = "GTSTORE_INVITATION_FILE";
 /// The file cannot be read, or the text is no invitation.
 pub fn given_invitation() -> Result<Option<Invitation>, String> {
     let given = |name: &str| std::env::var_os(name).filter(|text| !text.is_empty());
-    let (name, text) = match (given(INVITATION_VARIABLE), given(INVITATION_FILE_VARIABLE)) {
-        (Some(text), _) => (INVITATION_VARIABLE, text.to_string_lossy().into_owned()),
-        (None, Some(path)) => {
-            let bytes = whole_file::read_any(Path::new(&path), INVITATION_FILE_BYTES_MAX)
-                .map_err(|error| format!("cannot read the invitation in {}: {error}", path.display()))?;
-            (INVITATION_FILE_VARIABLE, String::from_utf8_lossy(&bytes).into_owned())
+    match (given(INVITATION_VARIABLE), given(INVITATION_FILE_VARIABLE)) {
+        (Some(text), _) => {
+            let invitation = text.to_string_lossy().parse().map(Some);
+            invitation.map_err(|why| format!("the environment's {INVITATION_VARIABLE}: {why}"))
         }
-        (None, None) => return Ok(None),
-    };
-    text.parse().map(Some).map_err(|why| format!("the environment's {name}: {why}"))
+        (None, path) => path.map(|path| invitation_in(Path::new(&path))).transpose(),
+    }
+}
+
+/// The invitation in a file.
+pub(in crate::shell) fn invitation_in(path: &Path) -> Result<Invitation, String> {
+    let failed =
+        |why: &dyn std::fmt::Display| format!("cannot read the invitation in {}: {why}", path.display());
+    let bytes = whole_file::read_any(path, INVITATION_FILE_BYTES_MAX).map_err(|error| failed(&error))?;
+    String::from_utf8_lossy(&bytes).parse().map_err(|why| failed(&why))
 }
 
 /// Joins as a node. An invitation that has filled the folder before is not used again, so it may stay

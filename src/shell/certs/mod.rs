@@ -21,6 +21,10 @@ pub use authority::AUTHORITY_KEY_FILE;
 pub use folder::{certificate_in, read_certificates};
 pub use init::{ADMIN_FOLDER, init};
 pub(super) use {
-    applicant::join_once, authority::Authority, folder::mend, hosts::hosts_of, init::prepare_manager,
+    applicant::{invitation_in, join_once},
+    authority::Authority,
+    folder::mend,
+    hosts::hosts_of,
+    init::prepare_manager,
     renewal::Renewal,
 };

@@ -35,7 +35,7 @@ pub(crate) fn parse(text: &str) -> Result<DeTable<'_>, Fault> {
 }
 
 /// The number of the line that has this offset.
-pub(super) fn line_at(text: &str, at: usize) -> u64 {
+pub(in crate::shell) fn line_at(text: &str, at: usize) -> u64 {
     1 + text.bytes().take(at).filter(|&byte| byte == b'\n').count() as u64
 }
 

@@ -16,34 +16,30 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Instant;
 
 static LOGGER: OnceLock<Logger> = OnceLock::new();
 
 struct Logger {
     /// Filters and formats records, and appends them to `stderr`.
-    formatter: env_logger::Logger,
+    formatter: RwLock<env_logger::Logger>,
     repeats: Mutex<Repeats>,
     stderr: Queue,
     stdout: Queue,
     announced: Mutex<BTreeSet<String>>,
 }
 
-/// Starts logging, from level info unless `RUST_LOG` says otherwise.
-pub(super) fn start() -> Result<(), String> {
+/// Starts logging from `level`. Without one, `RUST_LOG` decides, and else it is info.
+pub(super) fn start(level: Option<&str>) -> Result<(), String> {
     let failed = |error| format!("cannot start the threads that print: {error}");
     let stderr = Queue::start("stderr", io::stderr(), LOG_QUEUE_BYTES_MAX, tell_dropped).map_err(failed)?;
     let stdout = Queue::start("stdout", io::stdout(), LOG_QUEUE_BYTES_MAX, |_| {}).map_err(failed)?;
-    let formatter = Builder::new()
-        .write_style(if has_colours() { WriteStyle::Always } else { WriteStyle::Never })
-        .parse_env(Env::default().default_filter_or("info"))
-        .target(Target::Pipe(Box::new(stderr.clone())))
-        .build();
+    let formatter = RwLock::new(formatter(level, &stderr));
     let (repeats, announced) = Default::default();
     let logger = LOGGER.get_or_init(|| Logger { formatter, repeats, stderr, stdout, announced });
     log::set_logger(logger).map_err(|error| format!("cannot start logging: {error}"))?;
-    log::set_max_level(logger.formatter.filter());
+    log::set_max_level(logger.formatter().filter());
     // A panic aborts the process, and the last lines may explain it.
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -51,6 +47,25 @@ pub(super) fn start() -> Result<(), String> {
         report(panic);
     }));
     Ok(())
+}
+
+/// Changes the level, which means the same as in [`start`].
+pub(super) fn set_level(level: Option<&str>) {
+    if let Some(logger) = LOGGER.get() {
+        let next = formatter(level, &logger.stderr);
+        log::set_max_level(next.filter());
+        *logger.formatter.write().unwrap_or_else(PoisonError::into_inner) = next;
+    }
+}
+
+fn formatter(level: Option<&str>, stderr: &Queue) -> env_logger::Logger {
+    let mut builder = Builder::new();
+    builder.write_style(if has_colours() { WriteStyle::Always } else { WriteStyle::Never });
+    match level {
+        Some(level) => builder.parse_filters(level),
+        None => builder.parse_env(Env::default().default_filter_or("info")),
+    };
+    builder.target(Target::Pipe(Box::new(stderr.clone()))).build()
 }
 
 /// Prints a status line on standard output, once. Scripts read addresses from these lines, and a node that restarts
@@ -103,13 +118,17 @@ fn has_colours() -> bool {
 }
 
 impl Logger {
+    fn formatter(&self) -> RwLockReadGuard<'_, env_logger::Logger> {
+        self.formatter.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn repeats(&self) -> MutexGuard<'_, Repeats> {
         self.repeats.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn sum_up(&self, summaries: Vec<Summary>) {
         for Summary { level, target, text, count } in summaries {
-            self.formatter.log(
+            self.formatter().log(
                 &Record::builder()
                     .level(level)
                     .target(&target)
@@ -128,19 +147,19 @@ impl Logger {
 
 impl Log for Logger {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        self.formatter.enabled(metadata)
+        self.formatter().enabled(metadata)
     }
 
     fn log(&self, record: &Record<'_>) {
-        if !self.formatter.matches(record) {
+        if !self.formatter().matches(record) {
             return;
         }
         // A debug log shows everything.
-        if self.formatter.filter() >= LevelFilter::Debug || {
+        if log::max_level() >= LevelFilter::Debug || {
             let text = record.args().to_string();
             self.repeats().admit(Instant::now(), record.level(), record.target(), text)
         } {
-            self.formatter.log(record);
+            self.formatter().log(record);
         }
     }
 

@@ -1,12 +1,9 @@
 //! The options that say how a storage node uses its disk, and their defaults for a disk of a given size.
 
 use crate::limits::{
-    DISK_RESERVE_BYTES, DISK_RESERVE_PART, DISK_SEGMENT_PART, SEGMENT_BYTES, SEGMENT_BYTES_MAX,
-    SEGMENT_BYTES_MIN,
+    DISK_RESERVE_BYTES, DISK_RESERVE_PART, DISK_SEGMENT_PART, SEGMENT_BYTES, SEGMENT_BYTES_MIN,
 };
-
-/// The smallest quota, in bytes. Below it the spare files and one large value leave no room for data.
-const QUOTA_BYTES_MIN: u64 = 8 << 20;
+use crate::shell::settings::{Values, table};
 
 /// The options as given; `None` for the default.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -18,17 +15,13 @@ pub(super) struct DiskOptions {
 }
 
 impl DiskOptions {
-    pub(super) fn validate(self) -> Result<(), String> {
-        if self.segment_bytes.is_some_and(|bytes| !(SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&bytes)) {
-            return Err("--segment-bytes is 64KiB to 1GiB".to_owned());
+    pub(super) fn of(values: &Values) -> Result<Self, String> {
+        let quota_bytes = values.number(&table::DISK_QUOTA_BYTES);
+        let reserve_bytes = values.number(&table::DISK_RESERVE_BYTES);
+        if quota_bytes.is_some() && reserve_bytes >= quota_bytes {
+            return Err("--disk-reserve-bytes is part of --disk-quota-bytes, and must be less".to_owned());
         }
-        match self.quota_bytes {
-            Some(..QUOTA_BYTES_MIN) => Err("--disk-quota-bytes is 8MiB or more".to_owned()),
-            Some(quota) if self.reserve_bytes >= Some(quota) => {
-                Err("--disk-reserve-bytes is part of --disk-quota-bytes, and must be less".to_owned())
-            }
-            Some(_) | None => Ok(()),
-        }
+        Ok(Self { quota_bytes, reserve_bytes, segment_bytes: values.number(&table::SEGMENT_BYTES) })
     }
 
     /// The reserve and the segment size in bytes, on a file system of `total_bytes`. No size means no reserve.

@@ -1,95 +1,70 @@
-//! A node's Redis port: its options, and the link between the event loop, the [`Sessions`] and the [`Runner`].
+//! A node's Redis port: its settings, and the link between the event loop, the [`Sessions`] and the [`Runner`].
 
+use crate::limits::NODE_PORT;
 use crate::node::Node;
 use crate::redis::run::{self, Local, Runner};
 use crate::redis::session::{self, Host, Order, Sessions, Wish};
 use crate::ring::{Durability, Table};
-use crate::shell::args::{At, reachable_addr};
 use crate::shell::door::{Door, RedisNews};
 use crate::shell::net::{Flow, Net, RedisEvent};
+use crate::shell::settings::{Addr, Port, Values, table};
 use crate::shell::{clock, process, random};
 use crate::text::host_of;
 use crate::types::{ClientId, ConnId, Instant, Key, KeyspaceId, NodeId, Now, Shard};
 use crate::wire::local::LocalRequest;
-use getopts::Matches;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::ops::Range;
 
 /// The default ports, for the native ports from the first node's on. They end below the manager's, so that a node never
 /// takes a port that is meant for another server.
 const USUAL_PORTS: Range<u16> = 7379..7400;
-const FIRST_NATIVE_PORT: u16 = 7401;
 
-/// The Redis options of the command line.
+/// The settings of the Redis port.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Settings {
-    at: At,
-    advertise: Option<String>,
+    port: Port,
+    advertise: Option<Addr>,
     durability: Durability,
     order: Order,
 }
 
-/// Adds the options of the Redis port to a node's.
-pub(super) fn add_options(options: &mut getopts::Options) {
-    options
-        .optopt(
-            "",
-            "redis",
-            "where to answer Redis clients (127.0.0.1, 7379 to 7399 for a --listen port of 7401 to 7421, else a \
-             free port); 'off' for nowhere",
-            "HOST:PORT|off",
-        )
-        .optopt(
-            "",
-            "advertise-redis",
-            "where Redis Cluster clients reach it, as through a port mapping (that of --redis)",
-            "HOST:PORT",
-        )
-        .optopt(
-            "",
-            "redis-durability",
-            "durability of the numbered Redis databases that are first used through this node (os)",
-            "os|sync",
-        )
-        .optopt(
-            "",
-            "redis-order",
-            "which commands of a Redis connection take effect in their order: all, or for faster pipelines only those \
-             whose keys share a hash slot (all)",
-            "all|slot",
-        );
-}
-
 impl Settings {
-    pub(super) fn from_matches(matches: &Matches) -> Result<Self, String> {
-        let at = At::of_option(matches, "redis")?;
-        let advertise = matches.opt_str("advertise-redis").map(|text| reachable_addr(&text)).transpose();
-        let durability = match matches.opt_str("redis-durability").as_deref() {
-            None | Some("os") => Durability::Os,
-            Some("sync") => Durability::Sync,
-            Some(other) => return Err(format!("--redis-durability is os or sync, not {other:?}")),
-        };
-        let order = match matches.opt_str("redis-order").as_deref() {
-            None | Some("all") => Order::All,
-            Some("slot") => Order::Slot,
-            Some(other) => return Err(format!("--redis-order is all or slot, not {other:?}")),
-        };
+    /// `native` is where the native protocol listens.
+    pub(super) fn of(values: &Values, native: SocketAddr) -> Result<Self, String> {
         Ok(Self {
-            at,
-            order,
-            advertise: advertise.map_err(|error| format!("--advertise-redis: {error}"))?,
-            durability,
+            port: Port::of(values, &table::REDIS, native)?,
+            advertise: values.addr(&table::ADVERTISE_REDIS),
+            durability: if values.is(&table::REDIS_DURABILITY, "sync") {
+                Durability::Sync
+            } else {
+                Durability::Os
+            },
+            order: if values.is(&table::REDIS_ORDER, "slot") { Order::Slot } else { Order::All },
         })
     }
 
-    /// The addresses by which clients are told to reach the port, if options give any.
+    /// The address that is tried first by a node with this native port.
+    pub(super) fn addr(&self, native: u16) -> Option<SocketAddr> {
+        self.port.addr(usual_port(native))
+    }
+
+    /// The addresses by which clients are told to reach the port, for their hosts.
     pub(super) fn addrs(&self) -> Vec<String> {
-        self.advertise.iter().cloned().chain(self.at.addr().map(|addr| addr.to_string())).collect()
+        self.advertise.iter().map(Addr::to_string).chain(self.addr(0).map(|addr| addr.to_string())).collect()
+    }
+
+    /// Where Redis Cluster clients are sent. `outer` is the address at which clients reach the native port.
+    pub(super) fn advertised(&self, bound: SocketAddr, outer: &str) -> String {
+        match &self.advertise {
+            Some(addr) => addr.or_port(bound.port()),
+            None if bound.ip().is_unspecified() => format!("{}:{}", host_of(outer), bound.port()),
+            None => bound.to_string(),
+        }
     }
 
     /// Pins the bound address, so that an in-process restart reuses it.
     pub(super) fn stay_at(&mut self, addr: SocketAddr) {
-        self.at = At::Addr(addr);
+        self.port = Port::Exact(addr);
     }
 }
 
@@ -114,20 +89,11 @@ impl Redis {
         native: u16,
         outer: &str,
     ) -> Result<Option<Self>, String> {
-        let loopback = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let bound = match settings.at {
-            At::Off => return Ok(None),
-            At::Addr(addr) => net.listen_redis(addr),
-            At::Usual => {
-                net.listen_redis(loopback(usual_port(native))).or_else(|_| net.listen_redis(loopback(0)))
-            }
-        };
+        let bound = settings.port.bind(usual_port(native), |addr| net.listen_redis(addr));
         let bound = bound
             .map_err(|error| format!("cannot listen for Redis clients: {error}; choose another --redis"))?;
-        let addr = settings.advertise.clone().unwrap_or_else(|| match bound.ip().is_unspecified() {
-            true => format!("{}:{}", host_of(outer), bound.port()),
-            false => bound.to_string(),
-        });
+        let Some(bound) = bound else { return Ok(None) };
+        let addr = settings.advertised(bound, outer);
         let chance = || random::id().map_err(|error| format!("no random numbers: {error}"));
         let (durability, order, pid) = (settings.durability, settings.order, std::process::id());
         let options =
@@ -202,7 +168,7 @@ impl Redis {
 
 /// The default port for a node with this native port; 0 for a free one.
 fn usual_port(native: u16) -> u16 {
-    native.checked_sub(FIRST_NATIVE_PORT).and_then(|at| USUAL_PORTS.clone().nth(at.into())).unwrap_or(0)
+    native.checked_sub(NODE_PORT).and_then(|at| USUAL_PORTS.clone().nth(at.into())).unwrap_or(0)
 }
 
 impl Host for Node {

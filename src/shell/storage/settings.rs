@@ -1,48 +1,35 @@
-//! The storage node's command line.
+//! A storage node's settings: what follows from them, and how they must agree.
 
-use super::NAME;
 use super::disk::DiskOptions;
 use super::inspect::Inspection;
 use super::managers::Managers;
 use super::redis;
 use crate::access::certs::Invitation;
-use crate::limits::{
-    COMPARE_EVERY_MS, GARBAGE_SEGMENTS, HINT_BYTES_MAX, LEFTOVERS_EVERY_MS, REAP_AFTER_MS,
-    SCRUB_BYTES_PER_SECOND, ZONE_BYTES_MAX,
-};
+use crate::gateway::Hosts;
+use crate::limits::{GARBAGE_SEGMENTS, LEFTOVERS_EVERY_MS};
 use crate::mutant::Planted;
 use crate::node;
-use crate::shell::access::Exposure;
-use crate::shell::args::{Program, addr_list, listen_addr, reachable_addr, size, value};
-use crate::shell::certs;
 use crate::shell::files::Files;
 use crate::shell::memory::memory_bytes;
-use crate::shell::tls;
-use crate::shell::{random, web};
+use crate::shell::settings::{self, Addr, Configured, Server, Setting, Values, table};
+use crate::shell::{certs, random, tls, web};
 use crate::text::human_bytes;
-use getopts::{Matches, Options};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
-const LISTEN_DEFAULT: &str = "127.0.0.1:7401";
-const MANAGER_ENV: &str = "GTSTORE_MANAGER";
-const WEIGHT_DEFAULT: u16 = 100;
-/// Options that `--help` leaves out.
-const HIDDEN: &[(&str, &str)] = &[("segment-bytes", "SIZE"), ("scrub-bytes-per-second", "SIZE")];
-
-/// The parsed command line.
+/// A node's settings.
 #[derive(Debug)]
 pub(super) struct Settings {
     /// Inspect a directory instead of running a node.
     pub(super) inspection: Option<Inspection>,
-    /// Those of the option or the environment; empty if neither names any.
+    /// Empty if none is named.
     managers: Vec<String>,
     pub(super) listen: SocketAddr,
-    advertise: Option<String>,
+    advertise: Option<Addr>,
+    advertise_clients: Option<Addr>,
     data_dir: Option<PathBuf>,
     /// Completed at each start by [`node_options`](Self::node_options).
-    node: node::Options,
+    pub(super) node: node::Options,
     pub(super) disk: DiskOptions,
     pub(super) tls: tls::Settings,
     invitation: Option<Invitation>,
@@ -51,70 +38,79 @@ pub(super) struct Settings {
     pub(super) redis: redis::Settings,
 }
 
-impl Settings {
-    pub(super) fn from_args(args: &[String]) -> Result<Self, ExitCode> {
-        let mut program = program();
-        let matches = program.parse_also(args, HIDDEN)?;
-        let settings = certs::given_invitation().and_then(|invitation| {
-            Self::from_matches(&matches, std::env::var(MANAGER_ENV).ok())?.invited(invitation)
-        });
-        settings.map_err(|what| program.usage_error(&what))
-    }
+impl Configured for Settings {
+    const SERVER: Server = Server::Node;
 
-    fn invited(self, invitation: Option<Invitation>) -> Result<Self, String> {
-        if invitation.is_some() && self.tls.dir.is_none() && self.inspection.is_none() {
-            return Err("an invitation needs --tls DIR: the folder for this node's certificate".to_owned());
-        }
-        Ok(Self { invitation, ..self })
-    }
-
-    fn from_matches(matches: &Matches, manager_env: Option<String>) -> Result<Self, String> {
-        let managers =
-            matches.opt_str("manager").or(manager_env).map_or(Ok(Vec::new()), |list| addr_list(&list));
-        let listen = matches.opt_str("listen").unwrap_or_else(|| LISTEN_DEFAULT.to_owned());
-        let mut settings = Self {
-            inspection: inspection(matches)?,
-            managers: managers.map_err(|error| format!("--manager: {error}"))?,
-            listen: listen_addr(&listen).map_err(|error| format!("--listen: {error}"))?,
-            advertise: addr_of(matches, "advertise")?,
-            data_dir: matches.opt_str("data-dir").map(PathBuf::from),
-            node: parse_node_options(matches)?,
-            disk: DiskOptions {
-                quota_bytes: size_of(matches, "disk-quota-bytes")?,
-                reserve_bytes: size_of(matches, "disk-reserve-bytes")?,
-                segment_bytes: size_of(matches, "segment-bytes")?,
-            },
-            tls: tls::Settings::from_matches(matches)?,
-            invitation: None,
-            is_open_meant: Exposure::is_meant(matches),
-            http: web::Settings::from_matches(matches)?,
-            redis: redis::Settings::from_matches(matches)?,
-        };
-        let native = [settings.advertised_to_clients(settings.listen), settings.advertised(settings.listen)];
-        settings.tls.hosts =
-            certs::hosts_of([native.to_vec(), settings.redis.addrs(), settings.http.addrs()].concat());
-        settings.validate()
-    }
-
-    fn validate(self) -> Result<Self, String> {
-        if self.node.weight == 0 {
-            return Err("--weight is 1 or more; 100 is the usual".to_owned());
-        }
-        if self.node.zone.len() > ZONE_BYTES_MAX {
-            return Err(format!("--zone has at most {ZONE_BYTES_MAX} bytes"));
-        }
-        if self.node.zone.contains(char::is_control) {
-            return Err("--zone is a name without tabs, newlines and other control characters".to_owned());
-        }
-        self.disk.validate()?;
-        if self.listen.ip().is_unspecified() && self.advertise.is_none() {
+    fn of(values: &Values) -> Result<Self, String> {
+        let listen = settings::listen(values)?;
+        let advertise = values.addr(&table::ADVERTISE).or_else(|| Addr::of_machine(values));
+        if listen.ip().is_unspecified() && advertise.is_none() {
             return Err(format!(
-                "--listen {} is every address of this machine: \
-                 say with --advertise HOST:PORT where the others reach it",
-                self.listen
+                "--listen {listen} is every address of this machine: \
+                 say with --host NAME or --advertise HOST:PORT where the others reach it"
             ));
         }
-        Ok(self)
+        let mut settings = Self {
+            inspection: inspection(values)?,
+            managers: values.list(&table::MANAGER),
+            listen,
+            advertise,
+            advertise_clients: values.addr(&table::ADVERTISE_CLIENTS),
+            data_dir: values.path(&table::DATA_DIR),
+            node: given_options(values),
+            disk: DiskOptions::of(values)?,
+            tls: tls::Settings::of(values, tls::Dates::Handshake, Vec::new())?,
+            invitation: None,
+            is_open_meant: values.flag(&table::OPEN),
+            http: web::Settings::of(values, listen)?,
+            redis: redis::Settings::of(values, listen)?,
+        };
+        let is_invited = values.is_given(&table::INVITATION) || values.is_given(&table::INVITATION_FILE);
+        if is_invited && settings.tls.dir.is_none() && settings.inspection.is_none() {
+            return Err("an invitation needs --tls DIR: the directory for this node's certificate".to_owned());
+        }
+        let native = vec![settings.advertised_to_clients(listen), settings.advertised(listen)];
+        settings.tls.hosts =
+            certs::hosts_of([native, settings.redis.addrs(), settings.http.addrs()].concat());
+        Ok(settings)
+    }
+
+    fn derived(&self) -> Vec<(&'static Setting, String)> {
+        let (listen, outer) = (self.listen, self.advertised_to_clients(self.listen));
+        let redis = self.redis.addr(listen.port());
+        let derived = [
+            (&table::LISTEN, Some(listen.to_string())),
+            (&table::ADVERTISE, Some(self.advertised(listen))),
+            (&table::HTTP, self.http.addr(listen.port()).map(|addr| addr.to_string())),
+            (&table::REDIS, redis.map(|addr| addr.to_string())),
+            (&table::ADVERTISE_REDIS, redis.map(|addr| self.redis.advertised(addr, &outer))),
+            (&table::ADVERTISE_CLIENTS, Some(outer)),
+            (&table::DATA_DIR, Some(self.data_dir(listen).display().to_string())),
+            (&table::CACHE_BYTES, Some(format!("{}MiB", self.node.cache_bytes >> 20))),
+        ];
+        derived.into_iter().filter_map(|(setting, text)| Some((setting, text?))).collect()
+    }
+}
+
+impl Settings {
+    /// Reads the invitation, if one is given. Only the start does, since its file may be a pipe or be removed later.
+    pub(super) fn read_invitation(&mut self, values: &Values) -> Result<(), String> {
+        let file = values.path(&table::INVITATION_FILE);
+        let text = values
+            .secret(&table::INVITATION)
+            .filter(|_| !values.beats(&table::INVITATION_FILE, &table::INVITATION));
+        let is_certified = self.tls.dir.as_ref().is_some_and(|dir| tls::locate(dir, tls::CERT_FILE).exists());
+        self.invitation = match (text, file) {
+            (Some(text), _) => Some(text.expose().parse()?),
+            (None, Some(file)) if file.exists() || !is_certified => Some(certs::invitation_in(&file)?),
+            (None, _) => None,
+        };
+        Ok(())
+    }
+
+    /// Takes over what a reload may change. The ports that are bound, and the invitation, stay.
+    pub(super) fn take_reloadable(&mut self, fresh: Self) {
+        (self.node, self.tls, self.http.names) = (fresh.node, fresh.tls, fresh.http.names);
     }
 
     /// Readies the folder of `--tls`, with the invitation if there is one.
@@ -156,12 +152,23 @@ impl Settings {
 
     /// The advertised address, by default the bound one.
     pub(super) fn advertised(&self, bound: SocketAddr) -> String {
-        self.advertise.clone().unwrap_or_else(|| bound.to_string())
+        self.advertise.as_ref().map_or_else(|| bound.to_string(), |addr| addr.or_port(bound.port()))
     }
 
     /// The address that clients are given.
     pub(super) fn advertised_to_clients(&self, bound: SocketAddr) -> String {
-        self.node.client_addr.clone().unwrap_or_else(|| self.advertised(bound))
+        self.client_addr(bound).unwrap_or_else(|| self.advertised(bound))
+    }
+
+    fn client_addr(&self, bound: SocketAddr) -> Option<String> {
+        self.advertise_clients.as_ref().map(|addr| addr.or_port(bound.port()))
+    }
+
+    /// The names that HTTP answers to.
+    pub(super) fn http_hosts(&self, bound: SocketAddr) -> Hosts {
+        Hosts::new(self.http.names.clone())
+            .and(&self.advertised(bound))
+            .and(&self.advertised_to_clients(bound))
     }
 
     /// The node's options for one start, once its ports are bound and its directory is open.
@@ -178,6 +185,7 @@ impl Settings {
         log::info!("the cache holds up to {cache}, and the disk's reserve is {reserve}");
         Ok(node::Options {
             addr: self.advertised(bound),
+            client_addr: self.client_addr(bound),
             redis_addr,
             disk_reserve_bytes,
             segment_bytes,
@@ -194,38 +202,38 @@ impl Settings {
     }
 }
 
-fn parse_node_options(matches: &Matches) -> Result<node::Options, String> {
-    Ok(node::Options {
-        client_addr: addr_of(matches, "advertise-clients")?,
-        zone: matches.opt_str("zone").unwrap_or_default(),
-        weight: value(matches, "weight", WEIGHT_DEFAULT)?,
-        manual: matches.opt_present("manual"),
-        leave_on_stop: matches.opt_present("leave-on-stop"),
-        transfer_bytes_per_second: size_of(matches, "transfer-bytes-per-second")?.unwrap_or(0),
-        cache_bytes: cache_bytes(matches)?,
-        scrub_bytes_per_second: size_of(matches, "scrub-bytes-per-second")?.unwrap_or(SCRUB_BYTES_PER_SECOND),
-        hint_bytes_max: size_of(matches, "hint-bytes")?.unwrap_or(HINT_BYTES_MAX),
-        compare_every_ms: value::<u64>(matches, "compare-every", COMPARE_EVERY_MS / 1000)?
-            .saturating_mul(1000),
-        reap_after_ms: value::<u64>(matches, "reap-after", REAP_AFTER_MS / 1000)?.saturating_mul(1000),
-        allow_fault_injection: matches.opt_present("allow-fault-injection"),
+fn given_options(values: &Values) -> node::Options {
+    // A quarter leaves the rest for the index and the page cache.
+    let quarter = || usize::try_from(memory_bytes() / 4).unwrap_or(usize::MAX);
+    node::Options {
+        zone: values.text(&table::ZONE).unwrap_or_default(),
+        weight: values.number(&table::WEIGHT).unwrap_or_default(),
+        manual: values.flag(&table::MANUAL),
+        leave_on_stop: values.flag(&table::LEAVE_ON_STOP),
+        transfer_bytes_per_second: values.number(&table::TRANSFER_BYTES_PER_SECOND).unwrap_or_default(),
+        cache_bytes: values.number(&table::CACHE_BYTES).unwrap_or_else(quarter),
+        scrub_bytes_per_second: values.number(&table::SCRUB_BYTES_PER_SECOND).unwrap_or_default(),
+        hint_bytes_max: values.number(&table::HINT_BYTES).unwrap_or_default(),
+        compare_every_ms: values.ms(&table::COMPARE_EVERY).unwrap_or_default(),
+        reap_after_ms: values.ms(&table::REAP_AFTER).unwrap_or_default(),
+        allow_fault_injection: values.flag(&table::ALLOW_FAULT_INJECTION),
         drop_every_ms: LEFTOVERS_EVERY_MS,
         boot_id: random::boot_id(),
         planted: Planted::default(),
         // `Settings::node_options` fills in these.
         addr: String::new(),
+        client_addr: None,
         redis_addr: None,
         disk_reserve_bytes: 0,
         segment_bytes: 0,
         garbage_bytes: 0,
         chance: 0,
-    })
+    }
 }
 
 /// What to do with a directory instead of running on it, if anything.
-fn inspection(matches: &Matches) -> Result<Option<Inspection>, String> {
-    let dir = |option| matches.opt_str(option).map(PathBuf::from);
-    Ok(match (dir("check"), dir("dump"), matches.opt_str("keyspace")) {
+fn inspection(values: &Values) -> Result<Option<Inspection>, String> {
+    Ok(match (values.path(&table::CHECK), values.path(&table::DUMP), values.text(&table::KEYSPACE)) {
         (Some(_), Some(_), _) => return Err("--check and --dump are two runs".to_owned()),
         (_, None, Some(_)) => return Err("--keyspace says what --dump is to print".to_owned()),
         (Some(dir), None, None) => Some(Inspection::Check(dir)),
@@ -235,211 +243,123 @@ fn inspection(matches: &Matches) -> Result<Option<Inspection>, String> {
     })
 }
 
-/// The address to advertise that an option gives.
-fn addr_of(matches: &Matches, option: &str) -> Result<Option<String>, String> {
-    let given = matches.opt_str(option).map(|text| reachable_addr(&text)).transpose();
-    given.map_err(|error| format!("--{option}: {error}"))
-}
-
-/// The size that an option gives.
-fn size_of(matches: &Matches, option: &str) -> Result<Option<u64>, String> {
-    let given = matches.opt_str(option).map(|text| size(&text)).transpose();
-    given.map_err(|error| format!("--{option}: {error}"))
-}
-
-/// Defaults to a quarter of the memory, which leaves the rest for the index and the page cache.
-fn cache_bytes(matches: &Matches) -> Result<usize, String> {
-    let bytes = size_of(matches, "cache-bytes")?.unwrap_or_else(|| memory_bytes() / 4);
-    usize::try_from(bytes).map_err(|_| "--cache-bytes is more than this machine can address".to_owned())
-}
-
-fn program() -> Program {
-    let mut options = Options::new();
-    options
-        .optopt(
-            "",
-            "manager",
-            "where the manager is ($GTSTORE_MANAGER, else where it was last time, else 127.0.0.1:7400); several are \
-             tried in turn",
-            "HOST:PORT[,...]",
-        )
-        .optopt("", "listen", "where to listen (127.0.0.1:7401); port 0 picks a free one", "HOST:PORT")
-        .optopt("", "advertise", "where others reach this node (the address listened on)", "HOST:PORT")
-        .optopt(
-            "",
-            "advertise-clients",
-            "where clients reach it, as through a port mapping (that of --advertise)",
-            "HOST:PORT",
-        )
-        .optopt("", "data-dir", "where the data is kept (gtstore-data/storage-PORT)", "DIR")
-        .optopt("", "zone", "what fails together with this node; copies go to different zones", "NAME")
-        .optopt("", "weight", "share of the data relative to other nodes (100)", "W")
-        .optflag("", "manual", "own nothing before `gtstore cluster join` says so")
-        .optflag("", "leave-on-stop", "when told to stop, hand everything over first, and leave for good")
-        .optopt(
-            "",
-            "transfer-bytes-per-second",
-            "bytes of moving sectors sent in a second; 0: as many as clients leave room for (0)",
-            "SIZE",
-        )
-        .optopt(
-            "",
-            "cache-bytes",
-            "memory for values, as 512MiB (a quarter of RAM or of the cgroup limit)",
-            "SIZE",
-        )
-        .optopt("", "hint-bytes", "disk for what each node that is away misses (64MiB)", "SIZE")
-        .optopt(
-            "",
-            "compare-every",
-            "how long owners wait before they compare their copies again; 0: only when one was away (10)",
-            "SECONDS",
-        )
-        .optopt(
-            "",
-            "reap-after",
-            "least age of a tombstone before it goes; above all requests and clock errors (600)",
-            "SECONDS",
-        )
-        .optopt(
-            "",
-            "disk-reserve-bytes",
-            "free space below which puts are refused (1 % of the disk, 64MiB to 4GiB; at most a quarter)",
-            "SIZE",
-        )
-        .optopt(
-            "",
-            "disk-quota-bytes",
-            "what the data directory may use, reserve included (the disk)",
-            "SIZE",
-        )
-        .optopt(
-            "",
-            "check",
-            "verify a data directory that no node runs on, change nothing, and exit: \
-             0 if it is sound, 1 if anything is damaged",
-            "DIR",
-        )
-        .optflag(
-            "",
-            "allow-fault-injection",
-            "let clients cut this node off from others ('partition' of gtstore dev): for demonstrations, \
-             never where data matters",
-        )
-        .optopt("", "dump", "print its log records as JSON Lines, and exit likewise", "DIR")
-        .optopt(
-            "",
-            "keyspace",
-            "with --dump: print the values that this keyspace has in it instead, for `gtstore import`",
-            "NAME",
-        );
-    tls::Settings::add_options(&mut options);
-    Exposure::add_option(&mut options);
-    web::add_options(&mut options);
-    web::add_role_option(&mut options);
-    redis::add_options(&mut options);
-    Program {
-        name: NAME,
-        summary: "stores keys as one node of a GTStore cluster.",
-        examples: &[
-            ("gtstore-storage", "a node on 127.0.0.1:7401, of the manager on 127.0.0.1:7400"),
-            ("gtstore-storage --listen 127.0.0.1:0 --data-dir /tmp/n2", "one more, on a free port"),
-            (
-                "gtstore-storage --manager m1:7400 --listen 0.0.0.0:7401 \\\n      --advertise n1:7401 --zone rack-1",
-                "one of a cluster over several machines",
-            ),
-            (
-                "GTSTORE_INVITATION=$(gtstore certs invite node n1) gtstore-storage --tls tls-n1",
-                "one of a closed cluster; it gets its certificate at its first start",
-            ),
-            ("gtstore-storage --check /tmp/n2", "whether a stopped node's data is sound"),
-        ],
-        options,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shell::settings::tests::values;
 
-    fn settings(args: &[&str], env: Option<&str>) -> Result<Settings, String> {
-        let args: Vec<String> = args.iter().map(|&arg| arg.to_owned()).collect();
-        let matches = program().parse_also(&args, HIDDEN).unwrap();
-        Settings::from_matches(&matches, env.map(str::to_owned))
+    fn settings(args: &str) -> Result<Settings, String> {
+        Settings::of(&values(Server::Node, args, &[])?)
+    }
+
+    /// The addresses of native, HTTP and Redis ports, then those advertised to nodes, clients and Redis clients.
+    fn addrs(args: &str) -> String {
+        let derived = settings(args).unwrap().derived();
+        let names = ["listen", "http", "redis", "advertise", "advertise-clients", "advertise-redis"];
+        let addr = |name| derived.iter().find(|row| row.0.name == name).map_or("-", |row| &row.1);
+        names.map(addr).join(" ")
     }
 
     #[test]
-    fn the_manager_is_the_options_then_the_environments() {
-        assert_eq!(settings(&[], None).unwrap().managers, [""; 0]);
-        assert_eq!(settings(&[], Some("a:1,b:2")).unwrap().managers, ["a:1", "b:2"]);
-        assert_eq!(settings(&["--manager", "c:3"], Some("a:1")).unwrap().managers, ["c:3"]);
+    fn every_address_follows_from_the_host_unless_it_is_given() {
+        for (args, expected) in [
+            ("--host DB2", "0.0.0.0:7401 0.0.0.0:8401 0.0.0.0:7379 db2:7401 db2:7401 db2:7379"),
+            (
+                "--host db2 --listen 0.0.0.0:7402",
+                "0.0.0.0:7402 0.0.0.0:8402 0.0.0.0:7380 db2:7402 db2:7402 db2:7380",
+            ),
+            ("--host db2 --http 127.0.0.1 --redis off", "0.0.0.0:7401 127.0.0.1:8401 - db2:7401 db2:7401 -"),
+            (
+                "--host db2 --advertise in --advertise-clients out:1 --advertise-redis cache",
+                "0.0.0.0:7401 0.0.0.0:8401 0.0.0.0:7379 in:7401 out:1 cache:7379",
+            ),
+            (
+                "--host 2001:db8::7 --redis off",
+                "[::]:7401 [::]:8401 - [2001:db8::7]:7401 [2001:db8::7]:7401 -",
+            ),
+            (
+                "--host localhost --redis off",
+                "127.0.0.1:7401 127.0.0.1:8401 - localhost:7401 localhost:7401 -",
+            ),
+        ] {
+            assert_eq!(addrs(args), expected, "{args}");
+        }
+        assert_eq!(
+            settings("--host db2 --advertise in --http-host web").unwrap().tls.hosts,
+            ["in", "db2", "web"]
+        );
+    }
+
+    #[test]
+    fn without_a_host_http_and_redis_stay_on_loopback() {
+        let expected = "0.0.0.0:7401 127.0.0.1:8401 127.0.0.1:7379 db2:7401 db2:7401 127.0.0.1:7379";
+        assert_eq!(addrs("--tls tls --listen 0.0.0.0 --advertise db2"), expected);
     }
 
     #[test]
     fn values_that_cannot_work_are_refused_by_name() {
         for (args, names) in [
-            (&["--weight", "0"][..], "--weight"),
-            (&["--weight", "x"], "--weight"),
-            (&["--manager", "nowhere"], "--manager"),
-            (&["--listen", "7401"], "--listen"),
-            (&["--listen", "0.0.0.0:7401"], "--advertise"),
-            (&["--advertise", "x"], "--advertise"),
-            (&["--advertise", "0.0.0.0:1"], "--advertise"),
-            (&["--listen", "0.0.0.0:7401", "--advertise", "n1:0"], "--advertise"),
-            (&["--advertise", "2001:db8::7"], "without a port"),
-            (&["--advertise-clients", "0.0.0.0:1"], "--advertise-clients"),
-            (&["--redis", "7379"], "--redis"),
-            (&["--advertise-redis", "0.0.0.0:1"], "--advertise-redis"),
-            (&["--redis-durability", "memory"], "--redis-durability"),
-            (&["--cache-bytes", "x"], "--cache-bytes"),
-            (&["--disk-reserve-bytes", "1.5G"], "--disk-reserve-bytes"),
-            (&["--disk-quota-bytes", "100"], "--disk-quota-bytes"),
-            (&["--disk-quota-bytes", "1GiB", "--disk-reserve-bytes", "1GiB"], "--disk-reserve-bytes"),
-            (&["--segment-bytes", "63K"], "--segment-bytes"),
-            (&["--segment-bytes", "2G"], "--segment-bytes"),
-            (&["--segment-bytes", "18446744073709551615"], "--segment-bytes"),
-            (&["--zone", &"z".repeat(65)], "--zone"),
-            (&["--zone", "a\tb"], "--zone"),
-            (&["--zone", "a\n"], "--zone"),
+            ("--weight 0", "--weight"),
+            ("--weight x", "--weight"),
+            ("--weight 65536", "1 to 65535"),
+            ("--manager db1:x", "--manager"),
+            ("--listen 7401", "--listen"),
+            ("--listen 0.0.0.0:7401", "--advertise"),
+            ("--host db2:7401", "has a port"),
+            ("--host 0.0.0.0", "--host"),
+            ("--host a,b", "--host"),
+            ("--advertise 0.0.0.0:1", "--advertise"),
+            ("--advertise [::]", "--advertise"),
+            ("--listen 0.0.0.0:7401 --advertise n1:0", "--advertise"),
+            ("--advertise-clients 0.0.0.0:1", "--advertise-clients"),
+            ("--redis 7379", "--redis"),
+            ("--advertise-redis 0.0.0.0:1", "--advertise-redis"),
+            ("--redis-durability memory", "--redis-durability"),
+            ("--http-host n1.example,n2:8401", "--http-host"),
+            ("--http-role voter", "--http-role"),
+            ("--http-role follower --http off", "--http off"),
+            ("--http-keyspace a/b", "--http-keyspace"),
+            ("--cache-bytes x", "--cache-bytes"),
+            ("--disk-reserve-bytes 1.5G", "--disk-reserve-bytes"),
+            ("--disk-quota-bytes 100", "8MiB or more"),
+            ("--disk-quota-bytes 1GiB --disk-reserve-bytes 1GiB", "--disk-reserve-bytes"),
+            ("--segment-bytes 63K", "64KiB to 1GiB"),
+            ("--segment-bytes 18446744073709551615", "--segment-bytes"),
+            (&format!("--zone {}", "z".repeat(65)), "--zone"),
+            ("--zone a\tb", "--zone"),
+            ("--invitation-file f", "--tls"),
+            ("--check d --dump d", "two runs"),
+            ("--check d --keyspace k", "--keyspace"),
         ] {
-            let error = settings(args, None).unwrap_err();
+            let error = settings(args).unwrap_err();
             assert!(error.contains(names), "{args:?}: {error}");
         }
     }
 
     #[test]
     fn sizes_have_defaults_and_one_that_few_need_is_not_in_the_help() {
-        let usual = settings(&[], None).unwrap();
+        let usual = settings("").unwrap();
         assert_eq!(usual.disk, DiskOptions::default());
         assert!(usual.node.cache_bytes > 0);
-        let args = ["--cache-bytes", "0", "--segment-bytes", "64KiB", "--disk-reserve-bytes", "1GiB"];
-        let said = settings(&args, None).unwrap();
+        assert_eq!(
+            (usual.node.weight, usual.node.hint_bytes_max, usual.node.reap_after_ms),
+            (100, 64 << 20, 600_000)
+        );
+        let said = settings("--cache-bytes 0 --segment-bytes 64KiB --disk-reserve-bytes 1GiB").unwrap();
         assert_eq!(
             (said.node.cache_bytes, said.disk.segment_bytes, said.disk.reserve_bytes),
             (0, Some(64 << 10), Some(1 << 30))
         );
-        let help = program().help();
-        assert!(help.contains("--cache-bytes") && help.contains("--disk-reserve-bytes"));
-        assert!(!help.contains("--segment-bytes"));
-    }
-
-    #[test]
-    fn a_directory_is_looked_at_in_one_way_at_a_time() {
-        let check = settings(&["--check", "d"], None).unwrap().inspection;
-        assert_eq!(check, Some(Inspection::Check(PathBuf::from("d"))));
-        assert_eq!(settings(&[], None).unwrap().inspection, None);
-        assert!(settings(&["--check", "d", "--dump", "d"], None).is_err());
-        let values = settings(&["--dump", "d", "--keyspace", "k"], None).unwrap().inspection;
-        assert_eq!(values, Some(Inspection::Values(PathBuf::from("d"), "k".to_owned())));
-        assert!(settings(&["--check", "d", "--keyspace", "k"], None).is_err());
-        assert!(settings(&["--keyspace", "k"], None).is_err());
+        let help = Server::Node.program().help();
+        assert!(help.contains("--cache-bytes") && !help.contains("--segment-bytes"));
     }
 
     #[test]
     fn defaults_follow_the_port_that_was_bound() {
         let bound = "127.0.0.1:4242".parse().unwrap();
-        let settings = settings(&["--listen", "127.0.0.1:0"], None).unwrap();
-        assert_eq!(settings.advertised(bound), "127.0.0.1:4242");
-        assert_eq!(settings.data_dir(bound), PathBuf::from("gtstore-data/storage-4242"));
+        let usual = settings("--listen 127.0.0.1:0").unwrap();
+        assert_eq!(usual.advertised(bound), "127.0.0.1:4242");
+        assert_eq!(usual.data_dir(bound), PathBuf::from("gtstore-data/storage-4242"));
+        assert_eq!(settings("--listen 127.0.0.1:0 --host db2").unwrap().advertised(bound), "db2:4242");
     }
 }

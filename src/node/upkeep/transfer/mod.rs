@@ -202,6 +202,12 @@ impl Transfers {
         }
     }
 
+    /// The operator's limit has changed. Under a very low one, the next chunk may have been due in hours.
+    pub fn forget_limit(&mut self, env: &mut Env) {
+        env.traffic.pace.forget_limit();
+        self.paced_until = self.paced_until.and(Some(env.now()));
+    }
+
     pub fn tick(&mut self, env: &mut Env) {
         if self.wake().is_some_and(|at| at <= env.now()) {
             self.stream(env);

@@ -1,0 +1,103 @@
+//! Reads the file of `--config` again at each SIGHUP, on a thread: the loop waits for no file and no resolver.
+//!
+//! A reload is all or nothing. The loop gets new settings only if a restart would accept the file too.
+
+use super::row::Value;
+use super::{Configured, Values, table};
+use crate::shell::net::Net;
+use crate::shell::{logging, whole_file};
+use signal_hook::consts::SIGHUP;
+use signal_hook::iterator::Signals;
+use std::sync::mpsc::{Receiver, channel};
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The loop's end of the thread.
+pub(in crate::shell) struct Reloads<S> {
+    /// `None` without `--config`.
+    fresh: Option<Receiver<S>>,
+    waker: Arc<Mutex<Option<Arc<mio::Waker>>>>,
+}
+
+/// The outcome of a reload.
+pub(super) struct Reloaded<S> {
+    pub(super) settings: S,
+    /// Each change that takes effect, in words.
+    pub(super) changed: Vec<String>,
+    /// The settings in which the file differs from the running server until its next start.
+    pub(super) waiting: Vec<&'static str>,
+}
+
+impl<S: Configured> Reloads<S> {
+    /// Takes SIGHUP over if there is a file. Reloads during the start are kept for the loop's first turn.
+    pub(in crate::shell) fn start(mut running: Values) -> Result<Self, String> {
+        let waker = Arc::<Mutex<Option<Arc<mio::Waker>>>>::default();
+        let Some(file) = running.text(&table::CONFIG) else { return Ok(Self { fresh: None, waker }) };
+        let failed = |error| format!("cannot start the thread that reloads {file}: {error}");
+        let mut signals = Signals::new([SIGHUP]).map_err(failed)?;
+        let ((sender, fresh), to_wake, name) = (channel(), Arc::clone(&waker), file.clone());
+        let work = move || {
+            for _ in signals.forever() {
+                match reload::<S>(&mut running) {
+                    Ok(Reloaded { settings, changed, waiting }) => {
+                        // The loop may have ended.
+                        let _ = sender.send(settings);
+                        let waker = to_wake.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                        let _ = waker.map(|waker| waker.wake());
+                        logging::set_level(running.text(&table::LOG_LEVEL).as_deref());
+                        tell(&name, &changed, &waiting);
+                    }
+                    Err(why) => log::error!("the settings are not reloaded, and stay as they were: {why}"),
+                }
+            }
+        };
+        std::thread::Builder::new().name("reload".to_owned()).spawn(work).map_err(failed)?;
+        Ok(Self { fresh: Some(fresh), waker })
+    }
+
+    /// From now on a reload wakes this poll.
+    pub(in crate::shell) fn wake(&self, net: &Net) {
+        *self.waker.lock().unwrap_or_else(PoisonError::into_inner) = Some(net.waker());
+        if self.takes_sighup() {
+            // One may have come during the start.
+            let _ = net.waker().wake();
+        }
+    }
+
+    /// Whether SIGHUP reloads. Otherwise it stops the server.
+    pub(in crate::shell) fn takes_sighup(&self) -> bool {
+        self.fresh.is_some()
+    }
+
+    /// The settings after the reloads since the last call. Only those that reload differ from the ones at the start.
+    pub(in crate::shell) fn take(&self) -> Option<S> {
+        self.fresh.as_ref()?.try_iter().last()
+    }
+}
+
+/// Brings the reloadable settings of `running` up to date. On an error it is unchanged.
+pub(super) fn reload<S: Configured>(running: &mut Values) -> Result<Reloaded<S>, String> {
+    // A pipe was emptied at the start, and opening it again could block.
+    let wanted = running.with_file(whole_file::read)?;
+    S::of(&wanted)?;
+    let (mut next, mut changed, mut waiting) = (running.clone(), Vec::new(), Vec::new());
+    for setting in S::SERVER.settings().filter(|setting| wanted.value(setting) != running.value(setting)) {
+        if setting.reloads {
+            next.take(setting, &wanted);
+            let value = wanted.value(setting).as_ref().map_or("its default".to_owned(), Value::to_toml);
+            changed.push(format!("{} is now {value}", setting.name));
+        } else {
+            waiting.push(setting.name);
+        }
+    }
+    let settings = S::of(&next)?;
+    *running = next;
+    Ok(Reloaded { settings, changed, waiting })
+}
+
+fn tell(file: &str, changed: &[String], waiting: &[&str]) {
+    let changed = if changed.is_empty() { "nothing changes now".to_owned() } else { changed.join("; ") };
+    log::info!("has reloaded {file}: {changed}");
+    if !waiting.is_empty() {
+        log::warn!("these changes in {file} need a restart: {}", waiting.join(", "));
+    }
+}

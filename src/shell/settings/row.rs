@@ -1,0 +1,242 @@
+//! A row of the table: what it says about a setting, and the syntax and range of each kind of value.
+
+use super::Server;
+use super::ports::Addr;
+use crate::secret::Secret;
+use crate::shell::args::size;
+
+/// One setting.
+#[derive(Debug)]
+pub struct Setting {
+    /// Its flag without the dashes, which is also its key in a file.
+    pub name: &'static str,
+    /// The server that has it; `None` for both.
+    pub(super) only: Option<Server>,
+    pub(super) kind: Kind,
+    pub(super) usual: Usual,
+    /// For `--help` and the manual. `PREFIX_` stands for the start of the server's variables.
+    pub(super) help: &'static str,
+    pub(super) place: Place,
+    /// Whether SIGHUP changes it in a running server.
+    pub(super) reloads: bool,
+    /// Whether `--help` leaves it out, since few need it.
+    pub(super) is_hidden: bool,
+    /// A further variable, which counts if its own is not set.
+    pub(super) alias: Option<&'static str>,
+}
+
+/// The type and range of a setting. A text is the placeholder in `--help`.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Kind {
+    Switch,
+    /// A whole number from the first to the second.
+    Number(&'static str, u64, u64),
+    /// Bytes from the first to the second.
+    Size(u64, u64),
+    Choice(&'static [&'static str]),
+    /// In a file, a relative path starts at the file's directory.
+    Path(&'static str),
+    /// The function checks it, and returns its normal form.
+    Text(&'static str, fn(&str) -> Result<String, String>),
+    /// The function checks and splits a text with commas.
+    List(&'static str, fn(&str) -> Result<Vec<String>, String>),
+    /// An address to listen on.
+    Listen,
+    /// An address to listen on, or `off`.
+    ListenOrOff,
+    /// An address that others dial.
+    Advertised,
+    /// Never printed. The function's error must not quote it.
+    Secret(fn(&str) -> Result<(), String>),
+}
+
+/// What holds if a setting is not given.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Usual {
+    Nothing,
+    Number(u64),
+    Word(&'static str),
+    /// The server works it out. The texts say how, for the manager and for a node.
+    Told(&'static str, &'static str),
+}
+
+/// Where a setting can be given.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Place {
+    Anywhere,
+    /// The list of processes would show it to every user.
+    NoFlag,
+    NoFile,
+    /// It makes the program do something else than serve.
+    FlagOnly,
+}
+
+/// A checked value.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Value {
+    Switch(bool),
+    Number(u64),
+    Size(u64),
+    Text(String),
+    List(Vec<String>),
+    Addr(Addr),
+    Off,
+    Secret(Secret),
+}
+
+impl Setting {
+    pub(super) const fn new(
+        only: Option<Server>,
+        name: &'static str,
+        kind: Kind,
+        help: &'static str,
+    ) -> Self {
+        let (usual, place) = (Usual::Nothing, Place::Anywhere);
+        Self { name, only, kind, usual, help, place, reloads: false, is_hidden: false, alias: None }
+    }
+
+    pub(super) const fn usually(self, usual: Usual) -> Self {
+        Self { usual, ..self }
+    }
+
+    pub(super) const fn told(self, how: &'static str) -> Self {
+        self.usually(Usual::Told(how, how))
+    }
+
+    pub(super) const fn place(self, place: Place) -> Self {
+        Self { place, ..self }
+    }
+
+    pub(super) const fn reloads(self) -> Self {
+        Self { reloads: true, ..self }
+    }
+
+    pub(super) const fn hidden(self) -> Self {
+        Self { is_hidden: true, ..self }
+    }
+
+    pub(super) const fn alias(self, variable: &'static str) -> Self {
+        Self { alias: Some(variable), ..self }
+    }
+
+    /// Its environment variables, the stronger first.
+    pub(super) fn variables(&self, server: Server) -> impl Iterator<Item = String> {
+        let own = format!("{}{}", server.prefix(), self.name.to_uppercase().replace('-', "_"));
+        (self.place != Place::FlagOnly).then_some(own).into_iter().chain(self.alias.map(str::to_owned))
+    }
+
+    pub(super) fn is_in_file(&self) -> bool {
+        matches!(self.place, Place::Anywhere | Place::NoFlag)
+    }
+
+    /// Its default, if the table has one.
+    pub(super) fn usual_value(&self) -> Option<Value> {
+        match (self.usual, self.kind) {
+            (Usual::Number(bytes), Kind::Size(..)) => Some(Value::Size(bytes)),
+            (Usual::Number(number), _) => Some(Value::Number(number)),
+            (Usual::Word(word), _) => Some(Value::Text(word.to_owned())),
+            (Usual::Nothing | Usual::Told(..), _) => None,
+        }
+    }
+
+    /// Its default in words.
+    pub(super) fn usual_text(&self, server: Server) -> Option<String> {
+        match (self.usual, server) {
+            (Usual::Told(how, _), Server::Manager) | (Usual::Told(_, how), Server::Node) => {
+                Some(how.replace('`', ""))
+            }
+            (Usual::Nothing | Usual::Number(_) | Usual::Word(_), _) => {
+                self.usual_value().map(|value| value.to_toml().replace('"', ""))
+            }
+        }
+    }
+}
+
+impl Kind {
+    /// The placeholder of its value; `None` if its flag takes none.
+    pub(super) fn hint(self) -> Option<String> {
+        Some(match self {
+            Self::Switch => return None,
+            Self::Number(hint, ..) | Self::Path(hint) | Self::Text(hint, _) | Self::List(hint, _) => {
+                hint.to_owned()
+            }
+            Self::Size(..) => "SIZE".to_owned(),
+            Self::Choice(words) => words.join("|"),
+            Self::Listen | Self::Advertised => "HOST[:PORT]".to_owned(),
+            Self::ListenOrOff => "HOST[:PORT]|off".to_owned(),
+            Self::Secret(_) => "SECRET".to_owned(),
+        })
+    }
+
+    /// Its range in words, if it has bounds.
+    pub(super) fn range(self) -> Option<String> {
+        let (least, most, text): (_, _, fn(u64) -> String) = match self {
+            Self::Number(_, least, most) => (least, most, |number| number.to_string()),
+            Self::Size(least, most) => (least, most, exact_size),
+            _ => return None,
+        };
+        match (least, most) {
+            (0, u64::MAX) => None,
+            (_, u64::MAX) => Some(format!("{} or more", text(least))),
+            _ => Some(format!("{} to {}", text(least), text(most))),
+        }
+    }
+
+    /// Checks a text. The error does not name the setting.
+    pub(super) fn parse(self, text: &str) -> Result<Value, String> {
+        let shown = text.escape_debug();
+        let within = |number: u64, least, most| {
+            let outside = || format!("it is {}, not {shown}", self.range().unwrap_or_default());
+            (least..=most).contains(&number).then_some(number).ok_or_else(outside)
+        };
+        match self {
+            Self::Switch => match text {
+                "true" | "1" => Ok(Value::Switch(true)),
+                "false" | "0" => Ok(Value::Switch(false)),
+                _ => Err(format!("it is true or false, not '{shown}'")),
+            },
+            Self::Number(_, least, most) => {
+                let number =
+                    text.parse().map_err(|_| format!("'{shown}' is not a whole number from {least}"))?;
+                within(number, least, most).map(Value::Number)
+            }
+            Self::Size(least, most) => within(size(text)?, least, most).map(Value::Size),
+            Self::Choice(words) if words.contains(&text) => Ok(Value::Text(text.to_owned())),
+            Self::Choice(words) => Err(format!("it is {}, not '{shown}'", words.join(" or "))),
+            Self::Path(_) => Ok(Value::Text(text.to_owned())),
+            Self::Text(_, check) => check(text).map(Value::Text),
+            Self::List(_, split) => split(text).map(Value::List),
+            Self::ListenOrOff if text == "off" => Ok(Value::Off),
+            Self::Listen | Self::ListenOrOff => Addr::parse(text).map(Value::Addr),
+            Self::Advertised => Addr::parse_reachable(text).map(Value::Addr),
+            Self::Secret(check) => check(text).map(|()| Value::Secret(Secret::new(text))),
+        }
+    }
+}
+
+impl Value {
+    /// As a file would have it, except for a secret.
+    pub(super) fn to_toml(&self) -> String {
+        // JSON's escapes are also TOML's.
+        let quoted = |text: &str| serde_json::Value::from(text).to_string();
+        match self {
+            Self::Switch(is_on) => is_on.to_string(),
+            Self::Number(number) => number.to_string(),
+            Self::Size(bytes) => quoted(&exact_size(*bytes)),
+            Self::Text(text) => quoted(text),
+            Self::List(items) => {
+                format!("[{}]", items.iter().map(|item| quoted(item)).collect::<Vec<_>>().join(", "))
+            }
+            Self::Addr(addr) => quoted(&addr.to_string()),
+            Self::Off => quoted("off"),
+            Self::Secret(_) => "(not shown)".to_owned(),
+        }
+    }
+}
+
+/// In the largest unit that leaves no remainder.
+fn exact_size(bytes: u64) -> String {
+    let fits = |(shift, _): &(u32, &str)| bytes > 0 && bytes.trailing_zeros() >= *shift;
+    let (shift, unit) = [(30, "GiB"), (20, "MiB"), (10, "KiB")].into_iter().find(fits).unwrap_or((0, ""));
+    format!("{}{unit}", bytes >> shift)
+}

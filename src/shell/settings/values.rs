@@ -1,0 +1,165 @@
+//! The values that a server was given, each with its source.
+
+use super::ports::Addr;
+use super::row::{Kind, Place, Setting, Value};
+use super::{Server, file, table};
+use crate::secret::Secret;
+use crate::shell::whole_file;
+use getopts::Matches;
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// Reads a file of at most so many bytes.
+pub(super) type ReadFile = fn(&Path, usize) -> io::Result<Vec<u8>>;
+
+/// The given settings of one server, by name. A setting that is not given reads as its default.
+#[derive(Clone, Debug)]
+pub(in crate::shell) struct Values {
+    server: Server,
+    given: BTreeMap<&'static str, (Value, Source)>,
+}
+
+/// Where a value comes from.
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Source {
+    /// The line of the file, from 1.
+    File(u64),
+    Variable(String),
+    Flag,
+}
+
+impl Values {
+    /// Reads flags, the environment and the file. Every given value is checked, except a variable that a flag beats.
+    pub(super) fn read(
+        server: Server,
+        flags: &Matches,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Self, String> {
+        let mut given = BTreeMap::new();
+        for setting in server.settings() {
+            let (text, source, label) = if setting.place != Place::NoFlag && flags.opt_present(setting.name) {
+                let text = flags.opt_str(setting.name).unwrap_or_else(|| "true".to_owned());
+                (text, Source::Flag, format!("--{}", setting.name))
+            } else {
+                let set = |name: String| Some((variable(&name).filter(|text| !text.is_empty())?, name));
+                let Some((text, name)) = setting.variables(server).find_map(set) else { continue };
+                (text, Source::Variable(name.clone()), format!("the environment's {name}"))
+            };
+            let value = setting.kind.parse(&text).map_err(|why| format!("{label}: {why}"))?;
+            given.insert(setting.name, (value, source));
+        }
+        Self { server, given }.with_file(whole_file::read_any)
+    }
+
+    /// The same flags and variables, over what the file says now.
+    pub(super) fn with_file(&self, read: ReadFile) -> Result<Self, String> {
+        let mut next = self.clone();
+        next.given.retain(|_, (_, source)| !matches!(source, Source::File(_)));
+        let Some(path) = self.path(&table::CONFIG) else { return Ok(next) };
+        for (setting, value, line) in file::read(self.server, &path, read)? {
+            next.given.entry(setting.name).or_insert((value, Source::File(line)));
+        }
+        Ok(next)
+    }
+
+    /// Takes one setting from other values.
+    pub(super) fn take(&mut self, setting: &Setting, other: &Self) {
+        match other.given.get(setting.name) {
+            Some(given) => self.given.insert(setting.name, given.clone()),
+            None => self.given.remove(setting.name),
+        };
+    }
+
+    pub(in crate::shell) fn server(&self) -> Server {
+        self.server
+    }
+
+    pub(in crate::shell) fn is_given(&self, setting: &Setting) -> bool {
+        self.given.contains_key(setting.name)
+    }
+
+    /// Whether the first setting is given by a stronger source than the second.
+    pub(in crate::shell) fn beats(&self, first: &Setting, second: &Setting) -> bool {
+        let strength = |setting: &Setting| match self.given.get(setting.name) {
+            None => 0,
+            Some((_, Source::File(_))) => 1,
+            Some((_, Source::Variable(_))) => 2,
+            Some((_, Source::Flag)) => 3,
+        };
+        strength(first) > strength(second)
+    }
+
+    pub(in crate::shell) fn flag(&self, setting: &Setting) -> bool {
+        self.value(setting) == Some(Value::Switch(true))
+    }
+
+    /// A number or size. The row's range must fit into `T`.
+    pub(in crate::shell) fn number<T: TryFrom<u64>>(&self, setting: &Setting) -> Option<T> {
+        let (Value::Number(number) | Value::Size(number)) = self.value(setting)? else { return None };
+        number.try_into().ok()
+    }
+
+    /// A number of seconds, in milliseconds.
+    pub(in crate::shell) fn ms(&self, setting: &Setting) -> Option<u64> {
+        self.number::<u64>(setting).map(|seconds| seconds.saturating_mul(1000))
+    }
+
+    pub(in crate::shell) fn text(&self, setting: &Setting) -> Option<String> {
+        if let Value::Text(text) = self.value(setting)? { Some(text) } else { None }
+    }
+
+    /// Whether a choice is this word.
+    pub(in crate::shell) fn is(&self, setting: &Setting, word: &str) -> bool {
+        self.text(setting).is_some_and(|text| text == word)
+    }
+
+    pub(in crate::shell) fn path(&self, setting: &Setting) -> Option<PathBuf> {
+        self.text(setting).map(PathBuf::from)
+    }
+
+    pub(in crate::shell) fn list(&self, setting: &Setting) -> Vec<String> {
+        if let Some(Value::List(items)) = self.value(setting) { items } else { Vec::new() }
+    }
+
+    pub(in crate::shell) fn addr(&self, setting: &Setting) -> Option<Addr> {
+        if let Value::Addr(addr) = self.value(setting)? { Some(addr) } else { None }
+    }
+
+    pub(in crate::shell) fn secret(&self, setting: &Setting) -> Option<Secret> {
+        if let Value::Secret(secret) = self.value(setting)? { Some(secret) } else { None }
+    }
+
+    /// The given value, or else the table's default.
+    pub(super) fn value(&self, setting: &Setting) -> Option<Value> {
+        let usual =
+            || setting.usual_value().or(matches!(setting.kind, Kind::Switch).then_some(Value::Switch(false)));
+        self.given.get(setting.name).map(|(value, _)| value.clone()).or_else(usual)
+    }
+
+    /// Every setting with its source. What was not given, and any secret, is a comment. So the text works as a file.
+    pub(super) fn to_toml(&self, derived: &[(&Setting, String)]) -> String {
+        let mut text = String::new();
+        for setting in self.server.settings().filter(|setting| setting.is_in_file()) {
+            let follows = derived.iter().find(|(other, _)| other.name == setting.name);
+            let value = self.value(setting).or(follows.map(|(_, text)| Value::Text(text.clone())));
+            let source = self.given.get(setting.name).map(|(_, source)| source);
+            let mark = if source.is_none() || matches!(value, Some(Value::Secret(_))) { "# " } else { "" };
+            let note = match (source, &value) {
+                (Some(Source::Flag), _) => format!("--{}", setting.name),
+                (Some(Source::Variable(name)), _) => format!("${name}"),
+                (Some(Source::File(line)), _) => {
+                    format!("{}, line {line}", self.text(&table::CONFIG).unwrap_or_default().escape_debug())
+                }
+                (None, Some(_)) => "default".to_owned(),
+                (None, None) => {
+                    format!("default: {}", setting.usual_text(self.server).unwrap_or("none".into()))
+                }
+            };
+            let value = value.map(|value| format!(" = {}", value.to_toml())).unwrap_or_default();
+            let _ = writeln!(text, "{:<47} # {note}", format!("{mark}{}{value}", setting.name));
+        }
+        text
+    }
+}
