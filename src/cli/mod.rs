@@ -223,8 +223,10 @@ fn meet(store: &mut Store) -> CommandResult {
     match store.contact() {
         Ok(_) => Ok(()),
         Err(error) if error.kind == ErrorKind::Failed => {
-            let advice = "If only the manager is down, the nodes still serve keys: name one, as in --manager NODE:7401.\n\
-                          Otherwise name another address with --manager HOST[:PORT], or start a cluster with 'gtstore dev'.";
+            let advice = "If only the manager is down, the nodes still serve keys: name one, as in \
+                          --manager NODE:7401.\n\
+                          Otherwise name another address with --manager HOST[:PORT], or start a cluster with \
+                          'gtstore dev'.";
             Err(Failure::new(exit_of(&error), format!("{error}\n{advice}")))
         }
         Err(error) => Err(error.into()),
