@@ -1,5 +1,5 @@
 //! What Tab offers, at the prompt and in bash, zsh and fish. It all comes from the table of commands: the values of an
-//! option are those that the help shows after it.
+//! option are those that the help shows after it. The servers' options come from their table of settings.
 
 use super::ask::ask_table;
 use super::commands::{self, GLOBAL_OPTIONS, KEYSPACE, Opt, Spec};
@@ -10,6 +10,7 @@ use super::{arguments, help, words};
 use crate::client::{Store, StoreOptions};
 use crate::limits::cli::HINT_TIMEOUT_MS;
 use crate::shell::args;
+use crate::shell::settings::Server;
 use std::io::Write;
 
 /// The argument with which a shell's script asks. It is followed by the line up to the cursor.
@@ -36,8 +37,9 @@ impl Offer {
 /// Answers a shell's script: a line for each word, with a tab before its description, or the line `:files`.
 pub(super) fn print(out: &mut dyn Write, globals: &Globals, line: &str) -> CommandResult {
     let Some((before, word)) = split(line) else { return Ok(()) };
-    // The first word is the program.
-    match offer(&globals.store, before.get(1..).unwrap_or_default(), word) {
+    let Some((program, before)) = before.split_first() else { return Ok(()) };
+    let server = Server::BOTH.into_iter().find(|server| program.ends_with(server.name()));
+    match server.map_or_else(|| offer(&globals.store, before, word), |server| of_server(server, before)) {
         Offer::Files => writeln!(out, ":files")?,
         Offer::Words(words) => {
             for (offered, about) in words.iter().filter(|offered| offered.0.starts_with(word)) {
@@ -85,6 +87,20 @@ pub(super) fn offer(cluster: &StoreOptions, before: &[String], word: &str) -> Of
         (None, Some(spec), _) => of_placeholder(spec.usage),
         (None, None, _) => Offer::nothing(),
     }
+}
+
+/// What may follow the words `before` on a server's command line, which has only options.
+fn of_server(server: Server, before: &[String]) -> Offer {
+    let open =
+        server.described().find(|setting| setting.flag.is_some() && setting.flag.as_ref() == before.last());
+    if let Some(hint) = open.and_then(|setting| setting.hint) {
+        return of_placeholder(&hint);
+    }
+    let first_clause =
+        |help: &str| help.split([';', ':']).flat_map(|part| part.split(". ")).take(1).collect();
+    let flags = server.described().filter_map(|setting| Some((setting.flag?, first_clause(&setting.help))));
+    let usual = [("--help", "print the help"), ("--version", "print the version")];
+    Offer::Words(flags.chain(usual.map(|(flag, about)| (flag.to_owned(), about.to_owned()))).collect())
 }
 
 fn first_words<const N: usize>(more: [(String, String); N]) -> Offer {
@@ -143,6 +159,12 @@ mod tests {
             ("gtstore put k --file ", ":files"),
             ("gtstore dev --data-dir d", ":files"),
             ("gtstore import ", ":files"),
+            ("gtstore-manager --evict", "--evict-after --evict-single-copies"),
+            ("gtstore-storage --evict", ""),
+            ("/usr/bin/gtstore-manager --open --profile ", "default gtstore"),
+            ("gtstore-storage --config ", ":files"),
+            ("gtstore-storage --http ", "off"),
+            ("gtstore-storage --invit", "--invitation-file"),
             ("gtstore get ", ""),
             ("gtstore put 'a --", ""),
             ("gtstore get k -k ", ""),

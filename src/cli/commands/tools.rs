@@ -1,6 +1,7 @@
 //! `completions` and `man`: table entries, argument parsers, help texts, and the scripts for the shells.
 //!
-//! A script only passes the typed line to `gtstore __complete`, so it needs no change when commands do.
+//! A script only passes the typed line to `gtstore __complete`, so it needs no change when commands do. For a server
+//! it asks the `gtstore` beside it.
 
 use super::Spec;
 use crate::cli::arguments::Arguments;
@@ -39,21 +40,23 @@ fn completions(given: &Arguments<'_>) -> Result<Command, Failure> {
     }
 }
 
-const BASH: &str = r#"# Completion of gtstore for bash.
+const BASH: &str = r#"# Completion of gtstore and its servers for bash.
 _gtstore() {
-    local word
+    local word program=${1/#\~/$HOME}
+    program=${program%-manager}
     COMPREPLY=()
     while IFS=$'\t' read -r word _; do
         if [[ $word == :files ]]; then compopt -o default; else COMPREPLY+=("$word"); fi
-    done < <("${1/#\~/$HOME}" __complete "${COMP_LINE:0:COMP_POINT}" 2>/dev/null)
+    done < <("${program%-storage}" __complete "${COMP_LINE:0:COMP_POINT}" 2>/dev/null)
 }
-complete -F _gtstore gtstore
+complete -F _gtstore gtstore gtstore-manager gtstore-storage
 "#;
 
-const ZSH: &str = r#"#compdef gtstore
+const ZSH: &str = r#"#compdef gtstore gtstore-manager gtstore-storage
 _gtstore() {
     local -a found
-    found=(${(f)"$(${~words[1]} __complete "${words[1,CURRENT-1]} $PREFIX" 2>/dev/null)"})
+    local program=${${words[1]%-manager}%-storage}
+    found=(${(f)"$(${~program} __complete "${words[1,CURRENT-1]} $PREFIX" 2>/dev/null)"})
     if [[ $found == :files ]]; then
         _files
     else
@@ -61,12 +64,16 @@ _gtstore() {
         _describe gtstore found
     fi
 }
-if [[ $funcstack[1] == _gtstore ]]; then _gtstore "$@"; else compdef _gtstore gtstore; fi
+if [[ $funcstack[1] == _gtstore ]]; then
+    _gtstore "$@"
+else
+    compdef _gtstore gtstore gtstore-manager gtstore-storage
+fi
 "#;
 
-const FISH: &str = r#"# Completion of gtstore for fish.
+const FISH: &str = r#"# Completion of gtstore and its servers for fish.
 function __gtstore_complete
-    set -l program (commandline -opc)[1]
+    set -l program (string replace -r -- '-(manager|storage)$' '' (commandline -opc)[1])
     set -l found ($program __complete (commandline -pc | string collect) 2>/dev/null)
     if test "$found" = :files
         __fish_complete_path (commandline -ct)
@@ -74,15 +81,19 @@ function __gtstore_complete
         string join \n -- $found
     end
 end
-complete -c gtstore -f -a '(__gtstore_complete)'
+for program in gtstore gtstore-manager gtstore-storage
+    complete -c $program -e
+    complete -c $program -f -a '(__gtstore_complete)'
+end
 "#;
 
 const COMPLETIONS_HELP: &str = "\
 gtstore completions bash|zsh|fish
 
-Prints a script with which Tab completes commands, options, their values and files. It also
-completes keyspaces, for which it asks the cluster for at most half a second. Add the line for
-your shell to the file that is named beside it; in zsh, after compinit.
+Prints a script with which Tab completes commands, options, their values and files, for gtstore,
+gtstore-manager and gtstore-storage. It also completes keyspaces, for which it asks the cluster
+for at most half a second. Add the line for your shell to the file that is named beside it; in
+zsh, after compinit.
 
   source <(gtstore completions bash)   ~/.bashrc
   source <(gtstore completions zsh)    ~/.zshrc
@@ -92,8 +103,9 @@ your shell to the file that is named beside it; in zsh, after compinit.
 const MAN_HELP: &str = "\
 gtstore man [DIR]
 
-Prints the man page gtstore(1). With DIR it writes that page there, and one for each command, as
-gtstore-put.1. They have the text of 'gtstore help'.
+Prints the man page gtstore(1). With DIR it writes that page there, one for each command, as
+gtstore-put.1, and gtstore-manager.1 and gtstore-storage.1. They have the text of 'gtstore help',
+and every setting of the servers.
 
   gtstore man | man -l -
   gtstore man ~/.local/share/man/man1

@@ -1,4 +1,4 @@
-//! `gtstore man`: the help texts as man pages, in the macros of man(7).
+//! `gtstore man`: the help texts and the servers' settings as man pages, in the macros of man(7).
 
 use super::layout::{Block, blocks};
 use super::{ABOUT, USAGE, overview, source, summary};
@@ -6,8 +6,23 @@ use crate::cli::commands;
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::screen::Screen;
 use crate::shell::console::say;
+use crate::shell::settings::Server;
 use std::io::Write;
 use std::path::Path;
+
+/// What both servers' pages say after their own summary.
+const SETTINGS: &str = "Most options are also environment variables, and keys in the TOML file of --config, \
+                        without their dashes. An option beats a variable, and that beats the file.";
+const SIGNALS: [(&str, &str); 2] = [
+    ("SIGTERM, SIGINT", "Finish the requests in flight, sync, and exit. A second signal ends it at once."),
+    ("SIGHUP", "With --config, read that file again. Without, the same as SIGTERM."),
+];
+const EXIT_CODES: [(&str, &str); 4] = [
+    ("0", "It has stopped in order, or has done what an option asked in place of serving."),
+    ("1", "It cannot start or go on, or a check has failed. Standard error says why."),
+    ("2", "An option, a variable or the file of --config is wrong."),
+    ("130", "A second signal has ended it."),
+];
 
 /// Prints gtstore(1), or writes every page into `dir`.
 pub(in crate::cli) fn run(out: &mut dyn Write, dir: Option<&str>) -> CommandResult {
@@ -27,6 +42,7 @@ pub(in crate::cli) fn run(out: &mut dyn Write, dir: Option<&str>) -> CommandResu
     pages.extend(
         commands::first_words().into_iter().map(|first| (format!("gtstore-{first}"), command_page(first))),
     );
+    pages.extend(Server::BOTH.map(|server| (server.name().to_owned(), server_page(server))));
     for (name, text) in &pages {
         let path = Path::new(dir).join(format!("{name}.1"));
         std::fs::write(&path, text).map_err(|error| failed(&path, error))?;
@@ -37,6 +53,7 @@ pub(in crate::cli) fn run(out: &mut dyn Write, dir: Option<&str>) -> CommandResu
 
 fn main_page() -> String {
     let others = commands::first_words().into_iter().map(|first| format!("gtstore-{first}"));
+    let others = Server::BOTH.map(|server| server.name().to_owned()).into_iter().chain(others);
     page("gtstore", ABOUT, &[(None, &format!("{}\n\n{}", USAGE.join("\n"), overview()))], others)
 }
 
@@ -56,11 +73,7 @@ fn page(
     parts: &[(Option<&str>, &str)],
     others: impl Iterator<Item = String>,
 ) -> String {
-    let (title, version) = (escaped(&name.to_uppercase()), env!("CARGO_PKG_VERSION"));
-    let mut lines = vec![
-        format!(".TH {title} 1 \"\" \"gtstore {version}\" \"GTStore Manual\"\n.nh\n.ad l"),
-        format!(".SH NAME\n{} \\- {}", escaped(name), escaped(about)),
-    ];
+    let mut lines = vec![head(name, about)];
     for &(title, text) in parts {
         let blocks = blocks(text);
         let (synopsis, body) =
@@ -70,9 +83,57 @@ fn page(
         lines.extend(title.is_none().then(|| ".SH DESCRIPTION".to_owned()));
         lines.extend(roff(if title.is_none() { body.get(1..).unwrap_or_default() } else { body }));
     }
-    let others: Vec<String> = others.map(|other| format!("\\fB{}\\fR(1)", escaped(&other))).collect();
-    lines.push(format!(".SH SEE ALSO\n{}\n", others.join(",\n")));
+    lines.push(see_also(others));
     lines.join("\n")
+}
+
+/// The page of a server, from its table of settings and the examples of its `--help`.
+fn server_page(server: Server) -> String {
+    let (name, program) = (server.name(), server.program());
+    let about = program.summary.split('.').next().unwrap_or_default();
+    let mut lines = vec![
+        head(name, about),
+        format!(".SH SYNOPSIS\n\\fB{}\\fR [OPTIONS]", escaped(name)),
+        format!(".SH DESCRIPTION\n{}", escaped(&format!("{name} {}", program.summary.replace('\n', " ")))),
+        format!(".PP\n{}\n.SH OPTIONS", escaped(SETTINGS)),
+    ];
+    for setting in server.described() {
+        let hint = setting.hint.unwrap_or_default();
+        let term = match setting.flag {
+            Some(flag) => format!("{flag} {hint}"),
+            None => format!("{} = {hint} (no option)", setting.name),
+        };
+        lines.push(item(term.trim_end(), &format!("{}.", setting.help)));
+        lines.extend(setting.facts.iter().map(|fact| format!(".br\n{}", escaped(fact))));
+    }
+    lines.extend([item("-h, --help", "print the help."), item("-V, --version", "print the version.")]);
+    for (title, items) in [("SIGNALS", &SIGNALS[..]), ("EXIT STATUS", &EXIT_CODES)] {
+        lines.push(format!(".SH {title}"));
+        lines.extend(items.iter().map(|(term, text)| item(term, text)));
+    }
+    lines.push(".SH EXAMPLES".to_owned());
+    lines.extend(program.examples.iter().map(|(line, what)| item(line, what)));
+    let others = Server::BOTH.into_iter().filter(|&other| other != server).map(Server::name);
+    lines.push(see_also(["gtstore", "gtstore-certs"].into_iter().chain(others).map(str::to_owned)));
+    lines.join("\n")
+}
+
+fn head(name: &str, about: &str) -> String {
+    let (title, version) = (escaped(&name.to_uppercase()), env!("CARGO_PKG_VERSION"));
+    format!(
+        ".TH {title} 1 \"\" \"gtstore {version}\" \"GTStore Manual\"\n.nh\n.ad l\n.SH NAME\n{} \\- {}",
+        escaped(name),
+        escaped(about)
+    )
+}
+
+fn item(term: &str, text: &str) -> String {
+    format!(".TP\n\\fB{}\\fR\n{}", escaped(term), escaped(text))
+}
+
+fn see_also(others: impl Iterator<Item = String>) -> String {
+    let others: Vec<String> = others.map(|other| format!("\\fB{}\\fR(1)", escaped(&other))).collect();
+    format!(".SH SEE ALSO\n{}\n", others.join(",\n"))
 }
 
 fn roff(blocks: &[Block<'_>]) -> Vec<String> {
@@ -90,9 +151,7 @@ fn roff(blocks: &[Block<'_>]) -> Vec<String> {
             Block::Synopsis(line) => format!(".nf\n\\fB{}\\fR\n.fi", escaped(line)),
             Block::Example(line) => format!("{start}.nf\n{}\n.fi", escaped(line)),
             Block::Prose(text) => format!("{start}{}", escaped(text)),
-            Block::Item { term, text, .. } => {
-                format!(".TP\n\\fB{}\\fR\n{}", escaped(term.trim_start()), escaped(text))
-            }
+            Block::Item { term, text, .. } => item(term.trim_start(), text),
         })
     };
     blocks.iter().zip(before).filter_map(lines).collect()

@@ -9,10 +9,12 @@
 //! | `table` | the rows |
 //! | `row` | what a row says, and the syntax and range of each kind of value |
 //! | `values` | one value for each row, with its source |
+//! | `described` | the rows in words, for man pages and completion |
 //! | `file` | the file of `--config` |
 //! | `ports` | addresses without a port, and what follows from `--host` |
 //! | `reload` | the thread that reads the file again at SIGHUP |
 
+mod described;
 mod file;
 mod ports;
 mod reload;

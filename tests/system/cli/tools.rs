@@ -26,6 +26,8 @@ fn tab_completes_commands_options_keyspaces_and_files_in_each_shell() {
         terminal.shows("<ready>");
         terminal.types(&format!("gtstore imp\t--keys\tdef\t-o js\tpack\t{show}"));
         terminal.shows("<gtstore><import><--keyspace><default><-o><json><packages.tsv>");
+        terminal.types(&format!("gtstore-manager --prof\tdef\t--conf\tpack\t{show}"));
+        terminal.shows("<gtstore-manager><--profile><default><--config><packages.tsv>");
     }
 }
 
@@ -36,6 +38,15 @@ fn every_man_page_is_formatted_without_a_warning() {
     let pages: Vec<_> =
         std::fs::read_dir(dir.path().join("man1")).unwrap().map(|page| page.unwrap().path()).collect();
     assert!(pages.len() > 30, "{pages:?}");
+    for server in [env!("CARGO_BIN_EXE_gtstore-manager"), env!("CARGO_BIN_EXE_gtstore-storage")] {
+        let page = dir.path().join("man1").join(server.rsplit('/').next().unwrap()).with_extension("1");
+        let page = std::fs::read_to_string(page).unwrap().replace("\\-", "-");
+        let help = text(&Command::new(server).arg("--help").output().unwrap().stdout);
+        let flags: Vec<_> =
+            help.lines().filter_map(|line| line.strip_prefix("        --")?.split(' ').next()).collect();
+        let missing: Vec<_> = flags.iter().filter(|flag| !page.contains(&format!("\\fB--{flag}"))).collect();
+        assert!(flags.len() > 10 && missing.is_empty(), "{server}: {missing:?} of {flags:?}");
+    }
     if installed("groff").is_none() {
         return;
     }
