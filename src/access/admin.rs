@@ -12,7 +12,7 @@ use super::user::{Token, User};
 use crate::limits::access::{
     CLIENTS_LISTED_MAX, PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX, USERS_MAX,
 };
-use crate::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, TEXT_BYTES_MAX};
+use crate::limits::{ADDR_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, TEXT_BYTES_MAX};
 use crate::types::{Dot, NodeId, Stamp, WallMs};
 use crate::version::Context;
 use crate::wire::certs::{CertsReply, CertsRequest};
@@ -134,6 +134,19 @@ pub enum AccessReply {
         /// The version of the list that has them.
         version: Version,
     },
+    /// To [`CertsRequest::Reach`].
+    Reach(Reach),
+}
+
+/// How other machines reach the manager.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Reach {
+    /// They do not: it listens on loopback.
+    Loopback,
+    /// It listens on all addresses, and has not been told its name.
+    Unnamed,
+    /// At this `HOST:PORT`.
+    At(String),
 }
 
 /// Why a request was not carried out.
@@ -273,11 +286,13 @@ enums! {
         8 => Certs { reply, version },
         9 => Clients(clients: List<CLIENTS_LISTED_MAX>),
         10 => Report(report),
+        11 => Reach(reach),
     }
     Refusal, "access refusal" {
         1 => Invalid(text: Text), 2 => Missing(text: Text), 3 => Conflict(text: Text), 4 => NotYet(text: Text),
         5 => Failed(text: Text),
     }
+    Reach, "reach" { 1 => Loopback, 2 => Unnamed, 3 => At(addr: Max<ADDR_BYTES_MAX>) }
     Link, "link" { 1 => Away, 2 => Plain, 3 => Certified(stored) }
 }
 

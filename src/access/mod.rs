@@ -25,6 +25,7 @@ mod hashes;
 pub mod lately;
 mod list;
 mod meter;
+pub mod names;
 pub(crate) mod native;
 mod need;
 pub mod registry;

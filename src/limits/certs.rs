@@ -20,8 +20,11 @@ pub const ENDS_SOON_MS: u64 = 14 * DAY_MS;
 
 /// Holders of certificates, and revocations, that the access list keeps. Each takes about 100 bytes on every server.
 pub const HOLDERS_MAX: usize = 4096;
-/// Invitations that have not expired. More than the nodes that anybody starts within their hour.
+/// Invitations that have not expired. More than the nodes that anybody starts within their hour. One for several nodes
+/// counts once for each.
 pub const INVITATIONS_MAX: usize = 1024;
+/// Nodes that one invitation is good for, which leaves room for other invitations.
+pub const INVITED_NODES_MAX: u16 = 256;
 /// Certificates that one user's holder gets in a day. Each costs a sync on every server, and a line in the audit.
 pub const USER_RENEWALS_PER_DAY_MAX: u8 = 20;
 /// Dropped users whose old certificates are remembered as invalid. Beyond this the earliest is forgotten.

@@ -8,9 +8,10 @@ use super::logging::announce;
 use super::net::NetEvent;
 use super::random;
 use super::server::{self, Server, Turn, listen};
-use super::settings::{self, Configured, Reloads, Setting, Values, table};
+use super::settings::{self, Addr, Configured, Reloads, Setting, Values, table};
 use super::tls;
 use super::web::{self, Web};
+use crate::access::admin::Reach;
 use crate::access::registry;
 use crate::gateway::{self, Hosts};
 use crate::machine::Machine;
@@ -50,6 +51,7 @@ pub fn main(args: &[String]) -> ExitCode {
 #[derive(Debug)]
 struct Settings {
     listen: SocketAddr,
+    host: Option<Addr>,
     data_dir: PathBuf,
     rep: Option<u8>,
     sectors: Option<u16>,
@@ -85,6 +87,7 @@ impl Configured for Settings {
         let hosts = certs::hosts_of(http.addrs().into_iter().chain([listen.to_string()]));
         Ok(Self {
             listen,
+            host: Addr::of_machine(values),
             data_dir: values.path(&table::DATA_DIR).unwrap_or_else(|| DATA_DIR_DEFAULT.into()),
             rep,
             sectors,
@@ -102,6 +105,17 @@ impl Configured for Settings {
         let http = self.http.addr(self.listen.port()).map(|addr| (&table::HTTP, addr.to_string()));
         let dir = self.data_dir.display().to_string();
         [(&table::LISTEN, self.listen.to_string()), (&table::DATA_DIR, dir)].into_iter().chain(http).collect()
+    }
+}
+
+impl Settings {
+    fn reach(&self, bound: SocketAddr) -> Reach {
+        match &self.host {
+            _ if bound.ip().is_loopback() => Reach::Loopback,
+            Some(host) => Reach::At(host.or_port(bound.port())),
+            None if bound.ip().is_unspecified() => Reach::Unnamed,
+            None => Reach::At(bound.to_string()),
+        }
     }
 }
 
@@ -172,7 +186,8 @@ impl Process {
         let door = Door::start(&net, &settings.data_dir, false)?;
         let exposure =
             Exposure::new(settings.is_open_meant, [addr].into_iter().chain(web.as_ref().map(Web::bound)));
-        let access = ManagerAccess::start(&settings.data_dir, &net, manager.table(), exposure)?;
+        let access =
+            ManagerAccess::start(&settings.data_dir, &net, manager.table(), exposure, settings.reach(addr))?;
         let renewal = Renewal::start(&net, vec![reached_at(addr).to_string()])?;
         let server = Server::start(net, files, reloads)?;
         announce(&format_args!("{NAME}: cluster {} listening on {addr}", identity.cluster_id));

@@ -8,7 +8,7 @@
 //! ```
 //! No private key is ever part of a message.
 
-use super::field::{Clipped, List, Max};
+use super::field::{Clipped, List, Max, Trailing};
 use super::layout::{enums, messages, structs};
 use crate::certificate::{Fingerprint, Holder};
 use crate::limits::TEXT_BYTES_MAX;
@@ -19,6 +19,9 @@ use crate::limits::certs::{
 use crate::secret::Secret;
 use crate::types::WallMs;
 use bytes::Bytes;
+
+/// What an invitation for several nodes is called.
+pub const SHARED_NAME: &str = "nodes";
 
 /// The messages of an applicant's connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -55,12 +58,14 @@ pub struct Application {
     pub hosts: Vec<String>,
     /// The key to certify: a P-256 point.
     pub public_key: Bytes,
+    /// What a node calls itself. Sent only with an invitation for several nodes.
+    pub name: Option<String>,
 }
 
 /// What a certificate is to say.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Terms {
-    /// A user's name, or a label for a server.
+    /// A user's or a server's name. Empty in an invitation for several nodes, which name themselves.
     pub name: String,
     /// Whether it is a server's.
     pub is_member: bool,
@@ -70,7 +75,7 @@ pub struct Terms {
     pub valid_ms: u64,
 }
 
-/// An invitation, as the manager keeps it.
+/// An invitation, as the manager keeps it. One for several nodes has a record for each, all with its digest.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Invited {
     /// The SHA-256 of its secret.
@@ -129,9 +134,22 @@ pub enum CertsRequest {
     Renew,
     /// Revokes certificates, or an invitation.
     Revoke(Holder),
+    /// Records an invitation for several nodes.
+    InviteNodes {
+        /// The SHA-256 of the secret.
+        digest: Fingerprint,
+        /// The certificates that it is good for, without a name.
+        terms: Terms,
+        /// How long it works.
+        within_ms: u64,
+        /// How many.
+        count: u16,
+    },
+    /// Asks how other machines reach the manager, for an invitation.
+    Reach,
 }
 
-/// The manager's records, which are the reply to every [`CertsRequest`].
+/// The manager's records, which are the reply to every [`CertsRequest`] but `Reach`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CertsReply {
     /// The fingerprint of the authority that the manager signs for; `None` if it has no authority's key.
@@ -145,10 +163,23 @@ pub struct CertsReply {
 }
 
 impl Invited {
-    /// The holder that the invitation makes. The invited party can compute it too.
+    /// The invitation's id. If it is for one party, that is also the holder that it makes, and the party can compute
+    /// it.
     #[must_use]
     pub fn holder(&self) -> Holder {
         Holder::of(self.digest)
+    }
+
+    /// Whether it is for several nodes.
+    #[must_use]
+    pub fn is_shared(&self) -> bool {
+        self.terms.name.is_empty()
+    }
+
+    /// Its name in lists and messages.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        if self.is_shared() { SHARED_NAME } else { &self.terms.name }
     }
 }
 
@@ -165,7 +196,7 @@ messages! {
 }
 
 structs! {
-    Application { invitation, is_member, hosts: Hosts, public_key: Max<PUBLIC_KEY_BYTES> }
+    Application { invitation, is_member, hosts: Hosts, public_key: Max<PUBLIC_KEY_BYTES>, name: Trailing<Name> }
     Terms { name: Name, is_member, hosts: Hosts, valid_ms }
     Invited { digest, terms, expires, used_by }
     Issued { holder, name: Name, is_member, ends, must_renew, signed }
@@ -181,5 +212,7 @@ enums! {
         2 => Invite { digest, terms, within_ms },
         3 => Renew,
         4 => Revoke(id),
+        5 => InviteNodes { digest, terms, within_ms, count },
+        6 => Reach,
     }
 }

@@ -11,6 +11,7 @@
 //! | [`Clipped`] | `String` | as `Max`; the writer truncates a longer text |
 //! | [`List`] | `Vec` | `u32` count, then the items |
 //! | [`Plain`], [`Optional`] | `Option` | a flag, then the value if the flag is 1 |
+//! | [`Trailing`] | an `Option` at the end of a message | the value, or nothing |
 //! | [`NoneIsZero`], [`NoneIsMax`] | `Option` of a number | the number, with one value reserved for `None` |
 //! | [`Plain`], or a tuple of forms | tuples | the parts in order |
 //!
@@ -49,6 +50,8 @@ pub(crate) struct Clipped<const BYTES: usize>;
 pub(crate) struct List<const COUNT: usize, Item = Plain>(PhantomData<Item>);
 /// An `Option` whose value has the form `Inner`.
 pub(crate) struct Optional<Inner>(PhantomData<Inner>);
+/// An `Option` that was added to the end of a released message. Without a value the bytes are the released ones.
+pub(crate) struct Trailing<Inner>(PhantomData<Inner>);
 /// An optional number, with `None` written as 0.
 pub(crate) struct NoneIsZero;
 /// An optional `u32`, with `None` written as `u32::MAX`.
@@ -204,6 +207,20 @@ impl<F, T: Field<F>> Field<Optional<F>> for Option<T> {
     #[inline]
     fn read(reader: &mut Reader, name: &'static str) -> Result<Self, DecodeError> {
         Ok(if reader.bool(name)? { Some(T::read(reader, name)?) } else { None })
+    }
+}
+
+impl<F, T: Field<F>> Field<Trailing<F>> for Option<T> {
+    const BYTES_MIN: usize = 0;
+
+    fn write(&self, out: &mut Writer) {
+        if let Some(value) = self {
+            value.write(out);
+        }
+    }
+
+    fn read(reader: &mut Reader, name: &'static str) -> Result<Self, DecodeError> {
+        (reader.left() > 0).then(|| T::read(reader, name)).transpose()
     }
 }
 

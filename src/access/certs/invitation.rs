@@ -1,9 +1,10 @@
 //! The text of an invitation: all that a node or user needs to get its first certificate.
 //!
 //! ```text
-//! gtsi_ base64url( for a node? 1 | authority's fingerprint 32 | secret 32 | manager's addresses | crc32c 4 )
+//! gtsi_ base64url( kind 1 | authority's fingerprint 32 | secret 32 | manager's addresses | crc32c 4 )
 //! ```
-//! The fingerprint lets the invited party recognise the manager before it sends the secret.
+//! The kind is 0 for a user, 1 for a node, and 2 for several nodes. The fingerprint lets the invited party
+//! recognise the manager before it sends the secret.
 
 use crate::certificate::{Fingerprint, Holder};
 use crate::secret::Secret;
@@ -19,6 +20,8 @@ const PREFIX: &str = "gtsi_";
 pub struct Invitation {
     /// Whether it is for a node.
     pub is_member: bool,
+    /// Whether it is for several nodes, each of which names itself.
+    pub is_shared: bool,
     /// The fingerprint of the authority that has signed the manager's certificate.
     pub authority: Fingerprint,
     /// Where the manager is; several addresses are tried in turn.
@@ -30,7 +33,7 @@ impl Invitation {
     /// An invitation whose secret is these random bytes.
     #[must_use]
     pub fn new(is_member: bool, authority: Fingerprint, managers: Vec<String>, chance: [u8; 32]) -> Self {
-        Self { is_member, authority, managers, secret: Secret::new(hex(&chance)) }
+        Self { is_member, is_shared: false, authority, managers, secret: Secret::new(hex(&chance)) }
     }
 
     /// What the invited party sends to the manager.
@@ -45,7 +48,7 @@ impl Invitation {
         digest_of(&self.secret)
     }
 
-    /// The holder in the certificate that it is good for.
+    /// Its id. Unless it is shared, also the holder in the certificate that it is good for.
     #[must_use]
     pub fn holder(&self) -> Holder {
         Holder::of(self.digest())
@@ -56,8 +59,8 @@ impl Invitation {
     pub fn text(&self) -> Secret {
         let secret = from_hex(self.secret.expose().as_bytes()).unwrap_or_default();
         let managers = self.managers.join(",");
-        let mut bytes =
-            [&[u8::from(self.is_member)][..], &self.authority.0, &secret, managers.as_bytes()].concat();
+        let kind = if self.is_shared { 2 } else { u8::from(self.is_member) };
+        let mut bytes = [&[kind][..], &self.authority.0, &secret, managers.as_bytes()].concat();
         bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
         Secret::new(format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(bytes)))
     }
@@ -72,7 +75,10 @@ impl Invitation {
         let (chance, managers) = bytes.split_first_chunk()?;
         let managers = std::str::from_utf8(managers).ok().filter(|text| !text.contains(char::is_control))?;
         let managers = managers.split(',').map(str::to_owned).collect();
-        Some(Self::new(*kind == 1, Fingerprint(*authority), managers, *chance))
+        Some(Self {
+            is_shared: *kind == 2,
+            ..Self::new(*kind > 0, Fingerprint(*authority), managers, *chance)
+        })
     }
 }
 

@@ -5,6 +5,9 @@
 //!               |                |
 //!               +---- revoke ----+--> revoked
 //! ```
+//! An invitation for several nodes is one record for each, so a use is counted by the same write that records its
+//! certificate. Each node is a holder of its own, which outlasts the invitation.
+//!
 //! A certificate need not be recorded to be valid: `certs init` and other authorities sign without the manager.
 //! Ended holders and revocations are removed only to make room, so that a clock that jumps ahead revives nothing.
 
@@ -12,11 +15,11 @@ use super::invitation::digest_of;
 use crate::certificate::{Certificate, Fingerprint, Holder, Lapse, MEMBER_NAME};
 use crate::limits::certs::{
     AUTHORITY_VALID_MS, BACKDATE_MS, COMMON_NAME_BYTES_MAX, DAY_MS, DROPPED_MAX, HOLDERS_MAX, HOST_BYTES_MAX,
-    HOSTS_MAX, INVITATIONS_MAX, USER_RENEWALS_PER_DAY_MAX, VALID_MS_MIN,
+    HOSTS_MAX, INVITATIONS_MAX, INVITED_NODES_MAX, USER_RENEWALS_PER_DAY_MAX, VALID_MS_MIN,
 };
 use crate::secret::Secret;
 use crate::types::WallMs;
-use crate::wire::certs::{Application, CertsReply, Invited, Issued, Name, Revoked, Terms};
+use crate::wire::certs::{Application, CertsReply, Invited, Issued, Name, Revoked, SHARED_NAME, Terms};
 use crate::wire::field::{List, Plain};
 use crate::wire::layout::structs;
 use rustls::pki_types::ServerName;
@@ -47,6 +50,8 @@ pub struct Grant {
     pub terms: Terms,
     /// The further hosts that its server has asked for.
     pub own_hosts: Vec<String>,
+    /// The id of the invitation that it is made for; `None` for a renewal.
+    pub invitation: Option<Holder>,
 }
 
 impl Grant {
@@ -60,7 +65,7 @@ impl Grant {
             hosts: old.hosts.iter().filter(|host| !old.own_hosts.contains(host)).cloned().collect(),
             valid_ms: valid_ms.clamp(VALID_MS_MIN, AUTHORITY_VALID_MS),
         };
-        Some(Self { holder: old.holder?, terms, own_hosts: old.own_hosts.clone() })
+        Some(Self { holder: old.holder?, terms, own_hosts: old.own_hosts.clone(), invitation: None })
     }
 
     /// Replaces a server's own hosts with the valid ones of `asked`, unless that is empty. A user gets none.
@@ -99,14 +104,41 @@ impl Ledger {
         now: WallMs,
     ) -> Result<(), String> {
         check_terms(&terms)?;
-        if self.invited.iter().any(|invited| invited.digest == digest) {
+        self.add_invited(&Invited { digest, terms, expires, used_by: None }, 1, now)
+    }
+
+    /// Records an invitation for `count` nodes, each of which names itself. The name in `terms` is ignored.
+    ///
+    /// # Errors
+    /// As for [`invite`](Self::invite).
+    pub fn invite_nodes(
+        &mut self,
+        (digest, count): (Fingerprint, u16),
+        terms: Terms,
+        expires: WallMs,
+        now: WallMs,
+    ) -> Result<(), String> {
+        if !terms.is_member || !(1..=INVITED_NODES_MAX).contains(&count) {
+            return Err(format!("such an invitation is for 1 to {INVITED_NODES_MAX} nodes"));
+        }
+        check_terms(&Terms { name: SHARED_NAME.to_owned(), ..terms.clone() })?;
+        let terms = Terms { name: String::new(), ..terms };
+        self.add_invited(&Invited { digest, terms, expires, used_by: None }, count.into(), now)
+    }
+
+    fn add_invited(&mut self, new: &Invited, count: usize, now: WallMs) -> Result<(), String> {
+        if self.invited.iter().any(|invited| invited.digest == new.digest) {
             return Ok(());
         }
         self.invited.retain(|invited| invited.expires > now);
-        if self.invited.len() >= INVITATIONS_MAX {
-            return Err(format!("{INVITATIONS_MAX} invitations have not expired yet, which is the limit"));
+        if self.invited.len() + count > INVITATIONS_MAX {
+            return Err(format!(
+                "{} invitations have not expired yet, and {INVITATIONS_MAX} is the limit. One for several nodes counts \
+                 for each",
+                self.invited.len()
+            ));
         }
-        self.invited.push(Invited { digest, terms, expires, used_by: None });
+        self.invited.extend(std::iter::repeat_n(new, count).cloned());
         Ok(())
     }
 
@@ -124,8 +156,12 @@ impl Ledger {
         let (issued, today) = (self.record(&grant, grant.ends(now), now)?, now.0 / DAY_MS);
         let before = if issued.signed.0 == today { issued.signed.1 } else { 0 };
         (issued.signed, issued.must_renew) = ((today, before.saturating_add(1)), false);
-        for invited in self.invited.iter_mut().filter(|invited| invited.holder() == grant.holder) {
-            invited.used_by.get_or_insert(Fingerprint::of(&application.public_key));
+        let (id, key) = (grant.invitation.unwrap_or(grant.holder), Fingerprint::of(&application.public_key));
+        // Records are used in order, so the key's own comes before any free one.
+        let is_its =
+            |invited: &&mut Invited| invited.holder() == id && invited.used_by.is_none_or(|it| it == key);
+        if let Some(invited) = self.invited.iter_mut().find(is_its) {
+            invited.used_by = Some(key);
         }
         Ok(grant)
     }
@@ -190,7 +226,7 @@ impl Ledger {
         let issued = self.issued.extract_if(.., |issued| issued.holder == id).last();
         let (name, ends) = match (issued, invited) {
             (Some(issued), _) => (issued.name, Some(issued.ends)),
-            (None, Some(invited)) => (invited.terms.name, Some(invited.expires)),
+            (None, Some(invited)) => (invited.name().to_owned(), Some(invited.expires)),
             (None, None) => (String::new(), None),
         };
         self.revoked.push(Revoked { id, name, ends });
@@ -311,17 +347,28 @@ impl Ledger {
     ) -> Result<Grant, String> {
         let (digest, key) = (digest_of(secret), Fingerprint::of(&application.public_key));
         // The time that this search takes can only betray a hash.
-        let invited = self.invited.iter().find(|invited| invited.digest == digest);
-        let invited = invited.ok_or("the invitation is not known: it was revoked, or has expired")?;
-        let grant = Grant { holder: invited.holder(), terms: invited.terms.clone(), own_hosts: Vec::new() };
-        let name = &invited.terms.name;
-        if invited.used_by.is_some_and(|first| first != key) {
-            return Err(format!("the invitation for '{name}' has been used already"));
+        let records = || self.invited.iter().filter(|invited| invited.digest == digest);
+        let invited =
+            records().next().ok_or("the invitation is not known: it was revoked, or has expired")?;
+        let name = invited.name();
+        if !records().any(|invited| invited.used_by.is_none_or(|first| first == key)) {
+            return Err(match records().count() {
+                1 => format!("the invitation for '{name}' has been used already"),
+                count => format!("the invitation has been used already by all of its {count} nodes"),
+            });
         }
         if invited.expires <= now {
             return Err(format!("the invitation for '{name}' has expired"));
         }
-        if self.is_revoked(grant.holder) {
+        let (id, terms) = (invited.holder(), invited.terms.clone());
+        let mut grant = Grant { holder: id, terms, own_hosts: Vec::new(), invitation: Some(id) };
+        if invited.is_shared() {
+            grant.holder = Holder::of(Fingerprint::of(&[digest.0, key.0].concat()));
+            // A key that asks again gets the name that it was given.
+            let given = self.holder(grant.holder).map(|issued| issued.name.clone());
+            grant.terms.name = given.map_or_else(|| own_name(application), Ok)?;
+        }
+        if self.is_revoked(id) || self.is_revoked(grant.holder) {
             return Err(format!("the invitation for '{name}' was revoked"));
         }
         match (grant.terms.is_member, application.is_member) {
@@ -348,6 +395,19 @@ fn has_room<T>(records: &mut Vec<T>, max: usize, has_ended: impl Fn(&T) -> bool)
         records.retain(|record| !has_ended(record));
     }
     records.len() < max
+}
+
+/// The name that a node asks for. No administrator has seen it, so it must be as harmless as a host name.
+fn own_name(application: &Application) -> Result<String, String> {
+    let name =
+        application.name.clone().ok_or("the invitation is for several nodes: give it to gtstore-storage")?;
+    let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b".-_".contains(&byte);
+    if !name.bytes().all(is_plain) || name.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Err(
+            "a node's name is no number, and has only small letters, digits, '.', '-' and '_'".to_owned()
+        );
+    }
+    Ok(name)
 }
 
 fn check_terms(terms: &Terms) -> Result<(), String> {

@@ -25,6 +25,7 @@ fn application(invitation: &Invitation, key: u8) -> Application {
         is_member: invitation.is_member,
         hosts: vec!["n1.example".to_owned(), "no host".to_owned()],
         public_key: vec![key; 65].into(),
+        name: invitation.is_shared.then(|| format!("db{key}")),
     }
 }
 
@@ -50,8 +51,13 @@ fn join(ledger: &mut Ledger, name: &str, is_member: bool, chance: u8) -> Certifi
 }
 
 fn renew(ledger: &mut Ledger, old: &Certificate, now: WallMs) -> Result<Certificate, String> {
-    let application =
-        Application { invitation: None, is_member: true, hosts: Vec::new(), public_key: vec![9; 65].into() };
+    let application = Application {
+        invitation: None,
+        is_member: true,
+        hosts: Vec::new(),
+        public_key: vec![9; 65].into(),
+        name: None,
+    };
     ledger.grant(&application, Some(old), now).map(|grant| signed(&grant, now))
 }
 
@@ -62,6 +68,70 @@ fn an_invitation_survives_copying_and_no_damage() {
     assert_eq!(format!(" {text}\n").parse(), Ok(invitation.clone()));
     assert!((0..text.len()).all(|end| text[..end].parse::<Invitation>().is_err()));
     assert!(!format!("{invitation:?}").contains(invitation.secret().expose()));
+}
+
+fn invite_nodes(ledger: &mut Ledger, count: u16, chance: u8) -> Result<Invitation, String> {
+    let mut invitation = Invitation::new(true, Fingerprint([7; 32]), vec!["m:1".to_owned()], [chance; 32]);
+    invitation.is_shared = true;
+    let terms = Terms { name: String::new(), is_member: true, hosts: Vec::new(), valid_ms: DAY_MS };
+    ledger.invite_nodes((invitation.digest(), count), terms, later(1000), NOW).map(|()| invitation)
+}
+
+#[test]
+fn a_shared_invitation_serves_its_count_of_keys_however_often_requests_are_repeated() {
+    let mut ledger = Ledger::default();
+    let invitation = invite_nodes(&mut ledger, 2, 1).unwrap();
+    assert_eq!(invitation.text().expose().parse(), Ok(invitation.clone()));
+    let first = ledger.grant(&application(&invitation, 1), None, NOW).unwrap();
+    let renamed = Application { name: Some("other".to_owned()), ..application(&invitation, 1) };
+    assert_eq!(ledger.grant(&renamed, None, NOW).as_ref(), Ok(&first));
+    renew(&mut ledger, &signed(&first, NOW), NOW).unwrap();
+    invite_nodes(&mut ledger, 2, 1).unwrap();
+    assert_eq!(ledger.reply(None, NOW).invited.len(), 1, "neither a repeat nor a renewal counts");
+
+    let second = ledger.grant(&application(&invitation, 2), None, NOW).unwrap();
+    assert_eq!([&first.terms.name, &second.terms.name], ["db1", "db2"]);
+    assert!(first.holder != second.holder && first.holder != invitation.holder());
+    assert!(
+        ledger.grant(&application(&invitation, 3), None, NOW).unwrap_err().contains("all of its 2 nodes")
+    );
+    assert_eq!(ledger.grant(&application(&invitation, 2), None, NOW), Ok(second));
+    assert!(ledger.grant(&application(&invitation, 2), None, later(1000)).unwrap_err().contains("expired"));
+}
+
+#[test]
+fn a_shared_invitation_and_its_nodes_are_revoked_each_by_itself() {
+    let mut ledger = Ledger::default();
+    let invitation = invite_nodes(&mut ledger, 5, 1).unwrap();
+    let [first, second] =
+        [1, 2].map(|key| signed(&ledger.grant(&application(&invitation, key), None, NOW).unwrap(), NOW));
+    ledger.revoke(first.id(), NOW).unwrap();
+    assert!(ledger.grant(&application(&invitation, 1), None, NOW).unwrap_err().contains("revoked"));
+    ledger.grant(&application(&invitation, 3), None, NOW).unwrap();
+
+    ledger.revoke(invitation.holder(), NOW).unwrap();
+    invite_nodes(&mut ledger, 5, 1).unwrap();
+    assert!(ledger.grant(&application(&invitation, 4), None, NOW).unwrap_err().contains("revoked"));
+    assert_eq!((ledger.refusal(&first).is_some(), ledger.refusal(&second)), (true, None));
+}
+
+#[test]
+fn a_shared_invitation_is_bounded_and_a_refused_application_uses_none_of_it() {
+    let mut ledger = Ledger::default();
+    assert!(invite_nodes(&mut ledger, 0, 1).is_err() && invite_nodes(&mut ledger, 257, 1).is_err());
+    let invitation = invite_nodes(&mut ledger, 1, 1).unwrap();
+    for name in [None, Some(""), Some("7"), Some("a b"), Some("\u{1b}[2J")] {
+        let named = Application { name: name.map(str::to_owned), ..application(&invitation, 1) };
+        assert!(ledger.grant(&named, None, NOW).is_err(), "{name:?}");
+    }
+    assert!(
+        ledger.grant(&Application { is_member: false, ..application(&invitation, 1) }, None, NOW).is_err()
+    );
+    ledger.grant(&application(&invitation, 2), None, NOW).unwrap();
+    assert_eq!(
+        [2, 3, 4, 5].map(|chance| invite_nodes(&mut ledger, 256, chance).is_ok()),
+        [true, true, true, false]
+    );
 }
 
 #[test]
@@ -192,7 +262,8 @@ fn a_renewal_replaces_the_hosts_of_the_server_and_keeps_those_of_the_administrat
     let (mut node, user) = (join(&mut ledger, "n1", true, 1), join(&mut ledger, "ann", false, 2));
     node.hosts.insert(0, "given.example".to_owned());
     let hosts = ["new.example", "given.example"].map(str::to_owned).to_vec();
-    let moved = Application { invitation: None, is_member: true, hosts, public_key: vec![9; 65].into() };
+    let moved =
+        Application { invitation: None, is_member: true, hosts, public_key: vec![9; 65].into(), name: None };
     let node = signed(&ledger.grant(&moved, Some(&node), NOW).unwrap(), NOW);
     assert_eq!(
         (&node.hosts[..], &node.own_hosts[..]),

@@ -2,8 +2,9 @@
 
 use super::{date, failed, kind};
 use crate::access::Version;
-use crate::access::admin::{AccessReply, AccessRequest};
+use crate::access::admin::{AccessReply, AccessRequest, Reach};
 use crate::access::certs::Invitation;
+use crate::access::names::is_loopback;
 use crate::certificate::{Fingerprint, Holder};
 use crate::cli::access::{self, Changed};
 use crate::cli::exit::{CommandResult, Exit, Failure};
@@ -18,7 +19,7 @@ use crate::shell::clock::Clock;
 use crate::shell::console::say;
 use crate::shell::random;
 use crate::shell::tls::{CERT_FILE, locate};
-use crate::text::human_span;
+use crate::text::{counted, human_span};
 use crate::types::WallMs;
 use crate::wire::certs::{CertsReply, CertsRequest};
 use serde_json::Value;
@@ -38,6 +39,8 @@ struct Record {
     is_member: Option<bool>,
     state: &'static str,
     ends: Option<WallMs>,
+    /// How many more nodes may use an invitation for several.
+    uses_left: Option<usize>,
 }
 
 /// `certs invite`. Standard output has the invitation alone, so that a script can capture it.
@@ -62,21 +65,24 @@ pub(super) fn invite(
             ("name", name.clone().into()),
             ("kind", kind(invitation.is_member).into()),
             ("id", invitation.holder().to_string().into()),
+            ("uses", asked.nodes.unwrap_or(1).into()),
         ];
         return Ok(print_json(out, object(fields))?);
     }
     writeln!(out, "{}", text.expose())?;
     out.flush()?;
     if format == Format::Table && io::stdout().is_terminal() {
-        let (within, manager) = (human_span(asked.within_ms / 1000), invitation.managers.join(","));
+        let within = human_span(asked.within_ms / 1000);
+        let uses =
+            asked.nodes.map_or("once".to_owned(), |count| format!("for {}", counted(count.into(), "node")));
         let next = if invitation.is_member {
-            format!(
-                "With it in ${INVITATION_VARIABLE}, start:\n\n    gtstore-storage --tls DIR --manager {manager}"
-            )
+            let host =
+                if invitation.managers.iter().all(|addr| is_loopback(addr)) { "" } else { " --host MACHINE" };
+            format!("With it in ${INVITATION_VARIABLE}, start:\n\n    gtstore-storage --tls DIR{host}")
         } else {
             format!("{name} runs this, and pastes it:\n\n    gtstore certs join")
         };
-        say(format_args!("\nThis invitation is a secret, and works once within {within}. {next}"));
+        say(format_args!("\nThis invitation is a secret, and works {uses} within {within}. {next}"));
     }
     Ok(())
 }
@@ -92,11 +98,35 @@ pub(in crate::cli) fn new_invitation(store: &mut Store, asked: &Invite) -> Resul
     for half in chance.chunks_exact_mut(16) {
         half.copy_from_slice(&random::id()?.to_le_bytes());
     }
-    let managers = asked.at.clone().unwrap_or_else(|| store.options().addrs.clone());
-    let invitation = Invitation::new(asked.terms.is_member, authority, managers, chance);
-    let (digest, terms) = (invitation.digest(), asked.terms.clone());
-    ask(store, CertsRequest::Invite { digest, terms, within_ms: asked.within_ms })?;
+    let managers = asked.at.clone().unwrap_or_else(|| managers(store));
+    let mut invitation = Invitation::new(asked.terms.is_member, authority, managers, chance);
+    invitation.is_shared = asked.nodes.is_some();
+    let (digest, terms, within_ms) = (invitation.digest(), asked.terms.clone(), asked.within_ms);
+    let request = match asked.nodes {
+        Some(count) => CertsRequest::InviteNodes { digest, terms, within_ms, count },
+        None => CertsRequest::Invite { digest, terms, within_ms },
+    };
+    ask(store, request)?;
     Ok(invitation)
+}
+
+/// Where the receiver of an invitation is to look for the manager: where this command does. A loopback address is of no
+/// use elsewhere, so the manager's own comes first then. The loopback address stays, since it may be a mapped port.
+fn managers(store: &mut Store) -> Vec<String> {
+    let mut addrs = store.options().addrs.clone();
+    if addrs.iter().all(|addr| is_loopback(addr)) {
+        match access::ask(store, &Target::Manager, &AccessRequest::Certs(CertsRequest::Reach)) {
+            Ok(AccessReply::Reach(Reach::At(addr))) => addrs.insert(0, addr),
+            Ok(AccessReply::Reach(Reach::Unnamed)) => say(format_args!(
+                "warning: the invitation names the manager as {}, which works only on this machine. For another, \
+                 invite with --at HOST, or start the manager with --host NAME",
+                addrs.join(",")
+            )),
+            // An older manager does not know the request.
+            Ok(_) | Err(_) => {}
+        }
+    }
+    addrs
 }
 
 /// `certs list`.
@@ -221,13 +251,15 @@ fn records(reply: CertsReply) -> Vec<Record> {
             (false, false) => "valid",
         },
         ends: Some(issued.ends),
+        uses_left: None,
     });
-    let invited = reply.invited.into_iter().map(|invited| Record {
-        id: invited.holder(),
-        name: invited.terms.name,
-        is_member: Some(invited.terms.is_member),
+    let invited = reply.invited.chunk_by(|one, other| one.digest == other.digest).map(|uses| Record {
+        id: uses[0].holder(),
+        name: uses[0].name().to_owned(),
+        is_member: Some(uses[0].terms.is_member),
         state: "invited",
-        ends: Some(invited.expires),
+        ends: Some(uses[0].expires),
+        uses_left: uses[0].is_shared().then_some(uses.len()),
     });
     let revoked = reply.revoked.into_iter().map(|revoked| Record {
         id: revoked.id,
@@ -235,6 +267,7 @@ fn records(reply: CertsReply) -> Vec<Record> {
         is_member: None,
         state: "revoked",
         ends: revoked.ends,
+        uses_left: None,
     });
     issued.chain(invited).chain(revoked).collect()
 }
@@ -250,9 +283,20 @@ fn print(out: &mut dyn Write, format: Format, records: &[Record]) -> CommandResu
         ]
     };
     if format == Format::Json {
-        let json = |record| Value::from(object(fields(record).map(|(name, text)| (name, text.into()))));
+        let json = |record: &Record| {
+            let mut json = object(fields(record).map(|(name, text)| (name, text.into())));
+            json.insert("uses_left".to_owned(), record.uses_left.into());
+            Value::from(json)
+        };
         return Ok(print_json(out, records.iter().map(json).collect::<Value>())?);
     }
-    let rows = records.iter().map(|record| fields(record).map(|(_, text)| cell(text)).to_vec()).collect();
+    let row = |record: &Record| {
+        let mut row = fields(record).map(|(_, text)| cell(text)).to_vec();
+        if let Some(left) = record.uses_left.filter(|_| format == Format::Table) {
+            row[2] += &format!(", {left} left");
+        }
+        row
+    };
+    let rows = records.iter().map(row).collect();
     Ok(print_rows(out, format, &["Name", "Kind", "State", "Ends", "Id"], &[], rows)?)
 }

@@ -6,11 +6,11 @@ use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
 use crate::cli::options::{CertsAction, Command, Invite};
 use crate::limits::certs::{
-    AUTHORITY_VALID_MS, COMMON_NAME_BYTES_MAX, HOSTS_MAX, INVITATION_MS, MEMBER_VALID_MS, USER_VALID_MS,
-    VALID_MS_MIN,
+    AUTHORITY_VALID_MS, COMMON_NAME_BYTES_MAX, HOSTS_MAX, INVITATION_MS, INVITED_NODES_MAX, MEMBER_VALID_MS,
+    USER_VALID_MS, VALID_MS_MIN,
 };
 use crate::shell::args;
-use crate::wire::certs::Terms;
+use crate::wire::certs::{SHARED_NAME, Terms};
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {
@@ -26,8 +26,8 @@ pub(super) const COMMANDS: &[Spec] = &[
     },
     Spec {
         name: "certs invite",
-        usage: "node|user NAME",
-        summary: "an invitation that is good for one certificate",
+        usage: "node|user NAME, nodes N",
+        summary: "an invitation to get a certificate",
         options: &[value("host"), value("valid"), value("expires"), value("at")],
         parse: invite,
         help: CERTS_HELP,
@@ -85,13 +85,20 @@ pub(super) const COMMANDS: &[Spec] = &[
 fn invite(given: &Arguments<'_>) -> Result<Command, Failure> {
     let [kind, name] = given.exactly()?;
     let (is_member, usual_ms) = match kind.as_str() {
-        "node" => (true, MEMBER_VALID_MS),
+        "node" | "nodes" => (true, MEMBER_VALID_MS),
         "user" => (false, USER_VALID_MS),
         _ => return Err(given.wrong()),
     };
     let valid_ms = given.span_ms("valid")?.unwrap_or(usual_ms);
-    let terms = Terms { name, is_member, hosts: hosts(given)?, valid_ms };
     let wrong = |text: &str| Err(Failure::usage_of("certs", text));
+    let (name, nodes) = match name.parse() {
+        _ if kind != "nodes" => (name, None),
+        Ok(count @ 1..=INVITED_NODES_MAX) => (SHARED_NAME.to_owned(), Some(count)),
+        Ok(_) | Err(_) => {
+            return wrong(&format!("'invite nodes' takes their number, 1 to {INVITED_NODES_MAX}"));
+        }
+    };
+    let terms = Terms { name, is_member, hosts: hosts(given)?, valid_ms };
     if !(1..=COMMON_NAME_BYTES_MAX).contains(&terms.name.len()) {
         return wrong(&format!("a name has 1 to {COMMON_NAME_BYTES_MAX} bytes"));
     }
@@ -102,7 +109,7 @@ fn invite(given: &Arguments<'_>) -> Result<Command, Failure> {
         return wrong("--host is for nodes: a user's certificate has no host names");
     }
     let within_ms = given.span_ms("expires")?.unwrap_or(INVITATION_MS);
-    Ok(Command::Certs(CertsAction::Invite(Invite { terms, within_ms, at: at(given)? })))
+    Ok(Command::Certs(CertsAction::Invite(Invite { terms, nodes, within_ms, at: at(given)? })))
 }
 
 fn at_most_one(given: &Arguments<'_>) -> Result<Option<String>, Failure> {
@@ -128,6 +135,7 @@ const CERTS_HELP: &str = "\
 gtstore certs init DIR [--host NAMES] [--admin]
 gtstore certs invite node NAME [--host NAMES] [--valid 90d] [--expires 1h]
                                [--at HOST:PORT]
+gtstore certs invite nodes COUNT [the same options]
 gtstore certs invite user NAME [--valid 365d] [--expires 1h] [--at HOST:PORT]
 gtstore certs join [DIR] [--at HOST:PORT] [--yes]
 gtstore certs list
@@ -149,6 +157,8 @@ or about to expire. With --admin it also replaces a DIR/admin that is missing or
 
 'invite' prints an invitation. It is a secret, and works once. Its receiver makes a key, and the
 manager signs it: no key travels. A user must exist first ('gtstore user add').
+'invite nodes' prints one that COUNT nodes can use. Each is named after its own --host, and uses
+it only if it has no certificate. 'revoke nodes' ends it; the nodes keep their certificates.
 
   --host NAMES     names and addresses by which browsers and Redis clients reach the server,
                    separated by commas. Its machine's name, localhost and the addresses that it

@@ -73,7 +73,7 @@ impl ManagerAccess {
         let authority = Authority::load(tls.dir()).map_err(Refusal::Failed)?;
         self.change(net, now.mono, |list| {
             let grant = list.certs.grant(application, shown, now.wall).map_err(Refusal::Conflict)?;
-            let Grant { holder, terms, own_hosts } = &grant;
+            let Grant { holder, terms, own_hosts, invitation } = &grant;
             if !terms.is_member {
                 check_user(list, &terms.name)?;
             }
@@ -83,6 +83,9 @@ impl ManagerAccess {
                 format!("{} {holder}, until {}", kind(terms.is_member), utc(grant.ends(now.wall).0));
             if !own_hosts.is_empty() {
                 detail += &format!(", for {}", own_hosts.join(" "));
+            }
+            if let Some(id) = invitation.filter(|id| id != holder) {
+                detail += &format!(", by the invitation {id}");
             }
             let entry = Entry::changed(action_of(application))
                 .user(&terms.name)
@@ -114,7 +117,11 @@ impl ManagerAccess {
         let tls = net.tls().cloned().ok_or_else(|| Refusal::Conflict(NO_USERS.to_owned()))?;
         let shown = net.proof(conn).and_then(|proof| proof.certificate);
         let authority = Authority::load(tls.dir()).map(|authority| authority.certificate.fingerprint);
-        if let (CertsRequest::Invite { .. } | CertsRequest::Renew, Err(why)) = (asked, &authority) {
+        if let (
+            CertsRequest::Invite { .. } | CertsRequest::InviteNodes { .. } | CertsRequest::Renew,
+            Err(why),
+        ) = (asked, &authority)
+        {
             return Err(Refusal::Conflict(why.clone()));
         }
         let of_init = certificate_in(&tls.dir().join(ADMIN_FOLDER)).unwrap_or_default();
@@ -149,7 +156,7 @@ fn carry_out(
     now: WallMs,
 ) -> Result<Option<Entry>, Refusal> {
     Ok(match asked {
-        CertsRequest::List => None,
+        CertsRequest::List | CertsRequest::Reach => None,
         CertsRequest::Invite { digest, terms, within_ms } => {
             if !terms.is_member {
                 check_user(list, &terms.name)?;
@@ -158,6 +165,13 @@ fn carry_out(
             list.certs.invite(*digest, terms.clone(), expires, now).map_err(Refusal::Invalid)?;
             let detail = format!("{} {} {}", kind(terms.is_member), terms.name, Holder::of(*digest));
             Some(Entry::changed("certs invite").detail(detail))
+        }
+        CertsRequest::InviteNodes { digest, terms, within_ms, count } => {
+            let expires = WallMs(now.0.saturating_add(*within_ms));
+            list.certs
+                .invite_nodes((*digest, *count), terms.clone(), expires, now)
+                .map_err(Refusal::Invalid)?;
+            Some(Entry::changed("certs invite").detail(format!("nodes {count} {}", Holder::of(*digest))))
         }
         CertsRequest::Renew => {
             list.certs.ask_to_renew(now);

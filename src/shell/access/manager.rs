@@ -2,7 +2,7 @@
 
 use super::file::ListFile;
 use super::{Exposure, is_certified};
-use crate::access::admin::{AccessReply, Change, Refusal, Standing};
+use crate::access::admin::{AccessReply, Change, Reach, Refusal, Standing};
 use crate::access::audit::Entry;
 use crate::access::caller::Caller;
 use crate::access::file::Start;
@@ -29,6 +29,7 @@ pub(in crate::shell) struct ManagerAccess {
     registry: Registry<Then>,
     file: ListFile,
     exposure: Exposure,
+    pub(super) reach: Reach,
     /// The epoch of the table whose members the registry knows.
     epoch: Epoch,
 }
@@ -40,6 +41,7 @@ impl ManagerAccess {
         net: &Net,
         table: &Table,
         exposure: Exposure,
+        reach: Reach,
     ) -> Result<Self, String> {
         let file = ListFile::new(dir, net.waker());
         let (stored, cluster_id) = (file.read()?, table.cluster_id);
@@ -65,7 +67,7 @@ impl ManagerAccess {
         exposure.warn(list.mode);
         let registry =
             Registry::new(clock::mono(), list, Origin { cluster_id, author }, members(table), Planted::NONE);
-        Ok(Self { registry, file, exposure, epoch: table.epoch })
+        Ok(Self { registry, file, exposure, reach, epoch: table.epoch })
     }
 
     /// A node has connected.

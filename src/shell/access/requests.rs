@@ -15,6 +15,7 @@ use crate::shell::door::Door;
 use crate::shell::net::Net;
 use crate::shell::tls::Tls;
 use crate::types::{ConnId, Instant, NodeId, Now, RequestId};
+use crate::wire::certs::CertsRequest;
 use crate::wire::client::ClientRequest;
 use crate::wire::codec::DecodeError;
 use std::sync::Arc;
@@ -123,6 +124,9 @@ impl ManagerAccess {
                 _,
             ) => {
                 return Some(AccessReply::Standing(self.standing()));
+            }
+            (AccessRequest::Certs(CertsRequest::Reach), _) => {
+                return Some(AccessReply::Reach(self.reach.clone()));
             }
             (_, None) => Err(Refusal::Conflict(NO_USERS.to_owned())),
             (AccessRequest::Users, Some(_)) => {

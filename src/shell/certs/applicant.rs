@@ -4,8 +4,9 @@
 
 use super::authority::AUTHORITY_KEY_FILE;
 use super::folder::{Folder, mend, parse};
-use super::hosts::own_hosts;
+use super::hosts::{machine, own_hosts};
 use crate::access::certs::Invitation;
+use crate::access::names::{is_loopback, name_at};
 use crate::certificate::Certificate;
 use crate::client::Credentials;
 use crate::limits::certs::{APPLY_AGAIN_MS, APPLY_ATTEMPTS, APPLY_WITHIN_MS, INVITATION_FILE_BYTES_MAX};
@@ -49,23 +50,28 @@ pub(in crate::shell) fn invitation_in(path: &Path) -> Result<Invitation, String>
 }
 
 /// Joins as a node. An invitation that has filled the folder before is not used again, so it may stay
-/// in a service's configuration.
+/// in a service's configuration. One for several nodes is used only while there is no certificate that is still valid,
+/// and the node is then named after `addr`, which it advertises.
 pub(in crate::shell) fn join_once(
     dir: &Path,
     invitation: &Invitation,
     managers: &[String],
-    hosts: &[String],
+    (addr, hosts): (&str, &[String]),
 ) -> Result<(), String> {
     let old = Folder::open(dir)?.certificate()?;
-    if old.as_ref().is_some_and(|old| old.holder == Some(invitation.holder())) {
+    let will_do = |old: &Certificate| {
+        if invitation.is_shared { old.ends > clock::wall() } else { old.holder == Some(invitation.holder()) }
+    };
+    if old.as_ref().is_some_and(will_do) {
         return Ok(());
     }
     let mut as_node = invitation.clone();
     // The manager refuses a user's invitation, and audits that.
     (as_node.is_member, as_node.managers) = (true, managers.to_vec());
-    match join(dir, &as_node, hosts) {
+    match join_at(dir, &as_node, addr, hosts) {
         Ok(new) => log::info!("has got its certificate as '{}', in {}", new.name, dir.display()),
-        Err(why) if old.is_some_and(|old| old.ends > clock::wall()) => {
+        // The manager may still renew one that has expired under a wrong clock.
+        Err(why) if old.is_some_and(|old| invitation.is_shared || old.ends > clock::wall()) => {
             log::warn!("{why}; going on with the certificate in {}", dir.display());
         }
         Err(why) => return Err(why),
@@ -78,6 +84,10 @@ pub(in crate::shell) fn join_once(
 /// # Errors
 /// The folder cannot be written, no manager of the invitation's authority answers, or it refuses.
 pub fn join(dir: &Path, invitation: &Invitation, hosts: &[String]) -> Result<Certificate, String> {
+    join_at(dir, invitation, &machine(), hosts)
+}
+
+fn join_at(dir: &Path, invitation: &Invitation, addr: &str, hosts: &[String]) -> Result<Certificate, String> {
     if dir.join(AUTHORITY_KEY_FILE).exists() {
         return Err(format!("{} is a manager's folder: name another", dir.display()));
     }
@@ -87,6 +97,7 @@ pub fn join(dir: &Path, invitation: &Invitation, hosts: &[String]) -> Result<Cer
         is_member: invitation.is_member,
         hosts: if invitation.is_member { own_hosts(hosts) } else { Vec::new() },
         public_key: folder.next_key()?.into(),
+        name: invitation.is_shared.then(|| name_at(addr)),
     };
     let credentials = Credentials::pinned(invitation.authority).map_err(|error| error.to_string())?;
     let (certificate, authorities) =
@@ -116,8 +127,13 @@ pub(super) fn renew_by(
     let old =
         folder.certificate()?.ok_or_else(|| format!("{} has no certificate to renew", dir.display()))?;
     let public_key = folder.next_key()?.into();
-    let application =
-        Application { invitation: None, is_member: old.is_member, hosts: hosts.to_vec(), public_key };
+    let application = Application {
+        invitation: None,
+        is_member: old.is_member,
+        hosts: hosts.to_vec(),
+        public_key,
+        name: None,
+    };
     let (certificate, authorities) = apply(managers, application, secure)?;
     let now = clock::wall();
     // It would replace one that may still work.
@@ -139,6 +155,7 @@ fn apply(
     application: Application,
     secure: impl Fn(&mut Net),
 ) -> Result<(String, String), String> {
+    let is_stray = application.invitation.is_some() && managers.iter().all(|addr| is_loopback(addr));
     let (apply, mut troubles) = (Applying::Apply(application), Vec::new());
     for attempt in 0..APPLY_ATTEMPTS {
         if attempt > 0 {
@@ -157,7 +174,10 @@ fn apply(
             troubles.push(format!("{addr}: {why}"));
         }
     }
-    Err(format!("cannot ask the manager for a certificate at {}", troubles.join("; ")))
+    let advice = ". That is this machine. If the manager is on another, name it: with --manager for a node, or with \
+                  --at for 'gtstore certs join'";
+    let advice = if is_stray { advice } else { "" };
+    Err(format!("cannot ask the manager for a certificate at {}{advice}", troubles.join("; ")))
 }
 
 fn ask(addr: &str, apply: &Applying, secure: &impl Fn(&mut Net)) -> Result<Applying, String> {

@@ -19,12 +19,16 @@ pub(in crate::shell) fn hosts_of(addrs: impl IntoIterator<Item = String>) -> Vec
 
 /// `wanted`, then the names by which programs on this machine, and probably others, reach it.
 pub(super) fn own_hosts(wanted: &[String]) -> Vec<String> {
-    let machine =
-        std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_lowercase();
+    let machine = machine();
     let local = ["127.0.0.1", "::1", "localhost", &machine].map(str::to_owned);
     let mut hosts = distinct(wanted.iter().cloned().chain(local));
     hosts.truncate(HOSTS_MAX);
     hosts
+}
+
+/// This machine's own name; empty if it is not known.
+pub(super) fn machine() -> String {
+    std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_lowercase()
 }
 
 /// The valid hosts, each once.

@@ -107,7 +107,7 @@ fn provide(
         return Ok(None);
     }
     let holder = Holder(random::id().map_err(|error| format!("no random numbers: {error}"))?);
-    let mut grant = next.unwrap_or(Grant { holder, terms, own_hosts: Vec::new() });
+    let mut grant = next.unwrap_or(Grant { holder, terms, own_hosts: Vec::new(), invitation: None });
     grant.own_hosts.retain(|host| !hosts.contains(host));
     grant.terms.hosts.retain(|host| !hosts.contains(host));
     grant.terms.hosts.extend_from_slice(hosts);

@@ -129,7 +129,7 @@ impl Settings {
             });
         };
         let managers = self.managers(&self.data_dir(self.listen));
-        certs::join_once(dir, invitation, &managers.addrs, &self.tls.hosts)
+        certs::join_once(dir, invitation, &managers.addrs, (&self.advertised(self.listen), &self.tls.hosts))
     }
 
     /// The managers that the node in this data directory dials.

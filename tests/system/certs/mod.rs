@@ -10,6 +10,7 @@ mod intruders;
 mod life;
 mod names;
 mod own;
+mod shared;
 
 use crate::common::process::Server;
 use crate::common::secure::{gtstore, printed, text};

@@ -10,3 +10,4 @@ mod eviction;
 mod firewall;
 mod hosts;
 mod open;
+mod secure;

@@ -5,7 +5,13 @@ use gtstore::wire::certs::Application;
 
 pub(super) fn applying() -> Vec<(&'static str, Applying)> {
     let (hosts, public_key) = (vec!["n1.example".to_owned()], Bytes::from_static(b"point"));
-    let join = Application { invitation: Some(Secret::new("ticket")), is_member: true, hosts, public_key };
+    let join = Application {
+        invitation: Some(Secret::new("ticket")),
+        is_member: true,
+        hosts,
+        public_key,
+        name: None,
+    };
     let renew = Application { invitation: None, is_member: false, hosts: Vec::new(), ..join.clone() };
     vec![
         ("join", Applying::Apply(join)),
