@@ -2,6 +2,7 @@
 
 use super::{date, failed, kind};
 use crate::access::certs::Invitation;
+use crate::access::names::is_loopback;
 use crate::certificate::Certificate;
 use crate::cli::exit::{CommandResult, Failure, warn};
 use crate::cli::options::{Format, Globals};
@@ -77,9 +78,14 @@ pub(super) fn join(
             yes,
         )?;
     }
-    let certificate = certs::join(&dir, &invitation, &[]).map_err(failed)?;
+    let (certificate, manager) = certs::join(&dir, &invitation, &[]).map_err(failed)?;
     tell(out, format, &dir, certificate)?;
-    if invitation.is_member { Ok(()) } else { configure(out, format, &dir, &invitation.managers) }
+    if invitation.is_member {
+        return Ok(());
+    }
+    // A loopback address that has not answered was meant for another machine. Here it may be another cluster's.
+    let others = invitation.managers.into_iter().filter(|addr| *addr != manager && !is_loopback(addr));
+    configure(out, format, &dir, &[vec![manager.clone()], others.collect()].concat())
 }
 
 /// Lets later commands find the cluster if `dir` is the usual folder, and prints what they still need. Another folder

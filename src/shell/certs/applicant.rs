@@ -69,7 +69,7 @@ pub(in crate::shell) fn join_once(
     // The manager refuses a user's invitation, and audits that.
     (as_node.is_member, as_node.managers) = (true, managers.to_vec());
     match join_at(dir, &as_node, addr, hosts) {
-        Ok(new) => log::info!("has got its certificate as '{}', in {}", new.name, dir.display()),
+        Ok((new, _)) => log::info!("has got its certificate as '{}', in {}", new.name, dir.display()),
         // The manager may still renew one that has expired under a wrong clock.
         Err(why) if old.is_some_and(|old| invitation.is_shared || old.ends > clock::wall()) => {
             log::warn!("{why}; going on with the certificate in {}", dir.display());
@@ -80,14 +80,20 @@ pub(in crate::shell) fn join_once(
 }
 
 /// Fills a folder with a new key and the certificate that an invitation is good for. A node's also names `hosts`.
+/// Returns the certificate, and the address at which the manager has answered.
 ///
 /// # Errors
 /// The folder cannot be written, no manager of the invitation's authority answers, or it refuses.
-pub fn join(dir: &Path, invitation: &Invitation, hosts: &[String]) -> Result<Certificate, String> {
+pub fn join(dir: &Path, invitation: &Invitation, hosts: &[String]) -> Result<(Certificate, String), String> {
     join_at(dir, invitation, &machine(), hosts)
 }
 
-fn join_at(dir: &Path, invitation: &Invitation, addr: &str, hosts: &[String]) -> Result<Certificate, String> {
+fn join_at(
+    dir: &Path,
+    invitation: &Invitation,
+    addr: &str,
+    hosts: &[String],
+) -> Result<(Certificate, String), String> {
     if dir.join(AUTHORITY_KEY_FILE).exists() {
         return Err(format!("{} is a manager's folder: name another", dir.display()));
     }
@@ -100,9 +106,9 @@ fn join_at(dir: &Path, invitation: &Invitation, addr: &str, hosts: &[String]) ->
         name: invitation.is_shared.then(|| name_at(addr)),
     };
     let credentials = Credentials::pinned(invitation.authority).map_err(|error| error.to_string())?;
-    let (certificate, authorities) =
+    let (certificate, authorities, manager) =
         apply(&invitation.managers, application, |net| net.set_credentials(credentials.clone()))?;
-    folder.install(&certificate, &authorities)
+    Ok((folder.install(&certificate, &authorities)?, manager))
 }
 
 /// Replaces the key and the certificate in a folder, and its authorities with the manager's.
@@ -134,7 +140,7 @@ pub(super) fn renew_by(
         public_key,
         name: None,
     };
-    let (certificate, authorities) = apply(managers, application, secure)?;
+    let (certificate, authorities, _) = apply(managers, application, secure)?;
     let now = clock::wall();
     // It would replace one that may still work.
     if let Some(lapse) =
@@ -149,12 +155,13 @@ pub(super) fn renew_by(
     folder.install(&certificate, &authorities)
 }
 
-/// Asks each address in turn, a few times over, and returns the manager's certificate and authorities as PEM.
+/// Asks each address in turn, a few times over, and returns the manager's certificate and authorities as PEM, and
+/// its address.
 fn apply(
     managers: &[String],
     application: Application,
     secure: impl Fn(&mut Net),
-) -> Result<(String, String), String> {
+) -> Result<(String, String, String), String> {
     let is_stray = application.invitation.is_some() && managers.iter().all(|addr| is_loopback(addr));
     let (apply, mut troubles) = (Applying::Apply(application), Vec::new());
     for attempt in 0..APPLY_ATTEMPTS {
@@ -164,7 +171,9 @@ fn apply(
         }
         for addr in managers {
             let why = match ask(addr, &apply, &secure) {
-                Ok(Applying::Issued { certificate, authorities }) => return Ok((certificate, authorities)),
+                Ok(Applying::Issued { certificate, authorities }) => {
+                    return Ok((certificate, authorities, addr.clone()));
+                }
                 Ok(Applying::Refused { text, may_pass: false }) => {
                     return Err(format!("the manager gives no certificate: {text}"));
                 }

@@ -64,7 +64,8 @@ fn after_a_join_commands_find_the_cluster_unless_the_configuration_names_another
     let export = format!("export GTSTORE_MANAGER={manager}");
     assert!(join(&[text(&cluster.tls("job"))]).contains(&export) && !file.exists());
 
-    assert!(!join(&[]).contains("export"));
+    let elsewhere = crate::common::process::Port::any();
+    assert!(!join(&["--at", &format!("{manager},{}", elsewhere.addr())]).contains("export"));
     assert_eq!(std::fs::read_to_string(&file).unwrap(), format!("manager = \"{manager}\"\n"));
     assert!(printed(gtstore(&env, &["whoami"], "")).contains("ann"));
 
