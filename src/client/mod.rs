@@ -37,7 +37,9 @@ mod machine;
 mod transaction;
 
 #[doc(inline)]
-pub use crate::shell::blocking::{Draft, Keys, Listing, Lock, SharedStore, Store, StoreOptions, WithTtl};
+pub use crate::shell::blocking::{
+    Draft, Keys, Listing, Lock, Owners, SharedStore, Store, StoreOptions, WithTtl,
+};
 #[doc(inline)]
 pub use crate::shell::tls::Credentials;
 pub use entry::{Entry, Lifetime, Written};

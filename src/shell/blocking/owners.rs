@@ -1,0 +1,34 @@
+//! The method of [`Store`] that says where keys are stored.
+
+use super::Store;
+use crate::client::{Error, NodeId, SectorId, Target};
+
+/// Where a key is stored, from [`Store::owners`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Owners {
+    /// The key's sector.
+    pub sector: SectorId,
+    /// The nodes with a whole copy of that sector, up or not, in order of preference. Empty until the cluster serves.
+    pub nodes: Vec<NodeId>,
+}
+
+impl Store {
+    /// Where keys of this store's keyspace are stored, or would be. It takes one request for any number of keys.
+    ///
+    /// # Errors
+    /// No server replies, or the keyspace does not exist.
+    pub fn owners<K: AsRef<[u8]>>(
+        &mut self,
+        keys: impl IntoIterator<Item = K>,
+    ) -> Result<Vec<Owners>, Error> {
+        let table = self.table(Target::Any)?;
+        let name = &self.options.keyspace;
+        let (_, keyspace) = table.keyspace(name).ok_or_else(|| Error::no_keyspace(name))?;
+        let owners = keys.into_iter().map(|key| {
+            let sector = table.sector_of(key.as_ref());
+            Owners { sector, nodes: table.sector(sector).holders(keyspace.settings.n.into()).collect() }
+        });
+        Ok(owners.collect())
+    }
+}
