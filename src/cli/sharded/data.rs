@@ -6,14 +6,15 @@
 //! | `all_users` | `user_13,user_14,` |
 //! | `user_N_posts` | `post_59,post_1,` |
 //! | `post_N_author` | `user_13`. It spares searching all lists for a deleted post |
+//! | `user_N_follows`, `user_N_followers` | `user_14,`. The example in `tools/example/` writes them |
 
 use crate::client::{Bytes, Draft, Error, Store};
 use crate::limits::TRANSACTION_KEYS_MAX;
 use std::ops::ControlFlow::{self, Break, Continue};
 
 const ALL_USERS: &str = "all_users";
-/// Posts that one transaction deletes. Each has two keys, and the user, its list and `all_users` are three more.
-const POSTS_AT_ONCE: usize = (TRANSACTION_KEYS_MAX - 3) / 2;
+/// Keys of posts and of other users in one part of a deletion. The user, its lists and `all_users` are five more.
+const KEYS_AT_ONCE: usize = TRANSACTION_KEYS_MAX - 5;
 
 /// Whether a key is `user_N`.
 pub(super) fn is_user(key: &str) -> bool {
@@ -97,18 +98,21 @@ fn in_parts<T>(
         if let Break(result) = step {
             return Ok(result);
         }
-        so_far =
-            "\nSome of the user's posts were deleted before that. Repeat the command to delete the rest.";
+        so_far = "\nSome of the user's data was deleted before that. Repeat the command to delete the rest.";
     }
 }
 
-/// Deletes as many of a user's posts as fit in a transaction, and the user with the last of them. So the rules hold
-/// after each part, and a deletion that was interrupted can be repeated. Says at the end whether the user had any data.
+/// Deletes as many of a user's follows and posts as fit in a transaction, and the user with the last of them. So the
+/// rules hold after each part, and a deletion that was interrupted can be repeated. Says at the end whether the user
+/// had any data.
 fn erase_part(draft: &mut Draft<'_>, user: &str) -> Result<ControlFlow<bool>, Error> {
+    let Some(room) = unfollow_part(draft, user)? else { return Ok(Continue(())) };
     let list_key = posts_key(user);
     let list = draft.get(&list_key)?;
     let posts = entries(list.as_deref());
-    let (now, later) = posts.split_at(posts.len().min(POSTS_AT_ONCE));
+    // A post has two keys. A part that is not the last has room for one more, in place of the user and `all_users`.
+    let is_last = 2 * posts.len() <= room;
+    let (now, later) = posts.split_at(posts.len().min(room / 2 + 1));
     for post in now.iter().filter_map(|post| str::from_utf8(post).ok()).filter(|post| is_post(post)) {
         // A list that was written directly can name a post of somebody else.
         if draft.get(author_key(post))?.is_none_or(|author| author == user) {
@@ -116,7 +120,7 @@ fn erase_part(draft: &mut Draft<'_>, user: &str) -> Result<ControlFlow<bool>, Er
             draft.delete(author_key(post));
         }
     }
-    if !later.is_empty() {
+    if !is_last {
         draft.put(list_key, joined(later));
         return Ok(Continue(()));
     }
@@ -124,6 +128,28 @@ fn erase_part(draft: &mut Draft<'_>, user: &str) -> Result<ControlFlow<bool>, Er
     draft.delete(user);
     draft.delete(list_key);
     Ok(Break(had_name || was_listed || list.is_some()))
+}
+
+/// Ends a user's follows in both directions. If all fit in the transaction, returns how many more keys do.
+fn unfollow_part(draft: &mut Draft<'_>, user: &str) -> Result<Option<usize>, Error> {
+    let mut room = KEYS_AT_ONCE;
+    for (own, opposite) in [("follows", "followers"), ("followers", "follows")] {
+        let list_key = format!("{user}_{own}");
+        let Some(list) = draft.get(&list_key)? else { continue };
+        let others = entries(Some(&list));
+        let (now, later) = others.split_at(others.len().min(room));
+        for other in now.iter().filter_map(|other| str::from_utf8(other).ok()).filter(|other| is_user(other))
+        {
+            delist(draft, &format!("{other}_{opposite}"), user)?;
+        }
+        if !later.is_empty() {
+            draft.put(list_key, joined(later));
+            return Ok(None);
+        }
+        draft.delete(list_key);
+        room -= now.len();
+    }
+    Ok(Some(room))
 }
 
 /// Moves a post to the list of `author`, or to no list.
