@@ -49,7 +49,7 @@ async function change(path, body) {
 }
 
 /** @param {string} kind */
-const newId = (kind) => `${kind}_${crypto.getRandomValues(new BigUint64Array(1))[0]}`;
+const newId = (kind) => `${kind}_${crypto.getRandomValues(new Uint32Array(2)).join("")}`;
 
 // Parts of pages
 
@@ -86,10 +86,7 @@ function show(parent, children) {
  * @param {string} label @param {string} className @param {() => Promise<unknown> | void} action */
 function button(label, className, action) {
   const element = h("button", { className }, label);
-  element.onclick = async (event) => {
-    event.preventDefault();
-    if (element.form && !element.form.reportValidity()) return;
-    element.disabled = true;
+  async function run() {
     find("#notice").textContent = "";
     try {
       await action();
@@ -98,7 +95,12 @@ function button(label, className, action) {
       const unknown = "No answer, so this may or may not be done. Trying again is safe.";
       find("#notice").textContent = isPassing(error) ? unknown : /** @type {Error} */ (error).message;
     }
-    element.disabled = false;
+  }
+  element.onclick = (event) => {
+    event.preventDefault();
+    if (element.form && !element.form.reportValidity()) return;
+    element.disabled = true;
+    run().then(() => (element.disabled = false));
   };
   return element;
 }
@@ -198,7 +200,8 @@ function signUpPage() {
 
 /** @returns {Page} */
 function signInPage() {
-  const lead = ["A small social network that stays up while its servers die. ", h("a", { href: "#signup" }, "New here?")];
+  const lead = ["A small social network that stays up while its servers die. ",
+    h("a", { href: "#signup" }, "New here?")];
   const form = nameForm("Sign in", lead, "Continue", async (name) => {
     const user = (await allUsers()).find(({ userName }) => userName.toLowerCase() === name.toLowerCase());
     if (user) signIn(user.userId);
@@ -215,10 +218,11 @@ function timelinePage() {
   // The id belongs to the text: pressing Post again after a failure makes no second post.
   let postId = newId("post");
   text.oninput = () => (postId = newId("post"));
-  const send = button("Post", "", async () => {
-    const sent = postId;
-    await change("addPost", { userId: me(), postId, postContent: text.value });
-    if (postId === sent) text.value = "";
+  const send = button("Post", "", () => {
+    const post = { userId: me(), postId, postContent: text.value };
+    return change("addPost", post).then(() => {
+      if (postId === post.postId) text.value = "";
+    });
   });
   const who = h("span", { className: "note" });
   return {
@@ -303,9 +307,9 @@ function openPage() {
   const name = isOpen ? wanted : me() ? "timeline" : "signin";
   const links = me() ? { timeline: "Timeline", users: "All users", data: "Your data" }
     : { signin: "Sign in", signup: "Sign up", users: "All users" };
-  find("nav").replaceChildren(
-    ...Object.entries(links).map(([to, label]) => h("a", { href: `#${to}`, className: to === name ? "here" : "" }, label)),
-    me() && button("Sign out", "quiet", () => signIn("")));
+  const tabs = Object.entries(links).map(([to, label]) =>
+    h("a", { href: `#${to}`, className: to === name ? "here" : "" }, label));
+  find("nav").replaceChildren(...tabs, me() && button("Sign out", "quiet", () => signIn("")));
 
   const page = (PAGES.get(name) || signInPage)(encodeURIComponent(id));
   const [trouble, list] = [box("trouble"), box("list")];
