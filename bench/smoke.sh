@@ -45,6 +45,7 @@ benchmarks=(
   "bench/redis.sh --rounds 1 --keys 300 --requests 480 --pipelines 2 --tests set,get,lpush"
   "bench/routing.sh --nodes 4 --rounds 1 --seconds 0.3 --keys 1000"
   "bench/anti-entropy-cost.sh --rounds 1 --seconds 0.3 --keys 1000"
+  "bench/erase.sh --seconds 0.3 --rate 200 --keys 500"
   "bench/crowds.sh --seconds 0.3 --connects 20 --readers 5"
   "--bench planner --runs 1 --sectors 64"
   "--bench anti_entropy --keys 2000"

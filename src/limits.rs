@@ -5,6 +5,7 @@ pub mod audit;
 pub mod certs;
 pub mod cli;
 pub mod door;
+pub mod erasure;
 pub mod timeouts;
 pub mod tls;
 

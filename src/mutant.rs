@@ -303,6 +303,18 @@ pub enum Mutant {
     CatchUpUnderOldTable,
     /// A MULTI is applied without the commands that a limit has refused.
     CutMulti,
+    /// An erasure rewrites the logs while its keys' tombstones are still there.
+    SealBeforeReaped,
+    /// An erasure rewrites the logs without waiting for the records of earlier transactions.
+    SealBeforeRecords,
+    /// A purge takes the segments in any order, and so copies the records that forget keys.
+    PurgeAnyOrder,
+    /// An erasure asks only the present owners of its keys.
+    EraseOwnersOnly,
+    /// The receipt of an erasure has its keys, and not their hashes.
+    ReceiptNamesKey,
+    /// An erasure gives a receipt although a member is away.
+    ReceiptWithoutMember,
 }
 
 impl Mutant {
@@ -448,6 +460,12 @@ impl Mutant {
         ("retry-across-rename", Mutant::RetryAcrossRename),
         ("catch-up-under-old-table", Mutant::CatchUpUnderOldTable),
         ("cut-multi", Mutant::CutMulti),
+        ("seal-before-reaped", Mutant::SealBeforeReaped),
+        ("seal-before-records", Mutant::SealBeforeRecords),
+        ("purge-any-order", Mutant::PurgeAnyOrder),
+        ("erase-owners-only", Mutant::EraseOwnersOnly),
+        ("receipt-names-key", Mutant::ReceiptNamesKey),
+        ("receipt-without-member", Mutant::ReceiptWithoutMember),
     ];
 }
 

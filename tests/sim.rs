@@ -7,7 +7,8 @@ use gtstore::mutant::{Mutant, Planted};
 use gtstore::sim::overload::{Yield, overload};
 use gtstore::sim::scale::{ScaleSettings, measure};
 use gtstore::sim::{
-    LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_redis, run_trouble,
+    LeftOut, Report, Settings, StrongReport, TROUBLE_COUNT, TransactionReport, run, run_erasure, run_redis,
+    run_trouble,
 };
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,6 +24,9 @@ const REDIS_OPS: usize = 400;
 
 /// Seeds of each trouble that every change must pass.
 const TROUBLE_ROUNDS: u64 = 4;
+
+/// Seeds of erasures that every change must pass.
+const ERASURE_SEEDS: u64 = 24;
 
 /// Seeds in which a planted bug must be caught. Most are within ten; those that need a rare
 /// meeting of faults take over a thousand.
@@ -286,6 +290,30 @@ fn bugs_under_troubles_are_caught() {
             (0..TROUBLE_ROUNDS * TROUBLE_COUNT).any(catches),
             "{mutant:?} was planted and nothing noticed"
         );
+    }
+}
+
+#[test]
+fn after_a_receipt_no_disk_has_the_erased_keys_or_their_values() {
+    for seed in 0..ERASURE_SEEDS {
+        assert_eq!(run_erasure(seed, Planted::NONE), Ok(()), "replay: gtstore-sim --erase --seed {seed}");
+    }
+}
+
+#[test]
+fn bugs_in_erasures_are_caught() {
+    let bugs = [
+        (Mutant::SealBeforeReaped, "a receipt, although log-"),
+        (Mutant::SealBeforeRecords, "a receipt, although log-"),
+        (Mutant::PurgeAnyOrder, "a receipt, although log-"),
+        (Mutant::EraseOwnersOnly, "a receipt, although "),
+        (Mutant::ReceiptNamesKey, "the receipt names a key"),
+        (Mutant::ReceiptWithoutMember, "a receipt although a node is away"),
+    ];
+    for (mutant, sign) in bugs {
+        let catches =
+            |seed| run_erasure(seed, Planted::one(mutant)).is_err_and(|broken| broken.starts_with(sign));
+        assert!((0..ERASURE_SEEDS).any(catches), "{mutant:?} was planted and nothing noticed");
     }
 }
 

@@ -8,12 +8,14 @@ use super::caller::{Caller, Refusal};
 use super::need::{Keys, Need};
 use super::rights::Role;
 use crate::ring::{Edit, Table};
+use crate::types::Key;
 use crate::version::Context;
 use crate::wire::SelfReport;
 use crate::wire::client::{
     Action, ClientRequest, ClusterCommand, Command, Condition, RequestRef, Transaction, TransactionCall,
     http_addr,
 };
+use crate::wire::erasure;
 use bytes::Bytes;
 
 const EVERYTHING: [Need<'_>; 2] = [Need::Read(Keys::All), Need::Write(Keys::All)];
@@ -114,6 +116,15 @@ pub(crate) fn permit(caller: &Caller, request: &ClientRequest) -> Result<(), Ref
             None => permit_data(caller, &data.borrowed()),
         },
         ClientRequest::CreateKeyspace { .. } => role("keyspace", Role::Keyspaces),
+        _ if let Some(request) = erasure::Request::of(request) => match request.map(|request| request.ask) {
+            Ok(erasure::Ask::Select(part)) => {
+                permit_erasure(caller, &part.keyspace, &part.keys, &part.prefixes)
+            }
+            // Only the caller that has selected the keys knows the erasure's id.
+            Ok(erasure::Ask::Search { .. } | erasure::Ask::Rewrite { .. } | erasure::Ask::End) | Err(_) => {
+                role("erase", Role::Cluster)
+            }
+        },
         ClientRequest::Dump { keyspace, prefix, .. } => match AccessRequest::of(request) {
             Some(Ok(request)) => caller.permit("access", &[need_of(&request)]),
             Some(Err(_)) => role("access", Role::Admin),
@@ -143,6 +154,25 @@ pub(crate) fn permit(caller: &Caller, request: &ClientRequest) -> Result<(), Ref
         | ClientRequest::Dropped
         | ClientRequest::Process => caller.permit("status", &[Need::Login]),
     }
+}
+
+/// Decides on an erasure. It needs a role because every node rewrites its log. Unless it is refused, the audit gets
+/// none of its keys from here.
+pub(crate) fn permit_erasure(
+    caller: &Caller,
+    keyspace: &str,
+    keys: &[Key],
+    prefixes: &[Key],
+) -> Result<(), Refusal> {
+    caller.permit("erase", &[Need::Role(Role::Cluster)])?;
+    let keys = keys.iter().map(|key| Keys::One(keyspace, key));
+    let mut all = keys.chain(prefixes.iter().map(|prefix| Keys::Prefix(keyspace, prefix)));
+    all.try_for_each(|keys| caller.require("erase", &[Need::Write(keys), Need::Read(keys)]))
+}
+
+/// The audit's action and detail for an erasure. They name no key.
+pub(crate) fn erasure_change(keyspace: &str) -> (&'static str, String) {
+    ("erase", format!("keys of {}", Keys::One(keyspace, &[]).keyspace()))
 }
 
 fn need_of(request: &AccessRequest) -> Need<'static> {
@@ -187,6 +217,9 @@ pub(crate) fn change(request: &ClientRequest, table: Option<&Table>) -> Option<(
                 ClusterCommand::Cancel => "cancel".to_owned(),
             };
             ("cluster", detail)
+        }
+        _ if let Some(request) = erasure::Request::of(request) => {
+            erasure_change(&request.ok()?.first_part()?.keyspace)
         }
         ClientRequest::Repair { begin: true, sector } => (
             "repair",

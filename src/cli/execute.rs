@@ -7,7 +7,7 @@ use super::cluster::{dump, health, heat, hints, keyspace, membership, query, rep
 use super::exit::{CommandResult, Exit, Failure};
 use super::files::{export, import};
 use super::interrupt::{self, Muted};
-use super::keys::{self, delete, list, print_conflict, siblings, strong, trace};
+use super::keys::{self, delete, erase, list, print_conflict, siblings, strong, trace};
 use super::options::{AccessAction, CertsAction, ClusterAction, Command, Format, Globals, Import};
 use super::screen::Wrapped;
 use super::stdout::Messages;
@@ -116,6 +116,7 @@ fn dispatch(store: &mut Store, globals: &Globals, out: &mut dyn Write, command: 
         Command::Delete { key } => delete::one(store, globals, out, key),
         Command::DeleteMany { keys } => delete::many(store, globals, out, keys),
         Command::DeletePrefix { prefix, yes } => delete::by_prefix(store, globals, out, prefix, *yes),
+        Command::Erase { erasure, yes } => erase::erase(store, globals, out, erasure, *yes),
         Command::GetMany { keys } => keys::get_many(store, globals, out, keys),
         Command::GetAll { keys } => transaction::get_all(store, globals, out, keys),
         Command::PutAll { pairs } => transaction::put_all(store, globals, out, pairs),

@@ -78,6 +78,11 @@ pub(crate) enum Command {
         /// Whether the question is answered already.
         yes: bool,
     },
+    Erase {
+        erasure: client::Erasure,
+        /// Whether the question about a prefix is answered already.
+        yes: bool,
+    },
     Keys {
         prefix: Key,
     },

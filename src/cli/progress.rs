@@ -30,13 +30,26 @@ impl Progress {
 
     /// Redraws if due. `done` is the count to print and `at` the position within `total`.
     pub(crate) fn show(&mut self, done: u64, at: u64) {
+        let share = self.total.map(|total| (at.min(total), total));
+        self.draw(|this| line(this.screen, this.verb, (done, this.unit), share, this.started.elapsed()));
+    }
+
+    /// Like [`show`](Self::show), with the time so far and a text in place of the counts.
+    pub(crate) fn say(&mut self, doing: &dyn std::fmt::Display) {
+        self.draw(|this| {
+            let room =
+                this.screen.columns.filter(|_| this.screen.redraws).map_or(usize::MAX, |columns| columns - 1);
+            format!("{} {:.0} s  {doing}", this.verb, this.seconds()).chars().take(room).collect()
+        });
+    }
+
+    fn draw(&mut self, text: impl FnOnce(&Self) -> String) {
         let every = if self.screen.redraws { REDRAW } else { LINE };
         if self.drawn.elapsed() < every {
             return;
         }
         self.drawn = Instant::now();
-        let share = self.total.map(|total| (at.min(total), total));
-        let text = line(self.screen, self.verb, (done, self.unit), share, self.started.elapsed());
+        let text = text(self);
         let (before, after) = if self.screen.redraws { ("\r\x1b[K", "") } else { ("", "\n") };
         console::show(format_args!("{before}{text}{after}"));
     }

@@ -9,6 +9,7 @@
 //! | inspect results | [`Entry`], [`Written`], [`Error`] |
 //! | compare and swap, count, or lock, in a strong keyspace | [`Store::execute`], [`Command`], [`Store::lock`] |
 //! | change several keys at once | [`Store::commit`], [`Transaction`], [`Store::transact`] |
+//! | remove keys from every file of every node | [`Store::erase`], [`Receipt`] |
 //! | pipeline mixed calls, or set options for one call | [`Store::submit`], [`Call`], [`Item`] |
 //! | create, change and delete keyspaces | [`Store::create_keyspace`], [`Store::keyspaces`] |
 //! | get the status, change members | [`Store::ask`], [`ClientRequest`] |
@@ -29,6 +30,7 @@
 //!   was paused does not count.
 
 mod entry;
+pub(crate) mod erasure;
 mod error;
 mod io;
 pub(crate) mod keyspaces;
@@ -43,6 +45,7 @@ pub use crate::shell::blocking::{
 #[doc(inline)]
 pub use crate::shell::tls::Credentials;
 pub use entry::{Entry, Lifetime, Written};
+pub use erasure::{ErasedNode, Erasure, ErasureProgress, Receipt};
 pub(crate) use error::Intent;
 pub use error::{Error, ErrorKind};
 pub use io::{Answer, Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, Target};

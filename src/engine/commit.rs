@@ -77,7 +77,11 @@ impl Engine {
         let intents = std::mem::take(&mut self.intents).into_iter();
         intents.map(|intent| match intent {
             Intent::Manifest => self.name_segments(),
-            Intent::Remove(files) => self.log.remove(files),
+            Intent::Remove(files) => {
+                let request = self.log.remove(files);
+                self.purge.removal = self.log.last_request();
+                request
+            }
         })
     }
 

@@ -19,7 +19,7 @@
 //! | `index/` | keys, versions, hash trees and cached values in memory |
 //! | `log/` | file formats, the writer, live bytes per segment |
 //! | `recovery/` | replay at startup, torn tails, quarantine |
-//! | `upkeep/` | compaction, scrub, salvage, expiry, deleted keyspaces |
+//! | `upkeep/` | compaction, purges, scrub, salvage, expiry, deleted keyspaces |
 //! | `inspect` | offline checks and dumps |
 
 mod commit;
@@ -58,6 +58,7 @@ pub use read::{Fetched, Found, Loaded, ValueName, Wanted};
 pub use recovery::{Damage, Recovered, RecoveryError, recover};
 pub use settings::Settings as EngineSettings;
 pub use storage::{FileName, ReadFault, Storage, replace};
+pub use upkeep::purge::{PurgeObstacle, Tapped};
 pub use usage::Figures;
 pub use write::Merged;
 
@@ -74,6 +75,7 @@ use settings::Settings;
 use upkeep::compaction::Compaction;
 use upkeep::emptied::Emptied;
 use upkeep::past::Past;
+use upkeep::purge::Purge;
 use upkeep::reclaim::Reclaim;
 use upkeep::salvage::Salvage;
 use upkeep::scrub::Scrub;
@@ -92,6 +94,7 @@ pub struct Engine {
     emptied: Emptied,
     compaction: Compaction,
     reclaim: Reclaim,
+    purge: Purge,
     scrub: Scrub,
     salvage: Salvage,
     quarantine: Quarantine,

@@ -38,7 +38,8 @@ impl Engine {
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         let clears = self.index.is_dropping().then(|| self.compaction.now().after_ms(SWEEP_EVERY_MS));
-        [self.scrub.deadline(), self.compaction.deadline(), clears].into_iter().flatten().min()
+        let purges = self.compaction.next_look().filter(|_| self.is_purging());
+        [self.scrub.deadline(), self.compaction.deadline(), clears, purges].into_iter().flatten().min()
     }
 
     /// Records the disk's progress.

@@ -43,6 +43,7 @@ impl Engine {
         durability: Durability,
     ) -> Merged {
         let (key, before) = ((key.shard, key.bytes), found.outline.as_ref());
+        self.purge.tap(key.0, key.1, || Some(object.highest_stamp()));
         let Some(sibling) = overwriting_sibling(object, before) else {
             return self.merge_general(key, before, object, durability);
         };

@@ -8,12 +8,13 @@ use super::http::{Header, Method, Request, Response};
 use super::problem::{json_problem, no_route, problem};
 use super::{Answered, Next};
 use crate::access::{Caller, Keys, Need, Refusal, Role, native};
-use crate::client::{Call, Item};
+use crate::client::{Call, Erasure, Item};
 use crate::ring::Table;
 use crate::text::host_of;
 use crate::types::Instant;
 
 const LOGIN: Need<'_> = Need::Login;
+const CLUSTER: Need<'_> = Need::Role(Role::Cluster);
 const TRANSACTIONS: Need<'_> = Need::Role(Role::Transactions);
 const FAULTS: Need<'_> = Need::Role(Role::Faults);
 
@@ -31,6 +32,8 @@ const ROUTES: &[(&str, Need<'_>, Need<'_>)] = &[
     ("/v1/txn", LOGIN, LOGIN),
     ("/v1/transactions", TRANSACTIONS, TRANSACTIONS),
     ("/v1/transactions/*", TRANSACTIONS, TRANSACTIONS),
+    ("/v1/erasures", CLUSTER, CLUSTER),
+    ("/v1/erasures/*", CLUSTER, CLUSTER),
     ("/v1/about", LOGIN, LOGIN),
     ("/v1/keyspaces", LOGIN, LOGIN),
     ("/v1/keyspaces/*", LOGIN, Need::Role(Role::Keyspaces)),
@@ -47,7 +50,7 @@ const ROUTES: &[(&str, Need<'_>, Need<'_>)] = &[
     ("/v1/openapi.json", LOGIN, LOGIN),
     ("/metrics", LOGIN, LOGIN),
     ("/", LOGIN, LOGIN),
-    ("/register", LOGIN, Need::Role(Role::Cluster)),
+    ("/register", LOGIN, CLUSTER),
     ("/commit", LOGIN, TRANSACTIONS),
     ("/abort", LOGIN, TRANSACTIONS),
     ("/get", LOGIN, LOGIN),
@@ -141,6 +144,15 @@ pub(super) fn permit(caller: &Caller, now: Instant, calls: &[Call]) -> Result<()
     changes.for_each(|(action, detail)| caller.changed_cluster(action, detail));
     // Each operation of a batch counts as a request.
     caller.charge(now, calls.iter().filter(|call| super::is_about_key(call)).count().saturating_sub(1), 0);
+    Ok(())
+}
+
+/// Checks and audits an erasure, whose calls are then made without a caller.
+pub(super) fn permit_erasure(caller: &Caller, keyspace: &str, erasure: &Erasure) -> Result<(), Response> {
+    native::permit_erasure(caller, keyspace, &erasure.keys, &erasure.prefixes)
+        .map_err(|why| refused(&why))?;
+    let (action, detail) = native::erasure_change(keyspace);
+    caller.changed_cluster(action, detail);
     Ok(())
 }
 

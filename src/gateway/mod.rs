@@ -24,6 +24,7 @@
 //! | `tags`, `late` | entity tags and conditional reads; writes that must not replace newer ones |
 //! | `strong` | conditions and commands in strong keyspaces |
 //! | `transactions` | running, listing and deciding transactions |
+//! | `erasures` | erasures, which run apart from any request |
 //! | `compat` | the routes of two earlier systems |
 //! | `ask` | requests about the cluster |
 //! | `cluster`, `moves`, `pace`, `checkup` | reports about the cluster |
@@ -39,6 +40,7 @@ mod checkup;
 mod cluster;
 mod compat;
 mod cors;
+mod erasures;
 mod events;
 mod guard;
 pub mod http;
@@ -127,6 +129,7 @@ pub struct Gateway {
     /// A Unix second and its cached `Date` header.
     date: (u64, String),
     events: Events,
+    erasures: erasures::Erasures,
     follower: Follower,
     http_addrs: targets::HttpAddrs,
     /// Progress of moving sectors, kept while clients poll for it.
@@ -267,6 +270,7 @@ impl Gateway {
             last_call: 0,
             date: (u64::MAX, String::new()),
             events: Events::default(),
+            erasures: erasures::Erasures::default(),
             follower: Follower::default(),
             http_addrs: targets::HttpAddrs::default(),
             moves: Tally::default(),
@@ -517,11 +521,15 @@ impl Machine for Gateway {
                 if self.events.look_at <= now.mono {
                     self.look(now, out);
                 }
+                self.continue_erasures(now, out);
             }
         }
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.client.deadline().into_iter().chain([self.events.look_at]).min()
+        [self.client.deadline(), self.erasures.deadline(), Some(self.events.look_at)]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }

@@ -5,8 +5,8 @@ use super::http::{Method, Request, Response, decoded};
 use super::params::Params;
 use super::problem::{no_route, problem, wrong};
 use super::{
-    Answered, Gateway, Next, access, batch, checkup, cluster, guard, keys, keyspaces, kv, late, listing,
-    metrics, moves, pace, targets, transactions, ui, upload,
+    Answered, Gateway, Next, access, batch, checkup, cluster, erasures, guard, keys, keyspaces, kv, late,
+    listing, metrics, moves, pace, targets, transactions, ui, upload,
 };
 use crate::access::Caller;
 use crate::types::{Key, Now};
@@ -69,6 +69,7 @@ pub(super) fn begin(
         b"/put" => dynamo::put(request, params),
         b"/kill" | b"/revive" => dynamo::kill_or_revive(request, params, path == "/kill"),
         b"/v1/txn" => transactions::run(request, params),
+        b"/v1/erasures" => erasures::begin(request, params),
         b"/v1/cluster/faults" => cluster::faults(request, params),
         b"/v1/batch" if request.method == Method::Post => batch::batch(upload::body(request)?, params),
         b"/v1/batch" => Err(problem(405, "method_not_allowed", "a batch is posted").with("Allow", "POST")),
@@ -89,6 +90,10 @@ fn read(gateway: &Gateway, now: Now, request: &Request, path: &Bytes, mut params
             reads(request)?;
             return answer(now, key, params);
         }
+    }
+    if let Some(id) = path.strip_prefix(b"/v1/erasures/") {
+        reads(request)?;
+        return gateway.erasures.report(id, params);
     }
     if path == "/v1/keys" {
         reads(request)?;

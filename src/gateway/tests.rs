@@ -1,6 +1,7 @@
 //! The gateway with a mock node and no sockets.
 
 mod clients;
+mod erasures;
 mod keyspaces;
 mod late;
 mod transactions;
@@ -485,9 +486,9 @@ fn head(method: &str, target: &str) -> String {
 /// The cases cover exactly the responses that `openapi.json` documents.
 #[test]
 fn the_api_is_what_its_file_says() {
-    let mut done = BTreeSet::new();
+    let mut done = BTreeSet::from([erasures::report_after_post()]);
     for &(method, path, target, body, node, status) in
-        CASES.iter().chain(transactions::CASES).chain(keyspaces::CASES)
+        CASES.iter().chain(transactions::CASES).chain(keyspaces::CASES).chain(erasures::CASES)
     {
         let response = Bench::new(node).ask(&head(method, target), body);
         let text = String::from_utf8_lossy(&response.body);

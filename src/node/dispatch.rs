@@ -15,6 +15,7 @@ use crate::ring::Durability;
 use crate::types::NodeId;
 use crate::wire::SelfReport;
 use crate::wire::client::{ClientReply, ClientRequest, Reason};
+use crate::wire::erasure;
 use crate::wire::local::LocalRequest;
 use crate::wire::manager::NodeToManager;
 use crate::wire::peer::{ClusterReply, PeerReply, PeerRequest, ReapReply, Refusal, TimeLeft};
@@ -70,6 +71,10 @@ impl Node {
             ClientRequest::Contact => self.contact(),
             ClientRequest::Table { known } => self.table_since(known),
             ClientRequest::Status => ClientReply::Status(self.cluster_status()),
+            _ if let Some(request) = erasure::Request::of(&message) => match request {
+                Ok(request) => self.upkeep.erasures.answer(request, &mut self.env).message(),
+                Err(why) => error(&format!("the request about an erasure is malformed: {why}")),
+            },
             ClientRequest::Dump { keyspace, prefix, .. } if keyspace == SelfReport::KEYSPACE => {
                 self.self_report().to_reply(&prefix)
             }
@@ -278,6 +283,7 @@ impl Node {
         self.upkeep.transfers.tick(&mut self.env);
         self.upkeep.leftovers.tick(&mut self.env);
         self.upkeep.deleted.tick(&mut self.env);
+        self.upkeep.erasures.tick(&mut self.env);
         self.drain();
         if self.env.now() >= self.report_at {
             self.report();
@@ -293,6 +299,7 @@ impl Node {
             self.store_incarnations();
         }
         self.ask_clocks();
+        self.upkeep.erasures.follow_writes(&mut self.env);
         let wake = self.deadline();
         let Env { base, replica, traffic, .. } = &mut self.env;
         traffic.freshness.turn_ended(base.now.mono, is_calm, wake);

@@ -178,6 +178,11 @@ impl Node {
         requests::keys_in_slot(keyspace, slot, &self.env)
     }
 
+    /// Names the directories beside the log that hold another node's files. No erasure succeeds while there are any.
+    pub fn set_foreign_directories(&mut self, names: Vec<String>) {
+        self.upkeep.erasures.foreign = names;
+    }
+
     /// How many client requests the next turn of the loop may read. None while many bytes are in flight to other
     /// owners, because new writes would only queue behind them.
     #[must_use]

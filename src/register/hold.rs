@@ -81,6 +81,13 @@ pub fn is_reserved(key: &[u8]) -> bool {
     key.starts_with(PREFIX)
 }
 
+/// The transaction whose record has this key, if it is that of a [record](Address::record).
+#[must_use]
+pub fn transaction_of(key: &[u8]) -> Option<TransactionId> {
+    let [b'{', _, _, b'}', id @ ..] = key.strip_prefix(PREFIX)? else { return None };
+    Some(TransactionId(u128::from_le_bytes(id.try_into().ok()?)))
+}
+
 impl Register {
     /// Its lock, if it has one.
     #[must_use]

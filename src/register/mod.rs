@@ -23,7 +23,7 @@ mod tests;
 
 pub use crate::wire::peer::is_pinned;
 pub use envelope::{last_change, value_bytes};
-pub use hold::{Holder, Lock, is_reserved};
+pub use hold::{Holder, Lock, is_reserved, transaction_of};
 pub use lease::LeaderClock;
 pub use majority::{Majority, Owners};
 

@@ -7,7 +7,7 @@ use super::service::{Keys, Side};
 use super::standing::state_letters;
 use super::status::Known;
 use super::survey::{Replies, answered, silent};
-use crate::client::{Action, Context, Effect, Entry, Provenance, Status, Version};
+use crate::client::{Action, Context, Effect, Entry, ErasedNode, Provenance, Receipt, Status, Version};
 use crate::ring::{KeyspaceSettings, Slot, Table, hash_slot};
 use crate::text::{context_hex, json_bytes, utc};
 use crate::types::{KeyspaceId, NodeId};
@@ -18,6 +18,32 @@ use std::time::Duration;
 /// An object of named values.
 pub(crate) fn object<const N: usize>(fields: [(&str, Value); N]) -> Map<String, Value> {
     fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+}
+
+/// The receipt of an erasure.
+pub(crate) fn json_receipt(receipt: &Receipt) -> Map<String, Value> {
+    let node = |ErasedNode { node, addr, position, at }: &ErasedNode| {
+        let (position, at_ms) = ((*position).into(), at.0.into());
+        object([
+            ("node", node.0.into()),
+            ("address", addr.as_str().into()),
+            ("position", position),
+            ("at_ms", at_ms),
+        ])
+    };
+    object([
+        ("result", "erased".into()),
+        ("cluster", receipt.cluster_id.to_string().into()),
+        ("epoch", receipt.epoch.0.into()),
+        ("keyspace", receipt.keyspace.as_str().into()),
+        ("salt", receipt.salt.as_str().into()),
+        ("keys", receipt.keys.clone().into()),
+        ("prefixes", receipt.prefixes.clone().into()),
+        ("deleted", receipt.deleted.into()),
+        ("nodes", receipt.nodes.iter().map(node).collect()),
+        ("former_nodes", receipt.former_nodes.iter().map(|node| node.0).collect()),
+        ("not_reached", Receipt::NOT_REACHED.into_iter().collect()),
+    ])
 }
 
 /// Adds the coordinator, the quorum counts and the context to a result, and the version of a strong key.

@@ -3,6 +3,7 @@
 //! [`Store`] drives the [`Client`] state machine with real sockets on the caller's thread. All decisions about
 //! routing and retries are the state machine's.
 
+mod erasure;
 mod keys;
 mod keyspaces;
 mod lifetime;

@@ -22,6 +22,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const LOCK_FILE: &str = "lock";
+/// What the names of the subdirectories of [`Files::put_by`] begin with.
+const COPIED: &str = "copied-";
 /// Only the owner may access stored data.
 const DIRECTORY_MODE: u32 = 0o700;
 /// The largest unit of the page cache: a huge page, aligned to its size.
@@ -227,7 +229,7 @@ impl Files {
     pub fn put_by(&mut self) -> io::Result<PathBuf> {
         let mut files = self.list()?;
         files.sort_by_key(moved_last);
-        let mut places = (1..).map(|number| self.path.join(format!("copied-{number}")));
+        let mut places = (1..).map(|number| self.path.join(format!("{COPIED}{number}")));
         let place = places.find(|place| !place.exists()).unwrap_or_default();
         DirBuilder::new().mode(DIRECTORY_MODE).create(&place)?;
         for file in files {
@@ -236,6 +238,18 @@ impl Files {
         File::open(&place)?.sync_all()?;
         self.directory.sync_all()?;
         Ok(place)
+    }
+
+    /// The names of the subdirectories that [`put_by`](Self::put_by) has made and that are still there.
+    ///
+    /// # Errors
+    /// The directory cannot be listed.
+    pub fn copies(&self) -> io::Result<Vec<String>> {
+        let names =
+            fs::read_dir(&self.path)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+        names
+            .filter(|name: &io::Result<String>| name.as_ref().map_or(true, |name| name.starts_with(COPIED)))
+            .collect()
     }
 
     /// Opens a file to read from it; `None` if it does not exist.

@@ -33,6 +33,7 @@ use crate::types::{ConnId, Instant, NodeId, Now, RequestId};
 use crate::wire::Message;
 use crate::wire::client::{ClientReply, ClientRequest, DATA_REQUEST, ProcessFigures, http_addr};
 use crate::wire::codec::DecodeError;
+use crate::wire::erasure;
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Role};
 use crate::wire::local;
@@ -388,6 +389,19 @@ impl Process {
         {
             self.reply(now, *conn, *request, &self.access.answer(&asked).message());
             return Ok(());
+        }
+        if let Input::Client { conn, request, message } = &input
+            && erasure::Request::of(message)
+                .is_some_and(|asked| asked.is_ok_and(|it| it.first_part().is_some()))
+        {
+            match self.files.copies() {
+                Ok(names) => self.node.set_foreign_directories(names),
+                Err(error) => {
+                    let text = format!("a node cannot list its data directory: {error}");
+                    self.reply(now, *conn, *request, &ClientReply::Error(text));
+                    return Ok(());
+                }
+            }
         }
         if matches!(input, Input::Manager(ManagerToNode::Joined { .. })) {
             self.managers.remember();

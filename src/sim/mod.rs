@@ -58,5 +58,5 @@ pub use rng::Rng;
 pub use run::{Report, Settings, Shape, run};
 pub use strong::{Excuse, StrongReport};
 pub use transactions::TransactionReport;
-pub use trouble::{TROUBLE_COUNT, run_trouble, trouble_journal};
+pub use trouble::{TROUBLE_COUNT, run_erasure, run_trouble, trouble_journal};
 pub use weather::{Fault, LeftOut};

@@ -17,6 +17,7 @@ pub mod certs;
 mod changes;
 pub mod client;
 pub mod codec;
+pub mod erasure;
 pub(crate) mod field;
 pub mod frame;
 pub mod hello;

@@ -18,6 +18,7 @@ mod cli;
 mod common;
 mod copies;
 mod encryption;
+mod erasure;
 mod faults;
 mod health;
 mod http;

@@ -3,6 +3,7 @@
 #![allow(clippy::print_stdout, reason = "a command line speaks to its user")]
 
 mod crash;
+mod erasure;
 mod journal;
 mod mutants;
 mod redis;
@@ -92,6 +93,7 @@ fn main() -> ExitCode {
         Ok(asked) if matches.opt_present("crash") => crash::sweep(&asked),
         Ok(asked) if matches.opt_present("redis") => redis::sweep(&asked),
         Ok(asked) if matches.opt_present("troubles") => troubles::sweep(&asked),
+        Ok(asked) if matches.opt_present("erase") => erasure::sweep(&asked),
         Ok(asked) if matches.opt_present("staleness") => staleness::sweep(&asked),
         Ok(asked) if matches.opt_present("scale") => match scale::sizes(&matches) {
             Ok(sizes) => scale::run(&asked, &sizes),
@@ -120,6 +122,7 @@ fn program() -> Program {
         "troubles",
         "run slow disks, far nodes, hot keys and clock steps, and demand answers",
     );
+    options.optflag("", "erase", "erase keys under faults, and search the disks for them");
     options.optflag("", "crash", "crash one storage engine, at every operation of its disk");
     options.optflag("", "staleness", "measure how soon reads see a write (default seeds 0..40)");
     options.optopt(

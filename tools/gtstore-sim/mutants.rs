@@ -4,7 +4,9 @@ use super::sweep::over_seeds;
 use super::{Asked, planted};
 use gtstore::mutant::Mutant;
 use gtstore::sim::overload::overload;
-use gtstore::sim::{CrashSettings, Settings, crash_sweep, flip_sweep, run, run_redis, run_trouble};
+use gtstore::sim::{
+    CrashSettings, Settings, crash_sweep, flip_sweep, run, run_erasure, run_redis, run_trouble,
+};
 use std::process::ExitCode;
 
 /// The test that should catch a planted bug.
@@ -20,6 +22,8 @@ enum Hunt {
     Redis,
     /// A cluster with one trouble, through which requests must succeed.
     Troubles,
+    /// An erasure under faults, after which the disks are searched.
+    Erasure,
     /// A scenario in `src/node/tests`, which `cargo test` runs. Seeds seldom meet the bug.
     Scenario,
     /// One engine, crashed at every operation of its disk.
@@ -110,6 +114,12 @@ impl Hunt {
             | Mutant::ReapByStamps
             | Mutant::LeaseByWallClock
             | Mutant::TtlFromUnlock => Hunt::Troubles,
+            Mutant::SealBeforeReaped
+            | Mutant::SealBeforeRecords
+            | Mutant::PurgeAnyOrder
+            | Mutant::EraseOwnersOnly
+            | Mutant::ReceiptNamesKey
+            | Mutant::ReceiptWithoutMember => Hunt::Erasure,
             Mutant::AdmitAll => Hunt::Overload,
             Mutant::KeepLeftovers => Hunt::None,
             _ => Hunt::Cluster,
@@ -123,6 +133,7 @@ impl Hunt {
             Hunt::Transactions => "transactions",
             Hunt::Redis => "redis",
             Hunt::Troubles => "troubles",
+            Hunt::Erasure => "erasure",
             Hunt::Scenario => "scenario",
             Hunt::Crashes => "crashes",
             Hunt::FlippedBits => "flipped bits",
@@ -142,6 +153,7 @@ impl Hunt {
             }
             Hunt::Redis => !run_redis(seed, asked.ops, asked.planted).broken.is_empty(),
             Hunt::Troubles => run_trouble(seed, asked.planted).is_err(),
+            Hunt::Erasure => run_erasure(seed, asked.planted).is_err(),
             Hunt::Crashes => crash_sweep(engine(400)).broken.is_some(),
             Hunt::FlippedBits => flip_sweep(engine(60)).broken.is_some(),
             Hunt::Overload => overload(seed, asked.planted).is_ok_and(|(peak, over)| !over.holds(peak)),

@@ -5,7 +5,7 @@ use super::{ESCAPED, IF_VERSION, KEYSPACE, Opt, R, STRICT, Spec, TTL, W, YES, fl
 use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
 use crate::cli::options::{Choice, Command};
-use crate::client::{Action, Key};
+use crate::client::{Action, Erasure, Key};
 
 const CONTEXT: Opt = value("context");
 
@@ -52,6 +52,14 @@ pub(super) const COMMANDS: &[Spec] = &[
         ],
         parse: del,
         help: DEL_HELP,
+    },
+    Spec {
+        name: "erase",
+        usage: "KEY... | --prefix PREFIX",
+        summary: "delete keys from every file, with a receipt",
+        options: &[KEYSPACE, ESCAPED, value("prefix"), YES],
+        parse: erase,
+        help: ERASE_HELP,
     },
     Spec {
         name: "mget",
@@ -177,6 +185,18 @@ fn del(given: &Arguments<'_>) -> Result<Command, Failure> {
         }
         ([..], ..) => Ok(Command::DeleteMany { keys: given.keys()? }),
     }
+}
+
+fn erase(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let erasure = match given.text("prefix").as_deref() {
+        // An empty prefix is more likely an unset variable than meant.
+        Some("") => return Err(Failure::usage_of("erase", "--prefix is empty")),
+        Some(prefix) => {
+            Erasure::prefix(given.key(prefix)).and_keys(given.words.iter().map(|word| given.key(word)))
+        }
+        None => Erasure::keys(given.keys()?),
+    };
+    Ok(Command::Erase { erasure, yes: given.has("yes") })
 }
 
 fn short_put(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -314,6 +334,35 @@ does not hold: exit code 6, and nothing is changed.
 
   gtstore del greeting fruit:1
   gtstore del --prefix session:
+";
+
+const ERASE_HELP: &str = "\
+gtstore erase KEY...
+gtstore erase --prefix PREFIX [--yes] [KEY...]
+
+Deletes keys, waits until no file of any node holds them or their values, and prints a receipt.
+Keys that are deleted already are erased too. It waits for the tombstones to be reaped: about
+15 seconds in a strong keyspace, and --reap-after (10 minutes) in an eventual one. Then every
+node rewrites its whole log, once for all keys of the command.
+
+  --prefix PREFIX  erase the keys that begin with PREFIX. It counts them, shows some, and asks
+  -y, --yes        do not ask; needed where standard input is no terminal
+
+The receipt lists every node, and has the SHA-256 of its salt followed by each key, in place of
+the key. It does not cover backups, audit and log lines, the disks of former nodes, freed disk
+blocks, or copies under other keys.
+
+Exit code 4, and no receipt: a node is away, a prepared transaction is open, or something else
+is in the way, which it names. The keys may be deleted already; repeat the command.
+In a secure cluster it needs the role cluster, and the rights to read and write the keys.
+
+-o plain: a line of OK, keys deleted, cluster, epoch, keyspace and salt; then lines that begin
+with key, prefix, node (id, address, log position, time in ms) or former.
+-o json: result, cluster, epoch, keyspace, salt, keys, prefixes, deleted, nodes[node, address,
+position, at_ms], former_nodes, not_reached.
+
+  gtstore erase user:7 cart:7
+  gtstore -k people erase --prefix ann: --yes -o json > receipt.json
 ";
 
 const MGET_HELP: &str = "\

@@ -59,7 +59,7 @@ pub(crate) fn by_prefix(
     yes: bool,
 ) -> CommandResult {
     interrupt::catch()?;
-    let deleted = if yes || ask(store, prefix)? { delete_all(store, prefix)? } else { 0 };
+    let deleted = if yes || ask(store, prefix, "Delete")? { delete_all(store, prefix)? } else { 0 };
     match globals.format {
         Format::Table if deleted == 0 => writeln!(out, "Nothing to delete: {}", none_found(store, prefix))?,
         Format::Table => writeln!(out, "OK, deleted {}", counted(deleted, "key"))?,
@@ -73,7 +73,7 @@ pub(crate) fn by_prefix(
 ///
 /// # Errors
 /// They cannot be counted, or the answer is no.
-fn ask(store: &mut Store, prefix: &[u8]) -> Result<bool, Failure> {
+pub(super) fn ask(store: &mut Store, prefix: &[u8], verb: &str) -> Result<bool, Failure> {
     let (mut count, mut first) = (0, BTreeSet::new());
     let mut progress = Progress::new("counting", "keys", None);
     let walked = walk(store, prefix, |_, keys| {
@@ -96,7 +96,7 @@ fn ask(store: &mut Store, prefix: &[u8]) -> Result<bool, Failure> {
     if let more @ 1.. = count - first.len() as u64 {
         lines.push(format!("  and {more} more"));
     }
-    lines.push(format!("Delete {} {}?", counted(count, "key"), in_keyspace(store)));
+    lines.push(format!("{verb} {} {}?", counted(count, "key"), in_keyspace(store)));
     terminal::confirm(&lines.join("\n"), false).map(|()| true)
 }
 

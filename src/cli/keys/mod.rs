@@ -3,6 +3,7 @@
 //! `siblings` and `trace` are named after their commands. `strong` has the commands of strong keyspaces.
 
 pub(super) mod delete;
+pub(super) mod erase;
 pub(super) mod list;
 pub(super) mod siblings;
 pub(super) mod strong;

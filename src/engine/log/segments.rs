@@ -152,6 +152,21 @@ impl Segments {
         self.by_start.get(1).is_none_or(|second| position < second.0)
     }
 
+    /// The segments that begin before a position, oldest first.
+    pub(crate) fn before(&self, position: u64) -> impl Iterator<Item = (u64, &Segment)> {
+        self.iter().take_while(move |&(start, _)| start < position)
+    }
+
+    /// Whether this segment is being appended to.
+    pub(crate) fn is_open(&self, start: u64) -> bool {
+        self.open == Some(start)
+    }
+
+    /// Whether this segment is [protected](Self::keep_below).
+    pub(crate) fn is_kept(&self, start: u64) -> bool {
+        start < self.kept_below
+    }
+
     /// The segment that begins at a position.
     pub(crate) fn get(&self, start: u64) -> Option<&Segment> {
         self.search(start).ok().map(|at| &self.by_start[at].1)

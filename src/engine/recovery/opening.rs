@@ -15,6 +15,7 @@ use crate::engine::settings::Settings;
 use crate::engine::upkeep::compaction::Compaction;
 use crate::engine::upkeep::emptied::Emptied;
 use crate::engine::upkeep::past::Past;
+use crate::engine::upkeep::purge::Purge;
 use crate::engine::upkeep::reclaim::Reclaim;
 use crate::engine::upkeep::salvage::Salvage;
 use crate::engine::upkeep::scrub::Scrub;
@@ -41,6 +42,7 @@ impl Engine {
             emptied: Emptied::default(),
             compaction: Compaction::default(),
             reclaim: Reclaim::default(),
+            purge: Purge::default(),
             scrub: Scrub::default(),
             salvage: Salvage::default(),
             quarantine: Quarantine::default(),
@@ -55,6 +57,9 @@ impl Engine {
         engine.count_segments(&found);
         engine.forget_settled();
         engine.note_damage(&found.damage);
+        let damaged = found.damage.iter().map(|damage| damage.segment);
+        engine.purge.missing =
+            damaged.filter(|&start| start < found.segment && engine.segments.get(start).is_none()).collect();
         if found.owes_manifest && !engine.quarantine.is_unsettled() {
             engine.write_manifest();
         }

@@ -78,6 +78,11 @@ impl Compaction {
         }
     }
 
+    /// The next search for a victim, unless a compaction is under way.
+    pub(crate) fn next_look(&self) -> Option<Instant> {
+        (self.phase == Phase::Idle && self.look_at > self.now).then_some(self.look_at)
+    }
+
     /// Whether too many rewritten records are waiting for the disk.
     pub(crate) fn is_behind(&self) -> bool {
         self.moves.len() >= MOVES_MAX
@@ -139,7 +144,9 @@ impl Engine {
             Phase::Idle if now.mono >= self.compaction.look_at && !self.quarantine.is_unsettled() => {
                 self.compaction.look_at = now.mono.after_ms(LOOK_MS);
                 self.segments.note_shrinking(now.mono);
-                if let Some(segment) = self.victim() {
+                // A purge may take long to reach the garbage, so it yields while the disk is nearly full.
+                let urgent = self.is_tight().then(|| self.victim()).flatten();
+                if let Some(segment) = urgent.or_else(|| self.purge_victim()).or_else(|| self.victim()) {
                     self.begin_compaction(segment);
                 }
                 if self.compaction.phase == Phase::Idle {
@@ -303,6 +310,7 @@ impl Engine {
 
     /// Appends a valueless record with a key's current state, which may be "forgotten".
     pub(in crate::engine) fn write_valueless(&mut self, shard: Shard, key: &Key) {
+        self.purge.tap(shard, key, || None);
         let outline = self.outline(shard, key).unwrap_or_default();
         let location = self.append(&Record::Merge(state(shard, key, &outline, Vec::new())), false);
         self.note_valueless(shard, key, location, &outline);
@@ -401,7 +409,10 @@ impl Engine {
         self.forget_settled();
         self.write_manifest();
         let files = gone.iter().flat_map(|&start| [FileName::Segment(start), FileName::SegmentIndex(start)]);
-        self.intents.push(Intent::Remove(files.collect()));
+        // A failed build of an index file may have left its draft, which recovery would remove only at the next start.
+        let drafts =
+            gone.iter().filter(|_| self.purge.is_wanted()).map(|&start| FileName::SegmentIndexDraft(start));
+        self.intents.push(Intent::Remove(files.chain(drafts).collect()));
     }
 }
 

@@ -9,6 +9,7 @@
 //! | [`reaping`] | leads the rounds that remove tombstones |
 //! | [`leftovers`] | drops shards that have moved away |
 //! | [`deleted`] | drops the data and hints of deleted keyspaces |
+//! | [`erasure`] | searches for the keys of an erasure, and has the log purged |
 //!
 //! The first three send their objects through [`bulk`]. All use the bulk lane, so no client's request queues behind
 //! them.
@@ -16,6 +17,7 @@
 mod anti_entropy;
 mod bulk;
 mod deleted;
+mod erasure;
 mod handoff;
 mod leftovers;
 mod reaping;
@@ -30,6 +32,7 @@ use crate::mutant::Mutant;
 use crate::types::{Fence, Instant, Lived, NodeId, Stamp};
 use anti_entropy::{AntiEntropy, Fetches};
 use deleted::Deleted;
+use erasure::Erasures;
 use handoff::Handoffs;
 use leftovers::Leftovers;
 use reaping::Reaping;
@@ -45,6 +48,7 @@ pub struct Upkeep {
     pub reaping: Reaping,
     pub leftovers: Leftovers,
     pub deleted: Deleted,
+    pub erasures: Erasures,
     /// The hints of a restored directory are gone. Those that came since are current.
     has_dropped_hints: bool,
 }
@@ -101,7 +105,9 @@ impl Upkeep {
     /// When some work next wants a tick. Hints are delivered when the node checks its peers.
     pub fn wake(&self) -> Instant {
         let optional =
-            [self.transfers.wake(), self.leftovers.wake(), self.deleted.wake()].into_iter().flatten();
+            [self.transfers.wake(), self.leftovers.wake(), self.deleted.wake(), self.erasures.wake()]
+                .into_iter()
+                .flatten();
         optional.fold(self.anti_entropy.wake().min(self.reaping.wake()), Instant::min)
     }
 }

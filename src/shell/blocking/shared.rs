@@ -4,7 +4,7 @@
 //! only to take a store and to put it back.
 
 use super::{Credentials, Store, StoreOptions};
-use crate::client::{Context, Entry, Error, IntoValue, Stamp, Written};
+use crate::client::{Context, Entry, Error, IntoValue, Receipt, Stamp, Written};
 use crate::limits::IDLE_STORES_MAX;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -121,6 +121,22 @@ impl SharedStore {
     /// As for [`Store::put`].
     pub fn delete(&self, key: impl AsRef<[u8]>) -> Result<Written, Error> {
         self.with(|store| store.delete(key))
+    }
+
+    /// Like [`Store::erase`].
+    ///
+    /// # Errors
+    /// As for [`Store::erase`].
+    pub fn erase<K: AsRef<[u8]>>(&self, keys: impl IntoIterator<Item = K>) -> Result<Receipt, Error> {
+        self.with(|store| store.erase(keys))
+    }
+
+    /// Like [`Store::erase_prefix`].
+    ///
+    /// # Errors
+    /// As for [`Store::erase`].
+    pub fn erase_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<Receipt, Error> {
+        self.with(|store| store.erase_prefix(prefix))
     }
 
     fn around(store: Store) -> Self {

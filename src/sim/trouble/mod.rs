@@ -9,11 +9,15 @@
 //! | `slowness` | far nodes, slow and stalled disks, hot keys, lost leaders |
 //! | `upkeep` | the removal of dead keys, and moves, under such troubles |
 //! | `clocks` | steps of all wall clocks at once |
+//! | `erasure` | erasures under faults, with seeds of their own |
 
 mod clocks;
+mod erasure;
 mod slowness;
 mod stage;
 mod upkeep;
+
+pub use erasure::run_erasure;
 
 use crate::mutant::Planted;
 use stage::Stage;

@@ -26,6 +26,7 @@ pub(super) struct Stage {
     /// The client of each node.
     clients: Vec<ProcId>,
     calls: Vec<Made>,
+    tuning: Tuning,
     planted: Planted,
 }
 
@@ -41,11 +42,15 @@ pub(super) type Calls = Range<usize>;
 
 impl Stage {
     pub(super) fn new(seed: u64, nodes: u8, planted: Planted) -> Result<Self, String> {
+        Self::tuned(seed, nodes, TUNING, planted)
+    }
+
+    pub(super) fn tuned(seed: u64, nodes: u8, tuning: Tuning, planted: Planted) -> Result<Self, String> {
         let mut rng = Rng::new(seed);
         let mut world = World::new(rng.any(), Climate::FAIR);
-        let clients = world.form((nodes, SECTORS), TUNING, &mut rng, planted)?;
+        let clients = world.form((nodes, SECTORS), tuning, &mut rng, planted)?;
         let nodes = world.nodes().map(|(proc, _)| proc).collect();
-        let mut stage = Self { world, rng, nodes, clients, calls: Vec::new(), planted };
+        let mut stage = Self { world, rng, nodes, clients, calls: Vec::new(), tuning, planted };
         let settings = KeyspaceSettings::strong(3, Durability::Sync);
         let request = ClientRequest::CreateKeyspace { name: KEYSPACE.to_owned(), settings };
         let admin = stage.world.add_client("admin", "manager", &mut stage.rng);
@@ -86,6 +91,16 @@ impl Stage {
     /// Makes a call, and waits for its outcome.
     pub(super) fn ask(&mut self, client: usize, request: Call) -> Outcome {
         let call = self.call(client, request);
+        self.outcome(call)
+    }
+
+    /// Makes calls together, and waits for their outcomes.
+    pub(super) fn ask_all(&mut self, client: usize, requests: Vec<Call>) -> Vec<Outcome> {
+        let calls: Vec<usize> = requests.into_iter().map(|request| self.call(client, request)).collect();
+        calls.into_iter().map(|call| self.outcome(call)).collect()
+    }
+
+    fn outcome(&mut self, call: usize) -> Outcome {
         loop {
             match &self.calls[call].ended {
                 Some((_, outcome)) => return outcome.clone(),
@@ -199,7 +214,8 @@ impl Stage {
 
     /// Starts a node: a further one, or one that was killed.
     pub(super) fn start(&mut self, proc: ProcId) -> Result<(), String> {
-        let running = open_node(&mut self.world.procs[proc.0], TUNING, self.rng.any().into(), self.planted)?;
+        let running =
+            open_node(&mut self.world.procs[proc.0], self.tuning, self.rng.any().into(), self.planted)?;
         self.world.begin(proc, running);
         Ok(())
     }

@@ -17,6 +17,7 @@ use gtstore::wire::client::{
     Action, ClientRequest, ClusterCommand, Command, Condition, DataRequest, Terms, TransactionCall,
     TransactionId, Write, http_addr,
 };
+use gtstore::wire::erasure::{self, Ask, Part};
 use std::collections::BTreeSet;
 
 /// A request, under its name in the table.
@@ -144,7 +145,11 @@ fn others() -> Vec<ClientRequest> {
         AccessRequest::Certs(CertsRequest::List),
     ];
     let settings = KeyspaceSettings::strong(1, Durability::Os);
+    let (keys, prefixes) = (vec!["KEY".into()], vec!["PREFIX".into()]);
+    let part = Part { keyspace: "KEYSPACE".to_owned(), keys, prefixes, ..Part::default() };
     let mut all = vec![
+        erasure::Request { id: 1, ask: Ask::Select(part) }.message(),
+        erasure::Request { id: 1, ask: Ask::Rewrite { round: 1 } }.message(),
         ClientRequest::Contact,
         ClientRequest::Table { known: Epoch(0) },
         ClientRequest::Status,
@@ -169,7 +174,7 @@ fn others() -> Vec<ClientRequest> {
 }
 
 /// The number of names below.
-const NAMES: usize = 32;
+const NAMES: usize = 34;
 
 fn name(request: &ClientRequest) -> &'static str {
     match request {
@@ -190,6 +195,10 @@ fn name(request: &ClientRequest) -> &'static str {
             Some(AccessRequest::Certs(_)) => "list or change certificates",
             None if keyspace == SelfReport::KEYSPACE => "a node's report",
             None if http_addr::is_request(request) => "HTTP address",
+            None if let Some(Ok(request)) = erasure::Request::of(request) => match request.ask {
+                Ask::Select(_) => "begin an erasure",
+                Ask::Search { .. } | Ask::Rewrite { .. } | Ask::End => "go on with an erasure",
+            },
             None => "list keys",
         },
         ClientRequest::Hints => "hints",
@@ -233,6 +242,8 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("GET", "/v1/transactions", ""),
     ("POST", "/v1/transactions/00000000000000000000000000000000/commit", ""),
     ("POST", "/v1/transactions/00000000000000000000000000000000/abort", ""),
+    ("POST", "/v1/erasures?keyspace=KEYSPACE", r#"{"keys": ["KEY"], "prefixes": ["PREFIX"]}"#),
+    ("GET", "/v1/erasures/00000000000000000000000000000000", ""),
     ("GET", "/v1/about", ""),
     ("GET", "/v1/keyspaces", ""),
     ("GET", "/v1/keyspaces/NAME", ""),

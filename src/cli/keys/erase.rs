@@ -1,0 +1,79 @@
+//! `erase`: shows the progress of an erasure, and prints its receipt.
+
+use super::delete;
+use crate::cli::exit::{CommandResult, Exit, Failure};
+use crate::cli::interrupt;
+use crate::cli::options::{Format, Globals};
+use crate::cli::output::{plain, print_json, table};
+use crate::cli::progress::Progress;
+use crate::client::{ErasedNode, Erasure, Receipt, Store};
+use crate::report::json::json_receipt;
+use crate::text::{counted, utc};
+use std::io::{self, Write};
+use std::ops::ControlFlow;
+
+/// `erase KEY...` and `erase --prefix PREFIX`.
+pub(crate) fn erase(
+    store: &mut Store,
+    globals: &Globals,
+    out: &mut dyn Write,
+    erasure: &Erasure,
+    yes: bool,
+) -> CommandResult {
+    interrupt::catch()?;
+    for prefix in erasure.prefixes.iter().filter(|_| !yes) {
+        // Without keys there is nothing to ask, but the files may have deleted ones.
+        delete::ask(store, prefix, "Erase")?;
+    }
+    let mut progress = Progress::new("erasing", "keys", None);
+    let result = store.erase_with(erasure.clone(), |doing| {
+        progress.say(doing);
+        if interrupt::is_raised() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    progress.clear();
+    if interrupt::is_raised() {
+        let text = "interrupted: the keys may be deleted, but are not erased; repeat the command";
+        return Err(Failure::new(Exit::Interrupted, text));
+    }
+    match (globals.format, result?) {
+        (Format::Json, receipt) => print_json(out, json_receipt(&receipt))?,
+        (Format::Plain, receipt) => write!(out, "{}", plain(&lines(&receipt)))?,
+        (Format::Table, receipt) => print(out, &receipt, progress.seconds())?,
+    }
+    Ok(())
+}
+
+fn print(out: &mut dyn Write, receipt: &Receipt, seconds: f64) -> io::Result<()> {
+    let Receipt { cluster_id, epoch, keyspace, salt, nodes, former_nodes, .. } = receipt;
+    let (count, deleted) = (counted(nodes.len() as u64, "node"), counted(receipt.deleted, "key"));
+    writeln!(out, "Erased from every file of {count} in {seconds:.0} s; {deleted} had a value.\n")?;
+    writeln!(out, "Cluster {cluster_id}, epoch {epoch}, keyspace {keyspace:?}")?;
+    writeln!(out, "Salt    {salt}")?;
+    receipt.keys.iter().try_for_each(|hash| writeln!(out, "Key     {hash}"))?;
+    receipt.prefixes.iter().try_for_each(|hash| writeln!(out, "Prefix  {hash}"))?;
+    let row = |ErasedNode { node, addr, position, at }: &ErasedNode| {
+        vec![node.to_string(), addr.clone(), position.to_string(), utc(at.0)]
+    };
+    let headings = ["Node", "Address", "Log removed before", "At (UTC)"];
+    writeln!(out, "\n{}\n", table(&headings, &[0, 2], nodes.iter().map(row).collect()).trim_end())?;
+    writeln!(out, "Not reached: {}.", Receipt::NOT_REACHED.join("; "))?;
+    if !former_nodes.is_empty() {
+        let former: Vec<String> = former_nodes.iter().map(ToString::to_string).collect();
+        writeln!(out, "Nodes that have left or were evicted: {}. Wipe their disks.", former.join(", "))?;
+    }
+    Ok(())
+}
+
+/// The lines of `-o plain`. The first field of each says what it is.
+fn lines(receipt: &Receipt) -> Vec<Vec<String>> {
+    let Receipt { cluster_id, epoch, keyspace, salt, deleted, .. } = receipt;
+    let line = |kind: &str, fields: &[&dyn ToString]| -> Vec<String> {
+        std::iter::once(kind.to_owned()).chain(fields.iter().map(|field| field.to_string())).collect()
+    };
+    let mut lines = vec![line("OK", &[deleted, cluster_id, epoch, keyspace, salt])];
+    lines.extend(receipt.keys.iter().map(|hash| line("key", &[hash])));
+    lines.extend(receipt.prefixes.iter().map(|hash| line("prefix", &[hash])));
+    lines.extend(receipt.nodes.iter().map(|it| line("node", &[&it.node, &it.addr, &it.position, &it.at.0])));
+    lines.extend(receipt.former_nodes.iter().map(|node| line("former", &[node])));
+    lines
+}

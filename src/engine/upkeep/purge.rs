@@ -1,0 +1,142 @@
+//! Purging: compacts every segment before a log position, so that no file keeps what was garbage by then.
+//!
+//! ```text
+//! the oldest segment begins before the position --> sealed, if it is open --> compacted --> its files are removed
+//! ```
+//! Segments go strictly oldest first. The record that forgets a key holds its name, and only in the oldest segment is
+//! it dropped instead of copied. A purge has no state on the disk: after a restart it is asked for again.
+//!
+//! The *tap* lists the keys that reach the log meanwhile, so that an erasure can tell whether its position still
+//! covers all records of its keys.
+
+use crate::engine::log::record::Record;
+use crate::engine::{Engine, FileName, Intent, Ticket};
+use crate::mutant::Mutant;
+use crate::ring::Durability;
+use crate::types::{Shard, Stamp};
+use smallvec::SmallVec;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Purge {
+    /// Segments that begin before this log position must go; 0 without a purge.
+    before: u64,
+    /// The latest request that removes files.
+    pub(in crate::engine) removal: Ticket,
+    /// Segments that recovery has found missing. Their index files may be left.
+    pub(in crate::engine) missing: Vec<u64>,
+    /// `None` while the tap is closed.
+    tapped: Option<Vec<Tapped>>,
+}
+
+/// A key that has reached the log.
+#[derive(Debug)]
+pub struct Tapped {
+    /// Its shard, or its shelf of hints.
+    pub shard: Shard,
+    /// The key.
+    pub key: SmallVec<[u8; 32]>,
+    /// The highest stamp of a merged object. `None` if upkeep has only copied a record without a value.
+    pub stamp: Option<Stamp>,
+}
+
+/// Why a purge cannot go on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PurgeObstacle {
+    /// Old segments may hold the last copy of a quarantined shard.
+    Quarantine,
+    /// This segment is damaged, and has records that are still needed.
+    Damaged(FileName),
+    /// The disk has no room for the live records of the oldest segment.
+    NoRoom,
+}
+
+impl Purge {
+    pub(super) fn is_wanted(&self) -> bool {
+        self.before > 0
+    }
+
+    /// Lists a key, if the tap is open.
+    #[inline]
+    pub(in crate::engine) fn tap(&mut self, shard: Shard, key: &[u8], stamp: impl FnOnce() -> Option<Stamp>) {
+        if let Some(tapped) = &mut self.tapped {
+            tapped.push(Tapped { shard, key: SmallVec::from_slice(key), stamp: stamp() });
+        }
+    }
+}
+
+impl Engine {
+    /// Opens or closes the tap. While it is open, call [`take_tapped`](Self::take_tapped) in every turn.
+    pub fn set_tap(&mut self, is_open: bool) {
+        self.purge.tapped = is_open.then(|| self.purge.tapped.take().unwrap_or_default());
+    }
+
+    /// The keys that were merged or restated since the last call.
+    pub fn take_tapped(&mut self) -> impl Iterator<Item = Tapped> {
+        self.purge.tapped.iter_mut().flat_map(|tapped| tapped.drain(..))
+    }
+
+    /// The log position after the last record.
+    #[must_use]
+    pub fn log_end(&self) -> u64 {
+        self.log.end()
+    }
+
+    /// Compacts all segments that begin before a log position. It replaces an earlier one; 0 ends the purge.
+    pub fn purge_before(&mut self, position: u64) {
+        self.purge.before = position;
+    }
+
+    /// The bytes of the segments that begin before a log position; `None` once all their files are durably gone.
+    #[must_use]
+    pub fn unpurged_bytes(&self, position: u64) -> Option<u64> {
+        let is_removing = self.intents.iter().any(|intent| matches!(intent, Intent::Remove(_)))
+            || !self.is_durable(self.purge.removal, Durability::Sync);
+        let has_orphans = position > 0 && !self.purge.missing.is_empty();
+        let bytes = self.segments.before(position).map(|(start, segment)| segment.end - start);
+        bytes.reduce(|sum, more| sum + more).or((is_removing || has_orphans).then_some(0))
+    }
+
+    /// What keeps the oldest segment from being compacted, if it begins before a log position.
+    #[must_use]
+    pub fn purge_obstacle(&self, position: u64) -> Option<PurgeObstacle> {
+        if self.quarantine.is_unsettled() {
+            return Some(PurgeObstacle::Quarantine);
+        }
+        let (start, oldest) = self.segments.before(position).next()?;
+        if self.segments.is_kept(start) {
+            Some(PurgeObstacle::Quarantine)
+        } else if oldest.damaged && oldest.live > 0 {
+            Some(PurgeObstacle::Damaged(FileName::Segment(start)))
+        } else {
+            (!self.compaction.has_room_for(oldest.live)).then_some(PurgeObstacle::NoRoom)
+        }
+    }
+
+    /// Whether segments are left to purge.
+    pub(in crate::engine) fn is_purging(&self) -> bool {
+        self.segments.before(self.purge.before).next().is_some()
+    }
+
+    /// The segment to compact next for the purge. If that is the open one, it is sealed first.
+    pub(super) fn purge_victim(&mut self) -> Option<u64> {
+        if self.purge.is_wanted() && !self.purge.missing.is_empty() {
+            let orphans = self.purge.missing.drain(..).map(FileName::SegmentIndex);
+            self.intents.push(Intent::Remove(orphans.collect()));
+        }
+        let (start, _) = self.segments.before(self.purge.before).next()?;
+        if self.purge_obstacle(self.purge.before).is_some() {
+            return None;
+        }
+        if self.segments.is_open(start) {
+            self.log.seal();
+            self.append(&Record::Batch { watermark: self.log.watermark() }, true);
+            return None;
+        }
+        let mut sealed = self.segments.sealed(self.log.watermark()).map(|entry| entry.0);
+        if self.settings.planted.is(Mutant::PurgeAnyOrder) {
+            return sealed.rfind(|&start| start < self.purge.before);
+        }
+        sealed.next()
+    }
+}

@@ -1,0 +1,169 @@
+//! `/v1/erasures`: begins an erasure, and reports its progress or its receipt.
+//!
+//! An erasure takes up to many minutes, so it runs apart from any request, on the driver of `client::erasure`. Its
+//! calls are this server's own, and the caller's rights are checked once, before it begins. Erasures live in this
+//! process's memory. One that is over keeps only its result, which names no key.
+
+use super::ask::ask_table;
+use super::http::{Method, Request, Response};
+use super::keys::json;
+use super::params::Params;
+use super::problem::{failed, problem, status_of, wrong};
+use super::{Answered, Gateway, Next, Output, access, body, upload};
+use crate::client::erasure::{Eraser, Step};
+use crate::client::{Erasure, Error, Outcome, Receipt};
+use crate::limits::erasure::HTTP_ERASURES_MAX;
+use crate::mutant::Planted;
+use crate::report::json::{json_receipt, object};
+use crate::text::from_base64;
+use crate::types::{ClientId, Instant, Key, Now};
+use ring::digest::{SHA256, digest};
+use serde_json::Value;
+use std::collections::VecDeque;
+
+/// The erasures of one gateway, oldest first.
+#[derive(Debug, Default)]
+pub(super) struct Erasures {
+    jobs: VecDeque<(u128, Job)>,
+    /// The random numbers drawn so far.
+    drawn: u64,
+}
+
+#[derive(Debug)]
+enum Job {
+    /// It takes its next step at that time, or else when its calls have ended.
+    Running(Box<Eraser>, Option<Instant>),
+    Over(Box<Result<Receipt, Error>>),
+}
+
+/// `POST /v1/erasures?keyspace=K`.
+pub(super) fn begin(request: &Request, mut params: Params) -> Answered {
+    if request.method != Method::Post {
+        return Err(problem(405, "method_not_allowed", "an erasure is posted").with("Allow", "POST"));
+    }
+    let keyspace: String = params.parsed("keyspace")?.unwrap_or_default();
+    params.finish()?;
+    let erasure = read(body::json(upload::body(request)?)?).map_err(|why| wrong(&why))?;
+    Next::with_caller(move |caller| {
+        caller.map_or(Ok(()), |caller| access::permit_erasure(caller, &keyspace, &erasure))?;
+        ask_table(move |gateway, now, table| {
+            let [id, at_nodes, salt] = [(); 3].map(|()| gateway.erasures.draw(gateway.options.id));
+            let eraser = Eraser::new((table, &keyspace), erasure, [at_nodes, salt], now.mono, Planted::NONE)
+                .map_err(|error| failed(&error))?;
+            let job = Job::Running(Box::new(eraser), Some(now.mono));
+            let response = job.report(202, id).with("Location", &format!("/v1/erasures/{id:032x}"));
+            gateway.erasures.add(id, job).map(|()| Next::Respond(response))
+        })
+    })
+}
+
+impl Erasures {
+    /// `GET /v1/erasures/ID`.
+    pub(super) fn report(&self, id: &[u8], params: Params) -> Answered {
+        params.finish()?;
+        let found = self.jobs.iter().find(|(known, _)| format!("{known:032x}").as_bytes() == id);
+        let text =
+            "this server knows no such erasure: ask the one that began it, or post it again after a restart";
+        let (id, job) = found.ok_or_else(|| problem(404, "unknown_erasure", text))?;
+        Ok(Next::Respond(job.report(200, *id)))
+    }
+
+    /// When the next pause ends.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.jobs.iter().filter_map(|(_, job)| job.due()).min()
+    }
+
+    fn add(&mut self, id: u128, job: Job) -> Result<(), Response> {
+        if self.jobs.len() >= HTTP_ERASURES_MAX {
+            let text =
+                format!("this server runs {HTTP_ERASURES_MAX} erasures already; nothing was done: ask again");
+            let over = self.jobs.iter().position(|(_, job)| matches!(job, Job::Over(_)));
+            self.jobs.remove(over.ok_or_else(|| problem(429, "overloaded", &text))?);
+        }
+        self.jobs.push_back((id, job));
+        Ok(())
+    }
+
+    /// A number that nobody can foresee who does not know the gateway's random id.
+    fn draw(&mut self, secret: ClientId) -> u128 {
+        self.drawn += 1;
+        let hash = digest(&SHA256, &[&secret.0.to_le_bytes()[..], &self.drawn.to_le_bytes()].concat());
+        hash.as_ref().first_chunk().copied().map_or(0, u128::from_le_bytes)
+    }
+
+    fn step(&mut self, id: u128, now: Instant, outcomes: Vec<Outcome>) -> Next {
+        let Some((_, job)) = self.jobs.iter_mut().find(|(known, _)| *known == id) else {
+            return Next::Nothing;
+        };
+        let Job::Running(eraser, due) = job else { return Next::Nothing };
+        *due = None;
+        match eraser.step(now, outcomes) {
+            Step::Call(calls) => {
+                let then = move |gateway: &mut Gateway, now: Now, outcomes| {
+                    Ok(gateway.erasures.step(id, now.mono, outcomes))
+                };
+                return Next::Ask(calls, 0, Box::new(then));
+            }
+            Step::Pause(ms) => *due = Some(now.after_ms(ms)),
+            Step::Done(result) => *job = Job::Over(Box::new(result)),
+        }
+        Next::Nothing
+    }
+}
+
+impl Gateway {
+    /// Goes on with the erasures whose pauses have ended.
+    pub(super) fn continue_erasures(&mut self, now: Now, out: &mut Vec<Output>) {
+        let due = self.erasures.jobs.iter().filter(|(_, job)| job.due().is_some_and(|at| at <= now.mono));
+        for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
+            let next = self.erasures.step(id, now.mono, Vec::new());
+            self.go_on(now, None, Ok(next), out);
+        }
+    }
+}
+
+impl Job {
+    fn due(&self) -> Option<Instant> {
+        if let Job::Running(_, due) = self { *due } else { None }
+    }
+
+    fn report(&self, status: u16, id: u128) -> Response {
+        let mut fields = object([("id", format!("{id:032x}").into())]);
+        fields.append(&mut match self {
+            Job::Running(eraser, _) => {
+                let (step, detail) = (eraser.progress().step(), eraser.progress().to_string());
+                object([("state", "running".into()), ("step", step.into()), ("detail", detail.into())])
+            }
+            Job::Over(result) => match &**result {
+                Ok(receipt) => {
+                    object([("state", "erased".into()), ("receipt", json_receipt(receipt).into())])
+                }
+                Err(error) => {
+                    let (code, detail) = (status_of(error).1, error.text.clone());
+                    object([("state", "failed".into()), ("code", code.into()), ("detail", detail.into())])
+                }
+            },
+        });
+        json(status, fields)
+    }
+}
+
+fn read(body: Value) -> Result<Erasure, String> {
+    let Value::Object(fields) = body else { return Err("the body is no object".to_owned()) };
+    let mut erasure = Erasure::default();
+    for (name, list) in &fields {
+        let plain = name.strip_suffix("_base64");
+        let names = match plain.unwrap_or(name) {
+            "keys" => &mut erasure.keys,
+            "prefixes" => &mut erasure.prefixes,
+            _ => return Err("the fields are keys, prefixes, keys_base64 and prefixes_base64".to_owned()),
+        };
+        let bytes = |text: &str| if plain.is_some() { from_base64(text) } else { Some(text.into()) };
+        let items = list.as_array().and_then(|list| {
+            list.iter().map(|item| item.as_str().and_then(bytes).map(Key::from)).collect::<Option<Vec<_>>>()
+        });
+        let what = if plain.is_some() { "strings in base64" } else { "strings" };
+        names.extend(items.ok_or_else(|| format!("{name} is a list of {what}"))?);
+    }
+    Ok(erasure)
+}

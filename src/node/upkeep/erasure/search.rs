@@ -1,0 +1,128 @@
+//! One pass over the index for an erasure, a slice in each turn. It counts the selected keys and their hints, names
+//! those that have a value, and counts the records of transactions. No messages here.
+
+use super::selection::Selection;
+use crate::engine::Outline;
+use crate::limits::erasure::{LIVE_KEYS_MAX, LOOKS_PER_TURN};
+use crate::limits::{REAP_LOOK_KEYS, REAP_LOOK_MS, RECEIPT_MS};
+use crate::mutant::Mutant;
+use crate::node::env::Env;
+use crate::node::replica::{is_dead, kind_of};
+use crate::register::{is_pinned, transaction_of};
+use crate::types::{Key, Shard, Stamp, WallMs};
+use crate::wire::erasure::{Findings, State};
+
+/// See the module. The default is that of round 0, before any search.
+#[derive(Debug, Default)]
+pub(super) struct Search {
+    pub(super) round: u32,
+    /// A selected key or an awaited record has been written since it began.
+    pub(super) is_disturbed: bool,
+    records_until: Option<WallMs>,
+    /// Where it goes on; `None` once it is over.
+    cursor: Option<(Shard, Option<Key>)>,
+    /// Keys with a value that the driver has not dealt with, and the driver's number for this list.
+    live: Vec<Key>,
+    page: u32,
+    findings: Findings,
+}
+
+impl Search {
+    pub(super) fn new(round: u32, page: u32, records_until: Option<WallMs>) -> Self {
+        Self { round, page, records_until, cursor: Some(Default::default()), ..Self::default() }
+    }
+
+    /// The reply to a driver that asks for this page. A page is sent only when it can grow no more.
+    pub(super) fn state(&mut self, page: u32) -> State {
+        if page > self.page {
+            (self.page, self.live) = (page, Vec::new());
+        }
+        match self.cursor {
+            None => State::Searched { live: self.live.clone(), findings: self.findings },
+            Some(_) if self.can_go_on() => State::Searching(Vec::new()),
+            Some(_) => State::Searching(self.live.clone()),
+        }
+    }
+
+    /// Looks at the next keys.
+    pub(super) fn go_on(&mut self, selection: &Selection, env: &Env) {
+        let Some((from, after)) = self.cursor.take() else { return };
+        let (engine, mut looked) = (&env.replica.engine, 0);
+        for shelf in engine.places(from) {
+            if !selection.concerns(shelf) && !self.looks_for_records(shelf) {
+                continue;
+            }
+            for name in engine.names(shelf, after.as_ref().filter(|_| shelf == from)) {
+                self.look_at(shelf, name, selection, env);
+                looked += 1;
+                if looked >= LOOKS_PER_TURN || self.live.len() >= LIVE_KEYS_MAX {
+                    self.cursor = Some((shelf, Some(Key::copy_from_slice(name))));
+                    return;
+                }
+            }
+        }
+        self.findings.latest = self.findings.latest.max(env.cluster_now());
+        self.findings.reap_ms = reap_ms(selection, env);
+    }
+
+    pub(super) fn can_go_on(&self) -> bool {
+        self.cursor.is_some() && self.live.len() < LIVE_KEYS_MAX
+    }
+
+    /// Whether it is over, and the index has had nothing of the erasure since it began.
+    pub(super) fn is_clean(&self) -> bool {
+        let Findings { copies, hints, records, .. } = self.findings;
+        self.round > 0 && self.cursor.is_none() && !self.is_disturbed && copies + hints + records == 0
+    }
+
+    /// Whether an entry with this stamp is the record of a transaction that must be gone.
+    pub(super) fn awaits_record(&self, shelf: Shard, key: &[u8], stamp: Stamp) -> bool {
+        self.looks_for_records(shelf)
+            && Some(stamp.wall()) <= self.records_until
+            && transaction_of(key).is_some()
+    }
+
+    /// A record may be in any strong keyspace of its transaction.
+    fn looks_for_records(&self, shelf: Shard) -> bool {
+        self.records_until.is_some() && kind_of(shelf).is_none() && shelf.0.is_strong()
+    }
+
+    fn look_at(&mut self, shelf: Shard, name: &[u8], selection: &Selection, env: &Env) {
+        let outline = || env.replica.engine.outline(shelf, name);
+        if selection.has(shelf, name) {
+            outline().into_iter().for_each(|outline| self.note_selected(shelf, name, &outline, env));
+        } else if self.looks_for_records(shelf)
+            && let Some(id) = transaction_of(name)
+            && let Some(stamp) = outline().map(|outline| outline.highest_stamp())
+        {
+            self.findings.latest = self.findings.latest.max(stamp.wall());
+            if self.awaits_record(shelf, name, stamp) {
+                self.findings.records += 1;
+                self.findings.open = self.findings.open.or(is_pinned(stamp).then_some(id));
+            }
+        }
+    }
+
+    fn note_selected(&mut self, shelf: Shard, key: &[u8], outline: &Outline, env: &Env) {
+        if kind_of(shelf).is_some() {
+            self.findings.hints += 1;
+            return;
+        }
+        // A transaction's lock may hold a value that is committed already.
+        let is_locked = shelf.0.is_strong() && is_pinned(outline.highest_stamp());
+        let is_live = is_locked || !is_dead(outline, env.cluster_now());
+        self.findings.copies += u64::from(is_live || !env.is_planted(Mutant::SealBeforeReaped));
+        if is_live && env.base.view.owns(shelf) {
+            self.live.push(Key::copy_from_slice(key));
+        }
+    }
+}
+
+/// The least age of a key that is reaped, and in an eventual keyspace a slow pass of the scan that finds it.
+fn reap_ms(selection: &Selection, env: &Env) -> u64 {
+    let (after_ms, (live, dead)) = (env.base.options.reap_after_ms, env.replica.engine.key_counts());
+    match selection.keyspace.is_strong() {
+        true => after_ms.min(RECEIPT_MS),
+        false => after_ms.saturating_add((live + dead) / REAP_LOOK_KEYS as u64 * REAP_LOOK_MS),
+    }
+}
