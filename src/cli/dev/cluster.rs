@@ -334,14 +334,18 @@ impl Server {
         let kept = [("--http", page_addr(&self.page)), ("--redis", self.redis.as_deref())];
         let kept: Vec<_> = kept.into_iter().filter_map(|(option, addr)| Some([option, addr?])).collect();
         watch.began(self.process.start(listen, &kept)?);
-        (self.addr, self.redis) = match self.process.wait_for(hear, is_stopping) {
-            Err(failure) if may_pass(&failure) && !is_stopping() => {
-                std::thread::sleep(LET_GO);
-                watch.began(self.process.start(ANY_PORT, &[])?);
-                self.process.wait_for(hear, is_stopping)?
-            }
-            result => result?,
-        };
+        let mut heard = self.process.wait_for(hear, is_stopping);
+        // Ctrl-C also ends a child that has not yet left the terminal's process group.
+        if heard.is_err() && interrupt::is_raised() && !is_stopping() && self.process.pid().is_none() {
+            watch.began(self.process.start(listen, &kept)?);
+            heard = self.process.wait_for(hear, is_stopping);
+        }
+        if heard.as_ref().is_err_and(may_pass) && !is_stopping() {
+            std::thread::sleep(LET_GO);
+            watch.began(self.process.start(ANY_PORT, &[])?);
+            heard = self.process.wait_for(hear, is_stopping);
+        }
+        (self.addr, self.redis) = heard?;
         self.page = page.into_inner();
         Ok(())
     }
