@@ -30,8 +30,11 @@ fn stores_locks_and_loads_outlive_their_first_certificate_without_an_error() {
     let start = |program, args: &[&str]| {
         Process::start(program, &[&["--manager", &manager, "--tls", text(&dir)], args].concat())
     };
-    let mut load =
-        start(env!("CARGO_BIN_EXE_gtstore-load"), &["--duration", "10", "--rate", "100", "--conns", "2"]);
+    // With room for every operation of a second, keeping the rate does not depend on the machine's speed.
+    let mut load = start(
+        env!("CARGO_BIN_EXE_gtstore-load"),
+        &["--duration", "10", "--rate", "100", "--conns", "2", "--pipeline", "50"],
+    );
     let script = "echo held; until [ -e \"$0\" ]; do sleep 0.1; done";
     let mut lock = start(
         env!("CARGO_BIN_EXE_gtstore"),
@@ -51,7 +54,8 @@ fn stores_locks_and_loads_outlive_their_first_certificate_without_an_error() {
     });
     idle.put("idle", "2").unwrap();
     std::fs::write(&done, "").unwrap();
-    assert!(lock.wait().success() && load.wait().success());
+    assert!(lock.wait().success());
+    assert!(load.wait().success());
 }
 
 #[test]
