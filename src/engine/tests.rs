@@ -1,5 +1,7 @@
 //! Tests of the engine on a simulated disk, with injected bit flips.
 
+mod purge;
+
 use super::*;
 use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, STATEMENTS_MAX};
 use crate::mutant::Planted;

@@ -6,6 +6,7 @@ use crate::common::wait_until;
 use crate::http::client::Http;
 use crate::redis::client::Client as Redis;
 use gtstore::client::{ErrorKind, Op, Transaction};
+use gtstore::limits::erasure::ERASURES_MAX;
 use gtstore::ring::Durability;
 use serde_json::Value;
 use std::fs;
@@ -138,6 +139,21 @@ fn a_prepared_transaction_and_a_copied_directory_are_named_and_in_the_way() {
     assert!(complaint.contains("remove copied-1"), "{complaint}");
     fs::remove_dir(&copy).unwrap();
     assert!(printed(run(&cluster, &args)).starts_with("OK\t1\t"));
+    assert_gone(&cluster);
+}
+
+#[test]
+fn more_erasures_than_a_node_takes_at_once_wait_their_turn() {
+    let cluster = Cluster::with_node_args(2, 2, NODE_ARGS);
+    std::thread::scope(|scope| {
+        for at in 0..ERASURES_MAX + 8 {
+            let (mut store, key) = (cluster.store(), format!("{SECRET}:{at}"));
+            scope.spawn(move || {
+                wait_until("a write", || store.put(&key, SECRET).ok());
+                assert!(store.erase([&key]).unwrap().covers(&key));
+            });
+        }
+    });
     assert_gone(&cluster);
 }
 

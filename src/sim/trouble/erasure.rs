@@ -4,9 +4,12 @@
 //! every node is searched for their names and values, as it is and as a power loss would leave it.
 
 use super::insist;
-use super::stage::{KEYSPACE, Stage, transact};
+use super::stage::{KEYSPACE, Stage, transact, transaction_call};
 use crate::client::erasure::{Eraser, Step};
-use crate::client::{Answer, Call, Erasure, Error, ErrorKind, Item, Op, Outcome, Receipt, Transaction};
+use crate::client::{
+    Answer, Call, Erasure, Error, ErrorKind, Item, Op, Outcome, Receipt, Transaction, TransactionCall,
+    TransactionReply,
+};
 use crate::engine::Storage;
 use crate::mutant::Planted;
 use crate::sim::climate::Climate;
@@ -41,6 +44,8 @@ pub fn run_erasure(seed: u64, planted: Planted) -> Result<(), String> {
     insist(run.find_secret().is_some(), || "no file has the keys before the erasure".to_owned())?;
     if seed.is_multiple_of(3) {
         run.erase_without_a_node()?;
+    } else if is_strong && seed % 3 == 1 {
+        run.erase_beside_a_prepared_transaction()?;
     }
     let receipt = run.erase_until_done()?;
     run.check_receipt(&receipt)?;
@@ -124,6 +129,18 @@ impl Run {
             })?,
         }
         self.stage.start(absent)
+    }
+
+    /// The index does not show which keys a record has, so even a transaction on another key is in the way.
+    fn erase_beside_a_prepared_transaction(&mut self) -> Result<(), String> {
+        let prepare = TransactionCall::Prepare(Transaction::new().then(Op::put("held", "x")));
+        let reply = self.insisting(0, &transaction_call(prepare))?.transaction();
+        let id = reply.and_then(TransactionReply::results).map_err(|error| error.text)?.id;
+        let result = self.erase(0)?;
+        insist(result.as_ref().is_err_and(|error| error.text.contains(&id.to_string())), || {
+            format!("the erasure does not name the prepared transaction: {result:?}")
+        })?;
+        self.insisting(0, &transaction_call(TransactionCall::Abort(id))).map(drop)
     }
 
     fn erase_until_done(&mut self) -> Result<Receipt, String> {
