@@ -7,6 +7,7 @@ use super::certs::{Concern, Expiry};
 use super::hashes::{Digest, PasswordHash};
 use super::lately::Unready;
 use super::list::{Mode, Version};
+use super::names::NodeName;
 use super::rights::{Limits, Pattern, Rights, Role};
 use super::user::{Token, User};
 use crate::limits::access::{
@@ -201,6 +202,8 @@ pub struct Report {
     pub renewal_failure: Option<String>,
     /// The nodes that keep dialing it with a revoked certificate.
     pub revoked: Vec<NodeId>,
+    /// The nodes that are named by their certificates. The manager adds those that are named by their hosts.
+    pub names: Vec<NodeName>,
 }
 
 /// The manager's view of the list's distribution.
@@ -304,7 +307,7 @@ structs! {
     }
     CallerInfo { user, proved_by: Name, is_encrypted }
     Posture { mode, is_exposed, saw_anonymous, saw_plain, expiry }
-    Report { posture, concern, renewal_failure: Optional<Text>, revoked: List<MEMBERS_MAX> }
+    Report { posture, concern, renewal_failure: Optional<Text>, revoked: List<MEMBERS_MAX>, names: List<MEMBERS_MAX> }
     Standing { mode, version, audited: Keyspaces, nodes: List<MEMBERS_MAX> }
     UserInfo { name: Name, rights, limits, has_password }
     TokenInfo { id: Name, user: Name, note: Note, created, expires: NoneIsZero }

@@ -4,13 +4,14 @@
 
 use super::certs::Ledger;
 use super::hashes::Digest;
+use super::names::NodeName;
 use super::rights::Rights;
 use super::user::{ADMIN, Token, User};
 use crate::limits::access::{TOKENS_MAX, USERS_MAX};
-use crate::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX};
+use crate::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX};
 use crate::secret::Secret;
-use crate::types::{ClusterId, WallMs};
-use crate::wire::field::{List, Max};
+use crate::types::{ClusterId, NodeId, WallMs};
+use crate::wire::field::{List, Max, Trailing};
 use crate::wire::layout::{enums, structs};
 use std::fmt;
 use std::sync::Arc;
@@ -62,13 +63,15 @@ pub struct AccessList {
     pub certs: Ledger,
     /// The keyspaces whose reads and writes are audited.
     pub audited: Vec<String>,
+    /// The certificate that each node has shown last; `None` until one has.
+    pub names: Option<Vec<NodeName>>,
 }
 
 structs! {
     Version { era, number, author }
     AccessList {
         cluster_id, version, mode, users: List<USERS_MAX>, tokens: List<TOKENS_MAX>, certs,
-        audited: List<KEYSPACES_MAX, Max<KEYSPACE_NAME_BYTES_MAX>>,
+        audited: List<KEYSPACES_MAX, Max<KEYSPACE_NAME_BYTES_MAX>>, names: Trailing<List<MEMBERS_MAX>>,
     }
 }
 
@@ -128,6 +131,7 @@ impl AccessList {
             tokens: Vec::new(),
             certs: Ledger::default(),
             audited: Vec::new(),
+            names: None,
         }
     }
 
@@ -143,6 +147,25 @@ impl AccessList {
     #[must_use]
     pub fn is_awaited(&self) -> bool {
         self.cluster_id == ClusterId(0) && self.mode != Mode::Open
+    }
+
+    /// The nodes that are named by their certificates.
+    #[must_use]
+    pub fn names(&self) -> &[NodeName] {
+        self.names.as_deref().unwrap_or_default()
+    }
+
+    /// Notes the certificates of these nodes. Forgets nodes that have gone and whose certificates are revoked or no
+    /// longer recorded.
+    pub fn name_nodes(&mut self, fresh: &[NodeName], is_member: impl Fn(NodeId) -> bool) {
+        let names = self.names.get_or_insert_default();
+        names.retain(|old| {
+            let matters =
+                is_member(old.node) || old.holder.is_some_and(|holder| self.certs.is_recorded(holder));
+            matters && fresh.iter().all(|new| new.node != old.node)
+        });
+        names.extend_from_slice(fresh);
+        names.sort_by_key(|named| named.node);
     }
 
     /// The user of this name.

@@ -193,6 +193,14 @@ impl<W> Registry<W> {
         Err(Refusal::NotYet("no node has connected with a certificate since the manager's start".to_owned()))
     }
 
+    /// Whether no member can still bring a newer list. Changes that nobody waits for are put off until then.
+    #[must_use]
+    pub fn has_heard_all(&self, now: Instant) -> bool {
+        let is_over =
+            |it: &Recovery| it.ends.is_some_and(|ends| now >= ends || self.members.is_subset(&it.heard));
+        self.recovery.as_ref().is_none_or(is_over)
+    }
+
     /// The list in force.
     #[must_use]
     pub fn list(&self) -> &Arc<AccessList> {

@@ -3,8 +3,10 @@
 //! This module only sends and waits. [`survey`] decides whom to ask and reads the replies.
 
 use super::exit::{Failure, warn};
+use super::options::Format;
 use super::suggest;
 use crate::client::{CallId, Error, ErrorKind, Reason, Store, Target};
+use crate::report::names::Names;
 use crate::report::survey::{self, Page, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
 use crate::ring::{Keyspace, KeyspaceSettings, Table};
 use crate::shell::blocking::unexpected;
@@ -17,6 +19,18 @@ pub(crate) fn ask_status(store: &mut Store) -> Result<ClusterStatus, Failure> {
     let reply = store.ask(Target::Any, ClientRequest::Status)?;
     let ClientReply::Status(status) = reply else { return Err(unexpected(&reply).into()) };
     Ok(status)
+}
+
+/// Asks for the names of the nodes. A failure only leaves names out.
+pub(crate) fn ask_names(store: &mut Store, whom: Target) -> Names {
+    let told =
+        ask_one(store, whom.clone(), &survey::posture()).map(|report| report.names).unwrap_or_default();
+    Names::new(&told, &ask_one(store, whom, &survey::status()).unwrap_or_default())
+}
+
+/// The names that label nodes in a table for people. Other formats have numbers there.
+pub(crate) fn ask_labels(store: &mut Store, format: Format) -> Names {
+    if format == Format::Table { ask_names(store, Target::Any) } else { Names::default() }
 }
 
 /// Asks for the table.

@@ -5,10 +5,13 @@
 use super::problem::{failed, problem};
 use super::{Answered, Gateway, Next};
 use crate::client::{Answer, Call, Target};
-use crate::report::survey::{Question, REPLY_TIMEOUT_MS, Replies, Roster};
+use crate::report::json::json_status;
+use crate::report::names::Names;
+use crate::report::survey::{self, Question, REPLY_TIMEOUT_MS, Replies, Roster};
 use crate::types::{Epoch, NodeId, Now};
 use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus};
 use crate::wire::decode_table;
+use serde_json::{Map, Value};
 
 /// Asks the local machine for its view of the cluster.
 pub(super) fn ask_status(
@@ -20,6 +23,20 @@ pub(super) fn ask_status(
         Answer::Told(_) | Answer::Stored { .. } | Answer::Found { .. } | Answer::Missing { .. } => {
             Err(problem(500, "internal", "the answer fits no question"))
         }
+    })
+}
+
+/// Asks the local machine for the names of the nodes, and continues with its status as JSON, which has them.
+pub(super) fn ask_json_status(
+    status: ClusterStatus,
+    then: impl FnOnce(ClusterStatus, Map<String, Value>) -> Answered + Send + 'static,
+) -> Answered {
+    let question = survey::posture();
+    Next::ask(question.call(Target::Any), 0, move |_, _, outcome| {
+        let told = question.read(outcome).map(|report| report.names).unwrap_or_default();
+        let mut json = json_status(&status);
+        Names::new(&told, &status).add_to(&mut json, "nodes", "id");
+        then(status, json)
     })
 }
 

@@ -1,6 +1,6 @@
 //! `/v1/cluster/...`, `/v1/keyspaces`, `/v1/about`: reports about the cluster, and fault injection.
 
-use super::ask::{ask_each, ask_members, ask_status, ask_table};
+use super::ask::{ask_each, ask_json_status, ask_members, ask_status, ask_table};
 use super::compat::dynamo::KILLED;
 use super::http::{Method, Request};
 use super::keys::json;
@@ -9,7 +9,7 @@ use super::problem::{problem, wrong};
 use super::tags::Conditions;
 use super::{Answered, Gateway, Next};
 use crate::report::heat::{Heat, per_second};
-use crate::report::json::{json_hints, json_keyspace, json_shares, json_status, object};
+use crate::report::json::{json_hints, json_keyspace, json_shares, object};
 use crate::report::ranges::Owned;
 use crate::report::survey::{self, Replies, Roster, answered};
 use crate::ring::Table;
@@ -42,7 +42,7 @@ pub(super) fn about(gateway: &Gateway, params: Params) -> Answered {
 /// `GET /v1/cluster/status`.
 pub(super) fn status(params: Params) -> Answered {
     params.finish()?;
-    ask_status(|_, _, status| Ok(Next::Respond(json(200, json_status(&status)))))
+    ask_status(|_, _, status| ask_json_status(status, |_, whole| Ok(Next::Respond(json(200, whole)))))
 }
 
 /// `GET /v1/keyspaces`.

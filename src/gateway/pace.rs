@@ -1,14 +1,15 @@
 //! `/v1/cluster/load` and `/v1/cluster/nodes`: throughput and latency.
 
-use super::ask::{ask_members, ask_status};
+use super::ask::{ask_json_status, ask_members, ask_status};
 use super::keys::json;
 use super::params::Params;
 use super::targets::ask_status_and_addrs;
 use super::{Answered, Next};
 use crate::limits::FIGURE_STEP_MS;
-use crate::report::json::{json_silent, json_status, object};
+use crate::report::json::{json_silent, object};
 use crate::report::survey::{self, answered};
-use crate::types::{NodeId, WallMs};
+use crate::types::{NodeId, Now, WallMs};
+use crate::wire::client::ClusterStatus;
 use crate::wire::client::Work;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -75,41 +76,43 @@ fn point(end: WallMs, work: &Work, nodes: Map<String, Value>) -> Value {
 pub(super) fn nodes(params: Params) -> Answered {
     params.finish()?;
     ask_status_and_addrs(|_, now, status| {
-        // The end of the last complete interval.
-        let over = now.wall.0 / FIGURE_STEP_MS * FIGURE_STEP_MS;
-        let since = WallMs(over.saturating_sub(FIGURE_STEP_MS));
-        ask_members(
-            &status.clone(),
-            || survey::metrics(since),
-            move |gateway, _, replies| {
-                let told: BTreeMap<NodeId, _> = answered(&replies).collect();
-                let own = told.get(&status.observer);
-                let heard: BTreeMap<NodeId, u32> =
-                    own.iter().flat_map(|own| own.heard.iter().copied()).collect();
-                let mut whole = json_status(&status);
-                let Some(Value::Array(mut rows)) = whole.remove("nodes") else {
-                    return Ok(Next::Respond(json(200, whole)));
-                };
-                for (row, node) in rows.iter_mut().zip(&status.nodes) {
-                    let Some(row) = row.as_object_mut() else { continue };
-                    let step = told
-                        .get(&node.node)
-                        .and_then(|told| told.steps.iter().find(|step| step.end.0 == over));
-                    let mut all = step.map(|step| step.work.reads.clone()).unwrap_or_default();
-                    step.iter().for_each(|step| all.add(&step.work.writes));
-                    let is_there = told.contains_key(&node.node);
-                    let a_second = is_there.then(|| all.count() as f64 * 1000.0 / FIGURE_STEP_MS as f64);
-                    row.append(&mut object([
-                        ("http", gateway.http_addrs.of(node).into()),
-                        ("answers", is_there.into()),
-                        ("heard_ms_ago", heard.get(&node.node).copied().into()),
-                        ("ops_per_second", a_second.into()),
-                        ("p50_us", all.quantile_us(0.5).into()),
-                        ("p99_us", all.quantile_us(0.99).into()),
-                    ]));
-                }
-                Ok(Next::Respond(json(200, object([("nodes", rows.into())]))))
-            },
-        )
+        ask_json_status(status, move |status, whole| ask_rows(now, status, whole))
     })
+}
+
+/// Adds the nodes' load to the rows of `whole`, which is the status as JSON.
+fn ask_rows(now: Now, status: ClusterStatus, mut whole: Map<String, Value>) -> Answered {
+    // The end of the last complete interval.
+    let over = now.wall.0 / FIGURE_STEP_MS * FIGURE_STEP_MS;
+    let since = WallMs(over.saturating_sub(FIGURE_STEP_MS));
+    ask_members(
+        &status.clone(),
+        || survey::metrics(since),
+        move |gateway, _, replies| {
+            let told: BTreeMap<NodeId, _> = answered(&replies).collect();
+            let own = told.get(&status.observer);
+            let heard: BTreeMap<NodeId, u32> = own.iter().flat_map(|own| own.heard.iter().copied()).collect();
+            let Some(Value::Array(mut rows)) = whole.remove("nodes") else {
+                return Ok(Next::Respond(json(200, whole)));
+            };
+            for (row, node) in rows.iter_mut().zip(&status.nodes) {
+                let Some(row) = row.as_object_mut() else { continue };
+                let step =
+                    told.get(&node.node).and_then(|told| told.steps.iter().find(|step| step.end.0 == over));
+                let mut all = step.map(|step| step.work.reads.clone()).unwrap_or_default();
+                step.iter().for_each(|step| all.add(&step.work.writes));
+                let is_there = told.contains_key(&node.node);
+                let a_second = is_there.then(|| all.count() as f64 * 1000.0 / FIGURE_STEP_MS as f64);
+                row.append(&mut object([
+                    ("http", gateway.http_addrs.of(node).into()),
+                    ("answers", is_there.into()),
+                    ("heard_ms_ago", heard.get(&node.node).copied().into()),
+                    ("ops_per_second", a_second.into()),
+                    ("p50_us", all.quantile_us(0.5).into()),
+                    ("p99_us", all.quantile_us(0.99).into()),
+                ]));
+            }
+            Ok(Next::Respond(json(200, object([("nodes", rows.into())]))))
+        },
+    )
 }

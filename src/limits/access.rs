@@ -41,3 +41,5 @@ pub const PASSWORD_COST_MAX: (u32, u32) = (64 * 1024, 4);
 pub const PASSWORD_CHARS_MIN: usize = 8;
 /// Longest new password in bytes. It must fit a Hello.
 pub const PASSWORD_BYTES_MAX: usize = 256;
+/// Pause before the manager tries again to store the names of nodes, so that a failing disk does not keep it busy.
+pub const NAME_AGAIN_MS: u64 = 5000;

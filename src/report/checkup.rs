@@ -3,6 +3,7 @@
 use super::diagnosis::{Diagnosis, diagnose, repairs};
 use super::finding::{Finding, MANAGER, describe, listed, names, what_to_do};
 use super::json::{json_finding, json_side, object};
+use super::names::Names;
 use super::service::Side;
 use super::survey::{Survey, answered};
 use super::transaction::in_doubt;
@@ -51,6 +52,7 @@ impl State {
 pub(crate) struct Checkup {
     /// The view of the server that was asked first. A node that has answered is not down in it.
     pub(crate) status: ClusterStatus,
+    pub(crate) names: Names,
     pub(crate) findings: Vec<Finding>,
     /// See [`Diagnosis`].
     pub(crate) sides: Vec<Side>,
@@ -76,7 +78,10 @@ impl Checkup {
             .filter(|(_, report)| report.posture.is_exposed)
             .map(|(node, _)| node)
             .collect();
+        // The manager's come first, if it has answered.
+        let told = answered(&survey.postures).next();
         Self {
+            names: Names::new(told.map_or(&[], |(_, report)| &report.names), &status),
             status,
             findings,
             sides,
@@ -112,7 +117,7 @@ impl Checkup {
     /// The first line of a report: the state, and the effect.
     pub(crate) fn headline(&self) -> String {
         let stop = if self.state() == State::Healthy { '.' } else { ':' };
-        format!("{}{stop} {}", self.state().heading(), self.summary().0)
+        format!("{}{stop} {}", self.state().heading(), self.names.label_text(&self.summary().0))
     }
 
     /// The findings that the headline leaves out, and what to do. Empty if the cluster is healthy.
@@ -120,7 +125,7 @@ impl Checkup {
         if self.findings.is_empty() {
             return String::new();
         }
-        format!("{}\n{}\n", listed(self.summary().1), what_to_do(&self.findings))
+        format!("{}\n{}\n", self.names.label_text(&listed(self.summary().1)), what_to_do(&self.findings))
     }
 
     /// Clauses about moves, repairs and transactions in progress; empty if there are none.
@@ -198,13 +203,15 @@ impl Checkup {
 
     /// The state, its summary and the findings.
     pub(crate) fn json_verdict(&self) -> Map<String, Value> {
-        object([
+        let mut json = object([
             ("well", self.findings.is_empty().into()),
             ("state", self.state().word().into()),
             ("summary", self.summary().0.into()),
             ("findings", self.findings.iter().map(json_finding).collect()),
             ("sides", self.sides.iter().map(json_side).collect()),
-        ])
+        ]);
+        self.names.add_to(&mut json, "findings", "node");
+        json
     }
 
     pub(crate) fn json(&self) -> Map<String, Value> {

@@ -19,6 +19,7 @@ pub(crate) mod diagnosis;
 pub(crate) mod finding;
 pub(crate) mod heat;
 pub(crate) mod json;
+pub(crate) mod names;
 pub(crate) mod quorum;
 pub(crate) mod ranges;
 pub(crate) mod readiness;

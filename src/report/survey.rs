@@ -98,7 +98,7 @@ pub(crate) fn self_report() -> Question<SelfReport> {
     Question { request: SelfReport::request(), extract: SelfReport::from_reply }
 }
 
-/// How the server guards its ports, and the state of its certificate.
+/// How the server guards its ports, the state of its certificate, and the names of the nodes.
 pub(crate) fn posture() -> Question<Report> {
     let extract = |reply| {
         let AccessReply::Report(report) = AccessReply::of(&reply)? else { return None };

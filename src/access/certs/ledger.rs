@@ -382,6 +382,12 @@ impl Ledger {
         self.issued.iter().find(|issued| issued.holder == holder)
     }
 
+    /// Whether this holder is known, and not revoked.
+    #[must_use]
+    pub fn is_recorded(&self, holder: Holder) -> bool {
+        self.holder(holder).is_some()
+    }
+
     /// Whether the certificates with this id are revoked.
     #[must_use]
     pub fn is_revoked(&self, id: Holder) -> bool {

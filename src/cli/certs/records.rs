@@ -7,12 +7,14 @@ use crate::access::certs::Invitation;
 use crate::access::names::is_loopback;
 use crate::certificate::{Fingerprint, Holder};
 use crate::cli::access::{self, Changed};
+use crate::cli::ask::ask_names;
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::interrupt;
 use crate::cli::options::{Format, Invite};
 use crate::cli::output::{cell, object, print_json, print_rows};
 use crate::client::{Store, Target};
 use crate::limits::certs::{APPLE_VALID_DAYS_MAX, DAY_MS};
+use crate::report::names::Names;
 use crate::report::survey::answered;
 use crate::shell::certs::{self, INVITATION_VARIABLE};
 use crate::shell::clock::Clock;
@@ -131,7 +133,8 @@ fn managers(store: &mut Store) -> Vec<String> {
 
 /// `certs list`.
 pub(super) fn list(store: &mut Store, out: &mut dyn Write, format: Format) -> CommandResult {
-    print(out, format, &records(ask(store, CertsRequest::List)?))
+    let records = records(ask(store, CertsRequest::List)?);
+    print(out, format, &records, &ask_names(store, Target::Manager))
 }
 
 /// `certs renew`. A server has renewed once it is seen to use another certificate, not when the manager has signed one.
@@ -155,7 +158,7 @@ pub(super) fn renew(store: &mut Store, out: &mut dyn Write, format: Format) -> C
     }
     let mut servers = records(reply);
     servers.retain(|record| record.is_member == Some(true) && matches!(record.state, "valid" | "renewing"));
-    print(out, format, &servers)?;
+    print(out, format, &servers, &ask_names(store, Target::Manager))?;
     let late: Vec<&str> = servers
         .iter()
         .filter(|record| record.state == "renewing")
@@ -272,7 +275,7 @@ fn records(reply: CertsReply) -> Vec<Record> {
     issued.chain(invited).chain(revoked).collect()
 }
 
-fn print(out: &mut dyn Write, format: Format, records: &[Record]) -> CommandResult {
+fn print(out: &mut dyn Write, format: Format, records: &[Record], names: &Names) -> CommandResult {
     let fields = |record: &Record| {
         [
             ("name", Some(record.name.clone()).filter(|name| !name.is_empty())),
@@ -286,6 +289,7 @@ fn print(out: &mut dyn Write, format: Format, records: &[Record]) -> CommandResu
         let json = |record: &Record| {
             let mut json = object(fields(record).map(|(name, text)| (name, text.into())));
             json.insert("uses_left".to_owned(), record.uses_left.into());
+            json.insert("node".to_owned(), names.held_by(record.id).last().map(|node| node.0).into());
             Value::from(json)
         };
         return Ok(print_json(out, records.iter().map(json).collect::<Value>())?);
@@ -295,8 +299,9 @@ fn print(out: &mut dyn Write, format: Format, records: &[Record]) -> CommandResu
         if let Some(left) = record.uses_left.filter(|_| format == Format::Table) {
             row[2] += &format!(", {left} left");
         }
+        row.extend((format == Format::Table).then(|| cell(names.held_by(record.id).last())));
         row
     };
     let rows = records.iter().map(row).collect();
-    Ok(print_rows(out, format, &["Name", "Kind", "State", "Ends", "Id"], &[], rows)?)
+    Ok(print_rows(out, format, &["Name", "Kind", "State", "Ends", "Id", "Node"], &[5], rows)?)
 }

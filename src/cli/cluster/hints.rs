@@ -1,6 +1,6 @@
 //! `hints`: the writes that nodes hold for unreachable owners.
 
-use crate::cli::ask::{ask_members, ask_status, warn_silent};
+use crate::cli::ask::{ask_labels, ask_members, ask_status, warn_silent};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::interrupt;
 use crate::cli::options::{Format, Globals};
@@ -27,6 +27,7 @@ pub(crate) fn hints(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
         Format::Table if kept.is_empty() => writeln!(out, "Nothing is kept for other nodes.")?,
         Format::Table | Format::Plain => {
             let rows = kept.iter().map(|(holder, hint)| row(*holder, hint, globals.format)).collect();
+            let rows = ask_labels(store, globals.format).label_rows(rows, &[0, 1]);
             let headings = ["Holder", "Owed to", "Hints", "Bytes", "Missed", "Delivered", "Dropped"];
             print_rows(out, globals.format, &headings, &[0, 1, 2, 3, 4, 5, 6], rows)?;
             if globals.format == Format::Table {

@@ -7,11 +7,12 @@ use super::heat;
 use super::plan::{Outlook, print};
 use super::replace::{answering, certificate_note, confirm_loss, evicted_by, losses};
 use super::transfers;
-use crate::cli::ask::ask_table_of;
+use crate::cli::ask::{ask_names, ask_table_of};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::interrupt;
 use crate::cli::options::{Balance, ClusterAction, Format, Globals, Named, Typed};
 use crate::client::{ErrorKind, Store, Target};
+use crate::report::names::Names;
 use crate::report::survey::Replies;
 use crate::ring::change::{enact, stage};
 use crate::ring::{Change, ChangeError, Slot, Table};
@@ -65,7 +66,8 @@ fn look(store: &mut Store) -> Result<Outlook, Failure> {
     let table = ask_table_of(store, Target::Manager)?;
     let obstacle = (!plan.obstacle.is_empty()).then(|| ChangeError::Other(plan.obstacle.clone()));
     let losses = losses(&table, &evicted_by(&plan.staged), &Replies::new());
-    Ok(Outlook { plan, obstacle, weights: weights(&table), losses, ..Outlook::default() })
+    let names = ask_names(store, Target::Manager);
+    Ok(Outlook { plan, names, obstacle, weights: weights(&table), losses, ..Outlook::default() })
 }
 
 /// The members' weights, including staged changes.
@@ -130,16 +132,13 @@ fn cannot(error: &ChangeError) -> Failure {
     }
 }
 
-/// Resolves a node number or address to a member.
-fn find(table: &Table, named: &Named) -> Result<NodeId, Failure> {
-    let at: Vec<NodeId> = match named {
-        Named::Id(node) => table.members.get(node).map(|_| *node).into_iter().collect(),
-        Named::Addr(addr) => table.present().filter(|entry| entry.1.addr == *addr).map(|e| e.0).collect(),
-    };
+/// Resolves a node's name, number or address to a member.
+fn find(table: &Table, names: &Names, named: &Named) -> Result<NodeId, Failure> {
+    let at = named.members(table, names);
     match (at.as_slice(), named) {
         ([node], _) => Ok(*node),
         ([], Named::Id(node)) => Err(cannot(&ChangeError::Unknown(*node))),
-        ([], Named::Addr(_)) => {
+        ([], Named::Addr(_) | Named::Name(_)) => {
             Err(Failure::usage_of("cluster", &format!("there is no {named}; see `gtstore status`")))
         }
         ([..], _) => {
@@ -183,8 +182,11 @@ fn stage_all(
     (applies, yes): (bool, bool),
 ) -> CommandResult {
     let table = ask_table_of(store, Target::Manager)?;
-    let changes: Vec<Change> =
-        typed.iter().map(|typed| typed.meant(|named| find(&table, named))).collect::<Result<_, _>>()?;
+    let names = ask_names(store, Target::Manager);
+    let changes: Vec<Change> = typed
+        .iter()
+        .map(|typed| typed.meant(|named| find(&table, &names, named)))
+        .collect::<Result<_, _>>()?;
     let dead = evicted_by(&changes);
     check_silent(store, &table, &dead)?;
     check(&table, &changes, applies)?;
@@ -360,7 +362,7 @@ mod tests {
             (4, "c:1", normal),
             (5, "c:1", normal),
         ]);
-        let found = |text: &str| find(&table, &text.parse().unwrap());
+        let found = |text: &str| find(&table, &Names::default(), &text.parse().unwrap());
         assert_eq!(found("2"), Ok(NodeId(2)));
         assert_eq!(found("b:1"), Ok(NodeId(3)), "who has left has no address");
         for (text, said) in

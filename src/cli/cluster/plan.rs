@@ -3,6 +3,7 @@
 use crate::cli::exit::CommandResult;
 use crate::cli::options::Format;
 use crate::cli::output::{object, plain, print_json, table};
+use crate::report::names::Names;
 use crate::report::standing::word;
 use crate::ring::{Change, ChangeError, MemberState};
 use crate::text::{human_bytes, human_span};
@@ -19,6 +20,7 @@ pub(super) const WEIGHT_USUAL: u16 = 100;
 #[derive(Debug, Default)]
 pub(super) struct Outlook {
     pub(super) plan: ClusterPlan,
+    pub(super) names: Names,
     /// Why the staged changes cannot be applied now.
     pub(super) obstacle: Option<ChangeError>,
     /// Whether this command applied the plan.
@@ -70,7 +72,7 @@ impl Outlook {
     /// The staged changes, one per line.
     pub(super) fn staged_text(&self) -> String {
         let staged: String = self.plan.staged.iter().map(|change| format!("  {change}\n")).collect();
-        format!("Staged, at epoch {}:\n{staged}\n", self.plan.epoch)
+        format!("Staged, at epoch {}:\n{}\n", self.plan.epoch, self.names.label_text(&staged))
     }
 
     /// One row per node, then the totals with `hint` below them, and last what is lost.
@@ -82,7 +84,7 @@ impl Outlook {
         let weight = |row: &PlanRow| has_weights.then(|| self.weight(row.node).to_string());
         let rows = self.plan.rows.iter().map(|each| row(each).into_iter().chain(weight(each)).collect());
         let moves = self.plan.moves;
-        let mut text = table(&headings, &[0, 2, 3, 4, 5, 6], rows.collect());
+        let mut text = table(&headings, &[0, 2, 3, 4, 5, 6], self.names.label_rows(rows.collect(), &[0]));
         text += &match moves {
             0 => "\nNo copy of a sector has to move.\n".to_owned(),
             _ => {

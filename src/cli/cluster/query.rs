@@ -1,10 +1,11 @@
 //! `query`: the sectors that each node owns, and those that are moving.
 
-use crate::cli::ask::ask_table;
+use crate::cli::ask::{ask_labels, ask_table};
 use crate::cli::exit::CommandResult;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{object, plain, print_json, table};
 use crate::client::Store;
+use crate::report::names::Names;
 use crate::report::ranges::{Owned, Range, json_ranges, range, shortened};
 use crate::report::standing::word;
 use crate::ring::Table;
@@ -27,7 +28,7 @@ pub(crate) fn query(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
     match globals.format {
         Format::Json => print_json(out, json(&table, &owned))?,
         Format::Plain => out.write_all(plain(&plain_rows(&table, &owned)).as_bytes())?,
-        Format::Table => out.write_all(text(&table, &owned).as_bytes())?,
+        Format::Table => out.write_all(text(&table, &owned, &ask_labels(store, Format::Table)).as_bytes())?,
     }
     Ok(())
 }
@@ -36,12 +37,12 @@ fn addr_and_state(table: &Table, node: NodeId) -> (String, &'static str) {
     table.members.get(&node).map_or(("?".to_owned(), "?"), |member| (member.addr.clone(), word(member.state)))
 }
 
-fn text(of: &Table, owned: &Owned) -> String {
+fn text(of: &Table, owned: &Owned, names: &Names) -> String {
     let row = |(&node, ranges): (&NodeId, &Vec<Range>)| {
         let (addr, state) = addr_and_state(of, node);
         vec![node.to_string(), addr, state.to_owned(), count(ranges).to_string(), shortened(&texts(ranges))]
     };
-    let rows = owned.nodes.iter().map(row).collect();
+    let rows = names.label_rows(owned.nodes.iter().map(row).collect(), &[0]);
     let head = format!("Table epoch {}, {} copies, {} sectors\n\n", of.epoch, of.n, of.sectors.len());
     let mut text = head + &table(&["Node", "Address", "State", "Sectors", "Which"], &[0, 3], rows);
     if !owned.moves.is_empty() {
@@ -49,7 +50,7 @@ fn text(of: &Table, owned: &Owned) -> String {
             let sectors = shortened(&texts(ranges));
             vec![old.to_string(), new.to_string(), count(ranges).to_string(), sectors]
         };
-        let rows = owned.moves.iter().map(row).collect();
+        let rows = names.label_rows(owned.moves.iter().map(row).collect(), &[0, 1]);
         text += &format!("\n{}", table(&["Moving from", "To", "Sectors", "Which"], &[0, 1, 2], rows));
     }
     text
@@ -112,7 +113,7 @@ mod tests {
             "node\t1\tn1:1\tnormal\t3\t0-1 3\nnode\t2\tn2:1\tnormal\t1\t2\nnode\t3\tn3:1\tnormal\t0\t\n\
              moving\t1\t3\t1\t1\n"
         );
-        let text = text(&table, &owned);
+        let text = text(&table, &owned, &Names::default());
         assert!(text.contains("Moving from  To  Sectors  Which\n          1   3        1  1\n"), "{text}");
         let json = Value::from(json(&table, &owned));
         assert_eq!(json["nodes"][0]["ranges"].to_string(), "[[0,1],[3,3]]");

@@ -1,6 +1,6 @@
 //! `repair`: has every node compare its copies with the other owners now, and waits for that.
 
-use crate::cli::ask::{ask_each, ask_status, roll_call, warn_silent};
+use crate::cli::ask::{ask_each, ask_labels, ask_status, roll_call, warn_silent};
 use crate::cli::exit::{CommandResult, Exit, Failure, warn};
 use crate::cli::interrupt;
 use crate::cli::options::{Format, Globals, Repair};
@@ -47,7 +47,8 @@ pub(crate) fn repair(
         Format::Table | Format::Plain => {
             let headings = ["Node", "Compared", "Sent", "Fetched", "Left", "Missed"];
             let told = rows.iter().filter_map(|(&node, said)| Some(row(node, said.as_ref().ok()?)));
-            print_rows(out, globals.format, &headings, &[0, 1, 2, 3, 4, 5], told.collect())?;
+            let told = ask_labels(store, globals.format).label_rows(told.collect(), &[0]);
+            print_rows(out, globals.format, &headings, &[0, 1, 2, 3, 4, 5], told)?;
         }
     }
     // Flush, so that the result precedes any message on standard error.

@@ -1,7 +1,7 @@
 //! What the command line does around an eviction: it checks that the node is silent, asks before last copies are lost,
 //! and names the certificate that is left.
 
-use crate::cli::ask::{ask_each, ask_one};
+use crate::cli::ask::{ask_each, ask_names, ask_one};
 use crate::cli::exit::CommandResult;
 use crate::cli::terminal;
 use crate::client::{Store, Target};
@@ -53,6 +53,17 @@ pub(super) fn confirm_loss(
 pub(super) fn certificate_note(store: &mut Store, dead: &BTreeSet<NodeId>) -> Option<String> {
     let first = dead.first()?;
     ask_one(store, Target::Manager, &survey::posture()).ok()?.posture.expiry?;
+    let names = ask_names(store, Target::Manager);
+    // By its id, since a successor may have its name.
+    if let Some(holder) =
+        names.holder_of(*first).filter(|&it| dead.len() == 1 && names.held_by(it).count() == 1)
+    {
+        return Some(format!(
+            "The certificate of node {} stays valid, and gives access to all data. Unless its successor uses it, run \
+             'gtstore certs revoke {holder}'.",
+            names.label(*first)
+        ));
+    }
     let whose = if dead.len() == 1 { format!("node {first}") } else { "each of these nodes".to_owned() };
     Some(format!(
         "The certificate of {whose} stays valid, and gives access to all data. Unless its successor uses it, find \

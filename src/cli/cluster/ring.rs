@@ -1,7 +1,7 @@
 //! `ring` and `owners`: how sectors and keys are spread over the nodes.
 
 use super::plan::WEIGHT_USUAL;
-use crate::cli::ask::{ask_status, ask_table};
+use crate::cli::ask::{ask_labels, ask_status, ask_table};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{cell, object, print_json, print_rows};
@@ -53,7 +53,7 @@ pub(crate) fn ring(store: &mut Store, globals: &Globals, out: &mut dyn Write) ->
         row.extend(has_weights.then(|| weight(node).to_string()));
         row
     };
-    let rows = status.nodes.iter().map(row).collect();
+    let rows = ask_labels(store, globals.format).label_rows(status.nodes.iter().map(row).collect(), &[0]);
     let mut headings = vec!["Node", "State", "Share of sectors", "Sectors", "%", "Keys", "%"];
     headings.extend(has_weights.then_some("Weight"));
     print_rows(out, globals.format, &headings, &[0, 3, 4, 5, 6, 7], rows)?;
@@ -112,6 +112,7 @@ pub(crate) fn owners(store: &mut Store, globals: &Globals, out: &mut dyn Write, 
                     vec![(at + 1).to_string(), node.to_string(), addr(node), note(slot)]
                 })
                 .collect();
+            let rows = ask_labels(store, globals.format).label_rows(rows, &[1]);
             print_rows(out, globals.format, &["Owner", "Node", "Address", ""], &[0, 1], rows)?;
         }
     }

@@ -9,10 +9,11 @@ use crate::client::{Store, Target};
 use crate::report::checkup::Checkup;
 use crate::report::diagnosis::manager_clock_offset_ms;
 use crate::report::json::{json_process, json_status};
+use crate::report::names::Names;
 use crate::report::standing::{self, state_letters};
 use crate::report::status::Known;
 use crate::report::survey::{self, Listing, Replies, Roster};
-use crate::text::human_bytes;
+use crate::text::{escaped, human_bytes};
 use crate::types::{NodeId, Room};
 use crate::wire::client::{ClusterStatus, NodeStatus};
 use crate::wire::{SelfReport, Vitals};
@@ -41,6 +42,9 @@ const LEGEND: [(&str, &str); 3] = [
     ("Working on", "requests in flight"),
     ("Incarnation", "rises at each start, and when it drops sectors that have moved"),
 ];
+
+/// The place of the column that is shown if some node has a name.
+const NAME_AT: usize = 3;
 
 /// The column that is shown if some node holds deleted or expired keys.
 const DEAD_KEYS: &str = "Dead keys";
@@ -87,12 +91,13 @@ pub(crate) fn status(store: &mut Store, globals: &Globals, out: &mut dyn Write) 
     match globals.format {
         Format::Json => {
             let mut line = with_processes(store, status, reports);
+            found.names.add_to(&mut line, "nodes", "id");
             line.insert("health".to_owned(), found.json_verdict().into());
             print_json(out, line)?;
         }
         Format::Table => {
             writeln!(out, "{}\n{}", coloured(&found, &found.headline()), found.causes())?;
-            let table = status_table(status, reports);
+            let table = status_table(status, &found.names, reports);
             write!(out, "{}{}\n{table}", status_head(status), legend(&table))?;
             if let Some(text) = standing::advice(status) {
                 writeln!(out, "\n{text}")?;
@@ -173,23 +178,28 @@ fn legend(table: &str) -> String {
     shown.map(|(heading, meaning)| format!("{heading}: {meaning}\n")).collect()
 }
 
-fn status_table(status: &ClusterStatus, reports: &Replies<SelfReport>) -> String {
+fn status_table(status: &ClusterStatus, names: &Names, reports: &Replies<SelfReport>) -> String {
     let dead_keys = |node: &NodeStatus| Some(reports.get(&node.node)?.as_ref().ok()?.condition.dead_keys);
     let has_dead = status.nodes.iter().any(|node| dead_keys(node) > Some(0));
     let is_needed = |column: &&Column| status.nodes.iter().any(|node| (column.is_needed)(&node.vitals));
     let optional: Vec<&Column> = OPTIONAL_COLUMNS.iter().filter(is_needed).collect();
     let further =
         has_dead.then_some(DEAD_KEYS).into_iter().chain(optional.iter().map(|column| column.heading));
-    let headings: Vec<&str> = HEADINGS.into_iter().chain(further).collect();
+    let has_names = status.nodes.iter().any(|node| names.of(node.node).is_some());
+    let mut headings: Vec<&str> = HEADINGS.into_iter().chain(further).collect();
+    headings.splice(NAME_AT..NAME_AT, has_names.then_some("Name"));
     let row = |node: &NodeStatus| {
         let known = Known::of(node, status.observer);
         let mut row = status_row(node, &known, cell(known.bytes.map(human_bytes)));
         row.insert(1, node.health.to_string());
+        let name = names.of(node.node).map(|name| escaped(name.as_bytes()));
+        row.splice(NAME_AT..NAME_AT, has_names.then(|| cell(name)));
         row.extend(has_dead.then(|| cell(dead_keys(node))));
         row.extend(optional.iter().map(|column| (column.cell)(&known)));
         row
     };
-    table_sparing(&headings, &[2, 5, 6, 7, 8, 9, 10, 11], status.nodes.iter().map(row).collect(), &SPARE)
+    let right: Vec<usize> = (5..=11).map(|at| at + usize::from(has_names)).chain([2]).collect();
+    table_sparing(&headings, &right, status.nodes.iter().map(row).collect(), &SPARE)
 }
 
 fn status_row(node: &NodeStatus, known: &Known, bytes: String) -> Vec<String> {

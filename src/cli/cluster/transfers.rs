@@ -2,14 +2,15 @@
 //!
 //! The table lists the moves, the source nodes report progress, and [`Tally`] adds it up.
 
-use crate::cli::ask::{ask_members, ask_status, ask_table, warn_silent};
+use crate::cli::ask::{ask_members, ask_names, ask_status, ask_table, warn_silent};
 use crate::cli::exit::{CommandResult, Failure};
 use crate::cli::interrupt;
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{plain, print_json, table};
 use crate::cli::progress::bar;
 use crate::cli::screen::{CLEAR, Screen};
-use crate::client::Store;
+use crate::client::{Store, Target};
+use crate::report::names::Names;
 use crate::report::survey::{self, answered};
 use crate::report::tally::{Sums, Tally};
 use crate::ring::MemberState;
@@ -93,6 +94,7 @@ pub(crate) fn watch(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
 #[derive(Default)]
 struct Seen {
     status: ClusterStatus,
+    names: Names,
     /// Members that are still joining, leaving or being replaced.
     unsettled: BTreeMap<NodeId, MemberState>,
     /// Source nodes that did not report progress, and why.
@@ -119,7 +121,14 @@ fn look(store: &mut Store, tally: &mut Tally, start: Instant) -> Result<Seen, Fa
     let down = status.nodes.iter().filter(is_down).map(|node| node.node).collect();
     let is_down_target = |node: &&NodeStatus| node.health == Health::Down && tally.waits_to_reach(node.node);
     let down_targets = status.nodes.iter().filter(is_down_target).map(|node| node.node).collect();
-    Ok(Seen { unsettled: unsettled(&status), silent, down, down_targets, status })
+    Ok(Seen {
+        unsettled: unsettled(&status),
+        silent,
+        down,
+        down_targets,
+        status,
+        names: ask_names(store, Target::Any),
+    })
 }
 
 fn unsettled(status: &ClusterStatus) -> BTreeMap<NodeId, MemberState> {
@@ -137,7 +146,11 @@ fn report(tally: &Tally, seen: &Seen) -> String {
     let mut text = String::new();
     if tally.sums().copies > 0 {
         let headings = ["From", "To", "Sectors", "", "Keys", "Sent", "A second", "Time left"];
-        text = table(&headings, &[0, 1, 2, 4, 5, 6, 7], rows(tally, Format::Table)) + "\n";
+        text = table(
+            &headings,
+            &[0, 1, 2, 4, 5, 6, 7],
+            seen.names.label_rows(rows(tally, Format::Table), &[0, 1]),
+        ) + "\n";
     }
     text + &line(tally, seen) + "\n"
 }

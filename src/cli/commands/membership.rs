@@ -143,7 +143,7 @@ fn apply(given: &Arguments<'_>) -> Result<Command, Failure> {
 }
 
 fn node(word: &str) -> Result<Named, Failure> {
-    let text = "NODE is a node's number, as in 'gtstore status', or its address, HOST:PORT";
+    let text = "NODE is a node's name or number, as in 'gtstore status', or its address, HOST:PORT";
     word.parse().map_err(|()| Failure::usage_of("cluster", &format!("{text}, not '{word}'")))
 }
 
@@ -188,7 +188,7 @@ writes go on all the while. More about each: 'gtstore help cluster join' and so 
   gtstore cluster apply --epoch 12
   gtstore cluster transfers --watch
 
-NODE is a node's number, as in 'gtstore status', or the address HOST:PORT of one. With --apply
+NODE is a node's name or number, as in 'gtstore status', or its address HOST:PORT. With --apply
 the staging forms do all three steps at once, for scripts; not if anything else is staged, and
 what is refused does not stay staged. The manager does all of this (transfers are told by the
 nodes): name it with --manager.

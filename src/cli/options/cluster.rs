@@ -1,7 +1,9 @@
 //! The parsed form of the `cluster` subcommands.
 
 use crate::cli::exit::Failure;
-use crate::ring::Change;
+use crate::limits::NODE_PORT;
+use crate::report::names::Names;
+use crate::ring::{Change, Table};
 use crate::shell::args;
 use crate::types::{Epoch, NodeId, SectorId};
 use std::fmt;
@@ -58,6 +60,8 @@ impl FromStr for Balance {
 pub(crate) enum Named {
     Id(NodeId),
     Addr(String),
+    /// Its name, or the host of an address with the usual port.
+    Name(String),
 }
 
 /// A change whose nodes are yet to be looked up.
@@ -88,13 +92,35 @@ impl Typed {
     }
 }
 
+impl Named {
+    /// The members that it may stand for.
+    pub(crate) fn members(&self, table: &Table, names: &Names) -> Vec<NodeId> {
+        let at =
+            |addr: &str| table.present().filter(|entry| entry.1.addr == addr).map(|entry| entry.0).collect();
+        match self {
+            Named::Id(node) => table.members.get(node).map(|_| *node).into_iter().collect(),
+            Named::Addr(addr) => at(addr),
+            Named::Name(name) => {
+                let present = table.present().map(|(node, _)| node);
+                let named: Vec<NodeId> = present.filter(|&node| names.of(node) == Some(name)).collect();
+                if named.is_empty() {
+                    at(&args::with_default_port(name, NODE_PORT).unwrap_or_default())
+                } else {
+                    named
+                }
+            }
+        }
+    }
+}
+
 impl FromStr for Named {
     type Err = ();
     fn from_str(text: &str) -> Result<Self, ()> {
         match text.parse() {
             Ok(0) => Err(()),
             Ok(id) => Ok(Named::Id(NodeId(id))),
-            Err(_) => args::check_addr(text).map(Named::Addr).map_err(|_| ()),
+            Err(_) if text.is_empty() => Err(()),
+            Err(_) => Ok(args::check_addr(text).map_or_else(|_| Named::Name(text.to_owned()), Named::Addr)),
         }
     }
 }
@@ -104,6 +130,7 @@ impl fmt::Display for Named {
         match self {
             Named::Id(node) => write!(f, "node {node}"),
             Named::Addr(addr) => write!(f, "node at {addr}"),
+            Named::Name(name) => write!(f, "node named '{}'", name.escape_debug()),
         }
     }
 }

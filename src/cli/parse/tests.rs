@@ -128,7 +128,6 @@ fn what_makes_no_sense_is_a_usage_error() {
         "cluster grow",
         "cluster join",
         "cluster leave 0",
-        "cluster leave here",
         "cluster replace 1 2 3",
         "cluster move 1 0",
         "cluster move 1 0 65536",

@@ -115,7 +115,7 @@ pub(super) fn run(
 
 /// The changes of a valid `join`, `leave` or `move`.
 fn changes(words: &[&str]) -> Option<Vec<Typed>> {
-    let node = |word: &str| word.parse::<Named>().ok();
+    let node = |word: &str| word.parse::<Named>().ok().filter(|node| !matches!(node, Named::Name(_)));
     let sector = |word: &str| word.parse().ok().map(SectorId);
     match *words {
         ["join", addr] => Some(vec![Typed::Join(node(addr)?)]),

@@ -36,3 +36,8 @@ export function standingSign(node) {
 export function noNodes() {
   return empty("No node has joined yet.", "Start one with ", el("code", null, "gtstore-storage"), ".");
 }
+
+/** What a node is called: its number, and its name if it has one. */
+export function nodeLabel({ id, name }) {
+  return name ? `Node ${id} (${name})` : `Node ${id}`;
+}

@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { refresh } from "./cluster.js";
 import { el, sign, table } from "./dom.js";
 import { nodes as named } from "./format.js";
-import { standing, standingSign } from "./standing.js";
+import { nodeLabel, standing, standingSign } from "./standing.js";
 
 export function faults(page) {
   const cut = new Set();
@@ -16,8 +16,8 @@ export function faults(page) {
     [
       {
         head: "Cut off",
-        text: ({ id }) => `${id}`,
-        build: ({ id }) =>
+        text: nodeLabel,
+        build: ({ id, name }) =>
           el(
             "label",
             null,
@@ -25,7 +25,7 @@ export function faults(page) {
               type: "checkbox",
               change: ({ target }) => (target.checked ? cut.add(id) : cut.delete(id)),
             }),
-            ` Node ${id}`,
+            ` ${nodeLabel({ id, name })}`,
           ),
       },
       {

@@ -2,7 +2,7 @@
 
 import { el, table } from "./dom.js";
 import { bytes, count, latency, span } from "./format.js";
-import { noNodes, standing, standingSign } from "./standing.js";
+import { nodeLabel, noNodes, standing, standingSign } from "./standing.js";
 
 const DISK = { ok: "has room", low: "nearly full", full: "full" };
 
@@ -12,9 +12,9 @@ export function nodes(page) {
     [
       {
         head: "Node",
-        text: ({ id, addr, zone }) => `${id} ${addr} ${zone}`,
-        build: ({ id, addr, zone }) =>
-          el("span.named", null, `Node ${id}`, el("small", null, zone ? `${addr}, ${zone}` : addr)),
+        text: ({ id, name, addr, zone }) => `${id} ${name} ${addr} ${zone}`,
+        build: ({ id, name, addr, zone }) =>
+          el("span.named", null, nodeLabel({ id, name }), el("small", null, zone ? `${addr}, ${zone}` : addr)),
       },
       { head: "State", text: (node) => standing(node).words, build: standingSign },
       {

@@ -3,7 +3,7 @@
 import { chart } from "./chart.js";
 import { el, setText, sign } from "./dom.js";
 import { bytes, count, latency, perSecond, rate } from "./format.js";
-import { noNodes, standing } from "./standing.js";
+import { nodeLabel, noNodes, standing } from "./standing.js";
 
 /** One statistic, with its name above and its explanation below. */
 function tile(name, href) {
@@ -190,14 +190,14 @@ function drawNodes(box, { status, notes = new Map() }) {
   const nodes = status.nodes.map((node) => {
     const [seen, words] = [standing(node), notes.get(node.id)];
     const isNoted = words && (seen.level === "good" || words.endsWith("split"));
-    return { id: node.id, ...(isNoted ? { level: "warn", words } : seen) };
+    return { id: node.id, name: node.name, ...(isNoted ? { level: "warn", words } : seen) };
   });
   const key = JSON.stringify(nodes);
   if (box.shown === key) return undefined;
   box.shown = key;
   if (!nodes.length) return box.replaceChildren(el("li.none", null, noNodes()));
   return box.replaceChildren(
-    ...nodes.map(({ id, level, words }) =>
+    ...nodes.map(({ id, name, level, words }) =>
       el(
         "li",
         null,
@@ -205,7 +205,7 @@ function drawNodes(box, { status, notes = new Map() }) {
           `a.${level}`,
           { href: `#/nodes/${id}` },
           sign(level),
-          el("span", null, `Node ${id}`),
+          el("span", null, nodeLabel({ id, name })),
           el("small", null, words),
         ),
       ),

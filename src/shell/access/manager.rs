@@ -6,9 +6,12 @@ use crate::access::admin::{AccessReply, Change, Reach, Refusal, Standing};
 use crate::access::audit::Entry;
 use crate::access::caller::Caller;
 use crate::access::file::Start;
+use crate::access::names::{self, NodeName};
 use crate::access::registry::{AWAITED, Input, Origin, Output, Registry};
 use crate::access::sync::ToManager;
 use crate::access::{AccessList, Mode, Version};
+use crate::limits::access::NAME_AGAIN_MS;
+use crate::limits::certs::COMMON_NAME_BYTES_MAX;
 use crate::mutant::Planted;
 use crate::ring::{MemberState, Table};
 use crate::shell::net::Net;
@@ -32,6 +35,11 @@ pub(in crate::shell) struct ManagerAccess {
     pub(super) reach: Reach,
     /// The epoch of the table whose members the registry knows.
     epoch: Epoch,
+    /// The names of that table's hosts. Clients cannot work them out if they are given other addresses.
+    hosts: Vec<NodeName>,
+    /// Nodes whose certificates the list may not have yet, and when to try next to add them.
+    unnamed: Vec<NodeName>,
+    name_at: Instant,
 }
 
 impl ManagerAccess {
@@ -67,7 +75,16 @@ impl ManagerAccess {
         exposure.warn(list.mode);
         let registry =
             Registry::new(clock::mono(), list, Origin { cluster_id, author }, members(table), Planted::NONE);
-        Ok(Self { registry, file, exposure, reach, epoch: table.epoch })
+        Ok(Self {
+            registry,
+            file,
+            exposure,
+            reach,
+            epoch: table.epoch,
+            hosts: hosts(table),
+            unnamed: Vec::new(),
+            name_at: Instant(0),
+        })
     }
 
     /// A node has connected.
@@ -95,8 +112,10 @@ impl ManagerAccess {
     /// Handles the end of a write, and a new table. Called in every turn. Returns whether a new list is in force.
     pub(in crate::shell) fn tick(&mut self, net: &mut Net, now: Instant, table: &Table) -> bool {
         if std::mem::replace(&mut self.epoch, table.epoch) != table.epoch {
+            self.hosts = hosts(table);
             self.handle(net, now, Input::Members(members(table)));
         }
+        self.name_nodes(net, now, table);
         let Some(outcome) = self.file.outcome() else { return false };
         let before = Arc::clone(self.list());
         self.handle(net, now, Input::Stored(outcome));
@@ -105,6 +124,9 @@ impl ManagerAccess {
 
     /// Feeds the registry one input, and executes its outputs.
     pub(in crate::shell) fn handle(&mut self, net: &mut Net, now: Instant, input: Input) {
+        if let Input::Joined(conn, node) = input {
+            self.note_name(net, now, conn, node);
+        }
         let mut outputs = Vec::new();
         self.registry.handle(now, input, &mut outputs);
         self.carry_out(net, outputs);
@@ -162,6 +184,13 @@ impl ManagerAccess {
         self.registry.list()
     }
 
+    /// The names of all nodes that have one.
+    pub(super) fn names(&self) -> Vec<NodeName> {
+        let certified = self.list().names();
+        let by_host = self.hosts.iter().filter(|host| certified.iter().all(|named| named.node != host.node));
+        certified.iter().chain(by_host).cloned().collect()
+    }
+
     /// Which list each member holds.
     pub(in crate::shell) fn standing(&self) -> Standing {
         self.registry.standing()
@@ -170,6 +199,34 @@ impl ManagerAccess {
     /// Whether anybody beyond loopback gets in, and that is not known to be meant.
     pub(in crate::shell) fn is_exposed(&self) -> bool {
         self.exposure.is_exposed(self.list().mode)
+    }
+
+    /// A node has been admitted. If the cluster's CA has made its certificate, that gives it its name.
+    fn note_name(&mut self, net: &Net, now: Instant, conn: ConnId, node: NodeId) {
+        self.unnamed.retain(|named| named.node != node);
+        if let Some(shown) = net.proof(conn).and_then(|proof| proof.certificate)
+            && shown.is_member
+            && shown.holder.is_some()
+            && (1..=COMMON_NAME_BYTES_MAX).contains(&shown.name.len())
+        {
+            self.unnamed.push(NodeName { node, name: shown.name.clone(), holder: shown.holder });
+            self.name_at = now;
+        }
+    }
+
+    /// Adds the names that the list lacks, and forgets them once they are durable.
+    fn name_nodes(&mut self, net: &mut Net, now: Instant, table: &Table) {
+        self.unnamed.retain(|named| !self.registry.list().names().contains(named));
+        if self.unnamed.is_empty() || now < self.name_at || !self.registry.has_heard_all(now) {
+            return;
+        }
+        self.name_at = now.after_ms(NAME_AGAIN_MS);
+        let (fresh, members) = (self.unnamed.clone(), members(table));
+        // A refused or failed change is tried again.
+        let _ = self.change(net, now, |list| {
+            list.name_nodes(&fresh, |node| members.contains(&node));
+            Ok(Box::new(|_: &mut Net, _: Result<Version, Refusal>| {}) as Then)
+        });
     }
 
     fn carry_out(&mut self, net: &mut Net, outputs: Vec<Output<Then>>) {
@@ -197,6 +254,10 @@ impl ManagerAccess {
             }
         }
     }
+}
+
+fn hosts(table: &Table) -> Vec<NodeName> {
+    names::all(&[], table.present().map(|(node, member)| (node, member.addr.as_str())))
 }
 
 /// The members that are expected to connect.

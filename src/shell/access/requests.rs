@@ -8,6 +8,7 @@ use crate::access::admin::{
 use crate::access::caller::Caller;
 use crate::access::certs::{Concern, Expiry};
 use crate::access::lately::Unready;
+use crate::access::names::NodeName;
 use crate::access::registry::NO_USERS;
 use crate::access::{Mode, PasswordHash};
 use crate::limits::access::CLIENT_SEEN_LATELY_MS;
@@ -67,7 +68,12 @@ impl Asked {
     }
 
     /// The reply, if this is a request that every server answers.
-    fn common(&self, mode: Mode, is_exposed: bool) -> Result<AccessReply, &AccessRequest> {
+    fn common(
+        &self,
+        mode: Mode,
+        is_exposed: bool,
+        names: impl FnOnce() -> Vec<NodeName>,
+    ) -> Result<AccessReply, &AccessRequest> {
         let (saw_anonymous, saw_plain) = self.lately;
         let caller = self.caller.as_deref();
         let posture = Posture { mode, is_exposed, saw_anonymous, saw_plain, expiry: self.expiry };
@@ -85,6 +91,7 @@ impl Asked {
                     concern,
                     renewal_failure,
                     revoked: self.revoked.clone(),
+                    names: names(),
                 }))
             }
             Ok(AccessRequest::Clients) => Ok(AccessReply::Clients(self.clients.clone())),
@@ -101,7 +108,9 @@ impl NodeAccess {
     pub(in crate::shell) fn answer(&self, asked: &Asked) -> AccessReply {
         let elsewhere =
             |_| AccessReply::Refused(Refusal::Failed("only the manager answers this request".to_owned()));
-        asked.common(self.list().mode, self.is_exposed()).unwrap_or_else(elsewhere)
+        asked
+            .common(self.list().mode, self.is_exposed(), || self.list().names().to_vec())
+            .unwrap_or_else(elsewhere)
     }
 }
 
@@ -109,7 +118,7 @@ impl ManagerAccess {
     /// The reply to a request; `None` if it is sent later, once a change is durable.
     pub(in crate::shell) fn answer(&mut self, net: &mut Net, now: Now, asked: &Asked) -> Option<AccessReply> {
         let list = Arc::clone(self.list());
-        let request = match asked.common(list.mode, self.is_exposed()) {
+        let request = match asked.common(list.mode, self.is_exposed(), || self.names()) {
             Ok(reply) => return Some(reply),
             Err(request) => request,
         };

@@ -9,6 +9,7 @@ mod health;
 mod intruders;
 mod life;
 mod names;
+mod naming;
 mod own;
 mod shared;
 
