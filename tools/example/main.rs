@@ -14,6 +14,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program reports to its user")]
 
+mod erasure;
 mod network;
 mod samples;
 mod web;
@@ -101,7 +102,8 @@ fn run(args: &getopts::Matches) -> Result<(), Box<dyn std::error::Error>> {
         std::thread::sleep(START_PAUSE);
     };
 
-    let server = web::serve(addr, args.opt_strs("http-host"), network).map_err(cannot_listen)?;
+    let server = web::serve(addr, args.opt_strs("http-host"), network.clone()).map_err(cannot_listen)?;
+    std::thread::spawn(move || erasure::work(&network));
     println!("listening on http://{addr}");
     Ok(server.join()?)
 }

@@ -17,8 +17,9 @@ use gtstore::client::{
     Bytes, ClientReply, ClientRequest, ClusterStatus, Draft, Error, ErrorKind, SharedStore, Store, Target,
 };
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
-use std::sync::Mutex;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
 
 pub const ALL_USERS: &str = "all_users";
 const NAME_CHARS_MAX: usize = 40;
@@ -30,6 +31,9 @@ const FOLLOWS_MAX: usize = 200;
 const TIMELINE_POSTS: usize = 30;
 /// Entries that one transaction takes from each of a user's three lists. It may have 128 keys, and a post has two.
 const ENTRIES_AT_ONCE: usize = 30;
+
+/// Versions count up from 0 until the nodes have agreed on the time, as in a cluster's first second.
+const TIME_MS_MIN: u64 = 1_000_000_000_000;
 
 /// Why something was not done.
 #[derive(Debug)]
@@ -54,14 +58,21 @@ impl From<Error> for Problem {
 pub struct Record {
     pub id: String,
     pub text: String,
-    /// When it was written, in milliseconds since 1970. The store's versions carry that.
-    pub written_ms: u64,
+    /// About when it was written, in milliseconds since 1970. The prompt stores no time, so this is the version's.
+    pub written_ms: Option<u64>,
 }
 
 pub struct Network {
     pub store: SharedStore,
     /// Sign-ups all change `all_users`. Taking turns spares them retries; only the transaction makes names unique.
-    signing_up: Mutex<()>,
+    signing_up: Mutex<Names>,
+}
+
+/// Users' names in lower case, by id. Sign-ups that wait for their turn together share these reads.
+#[derive(Default)]
+struct Names {
+    read_since: Option<Instant>,
+    by_user: BTreeMap<String, String>,
 }
 
 impl Network {
@@ -73,10 +84,16 @@ impl Network {
     pub fn sign_up(&self, user: &str, name: &str) -> Result<(), Problem> {
         let name = name.split_whitespace().collect::<Vec<_>>().join(" ");
         check_text("A name", &name, NAME_CHARS_MAX)?;
-        // Without a cluster, all fail here at once and not one after the other.
-        self.check()?;
-        let _turn = self.signing_up.lock();
-        let mut checked = BTreeSet::new();
+        // A repeat need not wait for a turn. And without a cluster, all fail here at once, not one after the other.
+        if self.store.get(user)?.value().is_some_and(|stored| *stored == name) {
+            return Ok(());
+        }
+        let asked = Some(Instant::now());
+        let mut names = self.signing_up.lock().unwrap_or_else(PoisonError::into_inner);
+        if names.read_since < asked {
+            *names = Names { read_since: Some(Instant::now()), by_user: BTreeMap::new() };
+        }
+        names.by_user.remove(user);
         self.change(|keys| {
             match keys.get(user)? {
                 Some(stored) if stored == name => return Ok(()),
@@ -85,12 +102,16 @@ impl Network {
             }
             // The prompt keeps no index of names, so all are read. If somebody signs up meanwhile, `all_users`
             // changes, and this closure runs again for the newcomers.
-            let mut others = entries(keys.get(ALL_USERS)?);
-            others.retain(|other| !checked.contains(other));
-            if self.read(&others)?.iter().any(|other| other.text.to_lowercase() == name.to_lowercase()) {
+            let others = entries(keys.get(ALL_USERS)?);
+            let unread: Vec<_> =
+                others.iter().filter(|&id| !names.by_user.contains_key(id)).cloned().collect();
+            names
+                .by_user
+                .extend(self.read(&unread)?.into_iter().map(|other| (other.id, other.text.to_lowercase())));
+            let lower = name.to_lowercase();
+            if others.iter().any(|other| names.by_user.get(other) == Some(&lower)) {
                 return Err(Problem::Clash(format!("The name {name} is taken.")));
             }
-            checked.extend(others);
             keys.put(user, name.as_str());
             enlist(keys, ALL_USERS, user, LIST_MAX)
         })
@@ -196,7 +217,7 @@ impl Network {
             records.extend(entry?.values.pop().map(|version| Record {
                 id: id.clone(),
                 text: String::from_utf8_lossy(&version.value).into_owned(),
-                written_ms: version.stamp.wall().0,
+                written_ms: Some(version.stamp.wall().0).filter(|&ms| ms > TIME_MS_MIN),
             }));
         }
         Ok(records)
@@ -257,7 +278,7 @@ fn check_text(what: &str, text: &str, chars_max: usize) -> Result<(), Problem> {
 }
 
 /// Reading the user also makes the transaction run again if the user is deleted before its commit.
-fn require(keys: &mut Draft<'_>, user: &str) -> Result<(), Problem> {
+pub fn require(keys: &mut Draft<'_>, user: &str) -> Result<(), Problem> {
     keys.get(user)?.map(drop).ok_or_else(|| Problem::Missing(format!("There is no {user}.")))
 }
 

@@ -11,7 +11,7 @@ const POSTS: [(&str, &str); 6] = [
     ("user_3", "Dug a second exit today. One should never have a single point of failure."),
     ("user_2", "Stood in the river for four hours. Caught one fish. Would stand again."),
     ("user_1", "I keep my favourite stone in three places, in case I lose two."),
-    ("user_3", "Leaving? \"Your data\" erases you from every disk, and hands you a receipt."),
+    ("user_3", "Leaving? \"Your data\" erases you from every node's files, with a receipt."),
     ("user_2", "Kill one of this post's nodes. Its number turns red, and the post stays."),
     ("user_1", "Welcome! The numbers under a post are the storage nodes that hold a copy of it."),
 ];

@@ -1,5 +1,6 @@
-//! The routes: JSON in and out, and the page's files. Each connection has a thread, which borrows a store for each call.
+//! The routes, and the files of the page. Each connection has a thread, which borrows a store for each call.
 
+use crate::erasure::{self, State};
 use crate::network::{self, ALL_USERS, Network, Problem, Record, followers_of, follows_of, is_id, posts_of};
 use gtstore::client::{Error, ErrorKind, Health};
 use oxhttp::model::{Body, HeaderValue, Request, Response, StatusCode};
@@ -57,7 +58,7 @@ fn route(network: &Network, request: &mut Request<Body>) -> Result<Response<Body
         }
         ("POST", "/addUser") => network.sign_up(user()?, input.text("userName")?)?,
         ("POST", "/addPost") => {
-            network.post(user()?, input.id("postId", "post")?, input.text("postContent")?)?
+            network.post(user()?, input.id("postId", "post")?, input.text("postContent")?)?;
         }
         ("POST", "/deletePost") => network.delete_post(user()?, input.id("postId", "post")?)?,
         ("POST", "/follow") => network.follow(user()?, input.id("otherId", "user")?)?,
@@ -65,6 +66,14 @@ fn route(network: &Network, request: &mut Request<Body>) -> Result<Response<Body
         ("POST", "/deleteUser") => {
             network.delete_user(input.id("id", "user")?)?;
             return Ok(response(StatusCode::NO_CONTENT, "text/plain", ""));
+        }
+        ("POST", "/eraseUser") => erasure::begin(network, user()?, input.id("erasureId", "erasure")?)?,
+        ("GET", "/erasure") => {
+            reply = match erasure::state(network, input.id("erasureId", "erasure")?)? {
+                State::Data { progress } => json!({ "stepsDone": 1, "progress": progress }),
+                State::Ids { progress } => json!({ "stepsDone": 2, "progress": progress }),
+                State::Done { receipt } => json!({ "stepsDone": 3, "receipt": receipt }),
+            }
         }
         (method, path) => return Err(Problem::Missing(format!("There is no route {method} {path}."))),
     }

@@ -1,6 +1,6 @@
 // The pages of the social network. What users have typed enters them only as text nodes, never as HTML.
 
-/** @typedef {{shard: number, nodes: number[], writtenMs: number}} Placed */
+/** @typedef {{shard: number, nodes: number[], writtenMs: number | null}} Placed */
 /** @typedef {Placed & {userId: string, userName: string}} User */
 /** @typedef {User & {follows: string[], followers: string[]}} Profile */
 /** @typedef {User & {postId: string, postContent: string}} Post */
@@ -140,7 +140,7 @@ function postCard(post) {
   const { userId, postId } = post;
   const remove = button("Delete", "quiet", () => change("deletePost", { userId, postId }));
   return h("article", { className: "card item" }, avatar(post), box("body",
-    box("row", nameLink(post), h("time", {}, age(post.writtenMs))),
+    box("row", nameLink(post), h("time", {}, post.writtenMs ? age(post.writtenMs) : "")),
     h("p", { className: "text", dir: "auto" }, post.postContent),
     box("row", place(postId, post), userId === me() ? remove : "")));
 }
@@ -341,6 +341,8 @@ async function showNodes() {
   }
   show(find("#nodes"), storageNodes.map(({ node, address, up, shards }) => h("li", {}, nodeBadge(node),
     h("span", { className: "wide" }, address, h("small", {}, up ? counted(shards, "shard") : "down")))));
+  // The page itself may not load just now, and should still show why.
+  document.querySelectorAll("main .node").forEach((old) => old.replaceWith(nodeBadge(Number(old.textContent))));
   const down = storageNodes.filter(({ up }) => !up).length;
   show(find("#verdict"), [down ? `${down} of ${storageNodes.length} down` : "All up"]);
 }
