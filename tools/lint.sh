@@ -46,7 +46,7 @@ lint() {
 lint ${#shell[@]} shellcheck --external-sources "${shell[@]}"
 lint ${#python[@]} ruff check --quiet --no-cache --config tools/lint/ruff.toml "${python[@]}"
 lint ${#typed_python[@]} mypy --strict --scripts-are-modules --cache-dir target/mypy "${typed_python[@]}"
-lint ${#script[@]} eslint --no-eslintrc --config tools/lint/eslint.json --max-warnings 0 "${script[@]}"
+lint ${#script[@]} eslint --no-eslintrc --config tools/lint/eslint.json --format unix --max-warnings 0 "${script[@]}"
 # Each directory is a program of its own, since the scripts of one page share their globals.
 while read -r directory; do
   together=()
