@@ -53,9 +53,11 @@ use crate::engine::{Engine, Storage};
 use crate::limits::{OWED_BYTES_MAX, TABLE_CHECK_MS};
 use crate::machine::Machine;
 use crate::mutant::Mutant;
-use crate::ring::{Durability, Table};
-use crate::types::{Epoch, Fence, Health, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
+use crate::ring::Table;
+use crate::types::{Epoch, Health, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
 use crate::wire::hello;
+#[cfg(feature = "tools")]
+use crate::{ring::Durability, types::Fence};
 use base::Base;
 use drain::Drain;
 use env::Env;
