@@ -5,7 +5,7 @@ use mio::net::TcpStream;
 use socket2::{SockRef, TcpKeepalive};
 use std::collections::VecDeque;
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 
 /// `TCP_USER_TIMEOUT` of a node's links to its peers and the manager: how long sent bytes may stay unacknowledged. By
@@ -50,10 +50,36 @@ pub(super) fn tune(socket: &TcpStream, dialer: Option<Role>) {
 }
 
 /// Resolves `HOST:PORT`. This **blocks**, so never call it on the event loop.
-pub(super) fn resolve(addr: &str) -> io::Result<VecDeque<SocketAddr>> {
-    let found: VecDeque<SocketAddr> = addr.to_socket_addrs()?.collect();
+pub(in crate::shell) fn resolve(addr: &str) -> io::Result<VecDeque<SocketAddr>> {
+    let found: VecDeque<SocketAddr> = match addr.to_socket_addrs() {
+        Ok(found) => found.collect(),
+        Err(error) => [under_localhost(addr).ok_or(error)?].into(),
+    };
     if found.is_empty() {
         return Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address"));
     }
     Ok(found)
+}
+
+/// Names that end in `.localhost` mean loopback (RFC 6761), which not every resolver knows. The resolver is asked
+/// first, because in a container such a name may be another container's alias.
+fn under_localhost(addr: &str) -> Option<SocketAddr> {
+    let (host, port) = addr.rsplit_once(':')?;
+    let (_, domain) = host.trim_end_matches('.').rsplit_once('.')?;
+    domain.eq_ignore_ascii_case("localhost").then_some((Ipv4Addr::LOCALHOST, port.parse().ok()?).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_under_localhost_are_taken_for_loopback() {
+        for addr in ["node1.localhost:7401", "a.b.LOCALHOST.:7401"] {
+            assert_eq!(under_localhost(addr), Some((Ipv4Addr::LOCALHOST, 7401).into()), "{addr}");
+        }
+        for addr in ["notlocalhost:7401", "localhost.example:7401", "node1:7401", "node1.localhost:x"] {
+            assert_eq!(under_localhost(addr), None, "{addr}");
+        }
+    }
 }
