@@ -27,7 +27,7 @@ pub(super) fn own_hosts(wanted: &[String]) -> Vec<String> {
 }
 
 /// This machine's own name; empty if it is not known.
-pub(super) fn machine() -> String {
+pub(in crate::shell) fn machine() -> String {
     std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_lowercase()
 }
 

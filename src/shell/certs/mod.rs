@@ -25,6 +25,7 @@ pub(super) use {
     authority::Authority,
     folder::mend,
     hosts::hosts_of,
+    hosts::machine as machine_name,
     init::prepare_manager,
     renewal::Renewal,
 };

@@ -9,6 +9,7 @@ use super::{Server, Values, table};
 use crate::access::certs::check_host;
 use crate::limits::NODE_PORT;
 use crate::shell::args::{MANAGER_PORT, with_default_port};
+use crate::shell::certs::machine_name;
 use crate::text::host_of;
 use std::fmt;
 use std::io;
@@ -139,6 +140,12 @@ pub(in crate::shell) fn listen(values: &Values) -> Result<SocketAddr, String> {
 pub(super) fn machine(text: &str) -> Result<String, String> {
     let host = match ip_of(text) {
         Some(IpAddr::V6(ip)) => format!("[{ip}]"),
+        None if text == "auto" => match machine_name() {
+            name if name.is_empty() || name.starts_with("localhost") => {
+                return Err("this machine has no host name for 'auto': give its name or address".to_owned());
+            }
+            name => name,
+        },
         Some(IpAddr::V4(_)) | None => text.to_lowercase(),
     };
     if Addr::parse_reachable(&host)?.port.is_some() {

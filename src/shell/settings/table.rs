@@ -38,8 +38,8 @@ macro_rules! table {
 
 table! {
     HOST = both("host", Text("NAME", machine),
-        "the name or address at which other machines reach this one. All ports then listen on all interfaces, \
-         and the server advertises the name and has it in its certificate")
+        "the name or address at which other machines reach this one; `auto` is its host name. All ports then listen \
+         on all interfaces, and the server advertises the name and has it in its certificate")
         .told("only this machine reaches it");
     MANAGER = node("manager", List("HOST[:PORT][,...]", addr_list), "where the manager is; several are tried in turn")
         .told("where it was last time or the invitation says, else 127.0.0.1:7400").alias("GTSTORE_MANAGER");

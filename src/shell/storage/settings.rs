@@ -100,9 +100,11 @@ impl Settings {
             .secret(&table::INVITATION)
             .filter(|_| !values.beats(&table::INVITATION_FILE, &table::INVITATION));
         let is_certified = self.tls.dir.as_ref().is_some_and(|dir| tls::locate(dir, tls::CERT_FILE).exists());
+        // The package installs an empty file, and an operator may empty a used one. A pipe has no length.
+        let is_filled = |file: &Path| file.metadata().is_ok_and(|about| !about.is_file() || about.len() > 0);
         self.invitation = match (text, file) {
             (Some(text), _) => Some(text.expose().parse()?),
-            (None, Some(file)) if file.exists() || !is_certified => Some(certs::invitation_in(&file)?),
+            (None, Some(file)) if is_filled(&file) || !is_certified => Some(certs::invitation_in(&file)?),
             (None, _) => None,
         };
         Ok(())
