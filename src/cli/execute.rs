@@ -3,7 +3,7 @@
 use super::access;
 use super::ask::name_keyspace;
 use super::certs;
-use super::cluster::{dump, health, heat, hints, keyspace, membership, query, repair, ring, status};
+use super::cluster::{dump, health, heat, hints, keyspace, membership, query, ready, repair, ring, status};
 use super::exit::{CommandResult, Exit, Failure};
 use super::files::{export, import};
 use super::interrupt::{self, Muted};
@@ -139,6 +139,7 @@ fn dispatch(store: &mut Store, globals: &Globals, out: &mut dyn Write, command: 
         Command::Hints => hints::hints(store, globals, out),
         Command::Repair(asked) => repair::repair(store, globals, out, *asked),
         Command::Health => health::health(store, globals, out),
+        Command::Ready(asked) => ready::run(globals.format, out, asked),
         Command::Cluster(action) => membership::run(store, globals, out, action),
         Command::Access(action) => access::run(store, globals.format, out, action),
         Command::Certs(action) => certs::run(Some(store), globals, out, action),

@@ -157,6 +157,7 @@ fn start(config: &Config, globals: &Globals, command: &Command, out: &mut dyn Wr
         Command::Dev(options) => return dev::run(globals, options, out),
         Command::Completions(script) => return Ok(out.write_all(script.as_bytes())?),
         Command::Manual(dir) => return help::man::run(out, dir.as_deref()),
+        Command::Ready(asked) => return cluster::ready::run(globals.format, out, asked),
         Command::Import(asked) if asked.is_dry_run => {
             return files::import::dry_run(out, globals.format, asked);
         }

@@ -174,6 +174,7 @@ pub(crate) enum Command {
     KeyspaceList,
     Shell(Vocabulary),
     Dev(DevOptions),
+    Ready(Ready),
     /// `completions SHELL`, with that shell's script.
     Completions(&'static str),
     /// `man [DIR]`.
@@ -211,6 +212,13 @@ pub(crate) enum Choice {
     Latest,
     /// Delete the key.
     Delete,
+}
+
+/// `ready`: the server's HTTP address (`None` for this machine's), and how long to ask again.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Ready {
+    pub(crate) addr: Option<String>,
+    pub(crate) wait_ms: u64,
 }
 
 /// `repair`: the sector (`None` for all), and whether to wait for completion.

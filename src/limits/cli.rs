@@ -5,6 +5,12 @@ use std::time::Duration;
 
 /// Longest wait between two looks for Ctrl-C. The signal usually ends a wait itself, but may come just before it.
 pub const INTERRUPT_POLL: Duration = Duration::from_millis(100);
+/// Time for one answer of `/readyz`. A starting node may first have to ask its manager.
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Pause between two probes of a server that is not ready yet.
+pub const PROBE_EVERY: Duration = Duration::from_millis(250);
+/// Most bytes read of an answer to a probe. Its reasons may name every node.
+pub const PROBE_REPLY_BYTES_MAX: usize = 64 << 10;
 /// Longest line read from a terminal without a line editor, in bytes. Linux itself cuts lines at 4096.
 pub const TYPED_LINE_BYTES_MAX: usize = 64 << 10;
 /// Longest line of a script, and longest text of a transaction, in bytes. As in an imported line, escapes can make the

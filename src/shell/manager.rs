@@ -6,6 +6,7 @@ use super::door::Door;
 use super::files::Files;
 use super::logging::announce;
 use super::net::NetEvent;
+use super::notify;
 use super::random;
 use super::server::{self, Server, Turn, listen};
 use super::settings::{self, Addr, Configured, Reloads, Setting, Values, table};
@@ -191,6 +192,7 @@ impl Process {
         let renewal = Renewal::start(&net, vec![reached_at(addr).to_string()])?;
         let server = Server::start(net, files, reloads)?;
         announce(&format_args!("{NAME}: cluster {} listening on {addr}", identity.cluster_id));
+        notify::started();
         let conns = AHashMap::new();
         Ok(Self {
             server,

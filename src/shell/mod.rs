@@ -21,6 +21,7 @@
 //! | [`config`] | the user's configuration file and environment |
 //! | [`console`] | messages on standard error, which never fail |
 //! | [`process`] | process metrics and limits |
+//! | `probe`, `notify` | asking a server whether it is ready; telling systemd |
 //! | [`settings`] | the servers' settings: one table for flags, environment and file |
 //! | [`storage`], [`manager`] | the two processes and their loops |
 //! | [`blocking`] | the client with real sockets: [`Store`](blocking::Store) |
@@ -57,6 +58,10 @@ pub mod manager;
 #[cfg(feature = "programs")]
 mod memory;
 pub mod net;
+#[cfg(feature = "programs")]
+mod notify;
+#[cfg(feature = "programs")]
+pub(crate) mod probe;
 #[cfg(feature = "programs")]
 pub mod process;
 pub mod random;

@@ -20,6 +20,7 @@ use super::door::Door;
 use super::files::Files;
 use super::logging::announce;
 use super::net::NetEvent;
+use super::notify;
 use super::read_thread::Readers;
 use super::server::{self, Server, Turn, listen};
 use super::settings::{self as shared, Reloads};
@@ -87,6 +88,7 @@ fn run(mut settings: Settings, reloads: &Reloads<Settings>) -> Result<(), String
         let process = Process::start(&settings, reloads, taken.take())?;
         let (listen, http) = (process.bound, process.web.as_ref().map(Web::bound));
         let redis = process.redis.as_ref().map(|redis| redis.bound);
+        notify::started_when_ready(http)?;
         match process.run(&mut settings, reloads)? {
             End::Stopped => return Ok(()),
             End::Taken(by) => taken = Some(by),

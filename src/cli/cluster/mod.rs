@@ -9,6 +9,7 @@ pub(super) mod keyspace;
 pub(super) mod membership;
 mod plan;
 pub(super) mod query;
+pub(super) mod ready;
 pub(super) mod repair;
 mod replace;
 pub(super) mod ring;

@@ -2,9 +2,11 @@
 
 use super::{ESCAPED, KEYSPACE, Spec, flag, value};
 use crate::cli::arguments::Arguments;
+use crate::cli::cluster::ready::NODE_HTTP_PORT;
 use crate::cli::exit::Failure;
-use crate::cli::options::{Command, Repair};
+use crate::cli::options::{Command, Ready, Repair};
 use crate::limits::KEY_BYTES_MAX;
+use crate::shell::args::with_default_port;
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {
@@ -32,6 +34,14 @@ pub(super) const COMMANDS: &[Spec] = &[
             given.none().map(|()| if given.has("watch") { Command::HealthWatch } else { Command::Health })
         },
         help: HEALTH_HELP,
+    },
+    Spec {
+        name: "ready",
+        usage: "[ADDRESS]",
+        summary: "check that one server should get requests",
+        options: &[value("wait")],
+        parse: ready,
+        help: READY_HELP,
     },
     Spec {
         name: "hints",
@@ -66,6 +76,20 @@ pub(super) const COMMANDS: &[Spec] = &[
         help: DUMP_HELP,
     },
 ];
+
+fn ready(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let addr = match given.words {
+        [] => None,
+        [word] => {
+            // A server prints its address as a URL.
+            let addr =
+                word.trim_start_matches("http://").trim_start_matches("https://").trim_end_matches('/');
+            Some(with_default_port(addr, NODE_HTTP_PORT).map_err(|why| Failure::usage_of("ready", &why))?)
+        }
+        [..] => return Err(given.wrong()),
+    };
+    Ok(Command::Ready(Ready { addr, wait_ms: given.span_ms("wait")?.unwrap_or(0) }))
+}
 
 fn repair(given: &Arguments<'_>) -> Result<Command, Failure> {
     given.none()?;
@@ -165,6 +189,21 @@ in_doubt, distance, clock and certificate. given_up, no_quorum, no_majority, no_
 and lost count sectors. There may be two of no_quorum, for the sectors with refused keys and for
 those where other nodes stand in: their sum is without_quorum.
 -o plain: kind, node, count, text of each finding; nothing where all is well.
+";
+
+const READY_HELP: &str = "\
+gtstore ready [ADDRESS] [--wait TIME]
+
+Asks one server's /readyz, which needs neither TLS nor a login. ADDRESS is its HTTP address, as
+HOST[:PORT] or as the URL that it prints; the port is 8401 by default. Without ADDRESS it asks
+this machine's node, or else its manager. Exit code 0 if the server is ready, 7 if not, with the
+reasons, and 4 if it does not answer. For the whole cluster use 'gtstore health'.
+
+  --wait TIME   asks again until the server is ready, for at most this long
+
+  gtstore ready db2 --wait 10m
+
+-o json: ready, reasons, note.
 ";
 
 const HINTS_HELP: &str = "\
