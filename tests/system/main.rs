@@ -17,6 +17,7 @@ mod certs;
 mod cli;
 mod common;
 mod copies;
+mod deploy;
 mod encryption;
 mod erasure;
 mod faults;

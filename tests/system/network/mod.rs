@@ -9,5 +9,6 @@ mod console;
 mod eviction;
 mod firewall;
 mod hosts;
+mod manual;
 mod open;
 mod secure;

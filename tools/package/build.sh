@@ -1,0 +1,107 @@
+#!/usr/bin/env bash
+# Makes an archive for /usr/local and, where dpkg-dev is installed, a Debian package. Both have the programs, systemd
+# units, settings files, completions and man pages.
+#
+#   tools/package/build.sh [PROGRAMS [OUT]]
+#
+# PROGRAMS is a directory with gtstore and gtstore-load, such as target/optimized from tools/release.sh; without it they
+# are built. OUT is target/packages by default. $DEBFULLNAME and $DEBEMAIL name the package's maintainer.
+set -euo pipefail
+# shellcheck source=tools/package/common.sh
+. "$(dirname "$0")/common.sh"
+case ${1-} in -*) usage ;; esac
+need strip tar gzip
+
+programs=$(programs_in "${1-}" gtstore gtstore-load)
+out=${2:-$project/target/packages}
+version=$("$programs/gtstore" --version | cut -d' ' -f2)
+# With the time of the last commit, the same programs give the same bytes.
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$project" log -1 --format=%ct 2>/dev/null || date +%s)}
+export SOURCE_DATE_EPOCH GTSTORE_CONFIG=$work/config
+mkdir -p "$out"
+
+# lay_out PREFIX UNITS ZSH: the files that both forms have. UNITS and ZSH differ between /usr and /usr/local.
+lay_out() {
+  local share=$1/share server
+  install_programs "$programs" "$1/bin" gtstore gtstore-load
+  install -D -m 644 -t "$2" "$package"/systemd/*.service
+  install -D -m 644 "$package/systemd/sysusers.conf" "$1/lib/sysusers.d/gtstore.conf"
+  install -D -m 644 "$package/systemd/tmpfiles.conf" "$1/lib/tmpfiles.d/gtstore.conf"
+  install -D -m 644 -t "$share/doc/gtstore" "$project/README.md"
+  install -D -m 644 -t "$share/doc/gtstore/docs" "$project"/docs/*.md
+
+  mkdir -p "$share"/{man/man1,bash-completion/completions,fish/vendor_completions.d} "$3"
+  "$programs/gtstore" completions bash >"$share/bash-completion/completions/gtstore"
+  "$programs/gtstore" completions fish >"$share/fish/vendor_completions.d/gtstore.fish"
+  "$programs/gtstore" completions zsh >"$3/_gtstore"
+  for server in gtstore-manager gtstore-storage; do
+    ln -s gtstore "$share/bash-completion/completions/$server"
+    ln -s gtstore.fish "$share/fish/vendor_completions.d/$server.fish"
+  done
+  "$programs/gtstore" man "$share/man/man1" 2>"$work/said" || fail "$(cat "$work/said")"
+  load_page >"$share/man/man1/gtstore-load.1"
+  gzip -9n "$share"/man/man1/*.1
+}
+
+# The man page of the load generator, which is its help.
+load_page() {
+  printf '%s\n' ".TH GTSTORE-LOAD 1 \"\" \"gtstore $version\" \"GTStore Manual\"" '.SH NAME' \
+    'gtstore-load \- put a GTStore cluster under load' '.SH DESCRIPTION' '.nf'
+  "$programs/gtstore-load" --help | sed 's/\\/\\e/g; s/-/\\-/g; s/^/\\\&/'
+}
+
+make_archive() {
+  local name top
+  name=gtstore-$version-linux-$(uname -m)
+  top=$work/$name
+  lay_out "$top" "$top/lib/systemd/system" "$top/share/zsh/site-functions"
+  install -m 644 -t "$top/share/doc/gtstore" "$project"/LICENSE-*
+  # An upgrade must not overwrite the settings, so systemd-tmpfiles copies them if there are none.
+  install -D -m 644 -t "$top/share/gtstore" "$package"/etc/*.toml
+  printf 'C /etc/gtstore/%s.toml - - - - /usr/local/share/gtstore/%s.toml\n' manager{,} storage{,} \
+    >>"$top/lib/tmpfiles.d/gtstore.conf"
+  tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -c "$name" |
+    gzip -n >"$out/$name.tar.gz"
+  echo "$out/$name.tar.gz"
+}
+
+make_deb() {
+  local top=$work/debian/gtstore doc=$work/debian/gtstore/usr/share/doc/gtstore file
+  local maintainer="${DEBFULLNAME:-The GTStore project} <${DEBEMAIL:-gtstore@example.org}>"
+  lay_out "$top/usr" "$top$(units_of_debian)" "$top/usr/share/zsh/vendor-completions"
+  install -D -m 644 -t "$top/etc/gtstore" "$package"/etc/*.toml
+  install -D -t "$top/DEBIAN" "$package"/debian/{postinst,prerm,postrm}
+  printf '/etc/gtstore/%s.toml\n' manager storage >"$top/DEBIAN/conffiles"
+  cat "$package/debian/copyright" "$project/LICENSE-MIT" >"$doc/copyright"
+  { cat "$package/debian/control" && echo; } | sed "1a Maintainer: $maintainer" >"$work/debian/control"
+  printf 'gtstore (%s-1) unstable; urgency=medium\n\n  * Version %s. Its changes are in changelog.gz.\n\n -- %s  %s\n' \
+    "$version" "$version" "$maintainer" "$(date -Ru -d "@$SOURCE_DATE_EPOCH")" >"$work/debian/changelog"
+  gzip -9n <"$work/debian/changelog" >"$doc/changelog.Debian.gz"
+  gzip -9n <"$project/CHANGELOG.md" >"$doc/changelog.gz"
+  (
+    cd "$top"
+    find . -type f -not -path './DEBIAN/*' -not -path './etc/*' -printf '%P\0' | LC_ALL=C sort -z |
+      xargs -0 md5sum >DEBIAN/md5sums
+    cd "$work"
+    dpkg-shlibdeps "$top"/usr/bin/{gtstore,gtstore-load}
+    dpkg-gencontrol -P"$top"
+  )
+  file=$out/gtstore_$version-1_$(dpkg --print-architecture).deb
+  dpkg-deb --root-owner-group --build "$top" "$file" >/dev/null
+  echo "$file"
+}
+
+# Debian keeps units in /lib up to release 12, and in /usr/lib after it.
+units_of_debian() {
+  case $(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release) in
+    bookworm | jammy) echo /lib/systemd/system ;;
+    *) echo /usr/lib/systemd/system ;;
+  esac
+}
+
+make_archive
+if command -v dpkg-gencontrol >/dev/null; then
+  make_deb
+else
+  echo "no Debian package is made, since dpkg-dev is not installed" >&2
+fi

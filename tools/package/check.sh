@@ -1,0 +1,111 @@
+#!/usr/bin/env bash
+# Tries the packages of build.sh as an operator would, on three clean Debian machines with systemd. The machines are
+# containers on a network of their own. It takes a few minutes.
+#
+#   tools/package/check.sh [PACKAGES]      PACKAGES is the output of build.sh, target/packages by default
+#
+# Needs root, Docker, debootstrap and lintian. The machines' image is kept as gtstore-check-machine for the next run.
+set -euo pipefail
+# shellcheck source=tools/package/common.sh
+. "$(dirname "$0")/common.sh"
+case ${1-} in -*) usage ;; esac
+need docker lintian
+
+packages=${1:-$project/target/packages}
+debs=("$packages"/gtstore_*.deb) archives=("$packages"/gtstore-*.tar.gz)
+if [ ${#debs[@]} != 1 ] || [ ! -f "${debs[0]}" ] || [ ${#archives[@]} != 1 ]; then
+  fail "$packages must have one package and one archive: run tools/package/build.sh"
+fi
+image=gtstore-check-machine name=gtstore-check-$$
+hosts=(db1 db2 db3)
+admin='gtstore --tls /var/lib/gtstore-manager/tls/admin'
+
+finish() {
+  local code=$? host
+  for host in "${hosts[@]}"; do
+    [ $code = 0 ] || on "$host" "journalctl --no-pager -n 20 -u 'gtstore-*'" >&2 || true
+    docker rm --force "$name-$host" >/dev/null 2>&1 || true
+  done
+  docker network rm "$name" >/dev/null 2>&1 || true
+  rm -rf "$work"
+}
+trap finish EXIT
+
+step() { printf '\n== %s\n' "$1"; }
+
+# on HOST COMMAND
+on() { timeout 300 docker exec "$name-$1" sh -ec "$2"; }
+
+# await HOST COMMAND: repeats it until it succeeds.
+await() {
+  local until=$((SECONDS + 120))
+  until on "$@" >/dev/null 2>&1; do
+    [ $SECONDS -lt $until ] || fail "waited in vain for $1: $2"
+    sleep 0.5
+  done
+}
+
+step "lintian"
+lintian --allow-root --fail-on error,warning --suppress-tags initial-upload-closes-no-bugs "${debs[0]}"
+
+step "three machines"
+if ! docker image inspect $image >/dev/null 2>&1; then
+  debian_root "$work/root" systemd,dbus,man-db,sudo
+  tar -C "$work/root" -c . | docker import - $image >/dev/null
+fi
+docker network create --internal "$name" >/dev/null
+for host in "${hosts[@]}"; do
+  # systemd needs SYS_ADMIN for the units' own mounts, and its own part of the cgroup tree to be writable.
+  docker run --detach --name "$name-$host" --hostname "$host" --network "$name" --network-alias "$host" \
+    --env container=docker --cgroupns private --cap-add SYS_ADMIN --security-opt apparmor=unconfined \
+    --tmpfs /run --tmpfs /run/lock --stop-signal SIGRTMIN+3 \
+    $image sh -ec 'umount -R /sys/fs/cgroup; exec /lib/systemd/systemd' >/dev/null
+done
+for host in "${hosts[@]}"; do await "$host" 'systemctl is-active multi-user.target'; done
+
+step "the package on db1 and db2, the archive on db3"
+for host in db1 db2; do
+  docker cp --quiet "${debs[0]}" "$name-$host:/root/gtstore.deb"
+  on $host 'dpkg --install /root/gtstore.deb >/dev/null; ! systemctl is-active --quiet gtstore-manager gtstore-storage'
+done
+docker cp --quiet "${archives[0]}" "$name-db3:/root/"
+on db3 "cd /root; $(sed -n 's/^\$ \(sudo tar .*\|sudo systemd-sysusers.*\)/\1/p' "$project/docs/deploy.md")"
+for host in db1 db3; do
+  said=$(on $host 'systemd-analyze verify gtstore-manager.service gtstore-storage.service 2>&1') || fail "$said"
+  [ -z "$said" ] || fail "$said"
+  on $host 'man -w gtstore gtstore-put gtstore-manager gtstore-storage gtstore-load >/dev/null'
+done
+on db1 'systemd-analyze security --threshold 20 gtstore-storage.service >/tmp/report; tail -n 1 /tmp/report'
+
+step "the commands of docs/deploy.md"
+invitation=
+while read -r prompt command; do
+  echo "$prompt $command"
+  said=$(on "${prompt%\$}" "${command//gtsi_.../$invitation}")
+  invitation=$(grep -o 'gtsi_[^ ]*' <<<"$said" || echo "$invitation")
+done < <(sed -n '/^## As systemd services/,/^## [^A]/{/^db[1-3]\$ /p}' "$project/docs/deploy.md")
+await db1 "$admin health"
+on db1 "$admin status; $admin put -w 3 greeting hello"
+
+step "a rolling restart, a reload, a crash, an upgrade and a reboot"
+for host in "${hosts[@]}"; do on "$host" 'systemctl restart gtstore-storage; gtstore ready'; done
+pid='systemctl show --value -p MainPID gtstore-storage'
+before=$(on db2 "$pid")
+on db2 "echo 'log-level = \"debug\"' >>/etc/gtstore/storage.toml; systemctl reload gtstore-storage"
+await db2 'journalctl -u gtstore-storage | grep DEBUG'
+on db2 'dpkg --install /root/gtstore.deb >/dev/null; grep -q ^log-level /etc/gtstore/storage.toml'
+[ "$(on db2 "$pid")" = "$before" ] || fail "a reload or an upgrade has restarted the node"
+on db2 "kill -KILL $before"
+await db2 "[ \$($pid) != $before ] && systemctl is-active gtstore-storage"
+docker restart --time 60 "$name-db1" >/dev/null
+await db1 "$admin health"
+on db1 'journalctl -o cat _PID=1 | grep "^Stop.* GTStore" | tail -n 4 | head -n 2 | tail -n 1 | grep "Stopped.*node"'
+
+step "removal keeps the data"
+on db1 'dpkg --purge gtstore >/dev/null; test ! -e /usr/bin/gtstore; test ! -e /etc/gtstore'
+on db1 '! systemctl is-active --quiet gtstore-manager gtstore-storage'
+on db2 'systemctl stop gtstore-storage'
+on db3 'systemctl stop gtstore-storage'
+on db1 'dpkg --install /root/gtstore.deb >/dev/null; systemctl start gtstore-manager gtstore-storage'
+await db1 "[ \"\$($admin get -r 1 greeting)\" = hello ]"
+step "all is well"

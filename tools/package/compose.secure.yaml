@@ -1,0 +1,83 @@
+# Makes the cluster of compose.yaml a secure one: TLS on all its ports, and a login for every client.
+#
+#   docker compose -f compose.yaml -f tools/package/compose.secure.yaml up -d --wait
+#
+# It is a new cluster. It lives in /data/secure of the same volumes, and leaves the open cluster's data alone.
+
+x-once: &once
+  image: ${GTSTORE_IMAGE:-gtstore}
+  pull_policy: never
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  healthcheck: {disable: true}
+
+x-secure-node: &node
+  depends_on:
+    invite: {condition: service_completed_successfully}
+  environment:
+    GTSTORE_NODE_DATA_DIR: /data/secure/node
+    GTSTORE_NODE_TLS: /data/secure/tls
+    GTSTORE_NODE_INVITATION_FILE: /invitation/nodes
+  volumes: ["invitation:/invitation:ro"]
+
+services:
+  ca:
+    <<: *once
+    command: gtstore certs init /data/secure/tls --admin
+    network_mode: none
+    volumes: [manager:/data]
+
+  manager:
+    depends_on:
+      ca: {condition: service_completed_successfully}
+    environment:
+      GTSTORE_MANAGER_DATA_DIR: /data/secure/manager
+      GTSTORE_MANAGER_TLS: /data/secure/tls
+      # For `docker compose exec manager gtstore ...`.
+      GTSTORE_TLS: /data/secure/tls/admin
+
+  # One invitation for all nodes, also later ones. `gtstore certs revoke nodes` ends it.
+  invite:
+    <<: *once
+    depends_on: [manager]
+    environment: &admin
+      GTSTORE_MANAGER: manager.localhost:${GTSTORE_PORT_PREFIX-}7400
+      GTSTORE_TLS: /manager/secure/tls/admin
+    command: [sh, -ec, "[ -s nodes ] || gtstore certs invite nodes 20 --expires 365d >nodes"]
+    volumes: ["manager:/manager:ro", invitation:/data]
+
+  # The application's keyspace, user and certificate. Erasing needs the role `cluster`.
+  enrol:
+    <<: *once
+    depends_on: [manager]
+    environment: *admin
+    command:
+      - sh
+      - -ec
+      - |
+        gtstore ready manager:8400 --wait 2m
+        if [ -e tls/cert.pem ] && gtstore certs renew tls; then exit; fi
+        gtstore keyspace create sharded --strong || [ $$? = 6 ]
+        gtstore user add social || [ $$? = 6 ]
+        gtstore user set social --read 'sharded/*' --write 'sharded/*' --role cluster
+        gtstore certs invite user social | gtstore certs join tls --yes
+    volumes: ["manager:/manager:ro", social:/data]
+
+  social:
+    depends_on:
+      enrol: {condition: service_completed_successfully}
+    environment:
+      GTSTORE_TLS: /login/tls
+    volumes: ["social:/login:ro"]
+
+  node1: *node
+  node2: *node
+  node3: *node
+  node4: *node
+  node5: *node
+  node6: *node
+
+volumes:
+  invitation:
+  social:

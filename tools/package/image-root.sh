@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# Lays out the files of the container image, for the Dockerfile and for image.sh.
+#
+#   tools/package/image-root.sh OUT [PROGRAMS]
+#
+# PROGRAMS is a directory with gtstore and gtstore-social; without it they are built. The image also gets this machine's
+# /bin/sh, for set-up scripts, and the shared libraries that the three need.
+set -euo pipefail
+# shellcheck source=tools/package/common.sh
+. "$(dirname "$0")/common.sh"
+case ${1:--} in -*) usage ;; esac
+need ldd strip
+# Older versions load their resolver from libraries that ldd does not list.
+printf '%s\n' 'glibc 2.34' "$(getconf GNU_LIBC_VERSION)" | sort -CV ||
+  fail "this needs glibc 2.34 or later; use the Dockerfile: docker build -t gtstore ."
+
+programs=$(programs_in "${2-}" gtstore gtstore-social)
+root=$1/system
+install -d "$1/data" "$root/etc"
+install_programs "$programs" "$root/usr/bin" gtstore gtstore-social
+install -D /bin/sh "$root/bin/sh"
+ldd "$root/usr/bin/gtstore" "$root/usr/bin/gtstore-social" /bin/sh |
+  sed -n 's|^\t\(.* => \)\{0,1\}\(/.*\) (0x.*|\2|p' | sort -u |
+  while read -r library; do install -D "$library" "$root$library"; done
+
+echo 'gtstore:x:65532:65532:GTStore:/data:/bin/sh' >"$root/etc/passwd"
+echo 'gtstore:x:65532:' >"$root/etc/group"
+echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
+install -D -m 644 -t "$root/usr/share/doc/gtstore" "$project"/LICENSE-*
+for notice in /usr/share/doc/{libc6,libgcc-s1,dash}/copyright; do
+  [ ! -e "$notice" ] || install -D -m 644 "$notice" "$root$notice"
+done

@@ -1,0 +1,110 @@
+# For clients: any node that is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: gtstore
+  labels: {app.kubernetes.io/name: gtstore, app.kubernetes.io/component: node}
+spec:
+  selector: {app.kubernetes.io/name: gtstore, app.kubernetes.io/component: node}
+  ports:
+    - {name: native, port: 7401}
+    - {name: https, port: 8401}
+    - {name: redis, port: 6379, targetPort: redis}
+---
+# Gives each node its name.
+apiVersion: v1
+kind: Service
+metadata:
+  name: gtstore-nodes
+  labels: {app.kubernetes.io/name: gtstore, app.kubernetes.io/component: node}
+spec:
+  clusterIP: None
+  # A node becomes ready only after the others have reached it.
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: gtstore, app.kubernetes.io/component: node}
+  ports: [{name: native, port: 7401}]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: gtstore
+  labels: {app.kubernetes.io/name: gtstore, app.kubernetes.io/component: node}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: gtstore, app.kubernetes.io/component: node}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: gtstore
+  labels: {app.kubernetes.io/name: gtstore, app.kubernetes.io/component: node}
+spec:
+  serviceName: gtstore-nodes
+  replicas: 5
+  # Updates still go one pod at a time.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {app.kubernetes.io/name: gtstore, app.kubernetes.io/component: node}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: gtstore, app.kubernetes.io/component: node}
+    spec:
+      automountServiceAccountToken: false
+      # Otherwise each Service adds variables such as GTSTORE_MANAGER_PORT.
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      # Two nodes on one machine may hold two of a key's three copies.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {app.kubernetes.io/name: gtstore, app.kubernetes.io/component: node}
+      containers:
+        - name: node
+          image: gtstore
+          imagePullPolicy: IfNotPresent
+          command: [gtstore-storage]
+          env:
+            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: GTSTORE_NODE_HOST, value: "$(POD).gtstore-nodes.$(NAMESPACE).svc"}
+            # This puts the Service's names into the certificate.
+            - {name: GTSTORE_NODE_HTTP_HOST, value: "gtstore,gtstore.$(NAMESPACE).svc"}
+            - {name: GTSTORE_NODE_MANAGER, value: "gtstore-manager.$(NAMESPACE).svc"}
+            - {name: GTSTORE_NODE_TLS, value: /data/tls}
+            - {name: GTSTORE_NODE_INVITATION_FILE, value: /invitation/nodes}
+          ports:
+            - {name: native, containerPort: 7401}
+            - {name: https, containerPort: 8401}
+            - {name: redis, containerPort: 7379}
+          readinessProbe: {httpGet: {path: /readyz, port: https}, periodSeconds: 2, timeoutSeconds: 2}
+          # It is answered while the node reads its log back, so no startup probe is needed.
+          livenessProbe: {httpGet: {path: /healthz, port: https}, timeoutSeconds: 5, failureThreshold: 6}
+          resources:
+            requests: {cpu: 500m, memory: 2Gi}
+            # A quarter of the limit becomes the cache.
+            limits: {memory: 2Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: invitation, mountPath: /invitation, readOnly: true}
+      volumes:
+        # The pods wait until this Secret exists.
+        - name: invitation
+          secret: {secretName: gtstore-invitation, defaultMode: 0440}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Gi}}}
