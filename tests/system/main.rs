@@ -31,4 +31,5 @@ mod processes;
 mod redis;
 mod rights;
 mod settings;
+mod social;
 mod users;

@@ -152,6 +152,14 @@ impl Browser {
         );
     }
 
+    /// Asks pages for their dark or their light colours.
+    pub fn prefer_dark(&self, is_dark: bool) {
+        let scheme =
+            json!({ "name": "prefers-color-scheme", "value": if is_dark { "dark" } else { "light" } });
+        let command = json!({ "cmd": "Emulation.setEmulatedMedia", "params": { "features": [scheme] } });
+        self.post("/goog/cdp/execute", &command);
+    }
+
     /// Writes the whole page as a picture, however long it is.
     pub fn photograph(&self, path: &Path) {
         let size = self.run(

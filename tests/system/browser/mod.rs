@@ -5,6 +5,7 @@
 
 mod driver;
 mod login;
+mod social;
 mod transactions;
 
 use crate::common::cluster::Cluster;
