@@ -35,7 +35,7 @@ pub(crate) fn run(format: Format, out: &mut dyn Write, asked: &Ready) -> Command
             object([("ready", is_ready.into()), ("reasons", reasons.into()), ("note", note.into())]),
         )?,
         (Format::Table | Format::Plain, _) if !is_ready => {
-            writeln!(out, "not ready: {}", reasons.join("; "))?
+            writeln!(out, "not ready: {}", reasons.join("; "))?;
         }
         (Format::Table, Some(note)) => writeln!(out, "ready, but {note}")?,
         (Format::Table | Format::Plain, _) => writeln!(out, "ready")?,

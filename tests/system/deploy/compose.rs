@@ -111,9 +111,9 @@ impl Compose {
         wait_until("healthy containers", || (docker(&healthy).lines().count() == count).then_some(()));
     }
 
-    /// Waits until `gtstore health`, which asks every node, finds so many of them well.
+    /// Waits until `gtstore health`, which asks every node, finds so many of them well and no sector moving.
     pub fn wait_until_well(&self, nodes: usize) {
-        let well = format!("All is well: {nodes} nodes");
+        let well = format!("All is well: {nodes} nodes are up, 1024 sectors have 3 copies each.");
         wait_until(&well, || {
             String::from_utf8_lossy(&self.gtstore("health").stdout).contains(&well).then_some(())
         });
