@@ -13,15 +13,15 @@
 //! because an erasure has each node rewrite its whole log.
 
 use crate::network::{
-    ALL_USERS, Network, Problem, author_of, delist, enlist, entries, followers_of, follows_of, joined,
-    posts_of, require,
+    ALL_USERS, ERASURES, Network, Problem, author_of, delist, enlist, entries, followers_of, follows_of,
+    ids_of, joined, posts_of, require,
 };
 use gtstore::client::{ErasedNode, Erasure, ErasureProgress, Error, Receipt};
 use std::ops::ControlFlow;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-const ERASURES: &str = "erasures";
+const ALL_IN_USE: &str = "No key was erased: all the user's ids have new values.";
 const WAITING_MAX: usize = 1000;
 const RECEIPT_TTL: Duration = Duration::from_secs(30 * 24 * 3600);
 const POLL: Duration = Duration::from_secs(1);
@@ -108,7 +108,7 @@ fn finish(network: &Network, erasure: &str) -> Result<(), Error> {
     if let [user, posts @ ..] = &network.list(&ids_of(erasure))?[..]
         && network.store.get(erasure)?.value().is_none()
     {
-        // `begin` may have been interrupted. An id that was given out again since then is somebody else's.
+        // `begin` may have been interrupted. An id that the prompt has used again since then is somebody else's.
         let mut keys = Vec::new();
         if network.store.get(user)?.value().is_none() {
             network.delete_user(user)?;
@@ -118,8 +118,8 @@ fn finish(network: &Network, erasure: &str) -> Result<(), Error> {
         for post in posts.iter().filter(|&post| in_use.iter().all(|other| other.id != *post)) {
             keys.extend([post.clone(), author_of(post)]);
         }
-        let receipt = erase(network, &keys)?;
-        network.store.with(|store| store.with_ttl(RECEIPT_TTL).put(erasure, describe(&receipt)))?;
+        let receipt = if keys.is_empty() { ALL_IN_USE.to_owned() } else { describe(&erase(network, &keys)?) };
+        network.store.with(|store| store.with_ttl(RECEIPT_TTL).put(erasure, receipt))?;
     }
     erase(network, &[ids_of(erasure)])?;
     network.change(|keys| delist(keys, ERASURES, erasure)).map(drop)
@@ -147,8 +147,4 @@ fn describe(receipt: &Receipt) -> String {
 
 fn progress() -> MutexGuard<'static, Progress> {
     PROGRESS.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn ids_of(erasure: &str) -> String {
-    format!("{erasure}_ids")
 }

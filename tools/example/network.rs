@@ -22,6 +22,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 pub const ALL_USERS: &str = "all_users";
+pub const ERASURES: &str = "erasures";
 const NAME_CHARS_MAX: usize = 40;
 const POST_CHARS_MAX: usize = 500;
 /// Entries of a list, which is one value and is read whole.
@@ -95,6 +96,7 @@ impl Network {
         }
         names.by_user.remove(user);
         self.change(|keys| {
+            self.refuse_erased(keys, user)?;
             match keys.get(user)? {
                 Some(stored) if stored == name => return Ok(()),
                 Some(_) => return Err(Problem::Clash(format!("The id {user} is taken."))),
@@ -121,6 +123,7 @@ impl Network {
         check_text("A post", text, POST_CHARS_MAX)?;
         self.change(|keys| {
             require(keys, user)?;
+            self.refuse_erased(keys, post)?;
             if let Some(stored) = keys.get(post)? {
                 let is_repeat = stored == text && keys.get(author_of(post))?.is_some_and(|by| by == user);
                 return if is_repeat {
@@ -223,6 +226,15 @@ impl Network {
         Ok(records)
     }
 
+    /// Fails if an unfinished erasure names this id: it would delete whatever is stored there meanwhile.
+    fn refuse_erased(&self, keys: &mut Draft<'_>, id: &str) -> Result<(), Problem> {
+        let lists: Vec<_> = entries(keys.get(ERASURES)?).iter().map(|erasure| ids_of(erasure)).collect();
+        if self.read(&lists)?.iter().any(|list| list.text.split(',').any(|other| other == id)) {
+            return Err(Problem::Clash(format!("The id {id} is being erased.")));
+        }
+        Ok(())
+    }
+
     /// Fails unless the cluster serves the keyspace.
     pub fn check(&self) -> Result<(), Error> {
         self.store.get(ALL_USERS).map(drop)
@@ -259,6 +271,10 @@ pub fn followers_of(user: &str) -> String {
 
 pub fn author_of(post: &str) -> String {
     format!("{post}_author")
+}
+
+pub fn ids_of(erasure: &str) -> String {
+    format!("{erasure}_ids")
 }
 
 /// Whether `id` is `KIND_N`. Any other text could name a list, or a key of another kind.

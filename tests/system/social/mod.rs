@@ -242,6 +242,20 @@ fn a_repeated_request_changes_nothing_and_a_wrong_one_is_refused() {
 }
 
 #[test]
+fn ids_that_are_being_erased_are_not_given_out() {
+    let cluster = Cluster::new(1, 1);
+    let social = Social::start(&cluster, &[]);
+    // No erasure ends while a node has such a directory.
+    std::fs::create_dir(cluster.nodes[0].dir.join("copied-1")).unwrap();
+    assert_eq!([social.sign_up("user_1", "Ann"), social.sign_up("user_2", "Bob")], [200, 200]);
+    assert_eq!(social.post("user_1", "post_1", "mine"), 200);
+    let erasure = json!({ "userId": "user_1", "erasureId": "erasure_1" });
+    assert_eq!(social.until_decided("/eraseUser", &erasure).0, 200);
+    assert_eq!([social.sign_up("user_1", "Cy"), social.post("user_2", "post_1", "lost")], [409, 409]);
+    assert_eq!([social.sign_up("user_11", "Ann"), social.post("user_2", "post_11", "kept")], [200, 200]);
+}
+
+#[test]
 fn it_waits_for_its_cluster_outlives_the_manager_and_stops_when_told() {
     let mut cluster = Cluster::new(0, 1);
     cluster.manager.kill();
