@@ -130,6 +130,7 @@ fn a_prepared_transaction_and_a_copied_directory_are_named_and_in_the_way() {
     let id = store.prepare(Transaction::new().then(Op::put(SECRET, SECRET))).unwrap().id;
     let error = store.erase([SECRET]).unwrap_err();
     assert!(error.kind == ErrorKind::Failed && error.text.contains(&id.to_string()), "{error}");
+    assert!(unavailable(run(&cluster, &["-k", "people", "erase", SECRET])).contains(&id.to_string()));
     store.commit_prepared(id).unwrap();
 
     let copy = cluster.nodes[0].dir.join("copied-1");

@@ -284,7 +284,7 @@ impl Eraser {
     /// The next round finds the key again, unless that cannot help.
     fn note_undeleted(&mut self, error: Error) -> Result<(), Error> {
         match error.kind {
-            _ if error.reason == Some(Reason::HELD) => Err(Error { kind: ErrorKind::Failed, ..error }),
+            _ if error.reason == Some(Reason::HELD) => Err(Error::new(ErrorKind::Failed, error.text)),
             ErrorKind::Refused | ErrorKind::Usage => Err(error),
             ErrorKind::Failed | ErrorKind::Unknown | ErrorKind::Conflict | ErrorKind::Timeout => {
                 self.undeleted = Some(error.text);
