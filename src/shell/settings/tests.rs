@@ -136,6 +136,13 @@ fn the_printed_settings_read_back_as_the_same_values() {
 }
 
 #[test]
+fn a_printed_path_means_the_same_in_a_file_of_another_directory() {
+    let printed = values(Server::Node, "--data-dir d", &[]).unwrap().to_toml(&[]);
+    let read = File::new(&printed).values("", &[]).unwrap();
+    assert_eq!(read.path(&table::DATA_DIR), Some(std::env::current_dir().unwrap().join("d")));
+}
+
+#[test]
 fn a_reload_takes_all_that_can_change_or_nothing() {
     let file = File::new("hint-bytes = 1\ntransfer-bytes-per-second = 1\nmanual = true");
     let mut running = file.values("--log-level warn", &[]).unwrap();

@@ -143,7 +143,11 @@ impl Values {
         let mut text = String::new();
         for setting in self.server.settings().filter(|setting| setting.is_in_file()) {
             let follows = derived.iter().find(|(other, _)| other.name == setting.name);
-            let value = self.value(setting).or(follows.map(|(_, text)| Value::Text(text.clone())));
+            let value = match (setting.kind, self.path(setting).and_then(|it| std::path::absolute(it).ok())) {
+                // In a file, a relative path would start at that file's directory.
+                (Kind::Path(_), Some(path)) => Some(Value::Text(path.display().to_string())),
+                _ => self.value(setting).or(follows.map(|(_, text)| Value::Text(text.clone()))),
+            };
             let source = self.given.get(setting.name).map(|(_, source)| source);
             let mark = if source.is_none() || matches!(value, Some(Value::Secret(_))) { "# " } else { "" };
             let note = match (source, &value) {
