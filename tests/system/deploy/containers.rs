@@ -99,11 +99,14 @@ fn containers_that_are_added_or_replaced_get_their_share() {
     post(&compose, "first post");
     compose.run("--profile sixth up -d");
     compose.wait_until_well(6);
-    for node in ["node2", "node4"] {
+    for (node, port) in [("node2", 7402), ("node4", 7404)] {
         let container = compose.container(node);
         docker(&format!("kill {container}"));
         write(&compose, node);
-        let replace = format!("cluster replace {node} --apply");
+        let replace = format!(
+            "cluster replace {} --apply",
+            compose.addr(port).replace("127.0.0.1", &format!("{node}.localhost"))
+        );
         wait_until("the eviction", || compose.gtstore(&replace).status.success().then_some(()));
         compose.wait_until_well(5);
         docker(&format!("rm {container}"));
