@@ -413,6 +413,10 @@ fn own_name(application: &Application) -> Result<String, String> {
             "a node's name is no number, and has only small letters, digits, '.', '-' and '_'".to_owned()
         );
     }
+    // `certs revoke nodes` must end the invitation, and not a node that has used it.
+    if name == SHARED_NAME {
+        return Err(format!("no node may call itself '{SHARED_NAME}': give it an invitation of its own"));
+    }
     Ok(name)
 }
 

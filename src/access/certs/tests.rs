@@ -120,7 +120,7 @@ fn a_shared_invitation_is_bounded_and_a_refused_application_uses_none_of_it() {
     let mut ledger = Ledger::default();
     assert!(invite_nodes(&mut ledger, 0, 1).is_err() && invite_nodes(&mut ledger, 257, 1).is_err());
     let invitation = invite_nodes(&mut ledger, 1, 1).unwrap();
-    for name in [None, Some(""), Some("7"), Some("a b"), Some("\u{1b}[2J")] {
+    for name in [None, Some(""), Some("7"), Some("nodes"), Some("a b"), Some("\u{1b}[2J")] {
         let named = Application { name: name.map(str::to_owned), ..application(&invitation, 1) };
         assert!(ledger.grant(&named, None, NOW).is_err(), "{name:?}");
     }
