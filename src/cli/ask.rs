@@ -28,6 +28,12 @@ pub(crate) fn ask_names(store: &mut Store, whom: Target) -> Names {
     Names::new(&told, &ask_one(store, whom, &survey::status()).unwrap_or_default())
 }
 
+/// The manager's names of the nodes, all or none. Without those of certificates, a host could stand for another node.
+pub(crate) fn ask_certain_names(store: &mut Store) -> Names {
+    let Ok(report) = ask_one(store, Target::Manager, &survey::posture()) else { return Names::default() };
+    Names::new(&report.names, &ask_one(store, Target::Manager, &survey::status()).unwrap_or_default())
+}
+
 /// The names that label nodes in a table for people. Other formats have numbers there.
 pub(crate) fn ask_labels(store: &mut Store, format: Format) -> Names {
     if format == Format::Table { ask_names(store, Target::Any) } else { Names::default() }

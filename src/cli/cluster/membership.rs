@@ -7,7 +7,7 @@ use super::heat;
 use super::plan::{Outlook, print};
 use super::replace::{answering, certificate_note, confirm_loss, evicted_by, losses};
 use super::transfers;
-use crate::cli::ask::{ask_names, ask_table_of};
+use crate::cli::ask::{ask_certain_names, ask_names, ask_table_of};
 use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::interrupt;
 use crate::cli::options::{Balance, ClusterAction, Format, Globals, Named, Typed};
@@ -182,7 +182,7 @@ fn stage_all(
     (applies, yes): (bool, bool),
 ) -> CommandResult {
     let table = ask_table_of(store, Target::Manager)?;
-    let names = ask_names(store, Target::Manager);
+    let names = ask_certain_names(store);
     let changes: Vec<Change> = typed
         .iter()
         .map(|typed| typed.meant(|named| find(&table, &names, named)))
