@@ -5,7 +5,7 @@
 #   docker compose down                            keeps the data; with -v it is deleted
 #
 # This cluster has no logins, so its ports are published on loopback only. tools/package/compose.secure.yaml adds TLS
-# and users. GTSTORE_PORT_PREFIX=1 moves all ports up by 10000, for a second cluster.
+# and users. A second cluster needs volumes and ports of its own: COMPOSE_PROJECT_NAME=second GTSTORE_PORT_PREFIX=1.
 #
 # Clients are told to reach node N as nodeN.localhost:740N. That is a container's alias inside, and loopback outside.
 

@@ -1,8 +1,8 @@
 # Makes the cluster of compose.yaml a secure one: TLS on all its ports, and a login for every client.
 #
-#   docker compose -f compose.yaml -f tools/package/compose.secure.yaml up -d --wait
+#   docker compose -p gtstore-secure -f compose.yaml -f tools/package/compose.secure.yaml up -d --wait
 #
-# It is a new cluster. It lives in /data/secure of the same volumes, and leaves the open cluster's data alone.
+# It is a new cluster. Without a project name of its own it shares the open cluster's volumes, and `down -v` deletes both.
 
 x-once: &once
   image: ${GTSTORE_IMAGE:-gtstore}
