@@ -124,9 +124,11 @@ pub(crate) fn is_down(status: &ClusterStatus, node: NodeId) -> bool {
 }
 
 /// Warns that a node has not replied. `what` it was asked ends the sentence. Of a node that the cluster knows to be
-/// down, the error of our own connection says nothing new.
+/// down, the error of our own connection says nothing new, unless another node has taken its address.
 pub(crate) fn warn_silent(status: &ClusterStatus, node: NodeId, what: &str, why: &str) {
-    if is_down(status, node) {
+    let addr = status.nodes.iter().find(|row| row.node == node).map(|row| &row.addr);
+    let is_taken = status.nodes.iter().any(|row| row.node != node && Some(&row.addr) == addr);
+    if is_down(status, node) && !is_taken {
         warn(format_args!("node {node} is down, and does not say {what}"));
     } else {
         warn(format_args!("node {node} does not say {what}: {why}"));
