@@ -1,6 +1,6 @@
 //! Requests about the cluster, to the local machine or to many nodes at once.
 //!
-//! This module only makes the calls. [`survey`](crate::report::survey) decides whom to ask and reads the replies.
+//! This module only makes the calls. [`survey`] decides whom to ask and reads the replies.
 
 use super::problem::{failed, problem};
 use super::{Answered, Gateway, Next};
