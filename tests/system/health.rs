@@ -61,7 +61,10 @@ fn a_node_whose_directory_was_lost_stays_down_though_another_has_its_address() {
         (observer != 0 && observer != lost).then_some(())
     });
 
-    let found = findings(&cluster, &["node", "short"]);
+    let found = wait_until("the new member hears the others", || {
+        let found = findings(&cluster, &["node", "short"]);
+        (found.iter().filter(|finding| finding["kind"] == "node").count() == 1).then_some(found)
+    });
     assert_eq!(of_kind(&found, "node")["node"], lost);
     let said = of_kind(&found, "node")["text"].as_str().unwrap();
     assert!(said.contains("is at its address now"), "{said}");
