@@ -1,7 +1,8 @@
 //! What clients of a strong keyspace feel when its leaders are slow, stall, or are lost.
 //!
 //! `GTSTORE_FAILOVERS=10 cargo test --release --test system loopback::leaders -- --nocapture --test-threads 1` loses a
-//! leader ten times in each way, and prints the clients' pauses.
+//! leader ten times in each way, and prints the clients' pauses. Each loss follows the last leader's return by about
+//! a second, or by `GTSTORE_FAILOVER_REST` seconds more.
 
 use super::away::drop_from;
 use super::membership::id_of;
@@ -164,6 +165,7 @@ fn lose_leader(cluster: &mut Cluster, round: usize, loss: Loss) -> Vec<Duration>
         drop(calling);
         clients.map(|client| client.join().unwrap())
     });
+    wait_out(Duration::from_secs(from_env("GTSTORE_FAILOVER_REST").unwrap_or(0)));
     pauses.to_vec()
 }
 
@@ -176,7 +178,7 @@ fn no_call_fails_when_the_leader_is(loss: Loss) {
         let mut pauses: Vec<_> = rounds.iter().map(|round| round[at]).collect();
         pauses.sort_unstable();
         println!(
-            "{loss:?}, {kind}: median {:.0?}, most {:.0?}",
+            "{loss:?}, {kind}: median {:.2?}, most {:.2?}",
             pauses[pauses.len() / 2],
             pauses[pauses.len() - 1]
         );
