@@ -18,7 +18,7 @@ pub const KEYSPACE: &str = "/erase";
 /// A request to one node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Request {
-    /// Names the erasure. It is random, and whoever knows it may list the keys that were selected.
+    /// Names the erasure. It is random, because a client that knows it may list the selected keys.
     pub id: u128,
     /// What is asked.
     pub ask: Ask,

@@ -11,7 +11,7 @@ use std::fmt::Write;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Reads a file of at most so many bytes.
+/// Reads a file. The second argument is its largest allowed size, in bytes.
 pub(super) type ReadFile = fn(&Path, usize) -> io::Result<Vec<u8>>;
 
 /// The given settings of one server, by name. A setting that is not given reads as its default.

@@ -105,13 +105,13 @@ impl Compose {
         Store::connect(&self.addr(7400)).unwrap()
     }
 
-    /// Waits until the health checks of so many containers pass. The older Compose has no `--wait`.
+    /// Waits until the health checks of `count` containers pass. The older Compose has no `--wait`.
     pub fn wait_until_healthy(&self, count: usize) {
         let healthy = format!("ps -q {} -f health=healthy", self.filter());
         wait_until("healthy containers", || (docker(&healthy).lines().count() == count).then_some(()));
     }
 
-    /// Waits until `gtstore health`, which asks every node, finds so many of them well and no sector moving.
+    /// Waits until `gtstore health`, which asks every node, finds `nodes` of them well and no sector moving.
     pub fn wait_until_well(&self, nodes: usize) {
         let well = format!("All is well: {nodes} nodes are up, 1024 sectors have 3 copies each.");
         wait_until(&well, || {
