@@ -54,7 +54,7 @@ pub enum State {
 
 /// Deletes a user, and notes that it is to be erased. A repeat with the same `erasure` does nothing.
 pub fn begin(network: &Network, user: &str, erasure: &str) -> Result<(), Problem> {
-    let is_new = network.change(|keys| {
+    let is_new = network.change_all_users(|keys| {
         if entries(keys.get(ERASURES)?).iter().any(|other| other == erasure) || keys.get(erasure)?.is_some() {
             return Ok(false);
         }

@@ -18,7 +18,7 @@ use gtstore::client::{
 };
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 pub const ALL_USERS: &str = "all_users";
@@ -65,8 +65,9 @@ pub struct Record {
 
 pub struct Network {
     pub store: SharedStore,
-    /// Sign-ups all change `all_users`. Taking turns spares them retries; only the transaction makes names unique.
-    signing_up: Mutex<Names>,
+    /// Held by every change of `all_users`. Without turns, a deletion would lose to each of a stream of sign-ups, which
+    /// have less to read. Only the transaction makes names unique: another copy of the program has its own turns.
+    all_users_turn: Mutex<Names>,
 }
 
 /// Users' names in lower case, by id. Sign-ups that wait for their turn together share these reads.
@@ -78,7 +79,7 @@ struct Names {
 
 impl Network {
     pub fn new(store: SharedStore) -> Self {
-        Self { store, signing_up: Mutex::default() }
+        Self { store, all_users_turn: Mutex::default() }
     }
 
     /// Adds a user, unless another has that name in any mix of capitals.
@@ -90,7 +91,7 @@ impl Network {
             return Ok(());
         }
         let asked = Some(Instant::now());
-        let mut names = self.signing_up.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.take_turn();
         if names.read_since < asked {
             *names = Names { read_since: Some(Instant::now()), by_user: BTreeMap::new() };
         }
@@ -191,7 +192,7 @@ impl Network {
             }
             Ok::<_, Error>(is_last)
         };
-        while !self.change(part)? {}
+        while !self.change_all_users(part)? {}
         Ok(())
     }
 
@@ -246,6 +247,21 @@ impl Network {
         work: impl FnMut(&mut Draft<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
         self.store.with(|store| store.transact(work))
+    }
+
+    /// A change that may write `all_users`. It waits for its turn.
+    pub fn change_all_users<T, E: From<Error>>(
+        &self,
+        work: impl FnMut(&mut Draft<'_>) -> Result<T, E>,
+    ) -> Result<T, E> {
+        // Without a cluster, all fail here at once, not one after the other.
+        self.check()?;
+        let _turn = self.take_turn();
+        self.change(work)
+    }
+
+    fn take_turn(&self) -> MutexGuard<'_, Names> {
+        self.all_users_turn.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
