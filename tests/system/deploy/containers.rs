@@ -140,4 +140,16 @@ fn secure_containers_serve_only_clients_that_log_in() {
     compose.wait_until_healthy(CONTAINERS + 1);
     assert_eq!(compose.gtstore(&format!("--tls {admin} get greeting")).stdout.trim_ascii(), b"hello");
     assert!(posts(&compose).contains("first post"));
+
+    let mut web = Http::to(&compose.addr(3000));
+    let erasure = br#"{"userId":"user_900","erasureId":"erasure_1"}"#;
+    assert_eq!(web.ask("POST", "/eraseUser", "Content-Type: application/json\r\n", erasure).status, 200);
+    // Each step is one erasure in the store.
+    for step in ["2", "3"] {
+        let state = || Http::to(&compose.addr(3000)).get("/erasure?erasureId=erasure_1").text();
+        wait_until("a step of the erasure", || {
+            state().contains(&format!("\"stepsDone\":{step}")).then_some(())
+        });
+    }
+    assert!(!posts(&compose).contains("first post"));
 }
