@@ -19,12 +19,14 @@ const BATCH: usize = 8;
 const WRITES_MAX: usize = 10 * KEYS;
 /// Below what is ever left of the reserve: nothing looks at the free space more often than once a second.
 const LEFT_BYTES_MIN: u64 = 1 << 20;
+const SEGMENT_BYTES: u64 = 1 << 20;
+const RESTARTS_MAX: usize = 10;
 
 /// A cluster of one node on the disk.
 fn cluster_on(disk: &SmallDisk, reserve: u64) -> Cluster {
     let mut cluster = Cluster::new(0, 1);
-    let reserve = reserve.to_string();
-    let args = ["--segment-bytes", "1MiB", "--cache-bytes", "256KiB", "--disk-reserve-bytes", &reserve];
+    let (segment, reserve) = (SEGMENT_BYTES.to_string(), reserve.to_string());
+    let args = ["--segment-bytes", &segment, "--cache-bytes", "256KiB", "--disk-reserve-bytes", &reserve];
     cluster.add_node_in(&disk.node_dir(), &args);
     cluster.settle();
     cluster
@@ -103,14 +105,25 @@ fn a_disk_that_is_really_full_costs_nothing_that_was_acknowledged() {
     // Killed while nothing can be written: it comes back, is read from, and takes puts once there is room.
     disk.load(disk.free_bytes() - (1 << 20));
     write_until_refused(&mut ledger);
-    cluster.nodes[0].kill();
-    for _ in 0..2 {
+    let mut restart_on_full_disk = || {
+        cluster.nodes[0].kill();
         disk.fill();
         assert_eq!(disk.free_bytes(), 0);
         restart_and_check(&mut cluster, &mut ledger);
-        cluster.nodes[0].process().logged.after("is written anew in its place");
+        let logged = &cluster.nodes[0].process().logged;
+        logged.after("log records back");
+        let was_in_place = !logged.with("is written anew in its place").is_empty();
+        // Recovery needs no room if the last segment was just sealed, and has room if it removes a draft. Further writes
+        // make the log end elsewhere.
+        if !was_in_place {
+            disk.give_back(SEGMENT_BYTES / 3);
+            wait_until("a put that is taken", || (ledger.write(BATCH) > 0).then_some(()));
+        }
         write_until_refused(&mut ledger);
-    }
+        was_in_place
+    };
+    let in_place = (0..RESTARTS_MAX).filter(|_| restart_on_full_disk()).take(2).count();
+    assert_eq!(in_place, 2, "recoveries that had no room for a copy, of {RESTARTS_MAX}");
     disk.unload();
     wait_until("puts that are taken", || (ledger.write(BATCH) == BATCH as u64).then_some(()));
     restart_and_check(&mut cluster, &mut ledger);

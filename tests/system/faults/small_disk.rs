@@ -70,6 +70,12 @@ impl SmallDisk {
         }
     }
 
+    /// Shrinks that file.
+    pub fn give_back(&self, bytes: u64) {
+        let ballast = OpenOptions::new().write(true).open(self.ballast()).unwrap();
+        ballast.set_len(ballast.metadata().unwrap().len() - bytes).unwrap();
+    }
+
     pub fn unload(&self) {
         fs::remove_file(self.ballast()).unwrap();
     }
