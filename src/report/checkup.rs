@@ -7,6 +7,7 @@ use super::names::Names;
 use super::service::Side;
 use super::survey::{Survey, answered};
 use super::transaction::in_doubt;
+use crate::ring::MemberState;
 use crate::types::{Health, NodeId};
 use crate::wire::client::{ClusterStatus, InDoubt};
 use serde_json::{Map, Value};
@@ -137,8 +138,17 @@ impl Checkup {
         let repairs = are(self.repairs, "1 copy is being repaired", "copies of sectors are being repaired");
         let prepared = self.prepared.as_ref().map_or(0, |prepared| prepared.len() as u64);
         let waiting = are(prepared, "1 transaction is prepared", "transactions are prepared");
-        let going_on =
-            [(u64::from(self.status.moving), moving), (self.repairs, repairs), (prepared, waiting)];
+        // Between a change of the members and its plan, nothing moves yet.
+        let changes =
+            |state| self.status.moving == 0 && matches!(state, MemberState::Joining | MemberState::Leaving);
+        let changing = self.status.nodes.iter().filter(|row| changes(row.state)).count() as u64;
+        let members = are(changing, "1 node is joining or leaving", "nodes are joining or leaving");
+        let going_on = [
+            (u64::from(self.status.moving), moving),
+            (changing, members),
+            (self.repairs, repairs),
+            (prepared, waiting),
+        ];
         going_on.into_iter().filter(|(count, _)| *count > 0).map(|(_, text)| format!("; {text}")).collect()
     }
 

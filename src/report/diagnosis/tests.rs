@@ -67,6 +67,13 @@ fn where_everybody_is_up_to_everybody_there_is_nothing_to_say() {
 }
 
 #[test]
+fn a_join_is_reported_before_its_first_sector_moves() {
+    let mut joining = survey(&[(1, &[UP, UP]), (2, &[UP, UP])]);
+    joining.status.nodes[1].state = MemberState::Joining;
+    assert!(headline(&joining).ends_with("each; 1 node is joining or leaving."), "{}", headline(&joining));
+}
+
+#[test]
 fn a_node_that_all_find_down_is_down_and_who_differs_is_named() {
     let all = survey(&[(1, &[UP, UP, DOWN]), (2, &[UP, UP, DOWN])]);
     assert_eq!(texts(&all), ["node 3 is down, as seen by nodes 1, 2"]);
