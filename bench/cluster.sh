@@ -4,7 +4,7 @@
 #
 #   bench/cluster.sh [--rounds 3] [--charts DIR] [--help]
 #
-# docs/measuring.md shows the charts that are in bench/cluster.
+# bench/README.md shows the charts that are in bench/cluster.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 program=${GTSTORE_BIN-}/bench-cluster

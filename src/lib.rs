@@ -128,8 +128,6 @@ pub mod wire;
 /// The examples of the pages under `docs/`, compiled with the tests.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/client.md")]
-#[doc = include_str!("../docs/erasure.md")]
 #[doc = include_str!("../docs/keyspaces.md")]
 #[doc = include_str!("../docs/strong.md")]
-#[doc = include_str!("../docs/transactions.md")]
 struct Pages;

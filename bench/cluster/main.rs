@@ -157,7 +157,7 @@ fn spread_table(spread: &[(u64, u64)]) -> Table {
     table
 }
 
-/// A table in Markdown style, for `docs/measuring.md`.
+/// A table in Markdown style, for `bench/README.md`.
 fn table(heads: Vec<&str>) -> Table {
     let mut table = Table::new();
     table.load_style(presets::ASCII_MARKDOWN);

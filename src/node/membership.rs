@@ -105,7 +105,7 @@ impl Node {
         if let Err(fault) = self.check_descent(&table) {
             return log::error!(
                 "the table of epoch {} is not followed, for {fault}: its manager was started from an old copy of \
-                 its directory, or this node has followed one that was. See \"an old copy\" in docs/operations.md",
+                 its directory, or this node has followed one that was. See \"an old copy\" in docs/troubleshooting.md",
                 table.epoch
             );
         }

@@ -9,7 +9,7 @@
 //! | `envelope` | a register as the engine stores it |
 //! | `majority` | which sets of owners decide |
 //!
-//! Nothing here knows of messages or disks. `docs/strong-protocol.md` has the protocol around it.
+//! Nothing here knows of messages or disks. `docs/design/strong.md` has the protocol around it.
 
 mod action;
 mod envelope;

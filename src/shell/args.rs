@@ -35,7 +35,7 @@ impl Program {
     }
 
     /// Like [`parse`](Self::parse), with extra options (name, hint) that `--help` omits. These are rarely needed and
-    /// documented only in `docs/settings.md`.
+    /// documented only in `docs/reference/settings.md`.
     ///
     /// # Errors
     /// As for [`parse`](Self::parse).

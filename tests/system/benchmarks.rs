@@ -4,7 +4,7 @@ use crate::common::{STORAGE, installed, wait_until};
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// The scripts and bench targets that a text names.
@@ -22,7 +22,8 @@ fn benchmarks_in(text: &str) -> BTreeSet<String> {
 #[test]
 fn continuous_integration_runs_every_benchmark_that_the_docs_name() {
     let read = |path: &Path| fs::read_to_string(path).unwrap();
-    let (mut paths, mut docs) = (vec![Path::new("README.md").to_owned(), "docs".into()], String::new());
+    let (mut paths, mut docs) =
+        (["README.md", "bench/README.md", "docs"].map(PathBuf::from).to_vec(), String::new());
     while let Some(path) = paths.pop() {
         match fs::read_dir(&path) {
             Ok(entries) => paths.extend(entries.map(|entry| entry.unwrap().path())),

@@ -22,13 +22,15 @@ mkdir -p "$out"
 
 # lay_out PREFIX UNITS ZSH: the files that both forms have. UNITS and ZSH differ between /usr and /usr/local.
 lay_out() {
-  local share=$1/share server
+  local share=$1/share server part
   install_programs "$programs" "$1/bin" gtstore gtstore-load
   install -D -m 644 -t "$2" "$package"/systemd/*.service
   install -D -m 644 "$package/systemd/sysusers.conf" "$1/lib/sysusers.d/gtstore.conf"
   install -D -m 644 "$package/systemd/tmpfiles.conf" "$1/lib/tmpfiles.d/gtstore.conf"
   install -D -m 644 -t "$share/doc/gtstore" "$project/README.md"
-  install -D -m 644 -t "$share/doc/gtstore/docs" "$project"/docs/*.md
+  for part in docs docs/reference docs/design; do
+    install -D -m 644 -t "$share/doc/gtstore/$part" "$project/$part"/*.md
+  done
 
   mkdir -p "$share"/{man/man1,bash-completion/completions,fish/vendor_completions.d} "$3"
   "$programs/gtstore" completions bash >"$share/bash-completion/completions/gtstore"

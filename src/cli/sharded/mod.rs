@@ -1,4 +1,4 @@
-//! `shell --words sharded`: a prompt for users and posts, with the words and texts of `docs/sharded-store.md`.
+//! `shell --words sharded`: a prompt for users and posts, as described in `docs/reference/compatibility.md`.
 //!
 //! Scripts read those texts, so they must not change. `data` has the rules about users and posts, and `members` the
 //! words about servers. The interactive shell calls this for each line.

@@ -1,4 +1,4 @@
-//! Erasure: deletes keys, and waits until no file of any member holds them (`docs/erasure.md`).
+//! Erasure: deletes keys, and waits until no file of any member holds them (`docs/design/erasure.md`).
 //!
 //! | file | owns |
 //! |---|---|

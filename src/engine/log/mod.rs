@@ -1,4 +1,4 @@
-//! The append-only log: its file formats, its writer and its bookkeeping. See `docs/files.md`.
+//! The append-only log: its file formats, its writer and its bookkeeping. See `docs/design/files.md`.
 //!
 //! | file | owns |
 //! |---|---|

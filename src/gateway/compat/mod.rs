@@ -1,4 +1,4 @@
-//! The routes of two earlier key-value stores, so that their clients keep working. See `docs/earlier-stores.md`.
+//! The routes of two earlier key-value stores, for their clients. See `docs/reference/compatibility.md`.
 //!
 //! | file | owns |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! The return of a member that rounds have excluded (`docs/protocol.md`, "Reaping without a member").
+//! The return of a member that rounds have excluded (`docs/design/replication.md`, "Reaping without a member").
 //!
 //! ```text
 //! current --another node enforces a fence that this one has not adopted--> outdated: all hints are dropped

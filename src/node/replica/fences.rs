@@ -1,7 +1,7 @@
 //! Fences, which decide whether an object in transit may still be merged, and the file that keeps them.
 //!
 //! An object sent to be stored carries the fence under which it was read. After a round, objects read before it are
-//! refused, so only the owners have data from before the round. That makes reaping safe (`docs/protocol.md`,
+//! refused, so only the owners have data from before the round. That makes reaping safe (`docs/design/replication.md`,
 //! "Tombstones and fences"). One fence serves the whole cluster. [`raise`](super::raise) has a member's steps.
 //!
 //! Every member of a round adopts its fence durably before any enforces it. So a node whose adopted fence is below one

@@ -348,7 +348,7 @@ impl Replica {
         let alone = shards.iter().filter(|&&shard| view.owns(shard) && !view.has_other_holder(shard)).count();
         if alone > 0 {
             log::error!(
-                "{alone} of them have no other owner, and stay in quarantine: see docs/operations.md"
+                "{alone} of them have no other owner, and stay in quarantine: see docs/troubleshooting.md"
             );
         }
         shards.into_iter().for_each(|shard| self.engine.quarantine(shard));

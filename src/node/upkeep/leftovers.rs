@@ -9,7 +9,7 @@
 //! brings a deleted key back, even if the sector returns.
 //!
 //! The node forgets dots of its own with the shards. Later dots of the same actor would cover them, should the sector
-//! return: hence the new incarnation (`docs/protocol.md`, "Versions"). Dropping a shard takes one record and no walk.
+//! return: hence the new incarnation (`docs/design/replication.md`, "Versions"). Dropping a shard takes one record.
 
 use crate::limits::LEFTOVERS_LOOK_MS;
 use crate::mutant::Mutant;

@@ -1,4 +1,4 @@
-//! A batch: Redis commands for one key, as they travel to its leader and run there (`docs/redis-protocol.md`).
+//! A batch: Redis commands for one key, as they travel to its leader and run there (`docs/design/redis.md`).
 //!
 //! ```text
 //! batch | time u64 | seed u64 | guard | order | for calls, until the end: count u32 | word ... |

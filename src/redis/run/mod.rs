@@ -1,4 +1,4 @@
-//! Carries Redis commands out on the cluster, as requests to the local node (`docs/redis-protocol.md`).
+//! Carries Redis commands out on the cluster, as requests to the local node (`docs/design/redis.md`).
 //!
 //! ```text
 //! job --a command on one key--> that key's lane --> flights --> the local node

@@ -1,5 +1,5 @@
 //! The settings of both servers. One table describes them, and the flags, `--help`, the environment, the file of
-//! `--config`, `--print-config` and `docs/settings.md` all come from it.
+//! `--config`, `--print-config` and `docs/reference/settings.md` all come from it.
 //!
 //! A flag beats the environment, and that beats the file. What must be equal on all nodes, such as the largest value,
 //! is no setting of a node: it is in the cluster's table.

@@ -211,7 +211,7 @@ fn manual_table(only: Option<Server>) -> String {
 #[test]
 fn the_manual_has_the_table() {
     const HEADING: &str = "## Both servers\n";
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/settings.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/settings.md");
     let page = std::fs::read_to_string(path).unwrap();
     let [both, manager, node] = [None, Some(Server::Manager), Some(Server::Node)].map(manual_table);
     let head = page.split_once(HEADING).unwrap().0;

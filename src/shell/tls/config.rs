@@ -15,7 +15,7 @@ use rustls::{ClientConfig, Error, RootCertStore};
 use std::sync::Arc;
 
 /// Without the key exchange on P-384. It takes a millisecond of the loop, and any stranger could ask for it.
-#[allow(deprecated, reason = "ring has no post-quantum key exchange, as docs/encryption.md says")]
+#[allow(deprecated, reason = "ring has no post-quantum key exchange, as docs/design/security.md says")]
 pub(super) fn provider() -> Arc<CryptoProvider> {
     let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1];
     Arc::new(CryptoProvider { kx_groups, ..rustls::crypto::ring::default_provider() })

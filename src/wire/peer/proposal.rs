@@ -1,4 +1,4 @@
-//! What the leader of a strong shard proposes to the other owners, and how they vote (`docs/strong-protocol.md`).
+//! What the leader of a strong shard proposes to the other owners, and how they vote (`docs/design/strong.md`).
 
 use super::{Place, Refusal};
 use crate::limits::{KEY_BYTES_MAX, REAPED_AT_ONCE, STORED_VALUE_BYTES_MAX};

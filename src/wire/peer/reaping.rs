@@ -1,4 +1,4 @@
-//! The contents of the messages that reap tombstones (`docs/protocol.md`, "Tombstones and fences").
+//! The contents of the messages that reap tombstones (`docs/design/replication.md`, "Tombstones and fences").
 
 use crate::limits::{KEY_BYTES_MAX, MEMBERS_MAX, STRAY_SHARDS_MAX};
 use crate::types::{Epoch, Fence, Incarnation, Key, NodeId, Shard, Stamp};

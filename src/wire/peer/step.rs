@@ -1,5 +1,5 @@
 //! The steps of a transaction: what its coordinator asks of the leader of one register, and the replies
-//! (`docs/transaction-protocol.md`). Every step may be repeated, and may arrive late.
+//! (`docs/design/transactions.md`). Every step may be repeated, and may arrive late.
 
 use crate::limits::{
     CARRIED_BYTES_MAX, KEY_BYTES_MAX, PREPARED_MAX, REDIS_TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX,

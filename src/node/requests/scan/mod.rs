@@ -1,4 +1,4 @@
-//! Gathers one page of a keyspace's keys from the copies of all nodes (`docs/redis-protocol.md`, "Listing keys").
+//! Gathers one page of a keyspace's keys from the copies of all nodes (`docs/design/redis.md`, "Listing keys").
 //!
 //! ```text
 //! a Scan to each node --the replies cover a majority of each sector's owners--> merged page

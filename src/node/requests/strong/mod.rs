@@ -1,4 +1,4 @@
-//! Requests to strong keyspaces, at the leader of their shard (`docs/strong-protocol.md`).
+//! Requests to strong keyspaces, at the leader of their shard (`docs/design/strong.md`).
 //!
 //! ```text
 //! call --> its key's queue --the shard's lead gives a ballot--> round --> the owners' votes (replica::vote)

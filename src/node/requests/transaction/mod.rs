@@ -1,4 +1,4 @@
-//! Transactions at their coordinator, which is the node that the client asked (`docs/transaction-protocol.md`).
+//! Transactions at their coordinator, which is the node that the client asked (`docs/design/transactions.md`).
 //!
 //! ```text
 //! request --> job --a phase of steps--> the leaders of their registers (strong) --all replies--> job --> ...

@@ -3,7 +3,7 @@
 //!
 //! An owner counts only if it gave all that it holds: not while its own copy is quarantined or has unreadable values.
 //! So two damaged copies of a shard wait for each other, and a damaged sole copy stays in quarantine. Declaring their
-//! data lost is an operator's decision (`docs/operations.md`, "When something is wrong").
+//! data lost is an operator's decision (`docs/troubleshooting.md`, "Files are damaged").
 //!
 //! A quarantined shard takes writes meanwhile, and its acknowledgements count. It only cannot report a concurrent
 //! higher stamp that it has lost; another owner of that write may.

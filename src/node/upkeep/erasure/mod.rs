@@ -1,4 +1,4 @@
-//! A node's part in erasures (`docs/erasure.md`). `client::erasure` drives them; nodes exchange no messages for this.
+//! A node's part in erasures (`docs/design/erasure.md`). `client::erasure` drives them, without messages between nodes.
 //!
 //! ```text
 //! selected --> searching --> searched --found nothing, and nothing came since--> rewriting --> rewritten

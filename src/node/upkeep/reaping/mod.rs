@@ -1,4 +1,4 @@
-//! Removes old tombstones and trims grown contexts (`docs/protocol.md`, "Tombstones and fences").
+//! Removes old tombstones and trims grown contexts (`docs/design/replication.md`, "Tombstones and fences").
 //!
 //! ```text
 //! scan --> batch: the owners hold the same objects --> round: older objects are refused --> every owner reaps

@@ -1,4 +1,4 @@
-//! Streams sectors to the nodes that are to own them (`docs/protocol.md`, "Tables and moves").
+//! Streams sectors to the nodes that are to own them (`docs/design/replication.md`, "Tables and moves").
 //!
 //! ```text
 //! a durable table has a slot moving from this node, or from an evicted co-owner --> a stream, from the first key
