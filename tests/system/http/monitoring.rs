@@ -52,7 +52,7 @@ fn alerts_and_dashboard_speak_of_figures_that_there_are() {
         assert!(!asked.is_empty(), "{path}");
         assert_eq!(asked.difference(&there).copied().collect::<BTreeSet<_>>(), none, "{path}");
     }
-    let docs = [PAGE, "docs/http.md"].map(|path| std::fs::read_to_string(path).unwrap()).concat();
+    let docs = std::fs::read_to_string(PAGE).unwrap();
     for name in told.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()) {
         assert!(named(&docs).contains(name), "the docs lack {name}");
     }

@@ -1,4 +1,4 @@
-//! nginx and HAProxy in front of a cluster, with the settings of `docs/proxy.md` and with their own defaults.
+//! nginx and HAProxy in front of a cluster, with the settings of `docs/deploy.md` and with their own defaults.
 //!
 //! Left out, and said so, where the proxy is not installed.
 
@@ -143,7 +143,7 @@ fn serves_everything(proxy: &Proxy, cluster: &mut Cluster) {
 fn nginx_works_with_the_settings_of_the_docs() {
     let Some(program) = installed("nginx") else { return };
     let mut cluster = Cluster::with_node_args(3, 3, &NODE_ARGS);
-    let proxy = Proxy::nginx(&program, &block_of("proxy.md", "nginx"), &mut cluster);
+    let proxy = Proxy::nginx(&program, &block_of("deploy.md", "nginx"), &mut cluster);
     serves_everything(&proxy, &mut cluster);
 }
 
@@ -151,7 +151,7 @@ fn nginx_works_with_the_settings_of_the_docs() {
 fn haproxy_works_with_the_settings_of_the_docs() {
     let Some(program) = installed("haproxy") else { return };
     let mut cluster = Cluster::with_node_args(3, 3, &NODE_ARGS);
-    let proxy = Proxy::haproxy(&program, &block_of("proxy.md", "haproxy"), &mut cluster);
+    let proxy = Proxy::haproxy(&program, &block_of("deploy.md", "haproxy"), &mut cluster);
     serves_everything(&proxy, &mut cluster);
 }
 

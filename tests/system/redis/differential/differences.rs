@@ -1,4 +1,4 @@
-//! All the ways in which a reply may differ from Redis'. `docs/redis.md` lists them for users.
+//! All the ways in which a reply may differ from Redis'. `docs/reference/compatibility.md` lists them for users.
 
 use crate::common::PATIENCE;
 use crate::redis::client::Value;
