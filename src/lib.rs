@@ -37,93 +37,43 @@
 //! `default-features = false, features = ["client"]`. The feature `tools` adds the simulator.
 //!
 //! # Stability
-//! Use only paths under [`client`], which re-exports every type that its signatures need. The other modules are
-//! public only for the project's own programs, tests and benchmarks. They are hidden from this documentation and
-//! may change in any release. Contributors can start at `docs/source.md`, and read their documentation with:
-//!
-//! ```text
-//! cargo doc --lib --no-deps --features internal-docs --document-private-items --open
-//! ```
+//! Use only paths under [`client`], which re-exports every type that its signatures need. The crates `gtstore-*`
+//! are this project's inner parts, and may change in any release. Contributors can start at `docs/source.md`.
 
-#![cfg_attr(
-    not(feature = "programs"),
-    allow(
-        dead_code,
-        unused_imports,
-        reason = "the client uses a part of the modules that it shares with servers"
-    )
-)]
+#![warn(missing_docs)]
 
-pub mod client;
+#[doc(inline)]
+pub use gtstore_client as client;
 
-#[cfg(feature = "programs")]
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod access;
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod certificate;
-#[cfg(feature = "programs")]
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod cli;
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod clock;
-#[cfg(feature = "programs")]
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod engine;
-#[cfg(feature = "programs")]
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod gateway;
-/// The HTTP codec alone, because `shell::net` serves both protocols.
-#[cfg(not(feature = "programs"))]
-mod gateway {
-    pub mod http;
-}
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod histogram;
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod limits;
-#[cfg(feature = "programs")]
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod lookup;
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod machine;
-#[cfg(feature = "programs")]
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod manager;
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod mutant;
-#[cfg(feature = "programs")]
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod node;
-#[cfg(feature = "programs")]
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod quorum;
-#[cfg(feature = "programs")]
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod redis;
-#[cfg(feature = "programs")]
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod register;
-#[cfg(feature = "programs")]
-pub(crate) mod report;
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod ring;
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod secret;
-#[cfg(feature = "programs")]
-pub(crate) mod shard_map;
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod shell;
+// Former paths, from when this was one crate.
+
+#[doc(hidden)]
+pub use gtstore_protocol::{
+    certificate, clock, histogram, machine, mutant, ring, secret, types, version, wire,
+};
 #[cfg(feature = "tools")]
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod sim;
+#[doc(hidden)]
+pub use gtstore_sim as sim;
 #[cfg(feature = "programs")]
-pub(crate) mod text;
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod types;
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod version;
-#[cfg_attr(not(feature = "internal-docs"), doc(hidden))]
-pub mod wire;
+#[doc(hidden)]
+pub use {
+    gtstore_cli as cli,
+    gtstore_cluster::{access, manager, node, quorum, register},
+    gtstore_engine as engine,
+    gtstore_ports::{gateway, redis},
+};
+#[cfg(feature = "programs")]
+#[doc(hidden)]
+pub mod limits {
+    pub use gtstore_cluster::limits::*;
+    pub use gtstore_ports::limits::*;
+}
+#[cfg(feature = "programs")]
+#[doc(hidden)]
+pub mod shell {
+    pub use gtstore_net::{clock, random, sockets as net, tls};
+    pub use gtstore_server::*;
+}
 
 /// The examples of the pages under `docs/`, compiled with the tests.
 #[cfg(doctest)]

@@ -1,12 +1,13 @@
 //! The house rules, as a test: what a reviewer should never have to say.
 //!
-//! Reads source text alone. Words that are not allowed are put together from pieces here, so that
+//! Words that are not allowed are put together from pieces here, so that
 //! this file keeps its own rules.
 
 #![allow(clippy::expect_used, reason = "where the sources cannot be read the test has failed")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 const LINES_MAX: usize = 800;
 const COLUMNS_MAX: usize = 120;
@@ -27,14 +28,6 @@ impl Source {
     /// Numbered lines without what follows `//`.
     fn code(&self) -> impl Iterator<Item = (usize, &str)> {
         self.lines().map(|(number, line)| (number, line.split("//").next().unwrap_or_default()))
-    }
-
-    /// Whether it must be pure: no sockets, files, clocks, threads, randomness, environment.
-    fn is_core(&self) -> bool {
-        self.path.starts_with("src/")
-            && !self.path.starts_with("src/bin/")
-            && !self.path.starts_with("src/shell/")
-            && !self.path.starts_with("src/cli/")
     }
 }
 
@@ -123,75 +116,31 @@ fn nothing_is_left_to_be_done_later() {
     report("what is worth doing is done now, or written down outside the code", &broken);
 }
 
-/// Names that reach outside, or whose order or value differs from run to run.
-const IMPURE: [&str; 16] = [
-    "std::net",
-    "std::fs",
-    "std::io::stdin",
-    "std::thread",
-    "std::process",
-    "std::env",
-    "std::time::Instant",
-    "std::time::SystemTime",
-    "Instant::now",
-    "SystemTime",
-    "HashMap",
-    "HashSet",
-    "mio::",
-    "rand::",
-    "socket2::",
-    "signal_hook",
-];
+/// The crates that use no sockets, files, clocks, threads or randomness.
+const PURE: [&str; 5] = ["src/protocol", "src/engine", "src/cluster", "src/ports", "tools/sim"];
 
-/// The same, as they may stand in a list behind `use std::`.
-const IMPURE_IN_STD: [&str; 9] =
-    ["net", "fs", "thread", "process", "env", "Instant", "SystemTime", "HashMap", "HashSet"];
-
-/// The one home of a hash map in the core: a map that can be asked but not walked.
-const LOOKUP: &str = "src/lookup.rs";
-
-/// Every `use std::...;` of a file with the number of its first line, in one piece each.
-fn uses_of_std(source: &Source) -> Vec<(usize, String)> {
-    let mut uses: Vec<(usize, String)> = Vec::new();
-    let mut is_open = false;
-    for (number, line) in source.code() {
-        let trimmed = line.trim_start().trim_start_matches("pub ");
-        if is_open {
-            if let Some((_, text)) = uses.last_mut() {
-                text.push_str(line);
-            }
-        } else if trimmed.starts_with("use std::") {
-            uses.push((number, trimmed.to_owned()));
-            is_open = true;
-        }
-        is_open &= !line.contains(';');
-    }
-    uses
-}
-
+/// Their `clippy.toml` forbids those parts of `std`. This keeps out the libraries that offer the same.
 #[test]
-fn the_core_touches_nothing_outside() {
+fn pure_crates_depend_on_nothing_that_reaches_outside() {
+    const OUTSIDE: [&str; 8] =
+        ["gtstore-client", "gtstore-net", "mio", "nix", "rustix", "rustls", "signal-hook", "socket2"];
     let mut broken = Vec::new();
-    for source in sources().iter().filter(|source| source.is_core()) {
-        for (number, line) in source.code() {
-            let allowed = |name: &str| name == "HashMap" && source.path == LOOKUP;
-            for name in IMPURE.iter().filter(|name| has_path(line, name) && !allowed(name)) {
-                broken.push(format!("{}:{number}: {name}", source.path));
-            }
-        }
-        for (number, text) in uses_of_std(source) {
-            let mut words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
-            if let Some(name) = words.find(|word| IMPURE_IN_STD.contains(word)) {
-                broken.push(format!("{}:{number}: {name} of std", source.path));
-            }
+    for folder in PURE {
+        let tree = Command::new(env!("CARGO"))
+            .args(["tree", "--frozen", "--all-features", "--edges=normal", "--prefix=none"])
+            .current_dir(folder)
+            .output()
+            .expect("cargo runs");
+        assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
+        let tree = String::from_utf8_lossy(&tree.stdout);
+        let names = tree.lines().filter_map(|line| line.split(' ').next());
+        broken.extend(names.filter(|name| OUTSIDE.contains(name)).map(|name| format!("{folder}: {name}")));
+        let lints = fs::read_to_string(Path::new(folder).join("clippy.toml")).unwrap_or_default();
+        if !lints.contains("disallowed-methods") {
+            broken.push(format!("{folder}: its clippy.toml is not that of a pure crate"));
         }
     }
-    broken.dedup();
-    report(
-        "everything under src/ but shell/, cli/ and bin/ is pure: time, randomness and the world come in as \
-         inputs and go out as outputs; maps are ordered, or a Lookup, which cannot be walked",
-        &broken,
-    );
+    report("time, randomness and the world enter a pure crate as inputs, and leave it as outputs", &broken);
 }
 
 #[test]
@@ -218,7 +167,7 @@ fn tests_wait_on_conditions() {
 fn the_page_of_the_library_lists_every_method_of_the_blocking_client() {
     let page = include_str!("../docs/client.md");
     let mut broken = Vec::new();
-    for source in sources().iter().filter(|source| source.path.starts_with("src/shell/blocking")) {
+    for source in sources().iter().filter(|source| source.path.starts_with("src/client/store")) {
         let mut owner = "";
         for (number, line) in source.code() {
             if let Some(rest) = line.strip_prefix("impl ") {

@@ -8,7 +8,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a bench tells how it went")]
 
-#[path = "../../tools/gtstore-load/chart.rs"]
+#[path = "../../tools/load/chart.rs"]
 mod chart;
 mod cluster;
 

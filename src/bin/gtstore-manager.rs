@@ -1,7 +1,7 @@
-//! `gtstore-manager`: see [`gtstore::shell::manager`].
+//! `gtstore-manager`: see [`gtstore_server::manager`].
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    gtstore::shell::manager::main(&gtstore::shell::args::of_process())
+    gtstore_server::manager::main(&gtstore_server::args::of_process())
 }

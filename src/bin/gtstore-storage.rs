@@ -1,7 +1,7 @@
-//! `gtstore-storage`: see [`gtstore::shell::storage`].
+//! `gtstore-storage`: see [`gtstore_server::storage`].
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    gtstore::shell::storage::main(&gtstore::shell::args::of_process())
+    gtstore_server::storage::main(&gtstore_server::args::of_process())
 }

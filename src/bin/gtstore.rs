@@ -3,5 +3,5 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    gtstore::cli::main(&std::env::args_os().collect::<Vec<_>>())
+    gtstore_cli::main(&std::env::args_os().collect::<Vec<_>>())
 }

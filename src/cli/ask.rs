@@ -9,9 +9,9 @@ use crate::client::{CallId, Error, ErrorKind, Reason, Store, Target};
 use crate::report::names::Names;
 use crate::report::survey::{self, Page, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster};
 use crate::ring::{Keyspace, KeyspaceSettings, Table};
-use crate::shell::blocking::unexpected;
 use crate::types::{Health, NodeId, SectorId};
 use crate::wire::client::{ClientReply, ClientRequest, ClusterStatus};
+use gtstore_client::store::unexpected;
 use std::collections::BTreeMap;
 
 /// Asks for the cluster's status.

@@ -40,6 +40,7 @@ mod files;
 mod help;
 mod interrupt;
 mod keys;
+mod limits;
 mod lock;
 mod options;
 mod output;
@@ -53,6 +54,16 @@ mod suggest;
 mod terminal;
 mod transaction;
 mod words;
+
+// Former paths, from when this was one crate.
+
+use crate as cli;
+use gtstore_client as client;
+use gtstore_cluster::node;
+use gtstore_engine as engine;
+use gtstore_ports::{redis, report};
+use gtstore_protocol::{certificate, ring, secret, text, types, wire};
+use gtstore_server as shell;
 
 use crate::client::{ErrorKind, Store};
 use crate::secret::Secret;
@@ -93,7 +104,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
         Some(_) | None => {}
     }
     // Logging is off by default: socket warnings are meant for servers, and commands report their own failures.
-    env_logger::Builder::from_env(env_logger::Env::default().default_filter_or("off")).init();
+    gtstore_server::logging::start_unqueued("off");
     let mut out = Stdout::default();
     let result = run(rest, &mut out).and_then(|()| Ok(out.flush()?));
     match result {

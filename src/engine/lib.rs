@@ -21,19 +21,26 @@
 //! | `recovery/` | replay at startup, torn tails, quarantine |
 //! | `upkeep/` | compaction, purges, scrub, salvage, expiry, deleted keyspaces |
 //! | `inspect` | offline checks and dumps |
+//! | `lookup`, `shard_map` | maps for the hot paths, here and in the crates above |
+//! | `testing/` | a disk in memory and seeded chance, with the feature `testing` |
 
 mod commit;
 mod forget;
 mod index;
 pub mod inspect;
 mod io;
+mod limits;
 mod log;
+pub mod lookup;
 mod overwrite;
 mod read;
 mod recovery;
 mod settings;
+pub mod shard_map;
 mod shards;
 mod storage;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod turn;
@@ -41,9 +48,14 @@ mod upkeep;
 mod usage;
 mod write;
 
+// Former paths, from when this was one crate.
+
+use crate as engine;
+use gtstore_protocol::{mutant, ring, types, version, wire};
+
 pub use index::HashedKey;
 pub use index::census::FIRST_UNCOUNTED;
-pub use index::outline::{CacheSlot, Kind, Location, Outline, Stored};
+pub use index::outline::{CacheSlot, Kind, Location, Outline, Stored, StoredSibling};
 pub use index::prefetch::Prefetch;
 pub use index::tree::LEAVES;
 pub use io::{DiskEvent, DiskRequest, ReadDone, ReadId, ReadRequest, Stretch, Ticket, read_stretch};

@@ -15,18 +15,19 @@ const SHARE: usize = MARKS / 2;
 
 /// A map that keeps its entries until they are removed.
 #[derive(Debug, Default)]
-pub(crate) struct Unordered<K, V>(std::collections::HashMap<K, V, RandomState>);
+#[allow(clippy::disallowed_types, reason = "it cannot be iterated")]
+pub struct Unordered<K, V>(std::collections::HashMap<K, V, RandomState>);
 
 impl<K: Hash + Eq, V: Default> Unordered<K, V> {
-    pub(crate) fn or_default(&mut self, key: K) -> &mut V {
+    pub fn or_default(&mut self, key: K) -> &mut V {
         self.0.entry(key).or_default()
     }
 
-    pub(crate) fn get(&self, key: &K) -> Option<&V> {
+    pub fn get(&self, key: &K) -> Option<&V> {
         self.0.get(key)
     }
 
-    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
+    pub fn remove(&mut self, key: &K) -> Option<V> {
         self.0.remove(key)
     }
 }
@@ -156,11 +157,13 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         ((number - 1) % self.capacity as u64) as usize
     }
 
+    #[inline]
     fn bucket_of(&self, hash: u64) -> usize {
         hash as usize & self.buckets.len().wrapping_sub(1)
     }
 
     /// Adds an entry's mark to its bucket, evicting the oldest mark.
+    #[inline]
     fn mark(&mut self, hash: u64, number: u64) {
         let at = self.bucket_of(hash);
         let Some(Bucket(marks)) = self.buckets.get_mut(at) else { return };
@@ -179,6 +182,7 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
     }
 }
 
+#[inline]
 fn check_of(hash: u64) -> u32 {
     (hash >> 32) as u32
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 /// See the module. It iterates in the order of shards.
 #[derive(Debug)]
-pub(crate) struct ShardMap<T>(BTreeMap<KeyspaceId, Vec<Option<T>>>);
+pub struct ShardMap<T>(BTreeMap<KeyspaceId, Vec<Option<T>>>);
 
 impl<T> Default for ShardMap<T> {
     fn default() -> Self {
@@ -16,7 +16,7 @@ impl<T> Default for ShardMap<T> {
 impl<T> ShardMap<T> {
     /// The place of a shard's value.
     #[inline]
-    pub(crate) fn slot(&mut self, (keyspace, sector): Shard) -> &mut Option<T> {
+    pub fn slot(&mut self, (keyspace, sector): Shard) -> &mut Option<T> {
         let (sectors, at) = (self.0.entry(keyspace).or_default(), usize::from(sector.0));
         if sectors.len() <= at {
             sectors.resize_with(at + 1, || None);
@@ -33,7 +33,7 @@ impl<T> ShardMap<T> {
     }
 
     /// Keeps the keyspaces for which `keeps` holds, given their values.
-    pub(crate) fn retain(&mut self, keeps: impl Fn(KeyspaceId, &[Option<T>]) -> bool) {
+    pub fn retain(&mut self, keeps: impl Fn(KeyspaceId, &[Option<T>]) -> bool) {
         self.0.retain(|&keyspace, sectors| keeps(keyspace, sectors));
     }
 
@@ -41,12 +41,12 @@ impl<T> ShardMap<T> {
         self.0.keys().copied()
     }
 
-    pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.0.values_mut().flatten().flatten()
     }
 
     #[inline]
-    pub(crate) fn get(&self, (keyspace, sector): &Shard) -> Option<&T> {
+    pub fn get(&self, (keyspace, sector): &Shard) -> Option<&T> {
         self.0.get(keyspace)?.get(usize::from(sector.0))?.as_ref()
     }
 

@@ -13,10 +13,10 @@ use std::collections::BTreeMap;
 
 /// One client's connections, indexed by server and by connection.
 #[derive(Debug)]
-pub(super) struct ClientConns {
+pub struct ClientConns {
     id: ClientId,
     /// Further bits for the `capabilities` of each Hello.
-    pub(super) capabilities: u64,
+    pub capabilities: u64,
     /// The capabilities that every server so far has had; `None` before the first Welcome.
     agreed: Option<u64>,
     conns: BTreeMap<ServerId, ConnId>,
@@ -25,12 +25,12 @@ pub(super) struct ClientConns {
 
 impl ClientConns {
     /// Creates an empty map for the client `id`.
-    pub(super) fn new(id: ClientId) -> Self {
+    pub fn new(id: ClientId) -> Self {
         Self { id, capabilities: 0, agreed: None, conns: BTreeMap::new(), servers: BTreeMap::new() }
     }
 
     /// Translates a network event into a client input. Returns `None` for other connections.
-    pub(super) fn input(&mut self, net: &mut Net, event: NetEvent) -> Option<Input> {
+    pub fn input(&mut self, net: &mut Net, event: NetEvent) -> Option<Input> {
         let server = *self.servers.get(&event.conn()?)?;
         match event {
             NetEvent::Connected { .. } => Some(Input::Connected { server }),
@@ -60,7 +60,7 @@ impl ClientConns {
     }
 
     /// Executes a client output. Returns the outcome if it completes a call.
-    pub(super) fn carry_out(&mut self, net: &mut Net, output: Output) -> Option<(CallId, Outcome)> {
+    pub fn carry_out(&mut self, net: &mut Net, output: Output) -> Option<(CallId, Outcome)> {
         match output {
             Output::Dial { server, addr, cluster_id } => {
                 let hello = Hello::new(Role::Client(self.id), cluster_id, Incarnation(0));
@@ -86,12 +86,12 @@ impl ClientConns {
     }
 
     /// Whether a server has been reached, and each so far has had this capability.
-    pub(super) fn servers_have(&self, capability: u64) -> bool {
+    pub fn servers_have(&self, capability: u64) -> bool {
         self.agreed.is_some_and(|agreed| agreed & capability != 0)
     }
 
     /// Closes all connections, and returns the inputs that tell the client so.
-    pub(super) fn close(&mut self, net: &mut Net) -> Vec<Input> {
+    pub fn close(&mut self, net: &mut Net) -> Vec<Input> {
         std::mem::take(&mut self.servers).into_keys().for_each(|conn| net.close(conn));
         let closed = |server| Input::Closed { server, why: "closed by this side".to_owned() };
         std::mem::take(&mut self.conns).into_keys().map(closed).collect()

@@ -45,7 +45,7 @@ impl Clock {
 }
 
 /// Wall time; a clock set before 1970 reads as 1970.
-pub(super) fn wall() -> WallMs {
+pub fn wall() -> WallMs {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     WallMs(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }

@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// Reads a regular file of at most `bytes_max`. Anything else is refused before it is opened, since a pipe may block.
-pub(crate) fn read(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
+pub fn read(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
     if !fs::metadata(path)?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
@@ -14,7 +14,7 @@ pub(crate) fn read(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
 }
 
 /// Like [`read`], for a path that the user has named. That may be a pipe, as in `<(command)`.
-pub(super) fn read_any(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
+pub fn read_any(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(bytes_max as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > bytes_max {
@@ -25,7 +25,7 @@ pub(super) fn read_any(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
 }
 
 /// Replaces a file atomically and durably. It has its `mode` before it has any content.
-pub(super) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
+pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let draft = path.with_added_extension("draft");
     // A leftover would keep its own mode.
     let _ = fs::remove_file(&draft);
@@ -36,7 +36,7 @@ pub(super) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
 }
 
 /// Renames a file durably.
-pub(super) fn rename(source: &Path, target: &Path) -> io::Result<()> {
+pub fn rename(source: &Path, target: &Path) -> io::Result<()> {
     fs::rename(source, target)?;
     File::open(target.with_file_name("."))?.sync_all()
 }

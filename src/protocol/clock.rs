@@ -16,6 +16,7 @@ pub struct HybridClock {
 impl HybridClock {
     /// Observes a stamp from another process. The clock follows it to at most [`CLOCK_DRAG_MS_MAX`] ahead of wall
     /// time.
+    #[inline]
     pub fn observe(&mut self, seen: Stamp, wall: WallMs) {
         let ceiling = Stamp::at(WallMs(wall.0.saturating_add(CLOCK_DRAG_MS_MAX)));
         self.last = self.last.max(seen.min(ceiling));
@@ -25,6 +26,7 @@ impl HybridClock {
     ///
     /// `floor` (a context's or an object's highest stamp) is obeyed however far ahead it is: a
     /// write must beat what it replaces. It does not move the clock beyond its clamp.
+    #[inline]
     pub fn stamp(&mut self, wall: WallMs, floor: Stamp) -> Stamp {
         self.observe(floor, wall);
         self.last = self.last.next().max(Stamp::at(wall));
@@ -32,6 +34,7 @@ impl HybridClock {
     }
 
     /// The latest stamp issued or observed.
+    #[inline]
     #[must_use]
     pub fn latest(&self) -> Stamp {
         self.last

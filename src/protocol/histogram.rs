@@ -21,6 +21,7 @@ impl Default for Histogram {
 }
 
 /// The index of the bucket for a duration.
+#[inline]
 fn bucket(us: u64) -> usize {
     let Some(log) = us.checked_ilog2().filter(|&log| log >= FIRST_LOG) else { return 0 };
     let half = (us >> (log - 1)) & 1;
@@ -42,11 +43,13 @@ impl Histogram {
     }
 
     /// Records one duration.
+    #[inline]
     pub fn note(&mut self, us: u64) {
         self.note_many(us, 1);
     }
 
     /// Records the same duration several times.
+    #[inline]
     pub fn note_many(&mut self, us: u64, times: usize) {
         if let Some(count) = self.counts.get_mut(bucket(us)) {
             *count += times as u64;

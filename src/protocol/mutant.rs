@@ -491,6 +491,7 @@ impl Planted {
     }
 
     /// Whether this mistake is to be made here.
+    #[inline]
     #[cfg(feature = "planted-bugs")]
     #[must_use]
     pub fn is(self, mutant: Mutant) -> bool {
@@ -498,6 +499,7 @@ impl Planted {
     }
 
     /// Whether this mistake is to be made here: never, in this build.
+    #[inline]
     #[cfg(not(feature = "planted-bugs"))]
     #[must_use]
     pub const fn is(self, _mutant: Mutant) -> bool {

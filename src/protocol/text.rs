@@ -18,7 +18,7 @@ use time::UtcDateTime;
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// A key for a message: quoted, on one line, shortened if it is long.
-pub(crate) fn quoted(key: &[u8]) -> String {
+pub fn quoted(key: &[u8]) -> String {
     const SHOWN: usize = 60;
     match key.get(..SHOWN) {
         Some(start) if key.len() > SHOWN => format!("\"{}...\" ({} bytes)", escaped(start), key.len()),
@@ -28,7 +28,7 @@ pub(crate) fn quoted(key: &[u8]) -> String {
 
 /// Escapes bytes as a single-line field. UTF-8 is kept; backslash, tab, newline and carriage return become `\\ \t
 /// \n \r`; other [controls](is_control), byte order marks and invalid UTF-8 become `\xNN`.
-pub(crate) fn escaped(bytes: &[u8]) -> String {
+pub fn escaped(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for letter in chunk.valid().chars() {
@@ -55,13 +55,13 @@ fn is_control(letter: char) -> bool {
 }
 
 /// Unicode's property `Bidi_Control`. These change the order in which the rest of a line is shown.
-pub(crate) fn is_bidi_control(letter: char) -> bool {
+pub fn is_bidi_control(letter: char) -> bool {
     matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Bytes for a terminal to show. Tabs, line feeds and backslashes stay; other [controls](is_control) and invalid UTF-8
 /// become `\xNN`. Unlike [`escaped`] it cannot be undone, and may be applied twice.
-pub(crate) fn printable(bytes: &[u8]) -> String {
+pub fn printable(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for letter in chunk.valid().chars() {
@@ -77,7 +77,7 @@ pub(crate) fn printable(bytes: &[u8]) -> String {
 }
 
 /// The same JSON with `\uNNNN` for the [controls](is_control) that JSON itself allows in strings.
-pub(crate) fn printable_json(json: &str) -> Cow<'_, str> {
+pub fn printable_json(json: &str) -> Cow<'_, str> {
     let is_left = |letter: char| letter > ' ' && is_control(letter);
     if !json.contains(is_left) {
         return Cow::Borrowed(json);
@@ -94,7 +94,7 @@ pub(crate) fn printable_json(json: &str) -> Cow<'_, str> {
 }
 
 /// Appends each byte as `\xNN`.
-pub(crate) fn push_hex(text: &mut String, bytes: &[u8]) {
+pub fn push_hex(text: &mut String, bytes: &[u8]) {
     for byte in bytes {
         let _ = write!(text, "\\x{byte:02x}");
     }
@@ -102,7 +102,7 @@ pub(crate) fn push_hex(text: &mut String, bytes: &[u8]) {
 
 /// A tab-separated field back to bytes. A backslash before anything but `\ t n r xNN` stands
 /// for itself.
-pub(crate) fn unescaped(field: &[u8]) -> Vec<u8> {
+pub fn unescaped(field: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(field.len());
     let mut rest = field;
     while let Some((&byte, after)) = rest.split_first() {
@@ -124,14 +124,14 @@ pub(crate) fn unescaped(field: &[u8]) -> Vec<u8> {
 }
 
 /// Bytes as lower-case hex.
-pub(crate) fn hex(bytes: &[u8]) -> String {
+pub fn hex(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let digit = |value: u8| char::from(DIGITS[usize::from(value & 15)]);
     bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(*byte)]).collect()
 }
 
 /// Hex back to bytes.
-pub(crate) fn from_hex(text: &[u8]) -> Option<Vec<u8>> {
+pub fn from_hex(text: &[u8]) -> Option<Vec<u8>> {
     let digit = |byte: u8| char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
     if !text.len().is_multiple_of(2) {
         return None;
@@ -140,14 +140,14 @@ pub(crate) fn from_hex(text: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// A context in the hex form that the command line and HTTP use.
-pub(crate) fn context_hex(context: &Context) -> String {
+pub fn context_hex(context: &Context) -> String {
     let mut out = Writer::default();
     encode_context(context, &mut out);
     hex(&out.into_bytes())
 }
 
 /// `--context`, back to a context.
-pub(crate) fn context_from_hex(text: &str) -> Option<Context> {
+pub fn context_from_hex(text: &str) -> Option<Context> {
     let mut reader = Reader::new(Bytes::from(from_hex(text.as_bytes())?));
     let context = decode_context(&mut reader).ok()?;
     reader.finish().ok()?;
@@ -158,17 +158,17 @@ pub(crate) fn context_from_hex(text: &str) -> Option<Context> {
 const BASE64: GeneralPurpose = GeneralPurpose::new(&STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
 /// Bytes as [`BASE64`].
-pub(crate) fn base64(bytes: &[u8]) -> String {
+pub fn base64(bytes: &[u8]) -> String {
     BASE64.encode(bytes)
 }
 
 /// Base64 back to bytes; padding is required.
-pub(crate) fn from_base64(text: &str) -> Option<Vec<u8>> {
+pub fn from_base64(text: &str) -> Option<Vec<u8>> {
     BASE64.decode(text).ok()
 }
 
 /// Puts bytes into a JSON object: as `name` if they are UTF-8, else as `name_base64`.
-pub(crate) fn json_bytes(object: &mut Map<String, Value>, name: &str, bytes: &[u8]) {
+pub fn json_bytes(object: &mut Map<String, Value>, name: &str, bytes: &[u8]) {
     match std::str::from_utf8(bytes) {
         Ok(text) => object.insert(name.to_owned(), text.into()),
         Err(_) => object.insert(format!("{name}_base64"), base64(bytes).into()),
@@ -176,7 +176,7 @@ pub(crate) fn json_bytes(object: &mut Map<String, Value>, name: &str, bytes: &[u
 }
 
 /// Upper bound on the serialised length of the value that [`json_bytes`] inserts.
-pub(crate) fn json_bytes_len_max(bytes: &[u8]) -> usize {
+pub fn json_bytes_len_max(bytes: &[u8]) -> usize {
     if std::str::from_utf8(bytes).is_err() {
         return bytes.len().div_ceil(3) * 4;
     }
@@ -189,7 +189,7 @@ pub(crate) fn json_bytes_len_max(bytes: &[u8]) -> usize {
 }
 
 /// The inverse of [`json_bytes`].
-pub(crate) fn bytes_of_json(object: &Map<String, Value>, name: &str) -> Result<Vec<u8>, String> {
+pub fn bytes_of_json(object: &Map<String, Value>, name: &str) -> Result<Vec<u8>, String> {
     match (object.get(name), object.get(&format!("{name}_base64"))) {
         (Some(Value::String(text)), None) => Ok(text.clone().into_bytes()),
         (None, Some(Value::String(text))) => {
@@ -202,12 +202,12 @@ pub(crate) fn bytes_of_json(object: &Map<String, Value>, name: &str) -> Result<V
 }
 
 /// A number with a noun whose plural ends in s: `1 key`, `2 keys`.
-pub(crate) fn counted(count: u64, noun: &str) -> String {
+pub fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// A number of bytes for a person: `0 B`, `12.3 KiB`.
-pub(crate) fn human_bytes(bytes: u64) -> String {
+pub fn human_bytes(bytes: u64) -> String {
     const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
     let mut value = bytes as f64;
     let mut unit = None;
@@ -225,7 +225,7 @@ pub(crate) fn human_bytes(bytes: u64) -> String {
 }
 
 /// A span of time for a person: `5 s`, `1 min 36 s`, `2 h 5 min`, `3 d 4 h`.
-pub(crate) fn human_span(seconds: u64) -> String {
+pub fn human_span(seconds: u64) -> String {
     const UNITS: [(&str, u64); 4] = [("d", 86_400), ("h", 3600), ("min", 60), ("s", 1)];
     let largest = UNITS.iter().position(|unit| seconds >= unit.1).unwrap_or(UNITS.len() - 1);
     let mut rest = seconds;
@@ -241,14 +241,14 @@ pub(crate) fn human_span(seconds: u64) -> String {
 }
 
 /// A wall time, in milliseconds since 1970, as `2026-03-01T12:00:00.000Z`.
-pub(crate) fn utc(ms: u64) -> String {
+pub fn utc(ms: u64) -> String {
     let time = calendar(ms);
     let ((year, month, day), (hour, minute, second, ms)) = (time.to_calendar_date(), time.as_hms_milli());
     format!("{year:04}-{:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z", u8::from(month))
 }
 
 /// A wall time, in milliseconds since 1970, as HTTP writes it: `Sun, 01 Mar 2026 12:00:00 GMT`.
-pub(crate) fn http_date(ms: u64) -> String {
+pub fn http_date(ms: u64) -> String {
     let time = calendar(ms);
     let ((year, month, day), (hour, minute, second)) = (time.to_calendar_date(), time.as_hms());
     let (weekday, month) = (time.weekday().to_string(), month.to_string());
@@ -261,10 +261,10 @@ fn calendar(ms: u64) -> UtcDateTime {
 }
 
 /// The JSON Lines field for a value's expiry time, in milliseconds since the Unix epoch.
-pub(crate) const EXPIRY: &str = "expires_ms";
+pub const EXPIRY: &str = "expires_ms";
 
 /// Writes a key and value as one line of JSON Lines, the format that `gtstore import` reads.
-pub(crate) fn write_json_line(
+pub fn write_json_line(
     out: &mut dyn io::Write,
     key: &[u8],
     value: &[u8],
@@ -288,7 +288,7 @@ pub(crate) fn write_json_line(
 }
 
 /// `HOST[:PORT]` without its port.
-pub(crate) fn host_of(authority: &str) -> &str {
+pub fn host_of(authority: &str) -> &str {
     match authority.rsplit_once(':') {
         Some((host, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => host,
         Some(_) | None => authority,

@@ -151,6 +151,7 @@ pub struct Now {
 
 impl Fence {
     /// The fence of the round after this one.
+    #[inline]
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
@@ -160,9 +161,11 @@ impl Fence {
 impl KeyspaceId {
     /// Strong keyspaces are numbered from here on. So a shard or a log record shows its kind without the table, and
     /// the table keeps a format that every client reads.
-    pub(crate) const FIRST_STRONG: Self = Self(0x2000);
+    #[doc(hidden)]
+    pub const FIRST_STRONG: Self = Self(0x2000);
 
     /// Whether the keyspace is strong: its keys are linearizable.
+    #[inline]
     #[must_use]
     pub fn is_strong(self) -> bool {
         self.0 & Self::FIRST_STRONG.0 != 0
@@ -173,30 +176,35 @@ impl Ballot {
     const COUNT_BITS: u32 = 26;
 
     /// The start of the term that follows `term`.
+    #[inline]
     #[must_use]
     pub fn after(term: Term) -> Self {
         Self(term.0.saturating_add(1) << Self::COUNT_BITS)
     }
 
     /// Its term.
+    #[inline]
     #[must_use]
     pub fn term(self) -> Term {
         Term(self.0 >> Self::COUNT_BITS)
     }
 
     /// Whether half of the term's numbers are used, so that the leader should take the next term.
+    #[inline]
     #[must_use]
     pub fn is_near_end(self) -> bool {
         self.0 >> (Self::COUNT_BITS - 1) & 1 == 1
     }
 
     /// Whether it belongs to a term, and fits in a dot.
+    #[inline]
     #[must_use]
     pub fn is_valid(self) -> bool {
         self.term() > Term(0) && self.0 <= u64::MAX / 2
     }
 
     /// The dot under which a register with this ballot is stored.
+    #[inline]
     #[must_use]
     pub fn dot(self) -> Dot {
         Dot { actor: Actor::default(), seq: self.0 }
@@ -205,19 +213,23 @@ impl Ballot {
 
 impl WallMs {
     /// The expiry of a strong key's tombstone. It is stored as a value that ended long ago, because it has receipts.
-    pub(crate) const DELETED: Self = Self(1);
+    #[doc(hidden)]
+    pub const DELETED: Self = Self(1);
     /// The top 16 bits of a write's `ttl_ms` that holds a time of expiry in its other 48. The wire format and the
     /// client's structs have no room for another field. As spans these numbers are 378 million years.
     const EXPIRY_TAG: u64 = 0xa5c3;
 
     /// The `ttl_ms` of a write whose value is to expire at exactly this time; `None` after the year 10889.
-    pub(crate) fn as_ttl(self) -> Option<u64> {
+    #[inline]
+    #[doc(hidden)]
+    pub fn as_ttl(self) -> Option<u64> {
         (self.0 >> 48 == 0).then_some(Self::EXPIRY_TAG << 48 | self.0)
     }
 
     /// When a value expires that is written now with this `ttl_ms`: a span, or the result of [`as_ttl`](Self::as_ttl).
     #[inline]
-    pub(crate) fn expiry_after(self, ttl_ms: u64) -> Self {
+    #[doc(hidden)]
+    pub fn expiry_after(self, ttl_ms: u64) -> Self {
         if ttl_ms >> 48 == Self::EXPIRY_TAG {
             // Earlier times stand for "never" and for a tombstone.
             return Self((ttl_ms & (u64::MAX >> 16)).max(Self::DELETED.0 + 1));
@@ -228,30 +240,35 @@ impl WallMs {
 
 impl Instant {
     /// This instant, `duration` later; saturates at the end of time.
+    #[inline]
     #[must_use]
     pub fn after(self, duration: Duration) -> Self {
         Self(self.0.saturating_add(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)))
     }
 
     /// This instant, `ms` milliseconds later.
+    #[inline]
     #[must_use]
     pub fn after_ms(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms.saturating_mul(1000)))
     }
 
     /// This instant, `us` microseconds later.
+    #[inline]
     #[must_use]
     pub fn after_us(self, us: u64) -> Self {
         Self(self.0.saturating_add(us))
     }
 
     /// Microseconds since `earlier`; 0 if that is not in the past.
+    #[inline]
     #[must_use]
     pub fn micros_since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
 
     /// Milliseconds from `now` until `self`, rounded up, so that 0 means the deadline has passed.
+    #[inline]
     #[must_use]
     pub fn ms_left(self, now: Self) -> u32 {
         u32::try_from(self.0.saturating_sub(now.0).div_ceil(1000)).unwrap_or(u32::MAX)
@@ -260,18 +277,21 @@ impl Instant {
 
 impl Stamp {
     /// A stamp at the given wall time, before any other of that millisecond.
+    #[inline]
     #[must_use]
     pub fn at(wall: WallMs) -> Self {
         Self(wall.0 << 16)
     }
 
     /// The wall time this stamp claims.
+    #[inline]
     #[must_use]
     pub fn wall(self) -> WallMs {
         WallMs(self.0 >> 16)
     }
 
     /// The smallest stamp above this one.
+    #[inline]
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
@@ -280,6 +300,7 @@ impl Stamp {
 
 impl Health {
     /// Whether it answers.
+    #[inline]
     #[must_use]
     pub fn is_up(self) -> bool {
         match self {

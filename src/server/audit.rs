@@ -6,10 +6,10 @@
 //! The process has one audit, as it has one log. Until [`start`], and so in an open cluster, entries are dropped.
 
 use super::clock::wall;
-use crate::access::audit::{Entry, Repeats, Trail};
 use crate::limits::LOG_DRAIN_WITHIN;
 use crate::limits::audit::{AUDIT_BATCH, AUDIT_FILE_BYTES_MAX, AUDIT_PERIOD, AUDIT_QUEUE_MAX};
 use crate::types::WallMs;
+use gtstore_cluster::access::audit::{Entry, Repeats, Trail};
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};

@@ -12,12 +12,8 @@ use super::server::{self, Server, Turn, listen};
 use super::settings::{self, Addr, Configured, Reloads, Setting, Values, table};
 use super::tls;
 use super::web::{self, Web};
-use crate::access::admin::Reach;
-use crate::access::registry;
 use crate::gateway::{self, Hosts};
 use crate::machine::Machine;
-use crate::manager::io::{Input, Output};
-use crate::manager::{Manager, Options};
 use crate::mutant::Planted;
 use crate::ring::Profile;
 use crate::types::{ConnId, Now, RequestId};
@@ -28,6 +24,10 @@ use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Role};
 use crate::wire::manager::{ManagerToNode, NodeToManager};
 use ahash::AHashMap;
+use gtstore_cluster::access::admin::Reach;
+use gtstore_cluster::access::registry;
+use gtstore_cluster::manager::io::{Input, Output};
+use gtstore_cluster::manager::{Manager, Options};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -61,7 +61,7 @@ struct Settings {
     evict_after_ms: Option<u64>,
     evicts_single_copies: bool,
     http: web::Settings,
-    tls: tls::Settings,
+    tls: crate::settings::TlsSettings,
     is_open_meant: bool,
 }
 
@@ -97,7 +97,7 @@ impl Configured for Settings {
             evict_after_ms: values.ms(&table::EVICT_AFTER),
             evicts_single_copies,
             http,
-            tls: tls::Settings::of(values, tls::Dates::Caller, hosts)?,
+            tls: crate::settings::TlsSettings::of(values, tls::Dates::Caller, hosts)?,
             is_open_meant: values.flag(&table::OPEN),
         })
     }

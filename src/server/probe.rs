@@ -12,7 +12,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 /// Asks the server whose HTTP port is at `addr`. Apart from resolving the name, this takes at most `timeout`.
-pub(crate) fn ask(addr: &str, timeout: Duration) -> io::Result<Verdict> {
+pub fn ask(addr: &str, timeout: Duration) -> io::Result<Verdict> {
     let until = Instant::now() + timeout;
     let mut stream = connect(addr, until)?;
     // Every server accepts this `Host`, under whatever name it was reached.

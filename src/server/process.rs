@@ -30,7 +30,7 @@ pub fn heeded(signals: &[i32]) -> Vec<i32> {
 }
 
 /// Whether the process inherited `signal` as ignored, like SIGHUP under `nohup`. Call this before installing a handler.
-pub(crate) fn ignores(signal: i32) -> bool {
+pub fn ignores(signal: i32) -> bool {
     let ignored = status("SigIgn:").and_then(|text| u64::from_str_radix(&text, 16).ok());
     // The lowest bit is signal 1.
     ignored.is_some_and(|signals| (signals << 1) >> signal & 1 == 1)

@@ -19,7 +19,6 @@ use super::net::{Net, NetEvent};
 use super::process;
 use super::settings::{Configured, Reloads, Values, table};
 use super::signals::StopSignals;
-use super::tls;
 use crate::engine::{DiskEvent, DiskRequest};
 use crate::histogram::Histogram;
 use crate::types::{Instant, Now, WallMs};
@@ -304,7 +303,10 @@ pub(super) fn main<S: Configured>(
 }
 
 /// Creates a [`Net`] that listens on `addr`, with TLS if it is asked for, and returns it with the bound address.
-pub(super) fn listen(addr: SocketAddr, tls: &tls::Settings) -> Result<(Net, SocketAddr), String> {
+pub(super) fn listen(
+    addr: SocketAddr,
+    tls: &crate::settings::TlsSettings,
+) -> Result<(Net, SocketAddr), String> {
     let mut net = Net::new().map_err(|error| format!("cannot poll sockets: {error}"))?;
     if let Some(tls) = tls.load()? {
         net.set_tls(tls);

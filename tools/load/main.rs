@@ -36,7 +36,7 @@ use workload::Work;
 const ENDED_AT_ONCE: i32 = 130;
 
 fn main() -> ExitCode {
-    env_logger::Builder::from_env(env_logger::Env::default().default_filter_or("warn")).init();
+    gtstore_server::logging::start_unqueued("warn");
     let args = args::of_process();
     if let [first, files @ ..] = args.as_slice()
         && first == "compare"

@@ -1,7 +1,6 @@
 //! Starts the state machines of simulated processes as the shell would, and checks that the cluster has formed.
 
 use super::process::{ProcId, Process, Running};
-use super::rng::Rng;
 use super::swarm::Tuning;
 use super::world::{MANAGER, World};
 use crate::client::{self, Client, Routing};
@@ -13,6 +12,7 @@ use crate::node::{self, Node};
 use crate::ring::MemberState;
 use crate::types::{ClientId, NodeId};
 use crate::version::new_cluster_id;
+use gtstore_engine::testing::Rng;
 
 /// Time limit for a cluster to form.
 const FORM_US: u64 = 60_000_000;

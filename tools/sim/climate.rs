@@ -1,6 +1,6 @@
 //! The latency, message loss and clock skew that a seed draws. Discrete faults are in `weather`.
 
-use super::rng::Rng;
+use gtstore_engine::testing::Rng;
 
 /// Background conditions of the network, disks and clocks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -5,8 +5,8 @@
 //! lifetime than requested.
 
 use super::process::ProcId;
-use super::rng::Rng;
 use super::world::{MANAGER, Outside, World};
+use gtstore_engine::testing::Rng;
 
 /// One in this many seeds has wrong clocks.
 const ONE_IN: u64 = 5;

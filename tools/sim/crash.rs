@@ -11,8 +11,6 @@
 //!
 //! Each snapshot is also opened with its newest segment deleted. Either these properties hold or the loss is detected.
 
-use super::disk::SimDisk;
-use super::rng::Rng;
 use crate::engine::{
     DiskEvent, DiskRequest, Engine, EngineSettings, Fetched, FileName, Loaded, LogWriter, ReadDone,
     ReadFault, ReadRequest, Storage, Ticket, index_file,
@@ -22,6 +20,8 @@ use crate::ring::Durability;
 use crate::types::{Actor, Dot, Incarnation, Instant, Key, KeyspaceId, NodeId, Now, SectorId, Stamp, WallMs};
 use crate::version::{Content, Context, Object, Replaces, Sibling, VersionVector};
 use bytes::Bytes;
+use gtstore_engine::testing::Rng;
+use gtstore_engine::testing::SimDisk;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 

@@ -9,7 +9,6 @@
 //! | `world` | the event queue, processes, connections, the network and the disks |
 //! | `process` | one process: its machine, its disk, its links, its clocks |
 //! | `boot` | how the machines of processes are started |
-//! | `disk` | what a crash does to files |
 //! | `crash` | one engine alone, crashed after every operation of its disk |
 //! | `swarm` | the settings a seed draws, for nodes and workload |
 //! | `climate` | background latency, message loss and clock skew |
@@ -33,13 +32,11 @@ mod checks;
 mod climate;
 mod clocks;
 mod crash;
-mod disk;
 mod mishaps;
 mod operator;
 pub mod overload;
 mod process;
 mod redis;
-mod rng;
 mod run;
 pub mod scale;
 pub mod staleness;
@@ -51,10 +48,16 @@ mod weather;
 mod workload;
 mod world;
 
+// Former paths, from when this was one crate.
+
+use crate as sim;
+use gtstore_cluster::{limits, manager, node, register};
+use gtstore_engine as engine;
+pub use gtstore_engine::testing::{DiskCall, Replay, Rng, SimDisk};
+use gtstore_protocol::{client, machine, mutant, ring, types, version, wire};
+
 pub use crash::{CrashReport, CrashSettings, FlipReport, crash_sweep, flip_sweep};
-pub use disk::{DiskCall, Replay, SimDisk};
 pub use redis::{RedisReport, run_redis};
-pub use rng::Rng;
 pub use run::{Report, Settings, Shape, run};
 pub use strong::{Excuse, StrongReport};
 pub use transactions::TransactionReport;

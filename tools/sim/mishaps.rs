@@ -1,9 +1,9 @@
 //! Faults other than crashes: restored snapshots, cloned machines, failed syncs and graceful stops.
 
 use super::process::{ProcId, Running};
-use super::rng::Rng;
 use super::world::{Harm, Outside, Snapshot, World};
 use crate::node::io::Input;
+use gtstore_engine::testing::Rng;
 
 /// How long a process is down, in microseconds.
 const AWAY_US: (u64, u64) = (50_000, 3_000_000);

@@ -7,12 +7,12 @@
 //! disk.
 
 use super::process::{ProcId, Running};
-use super::rng::Rng;
 use super::world::{Deed, MANAGER, Outside, World};
 use crate::limits::REPORT_STALE_MS;
 use crate::ring::{Change, MemberState, Slot, Table};
 use crate::types::{NodeId, SectorId};
 use crate::wire::client::ClusterCommand;
+use gtstore_engine::testing::Rng;
 
 /// Delay between staging and applying a plan.
 const LOOK_US: (u64, u64) = (100_000, 1_500_000);

@@ -9,12 +9,12 @@
 
 use super::climate::Climate;
 use super::process::ProcId;
-use super::rng::Rng;
 use super::swarm::Tuning;
 use super::world::{MANAGER, Outside, World};
 use crate::client::{self, Call, CallId, Item};
 use crate::mutant::Planted;
 use bytes::Bytes;
+use gtstore_engine::testing::Rng;
 use std::collections::BTreeMap;
 
 const NODES: u8 = 3;

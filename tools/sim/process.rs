@@ -1,12 +1,12 @@
 //! One simulated process: its machine, its disk and log thread, its links and its clocks.
 
-use super::disk::SimDisk;
 use crate::client::Client;
 use crate::engine::{DiskRequest, LogWriter};
 use crate::manager::Manager;
 use crate::node::Node;
 use crate::node::io::Lane;
 use crate::types::{Instant, NodeId, Now, WallMs};
+use gtstore_engine::testing::SimDisk;
 use std::collections::{BTreeMap, VecDeque};
 
 /// A process, by its index.

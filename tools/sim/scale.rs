@@ -11,7 +11,6 @@
 use super::boot::{open_manager, open_node};
 use super::climate::Climate;
 use super::process::{ProcId, Running, Traffic};
-use super::rng::Rng;
 use super::swarm::Tuning;
 use super::world::{MANAGER, Outside, World};
 use crate::client::{self, Call, CallId, Client, Item, Routing};
@@ -21,6 +20,7 @@ use crate::ring::{Change, Slot, Table};
 use crate::types::{ClientId, Health, KeyspaceId, NodeId, SectorId};
 use crate::wire::client::ClusterCommand;
 use bytes::Bytes;
+use gtstore_engine::testing::Rng;
 
 /// Copies of each key.
 const N: u8 = 3;

@@ -2,8 +2,8 @@
 
 use super::operator::{self, Begun};
 use super::process::{ProcId, Running};
-use super::rng::Rng;
 use super::world::{Harm, MANAGER, Outside, Rot, World};
+use gtstore_engine::testing::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A kind of fault.

@@ -1,12 +1,12 @@
 //! Generates the clients' calls and records their history.
 
 use super::process::ProcId;
-use super::rng::Rng;
 use super::swarm::{Mix, Space};
 use crate::client::{Answer, Call, CallId, ErrorKind, Input, Item, Outcome};
 use crate::types::{Dot, KeyspaceId, OpId};
 use crate::version::{Context, VersionVector, key_mark, new_cluster_id};
 use bytes::Bytes;
+use gtstore_engine::testing::Rng;
 use std::collections::BTreeMap;
 
 /// A call's request.

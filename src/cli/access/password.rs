@@ -1,13 +1,13 @@
 //! Reads a new password and hashes it. Only the hash leaves this process.
 
 use super::random_bits;
-use crate::access::PasswordHash;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::options::PasswordSource;
 use crate::cli::terminal;
 use crate::limits::access::{PASSWORD_BYTES_MAX, PASSWORD_CHARS_MIN, PASSWORD_COST};
 use crate::secret::Secret;
 use crate::shell::console::say;
+use gtstore_cluster::access::PasswordHash;
 use std::io::{self, IsTerminal};
 
 /// The hash of a new password; `None` if there is no terminal to ask at, or nothing was typed after `prompt`.

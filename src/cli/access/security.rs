@@ -2,9 +2,6 @@
 
 use super::unready::Clients;
 use super::{change, standing};
-use crate::access::Mode;
-use crate::access::admin::{Change, Link, Posture, Standing};
-use crate::access::lately::Unready;
 use crate::cli::ask::{ask_members, ask_one, ask_status};
 use crate::cli::exit::{CommandResult, Failure};
 use crate::cli::options::Format;
@@ -16,6 +13,9 @@ use crate::report::survey::{self, Replies, answered};
 use crate::shell::console::say;
 use crate::text::human_span;
 use crate::types::NodeId;
+use gtstore_cluster::access::Mode;
+use gtstore_cluster::access::admin::{Change, Link, Posture, Standing};
+use gtstore_cluster::access::lately::Unready;
 use serde_json::Value;
 use std::io::Write;
 
@@ -100,7 +100,7 @@ pub(super) fn open(store: &mut Store, format: Format, out: &mut dyn Write, yes: 
 }
 
 /// Asks the manager and every node how it guards its ports.
-pub(in crate::cli) fn postures(store: &mut Store) -> Result<Replies<Posture>, Failure> {
+pub(crate) fn postures(store: &mut Store) -> Result<Replies<Posture>, Failure> {
     let status = ask_status(store)?;
     let mut postures = ask_members(store, &status, survey::posture);
     postures.insert(MANAGER, ask_one(store, Target::Manager, &survey::posture()));

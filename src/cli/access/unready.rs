@@ -1,7 +1,5 @@
 //! The clients that `security close` would cut off: asks the servers for them, and puts them into words.
 
-use crate::access::admin::{AccessReply, AccessRequest};
-use crate::access::lately::Unready;
 use crate::cli::ask::ask_status;
 use crate::cli::exit::Failure;
 use crate::cli::interrupt;
@@ -11,6 +9,8 @@ use crate::limits::access::{CLIENT_QUIET_MS, CLIENT_SEEN_LATELY_MS};
 use crate::shell::console::say;
 use crate::text::{escaped, human_span};
 use crate::types::NodeId;
+use gtstore_cluster::access::admin::{AccessReply, AccessRequest};
+use gtstore_cluster::access::lately::Unready;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -2,13 +2,13 @@
 
 use super::password::new_hash;
 use super::{ask, change, random_bits, unexpected};
-use crate::access::admin::{AccessReply, AccessRequest, CallerInfo, Change, UserEdit, UserInfo};
-use crate::access::{Rights, User};
 use crate::cli::exit::{CommandResult, Failure};
 use crate::cli::options::{Format, PasswordSource};
 use crate::cli::output::{cell, object, plain, print_json, print_rows};
 use crate::client::{Store, Target};
 use crate::text::human_bytes;
+use gtstore_cluster::access::admin::{AccessReply, AccessRequest, CallerInfo, Change, UserEdit, UserInfo};
+use gtstore_cluster::access::{Rights, User};
 use serde_json::{Map, Value};
 use std::io::Write;
 

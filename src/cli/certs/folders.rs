@@ -1,8 +1,6 @@
 //! `certs init`, `join`, `renew DIR` and `show`: the commands about a folder on this machine.
 
 use super::{date, failed, kind};
-use crate::access::certs::Invitation;
-use crate::access::names::is_loopback;
 use crate::certificate::Certificate;
 use crate::cli::exit::{CommandResult, Failure, warn};
 use crate::cli::options::{Format, Globals};
@@ -11,8 +9,10 @@ use crate::cli::terminal;
 use crate::shell::certs::{self, ADMIN_FOLDER, AUTHORITY_KEY_FILE, INVITATION_VARIABLE};
 use crate::shell::config;
 use crate::shell::console::say;
-use crate::shell::tls::{CA_FILE, CERT_FILE, locate};
 use crate::text::escaped;
+use gtstore_cluster::access::certs::Invitation;
+use gtstore_cluster::access::names::is_loopback;
+use gtstore_net::tls::{CA_FILE, CERT_FILE, locate};
 use serde_json::Value;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};

@@ -1,10 +1,6 @@
 //! `certs invite`, `list`, `renew` and `revoke`: the commands about the manager's records.
 
 use super::{date, failed, kind};
-use crate::access::Version;
-use crate::access::admin::{AccessReply, AccessRequest, Reach};
-use crate::access::certs::Invitation;
-use crate::access::names::is_loopback;
 use crate::certificate::{Fingerprint, Holder};
 use crate::cli::access::{self, Changed};
 use crate::cli::ask::ask_names;
@@ -17,13 +13,17 @@ use crate::limits::certs::{APPLE_VALID_DAYS_MAX, DAY_MS};
 use crate::report::names::Names;
 use crate::report::survey::answered;
 use crate::shell::certs::{self, INVITATION_VARIABLE};
-use crate::shell::clock::Clock;
 use crate::shell::console::say;
-use crate::shell::random;
-use crate::shell::tls::{CERT_FILE, locate};
 use crate::text::{counted, human_span};
 use crate::types::WallMs;
 use crate::wire::certs::{CertsReply, CertsRequest};
+use gtstore_cluster::access::Version;
+use gtstore_cluster::access::admin::{AccessReply, AccessRequest, Reach};
+use gtstore_cluster::access::certs::Invitation;
+use gtstore_cluster::access::names::is_loopback;
+use gtstore_net::clock::Clock;
+use gtstore_net::random;
+use gtstore_net::tls::{CERT_FILE, locate};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
@@ -90,7 +90,7 @@ pub(super) fn invite(
 }
 
 /// Has the manager record an invitation. Its secret is made here, and the manager learns only the hash.
-pub(in crate::cli) fn new_invitation(store: &mut Store, asked: &Invite) -> Result<Invitation, Failure> {
+pub(crate) fn new_invitation(store: &mut Store, asked: &Invite) -> Result<Invitation, Failure> {
     let authority = ask(store, CertsRequest::List)?.authority.ok_or_else(|| {
         failed(
             "the manager cannot sign certificates: its --tls folder has no authority of 'gtstore certs init'",

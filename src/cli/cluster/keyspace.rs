@@ -8,11 +8,11 @@ use crate::cli::exit::{CommandResult, Exit, Failure};
 use crate::cli::options::{Format, Globals};
 use crate::cli::output::{print_json, print_rows};
 use crate::cli::{suggest, terminal};
-use crate::client::keyspaces::KeyspaceCall;
 use crate::client::{KeyspaceInfo, Store, Target};
 use crate::report::json::json_keyspace;
 use crate::ring::{Edit, Keyspace, KeyspaceSettings, NameError, SettingsChoice, Table};
 use crate::types::KeyspaceId;
+use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use serde_json::Value;
 use std::io::Write;
 
@@ -88,7 +88,7 @@ fn find(store: &mut Store, name: &str) -> Result<(Table, KeyspaceSettings), Fail
 }
 
 fn print(out: &mut dyn Write, globals: &Globals, keyspace: &KeyspaceInfo) -> CommandResult {
-    let KeyspaceInfo { id, name, settings } = keyspace;
+    let KeyspaceInfo { id, name, settings, .. } = keyspace;
     match globals.format {
         Format::Table => {
             writeln!(out, "OK, keyspace {name} ({})", settings_words(settings, id.is_strong()).join(", "))?;

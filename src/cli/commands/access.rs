@@ -1,14 +1,14 @@
 //! Commands for users, tokens and the mode: table entries, argument parsers and help texts.
 
 use super::{Opt, Spec, YES, flag, value};
-use crate::access::User;
-use crate::access::admin::{Change, UserEdit};
 use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
 use crate::cli::options::{AccessAction, Command, PasswordSource};
 use crate::limits::access::{PATTERNS_MAX, TOKEN_NOTE_BYTES_MAX};
 use crate::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX};
 use crate::shell::args;
+use gtstore_cluster::access::User;
+use gtstore_cluster::access::admin::{Change, UserEdit};
 use std::str::FromStr;
 
 const READ: Opt = value("read");

@@ -1,7 +1,6 @@
 //! Commands for certificates: table entries, argument parsers and help texts.
 
 use super::{Spec, YES, flag, value};
-use crate::access::certs::check_host;
 use crate::cli::arguments::Arguments;
 use crate::cli::exit::Failure;
 use crate::cli::options::{CertsAction, Command, Invite};
@@ -11,6 +10,7 @@ use crate::limits::certs::{
 };
 use crate::shell::args;
 use crate::wire::certs::{SHARED_NAME, Terms};
+use gtstore_cluster::access::certs::check_host;
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {

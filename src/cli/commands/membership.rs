@@ -167,7 +167,7 @@ fn bytes_per_second(given: &Arguments<'_>) -> Result<Option<u64>, Failure> {
 }
 
 /// The help for `cluster` as a whole.
-pub(in crate::cli) const CLUSTER_HELP: &str = "\
+pub(crate) const CLUSTER_HELP: &str = "\
 gtstore cluster join NODE...
 gtstore cluster leave NODE...
 gtstore cluster replace DEAD [NEW]

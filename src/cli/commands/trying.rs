@@ -109,7 +109,7 @@ macro_rules! processes {
 }
 
 /// The forms of the commands that only the `dev` shell has.
-pub(in crate::cli) const PROCESS_COMMANDS: &[&str] = &[
+pub(crate) const PROCESS_COMMANDS: &[&str] = &[
     "kill N|manager",
     "restart N|manager",
     "pause N|manager",
@@ -121,7 +121,7 @@ pub(in crate::cli) const PROCESS_COMMANDS: &[&str] = &[
 ];
 
 /// Shown in the `dev` shell for `help kill` and the like.
-pub(in crate::cli) const PROCESSES: &str = processes!();
+pub(crate) const PROCESSES: &str = processes!();
 
 const SHELL_HELP: &str = "\
 gtstore shell [--words sharded]

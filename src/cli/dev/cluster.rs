@@ -10,7 +10,7 @@ use crate::cli::interrupt;
 use crate::cli::options::DevOptions;
 use crate::engine::FileName;
 use crate::shell::files::check_directory;
-use crate::shell::random;
+use gtstore_net::random;
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

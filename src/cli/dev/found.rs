@@ -7,9 +7,9 @@ use crate::engine::FileName;
 use crate::limits::MANAGER_BODY_BYTES_MAX;
 use crate::node::identity::Identity;
 use crate::ring::{MemberState, Table};
-use crate::shell::whole_file;
 use crate::types::NodeId;
 use crate::wire::decode_table;
+use gtstore_net::whole_file;
 use std::path::Path;
 
 /// A table travels in one message from the manager, and an identity is far smaller.

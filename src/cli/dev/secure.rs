@@ -12,9 +12,9 @@ use crate::cli::options::Invite;
 use crate::client::{Credentials, Store, StoreOptions};
 use crate::limits::certs::{INVITATION_MS, MEMBER_VALID_MS};
 use crate::shell::certs::{self, ADMIN_FOLDER};
-use crate::shell::clock::Clock;
-use crate::shell::tls::{CA_FILE, CERT_FILE};
 use crate::wire::certs::Terms;
+use gtstore_net::clock::Clock;
+use gtstore_net::tls::{CA_FILE, CERT_FILE};
 use std::path::{Path, PathBuf};
 
 /// The folder of a closed dev cluster's certificates.

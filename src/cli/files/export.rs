@@ -10,10 +10,10 @@ use crate::cli::output::{object, print_json};
 use crate::cli::progress::Progress;
 use crate::cli::{interrupt, terminal};
 use crate::client::{Error, ListedKey, Listing, Reason, Store};
-use crate::shell::blocking::{IN_FLIGHT, IN_FLIGHT_BYTES};
 use crate::shell::console::say;
 use crate::text::{counted, quoted};
 use crate::wire::hello::LACKS_RIGHT;
+use gtstore_client::store::{IN_FLIGHT, IN_FLIGHT_BYTES};
 use std::io::{self, IsTerminal, Write};
 
 /// Keys an export reads at once.
@@ -257,7 +257,7 @@ mod tests {
     #[test]
     fn of_large_values_few_are_read_at_a_time() {
         for (value_bytes, at_once) in [(1 << 20, 4), (8 << 20, 1), (0, EXPORT_BATCH)] {
-            let page = vec![ListedKey { key: "k".into(), values: 1, value_bytes }; 1000];
+            let page = vec![ListedKey::new(b"k", [value_bytes].into_iter()).unwrap(); 1000];
             assert_eq!(batches(&page).next().unwrap().len(), at_once, "values of {value_bytes} bytes");
             assert_eq!(batches(&page).map(<[_]>::len).sum::<usize>(), 1000);
         }

@@ -6,13 +6,13 @@ use crate::cli::exit::{CommandResult, Exit, Failure, exit_of};
 use crate::client::{Call, CallId, Context, Error, ErrorKind, Item, Outcome, Store};
 use crate::limits::cli::IMPORT_IN_FLIGHT;
 use crate::ring::Conflict;
-use crate::shell::blocking::{IN_FLIGHT_BYTES, entry, written};
-use crate::shell::clock::Clock;
 use crate::shell::console::say;
 use crate::text::quoted;
 use crate::wire::hello::EXPIRY_TIMES;
 use ahash::AHashMap;
 use bytes::Bytes;
+use gtstore_client::store::{IN_FLIGHT_BYTES, entry, written};
+use gtstore_net::clock::Clock;
 use std::collections::hash_map::Entry;
 
 /// The import stops after this many consecutive keys without a reply from any server. One of them must have been sent

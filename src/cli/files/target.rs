@@ -3,8 +3,8 @@
 //! container, is overwritten with the complete export instead.
 
 use crate::cli::exit::{CommandResult, Exit, Failure};
-use crate::shell::random;
 use crate::text::printable;
+use gtstore_net::random;
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, BufWriter, IsTerminal, Write};

@@ -25,7 +25,7 @@ const EXIT_CODES: [(&str, &str); 4] = [
 ];
 
 /// Prints gtstore(1), or writes every page into `dir`.
-pub(in crate::cli) fn run(out: &mut dyn Write, dir: Option<&str>) -> CommandResult {
+pub(crate) fn run(out: &mut dyn Write, dir: Option<&str>) -> CommandResult {
     let Some(dir) = dir else {
         if Screen::stdout().columns.is_some() {
             return Err(Failure::usage_of(

@@ -8,8 +8,8 @@ use crate::cli::output::{object, print_json};
 use crate::cli::progress::Progress;
 use crate::cli::{interrupt, terminal};
 use crate::client::{Call, Entry, Error, Key, Reason, Store, Written};
-use crate::shell::blocking;
 use crate::text::{counted, quoted};
+use gtstore_client::store as blocking;
 use std::collections::BTreeSet;
 use std::io::Write;
 

@@ -21,7 +21,8 @@ pub(crate) fn erase(
     yes: bool,
 ) -> CommandResult {
     interrupt::catch()?;
-    for prefix in erasure.prefixes.iter().filter(|_| !yes) {
+    let (_, prefixes) = erasure.names();
+    for prefix in prefixes.iter().filter(|_| !yes) {
         // Without keys there is nothing to ask, but the files may have deleted ones.
         delete::ask(store, prefix, "Erase")?;
     }
@@ -51,7 +52,7 @@ fn print(out: &mut dyn Write, receipt: &Receipt, seconds: f64) -> io::Result<()>
     writeln!(out, "Salt    {salt}")?;
     receipt.keys.iter().try_for_each(|hash| writeln!(out, "Key     {hash}"))?;
     receipt.prefixes.iter().try_for_each(|hash| writeln!(out, "Prefix  {hash}"))?;
-    let row = |ErasedNode { node, addr, position, at }: &ErasedNode| {
+    let row = |ErasedNode { node, addr, position, at, .. }: &ErasedNode| {
         vec![node.to_string(), addr.clone(), position.to_string(), utc(at.0)]
     };
     let headings = ["Node", "Address", "Log removed before", "At (UTC)"];

@@ -9,10 +9,10 @@ use crate::cli::options::{Choice, Format, Globals};
 use crate::cli::output::{json_provenance, object, print_json, print_rows};
 use crate::client::{Call, Context, Entry, Error, Store, Version, Written};
 use crate::report::json::json_siblings;
-use crate::shell::blocking;
-use crate::shell::clock::Clock;
 use crate::text::{context_hex, escaped, json_bytes, quoted, utc};
 use crate::types::WallMs;
+use gtstore_client::store as blocking;
+use gtstore_net::clock::Clock;
 use std::io::Write;
 
 /// Characters of a value shown in table output.

@@ -6,9 +6,9 @@ use crate::cli::options::{Format, Globals};
 use crate::cli::output::print_json;
 use crate::client::{Action, Command, Condition, Effect, Entry, Error, Reason, Status, Store, Written};
 use crate::report::json::json_effect;
-use crate::shell::blocking::{applied, executed};
-use crate::shell::clock::Clock;
 use crate::text::{human_span, quoted};
+use gtstore_client::store::{applied, executed};
+use gtstore_net::clock::Clock;
 use std::io::Write;
 
 /// Runs a command and prints its effect.
@@ -55,7 +55,7 @@ fn eventual_ttl(store: &mut Store, key: &[u8]) -> Result<(Effect, Written), Erro
     let last_ms = values.iter().try_fold(0, |last_ms, version| Some(version.expiry?.0.max(last_ms)));
     let left_ms = last_ms.map(|last_ms| last_ms.saturating_sub(Clock::start().now().wall.0));
     let number = left_ms.map_or(-1, |left_ms| i64::try_from(left_ms).unwrap_or(i64::MAX));
-    Ok((Effect { status, version: 0, number }, Written { written: status == Status::Applied, context, by }))
+    Ok((Effect::new(status, 0, number), Written { written: status == Status::Applied, context, by }))
 }
 
 /// The command's name on the command line.
@@ -78,6 +78,7 @@ pub(crate) fn action_name(action: &Action) -> &'static str {
         Action::Ttl => "ttl",
         Action::Lease { .. } => "lock",
         Action::Redis { .. } => "redis",
+        _ => "command",
     }
 }
 
@@ -87,7 +88,7 @@ fn unmet(condition: &Condition, version: u64) -> String {
         (_, 0) => "the key does not exist".to_owned(),
         (Condition::Version(wanted), _) => format!("the key has version {version}, not {wanted}"),
         (Condition::Value(wanted), _) => format!("the value is not {}", quoted(wanted)),
-        (Condition::Absent | Condition::Always | Condition::Exists, _) => {
+        _ => {
             format!("the key exists, with version {version}")
         }
     }
@@ -105,10 +106,10 @@ fn print_applied(
         Action::Ttl if format == Format::Table => return Ok(writeln!(out, "{}", lifetime(number))?),
         Action::Append(_) if format == Format::Table => "appended to",
         Action::Add(_) | Action::Append(_) | Action::Ttl => return Ok(writeln!(out, "{number}")?),
-        Action::Put(_) | Action::Lease { .. } | Action::Redis { .. } => "stored",
         Action::Delete => "deleted",
         Action::Expire(_) => "set the lifetime of",
         Action::Persist => "removed the lifetime of",
+        _ => "stored",
     };
     print_written(out, format, verb, key, written)
 }

@@ -34,7 +34,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(10);
 const OWNER_BYTES_SHOWN: usize = 120;
 
 /// This process as the holder.
-pub(in crate::cli) struct Holder {
+pub(crate) struct Holder {
     tree: Tree,
     supervisor: Pid,
     reports: File,
@@ -62,7 +62,7 @@ enum End {
 
 impl Holder {
     /// Must be called before the process opens a socket.
-    pub(in crate::cli) fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         // SIGINT lets a question for the password give the terminal its echo back.
         tree::end_with_parent(Some(if ignores(SIGINT) { Signal::KILL } else { Signal::INT }))?;
         // Under another name it survives `killall -9 gtstore`, and can end the command's children.
@@ -78,7 +78,7 @@ impl Holder {
     }
 
     /// Runs the command under the lock.
-    pub(in crate::cli) fn hold(self, store: &mut Store, locked: &Locked) -> CommandResult {
+    pub(crate) fn hold(self, store: &mut Store, locked: &Locked) -> CommandResult {
         let what = format!("lock {}", quoted(locked.name.as_bytes()));
         let lock = acquire(store, locked, &what)?;
         let status = match self.start(locked, &lock)?.run(&lock) {

@@ -15,7 +15,7 @@ use std::process::{Command, ExitCode};
 
 /// Takes the holder's id, the descriptor to wait on, and the command. Returns only on failure, with the codes that
 /// shells use.
-pub(in crate::cli) fn become_command(args: &[OsString]) -> ExitCode {
+pub(crate) fn become_command(args: &[OsString]) -> ExitCode {
     let [holder, go, program, arguments @ ..] = args else { return Exit::Usage.into() };
     let Some(go) = go.to_str().and_then(|go| go.parse().ok()) else { return Exit::Usage.into() };
     let error = wait_for_go(holder, go).err().unwrap_or_else(|| Command::new(program).args(arguments).exec());

@@ -40,7 +40,7 @@ struct Supervisor {
 }
 
 /// Starts the holder with this process's arguments, stands in for the command, and ends as that does.
-pub(in crate::cli) fn supervise(locked: &Locked) -> CommandResult {
+pub(crate) fn supervise(locked: &Locked) -> CommandResult {
     let (tree, inherited) = (Tree::adopt()?, Inherited::list());
     let (holder, mut reports, go) = start_holder()?;
     tree::keep_statuses()?;

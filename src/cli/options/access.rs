@@ -1,6 +1,6 @@
 //! The parsed form of the commands about users, tokens and the mode.
 
-use crate::access::admin::{Change, UserEdit};
+use gtstore_cluster::access::admin::{Change, UserEdit};
 
 /// A command about access.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -211,6 +211,7 @@ fn outcome(op: &Op, result: &OpResult) -> String {
         Some(Action::Expire(_)) => "lifetime set".to_owned(),
         Some(Action::Persist) => "lifetime removed".to_owned(),
         Some(Action::Ttl) => lifetime(result.number),
+        Some(_) => "done".to_owned(),
     }
 }
 

@@ -12,7 +12,7 @@ use std::io::Write;
 const KEYS_SHOWN: usize = 4;
 
 /// `tx list`.
-pub(in crate::cli) fn list(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
+pub(crate) fn list(store: &mut Store, globals: &Globals, out: &mut dyn Write) -> CommandResult {
     let prepared = store.prepared().map_err(|error| Failure::of("tx list", &error))?;
     match globals.format {
         Format::Json => print_json(out, object([("transactions", prepared.iter().map(in_doubt).collect())]))?,
@@ -52,7 +52,7 @@ fn plain_row(prepared: &InDoubt) -> Vec<String> {
 }
 
 /// `tx commit ID`, or else `tx abort ID`.
-pub(in crate::cli) fn decide(
+pub(crate) fn decide(
     store: &mut Store,
     globals: &Globals,
     out: &mut dyn Write,
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn a_prefix_must_fit_exactly_one_id() {
-        let ids = [0xabcd1 << 108, 0xabcd2 << 108].map(TransactionId);
+        let ids = [0xabcd1 << 108, 0xabcd2 << 108].map(TransactionId::from_bits);
         let found = |prefix| only(ids.into_iter(), prefix).map_err(|failure| failure.exit);
         assert_eq!(found("abcd2"), Ok(ids[1]));
         assert_eq!((found("abcd"), found("bcd1")), (Err(Exit::Usage), Err(Exit::NotFound)));

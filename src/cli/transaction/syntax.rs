@@ -13,13 +13,14 @@ use crate::cli::words::{self, Word};
 use crate::client::{Action, Comparison, Op, Relation, Test, Transaction};
 use crate::report;
 use crate::shell::args::span_ms;
+use crate::types::Key;
 
 /// The words that end a part of a transaction, and so are no key or value unless they are quoted.
 const RESERVED: [&str; 6] = ["if", "and", "then", "else", ";", "\n"];
 const OPERATIONS: [&str; 9] = ["get", "put", "del", "delete", "incr", "append", "expire", "persist", "ttl"];
 
 /// Whether an argument is a transaction, rather than the name of a file.
-pub(in crate::cli) fn is_transaction(argument: &str) -> bool {
+pub(crate) fn is_transaction(argument: &str) -> bool {
     let argument = argument.trim();
     let opens = |first: &str| ["if", "then", "#"].contains(&first) || OPERATIONS.contains(&first);
     argument.starts_with('{')
@@ -146,7 +147,7 @@ impl<'a> Parser<'a> {
         };
         let has_lifetime = matches!(name, "put" | "append" | "incr") && self.take("ttl");
         let ttl_ms = has_lifetime.then(|| self.span_ms()).transpose()?;
-        Ok(Op { action, ttl_ms, ..Op::get(key).in_keyspace(keyspace) })
+        Ok(Op::from_parts(keyspace.to_owned(), Key::copy_from_slice(key.as_ref()), action, ttl_ms))
     }
 
     /// The keyspace, which is empty if none is named, and the key.

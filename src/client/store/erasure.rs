@@ -1,11 +1,11 @@
 //! The methods of [`Store`] that erase keys. They carry out the steps of `client::erasure`.
 
 use super::Store;
-use crate::client::erasure::{Eraser, Step};
 use crate::client::{Erasure, ErasureProgress, Error, ErrorKind, Receipt, Target};
 use crate::limits::erasure::POLL_MS;
 use crate::mutant::Planted;
-use crate::shell::random;
+use crate::random;
+use gtstore_protocol::client::erasure::{Eraser, Step};
 use std::ops::ControlFlow;
 use std::time::Duration;
 

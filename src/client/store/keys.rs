@@ -1,14 +1,15 @@
 //! The methods of [`Store`] that list keys. They fetch the nodes' pages, which `client::listing` merges.
 
 use super::{Store, told, unexpected};
-use crate::client::listing::{Merge, Page};
 use crate::client::{
-    Call, ClientReply, ClientRequest, Epoch, Error, ErrorKind, Intent, Key, KeyspaceId, KeyspaceSettings,
-    ListedKey, NodeId, Provenance, Reason, Target,
+    Call, ClientReply, ClientRequest, Epoch, Error, ErrorKind, Key, KeyspaceId, KeyspaceSettings, ListedKey,
+    NodeId, Provenance, Reason, Target,
 };
 use crate::limits::KEY_BYTES_MAX;
 use crate::ring::Table;
 use crate::wire::hello::LACKS_RIGHT;
+use gtstore_protocol::client::Intent;
+use gtstore_protocol::client::listing::{Merge, Page};
 use std::collections::BTreeMap;
 
 /// The iterator of [`Store::keys`]. It ends after an error.

@@ -1,9 +1,9 @@
 //! The methods of [`Store`] that list, create, change and delete keyspaces.
 
 use super::Store;
-use crate::client::keyspaces::KeyspaceCall;
 use crate::client::{Error, KeyspaceInfo, KeyspaceSettings, Target};
 use crate::ring::Edit;
+use gtstore_protocol::client::keyspaces::KeyspaceCall;
 
 /// # Keyspaces
 /// Changes need the manager among the store's addresses. They return once the nodes that are up know of them. After
@@ -53,7 +53,8 @@ impl Store {
         self.edit_keyspace(name, &Edit::Delete).map(drop)
     }
 
-    pub(crate) fn keyspace_call(&mut self, call: KeyspaceCall) -> Result<KeyspaceInfo, Error> {
+    #[doc(hidden)]
+    pub fn keyspace_call(&mut self, call: KeyspaceCall) -> Result<KeyspaceInfo, Error> {
         let outcome = self.call(call.call());
         call.finish(outcome)
     }

@@ -4,10 +4,11 @@
 //! it *sent* the last successful request, on a monotonic clock, and gives up a tenth early.
 
 use super::{Store, StoreOptions};
-use crate::client::{Action, Bytes, Condition, Error, ErrorKind, Intent, Provenance, Reason};
+use crate::client::{Action, Bytes, Condition, Error, ErrorKind, Provenance, Reason};
 use crate::limits::{LOCK_LEASE_MS, LOCK_POLL_MS, REQUEST_TTL_MS};
-use crate::shell::{clock, random};
 use crate::types::Instant;
+use crate::{clock, random};
+use gtstore_protocol::client::Intent;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};

@@ -18,7 +18,7 @@ pub use lifetime::WithTtl;
 pub use lock::Lock;
 pub use owners::Owners;
 pub use shared::SharedStore;
-pub(crate) use strong::{applied, executed};
+pub use strong::{applied, executed};
 pub use transaction::Draft;
 
 use super::client_conns::ClientConns;
@@ -310,7 +310,8 @@ impl Store {
     }
 
     /// Asks a server for its table.
-    pub(crate) fn table(&mut self, of: Target) -> Result<Table, Error> {
+    #[doc(hidden)]
+    pub fn table(&mut self, of: Target) -> Result<Table, Error> {
         let reply = self.ask(of, ClientRequest::Table { known: Epoch(0) })?;
         if let ClientReply::TableIsCurrent(_) = reply {
             let text = "the server has no table yet: it has not joined a cluster; try again in a moment";
@@ -333,7 +334,8 @@ impl Store {
     }
 
     /// Runs `work` with a timeout of `ms` milliseconds for each call, instead of the configured one.
-    pub(crate) fn within_ms<T>(&mut self, ms: u32, work: impl FnOnce(&mut Self) -> T) -> T {
+    #[doc(hidden)]
+    pub fn within_ms<T>(&mut self, ms: u32, work: impl FnOnce(&mut Self) -> T) -> T {
         let before = std::mem::replace(&mut self.ttl_ms, ms.max(1));
         let done = work(self);
         self.ttl_ms = before;
@@ -342,7 +344,8 @@ impl Store {
 
     /// Runs `work` with transient failures retried for several seconds, so that a brief outage does not make an
     /// import or export skip keys.
-    pub(crate) fn insisting<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+    #[doc(hidden)]
+    pub fn insisting<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
         self.client.insist(true);
         let done = work(self);
         self.client.insist(false);
@@ -356,12 +359,14 @@ impl Store {
     }
 
     /// Whether one of the seeds may be a manager: not all have turned out to be nodes.
-    pub(crate) fn has_manager(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_manager(&self) -> bool {
         self.client.has_manager()
     }
 
     /// Whether the server at this address accepts connections but does not reply.
-    pub(crate) fn hangs(&self, addr: &str) -> bool {
+    #[doc(hidden)]
+    pub fn hangs(&self, addr: &str) -> bool {
         self.client.hangs(addr)
     }
 
@@ -409,7 +414,8 @@ impl Store {
 
     /// Waits for the next outcome of a submitted call, or until another thread uses the [`waker`](Self::waker).
     /// Returns `None` if there is no outcome yet; the caller should check for other work and call again.
-    pub(crate) fn next_done_or_woken(&mut self) -> Result<Option<(CallId, Outcome)>, Error> {
+    #[doc(hidden)]
+    pub fn next_done_or_woken(&mut self) -> Result<Option<(CallId, Outcome)>, Error> {
         if self.done.is_empty() {
             self.turn()?;
         }
@@ -417,22 +423,26 @@ impl Store {
     }
 
     /// Whether a server has been reached, and each so far has had this capability of [`hello`](crate::wire::hello).
-    pub(crate) fn servers_have(&self, capability: u64) -> bool {
+    #[doc(hidden)]
+    pub fn servers_have(&self, capability: u64) -> bool {
         self.conns.servers_have(capability)
     }
 
     /// Lets another thread end the current or next wait in [`next_done_or_woken`](Self::next_done_or_woken).
-    pub(crate) fn waker(&self) -> Arc<mio::Waker> {
+    #[doc(hidden)]
+    pub fn waker(&self) -> Arc<mio::Waker> {
         self.net.waker()
     }
 
     /// Makes every wait fail while `flag` is set, as a signal handler does it. Calls in flight are not taken back.
-    pub(crate) fn interrupt_on(&mut self, flag: Arc<AtomicBool>) {
+    #[doc(hidden)]
+    pub fn interrupt_on(&mut self, flag: Arc<AtomicBool>) {
         self.interrupt = Some(flag);
     }
 
     /// Makes many calls, with a bounded number in flight.
-    pub(crate) fn many<T, R>(
+    #[doc(hidden)]
+    pub fn many<T, R>(
         &mut self,
         things: impl IntoIterator<Item = T>,
         call_of: impl Fn(&Self, T) -> Call,
@@ -555,7 +565,7 @@ impl Store {
 }
 
 /// Converts the answer to a read. Values are copied so that they do not keep the receive buffer alive.
-pub(crate) fn entry(answer: Answer) -> Result<Entry, Error> {
+pub fn entry(answer: Answer) -> Result<Entry, Error> {
     match answer {
         Answer::Found { mut values, context, by } => {
             for version in &mut values {
@@ -572,7 +582,7 @@ pub(crate) fn entry(answer: Answer) -> Result<Entry, Error> {
 }
 
 /// Converts the answer to a write or delete.
-pub(crate) fn written(answer: Answer) -> Result<Written, Error> {
+pub fn written(answer: Answer) -> Result<Written, Error> {
     match answer {
         Answer::Stored { context, by } => Ok(Written { written: true, context, by }),
         Answer::Missing { context, by } => Ok(Written { written: false, context, by }),
@@ -593,7 +603,7 @@ fn told(answer: Answer) -> Result<ClientReply, Error> {
 }
 
 /// The error for a reply that does not match its request.
-pub(crate) fn unexpected(reply: &ClientReply) -> Error {
+pub fn unexpected(reply: &ClientReply) -> Error {
     let what = match reply {
         ClientReply::Data(_) => "data",
         ClientReply::Contact(_) => "contacts",

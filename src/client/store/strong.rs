@@ -143,7 +143,7 @@ impl Store {
 }
 
 /// Converts the answer to a command.
-pub(crate) fn executed(answer: Answer) -> Result<(Effect, Written), Error> {
+pub fn executed(answer: Answer) -> Result<(Effect, Written), Error> {
     let (Some(effect), Answer::Found { context, by, .. }) = (answer.effect(), answer) else {
         return Err(Error::new(ErrorKind::Unknown, "the server's reply does not match a command"));
     };
@@ -151,7 +151,7 @@ pub(crate) fn executed(answer: Answer) -> Result<(Effect, Written), Error> {
 }
 
 /// Turns a command that was not applied into a conflict that says why.
-pub(crate) fn applied(effect: Effect) -> Result<Effect, Error> {
+pub fn applied(effect: Effect) -> Result<Effect, Error> {
     if effect.status == Status::Applied {
         return Ok(effect);
     }

@@ -3,10 +3,11 @@
 use super::Store;
 use crate::client::{
     Bytes, Call, Comparison, Error, ErrorKind, InDoubt, IntoValue, Key, Op, Relation, Results, Transaction,
-    TransactionCall, TransactionId, TransactionReply, mismatch,
+    TransactionCall, TransactionId, TransactionReply,
 };
 use crate::limits::{CLOSURE_PAUSE_MS, CLOSURE_RUNS_MAX};
-use crate::shell::random;
+use crate::random;
+use gtstore_protocol::client::mismatch;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -32,8 +33,12 @@ impl Store {
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<u64, Error> {
         let ttl_ms = self.options.ttl_ms;
-        let then = pairs.into_iter().map(|(key, value)| Op { ttl_ms, ..Op::put(key, value) }).collect();
-        Ok(self.commit(Transaction { then, ..Transaction::new() })?.version)
+        let then = pairs
+            .into_iter()
+            .map(|(key, value)| Op::put(key, value))
+            .map(|op| Op::from_parts(op.keyspace, op.key, op.action, ttl_ms))
+            .collect();
+        Ok(self.commit(Transaction::from_parts(vec![], then, vec![]))?.version)
     }
 
     /// Reads the values that the keys had at one instant; `None` for a missing key.
@@ -45,7 +50,7 @@ impl Store {
         keys: impl IntoIterator<Item = K>,
     ) -> Result<Vec<Option<Bytes>>, Error> {
         let then = keys.into_iter().map(Op::get).collect();
-        let results = self.commit(Transaction { then, ..Transaction::new() })?;
+        let results = self.commit(Transaction::from_parts(vec![], then, vec![]))?;
         Ok(results.ops.into_iter().map(|result| result.value).collect())
     }
 
@@ -128,7 +133,8 @@ impl Store {
         Ok(prepared)
     }
 
-    pub(crate) fn transaction_call(&mut self, call: TransactionCall) -> Result<TransactionReply, Error> {
+    #[doc(hidden)]
+    pub fn transaction_call(&mut self, call: TransactionCall) -> Result<TransactionReply, Error> {
         let call = call.call(&self.options.keyspace)?;
         // Shares the encoded bytes, which are decoded only for an error's text.
         let sent = if let Call::Put { value, .. } = &call { value.clone() } else { Bytes::new() };
@@ -209,7 +215,7 @@ impl Draft<'_> {
             transaction.compare.extend(unchanged.map(|comparison| comparison.in_keyspace(&keyspace)));
             if is_written && with_writes {
                 let op = value.map_or_else(|| Op::delete(&key), |value| Op::put(&key, value));
-                transaction.then.push(Op { keyspace, ttl_ms, ..op });
+                transaction.then.push(Op::from_parts(keyspace, op.key, op.action, ttl_ms));
             }
         }
         transaction

@@ -26,7 +26,7 @@ pub mod lately;
 mod list;
 mod meter;
 pub mod names;
-pub(crate) mod native;
+pub mod native;
 mod need;
 pub mod registry;
 mod rights;

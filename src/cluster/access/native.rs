@@ -21,7 +21,7 @@ use bytes::Bytes;
 const EVERYTHING: [Need<'_>; 2] = [Need::Read(Keys::All), Need::Write(Keys::All)];
 
 /// Decides on a read, a write or a transaction at a node.
-pub(crate) fn permit_data(caller: &Caller, request: &RequestRef<'_>) -> Result<(), Refusal> {
+pub fn permit_data(caller: &Caller, request: &RequestRef<'_>) -> Result<(), Refusal> {
     let keys = Keys::One(request.keyspace, request.key);
     match &request.write {
         None => caller.permit("get", &[Need::Read(keys)]),
@@ -30,7 +30,7 @@ pub(crate) fn permit_data(caller: &Caller, request: &RequestRef<'_>) -> Result<(
 }
 
 /// Decides on a put of `value`, or on a delete. The quorum tells whether the value is a command or a transaction.
-pub(crate) fn permit_write(
+pub fn permit_write(
     caller: &Caller,
     keys: Keys<'_>,
     quorum: u8,
@@ -50,7 +50,7 @@ pub(crate) fn permit_write(
         return permit_transaction(caller, TransactionCall::decode(encoded).ok());
     }
     // The node refuses a command that cannot be decoded.
-    let Ok(Command { condition, action }) = Command::decode(encoded) else {
+    let Ok(Command { condition, action, .. }) = Command::decode(encoded) else {
         return caller.permit("command", &[write, read]);
     };
     let (writes, reads) = effects(&action);
@@ -70,6 +70,7 @@ fn effects(action: &Action) -> (bool, bool) {
         Action::Lease { .. } => (true, true),
         // Whether Redis commands write is only the client's claim.
         Action::Redis { .. } => (true, true),
+        _ => (true, true),
     }
 }
 
@@ -86,7 +87,7 @@ fn permit_transaction(caller: &Caller, call: Option<TransactionCall>) -> Result<
         Some(TransactionCall::Abort(_)) => caller.permit("abort", &[role]),
         Some(TransactionCall::List) => caller.permit("list prepared", &[role]),
         // The node refuses it.
-        None => caller.permit("transaction", &EVERYTHING),
+        Some(_) | None => caller.permit("transaction", &EVERYTHING),
     }
 }
 
@@ -104,7 +105,7 @@ fn needs_of<'a>(first: Need<'a>, transaction: &'a Transaction) -> Vec<Need<'a>> 
 }
 
 /// Decides on any request at the manager, or on one at a node that is no read or write.
-pub(crate) fn permit(caller: &Caller, request: &ClientRequest) -> Result<(), Refusal> {
+pub fn permit(caller: &Caller, request: &ClientRequest) -> Result<(), Refusal> {
     let role = |action, role| caller.permit(action, &[Need::Role(role)]);
     match request {
         ClientRequest::Data { request: data, .. } => match Edit::of(request) {
@@ -158,7 +159,7 @@ pub(crate) fn permit(caller: &Caller, request: &ClientRequest) -> Result<(), Ref
 
 /// Decides on an erasure. It needs a role because every node rewrites its log. Unless it is refused, the audit gets
 /// none of its keys from here.
-pub(crate) fn permit_erasure(
+pub fn permit_erasure(
     caller: &Caller,
     keyspace: &str,
     keys: &[Key],
@@ -171,7 +172,7 @@ pub(crate) fn permit_erasure(
 }
 
 /// The audit's action and detail for an erasure. They name no key.
-pub(crate) fn erasure_change(keyspace: &str) -> (&'static str, String) {
+pub fn erasure_change(keyspace: &str) -> (&'static str, String) {
     ("erase", format!("keys of {}", Keys::One(keyspace, &[]).keyspace()))
 }
 
@@ -191,7 +192,7 @@ fn need_of(request: &AccessRequest) -> Need<'static> {
 }
 
 /// The audit's action and detail for a request that changes the cluster. `table` names the keyspaces.
-pub(crate) fn change(request: &ClientRequest, table: Option<&Table>) -> Option<(&'static str, String)> {
+pub fn change(request: &ClientRequest, table: Option<&Table>) -> Option<(&'static str, String)> {
     Some(match request {
         ClientRequest::Data { .. } => {
             let (id, edit) = Edit::of(request)?;

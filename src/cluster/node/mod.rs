@@ -47,7 +47,7 @@ pub use replica::DiskFigures;
 pub use replica::{fence_fault, is_accounted_for};
 pub use status::NodeMetrics;
 pub use traffic::StrongCounts;
-pub(crate) use traffic::is_late;
+pub use traffic::is_late;
 
 use crate::engine::{Engine, Storage};
 use crate::limits::{OWED_BYTES_MAX, TABLE_CHECK_MS};
@@ -56,7 +56,6 @@ use crate::mutant::Mutant;
 use crate::ring::Table;
 use crate::types::{Epoch, Health, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
 use crate::wire::hello;
-#[cfg(feature = "tools")]
 use crate::{ring::Durability, types::Fence};
 use base::Base;
 use drain::Drain;
@@ -259,20 +258,17 @@ impl Node {
     }
 
     /// The fence that the node has adopted, and the one that it enforces.
-    #[cfg(feature = "tools")]
-    pub(crate) fn fences(&self) -> (Fence, Fence) {
+    pub fn fences(&self) -> (Fence, Fence) {
         (self.env.replica.fence(), self.env.replica.enforced_fence())
     }
 
     /// The number of keys and hints that it has dropped because they may have been reaped without it.
-    #[cfg(feature = "tools")]
-    pub(crate) fn discarded(&self) -> u64 {
+    pub fn discarded(&self) -> u64 {
         self.env.replica.discarded
     }
 
     /// Whether an earlier incarnation may have lost unsynced writes.
-    #[cfg(feature = "tools")]
-    pub(crate) fn may_lack_unsynced(&self) -> bool {
+    pub fn may_lack_unsynced(&self) -> bool {
         self.env.replica.trust.has_lost(Durability::Os)
     }
 }

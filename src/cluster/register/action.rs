@@ -47,7 +47,7 @@ impl Register {
             Ok(Acted::Number(number)) => (Status::Applied, number),
             Err(status) => (status, 0),
         };
-        Applied::Effect(Effect { status, version: self.version, number })
+        Applied::Effect(Effect::new(status, self.version, number))
     }
 
     pub(super) fn delete(&mut self) {
@@ -68,6 +68,7 @@ impl Register {
             Condition::Exists => self.value.is_some(),
             Condition::Version(version) => self.version == *version,
             Condition::Value(value) => self.string() == Ok(Some(value)),
+            _ => false,
         }
     }
 
@@ -122,6 +123,7 @@ impl Register {
             Action::Redis { ref batch, writes, .. } => {
                 return self.run_batch(batch, writes, stamp, rules).map(Acted::Replies);
             }
+            _ => return Err(Status::Unmet),
         }
         Ok(Acted::Number(0))
     }

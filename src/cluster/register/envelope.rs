@@ -93,7 +93,7 @@ impl Receipt {
 
 /// The effect of a put, which is the usual one and is not stored.
 fn put_at(stamp: Stamp) -> Effect {
-    Effect { status: Status::Applied, version: stamp.0, number: 0 }
+    Effect::new(Status::Applied, stamp.0, 0)
 }
 
 impl Register {

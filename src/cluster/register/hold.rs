@@ -5,16 +5,12 @@
 
 use super::{Register, Rules};
 use crate::limits::ABORTED_RUNS_MAX;
-use crate::types::{Key, KeyspaceId, Stamp, WallMs};
+use crate::types::{Stamp, WallMs};
 use crate::wire::client::TransactionId;
 use crate::wire::field::List;
 use crate::wire::layout::{enums, structs};
 use crate::wire::peer::{Address, Part, Run, Runs, Step, StepReply, Verdict};
 use std::sync::Arc;
-
-/// The start of all keys of records and directories. It is not text in UTF-8.
-const PREFIX: &[u8] = b"\xff\xfe\0tx";
-const DIRECTORY: &[u8] = b"\xff\xfe\0tx-prepared";
 
 /// A register's part in transactions.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -58,34 +54,17 @@ enums! {
     }
 }
 
-impl Address {
-    /// The register in which a transaction is decided.
-    #[must_use]
-    pub fn record(id: TransactionId) -> Self {
-        Self {
-            keyspace: id.keyspace(),
-            key: [PREFIX, b"{", &id.tag(), b"}", &id.0.to_le_bytes()].concat().into(),
-        }
-    }
-
-    /// The register that lists the prepared transactions whose records are in a keyspace.
-    #[must_use]
-    pub fn directory(keyspace: KeyspaceId) -> Self {
-        Self { keyspace, key: Key::from_static(DIRECTORY) }
-    }
-}
-
 /// Whether a key of a strong keyspace is that of a record or a directory.
 #[must_use]
 pub fn is_reserved(key: &[u8]) -> bool {
-    key.starts_with(PREFIX)
+    key.starts_with(Address::PREFIX)
 }
 
 /// The transaction whose record has this key, if it is that of a [record](Address::record).
 #[must_use]
 pub fn transaction_of(key: &[u8]) -> Option<TransactionId> {
-    let [b'{', _, _, b'}', id @ ..] = key.strip_prefix(PREFIX)? else { return None };
-    Some(TransactionId(u128::from_le_bytes(id.try_into().ok()?)))
+    let [b'{', _, _, b'}', id @ ..] = key.strip_prefix(Address::PREFIX)? else { return None };
+    Some(TransactionId::from_bits(u128::from_le_bytes(id.try_into().ok()?)))
 }
 
 impl Register {

@@ -112,6 +112,7 @@ impl Register {
                 let held = self.string().ok().and_then(|held| held.map_or(Some(0), |held| integer(held)));
                 relation.holds(held.map(|held| held.cmp(&number)))
             }
+            _ => false,
         }
     }
 
@@ -135,7 +136,7 @@ impl Register {
             if read_bytes > VALUE_BYTES_MAX {
                 break;
             }
-            results.push(OpResult { existed, version: self.version, number, value });
+            results.push(OpResult::new(existed, self.version, number, value));
         }
         Branch { results, failure: None }
     }

@@ -53,7 +53,7 @@ fn a_command_that_is_not_applied_leaves_value_and_version() {
     ] {
         let mut register = Register::default();
         let version = run(&mut register, Condition::Absent, Action::Put(value.into())).version;
-        assert_eq!(run(&mut register, condition, action), Effect { status, version, number: 0 });
+        assert_eq!(run(&mut register, condition, action), Effect::new(status, version, 0));
         assert_eq!(register.value, Some(value.into()));
     }
 }
@@ -76,7 +76,7 @@ fn a_lifetime_keeps_the_version_outlasts_an_increment_and_never_ends_early() {
 fn a_delayed_attempt_at_a_refused_command_is_refused_again() {
     let (mut register, delete) =
         (Register::default(), operation((1, 1), 0, Condition::Exists, Action::Delete));
-    let unmet = Effect { status: Status::Unmet, version: 0, number: 0 };
+    let unmet = Effect::new(Status::Unmet, 0, 0);
     assert_eq!(register.run(&delete, &at(0)), Ran::Now(unmet));
     register.run(&add((2, 1), 0), &at(0));
     assert_eq!(register.run(&delete, &at(0)), Ran::Before(unmet));

@@ -65,16 +65,23 @@ impl Kind {
     }
 }
 
-impl Sibling<Stored> {
+/// What the index knows of a sibling without its value.
+pub trait StoredSibling {
     /// Whether it is a tombstone or has expired at wall time `now`.
-    #[must_use]
-    pub fn is_over(&self, now: WallMs) -> bool {
+    fn is_over(&self, now: WallMs) -> bool;
+
+    /// Whether it should have a value at wall time `now` that this node cannot serve.
+    fn is_lost(&self, now: WallMs) -> bool;
+}
+
+impl StoredSibling for Sibling<Stored> {
+    #[inline]
+    fn is_over(&self, now: WallMs) -> bool {
         self.content.kind == Kind::Tombstone || self.has_expired(now)
     }
 
-    /// Whether it should have a value at wall time `now` that this node cannot serve.
-    #[must_use]
-    pub fn is_lost(&self, now: WallMs) -> bool {
+    #[inline]
+    fn is_lost(&self, now: WallMs) -> bool {
         match self.content.kind {
             Kind::Value(_) => self.content.damaged,
             Kind::Tombstone => false,

@@ -24,7 +24,7 @@ pub enum Prefetch {
 impl Index {
     /// Prefetches for the first [`PREFETCHED_KEYS`] keys. The loops are short, so that many misses are in flight.
     #[inline]
-    pub(in crate::engine) fn prefetch<'a>(&self, keys: impl Iterator<Item = (HashedKey<'a>, Prefetch)>) {
+    pub(crate) fn prefetch<'a>(&self, keys: impl Iterator<Item = (HashedKey<'a>, Prefetch)>) {
         let (mut shelves, mut count, mut seen) = ([None; PREFETCHED_KEYS], 0, 0);
         for (found, (key, need)) in shelves.iter_mut().zip(keys) {
             *found = self.shelf(key.shard).map(|shelf| (shelf, key.tag(), need));

@@ -284,7 +284,7 @@ mod tests {
     use super::*;
     use crate::engine::log::record::ShelfRecord;
     use crate::engine::log::testing::{Log, shard};
-    use crate::sim::SimDisk;
+    use crate::testing::SimDisk;
     use crate::types::{Actor, Incarnation, NodeId};
 
     /// A log of 10 records, whose first segment has an index file.

@@ -189,7 +189,7 @@ impl IndexFile {
 mod tests {
     use super::*;
     use crate::engine::log::testing::Log;
-    use crate::sim::DiskCall;
+    use crate::testing::DiskCall;
 
     /// A log with one sealed segment.
     fn log() -> (Log, (u64, u64)) {

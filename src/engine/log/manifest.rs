@@ -123,7 +123,7 @@ impl Manifest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::SimDisk;
+    use crate::testing::SimDisk;
 
     fn manifest() -> Manifest {
         Manifest { sealed: vec![(0, 90), (90, 200), (450, 451)], high_water: 451, durable: 500 }

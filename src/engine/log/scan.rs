@@ -23,7 +23,7 @@ pub(crate) const PIECE_BYTES: usize = 1 << 20;
 
 /// What comes next in a segment.
 #[derive(Debug)]
-pub(crate) enum Found {
+pub enum Found {
     /// A record, verified.
     Record(Location, Record),
     /// Corrupt bytes.
@@ -93,7 +93,7 @@ pub(crate) fn records_in(
 
 /// A reader of one segment.
 #[derive(Debug)]
-pub(crate) struct Scan {
+pub struct Scan {
     file: FileName,
     start: u64,
     /// Where the next record should be.

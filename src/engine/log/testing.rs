@@ -3,7 +3,7 @@
 use super::record::{MergeRecord, Record, RecordOutline, write_record};
 use crate::engine::{DiskRequest, FileName, LogWriter, Manifest, Recovered, RecoveryError, Ticket, recover};
 use crate::mutant::Planted;
-use crate::sim::SimDisk;
+use crate::testing::SimDisk;
 use crate::types::{Actor, Dot, Incarnation, Key, KeyspaceId, NodeId, SectorId, Stamp};
 use crate::version::{Content, Sibling, VersionVector};
 use crate::wire::codec::Writer;
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use std::io;
 
 /// A log being written on a simulated disk.
-pub(crate) struct Log {
+pub struct Log {
     pub(crate) disk: SimDisk,
     pub(crate) writer: LogWriter,
     pub(crate) segment_bytes: u64,

@@ -100,13 +100,7 @@ impl ValuelessRecords {
 
 impl Engine {
     /// Counts a key's new valueless record as live. `left` is the key's outline after it.
-    pub(in crate::engine) fn note_valueless(
-        &mut self,
-        shard: Shard,
-        key: &[u8],
-        location: Location,
-        left: &Outline,
-    ) {
+    pub(crate) fn note_valueless(&mut self, shard: Shard, key: &[u8], location: Location, left: &Outline) {
         self.segments.add_live(location, None);
         if let Some(old) = self.valueless.insert(shard, key, location, left.is_nothing()) {
             self.segments.drop_live(old, None);
@@ -114,21 +108,21 @@ impl Engine {
     }
 
     /// Counts a key's valueless record, if any, as garbage.
-    pub(in crate::engine) fn forget_valueless(&mut self, shard: Shard, key: &[u8]) {
+    pub(crate) fn forget_valueless(&mut self, shard: Shard, key: &[u8]) {
         if let Some(old) = self.valueless.remove(shard, key) {
             self.segments.drop_live(old, None);
         }
     }
 
     /// Counts all valueless records of a dropped shard as garbage.
-    pub(in crate::engine) fn forget_valueless_of_shard(&mut self, shard: Shard) {
+    pub(crate) fn forget_valueless_of_shard(&mut self, shard: Shard) {
         for old in self.valueless.remove_older(shard, u64::MAX) {
             self.segments.drop_live(old, None);
         }
     }
 
     /// Where a key's latest record is, if that record is valueless.
-    pub(in crate::engine) fn valueless_position(&self, shard: Shard, key: &[u8]) -> Option<u64> {
+    pub(crate) fn valueless_position(&self, shard: Shard, key: &[u8]) -> Option<u64> {
         self.valueless.get(shard, key).map(|location| location.position)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::engine::{DiskEvent, EngineSettings, Figures, HashedKey, Kind, Loaded};
-use crate::sim::SimDisk;
+use crate::testing::SimDisk;
 use crate::types::{Actor, Dot, Epoch, Incarnation, Key, KeyspaceId, NodeId, SectorId, Stamp, WallMs};
 use crate::version::{Content, Object, Replaces, Sibling};
 use crate::wire::peer::{Place, Records};

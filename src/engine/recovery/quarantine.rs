@@ -120,7 +120,7 @@ impl Engine {
     }
 
     /// Records the damage that recovery found. Call after replay.
-    pub(in crate::engine) fn note_damage(&mut self, found: &[Damage]) {
+    pub(crate) fn note_damage(&mut self, found: &[Damage]) {
         let is_dealt_with = |damage: &&Damage| match damage.place {
             Some(shard) => !self.concerns(damage, shard),
             None => {
@@ -160,7 +160,7 @@ impl Engine {
         }
     }
 
-    pub(in crate::engine) fn write_settled(&mut self, stretch: BadStretch) {
+    pub(crate) fn write_settled(&mut self, stretch: BadStretch) {
         let location = self.append(&Record::Settled(stretch), true);
         self.segments.add_live(location, None);
         if let Some((_, old)) = self.quarantine.settled.insert(stretch.position, (stretch.end, location)) {
@@ -169,7 +169,7 @@ impl Engine {
     }
 
     /// Rewrites the `Settled` record at `position` if it is still live.
-    pub(in crate::engine) fn rewrite_settled(&mut self, position: u64, stretch: BadStretch) {
+    pub(crate) fn rewrite_settled(&mut self, position: u64, stretch: BadStretch) {
         let said = self.quarantine.settled.get(&stretch.position);
         if said.is_some_and(|(_, location)| location.position == position) {
             self.write_settled(stretch);
@@ -177,7 +177,7 @@ impl Engine {
     }
 
     /// Forgets the damage in segments that have been removed.
-    pub(in crate::engine) fn forget_settled(&mut self) {
+    pub(crate) fn forget_settled(&mut self) {
         let segments = &mut self.segments;
         self.quarantine.settled.retain(|&position, (_, location)| {
             let is_there = segments.at(position).is_some();
@@ -200,7 +200,7 @@ impl Engine {
     }
 
     /// Ends the quarantine of shards whose "rebuilt" record has become durable.
-    pub(in crate::engine) fn end_quarantines(&mut self) {
+    pub(crate) fn end_quarantines(&mut self) {
         if self.quarantine.lifting.is_empty() {
             return;
         }

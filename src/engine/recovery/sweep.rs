@@ -9,7 +9,7 @@ use crate::engine::DiskRequest;
 use crate::engine::inspect;
 use crate::engine::log::index_file::build;
 use crate::engine::log::testing::{Log, merge, recovered, seq_of};
-use crate::sim::{DiskCall, Rng, SimDisk};
+use crate::testing::{DiskCall, Rng, SimDisk};
 
 const SEGMENT_BYTES: u64 = 500;
 

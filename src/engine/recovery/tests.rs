@@ -4,7 +4,7 @@ use super::*;
 use crate::engine::log::index_file::build;
 use crate::engine::log::record::SEGMENT_HEADER_BYTES;
 use crate::engine::log::testing::{Log, recovered, shard};
-use crate::sim::{DiskCall, Rng, SimDisk};
+use crate::testing::{DiskCall, Rng, SimDisk};
 
 const BYTES: u64 = 600;
 

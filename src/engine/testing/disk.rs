@@ -5,7 +5,7 @@
 //! predecessors on the same name are kept too.
 
 use super::rng::Rng;
-use crate::engine::{FileName, Storage};
+use crate::{FileName, Storage};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};

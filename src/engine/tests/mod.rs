@@ -6,7 +6,7 @@ use super::*;
 use crate::limits::{SCAN_BYTES, SPACE_PERCENT_MAX, STATEMENTS_MAX};
 use crate::mutant::Planted;
 use crate::ring::Durability;
-use crate::sim::SimDisk;
+use crate::testing::SimDisk;
 use crate::types::{
     Actor, Dot, Incarnation, Instant, Key, KeyspaceId, NodeId, Now, SectorId, Shard, Stamp, WallMs,
 };

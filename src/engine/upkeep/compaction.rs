@@ -138,7 +138,7 @@ struct Move {
 
 impl Engine {
     /// Begins, or ends, a compaction; the steps between are taken as stretches arrive.
-    pub(in crate::engine) fn compact(&mut self, now: Now) {
+    pub(crate) fn compact(&mut self, now: Now) {
         self.compaction.now = now.mono;
         match self.compaction.phase {
             Phase::Idle if now.mono >= self.compaction.look_at && !self.quarantine.is_unsettled() => {
@@ -250,7 +250,7 @@ impl Engine {
     }
 
     /// Processes a stretch read from the victim.
-    pub(in crate::engine) fn compact_with(&mut self, stretch: Stretch, result: Result<Bytes, ReadFault>) {
+    pub(crate) fn compact_with(&mut self, stretch: Stretch, result: Result<Bytes, ReadFault>) {
         if (self.compaction.phase != Phase::Scanning { segment: stretch.segment }) {
             return;
         }
@@ -309,7 +309,7 @@ impl Engine {
     }
 
     /// Appends a valueless record with a key's current state, which may be "forgotten".
-    pub(in crate::engine) fn write_valueless(&mut self, shard: Shard, key: &Key) {
+    pub(crate) fn write_valueless(&mut self, shard: Shard, key: &Key) {
         self.purge.tap(shard, key, || None);
         let outline = self.outline(shard, key).unwrap_or_default();
         let location = self.append(&Record::Merge(state(shard, key, &outline, Vec::new())), false);
@@ -317,7 +317,7 @@ impl Engine {
     }
 
     /// Rewrites the live part of the record at `position`.
-    pub(in crate::engine) fn rewrite_merge(&mut self, position: u64, merge: MergeRecord) {
+    pub(crate) fn rewrite_merge(&mut self, position: u64, merge: MergeRecord) {
         let shard = (merge.keyspace, merge.sector);
         let held = self.outline(shard, &merge.key);
         if self.valueless_position(shard, &merge.key) == Some(position) {
@@ -356,7 +356,7 @@ impl Engine {
     }
 
     /// Points the index to the rewritten records that have become readable.
-    pub(in crate::engine) fn apply_moves(&mut self) {
+    pub(crate) fn apply_moves(&mut self) {
         let hasty = self.settings.planted.is(Mutant::MoveBeforeWritten);
         for _ in 0..MOVES_PER_TURN {
             if self.compaction.moves.front().is_none_or(|moved| !hasty && !self.log.is_written(moved.ticket))
@@ -386,7 +386,7 @@ impl Engine {
     }
 
     /// Records the free disk space.
-    pub(in crate::engine) fn note_space(&mut self, event: DiskEvent) {
+    pub(crate) fn note_space(&mut self, event: DiskEvent) {
         match event {
             DiskEvent::Free(bytes) => self.compaction.free = Some(bytes),
             DiskEvent::Full | DiskEvent::Room => self.compaction.is_full = event == DiskEvent::Full,

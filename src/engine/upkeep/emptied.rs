@@ -10,6 +10,7 @@
 //!   --> search all keys, a slice per turn, and mark such siblings as damaged
 //! ```
 
+use crate::StoredSibling;
 use crate::engine::Engine;
 use crate::engine::index::outline::{Kind, Outline, Stored};
 use crate::engine::shards::next_shard;
@@ -41,7 +42,7 @@ impl Emptied {
 
 impl Engine {
     /// Searches the next slice of keys for emptied values that have not expired.
-    pub(in crate::engine) fn find_emptied(&mut self) {
+    pub(crate) fn find_emptied(&mut self) {
         if self.past.wall() >= self.emptied.last_end {
             self.emptied.cursor = None;
         }

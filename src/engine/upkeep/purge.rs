@@ -22,9 +22,9 @@ pub(crate) struct Purge {
     /// Segments that begin before this log position must go; 0 without a purge.
     before: u64,
     /// The latest request that removes files.
-    pub(in crate::engine) removal: Ticket,
+    pub(crate) removal: Ticket,
     /// Segments that recovery has found missing. Their index files may be left.
-    pub(in crate::engine) missing: Vec<u64>,
+    pub(crate) missing: Vec<u64>,
     /// `None` while the tap is closed.
     tapped: Option<Vec<Tapped>>,
 }
@@ -58,7 +58,7 @@ impl Purge {
 
     /// Lists a key, if the tap is open.
     #[inline]
-    pub(in crate::engine) fn tap(&mut self, shard: Shard, key: &[u8], stamp: impl FnOnce() -> Option<Stamp>) {
+    pub(crate) fn tap(&mut self, shard: Shard, key: &[u8], stamp: impl FnOnce() -> Option<Stamp>) {
         if let Some(tapped) = &mut self.tapped {
             tapped.push(Tapped { shard, key: SmallVec::from_slice(key), stamp: stamp() });
         }
@@ -114,7 +114,7 @@ impl Engine {
     }
 
     /// Whether segments are left to purge.
-    pub(in crate::engine) fn is_purging(&self) -> bool {
+    pub(crate) fn is_purging(&self) -> bool {
         self.segments.before(self.purge.before).next().is_some()
     }
 

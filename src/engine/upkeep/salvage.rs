@@ -64,7 +64,7 @@ impl Sweep {
 
 impl Engine {
     /// Continues salvage, a few records at a time.
-    pub(in crate::engine) fn salvage_on(&mut self) {
+    pub(crate) fn salvage_on(&mut self) {
         if self.salvage.reading > 0 || self.compaction.is_behind() || self.quarantine.is_unsettled() {
             return;
         }
@@ -139,7 +139,7 @@ impl Engine {
     }
 
     /// Handles the result of reading one record.
-    pub(in crate::engine) fn salvage_with(
+    pub(crate) fn salvage_with(
         &mut self,
         stretch: Stretch,
         shard: Shard,

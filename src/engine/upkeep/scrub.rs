@@ -35,7 +35,7 @@ impl Scrub {
 
 impl Engine {
     /// Reads the next stretch when it is due.
-    pub(in crate::engine) fn scrub_on(&mut self, now: Instant) {
+    pub(crate) fn scrub_on(&mut self, now: Instant) {
         let rate = self.settings.scrub_bytes_per_second;
         if rate == 0 || self.scrub.reading {
             return;
@@ -71,12 +71,7 @@ impl Engine {
     }
 
     /// Verifies a stretch that was read.
-    pub(in crate::engine) fn scrub_with(
-        &mut self,
-        now: Instant,
-        stretch: Stretch,
-        result: Result<Bytes, ReadFault>,
-    ) {
+    pub(crate) fn scrub_with(&mut self, now: Instant, stretch: Stretch, result: Result<Bytes, ReadFault>) {
         self.scrub.reading = false;
         let Some(end) = self.segments.get(stretch.segment).map(|segment| segment.end) else {
             // The segment was compacted meanwhile.

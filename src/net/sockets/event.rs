@@ -1,7 +1,7 @@
 //! What [`Net`](super::Net) tells its caller: events, and metrics.
 
 use crate::certificate::Certificate;
-use crate::gateway::http::{Fault, Request};
+use crate::http::{Fault, Request};
 use crate::types::ConnId;
 use crate::wire::frame::Frame;
 use crate::wire::hello::{Hello, Login, Welcome};
@@ -126,7 +126,7 @@ pub enum RedisEvent {
 
 impl NetEvent {
     /// How many events it stands for in metrics.
-    pub(in crate::shell) fn weight(&self) -> usize {
+    pub fn weight(&self) -> usize {
         if let NetEvent::Frame { frame, .. } = self { frame.messages().len() } else { 1 }
     }
 

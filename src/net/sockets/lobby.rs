@@ -109,7 +109,7 @@ impl Lobby {
 }
 
 /// The host of an address. One that has IPv6 may use a whole /64.
-pub(in crate::shell) fn host(peer: SocketAddr) -> IpAddr {
+pub fn host(peer: SocketAddr) -> IpAddr {
     match peer.ip().to_canonical() {
         IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() & (u128::MAX << 64)).into(),
         ip @ IpAddr::V4(_) => ip,

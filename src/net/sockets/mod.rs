@@ -40,7 +40,7 @@ mod writing;
 pub use address::{MANAGER_PORT, check_addr, with_default_port};
 pub use event::{DoorEvent, NetEvent, Proof, RedisEvent, Traffic};
 pub use redis_state::Flow;
-pub(super) use socket::resolve;
+pub use socket::resolve;
 
 use super::log_limit::LogLimit;
 use crate::limits::{CLIENT_REQUESTS_PER_TURN, HELLO_TIMEOUT, HTTP_CONNECTIONS_MAX, OPEN_FILES_RESERVE};
@@ -52,7 +52,7 @@ use conn::{Budget, Conn, Phase};
 use dialing::Race;
 use listener::{Listener, Speaks};
 use lobby::Lobby;
-pub(super) use lobby::host;
+pub use lobby::host;
 use mio::event::Source;
 use mio::{Events, Interest, Poll, Token};
 use names::Names;

@@ -21,7 +21,7 @@ type Answer = (String, Resolved);
 
 /// The address cache and the lookups in flight.
 #[derive(Debug)]
-pub(super) struct Names {
+pub struct Names {
     known: BTreeMap<String, VecDeque<SocketAddr>>,
     /// Addresses where a handshake failed, oldest first. These are tried last.
     silent: VecDeque<SocketAddr>,
@@ -39,7 +39,7 @@ pub(super) struct Names {
 
 impl Names {
     /// Creates an empty cache. `waker` wakes the event loop when a lookup finishes.
-    pub(super) fn new(waker: Arc<mio::Waker>) -> Self {
+    pub fn new(waker: Arc<mio::Waker>) -> Self {
         let (news, answers) = mpsc::channel();
         Self {
             known: BTreeMap::new(),

@@ -3,7 +3,7 @@
 use super::conn::{Conn, Phase, reply_cap};
 use super::lobby::Quota;
 use super::{DoorEvent, Net, NetEvent, lookup};
-use crate::gateway::http::Response;
+use crate::http::Response;
 use crate::shell::clock;
 use crate::types::{ConnId, RequestId};
 use crate::wire::Message;

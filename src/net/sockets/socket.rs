@@ -50,7 +50,7 @@ pub(super) fn tune(socket: &TcpStream, dialer: Option<Role>) {
 }
 
 /// Resolves `HOST:PORT`. This **blocks**, so never call it on the event loop.
-pub(in crate::shell) fn resolve(addr: &str) -> io::Result<VecDeque<SocketAddr>> {
+pub fn resolve(addr: &str) -> io::Result<VecDeque<SocketAddr>> {
     let found: VecDeque<SocketAddr> = match addr.to_socket_addrs() {
         Ok(found) => found.collect(),
         Err(error) => [under_localhost(addr).ok_or(error)?].into(),

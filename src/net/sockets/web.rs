@@ -16,7 +16,7 @@ use super::conn::{Budget, Phase, Received, Stranger};
 use super::lobby::Quota;
 use super::web_state::{State, Web};
 use super::{DoorEvent, Net, NetEvent, lookup};
-use crate::gateway::http::{Decoder, Fault, Part, Request, Response};
+use crate::http::{Decoder, Fault, Part, Request, Response};
 use crate::limits::tls::{HTTP_STRANGER_BYTES_MAX, HTTP_STRANGER_SHARE};
 use crate::limits::{
     HTTP_BYTES_MAX, HTTP_HEAD_BYTES_MAX, HTTP_LINGER, HTTP_REQUEST_TIMEOUT, HTTP_STREAM_BYTES_MAX,

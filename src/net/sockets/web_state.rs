@@ -1,6 +1,6 @@
 //! The state and deadlines of one HTTP connection. It does no I/O: `web` drives it, and has the state diagram.
 
-use crate::gateway::http::Decoder;
+use crate::http::Decoder;
 use crate::limits::{
     HTTP_IDLE_TIMEOUT, HTTP_LEAVING_BYTES_MIN, HTTP_REQUEST_TIMEOUT, HTTP_RESPONSE_TIMEOUT, REPLY_BYTES_HIGH,
 };

@@ -95,7 +95,7 @@ pub(super) fn client_config(
 }
 
 /// Checks a member name.
-pub(in crate::shell) fn server_name(name: &str) -> Result<ServerName<'static>, String> {
+pub fn server_name(name: &str) -> Result<ServerName<'static>, String> {
     let parsed =
         ServerName::try_from(name.to_owned()).ok().filter(|name| matches!(name, ServerName::DnsName(_)));
     parsed.ok_or_else(|| format!("the member name must be a DNS name, not {name:?}"))

@@ -61,7 +61,8 @@ impl Credentials {
     }
 
     /// Encrypts, and trusts only the authority with this fingerprint.
-    pub(crate) fn pinned(authority: Fingerprint) -> Result<Self, Error> {
+    #[doc(hidden)]
+    pub fn pinned(authority: Fingerprint) -> Result<Self, Error> {
         let config = config::client_config(Arc::new(Pinned::new(authority)), None).map_err(usage)?;
         Ok(Self::of(Source::Fixed(config)))
     }
@@ -104,7 +105,8 @@ impl Credentials {
     }
 
     /// Checks that the login can be sent.
-    pub(crate) fn check(&self) -> Result<(), Error> {
+    #[doc(hidden)]
+    pub fn check(&self) -> Result<(), Error> {
         let (user, secret) = match &self.login {
             None => return Ok(()),
             Some(Login::Password { user, password }) => (user.as_str(), password),
@@ -125,21 +127,23 @@ impl Credentials {
     }
 
     /// Whether a secret would be sent unencrypted, without leave.
-    pub(in crate::shell) fn would_expose_login(&self) -> bool {
+    #[doc(hidden)]
+    pub fn would_expose_login(&self) -> bool {
         self.login.is_some() && self.source.is_none() && !self.allows_plain
     }
 
-    pub(in crate::shell) fn login(&self) -> Option<&Login> {
+    #[doc(hidden)]
+    pub fn login(&self) -> Option<&Login> {
         self.login.as_ref()
     }
 
     /// How often the certificate has been replaced in its directory.
-    pub(in crate::shell) fn generation(&self) -> u64 {
+    pub(crate) fn generation(&self) -> u64 {
         self.source.as_ref().map_or(0, Source::generation)
     }
 
     /// Begins a TLS session, unless these credentials do not encrypt.
-    pub(in crate::shell) fn session(&self) -> Result<Option<ClientConnection>, String> {
+    pub(crate) fn session(&self) -> Result<Option<ClientConnection>, String> {
         let Some(source) = &self.source else { return Ok(None) };
         let name = config::server_name(self.member_name.as_deref().unwrap_or(MEMBER_NAME))?;
         ClientConnection::new(source.config(), name).map(Some).map_err(|error| error.to_string())

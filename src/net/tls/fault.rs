@@ -3,7 +3,7 @@
 use rustls::{CertificateError, Error};
 
 /// A predicate for a sentence whose subject is the certificate.
-pub(in crate::shell) fn of(error: &Error) -> String {
+pub(crate) fn of(error: &Error) -> String {
     use CertificateError as Fault;
     let Error::InvalidCertificate(fault) = error else { return format!("cannot be used: {error}") };
     let words = match fault {

@@ -17,7 +17,7 @@ const SECRET_NAMES: [(&str, &str); 3] = [(CA_FILE, "ca.crt"), (CERT_FILE, "tls.c
 
 /// The contents of a directory.
 #[derive(PartialEq)]
-pub(super) struct Files {
+pub struct Files {
     pub(super) ca: Pem,
     /// The certificate and its key.
     pub(super) own: Option<(Pem, Pem)>,

@@ -44,7 +44,7 @@ impl Tls {
         Self::load_with(dir, member_name, Dates::Handshake)
     }
 
-    pub(super) fn load_with(dir: &Path, member_name: &str, dates: Dates) -> Result<Self, String> {
+    pub fn load_with(dir: &Path, member_name: &str, dates: Dates) -> Result<Self, String> {
         let (files, keys) = Files::load(dir, |files| Keys::new(files, member_name, dates))?;
         // The server starts nonetheless: the clock may be set in a moment, or the files replaced.
         if let Err(why) = keys.check_dates() {
@@ -100,7 +100,7 @@ impl Tls {
 
     /// Notes a host that the server hands out to clients, and that its certificate should name. A renewal adds it,
     /// unless another authority has made the certificate.
-    pub(in crate::shell) fn want_host(&self, host: String) {
+    pub fn want_host(&self, host: String) {
         let (mut wanted, certificate) = (lock(&self.0.wanted_hosts), self.certificate());
         if wanted.contains(&host) {
             return;
@@ -116,11 +116,11 @@ impl Tls {
         wanted.push(host);
     }
 
-    pub(in crate::shell) fn wanted_hosts(&self) -> Vec<String> {
+    pub fn wanted_hosts(&self) -> Vec<String> {
         lock(&self.0.wanted_hosts).clone()
     }
 
-    pub(in crate::shell) fn set_renewal_failure(&self, why: Option<String>) {
+    pub fn set_renewal_failure(&self, why: Option<String>) {
         *lock(&self.0.renewal_failure) = why;
     }
 
@@ -167,22 +167,17 @@ impl Tls {
     }
 
     /// Begins the session of an accepted connection.
-    pub(in crate::shell) fn session(&self) -> Result<ServerConnection, rustls::Error> {
+    pub(crate) fn session(&self) -> Result<ServerConnection, rustls::Error> {
         ServerConnection::new(Arc::clone(&self.keys().accepting))
     }
 
     /// The number of reloads so far that have removed an authority. Earlier handshakes may have relied on it.
-    pub(in crate::shell) fn removals(&self) -> u64 {
+    pub(crate) fn removals(&self) -> u64 {
         self.keys().removals
     }
 
     /// Whether an authority that is trusted now has signed `chain`, which begins with `certificate`.
-    pub(in crate::shell) fn trusts(
-        &self,
-        side: Side,
-        certificate: &Certificate,
-        chain: &[CertificateDer<'_>],
-    ) -> bool {
+    pub(crate) fn trusts(&self, side: Side, certificate: &Certificate, chain: &[CertificateDer<'_>]) -> bool {
         self.keys().verifier.verify(side, certificate, chain).is_ok()
     }
 

@@ -16,7 +16,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use std::sync::Arc;
 
 /// The settings of one version of a server's files.
-pub(super) struct Keys {
+pub struct Keys {
     pub(super) accepting: Arc<ServerConfig>,
     pub(super) dialing: Credentials,
     pub(super) certificate: Arc<Certificate>,
@@ -38,7 +38,7 @@ pub(super) struct Verifier {
 
 /// The side of a connection on which a certificate is shown.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::shell) enum Side {
+pub enum Side {
     Server,
     Client,
 }

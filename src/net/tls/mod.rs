@@ -19,11 +19,9 @@ mod keys;
 mod lenient;
 mod pem;
 mod pinned;
-#[cfg(feature = "programs")]
-mod settings;
 mod source;
 #[cfg(test)]
-pub(super) mod testing;
+pub mod testing;
 #[cfg(test)]
 mod tests;
 
@@ -31,6 +29,4 @@ pub use credentials::Credentials;
 pub use files::{CA_FILE, CERT_FILE, KEY_FILE, locate};
 pub use folder::Tls;
 pub use keys::Dates;
-#[cfg(feature = "programs")]
-pub(super) use {config::server_name, settings::Settings};
-pub(super) use {keys::Side, pem::Pem};
+pub use {config::server_name, keys::Side, pem::Pem};

@@ -9,7 +9,7 @@ const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// The text of a PEM file.
 #[derive(PartialEq)]
-pub(in crate::shell) struct Pem {
+pub struct Pem {
     /// The file's name, for errors.
     pub(super) name: String,
     text: Vec<u8>,
@@ -17,14 +17,14 @@ pub(in crate::shell) struct Pem {
 
 impl Pem {
     /// Drops indentation and byte order marks. Files that were joined have a mark at the start of each part.
-    pub(in crate::shell) fn new(name: &str, bytes: &[u8]) -> Self {
+    pub fn new(name: &str, bytes: &[u8]) -> Self {
         let lines = bytes.split(|&byte| byte == b'\n');
         let lines = lines.map(|line| line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line).trim_ascii());
         Self { name: name.to_owned(), text: lines.collect::<Vec<_>>().join(&b'\n') }
     }
 
     /// Its certificates, at least one.
-    pub(in crate::shell) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
+    pub fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
         let name = &self.name;
         // Such a block can restrict what it is trusted for. To read it without that would trust it for more.
         if self.has("BEGIN TRUSTED CERTIFICATE") {

@@ -14,7 +14,7 @@ use std::time::Instant;
 
 /// Where a dialer's settings come from. Clones share a directory's state.
 #[derive(Clone)]
-pub(super) enum Source {
+pub enum Source {
     Fixed(Arc<ClientConfig>),
     Dir(Arc<Mutex<Followed>>),
 }

@@ -6,10 +6,10 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use std::path::Path;
 use tempfile::TempDir;
 
-pub(in crate::shell) struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub(crate) struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 /// A subject with this common name and these alternative names.
-pub(in crate::shell) fn subject(name: &str, hosts: &[&str]) -> CertificateParams {
+pub(crate) fn subject(name: &str, hosts: &[&str]) -> CertificateParams {
     let mut params =
         CertificateParams::new(hosts.iter().map(|&host| host.to_owned()).collect::<Vec<_>>()).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
@@ -17,28 +17,28 @@ pub(in crate::shell) fn subject(name: &str, hosts: &[&str]) -> CertificateParams
 }
 
 impl Authority {
-    pub(in crate::shell) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut params = subject("authority", &[]);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         Self(CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap())
     }
 
-    pub(in crate::shell) fn pem(&self) -> String {
+    pub(crate) fn pem(&self) -> String {
         self.0.pem()
     }
 
-    pub(in crate::shell) fn fingerprint(&self) -> Fingerprint {
+    pub(crate) fn fingerprint(&self) -> Fingerprint {
         Fingerprint::of(self.0.der())
     }
 
     /// A new certificate, and its key in PEM.
-    pub(in crate::shell) fn sign(&self, params: &CertificateParams) -> (rcgen::Certificate, String) {
+    pub(crate) fn sign(&self, params: &CertificateParams) -> (rcgen::Certificate, String) {
         let key = KeyPair::generate().unwrap();
         (params.signed_by(&key, &self.0).unwrap(), key.serialize_pem())
     }
 
     /// Writes the three files of a folder.
-    pub(in crate::shell) fn fill(&self, dir: &Path, params: &CertificateParams) {
+    pub(crate) fn fill(&self, dir: &Path, params: &CertificateParams) {
         let (certificate, key) = self.sign(params);
         for (file, text) in [(CA_FILE, self.pem()), (KEY_FILE, key), (CERT_FILE, certificate.pem())] {
             std::fs::write(dir.join(file), text).unwrap();
@@ -46,19 +46,19 @@ impl Authority {
     }
 
     /// The folder of a server.
-    pub(in crate::shell) fn member(&self, name: &str) -> (Tls, TempDir) {
+    pub(crate) fn member(&self, name: &str) -> (Tls, TempDir) {
         let dir = tempfile::tempdir().unwrap();
         self.fill(dir.path(), &subject(name, &[MEMBER_NAME]));
         (Tls::load(dir.path(), MEMBER_NAME).unwrap(), dir)
     }
 
     /// A client that trusts this authority, and has no certificate.
-    pub(in crate::shell) fn trusted(&self) -> Credentials {
+    pub(crate) fn trusted(&self) -> Credentials {
         Credentials::from_pem(self.pem().as_bytes(), None).unwrap()
     }
 
     /// A client that trusts this authority, with a certificate by `signer`.
-    pub(in crate::shell) fn user(&self, signer: &Self, params: &CertificateParams) -> Credentials {
+    pub(crate) fn user(&self, signer: &Self, params: &CertificateParams) -> Credentials {
         let (certificate, key) = signer.sign(params);
         Credentials::from_pem(self.pem().as_bytes(), Some((certificate.pem().as_bytes(), key.as_bytes())))
             .unwrap()

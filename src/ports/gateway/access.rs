@@ -149,8 +149,8 @@ pub(super) fn permit(caller: &Caller, now: Instant, calls: &[Call]) -> Result<()
 
 /// Checks and audits an erasure, whose calls are then made without a caller.
 pub(super) fn permit_erasure(caller: &Caller, keyspace: &str, erasure: &Erasure) -> Result<(), Response> {
-    native::permit_erasure(caller, keyspace, &erasure.keys, &erasure.prefixes)
-        .map_err(|why| refused(&why))?;
+    let (keys, prefixes) = erasure.names();
+    native::permit_erasure(caller, keyspace, keys, prefixes).map_err(|why| refused(&why))?;
     let (action, detail) = native::erasure_change(keyspace);
     caller.changed_cluster(action, detail);
     Ok(())

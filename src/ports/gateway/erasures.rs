@@ -153,9 +153,9 @@ fn read(body: Value) -> Result<Erasure, String> {
     let mut erasure = Erasure::default();
     for (name, list) in &fields {
         let plain = name.strip_suffix("_base64");
-        let names = match plain.unwrap_or(name) {
-            "keys" => &mut erasure.keys,
-            "prefixes" => &mut erasure.prefixes,
+        let are_keys = match plain.unwrap_or(name) {
+            "keys" => true,
+            "prefixes" => false,
             _ => return Err("the fields are keys, prefixes, keys_base64 and prefixes_base64".to_owned()),
         };
         let bytes = |text: &str| if plain.is_some() { from_base64(text) } else { Some(text.into()) };
@@ -163,7 +163,9 @@ fn read(body: Value) -> Result<Erasure, String> {
             list.iter().map(|item| item.as_str().and_then(bytes).map(Key::from)).collect::<Option<Vec<_>>>()
         });
         let what = if plain.is_some() { "strings in base64" } else { "strings" };
-        names.extend(items.ok_or_else(|| format!("{name} is a list of {what}"))?);
+        let items = items.ok_or_else(|| format!("{name} is a list of {what}"))?;
+        erasure =
+            if are_keys { erasure.and_keys(items) } else { items.iter().fold(erasure, Erasure::and_prefix) };
     }
     Ok(erasure)
 }

@@ -98,6 +98,6 @@ fn change(
 }
 
 fn respond(keyspace: Result<KeyspaceInfo, Error>) -> Answered {
-    let KeyspaceInfo { id, name, settings } = keyspace.map_err(|error| failed(&error))?;
+    let KeyspaceInfo { id, name, settings, .. } = keyspace.map_err(|error| failed(&error))?;
     Ok(Next::Respond(json(200, json_keyspace(id.0, &name, &settings))))
 }

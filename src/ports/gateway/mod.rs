@@ -43,7 +43,6 @@ mod cors;
 mod erasures;
 mod events;
 mod guard;
-pub mod http;
 mod io;
 mod keys;
 mod keyspaces;
@@ -67,6 +66,10 @@ mod transactions;
 mod troubles;
 mod ui;
 mod upload;
+
+// Former paths, from when this was one crate.
+
+pub use gtstore_protocol::http;
 
 pub use checkup::answer_while_recovering;
 pub use compat::{Compat, Role};

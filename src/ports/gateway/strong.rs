@@ -158,5 +158,6 @@ pub(super) fn refusal(status: Status) -> Option<(u16, &'static str, &'static str
         Status::TooLarge => {
             (413, "value_too_large", "the value would be over the limit; nothing was changed")
         }
+        _ => (409, "refused", "the command was refused; nothing was changed"),
     })
 }

@@ -70,10 +70,7 @@ fn tell(transaction: &Transaction, reply: TransactionReply) -> Response {
         TransactionReply::Blocked(id) => (409, "held", vec![("id", id.to_string().into())]),
         TransactionReply::ResultsTooLarge => (413, "results_too_large", Vec::new()),
         TransactionReply::TooManyPrepared => (409, "too_many_prepared", Vec::new()),
-        TransactionReply::Committed
-        | TransactionReply::Aborted
-        | TransactionReply::NotPrepared
-        | TransactionReply::Listed(_) => return failed(&other_answer()),
+        _ => return failed(&other_answer()),
     };
     json_problem(status, code, &reply.results().err().unwrap_or_else(other_answer).text, more)
 }
@@ -111,13 +108,7 @@ pub(super) fn decide(request: &Request, path: &[u8], mut params: Params) -> Answ
             TransactionReply::NotPrepared => problem(404, "not_prepared", &error.text),
             TransactionReply::Committed => problem(409, "committed", &error.text),
             TransactionReply::Aborted => problem(409, "aborted", &error.text),
-            TransactionReply::Applied(_)
-            | TransactionReply::Prepared(_)
-            | TransactionReply::Rejected { .. }
-            | TransactionReply::ResultsTooLarge
-            | TransactionReply::Blocked(_)
-            | TransactionReply::TooManyPrepared
-            | TransactionReply::Listed(_) => failed(&error),
+            _ => failed(&error),
         })?;
         let result = if commit { "committed" } else { "aborted" };
         Ok(Next::Respond(json(200, object([("result", result.into()), ("id", id.to_string().into())]))))

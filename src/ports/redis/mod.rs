@@ -1,4 +1,5 @@
-//! The Redis protocol: one more codec in front of the node's requests. All of it is pure.
+//! The Redis protocol: a port in front of the node. What its commands do to a key is in
+//! [`values`](gtstore_cluster::values), below the node.
 //!
 //! ```text
 //! shell::net --bytes--> session (resp) --Job--> run --requests--> the local node
@@ -9,15 +10,12 @@
 //! |---|---|
 //! | [`resp`] | requests and replies as bytes |
 //! | [`session`] | connections: pipelining, MULTI's queue, and the commands that need no cluster |
-//! | [`table`], [`call`], [`reply`] | the table of all commands; one command with its arguments; its reply |
-//! | [`commands`] | what commands on keys mean |
-//! | [`run`], [`batch`] | carrying them out on the cluster |
+//! | [`run`] | carrying commands out on the cluster |
 
-pub mod batch;
-pub mod call;
-pub mod commands;
-pub mod reply;
 pub mod resp;
 pub mod run;
 pub mod session;
-pub mod table;
+
+// Former paths, from when this was one crate.
+
+pub use gtstore_cluster::values::{batch, call, commands, reply, table};

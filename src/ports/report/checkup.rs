@@ -18,7 +18,7 @@ const PREPARED_SHOWN: usize = 10;
 
 /// The effect of a cluster's problems on its clients.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum State {
+pub enum State {
     /// There is no finding.
     Healthy,
     /// There are findings, and all keys are served.
@@ -40,7 +40,7 @@ impl State {
     }
 
     /// The word that a report begins with.
-    pub(crate) fn heading(self) -> &'static str {
+    pub fn heading(self) -> &'static str {
         match self {
             State::Healthy => "Healthy",
             State::Degraded => "Degraded",
@@ -50,10 +50,10 @@ impl State {
 }
 
 /// The findings of a survey, and the background work in progress.
-pub(crate) struct Checkup {
+pub struct Checkup {
     /// The view of the server that was asked first. A node that has answered is not down in it.
-    pub(crate) status: ClusterStatus,
-    pub(crate) names: Names,
+    pub status: ClusterStatus,
+    pub names: Names,
     pub(crate) findings: Vec<Finding>,
     /// See [`Diagnosis`].
     pub(crate) sides: Vec<Side>,
@@ -67,7 +67,7 @@ pub(crate) struct Checkup {
 }
 
 impl Checkup {
-    pub(crate) fn of(survey: &Survey) -> Self {
+    pub fn of(survey: &Survey) -> Self {
         let Diagnosis { findings, sides, best } = diagnose(survey);
         let mut status = survey.status.clone();
         for row in status.nodes.iter_mut().filter(|row| survey.views.contains_key(&row.node)) {
@@ -93,7 +93,7 @@ impl Checkup {
         }
     }
 
-    pub(crate) fn state(&self) -> State {
+    pub fn state(&self) -> State {
         if self.findings.is_empty() {
             State::Healthy
         } else if self.findings.iter().any(Finding::is_outage) {
@@ -116,13 +116,13 @@ impl Checkup {
     }
 
     /// The first line of a report: the state, and the effect.
-    pub(crate) fn headline(&self) -> String {
+    pub fn headline(&self) -> String {
         let stop = if self.state() == State::Healthy { '.' } else { ':' };
         format!("{}{stop} {}", self.state().heading(), self.names.label_text(&self.summary().0))
     }
 
     /// The findings that the headline leaves out, and what to do. Empty if the cluster is healthy.
-    pub(crate) fn causes(&self) -> String {
+    pub fn causes(&self) -> String {
         if self.findings.is_empty() {
             return String::new();
         }
@@ -166,7 +166,7 @@ impl Checkup {
         )
     }
 
-    pub(crate) fn report(&self) -> String {
+    pub fn report(&self) -> String {
         self.headline() + "\n" + &self.causes() + &self.prepared_report() + &self.open_report()
     }
 
@@ -197,12 +197,12 @@ impl Checkup {
         format!("\nWaiting for a decision:\n  {}\n", lines.join("\n  "))
     }
 
-    pub(crate) fn one_line(&self) -> String {
+    pub fn one_line(&self) -> String {
         self.summary().1.iter().fold(self.headline(), |line, finding| line + " | " + &finding.text())
     }
 
     /// One row per finding: kind, node, count and text.
-    pub(crate) fn rows(&self) -> Vec<Vec<String>> {
+    pub fn rows(&self) -> Vec<Vec<String>> {
         let row = |finding: &Finding| {
             let node = finding.node().map_or("-".to_owned(), |node| node.to_string());
             let count = finding.count().map_or("-".to_owned(), |count| count.to_string());
@@ -212,7 +212,7 @@ impl Checkup {
     }
 
     /// The state, its summary and the findings.
-    pub(crate) fn json_verdict(&self) -> Map<String, Value> {
+    pub fn json_verdict(&self) -> Map<String, Value> {
         let mut json = object([
             ("well", self.findings.is_empty().into()),
             ("state", self.state().word().into()),
@@ -224,7 +224,7 @@ impl Checkup {
         json
     }
 
-    pub(crate) fn json(&self) -> Map<String, Value> {
+    pub fn json(&self) -> Map<String, Value> {
         let mut json = self.json_verdict();
         json.append(&mut object([
             ("nodes", self.status.nodes.len().into()),

@@ -7,22 +7,22 @@ use std::collections::BTreeMap;
 
 /// The cluster's recent load.
 #[derive(Debug, Default)]
-pub(crate) struct Heat {
+pub struct Heat {
     /// Operations per 1000 seconds, by sector.
-    pub(crate) rates: BTreeMap<SectorId, u64>,
+    pub rates: BTreeMap<SectorId, u64>,
     /// Nodes that did not report their load.
-    pub(crate) silent: Vec<NodeId>,
+    pub silent: Vec<NodeId>,
 }
 
 impl Heat {
     /// Adds up the nodes' replies.
-    pub(crate) fn of(replies: &Replies<(u32, Vec<SectorLoad>)>) -> Self {
+    pub fn of(replies: &Replies<(u32, Vec<SectorLoad>)>) -> Self {
         let mut heat = Self { rates: BTreeMap::new(), silent: silent(replies).collect() };
         answered(replies).for_each(|(_, (over_ms, loads))| heat.add(*over_ms, loads));
         heat
     }
 
-    pub(crate) fn add(&mut self, over_ms: u32, loads: &[SectorLoad]) {
+    pub fn add(&mut self, over_ms: u32, loads: &[SectorLoad]) {
         for load in loads {
             let rate = u64::from(load.operations) * 1_000_000 / u64::from(over_ms.max(1));
             *self.rates.entry(load.sector).or_default() += rate.max(1);
@@ -30,18 +30,18 @@ impl Heat {
     }
 
     /// The rates in descending order.
-    pub(crate) fn hottest(&self) -> Vec<(SectorId, u64)> {
+    pub fn hottest(&self) -> Vec<(SectorId, u64)> {
         let mut rates: Vec<_> = self.rates.iter().map(|(&sector, &rate)| (sector, rate)).collect();
         rates.sort_by_key(|&(sector, rate)| (std::cmp::Reverse(rate), sector));
         rates
     }
 
-    pub(crate) fn total(&self) -> u64 {
+    pub fn total(&self) -> u64 {
         self.rates.values().sum()
     }
 }
 
 /// Converts one of [`Heat::rates`] to operations per second.
-pub(crate) fn per_second(rate: u64) -> f64 {
+pub fn per_second(rate: u64) -> f64 {
     rate as f64 / 1000.0
 }

@@ -16,13 +16,13 @@ use serde_json::{Map, Value};
 use std::time::Duration;
 
 /// An object of named values.
-pub(crate) fn object<const N: usize>(fields: [(&str, Value); N]) -> Map<String, Value> {
+pub fn object<const N: usize>(fields: [(&str, Value); N]) -> Map<String, Value> {
     fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// The receipt of an erasure.
-pub(crate) fn json_receipt(receipt: &Receipt) -> Map<String, Value> {
-    let node = |ErasedNode { node, addr, position, at }: &ErasedNode| {
+pub fn json_receipt(receipt: &Receipt) -> Map<String, Value> {
+    let node = |ErasedNode { node, addr, position, at, .. }: &ErasedNode| {
         let (position, at_ms) = ((*position).into(), at.0.into());
         object([
             ("node", node.0.into()),
@@ -47,7 +47,7 @@ pub(crate) fn json_receipt(receipt: &Receipt) -> Map<String, Value> {
 }
 
 /// Adds the coordinator, the quorum counts and the context to a result, and the version of a strong key.
-pub(crate) fn json_provenance(object: &mut Map<String, Value>, by: &Provenance, context: &Context) {
+pub fn json_provenance(object: &mut Map<String, Value>, by: &Provenance, context: &Context) {
     object.insert("coordinator".to_owned(), by.coordinator.0.into());
     object.insert("answered".to_owned(), by.answered.into());
     object.insert("fallbacks".to_owned(), by.fallbacks.into());
@@ -61,7 +61,7 @@ pub(crate) fn json_provenance(object: &mut Map<String, Value>, by: &Provenance, 
 }
 
 /// The result of a command on a strong key.
-pub(crate) fn json_effect(
+pub fn json_effect(
     key: &[u8],
     action: &Action,
     effect: Effect,
@@ -76,6 +76,7 @@ pub(crate) fn json_effect(
         Status::Overflow => ("overflow", None),
         Status::TooLarge => ("value_too_large", None),
         Status::WrongKind => ("wrong_kind", None),
+        _ => ("refused", None),
     };
     let mut line = object([("result", result.into())]);
     json_bytes(&mut line, "key", key);
@@ -87,18 +88,18 @@ pub(crate) fn json_effect(
 /// The word for an action that was applied, and the field that holds its [number](Effect::number).
 pub(super) fn applied(action: &Action, number: i64) -> (&'static str, Option<(&'static str, Value)>) {
     match action {
-        Action::Put(_) | Action::Lease { .. } | Action::Redis { .. } => ("stored", None),
         Action::Delete => ("deleted", None),
         Action::Add(_) => ("stored", Some(("value", number.to_string().into()))),
         Action::Append(_) => ("stored", Some(("bytes", number.into()))),
         Action::Expire(ttl_ms) => ("stored", Some(("ttl_ms", (*ttl_ms).into()))),
         Action::Persist => ("stored", Some(("ttl_ms", Value::Null))),
         Action::Ttl => ("found", Some(("ttl_ms", (number >= 0).then_some(number).into()))),
+        _ => ("stored", None),
     }
 }
 
 /// One value of a key, as JSON.
-pub(crate) fn json_version(version: &Version) -> Value {
+pub fn json_version(version: &Version) -> Value {
     let mut object = Map::new();
     json_bytes(&mut object, "value", &version.value);
     object.insert("dot".to_owned(), version.dot.to_string().into());
@@ -108,7 +109,7 @@ pub(crate) fn json_version(version: &Version) -> Value {
 }
 
 /// The cluster, as one process sees it.
-pub(crate) fn json_status(status: &ClusterStatus) -> Map<String, Value> {
+pub fn json_status(status: &ClusterStatus) -> Map<String, Value> {
     let node = |node: &NodeStatus| -> Value {
         let known = Known::of(node, status.observer);
         let mut row = object([
@@ -148,7 +149,7 @@ pub(crate) fn json_status(status: &ClusterStatus) -> Map<String, Value> {
 }
 
 /// A process's metrics. Counters run from its start.
-pub(crate) fn json_process(process: &ProcessFigures) -> Map<String, Value> {
+pub fn json_process(process: &ProcessFigures) -> Map<String, Value> {
     let ProcessFigures { turns, syncs, events, .. } = process;
     let a_turn = (*events as f64 * 100.0 / turns.count().max(1) as f64).round() / 100.0;
     object([
@@ -174,7 +175,7 @@ pub(crate) fn json_process(process: &ProcessFigures) -> Map<String, Value> {
 }
 
 /// Each node's share of the sectors and of the keys.
-pub(crate) fn json_shares(status: &ClusterStatus) -> Vec<Value> {
+pub fn json_shares(status: &ClusterStatus) -> Vec<Value> {
     let sectors: u64 = status.nodes.iter().map(|node| u64::from(node.sectors.0)).sum();
     let keys_of = |node: &NodeStatus| Known::of(node, status.observer).keys;
     let keys: u64 = status.nodes.iter().filter_map(keys_of).sum();
@@ -194,12 +195,12 @@ pub(crate) fn json_shares(status: &ClusterStatus) -> Vec<Value> {
 }
 
 /// `part` as a percentage of `all`.
-pub(crate) fn share(part: u64, all: u64) -> f64 {
+pub fn share(part: u64, all: u64) -> f64 {
     if all == 0 { 0.0 } else { part as f64 * 100.0 / all as f64 }
 }
 
 /// The owners of a key in a keyspace with `n` replicas.
-pub(crate) fn json_owners(table: &Table, n: u8, key: &[u8]) -> Map<String, Value> {
+pub fn json_owners(table: &Table, n: u8, key: &[u8]) -> Map<String, Value> {
     let sector = table.sector_of(key);
     let addr = |node: NodeId| table.members.get(&node).map_or("?", |member| member.addr.as_str()).to_owned();
     let owner = |slot: &Slot| -> Value {
@@ -223,7 +224,7 @@ pub(crate) fn json_owners(table: &Table, n: u8, key: &[u8]) -> Map<String, Value
 }
 
 /// A keyspace and its settings.
-pub(crate) fn json_keyspace(id: u16, name: &str, settings: &KeyspaceSettings) -> Map<String, Value> {
+pub fn json_keyspace(id: u16, name: &str, settings: &KeyspaceSettings) -> Map<String, Value> {
     object([
         ("id", id.into()),
         ("name", name.into()),
@@ -237,7 +238,7 @@ pub(crate) fn json_keyspace(id: u16, name: &str, settings: &KeyspaceSettings) ->
 }
 
 /// The hints that nodes hold, and the nodes that did not reply.
-pub(crate) fn json_hints(replies: &Replies<Vec<HintStatus>>) -> Map<String, Value> {
+pub fn json_hints(replies: &Replies<Vec<HintStatus>>) -> Map<String, Value> {
     let row = |holder: NodeId, hint: &HintStatus| -> Value {
         object([
             ("holder", holder.0.into()),
@@ -256,12 +257,12 @@ pub(crate) fn json_hints(replies: &Replies<Vec<HintStatus>>) -> Map<String, Valu
 }
 
 /// The ids of the nodes that did not reply.
-pub(crate) fn json_silent<T>(replies: &Replies<T>) -> Value {
+pub fn json_silent<T>(replies: &Replies<T>) -> Value {
     silent(replies).map(|node| node.0).collect()
 }
 
 /// The concurrent versions of a key, which the caller has sorted by dot.
-pub(crate) fn json_siblings(key: &[u8], entry: &Entry) -> Map<String, Value> {
+pub fn json_siblings(key: &[u8], entry: &Entry) -> Map<String, Value> {
     let mut line = object([("found", (!entry.values.is_empty()).into())]);
     json_bytes(&mut line, "key", key);
     let versions = entry.values.iter().enumerate().map(|(at, version)| json_sibling(at + 1, version));
@@ -283,7 +284,7 @@ fn json_sibling(number: usize, version: &Version) -> Value {
 }
 
 /// What each node did for a request.
-pub(crate) fn json_steps(what: &str, said: &str, steps: &[TraceStep], took: Duration) -> Map<String, Value> {
+pub fn json_steps(what: &str, said: &str, steps: &[TraceStep], took: Duration) -> Map<String, Value> {
     let steps: Vec<Value> = steps.iter().map(json_step).collect();
     object([
         ("request", what.into()),
@@ -294,7 +295,7 @@ pub(crate) fn json_steps(what: &str, said: &str, steps: &[TraceStep], took: Dura
 }
 
 /// A node's role in a word.
-pub(crate) fn role(step: &TraceStep) -> &'static str {
+pub fn role(step: &TraceStep) -> &'static str {
     match step.role {
         TraceRole::Forwarder => "forwarder",
         TraceRole::Coordinator => "coordinator",

@@ -14,19 +14,19 @@
 //! | `json`, `transaction` | the JSON forms |
 
 mod certificates;
-pub(crate) mod checkup;
-pub(crate) mod diagnosis;
-pub(crate) mod finding;
-pub(crate) mod heat;
-pub(crate) mod json;
-pub(crate) mod names;
+pub mod checkup;
+pub mod diagnosis;
+pub mod finding;
+pub mod heat;
+pub mod json;
+pub mod names;
 pub(crate) mod quorum;
-pub(crate) mod ranges;
-pub(crate) mod readiness;
+pub mod ranges;
+pub mod readiness;
 pub(crate) mod service;
 mod sides;
-pub(crate) mod standing;
-pub(crate) mod status;
-pub(crate) mod survey;
-pub(crate) mod tally;
-pub(crate) mod transaction;
+pub mod standing;
+pub mod status;
+pub mod survey;
+pub mod tally;
+pub mod transaction;

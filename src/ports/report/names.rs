@@ -10,17 +10,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The nodes that have a name.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Names(BTreeMap<NodeId, NodeName>);
+pub struct Names(BTreeMap<NodeId, NodeName>);
 
 impl Names {
     /// The names that a server has reported, and those that follow from the addresses in its status.
-    pub(crate) fn new(told: &[NodeName], status: &ClusterStatus) -> Self {
+    pub fn new(told: &[NodeName], status: &ClusterStatus) -> Self {
         let all = names::all(told, status.nodes.iter().map(|row| (row.node, row.addr.as_str())));
         Self(all.into_iter().map(|named| (named.node, named)).collect())
     }
 
     /// Adds `name` to each object in the array `rows`, whose `field` is a node's number.
-    pub(crate) fn add_to(&self, json: &mut Map<String, Value>, rows: &str, field: &str) {
+    pub fn add_to(&self, json: &mut Map<String, Value>, rows: &str, field: &str) {
         let rows = json.get_mut(rows).and_then(Value::as_array_mut).into_iter().flatten();
         for row in rows.filter_map(Value::as_object_mut) {
             let node = row.get(field).and_then(Value::as_u64).and_then(|number| number.try_into().ok());
@@ -28,28 +28,28 @@ impl Names {
         }
     }
 
-    pub(crate) fn of(&self, node: NodeId) -> Option<&str> {
+    pub fn of(&self, node: NodeId) -> Option<&str> {
         self.0.get(&node).map(|named| named.name.as_str())
     }
 
     /// The nodes whose certificates have this holder.
-    pub(crate) fn held_by(&self, holder: Holder) -> impl Iterator<Item = NodeId> {
+    pub fn held_by(&self, holder: Holder) -> impl Iterator<Item = NodeId> {
         self.0.values().filter(move |named| named.holder == Some(holder)).map(|named| named.node)
     }
 
     /// The holder of a node's certificate, if that is known.
-    pub(crate) fn holder_of(&self, node: NodeId) -> Option<Holder> {
+    pub fn holder_of(&self, node: NodeId) -> Option<Holder> {
         self.0.get(&node)?.holder
     }
 
     /// `2 (db2)`, or `2` for a node without a name.
-    pub(crate) fn label(&self, node: NodeId) -> String {
+    pub fn label(&self, node: NodeId) -> String {
         self.of(node)
             .map_or_else(|| node.to_string(), |name| format!("{node} ({})", escaped(name.as_bytes())))
     }
 
     /// Labels the cells of these columns that hold a node's number.
-    pub(crate) fn label_rows(&self, mut rows: Vec<Vec<String>>, columns: &[usize]) -> Vec<Vec<String>> {
+    pub fn label_rows(&self, mut rows: Vec<Vec<String>>, columns: &[usize]) -> Vec<Vec<String>> {
         for (_, cell) in
             rows.iter_mut().flat_map(|row| row.iter_mut().enumerate()).filter(|it| columns.contains(&it.0))
         {
@@ -61,7 +61,7 @@ impl Names {
     }
 
     /// Labels the first `node N` of each node in a text for people.
-    pub(crate) fn label_text(&self, text: &str) -> String {
+    pub fn label_text(&self, text: &str) -> String {
         const WORD: &str = "node ";
         let (mut labelled, mut seen) = (String::new(), BTreeSet::new());
         for part in text.split_inclusive(WORD) {

@@ -7,17 +7,17 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The first and last of a run of consecutive sectors.
-pub(crate) type Range = (u16, u16);
+pub type Range = (u16, u16);
 
 /// Owned ranges by node, and moving ranges by source and target.
 #[derive(Debug, Default)]
-pub(crate) struct Owned {
-    pub(crate) nodes: BTreeMap<NodeId, Vec<Range>>,
-    pub(crate) moves: BTreeMap<(NodeId, NodeId), Vec<Range>>,
+pub struct Owned {
+    pub nodes: BTreeMap<NodeId, Vec<Range>>,
+    pub moves: BTreeMap<(NodeId, NodeId), Vec<Range>>,
 }
 
 impl Owned {
-    pub(crate) fn of(table: &Table) -> Self {
+    pub fn of(table: &Table) -> Self {
         let nodes = table.present().map(|(node, _)| (node, Vec::new())).collect();
         let mut owned = Self { nodes, moves: BTreeMap::new() };
         for (at, sector) in (0..).zip(&table.sectors) {
@@ -32,7 +32,7 @@ impl Owned {
     }
 
     /// The moving ranges, by source and target.
-    pub(crate) fn json_moves(&self) -> Value {
+    pub fn json_moves(&self) -> Value {
         let row = |(&(from, to), ranges): (&(NodeId, NodeId), &Vec<Range>)| {
             object([("from", from.0.into()), ("to", to.0.into()), ("ranges", json_ranges(ranges))])
         };
@@ -49,18 +49,18 @@ fn push(ranges: &mut Vec<Range>, sector: u16) {
 }
 
 /// `7`, or `7-12`.
-pub(crate) fn range(first: u16, last: u16) -> String {
+pub fn range(first: u16, last: u16) -> String {
     if first == last { first.to_string() } else { format!("{first}-{last}") }
 }
 
 /// The first few of many ranges; `-o plain` gives all.
-pub(crate) fn shortened(ranges: &[String]) -> String {
+pub fn shortened(ranges: &[String]) -> String {
     const SHOWN: usize = 8;
     let more = if ranges.len() > SHOWN { " ..." } else { "" };
     ranges[..ranges.len().min(SHOWN)].join(" ") + more
 }
 
 /// A list of `[first, last]` pairs.
-pub(crate) fn json_ranges(ranges: &[Range]) -> Value {
+pub fn json_ranges(ranges: &[Range]) -> Value {
     ranges.iter().map(|&(first, last)| vec![first, last]).collect()
 }

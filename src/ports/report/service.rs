@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Nodes that hear each other, and the requests that they refuse.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Side {
+pub struct Side {
     pub(crate) nodes: BTreeSet<NodeId>,
     /// Strong keys are refused.
     pub(crate) no_majority: Keys,
@@ -28,7 +28,7 @@ pub(crate) struct Side {
 
 /// The keys of some keyspaces in some sectors.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Keys {
+pub struct Keys {
     pub(crate) sectors: BTreeSet<SectorId>,
     /// The number of sectors in the table.
     pub(crate) of: usize,

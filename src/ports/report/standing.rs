@@ -5,12 +5,12 @@ use crate::types::Health;
 use crate::wire::client::{ClusterStatus, NodeStatus};
 
 /// The legend for [`state_letters`].
-pub(crate) const LETTERS: &str = "State: U up, S suspected, C cut off, D down; \
+pub const LETTERS: &str = "State: U up, S suspected, C cut off, D down; \
                                   N normal, J joining, L leaving, W waiting, G given up";
 
 /// Two letters, as in `nodetool status`: Up, Suspected, Cut off or Down; Joining, Normal, Leaving,
 /// Waiting, Given up, and `X` for left.
-pub(crate) fn state_letters(node: &NodeStatus) -> String {
+pub fn state_letters(node: &NodeStatus) -> String {
     let health = match node.health {
         Health::Up => 'U',
         Health::Suspected => 'S',
@@ -29,7 +29,7 @@ pub(crate) fn state_letters(node: &NodeStatus) -> String {
 }
 
 /// A member state's stable name in JSON and plain output.
-pub(crate) fn word(state: MemberState) -> &'static str {
+pub fn word(state: MemberState) -> &'static str {
     match state {
         MemberState::Joining => "joining",
         MemberState::Normal => "normal",
@@ -48,7 +48,7 @@ pub(crate) fn joined(status: &ClusterStatus) -> usize {
 }
 
 /// Explains what happens next to waiting, leaving and evicted members.
-pub(crate) fn advice(status: &ClusterStatus) -> Option<String> {
+pub fn advice(status: &ClusterStatus) -> Option<String> {
     let named = |state: MemberState| {
         let nodes = status.nodes.iter().filter(|node| node.state == state);
         let ids: Vec<String> = nodes.map(|node| node.node.to_string()).collect();

@@ -4,21 +4,21 @@ use crate::types::{Epoch, NodeId, Room};
 use crate::wire::client::NodeStatus;
 
 /// A node's vitals; `None` where the observer does not know them.
-pub(crate) struct Known {
-    pub(crate) keys: Option<u64>,
-    pub(crate) bytes: Option<u64>,
-    pub(crate) pending: Option<u32>,
-    pub(crate) epoch: Option<u64>,
-    pub(crate) incarnation: Option<u32>,
-    pub(crate) damaged: Option<u16>,
-    pub(crate) hint_bytes: Option<u64>,
-    pub(crate) repairs: Option<u32>,
-    pub(crate) room: Option<Room>,
-    pub(crate) refused: Option<u32>,
+pub struct Known {
+    pub keys: Option<u64>,
+    pub bytes: Option<u64>,
+    pub pending: Option<u32>,
+    pub epoch: Option<u64>,
+    pub incarnation: Option<u32>,
+    pub damaged: Option<u16>,
+    pub hint_bytes: Option<u64>,
+    pub repairs: Option<u32>,
+    pub room: Option<Room>,
+    pub refused: Option<u32>,
 }
 
 impl Known {
-    pub(crate) fn of(node: &NodeStatus, observer: NodeId) -> Self {
+    pub fn of(node: &NodeStatus, observer: NodeId) -> Self {
         // A node that has reported has a table, so its epoch is not 0.
         let heard = node.vitals.epoch != Epoch(0);
         // Nodes report their requests in flight only to the manager, and a dead process has none.

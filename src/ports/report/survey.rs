@@ -11,7 +11,7 @@
 use super::certificates::{self, denial, refused_by_us};
 use super::finding::Dial;
 use crate::access::admin::{AccessReply, AccessRequest, Report};
-pub(crate) use crate::client::listing::Page;
+pub use crate::client::listing::Page;
 use crate::client::{Answer, Call, Outcome, Target};
 use crate::limits::PREPARED_OVERDUE_MS;
 use crate::ring::Table;
@@ -27,13 +27,13 @@ use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Timeout for a reply from a node or the manager: ample for a healthy process, and a short wait for a hung one.
-pub(crate) const REPLY_TIMEOUT_MS: u32 = 1000;
+pub const REPLY_TIMEOUT_MS: u32 = 1000;
 
 /// Each node's reply, or the reason why there is none.
-pub(crate) type Replies<T> = BTreeMap<NodeId, Result<T, String>>;
+pub type Replies<T> = BTreeMap<NodeId, Result<T, String>>;
 
 /// The nodes that replied, with their replies.
-pub(crate) fn answered<T>(replies: &Replies<T>) -> impl Iterator<Item = (NodeId, &T)> {
+pub fn answered<T>(replies: &Replies<T>) -> impl Iterator<Item = (NodeId, &T)> {
     replies.iter().filter_map(|(&node, reply)| Some((node, reply.as_ref().ok()?)))
 }
 
@@ -43,24 +43,24 @@ pub(crate) fn silent<T>(replies: &Replies<T>) -> impl Iterator<Item = NodeId> {
 }
 
 /// Whether there are nodes and none of them replied.
-pub(crate) fn all_silent<T>(replies: &Replies<T>) -> bool {
+pub fn all_silent<T>(replies: &Replies<T>) -> bool {
     !replies.is_empty() && replies.values().all(Result::is_err)
 }
 
 /// A request whose reply carries a `T`.
-pub(crate) struct Question<T> {
+pub struct Question<T> {
     request: ClientRequest,
     extract: fn(ClientReply) -> Option<T>,
 }
 
 impl<T> Question<T> {
     /// The call that puts the question to a server.
-    pub(crate) fn call(&self, to: Target) -> Call {
+    pub fn call(&self, to: Target) -> Call {
         Call::Ask { to, request: self.request.clone() }
     }
 
     /// Reads the outcome of that call.
-    pub(crate) fn read(&self, outcome: Outcome) -> Result<T, String> {
+    pub fn read(&self, outcome: Outcome) -> Result<T, String> {
         let value = match outcome.map_err(|error| error.to_string())? {
             Answer::Told(ClientReply::Error(text)) => return Err(text),
             Answer::Told(reply) => (self.extract)(reply),
@@ -83,7 +83,7 @@ macro_rules! question {
 }
 
 /// The server's view of the cluster.
-pub(crate) fn status() -> Question<ClusterStatus> {
+pub fn status() -> Question<ClusterStatus> {
     question!(ClientRequest::Status, ClientReply::Status(status) => status)
 }
 
@@ -94,12 +94,12 @@ pub(crate) fn table() -> Question<Table> {
 }
 
 /// The node's report on its recovery and its clock.
-pub(crate) fn self_report() -> Question<SelfReport> {
+pub fn self_report() -> Question<SelfReport> {
     Question { request: SelfReport::request(), extract: SelfReport::from_reply }
 }
 
 /// How the server guards its ports, the state of its certificate, and the names of the nodes.
-pub(crate) fn posture() -> Question<Report> {
+pub fn posture() -> Question<Report> {
     let extract = |reply| {
         let AccessReply::Report(report) = AccessReply::of(&reply)? else { return None };
         Some(report)
@@ -108,32 +108,32 @@ pub(crate) fn posture() -> Question<Report> {
 }
 
 /// The server's process metrics.
-pub(crate) fn process() -> Question<Box<ProcessFigures>> {
+pub fn process() -> Question<Box<ProcessFigures>> {
     question!(ClientRequest::Process, ClientReply::Process(process) => process)
 }
 
 /// The address that the server's HTTP port is bound to; `None` if HTTP is off.
-pub(crate) fn http_addr() -> Question<Option<SocketAddr>> {
+pub fn http_addr() -> Question<Option<SocketAddr>> {
     question!(http_addr::request(), ClientReply::Dump { entries, .. } => http_addr::read(&entries))
 }
 
 /// `HOST:PORT` of an HTTP port. One that is bound to all addresses is reached at the host of `via`, a `HOST[:PORT]`.
-pub(crate) fn http_at(bound: SocketAddr, via: &str) -> String {
+pub fn http_at(bound: SocketAddr, via: &str) -> String {
     if bound.ip().is_unspecified() { format!("{}:{}", host_of(via), bound.port()) } else { bound.to_string() }
 }
 
 /// The hints that the node holds for each other node.
-pub(crate) fn hints() -> Question<Vec<HintStatus>> {
+pub fn hints() -> Question<Vec<HintStatus>> {
     question!(ClientRequest::Hints, ClientReply::Hints(hints) => hints)
 }
 
 /// A recent window in milliseconds, and the operations per sector that the node coordinated in it.
-pub(crate) fn heat() -> Question<(u32, Vec<SectorLoad>)> {
+pub fn heat() -> Question<(u32, Vec<SectorLoad>)> {
     question!(ClientRequest::Heat, ClientReply::Heat { over_ms, sectors } => (over_ms, sectors))
 }
 
 /// The sector copies that the node is sending.
-pub(crate) fn transfers() -> Question<Vec<TransferStatus>> {
+pub fn transfers() -> Question<Vec<TransferStatus>> {
     question!(ClientRequest::Transfers, ClientReply::Transfers(copies) => copies)
 }
 
@@ -143,7 +143,7 @@ pub(crate) fn metrics(since: WallMs) -> Question<Box<Figures>> {
 }
 
 /// The progress of the node's repair. `begin` starts one first, of `sector` or of all sectors.
-pub(crate) fn repair(begin: bool, sector: Option<SectorId>) -> Question<RepairStatus> {
+pub fn repair(begin: bool, sector: Option<SectorId>) -> Question<RepairStatus> {
     question!(ClientRequest::Repair { begin, sector }, ClientReply::Repair(status) => status)
 }
 
@@ -160,7 +160,7 @@ pub(crate) fn keys(keyspace: &str, prefix: &[u8], after: Option<(SectorId, Key)>
 }
 
 /// Makes `node` drop the messages of all other groups. A node in no group drops nothing.
-pub(crate) fn partition(groups: &[BTreeSet<NodeId>], node: NodeId) -> Question<()> {
+pub fn partition(groups: &[BTreeSet<NodeId>], node: NodeId) -> Question<()> {
     let is_grouped = groups.iter().any(|group| group.contains(&node));
     let others = groups.iter().filter(|group| is_grouped && !group.contains(&node));
     drop_from(others.flatten().copied().collect())
@@ -178,16 +178,16 @@ pub(crate) fn presence(node: &NodeStatus) -> (bool, NodeId) {
 
 /// The nodes of a survey, each with its address or with the reason why it is not asked.
 #[derive(Clone, Debug)]
-pub(crate) struct Roster(Replies<String>);
+pub struct Roster(Replies<String>);
 
 impl Roster {
     /// These nodes, at these addresses.
-    pub(crate) fn of(nodes: impl IntoIterator<Item = (NodeId, String)>) -> Self {
+    pub fn of(nodes: impl IntoIterator<Item = (NodeId, String)>) -> Self {
         Self(nodes.into_iter().map(|(node, addr)| (node, Ok(addr))).collect())
     }
 
     /// All members.
-    pub(crate) fn all(status: &ClusterStatus) -> Self {
+    pub fn all(status: &ClusterStatus) -> Self {
         Self::of(status.nodes.iter().map(|node| (node.node, node.addr.clone())))
     }
 
@@ -203,21 +203,21 @@ impl Roster {
     }
 
     /// The part of the roster that `keeps` accepts.
-    pub(crate) fn only(&self, keeps: impl Fn(NodeId) -> bool) -> Self {
+    pub fn only(&self, keeps: impl Fn(NodeId) -> bool) -> Self {
         let mut roster = self.clone();
         roster.0.retain(|&node, _| keeps(node));
         roster
     }
 
     /// Stops asking the nodes that did not reply, so that a hung node costs one timeout and not one per round.
-    pub(crate) fn skip_silent<T>(&mut self, replies: &Replies<T>) {
+    pub fn skip_silent<T>(&mut self, replies: &Replies<T>) {
         self.0.extend(
             replies.iter().filter_map(|(&node, reply)| Some((node, Err(reply.as_ref().err()?.clone())))),
         );
     }
 
     /// The calls that ask each node its question, and the round that reads their outcomes.
-    pub(crate) fn ask<T>(&self, question: impl Fn(NodeId) -> Question<T>) -> (Vec<Call>, Round<T>) {
+    pub fn ask<T>(&self, question: impl Fn(NodeId) -> Question<T>) -> (Vec<Call>, Round<T>) {
         let (mut calls, mut round) = (Vec::new(), Round { asked: Vec::new(), replies: Replies::new() });
         for (&node, addr) in &self.0 {
             match addr {
@@ -234,14 +234,14 @@ impl Roster {
 }
 
 /// Questions in flight, at most one per node.
-pub(crate) struct Round<T> {
+pub struct Round<T> {
     asked: Vec<(NodeId, Question<T>)>,
     replies: Replies<T>,
 }
 
 impl<T> Round<T> {
     /// Reads the outcomes, given in the order of the calls. The result covers the whole roster.
-    pub(crate) fn finish(mut self, outcomes: impl IntoIterator<Item = Outcome>) -> Replies<T> {
+    pub fn finish(mut self, outcomes: impl IntoIterator<Item = Outcome>) -> Replies<T> {
         for ((node, question), outcome) in self.asked.into_iter().zip(outcomes) {
             self.replies.insert(node, question.read(outcome));
         }
@@ -251,17 +251,17 @@ impl<T> Round<T> {
 
 /// Which members are really at their addresses.
 #[derive(Debug)]
-pub(crate) struct RollCall {
+pub struct RollCall {
     /// For further questions: asks only the members that replied under their own id.
-    pub(crate) present: Roster,
+    pub present: Roster,
     /// Members at whose address another node replied, and that node's id (0 if it has not joined yet).
-    pub(crate) replaced: BTreeMap<NodeId, NodeId>,
+    pub replaced: BTreeMap<NodeId, NodeId>,
     statuses: Replies<ClusterStatus>,
 }
 
 impl RollCall {
     /// Checks the sender of each reply that the roster gave to [`status`].
-    pub(crate) fn new(mut roster: Roster, mut statuses: Replies<ClusterStatus>) -> Self {
+    pub fn new(mut roster: Roster, mut statuses: Replies<ClusterStatus>) -> Self {
         let senders = answered(&statuses).map(|(node, status)| (node, status.observer));
         let replaced: BTreeMap<_, _> = senders.filter(|(node, sender)| node != sender).collect();
         for (&node, &sender) in &replaced {
@@ -278,36 +278,36 @@ impl RollCall {
 
 /// The input of a diagnosis. Nodes that did not reply are missing from the maps.
 #[derive(Debug, Default)]
-pub(crate) struct Survey {
+pub struct Survey {
     /// The view of the server that was asked first.
-    pub(crate) status: ClusterStatus,
+    pub status: ClusterStatus,
     /// `None` until the cluster has a table.
-    pub(crate) table: Option<Table>,
+    pub table: Option<Table>,
     /// Each node's own view.
-    pub(crate) views: BTreeMap<NodeId, ClusterStatus>,
+    pub views: BTreeMap<NodeId, ClusterStatus>,
     /// See [`RollCall::replaced`].
-    pub(crate) replaced: BTreeMap<NodeId, NodeId>,
+    pub replaced: BTreeMap<NodeId, NodeId>,
     /// The hints that each node holds.
-    pub(crate) hints: BTreeMap<NodeId, Vec<HintStatus>>,
+    pub hints: BTreeMap<NodeId, Vec<HintStatus>>,
     /// Each node's report on itself.
-    pub(crate) reports: Replies<SelfReport>,
+    pub reports: Replies<SelfReport>,
     /// The manager's view, or why it did not reply; `None` if there was no manager to ask.
-    pub(crate) manager: Option<Result<ClusterStatus, String>>,
+    pub manager: Option<Result<ClusterStatus, String>>,
     /// Where the nodes that the manager does not hear look for it.
-    pub(crate) dials: BTreeMap<NodeId, Dial>,
+    pub dials: BTreeMap<NodeId, Dial>,
     /// How each node guards its ports, and the manager as node 0.
-    pub(crate) postures: Replies<Report>,
+    pub postures: Replies<Report>,
     /// The nodes whose certificate is refused, and what is wrong with it.
-    pub(crate) shut_out: BTreeMap<NodeId, String>,
+    pub shut_out: BTreeMap<NodeId, String>,
     /// The nodes that were reached but denied the connection, and why.
-    pub(crate) denials: BTreeMap<NodeId, String>,
+    pub denials: BTreeMap<NodeId, String>,
     /// The prepared transactions, oldest first.
-    pub(crate) prepared: Prepared,
+    pub prepared: Prepared,
 }
 
 /// When a survey lists the prepared transactions, which takes a scan of the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Listing {
+pub enum Listing {
     Always,
     /// Only if a node reports one that is a finding.
     IfOverdue,
@@ -315,7 +315,7 @@ pub(crate) enum Listing {
 
 /// The prepared transactions; `None` if the cluster did not list them. By default there are none.
 #[derive(Debug)]
-pub(crate) struct Prepared(pub(crate) Option<Vec<InDoubt>>);
+pub struct Prepared(pub(crate) Option<Vec<InDoubt>>);
 
 impl Default for Prepared {
     fn default() -> Self {
@@ -325,7 +325,7 @@ impl Default for Prepared {
 
 impl Survey {
     /// Collects the replies of the nodes. The caller adds their reports, the manager's view and the transactions.
-    pub(crate) fn new(
+    pub fn new(
         status: ClusterStatus,
         table: Option<Table>,
         roll_call: RollCall,
@@ -348,14 +348,14 @@ impl Survey {
     }
 
     /// The nodes that have reported, and that the manager does not hear. They are asked for their [`process`].
-    pub(crate) fn unheard(&self) -> Roster {
+    pub fn unheard(&self) -> Roster {
         let manager = self.manager.iter().flatten().flat_map(|status| &status.nodes);
         let unheard = |node| manager.clone().any(|row| row.node == node && !row.health.is_up());
         Roster::all(&self.status).only(|node| matches!(self.reports.get(&node), Some(Ok(_))) && unheard(node))
     }
 
     /// Reads their replies, which complete the evidence on who is shut out.
-    pub(crate) fn read_dials(&mut self, processes: Replies<Box<ProcessFigures>>) {
+    pub fn read_dials(&mut self, processes: Replies<Box<ProcessFigures>>) {
         let dial = |(node, process): (NodeId, Box<ProcessFigures>)| {
             (node, Dial { addr: process.manager, trouble: process.manager_trouble })
         };
@@ -364,7 +364,7 @@ impl Survey {
     }
 
     /// The call that lists the prepared transactions, if the cluster can have any and they are wanted.
-    pub(crate) fn call_for_prepared(&self, listing: Listing) -> Option<Call> {
+    pub fn call_for_prepared(&self, listing: Listing) -> Option<Call> {
         let has_strong = self.table.as_ref()?.keyspaces.keys().any(|id| id.is_strong());
         let is_wanted = listing == Listing::Always
             || answered(&self.reports)
@@ -373,7 +373,7 @@ impl Survey {
     }
 
     /// Reads the outcome of that call.
-    pub(crate) fn read_prepared(&mut self, outcome: Outcome) {
+    pub fn read_prepared(&mut self, outcome: Outcome) {
         self.prepared = match outcome.and_then(|answer| answer.transaction()) {
             Ok(TransactionReply::Listed(prepared)) => Prepared(Some(prepared)),
             Ok(_) | Err(_) => Prepared(None),

@@ -21,7 +21,7 @@ type Arrived = BTreeMap<Pair, (u64, u64)>;
 
 /// All copies that were seen.
 #[derive(Debug, Default)]
-pub(crate) struct Tally {
+pub struct Tally {
     copies: BTreeMap<(Pair, SectorId), Copy>,
     /// Each pair's progress at the recent polls, oldest first.
     looks: VecDeque<(Instant, Arrived)>,
@@ -39,21 +39,21 @@ struct Copy {
 
 /// Totals over a set of copies.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Sums {
-    pub(crate) copies: u64,
-    pub(crate) done: u64,
-    pub(crate) keys: u64,
-    pub(crate) keys_total: u64,
-    pub(crate) bytes: u64,
+pub struct Sums {
+    pub copies: u64,
+    pub done: u64,
+    pub keys: u64,
+    pub keys_total: u64,
+    pub bytes: u64,
     /// `None` until there have been two polls.
-    pub(crate) bytes_per_second: Option<u64>,
+    pub bytes_per_second: Option<u64>,
     /// `None` if no progress was seen. In the overall total, the time of the slowest source.
-    pub(crate) seconds_left: Option<u64>,
+    pub seconds_left: Option<u64>,
 }
 
 impl Tally {
     /// Adds one poll: the table, and the transfers that each source reports.
-    pub(crate) fn add<'a>(
+    pub fn add<'a>(
         &mut self,
         now: Instant,
         table: &Table,
@@ -99,7 +99,7 @@ impl Tally {
     }
 
     /// Whether any copy is moving, including one that has arrived but is not settled in the table yet.
-    pub(crate) fn is_moving(&self) -> bool {
+    pub fn is_moving(&self) -> bool {
         self.copies.values().any(|copy| !copy.is_gone)
     }
 
@@ -109,18 +109,18 @@ impl Tally {
     }
 
     /// Whether the node is the source of an unfinished copy.
-    pub(crate) fn waits_for(&self, node: NodeId) -> bool {
+    pub fn waits_for(&self, node: NodeId) -> bool {
         self.copies.iter().any(|(((from, _), _), copy)| *from == node && !copy.done)
     }
 
     /// Whether the node is the target of an unfinished copy.
-    pub(crate) fn waits_to_reach(&self, node: NodeId) -> bool {
+    pub fn waits_to_reach(&self, node: NodeId) -> bool {
         self.copies.iter().any(|(((_, to), _), copy)| *to == node && !copy.done)
     }
 
     /// How many copies have arrived and how many move, counted as a plan does. A copy that is rebuilt for a dead node
     /// has several sources, each of which counts in [`Sums`]. It has arrived when the last of them is done.
-    pub(crate) fn moves(&self) -> (u64, u64) {
+    pub fn moves(&self) -> (u64, u64) {
         let mut moves = BTreeMap::new();
         for (&((_, to), sector), copy) in &self.copies {
             *moves.entry((to, sector)).or_insert(true) &= copy.done;
@@ -129,7 +129,7 @@ impl Tally {
     }
 
     /// Totals and rates for each pair.
-    pub(crate) fn pairs(&self) -> BTreeMap<Pair, Sums> {
+    pub fn pairs(&self) -> BTreeMap<Pair, Sums> {
         let mut pairs = self.added_up();
         for (pair, sums) in &mut pairs {
             self.measure(sums, |other| other == *pair);
@@ -138,7 +138,7 @@ impl Tally {
     }
 
     /// Totals and rates over all pairs.
-    pub(crate) fn sums(&self) -> Sums {
+    pub fn sums(&self) -> Sums {
         let mut givers: BTreeMap<NodeId, Sums> = BTreeMap::new();
         let mut all = Sums::default();
         for ((from, _), sums) in self.added_up() {
@@ -156,7 +156,7 @@ impl Tally {
     }
 
     /// The overall totals and those of each pair.
-    pub(crate) fn json(&self) -> Map<String, Value> {
+    pub fn json(&self) -> Map<String, Value> {
         let pair = |((from, to), sums): (&Pair, &Sums)| -> Value {
             let mut row = object([("from", from.0.into()), ("to", to.0.into())]);
             row.append(&mut sums.json());
@@ -250,7 +250,7 @@ impl Sums {
     }
 
     /// Progress by keys, or by copies if there are no keys.
-    pub(crate) fn progress_percent(&self) -> u64 {
+    pub fn progress_percent(&self) -> u64 {
         let by_copies = || (self.done * 100).checked_div(self.copies).unwrap_or(100);
         (self.keys * 100).checked_div(self.keys_total).unwrap_or_else(by_copies)
     }

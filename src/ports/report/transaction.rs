@@ -15,16 +15,16 @@ use std::str::FromStr;
 type Fields = Map<String, Value>;
 
 /// Reads a transaction. Each of its three lists may be left out. The error names the item and the field.
-pub(crate) fn parse(json: &Value) -> Result<Transaction, String> {
+pub fn parse(json: &Value) -> Result<Transaction, String> {
     let fields = json.as_object().ok_or("a transaction is an object with compare, then and else")?;
     if let Some(name) = fields.keys().find(|name| !["compare", "then", "else"].contains(&name.as_str())) {
         return Err(format!("there is no field {name:?}: a transaction has compare, then and else"));
     }
-    Ok(Transaction {
-        compare: list(fields, "compare", comparison)?,
-        then: list(fields, "then", op)?,
-        otherwise: list(fields, "else", op)?,
-    })
+    Ok(Transaction::from_parts(
+        list(fields, "compare", comparison)?,
+        list(fields, "then", op)?,
+        list(fields, "else", op)?,
+    ))
 }
 
 fn list<T>(fields: &Fields, name: &str, read: fn(&Fields) -> Result<T, String>) -> Result<Vec<T>, String> {
@@ -62,7 +62,7 @@ fn comparison(fields: &Fields) -> Result<Comparison, String> {
         [_] => Test::Value { relation, value: bytes_of_json(fields, "value")?.into() },
         _ => return Err("it names exactly one of value, version, exists and number".to_owned()),
     };
-    Ok(Comparison { keyspace: keyspace(fields)?, key: bytes_of_json(fields, "key")?.into(), test })
+    Ok(Comparison::from_parts(keyspace(fields)?, bytes_of_json(fields, "key")?.into(), test))
 }
 
 fn op(fields: &Fields) -> Result<Op, String> {
@@ -85,7 +85,7 @@ fn op(fields: &Fields) -> Result<Op, String> {
     };
     refuse_unknown(fields, "op", own)?;
     let key = bytes_of_json(fields, "key")?.into();
-    Ok(Op { keyspace: keyspace(fields)?, key, action: action.transpose()?, ttl_ms })
+    Ok(Op::from_parts(keyspace(fields)?, key, action.transpose()?, ttl_ms))
 }
 
 /// Refuses a field that is neither part of the item's key, nor `head`, nor in `own`.
@@ -117,7 +117,7 @@ pub(crate) fn ttl_ms(fields: &Fields) -> Result<Option<u64>, &'static str> {
 }
 
 /// Whether the comparisons held, and one row for each operation of the chosen branch.
-pub(crate) fn results(transaction: &Transaction, results: &Results) -> Value {
+pub fn results(transaction: &Transaction, results: &Results) -> Value {
     let ops = if results.succeeded { &transaction.then } else { &transaction.otherwise };
     let rows = ops.iter().zip(&results.ops).map(|(op, result)| row(op, result)).collect();
     object([("succeeded", results.succeeded.into()), ("results", rows)]).into()
@@ -149,7 +149,7 @@ fn row(op: &Op, result: &OpResult) -> Value {
 }
 
 /// A prepared transaction that waits for its decision.
-pub(crate) fn in_doubt(prepared: &InDoubt) -> Value {
+pub fn in_doubt(prepared: &InDoubt) -> Value {
     let key = |(keyspace, key): &(String, Bytes)| {
         let mut held = object([("keyspace", keyspace.clone().into())]);
         json_bytes(&mut held, "key", key);

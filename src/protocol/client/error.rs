@@ -49,7 +49,7 @@ pub struct Error {
 
 /// The state of the call that failed. The same refusal means a different error in each.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Intent {
+pub enum Intent {
     /// A call that writes no key.
     Read,
     /// A write of which no attempt can have been applied.
@@ -75,7 +75,8 @@ impl Error {
     }
 
     /// The error for a server's refusal.
-    pub(crate) fn refused(intent: Intent, reason: Reason, by: &Provenance) -> Self {
+    #[doc(hidden)]
+    pub fn refused(intent: Intent, reason: Reason, by: &Provenance) -> Self {
         let kind = match (intent, reason.outcome()) {
             (Intent::WriteMaybeApplied, _) | (Intent::WriteUnapplied, Outcome::Unknown) => ErrorKind::Unknown,
             (Intent::Read, Outcome::Unknown) => ErrorKind::Timeout,
@@ -132,13 +133,15 @@ impl Error {
     }
 
     /// The error for a name that the table lacks.
-    pub(crate) fn no_keyspace(name: &str) -> Self {
+    #[doc(hidden)]
+    pub fn no_keyspace(name: &str) -> Self {
         let text = format!("there is no keyspace {name:?}; see `gtstore keyspace list`");
         Self { reason: Some(Reason::UnknownKeyspace), ..Self::new(ErrorKind::Usage, text) }
     }
 
     /// Whether the same call may succeed a little later.
-    pub(crate) fn may_pass(&self) -> bool {
+    #[doc(hidden)]
+    pub fn may_pass(&self) -> bool {
         match self.kind {
             ErrorKind::Refused | ErrorKind::Usage | ErrorKind::Conflict => false,
             ErrorKind::Failed | ErrorKind::Unknown | ErrorKind::Timeout => {

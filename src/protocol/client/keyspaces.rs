@@ -22,30 +22,34 @@ pub struct KeyspaceInfo {
 
 /// A request for the manager that has passed the table's rules.
 #[derive(Debug)]
-pub(crate) struct KeyspaceCall {
+pub struct KeyspaceCall {
     request: ClientRequest,
     /// The keyspace afterwards, or before its deletion.
     keyspace: KeyspaceInfo,
 }
 
 impl KeyspaceInfo {
-    pub(crate) fn new((id, Keyspace { name, settings }): (KeyspaceId, &Keyspace)) -> Self {
+    #[doc(hidden)]
+    pub fn new((id, Keyspace { name, settings }): (KeyspaceId, &Keyspace)) -> Self {
         Self { id, name: name.clone(), settings: *settings }
     }
 
-    pub(crate) fn named(table: &Table, name: &str) -> Result<Self, Error> {
+    #[doc(hidden)]
+    pub fn named(table: &Table, name: &str) -> Result<Self, Error> {
         table.keyspace(name).map(Self::new).ok_or_else(|| Error::no_keyspace(name))
     }
 }
 
 impl KeyspaceCall {
-    pub(crate) fn create(mut table: Table, name: &str, settings: KeyspaceSettings) -> Result<Self, Error> {
+    /// Creates a keyspace, if `table` allows it.
+    pub fn create(mut table: Table, name: &str, settings: KeyspaceSettings) -> Result<Self, Error> {
         table.create_keyspace(name, settings).map_err(refusal)?;
         let request = ClientRequest::CreateKeyspace { name: name.to_owned(), settings };
         Ok(Self { request, keyspace: KeyspaceInfo::named(&table, name)? })
     }
 
-    pub(crate) fn edit(mut table: Table, name: &str, edit: &Edit) -> Result<Self, Error> {
+    /// Changes a keyspace, if `table` allows it.
+    pub fn edit(mut table: Table, name: &str, edit: &Edit) -> Result<Self, Error> {
         let before = KeyspaceInfo::named(&table, name)?;
         table.edit_keyspace(before.id, edit).map_err(refusal)?;
         let after = table.keyspaces.get(&before.id).filter(|after| !after.is_draining());
@@ -53,12 +57,13 @@ impl KeyspaceCall {
         Ok(Self { request: edit.request(before.id), keyspace: after.unwrap_or(before) })
     }
 
-    pub(crate) fn call(&self) -> Call {
+    /// The call to the manager.
+    pub fn call(&self) -> Call {
         Call::Ask { to: Target::Manager, request: self.request.clone() }
     }
 
     /// Reads the outcome of the [call](Self::call).
-    pub(crate) fn finish(self, outcome: Outcome) -> Result<KeyspaceInfo, Error> {
+    pub fn finish(self, outcome: Outcome) -> Result<KeyspaceInfo, Error> {
         match outcome {
             Ok(Answer::Told(ClientReply::KeyspaceCreated(id))) => Ok(KeyspaceInfo { id, ..self.keyspace }),
             Ok(_) => Err(Error::new(

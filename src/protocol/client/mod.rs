@@ -1,61 +1,26 @@
-//! Reads, writes and administers a cluster.
-//!
-//! | to | use |
-//! |---|---|
-//! | connect, get, put and delete | [`Store`], [`StoreOptions`] |
-//! | encrypt, and log in | [`Credentials`], [`Store::connect_with`] |
-//! | do that from several threads | [`SharedStore`] |
-//! | list keys, or let a value expire | [`Store::keys`], [`Store::with_ttl`] |
-//! | inspect results | [`Entry`], [`Written`], [`Error`] |
-//! | compare and swap, count, or lock, in a strong keyspace | [`Store::execute`], [`Command`], [`Store::lock`] |
-//! | change several keys at once | [`Store::commit`], [`Transaction`], [`Store::transact`] |
-//! | remove keys from every file of every node | [`Store::erase`], [`Receipt`] |
-//! | pipeline mixed calls, or set options for one call | [`Store::submit`], [`Call`], [`Item`] |
-//! | create, change and delete keyspaces | [`Store::create_keyspace`], [`Store::keyspaces`] |
-//! | get the status, change members | [`Store::ask`], [`ClientRequest`] |
-//! | run the client in your own event loop | [`Client`] |
-//!
-//! # Routing, retries and timeouts
-//! - By default the client asks a seed address for contact nodes, and uses the first until it fails. With the
-//!   other kinds of [`Routing`] it fetches the table and sends each request to an owner of the key.
-//! - A write gets an operation id and a stamp when it is first sent. Every attempt carries the same id, stamp and
-//!   context, so that nodes can recognise a repeat.
-//! - A request that is lost with its connection is sent to another node. One that was refused without effect may
-//!   be retried after a pause, within a budget of a tenth of all requests. If a node reaches no quorum, one other
-//!   node is tried at once, whatever the budget. A write is not repeated while its reply may still come.
-//! - In a strong keyspace a repeat is never applied twice. So a write that may have been applied is repeated until
-//!   its outcome is known or its deadline has come, whatever the budget.
-//! - At its deadline a read fails with [`ErrorKind::Timeout`]. A write fails with [`ErrorKind::Failed`] if no
-//!   attempt can have been applied, and with [`ErrorKind::Unknown`] otherwise. Time for which the client itself
-//!   was paused does not count.
+//! The client as a state machine, with the types of its calls and results. `gtstore-client` gives it sockets.
 
 mod entry;
-pub(crate) mod erasure;
+pub mod erasure;
 mod error;
 mod io;
-pub(crate) mod keyspaces;
-pub(crate) mod listing;
+pub mod keyspaces;
+pub mod listing;
 mod machine;
 mod transaction;
 
-#[doc(inline)]
-pub use crate::shell::blocking::{
-    Draft, Keys, Listing, Lock, Owners, SharedStore, Store, StoreOptions, WithTtl,
-};
-#[doc(inline)]
-pub use crate::shell::tls::Credentials;
 pub use entry::{Entry, Lifetime, Written};
 pub use erasure::{ErasedNode, Erasure, ErasureProgress, Receipt};
-pub(crate) use error::Intent;
+pub use error::Intent;
 pub use error::{Error, ErrorKind};
 pub use io::{Answer, Call, CallId, Input, Item, Outcome, Output, Routing, ServerId, Target};
 pub use keyspaces::KeyspaceInfo;
 pub use listing::ListedKey;
 pub use machine::{Client, Options};
-pub(crate) use transaction::mismatch;
+pub use transaction::mismatch;
 
-// Everything that the signatures above use, directly or through fields.
-#[doc(inline)]
+// Former paths, from when this was one crate.
+
 pub use crate::{
     histogram::Histogram,
     machine::Machine,
@@ -79,5 +44,4 @@ pub use crate::{
     wire::hello::Server,
     wire::peer::TimeLeft,
 };
-#[doc(no_inline)]
 pub use bytes::Bytes;

@@ -40,7 +40,8 @@ impl TransactionCall {
 impl Error {
     /// Adds the keyspaces of a transaction to a refusal about one of them. A node's reply does not say which it is.
     /// `transaction` is called only then, and its keys without a keyspace are in `usual`.
-    pub(crate) fn naming_keyspaces(
+    #[doc(hidden)]
+    pub fn naming_keyspaces(
         mut self,
         usual: &str,
         transaction: impl FnOnce() -> Option<Transaction>,
@@ -60,7 +61,8 @@ impl Error {
     }
 
     /// Rewords the unknown outcome of a commit or abort by id, which a read of the keys would not settle.
-    pub(crate) fn of_decision(mut self) -> Self {
+    #[doc(hidden)]
+    pub fn of_decision(mut self) -> Self {
         if self.kind == ErrorKind::Unknown {
             let text = "the decision was not confirmed in time, and may or may not be stored; it is safe to repeat it";
             text.clone_into(&mut self.text);
@@ -128,6 +130,7 @@ impl TransactionReply {
     }
 }
 
-pub(crate) fn mismatch() -> Error {
+/// The error for a reply that does not fit its transaction call.
+pub fn mismatch() -> Error {
     Error::new(ErrorKind::Unknown, "the server's reply does not match the request about a transaction")
 }

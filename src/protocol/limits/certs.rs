@@ -13,10 +13,6 @@ pub const USER_VALID_MS: u64 = 365 * DAY_MS;
 pub const VALID_MS_MIN: u64 = 3000;
 /// A certificate begins this long before it is signed, so that a machine with a slow clock accepts it.
 pub const BACKDATE_MS: u64 = 3_600_000;
-/// Default time in which an invitation must be used: enough to paste it, too short to be found in old notes.
-pub const INVITATION_MS: u64 = 3_600_000;
-/// `health` warns of a certificate with at most this long left. Servers renew ours with 30 days left.
-pub const ENDS_SOON_MS: u64 = 14 * DAY_MS;
 
 /// Holders of certificates, and revocations, that the access list keeps. Each takes about 100 bytes on every server.
 pub const HOLDERS_MAX: usize = 4096;
@@ -25,10 +21,6 @@ pub const HOLDERS_MAX: usize = 4096;
 pub const INVITATIONS_MAX: usize = 1024;
 /// Nodes that one invitation is good for, which leaves room for other invitations.
 pub const INVITED_NODES_MAX: u16 = 256;
-/// Certificates that one user's holder gets in a day. Each costs a sync on every server, and a line in the audit.
-pub const USER_RENEWALS_PER_DAY_MAX: u8 = 20;
-/// Dropped users whose old certificates are remembered as invalid. Beyond this the earliest is forgotten.
-pub const DROPPED_MAX: usize = 4096;
 /// Bytes of a certificate's common name (RFC 5280, `ub-common-name`).
 pub const COMMON_NAME_BYTES_MAX: usize = 64;
 /// Host names and addresses that an administrator gives a certificate, and again those that its server asks for. With
@@ -40,19 +32,3 @@ pub const HOST_BYTES_MAX: usize = 253;
 pub const PUBLIC_KEY_BYTES: usize = 65;
 /// Bytes of a certificate, or of all authorities, as PEM. An RSA authority takes 2 KiB.
 pub const PEM_BYTES_MAX: usize = 64 << 10;
-/// Bytes of an applicant's request: a key, a secret and [`HOSTS_MAX`] names.
-pub const APPLICATION_BYTES_MAX: usize = 8 << 10;
-
-/// Bytes of a file with an invitation, which has about 130.
-pub const INVITATION_FILE_BYTES_MAX: usize = 64 << 10;
-/// Longest lifetime of a server's certificate that Apple's systems accept, in days.
-pub const APPLE_VALID_DAYS_MAX: u64 = 825;
-
-/// Interval at which a server checks whether to renew. It cannot sleep until then, since the clock may be set.
-pub const RENEWAL_LOOK_MS: u64 = 250;
-/// Time for one application: the connection, the handshake and the manager's sync.
-pub const APPLY_WITHIN_MS: u64 = 10_000;
-/// First and longest pause between a server's attempts to get a certificate.
-pub const APPLY_AGAIN_MS: (u64, u64) = (250, 60_000);
-/// Attempts in a row, which outlast a lost reply or a manager's start. A wrong address still shows within seconds.
-pub const APPLY_ATTEMPTS: u32 = 4;

@@ -10,14 +10,6 @@ const _: () = assert!(PART_BYTES_MAX > KEY_BYTES_MAX + 4 && PART_BYTES_MAX + 102
 pub const PARTS_MAX: u16 = 128;
 /// Prefixes of one erasure. Every key that is searched or written meanwhile is compared with each.
 pub const PREFIXES_MAX: usize = 64;
-/// Erasures that a node takes part in at once. Every write is checked against each. Further ones wait.
-pub const ERASURES_MAX: usize = 32;
-/// A node forgets an erasure that has not been asked about for this long, in milliseconds.
-pub const ABANDONED_MS: u64 = 30_000;
-/// Keys that a search looks at in one turn: under half a millisecond of the event loop.
-pub const LOOKS_PER_TURN: usize = 2000;
-/// The pause between two such turns, in milliseconds.
-pub const LOOK_EVERY_MS: u64 = 2;
 /// Keys with a value that a node names in one reply: at most 512 KiB.
 pub const LIVE_KEYS_MAX: usize = 500;
 /// Reads or deletes in flight, as for any batch of the blocking client.
@@ -26,7 +18,6 @@ pub const CALLS_AT_ONCE: usize = 256;
 pub const POLL_MS: (u64, u64) = (20, 200);
 /// The least and the longest pause between two searches, in milliseconds.
 pub const REST_MS: (u64, u64) = (200, 5000);
-const _: () = assert!(4 * REST_MS.1 < ABANDONED_MS);
 /// How long a node may be silent or blocked before the erasure fails, in milliseconds. A restart usually takes less.
 pub const TROUBLE_MS: u64 = 5000;
 /// How long a transaction may stay open, in milliseconds. The leaders' sweep ends all but prepared ones sooner.
@@ -36,5 +27,3 @@ pub const OPEN_TRANSACTION_MS: u64 = 4 * super::STUCK_MS;
 pub const PATIENCE_MS: u64 = 60_000;
 /// How often an erasure goes back to deleting or searching before it fails. Something then keeps writing its keys.
 pub const SETBACKS_MAX: u32 = 20;
-/// Erasures that an HTTP gateway runs or remembers. The oldest finished one makes room.
-pub const HTTP_ERASURES_MAX: usize = 64;

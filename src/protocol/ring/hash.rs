@@ -13,6 +13,7 @@ pub const HASH_SLOTS: u16 = 16384;
 static CRC16: Crc<u16, Table<16>> = Crc::<u16, Table<16>>::new(&CRC_16_XMODEM);
 
 /// The high half of a key's XXH3-64, which orders the keys of a shard in the index and in listings.
+#[inline]
 #[must_use]
 pub fn tag_of(key: &[u8]) -> u32 {
     (XxHash3_64::oneshot(key) >> 32) as u32
@@ -36,6 +37,7 @@ fn tag(key: &[u8]) -> &[u8] {
 }
 
 /// The key's hash slot, 0..16384, as `CLUSTER KEYSLOT` gives it.
+#[inline]
 #[must_use]
 pub fn hash_slot(key: &[u8]) -> u16 {
     CRC16.checksum(tag(key)) % HASH_SLOTS
@@ -53,12 +55,14 @@ pub fn tag_beside(key: &[u8]) -> [u8; 2] {
 
 /// The key's sector of `sectors` (a power of two up to 16384): its hash slot's top bits, so that
 /// a sector is a run of neighbouring hash slots.
+#[inline]
 #[must_use]
 pub fn sector_of(key: &[u8], sectors: usize) -> SectorId {
     sector_of_slot(hash_slot(key), sectors)
 }
 
 /// The sector of `sectors` that a hash slot belongs to.
+#[inline]
 #[must_use]
 pub fn sector_of_slot(slot: u16, sectors: usize) -> SectorId {
     let sector = usize::from(slot) * sectors / usize::from(HASH_SLOTS);

@@ -19,11 +19,13 @@ pub fn new_cluster_id(chance: u128) -> ClusterId {
 }
 
 /// Whether this cluster's key marks include its id.
+#[inline]
 fn marks_contexts(cluster: ClusterId) -> bool {
     cluster == new_cluster_id(cluster.0)
 }
 
 /// A 32-bit hash of cluster, keyspace and key. Two keys collide once in four billion.
+#[inline]
 #[must_use]
 pub fn key_mark(cluster: ClusterId, keyspace: KeyspaceId, key: &[u8]) -> u32 {
     KeyMarks::new(cluster, keyspace).of(key)
@@ -37,6 +39,7 @@ pub struct KeyMarks {
 
 impl KeyMarks {
     /// Prepares the part that all keys share.
+    #[inline]
     #[must_use]
     pub fn new(cluster: ClusterId, keyspace: KeyspaceId) -> Self {
         let of_cluster = if marks_contexts(cluster) { (cluster.0 >> 64) as u64 } else { 0 };
@@ -44,6 +47,7 @@ impl KeyMarks {
     }
 
     /// See [`key_mark`].
+    #[inline]
     #[must_use]
     pub fn of(self, key: &[u8]) -> u32 {
         (XxHash3_64::oneshot_with_seed(self.seed, key) >> 32) as u32

@@ -14,5 +14,5 @@ mod vector;
 
 pub use mark::{KeyMarks, key_mark, new_cluster_id};
 pub use object::{Content, Few, Object, ObjectRef, Replaces, Sibling, SiblingRef};
-pub(crate) use object::{Digest, Parts};
+pub use object::{Digest, Parts};
 pub use vector::{Context, VersionVector};

@@ -28,6 +28,7 @@ impl Clone for VersionVector {
 }
 
 impl From<Dot> for VersionVector {
+    #[inline]
     fn from(dot: Dot) -> Self {
         Self { entries: SmallVec::from_buf_and_len([(dot.actor, dot.seq); INLINE], 1) }
     }
@@ -46,7 +47,8 @@ impl VersionVector {
 
     /// From `count` calls of `next`, which must yield entries in actor order. `None` if a call fails.
     #[inline(always)]
-    pub(crate) fn from_sorted(count: usize, mut next: impl FnMut() -> Option<(Actor, u64)>) -> Option<Self> {
+    #[doc(hidden)]
+    pub fn from_sorted(count: usize, mut next: impl FnMut() -> Option<(Actor, u64)>) -> Option<Self> {
         if count > INLINE {
             let mut entries = Vec::with_capacity(count);
             for _ in 0..count {
@@ -62,6 +64,7 @@ impl VersionVector {
     }
 
     /// Raises the dot's actor to at least the dot's sequence.
+    #[inline]
     pub fn add(&mut self, dot: Dot) {
         match self.entries.iter_mut().find(|entry| entry.0 == dot.actor) {
             Some(entry) => entry.1 = entry.1.max(dot.seq),
@@ -73,11 +76,13 @@ impl VersionVector {
     }
 
     /// Removes all entries.
+    #[inline]
     pub fn clear(&mut self) {
         *self = Self::default();
     }
 
     /// Takes the maximum with `other`, actor by actor.
+    #[inline]
     pub fn join(&mut self, other: &Self) {
         for &(actor, seq) in other.entries() {
             self.add(Dot { actor, seq });
@@ -85,18 +90,21 @@ impl VersionVector {
     }
 
     /// Whether the write named by `dot` is accounted for.
+    #[inline]
     #[must_use]
     pub fn covers(&self, dot: Dot) -> bool {
         self.entries.iter().any(|&(actor, seq)| actor == dot.actor && seq >= dot.seq)
     }
 
     /// The highest sequence of an actor that is accounted for; 0 for none.
+    #[inline]
     #[must_use]
     pub fn seq_of(&self, actor: Actor) -> u64 {
         self.entries.iter().find(|entry| entry.0 == actor).map_or(0, |entry| entry.1)
     }
 
     /// Whether everything `other` accounts for is accounted for here.
+    #[inline]
     #[must_use]
     pub fn descends(&self, other: &Self) -> bool {
         // Both are sorted by actor, so one pass is enough.
@@ -105,12 +113,14 @@ impl VersionVector {
     }
 
     /// The entries, in actor order.
+    #[inline]
     #[must_use]
     pub fn entries(&self) -> &[(Actor, u64)] {
         &self.entries
     }
 
     /// Whether no write is accounted for.
+    #[inline]
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
@@ -136,12 +146,14 @@ pub struct Context {
 
 impl Context {
     /// Whether it covers no write.
+    #[inline]
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.vector.is_empty() && self.own.is_none()
     }
 
     /// Whether it accounts for a write.
+    #[inline]
     #[must_use]
     pub fn covers(&self, dot: Dot) -> bool {
         self.own == Some(dot) || self.vector.covers(dot)

@@ -184,7 +184,7 @@ impl Invited {
 }
 
 /// The form of a certificate's name.
-pub(crate) type Name = Max<COMMON_NAME_BYTES_MAX>;
+pub type Name = Max<COMMON_NAME_BYTES_MAX>;
 type Hosts = List<HOSTS_MAX, Max<HOST_BYTES_MAX>>;
 
 messages! {

@@ -52,25 +52,29 @@ pub struct Writer {
 
 impl Writer {
     /// An empty writer with room for `bytes`.
+    #[inline]
     #[must_use]
     pub fn with_capacity(bytes: usize) -> Self {
         Self { plain: Vec::with_capacity(bytes), ..Self::default() }
     }
 
     /// An empty writer with the buffer of `used`, or with one as large if that is still shared.
-    pub(crate) fn reusing(used: Bytes) -> Self {
+    #[inline]
+    pub fn reusing(used: Bytes) -> Self {
         let mut plain = used.try_into_mut().map_or_else(|used| Vec::with_capacity(used.len()), Vec::from);
         plain.clear();
         Self { plain, ..Self::default() }
     }
 
     /// Bytes written so far.
+    #[inline]
     #[must_use]
     pub fn len(&self) -> usize {
         self.plain.len() + self.shared_bytes
     }
 
     /// Whether nothing was written.
+    #[inline]
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -134,18 +138,21 @@ impl Writer {
     }
 
     /// A length, then the bytes: by reference if there are at least [`SHARED_BYTES_MIN`].
+    #[inline]
     pub fn value(&mut self, value: &Bytes) {
         self.count(value.len());
         self.shared(value);
     }
 
     /// A length and text.
+    #[inline]
     pub fn text(&mut self, text: &str) {
         self.bytes(text.as_bytes());
     }
 
     /// A length and text, cut to at most `max` bytes at a character's end: an explanation that is
     /// too long must not make its message unreadable.
+    #[inline]
     pub fn short_text(&mut self, text: &str, max: usize) {
         let end = (0..=max.min(text.len())).rev().find(|&at| text.is_char_boundary(at)).unwrap_or(0);
         self.text(text.get(..end).unwrap_or_default());
@@ -158,6 +165,7 @@ impl Writer {
     }
 
     /// Raw bytes without a length: by reference if there are at least [`SHARED_BYTES_MIN`].
+    #[inline]
     pub fn shared(&mut self, bytes: &Bytes) {
         if bytes.len() < SHARED_BYTES_MIN {
             self.raw(bytes);
@@ -168,7 +176,7 @@ impl Writer {
     }
 
     /// Appends the contents of `other`. Its shared values stay shared.
-    pub(crate) fn append(&mut self, other: &Self) {
+    pub fn append(&mut self, other: &Self) {
         let before = self.plain.len();
         self.raw(&other.plain);
         self.shared.extend(other.shared.iter().map(|(offset, value)| (before + offset, value.clone())));
@@ -185,6 +193,7 @@ impl Writer {
     }
 
     /// Discards the contents. Keeps the buffer for reuse unless it is large.
+    #[inline]
     pub fn clear(&mut self) {
         if self.plain.capacity() > KEPT_BYTES_MAX {
             self.plain = Vec::new();
@@ -195,12 +204,13 @@ impl Writer {
     }
 
     /// Where the next plain byte goes; with [`patch`](Self::patch), to fill a header in later.
-    pub(crate) fn mark(&self) -> Mark {
+    #[inline]
+    pub fn mark(&self) -> Mark {
         Mark { plain: self.plain.len(), shared: self.shared.len(), total: self.len() }
     }
 
     /// Overwrites plain bytes from a mark on.
-    pub(crate) fn patch<const N: usize>(&mut self, mark: Mark, bytes: &[u8; N]) {
+    pub fn patch<const N: usize>(&mut self, mark: Mark, bytes: &[u8; N]) {
         if let Some(space) = self.plain.get_mut(mark.plain..).and_then(|rest| rest.first_chunk_mut()) {
             *space = *bytes;
         }
@@ -219,11 +229,12 @@ impl Writer {
 
     /// The plain bytes written since a mark, without the first `skip`.
     #[inline]
-    pub(crate) fn plain_since(&self, mark: Mark, skip: usize) -> &[u8] {
+    pub fn plain_since(&self, mark: Mark, skip: usize) -> &[u8] {
         self.plain.get(mark.plain + skip..).unwrap_or_default()
     }
 
     /// The contents as one slice; `None` if they include shared values.
+    #[inline]
     #[must_use]
     pub fn plain(&self) -> Option<&[u8]> {
         self.shared.is_empty().then_some(&self.plain)
@@ -257,6 +268,7 @@ impl Writer {
         all.into()
     }
 
+    #[inline]
     fn take_plain(&mut self) -> Bytes {
         let next = Vec::with_capacity(self.plain.len().min(KEPT_BYTES_MAX));
         std::mem::replace(&mut self.plain, next).into()
@@ -265,11 +277,11 @@ impl Writer {
 
 /// A position in a [`Writer`].
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Mark {
+pub struct Mark {
     plain: usize,
     shared: usize,
     /// Bytes written before it.
-    pub(crate) total: usize,
+    pub total: usize,
 }
 
 /// Reads fields from a body; slices it rather than copying.
@@ -285,12 +297,14 @@ pub type Cursor<'a> = Reader<&'a [u8]>;
 
 impl Reader {
     /// Reads from the start of `body`.
+    #[inline]
     #[must_use]
     pub fn new(body: Bytes) -> Self {
         Self { body, at: 0 }
     }
 
     /// A length of at most `max`, then that many bytes as a slice of the body.
+    #[inline]
     pub fn bytes(&mut self, field: &'static str, max: usize) -> Result<Bytes, DecodeError> {
         let length = self.count(field, max, 1)?;
         let start = self.at;
@@ -299,6 +313,7 @@ impl Reader {
     }
 
     /// A length of at most `max` bytes and UTF-8 text.
+    #[inline]
     pub fn text(&mut self, field: &'static str, max: usize) -> Result<String, DecodeError> {
         let bytes = self.bytes(field, max)?;
         std::str::from_utf8(&bytes).map(str::to_owned).map_err(|_| DecodeError::Invalid(field))
@@ -307,6 +322,7 @@ impl Reader {
 
 impl<'a> Cursor<'a> {
     /// Reads from the start of `body`.
+    #[inline]
     #[must_use]
     pub fn over(body: &'a [u8]) -> Self {
         Self { body, at: 0 }
@@ -324,6 +340,7 @@ impl<'a> Cursor<'a> {
 
 impl<B: Deref<Target = [u8]>> Reader<B> {
     /// Bytes not yet read.
+    #[inline]
     #[must_use]
     pub fn left(&self) -> usize {
         self.body.len().saturating_sub(self.at)
@@ -331,7 +348,7 @@ impl<B: Deref<Target = [u8]>> Reader<B> {
 
     /// The next `N` bytes.
     #[inline]
-    pub(crate) fn fixed<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
+    pub fn fixed<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let taken = self.body.get(self.at..self.at + N).and_then(<[u8]>::first_chunk);
         let taken = *taken.ok_or(DecodeError::Truncated)?;
         self.at += N;

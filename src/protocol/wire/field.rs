@@ -27,7 +27,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 /// A value that can be part of a message, encoded in the given form.
-pub(crate) trait Field<Form = Plain>: Sized {
+pub trait Field<Form = Plain>: Sized {
     /// A lower bound on the encoded size. Lists check their count against it before they allocate.
     const BYTES_MIN: usize;
 
@@ -39,26 +39,26 @@ pub(crate) trait Field<Form = Plain>: Sized {
 }
 
 /// The type's usual encoding.
-pub(crate) struct Plain;
+pub struct Plain;
 /// A string of at most `BYTES` bytes, copied into the output buffer.
-pub(crate) struct Max<const BYTES: usize>;
+pub struct Max<const BYTES: usize>;
 /// A byte string of at most `BYTES` bytes, queued by reference if it is large.
 pub(crate) struct Shared<const BYTES: usize>;
 /// A text that the writer truncates to `BYTES`, so that a long explanation cannot make its message invalid.
-pub(crate) struct Clipped<const BYTES: usize>;
+pub struct Clipped<const BYTES: usize>;
 /// At most `COUNT` items, each in the form `Item`.
-pub(crate) struct List<const COUNT: usize, Item = Plain>(PhantomData<Item>);
+pub struct List<const COUNT: usize, Item = Plain>(PhantomData<Item>);
 /// An `Option` whose value has the form `Inner`.
-pub(crate) struct Optional<Inner>(PhantomData<Inner>);
+pub struct Optional<Inner>(PhantomData<Inner>);
 /// An `Option` that was added to the end of a released message. Without a value the bytes are the released ones.
-pub(crate) struct Trailing<Inner>(PhantomData<Inner>);
+pub struct Trailing<Inner>(PhantomData<Inner>);
 /// An optional number, with `None` written as 0.
-pub(crate) struct NoneIsZero;
+pub struct NoneIsZero;
 /// An optional `u32`, with `None` written as `u32::MAX`.
 pub(crate) struct NoneIsMax;
 
 /// [`Field::BYTES_MIN`] of the struct field that the accessor returns. Spares layouts from repeating types.
-pub(crate) const fn bytes_min<Form, S, T: Field<Form>>(_accessor: fn(&S) -> &T) -> usize {
+pub const fn bytes_min<Form, S, T: Field<Form>>(_accessor: fn(&S) -> &T) -> usize {
     T::BYTES_MIN
 }
 

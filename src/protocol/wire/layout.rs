@@ -10,6 +10,7 @@
 ///     ContactInfo { client_number, stamp, nodes: List<MEMBERS_MAX, (Plain, Max<ADDR_BYTES_MAX>)> }
 /// }
 /// ```
+#[macro_export]
 macro_rules! structs {
     ($($type:ident { $($field:ident $(: $form:ty)?),* $(,)? })*) => {$(
         const _: () = {
@@ -44,6 +45,7 @@ macro_rules! structs {
 ///     ClusterCommand, "command" { 1 => Plan, 2 => Stage(change), 4 => Apply { epoch } }
 /// }
 /// ```
+#[macro_export]
 macro_rules! enums {
     ($($type:ident, $name:literal {
         $($tag:literal => $variant:ident $({ $($named:tt)* })? $(($($unnamed:tt)*))?),* $(,)?
@@ -91,10 +93,11 @@ macro_rules! enums {
 ///     }
 /// }
 /// ```
-/// - `as NAME` also defines the kind as a `pub(crate)` constant.
+/// - `as NAME` also defines the kind as a public constant.
 /// - `..Variant(Family)` includes another family, which has its own table and keeps its kinds. Nesting adds no
 ///   bytes. These rows come last.
 /// - A variant can have two kinds: end its first row with `if condition`, as in a `match`.
+#[macro_export]
 macro_rules! messages {
     ($($type:ident {
         $($kind:literal $(as $constant:ident)? =>
@@ -102,8 +105,8 @@ macro_rules! messages {
         $(..$nested:ident($family:ty),)*
     })*) => {$(
         $($(
-            #[cfg_attr(not(feature = "tools"), allow(dead_code, reason = "the simulator names most kinds"))]
-            pub(crate) const $constant: u8 = $kind;
+            #[doc = concat!("The kind of `", stringify!($variant), "`.")]
+            pub const $constant: u8 = $kind;
         )?)*
 
         #[allow(unused_variables, unused_imports, reason = "which are used depends on the rows")]
@@ -116,7 +119,7 @@ macro_rules! messages {
             impl $type {
                 /// How many rows have this kind, those of included families too.
                 #[inline]
-                pub(crate) const fn rows_of(kind: u8) -> u8 {
+                pub const fn rows_of(kind: u8) -> u8 {
                     0 $(+ (kind == $kind) as u8)* $(+ <$family>::rows_of(kind))*
                 }
 
@@ -146,6 +149,7 @@ macro_rules! messages {
                     }
                 }
 
+                #[inline]
                 fn encode(&self, out: &mut Writer) {
                     match self {
                         $(variant!(bind $variant $({ $($named)* })? $(($($unnamed)*))?) $(if $guard)? => {
@@ -155,6 +159,7 @@ macro_rules! messages {
                     }
                 }
 
+                #[inline]
                 fn decode(kind: u8, body: bytes::Bytes) -> Result<Self, DecodeError> {
                     let mut reader = Reader::new(body);
                     let message = Self::read_body(kind, &mut reader)?;
@@ -167,6 +172,7 @@ macro_rules! messages {
 }
 
 /// Expands one row of a table into a pattern (`bind`), statements (`write`) or a constructor (`read`).
+#[macro_export]
 macro_rules! variant {
     (bind $variant:ident $({ $($field:ident $(: $form:ty)?),* $(,)? })? $(($only:ident $(: $its_form:ty)?))?) => {
         Self::$variant $({ $($field),* })? $(($only))?
@@ -184,6 +190,7 @@ macro_rules! variant {
 }
 
 /// The given form, or `Plain` if none is given.
+#[macro_export]
 macro_rules! form {
     () => {
         $crate::wire::field::Plain
@@ -193,7 +200,7 @@ macro_rules! form {
     };
 }
 
-pub(crate) use {enums, form, messages, structs, variant};
+pub use {enums, form, messages, structs, variant};
 
 #[cfg(test)]
 mod tests {

@@ -196,7 +196,6 @@ structs! {
 }
 
 /// The kinds of messages that carry a table or changes to one.
-#[cfg(feature = "tools")]
 pub(super) const TABLE_KINDS: [u8; 3] = [NODE_TABLE, TABLE, CHANGES];
 
 /// The form of a node's address: printable text.

@@ -18,10 +18,10 @@ mod changes;
 pub mod client;
 pub mod codec;
 pub mod erasure;
-pub(crate) mod field;
+pub mod field;
 pub mod frame;
 pub mod hello;
-pub(crate) mod layout;
+pub mod layout;
 pub mod local;
 pub mod manager;
 mod object;
@@ -51,16 +51,15 @@ pub trait Message: Sized + std::fmt::Debug {
 }
 
 /// Whether messages of this kind carry a table, or changes to one, between servers.
-#[cfg(feature = "tools")]
 #[must_use]
-pub(crate) fn tells_table(kind: u8) -> bool {
+pub fn tells_table(kind: u8) -> bool {
     peer::TABLE_KINDS.contains(&kind) || manager::TABLE_KINDS.contains(&kind)
 }
 
 pub use backlog::Backlog;
 pub use changes::{changed_table, table_sum};
 pub use frame::pack;
-pub(crate) use object::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};
+pub use object::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};
 pub use object::{decode_context, decode_object, encode_context, encode_object, object_bytes};
 pub use revisions::client_table;
 pub use self_report::{Condition, SelfReport, Shards};

@@ -15,7 +15,7 @@ const SIBLING_BYTES_MIN: usize = 16 + 8 + 1;
 const SEQ_MAX: u64 = u64::MAX / 2;
 
 /// The first byte of the log record of a merge.
-pub(crate) const MERGE: u8 = 1;
+pub const MERGE: u8 = 1;
 
 const HAS_VALUE: u8 = 1;
 const HAS_EXPIRY: u8 = 2;
@@ -38,7 +38,7 @@ pub(super) fn dot_bytes(dot: Dot) -> [u8; 16] {
 
 /// Reads a dot.
 #[inline(always)]
-pub(crate) fn decode_dot(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Result<Dot, DecodeError> {
+pub fn decode_dot(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Result<Dot, DecodeError> {
     let [a, b, c, d, e, f, g, h, seq @ ..] = reader.fixed::<16>()?;
     let (node, incarnation) = (u32::from_le_bytes([a, b, c, d]), u32::from_le_bytes([e, f, g, h]));
     let actor = Actor { node: NodeId(node), incarnation: Incarnation(incarnation) };
@@ -53,10 +53,9 @@ fn encode_vector(vector: &VersionVector, out: &mut Writer) {
     }
 }
 
+/// Reads a version vector.
 #[inline(always)]
-pub(crate) fn decode_vector(
-    reader: &mut Reader<impl Deref<Target = [u8]>>,
-) -> Result<VersionVector, DecodeError> {
+pub fn decode_vector(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Result<VersionVector, DecodeError> {
     let count = reader.count("version vector", ACTORS_MAX, ENTRY_BYTES)?;
     // Sequences start at 1, because digests use a zero dot to separate the context from the siblings.
     let entry = || decode_dot(reader).ok().filter(is_issuable).map(|dot| (dot.actor, dot.seq));
@@ -69,6 +68,7 @@ pub(crate) fn decode_vector(
     Ok(vector)
 }
 
+#[inline]
 fn is_issuable(dot: &Dot) -> bool {
     (1..=SEQ_MAX).contains(&dot.seq)
 }
@@ -87,10 +87,12 @@ pub fn encode_context(context: &Context, out: &mut Writer) {
 ///
 /// # Errors
 /// Truncated, over a cap, or out of order.
+#[inline]
 pub fn decode_context(reader: &mut Reader) -> Result<Context, DecodeError> {
     read_context(reader)
 }
 
+#[inline]
 pub(super) fn read_context(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Result<Context, DecodeError> {
     let (key_mark, stamp) = (reader.u32()?, Stamp(reader.u64()?));
     let vector = decode_vector(reader)?;
@@ -101,6 +103,7 @@ pub(super) fn read_context(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Re
     Ok(Context { vector, own, stamp, key_mark })
 }
 
+#[inline]
 fn encode_sibling(sibling: &Sibling, out: &mut Writer) {
     encode_sibling_head(&sibling.borrowed(), out);
     if let Content::Value(value) = &sibling.content {
@@ -124,7 +127,9 @@ fn encode_sibling_head(sibling: &SiblingRef<'_>, out: &mut Writer) {
     }
 }
 
-pub(crate) fn decode_sibling(reader: &mut Reader) -> Result<Sibling, DecodeError> {
+/// Reads one sibling with its value.
+#[inline]
+pub fn decode_sibling(reader: &mut Reader) -> Result<Sibling, DecodeError> {
     let head = decode_sibling_head(reader)?;
     let value = if head.content { Some(reader.bytes("value", STORED_VALUE_BYTES_MAX)?) } else { None };
     Ok(head.with(value.map_or(Content::Tombstone, Content::Value)))
@@ -132,7 +137,7 @@ pub(crate) fn decode_sibling(reader: &mut Reader) -> Result<Sibling, DecodeError
 
 /// Reads a sibling, and borrows its value.
 #[inline(always)]
-pub(crate) fn read_sibling<'a>(cursor: &mut Cursor<'a>) -> Result<SiblingRef<'a>, DecodeError> {
+pub fn read_sibling<'a>(cursor: &mut Cursor<'a>) -> Result<SiblingRef<'a>, DecodeError> {
     let head = decode_sibling_head(cursor)?;
     Ok(head.with(if head.content { Some(cursor.slice("value", STORED_VALUE_BYTES_MAX)?) } else { None }))
 }
@@ -155,7 +160,7 @@ fn decode_sibling_head(reader: &mut Reader<impl Deref<Target = [u8]>>) -> Result
 
 /// Appends the body of the log record of a merge: the siblings that stay by their dots, and the new ones whole.
 #[inline(always)]
-pub(crate) fn encode_merge<'a>(
+pub fn encode_merge<'a>(
     key: &[u8],
     context: &VersionVector,
     kept: impl Iterator<Item = Dot> + Clone,
@@ -229,6 +234,7 @@ pub fn decode_object(reader: &mut Reader) -> Result<Object, DecodeError> {
 }
 
 /// Bytes that an object takes as [`encode_object`] writes it, within a few per sibling.
+#[inline]
 #[must_use]
 pub fn object_bytes(object: &Object) -> usize {
     8 + object.context().entries().len() * ENTRY_BYTES

@@ -1,16 +1,16 @@
 //! Whether a server lets anybody in beyond loopback. `--open` says that this is meant.
 
-use crate::access::{AccessList, Mode};
+use gtstore_cluster::access::{AccessList, Mode};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// The address at which other machines can reach a server, unless `--open` was given.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::shell) struct Exposure(Option<SocketAddr>);
+pub(crate) struct Exposure(Option<SocketAddr>);
 
 impl Exposure {
     /// The exposure of a server that listens on these addresses.
-    pub(in crate::shell) fn new(is_meant: bool, bound: impl IntoIterator<Item = SocketAddr>) -> Self {
+    pub(crate) fn new(is_meant: bool, bound: impl IntoIterator<Item = SocketAddr>) -> Self {
         Self(bound.into_iter().find(|addr| !is_meant && !addr.ip().to_canonical().is_loopback()))
     }
 

@@ -2,9 +2,9 @@
 //!
 //! It is replaced whole: written beside the old one, synced, and renamed. A running server does that on a thread.
 
-use crate::access::AccessList;
 use crate::limits::MANAGER_BODY_BYTES_MAX;
 use crate::shell::whole_file;
+use gtstore_cluster::access::AccessList;
 use mio::Waker;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

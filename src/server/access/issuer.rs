@@ -4,12 +4,6 @@
 //! an application. It has checked the right of every other request.
 
 use super::manager::{ManagerAccess, Then};
-use crate::access::admin::{AccessReply, Refusal};
-use crate::access::audit::Entry;
-use crate::access::caller::Caller;
-use crate::access::certs::Grant;
-use crate::access::registry::{AWAITED, NO_USERS};
-use crate::access::{AccessList, Version};
 use crate::certificate::{Certificate, Holder};
 use crate::shell::audit;
 use crate::shell::certs::{ADMIN_FOLDER, Authority, certificate_in};
@@ -21,6 +15,12 @@ use crate::wire::Message;
 use crate::wire::certs::{Application, Applying, CertsRequest};
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
+use gtstore_cluster::access::admin::{AccessReply, Refusal};
+use gtstore_cluster::access::audit::Entry;
+use gtstore_cluster::access::caller::Caller;
+use gtstore_cluster::access::certs::Grant;
+use gtstore_cluster::access::registry::{AWAITED, NO_USERS};
+use gtstore_cluster::access::{AccessList, Version};
 use std::sync::Arc;
 
 impl ManagerAccess {
@@ -28,7 +28,7 @@ impl ManagerAccess {
     ///
     /// # Errors
     /// The frame is no application.
-    pub(in crate::shell) fn hear_applicant(
+    pub(crate) fn hear_applicant(
         &mut self,
         net: &mut Net,
         now: Now,

@@ -2,14 +2,6 @@
 
 use super::file::ListFile;
 use super::{Exposure, is_certified};
-use crate::access::admin::{AccessReply, Change, Reach, Refusal, Standing};
-use crate::access::audit::Entry;
-use crate::access::caller::Caller;
-use crate::access::file::Start;
-use crate::access::names::{self, NodeName};
-use crate::access::registry::{AWAITED, Input, Origin, Output, Registry};
-use crate::access::sync::ToManager;
-use crate::access::{AccessList, Mode, Version};
 use crate::limits::access::NAME_AGAIN_MS;
 use crate::limits::certs::COMMON_NAME_BYTES_MAX;
 use crate::mutant::Planted;
@@ -20,15 +12,23 @@ use crate::types::{ConnId, Epoch, Instant, NodeId, Now, RequestId};
 use crate::wire::Message;
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
+use gtstore_cluster::access::admin::{AccessReply, Change, Reach, Refusal, Standing};
+use gtstore_cluster::access::audit::Entry;
+use gtstore_cluster::access::caller::Caller;
+use gtstore_cluster::access::file::Start;
+use gtstore_cluster::access::names::{self, NodeName};
+use gtstore_cluster::access::registry::{AWAITED, Input, Origin, Output, Registry};
+use gtstore_cluster::access::sync::ToManager;
+use gtstore_cluster::access::{AccessList, Mode, Version};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
 /// What is done once a change is durable in this version, or has failed.
-pub(in crate::shell) type Then = Box<dyn FnOnce(&mut Net, Result<Version, Refusal>)>;
+pub(crate) type Then = Box<dyn FnOnce(&mut Net, Result<Version, Refusal>)>;
 
 /// The access list of the manager.
-pub(in crate::shell) struct ManagerAccess {
+pub(crate) struct ManagerAccess {
     registry: Registry<Then>,
     file: ListFile,
     exposure: Exposure,
@@ -44,7 +44,7 @@ pub(in crate::shell) struct ManagerAccess {
 
 impl ManagerAccess {
     /// Reads the list in a data directory, or makes the first one.
-    pub(in crate::shell) fn start(
+    pub(crate) fn start(
         dir: &Path,
         net: &Net,
         table: &Table,
@@ -88,17 +88,17 @@ impl ManagerAccess {
     }
 
     /// A node has connected.
-    pub(in crate::shell) fn opened(&mut self, net: &mut Net, now: Instant, conn: ConnId) {
+    pub(crate) fn opened(&mut self, net: &mut Net, now: Instant, conn: ConnId) {
         self.handle(net, now, Input::Opened { conn, is_certified: is_certified(net, conn) });
     }
 
     /// Whether a node's frame is for [`hear`](Self::hear).
-    pub(in crate::shell) fn takes(frame: &Frame) -> bool {
+    pub(crate) fn takes(frame: &Frame) -> bool {
         ToManager::rows_of(frame.kind) > 0
     }
 
     /// Handles a frame from a node.
-    pub(in crate::shell) fn hear(
+    pub(crate) fn hear(
         &mut self,
         net: &mut Net,
         now: Instant,
@@ -110,7 +110,7 @@ impl ManagerAccess {
     }
 
     /// Handles the end of a write, and a new table. Called in every turn. Returns whether a new list is in force.
-    pub(in crate::shell) fn tick(&mut self, net: &mut Net, now: Instant, table: &Table) -> bool {
+    pub(crate) fn tick(&mut self, net: &mut Net, now: Instant, table: &Table) -> bool {
         if std::mem::replace(&mut self.epoch, table.epoch) != table.epoch {
             self.hosts = hosts(table);
             self.handle(net, now, Input::Members(members(table)));
@@ -123,7 +123,7 @@ impl ManagerAccess {
     }
 
     /// Feeds the registry one input, and executes its outputs.
-    pub(in crate::shell) fn handle(&mut self, net: &mut Net, now: Instant, input: Input) {
+    pub(crate) fn handle(&mut self, net: &mut Net, now: Instant, input: Input) {
         if let Input::Joined(conn, node) = input {
             self.note_name(net, now, conn, node);
         }
@@ -136,7 +136,7 @@ impl ManagerAccess {
     ///
     /// # Errors
     /// The refusal of `edit`, or why the list cannot be changed now. The list is then unchanged.
-    pub(in crate::shell) fn change(
+    pub(crate) fn change(
         &mut self,
         net: &mut Net,
         now: Instant,
@@ -180,7 +180,7 @@ impl ManagerAccess {
     }
 
     /// The list in force.
-    pub(in crate::shell) fn list(&self) -> &Arc<AccessList> {
+    pub(crate) fn list(&self) -> &Arc<AccessList> {
         self.registry.list()
     }
 
@@ -192,12 +192,12 @@ impl ManagerAccess {
     }
 
     /// Which list each member holds.
-    pub(in crate::shell) fn standing(&self) -> Standing {
+    pub(crate) fn standing(&self) -> Standing {
         self.registry.standing()
     }
 
     /// Whether anybody beyond loopback gets in, and that is not known to be meant.
-    pub(in crate::shell) fn is_exposed(&self) -> bool {
+    pub(crate) fn is_exposed(&self) -> bool {
         self.exposure.is_exposed(self.list().mode)
     }
 

@@ -2,21 +2,21 @@
 
 use super::file::ListFile;
 use super::{Exposure, is_certified};
-use crate::access::AccessList;
-use crate::access::copy::{Input, NodeCopy, Output};
-use crate::access::sync::ToNode;
 use crate::mutant::Planted;
 use crate::shell::net::Net;
 use crate::types::{ClusterId, ConnId, Instant, RequestId};
 use crate::wire::Message;
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
+use gtstore_cluster::access::AccessList;
+use gtstore_cluster::access::copy::{Input, NodeCopy, Output};
+use gtstore_cluster::access::sync::ToNode;
 use std::path::Path;
 use std::sync::Arc;
 
 /// The access list of a storage node.
 #[derive(Debug)]
-pub(in crate::shell) struct NodeAccess {
+pub(crate) struct NodeAccess {
     copy: NodeCopy,
     file: ListFile,
     exposure: Exposure,
@@ -26,7 +26,7 @@ pub(in crate::shell) struct NodeAccess {
 
 impl NodeAccess {
     /// Reads the list in a data directory.
-    pub(in crate::shell) fn start(dir: &Path, net: &Net, exposure: Exposure) -> Result<Self, String> {
+    pub(crate) fn start(dir: &Path, net: &Net, exposure: Exposure) -> Result<Self, String> {
         let file = ListFile::new(dir, net.waker());
         let list = AccessList::for_node(file.read()?, net.tls().is_some())?;
         if list.is_awaited() {
@@ -37,13 +37,7 @@ impl NodeAccess {
     }
 
     /// The link to the manager has come up.
-    pub(in crate::shell) fn linked(
-        &mut self,
-        net: &mut Net,
-        now: Instant,
-        conn: ConnId,
-        cluster_id: ClusterId,
-    ) {
+    pub(crate) fn linked(&mut self, net: &mut Net, now: Instant, conn: ConnId, cluster_id: ClusterId) {
         self.link = Some(conn).filter(|&conn| is_certified(net, conn));
         if self.link.is_some() {
             self.handle(net, now, Input::Linked(cluster_id));
@@ -51,24 +45,19 @@ impl NodeAccess {
     }
 
     /// Whether a frame is for [`hear`](Self::hear).
-    pub(in crate::shell) fn takes(&self, conn: ConnId, frame: &Frame) -> bool {
+    pub(crate) fn takes(&self, conn: ConnId, frame: &Frame) -> bool {
         self.link == Some(conn) && ToNode::rows_of(frame.kind) > 0
     }
 
     /// Handles a frame from the manager. Returns whether a new list is in force.
-    pub(in crate::shell) fn hear(
-        &mut self,
-        net: &mut Net,
-        now: Instant,
-        frame: Frame,
-    ) -> Result<bool, DecodeError> {
+    pub(crate) fn hear(&mut self, net: &mut Net, now: Instant, frame: Frame) -> Result<bool, DecodeError> {
         let before = Arc::clone(self.list());
         self.handle(net, now, Input::Manager(ToNode::decode(frame.kind, frame.body)?));
         Ok(self.exposure.note_change(&before, self.list()))
     }
 
     /// Handles the end of a write, and the deadline. Called in every turn.
-    pub(in crate::shell) fn tick(&mut self, net: &mut Net, now: Instant) {
+    pub(crate) fn tick(&mut self, net: &mut Net, now: Instant) {
         if let Some(outcome) = self.file.outcome() {
             self.handle(net, now, Input::Stored(outcome.is_ok()));
         } else if self.deadline().is_some_and(|due| due <= now) {
@@ -77,16 +66,16 @@ impl NodeAccess {
     }
 
     /// The list in force.
-    pub(in crate::shell) fn list(&self) -> &Arc<AccessList> {
+    pub(crate) fn list(&self) -> &Arc<AccessList> {
         self.copy.list()
     }
 
     /// Whether anybody beyond loopback gets in, and that is not known to be meant.
-    pub(in crate::shell) fn is_exposed(&self) -> bool {
+    pub(crate) fn is_exposed(&self) -> bool {
         self.exposure.is_exposed(self.list().mode)
     }
 
-    pub(in crate::shell) fn deadline(&self) -> Option<Instant> {
+    pub(crate) fn deadline(&self) -> Option<Instant> {
         self.copy.deadline()
     }
 

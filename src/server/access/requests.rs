@@ -2,15 +2,6 @@
 
 use super::manager::ManagerAccess;
 use super::node::NodeAccess;
-use crate::access::admin::{
-    AccessReply, AccessRequest, CallerInfo, Change, Posture, Refusal, Report, UserEdit,
-};
-use crate::access::caller::Caller;
-use crate::access::certs::{Concern, Expiry};
-use crate::access::lately::Unready;
-use crate::access::names::NodeName;
-use crate::access::registry::NO_USERS;
-use crate::access::{Mode, PasswordHash};
 use crate::limits::access::CLIENT_SEEN_LATELY_MS;
 use crate::shell::door::Door;
 use crate::shell::net::Net;
@@ -19,10 +10,19 @@ use crate::types::{ConnId, Instant, NodeId, Now, RequestId};
 use crate::wire::certs::CertsRequest;
 use crate::wire::client::ClientRequest;
 use crate::wire::codec::DecodeError;
+use gtstore_cluster::access::admin::{
+    AccessReply, AccessRequest, CallerInfo, Change, Posture, Refusal, Report, UserEdit,
+};
+use gtstore_cluster::access::caller::Caller;
+use gtstore_cluster::access::certs::{Concern, Expiry};
+use gtstore_cluster::access::lately::Unready;
+use gtstore_cluster::access::names::NodeName;
+use gtstore_cluster::access::registry::NO_USERS;
+use gtstore_cluster::access::{Mode, PasswordHash};
 use std::sync::Arc;
 
 /// A request, and what the door knows about it.
-pub(in crate::shell) struct Asked {
+pub(crate) struct Asked {
     conn: ConnId,
     id: RequestId,
     request: Result<AccessRequest, DecodeError>,
@@ -40,7 +40,7 @@ pub(in crate::shell) struct Asked {
 
 impl Asked {
     /// The request that a client's message carries, if it carries one.
-    pub(in crate::shell) fn of(
+    pub(crate) fn of(
         door: &Door,
         net: &Net,
         now: Now,
@@ -105,7 +105,7 @@ impl Asked {
 
 impl NodeAccess {
     /// The reply to a request.
-    pub(in crate::shell) fn answer(&self, asked: &Asked) -> AccessReply {
+    pub(crate) fn answer(&self, asked: &Asked) -> AccessReply {
         let elsewhere =
             |_| AccessReply::Refused(Refusal::Failed("only the manager answers this request".to_owned()));
         asked
@@ -116,7 +116,7 @@ impl NodeAccess {
 
 impl ManagerAccess {
     /// The reply to a request; `None` if it is sent later, once a change is durable.
-    pub(in crate::shell) fn answer(&mut self, net: &mut Net, now: Now, asked: &Asked) -> Option<AccessReply> {
+    pub(crate) fn answer(&mut self, net: &mut Net, now: Now, asked: &Asked) -> Option<AccessReply> {
         let list = Arc::clone(self.list());
         let request = match asked.common(list.mode, self.is_exposed(), || self.names()) {
             Ok(reply) => return Some(reply),

@@ -5,19 +5,19 @@
 use super::authority::AUTHORITY_KEY_FILE;
 use super::folder::{Folder, mend, parse};
 use super::hosts::{machine, own_hosts};
-use crate::access::certs::Invitation;
-use crate::access::names::{is_loopback, name_at};
 use crate::certificate::Certificate;
-use crate::client::Credentials;
 use crate::limits::certs::{APPLY_AGAIN_MS, APPLY_ATTEMPTS, APPLY_WITHIN_MS, INVITATION_FILE_BYTES_MAX};
 use crate::shell::clock;
 use crate::shell::net::{Net, NetEvent};
+use crate::shell::tls::Credentials;
 use crate::shell::whole_file;
 use crate::text::utc;
 use crate::types::{ClusterId, Incarnation, RequestId};
 use crate::wire::Message;
 use crate::wire::certs::{Application, Applying};
 use crate::wire::hello::{Hello, Role};
+use gtstore_cluster::access::certs::Invitation;
+use gtstore_cluster::access::names::{is_loopback, name_at};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -42,7 +42,7 @@ pub fn given_invitation() -> Result<Option<Invitation>, String> {
 }
 
 /// The invitation in a file.
-pub(in crate::shell) fn invitation_in(path: &Path) -> Result<Invitation, String> {
+pub(crate) fn invitation_in(path: &Path) -> Result<Invitation, String> {
     let failed =
         |why: &dyn std::fmt::Display| format!("cannot read the invitation in {}: {why}", path.display());
     let bytes = whole_file::read_any(path, INVITATION_FILE_BYTES_MAX).map_err(|error| failed(&error))?;
@@ -52,7 +52,7 @@ pub(in crate::shell) fn invitation_in(path: &Path) -> Result<Invitation, String>
 /// Joins as a node. An invitation that has filled the folder before is not used again, so it may stay
 /// in a service's configuration. One for several nodes is used only while there is no certificate that is still valid,
 /// and the node is then named after `addr`, which it advertises.
-pub(in crate::shell) fn join_once(
+pub(crate) fn join_once(
     dir: &Path,
     invitation: &Invitation,
     managers: &[String],

@@ -1,13 +1,13 @@
 //! The authority's key, and the certificates that it signs. The key is read for each use, and never sent.
 
 use super::folder::{key_in, parse, read, write};
-use crate::access::certs::Grant;
 use crate::certificate::{Certificate, Fingerprint, MEMBER_NAME};
 use crate::limits::certs::{AUTHORITY_VALID_MS, BACKDATE_MS, PUBLIC_KEY_BYTES};
 use crate::shell::random;
 use crate::shell::tls::CA_FILE;
 use crate::text::hex;
 use crate::types::WallMs;
+use gtstore_cluster::access::certs::Grant;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SignatureAlgorithm,
@@ -19,12 +19,12 @@ use time::OffsetDateTime;
 pub const AUTHORITY_KEY_FILE: &str = "ca-key.pem";
 
 /// An authority that `certs init` has made.
-pub(in crate::shell) struct Authority {
+pub(crate) struct Authority {
     issuer: Issuer<'static, KeyPair>,
     /// Its own certificate.
-    pub(in crate::shell) certificate: Certificate,
+    pub(crate) certificate: Certificate,
     /// The whole `ca.pem`, which has a second authority while one replaces the other.
-    pub(in crate::shell) trusted: String,
+    pub(crate) trusted: String,
 }
 
 impl Authority {
@@ -58,7 +58,7 @@ impl Authority {
     }
 
     /// Reads the authority of a folder.
-    pub(in crate::shell) fn load(dir: &Path) -> Result<Self, String> {
+    pub(crate) fn load(dir: &Path) -> Result<Self, String> {
         let (key_path, ca_path) = (dir.join(AUTHORITY_KEY_FILE), dir.join(CA_FILE));
         if !key_path.exists() {
             return Err(format!(
@@ -78,12 +78,7 @@ impl Authority {
     }
 
     /// Signs a certificate for a P-256 public key, and returns it as PEM.
-    pub(in crate::shell) fn sign(
-        &self,
-        grant: &Grant,
-        public_key: &[u8],
-        now: WallMs,
-    ) -> Result<String, String> {
+    pub(crate) fn sign(&self, grant: &Grant, public_key: &[u8], now: WallMs) -> Result<String, String> {
         const UNCOMPRESSED: u8 = 4;
         if public_key.len() != PUBLIC_KEY_BYTES || public_key.first() != Some(&UNCOMPRESSED) {
             return Err("the public key is not one of P-256".to_owned());

@@ -100,7 +100,7 @@ pub(super) fn key_in(path: &Path) -> Result<KeyPair, String> {
 }
 
 /// Finishes a replacement that was cut off, and otherwise touches nothing.
-pub(in crate::shell) fn mend(dir: &Path) -> Result<(), String> {
+pub(crate) fn mend(dir: &Path) -> Result<(), String> {
     if dir.join(NEXT_CERT_FILE).exists() { Folder::open(dir).map(drop) } else { Ok(()) }
 }
 

@@ -1,12 +1,12 @@
 //! The names and addresses that a server asks to have in its certificate.
 
-use crate::access::certs::check_host;
 use crate::limits::certs::HOSTS_MAX;
 use crate::text::host_of;
+use gtstore_cluster::access::certs::check_host;
 use std::net::IpAddr;
 
 /// The hosts of the addresses that a server hands out, each `HOST[:PORT]`, as a certificate spells them.
-pub(in crate::shell) fn hosts_of(addrs: impl IntoIterator<Item = String>) -> Vec<String> {
+pub(crate) fn hosts_of(addrs: impl IntoIterator<Item = String>) -> Vec<String> {
     let host = |addr: String| {
         let host = host_of(&addr).trim_matches(['[', ']']).trim_end_matches('.');
         match host.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
@@ -27,7 +27,7 @@ pub(super) fn own_hosts(wanted: &[String]) -> Vec<String> {
 }
 
 /// This machine's own name; empty if it is not known.
-pub(in crate::shell) fn machine() -> String {
+pub(crate) fn machine() -> String {
     std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_lowercase()
 }
 

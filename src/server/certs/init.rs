@@ -3,7 +3,6 @@
 use super::authority::{AUTHORITY_KEY_FILE, Authority};
 use super::folder::{Folder, certificate_in, mend};
 use super::hosts::own_hosts;
-use crate::access::certs::{Grant, is_near};
 use crate::certificate::{Certificate, Holder};
 use crate::limits::certs::{HOSTS_MAX, MEMBER_VALID_MS, USER_VALID_MS};
 use crate::shell::clock;
@@ -11,6 +10,7 @@ use crate::shell::random;
 use crate::shell::tls::{CA_FILE, CERT_FILE, KEY_FILE, locate};
 use crate::types::WallMs;
 use crate::wire::certs::Terms;
+use gtstore_cluster::access::certs::{Grant, is_near};
 use std::path::{Path, PathBuf};
 
 /// The first administrator's name, and that of its folder inside the manager's.
@@ -66,7 +66,7 @@ pub fn init(dir: &Path, hosts: &[String], admin: bool) -> Result<Vec<(PathBuf, C
 
 /// Readies the manager's folder before it listens. If the manager signs, its certificate is then within its dates and
 /// names `hosts`.
-pub(in crate::shell) fn prepare_manager(dir: &Path, hosts: &[String]) -> Result<(), String> {
+pub(crate) fn prepare_manager(dir: &Path, hosts: &[String]) -> Result<(), String> {
     mend(dir)?;
     let is_lacking = |old: Certificate| {
         old.holder.is_some()

@@ -1,4 +1,4 @@
-//! The cluster's own certificate authority. Its rules are in [`access::certs`](crate::access::certs).
+//! The cluster's own certificate authority. Its rules are in [`access::certs`](gtstore_cluster::access::certs).
 //!
 //! | module | owns |
 //! |---|---|

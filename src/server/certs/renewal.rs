@@ -7,20 +7,20 @@ use super::applicant::renew_by;
 use super::authority::AUTHORITY_KEY_FILE;
 use super::hosts::own_hosts;
 use super::init::sign_own;
-use crate::access::AccessList;
-use crate::access::certs::Grant;
 use crate::certificate::Certificate;
 use crate::limits::certs::{APPLY_AGAIN_MS, RENEWAL_LOOK_MS};
 use crate::shell::clock;
 use crate::shell::net::Net;
 use crate::shell::tls::Tls;
 use crate::text::utc;
+use gtstore_cluster::access::AccessList;
+use gtstore_cluster::access::certs::Grant;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 /// The loop's end of the thread, which ends when this is dropped.
-pub(in crate::shell) struct Renewal(Sender<Arc<AccessList>>);
+pub(crate) struct Renewal(Sender<Arc<AccessList>>);
 
 /// Why a certificate is renewed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,7 +48,7 @@ struct Renewer {
 
 impl Renewal {
     /// Starts the thread, if the server has certificates. It begins its work with the first list.
-    pub(in crate::shell) fn start(net: &Net, managers: Vec<String>) -> Result<Self, String> {
+    pub(crate) fn start(net: &Net, managers: Vec<String>) -> Result<Self, String> {
         let (sender, lists) = channel();
         if let Some(tls) = net.tls().cloned() {
             let work = move || {
@@ -66,7 +66,7 @@ impl Renewal {
     }
 
     /// Passes on a new access list, and ends the loop's links to the servers that it revokes.
-    pub(in crate::shell) fn hear(&self, net: &mut Net, list: &Arc<AccessList>) {
+    pub(crate) fn hear(&self, net: &mut Net, list: &Arc<AccessList>) {
         distrust_revoked(net, list);
         // Without certificates there is no thread.
         let _ = self.0.send(Arc::clone(list));

@@ -4,9 +4,9 @@
 //! Options come first, then the environment, then `config.toml`. No error shows a value, since it may be a secret.
 
 mod saving;
-pub(crate) mod toml;
+pub mod toml;
 
-pub(crate) use saving::save_manager;
+pub use saving::save_manager;
 
 use super::args::addr_list;
 use super::tls::{CA_FILE, Credentials, locate};
@@ -205,14 +205,14 @@ impl Source {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shell::tls::testing::Authority;
     use crate::wire::hello::Login;
 
     /// The login that results from a file, an environment and the options, as `user:password` or the token.
     fn login(file: &str, environment: &[(&str, &str)], choice: &Choice) -> Result<String, String> {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join(TLS_DIR)).unwrap();
-        std::fs::write(dir.path().join(TLS_DIR).join(CA_FILE), Authority::new().pem()).unwrap();
+        let authority = rcgen::generate_simple_self_signed([]).unwrap().cert;
+        std::fs::write(dir.path().join(TLS_DIR).join(CA_FILE), authority.pem()).unwrap();
         std::fs::write(dir.path().join(FILE), file).unwrap();
         let mode = if file.contains("# shared") { 0o644 } else { 0o600 };
         std::fs::set_permissions(dir.path().join(FILE), PermissionsExt::from_mode(mode)).unwrap();

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 ///
 /// # Errors
 /// The file has settings that may be another cluster's, or cannot be written. It is unchanged then.
-pub(crate) fn save_manager(dir: &Path, addrs: &[String]) -> Result<PathBuf, String> {
+pub fn save_manager(dir: &Path, addrs: &[String]) -> Result<PathBuf, String> {
     let path = dir.join(FILE);
     let saved = open(&path).map_err(|error| error.to_string()).and_then(|(mut file, text)| {
         let Some(line) = addition(&text, addrs)? else { return Ok(()) };

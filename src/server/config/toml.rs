@@ -9,14 +9,14 @@ use toml_parser::Source;
 use toml_parser::parser::{Event, EventKind, RecursionGuard, parse_document};
 
 /// Why a text is refused.
-pub(crate) struct Fault {
+pub struct Fault {
     /// From 1.
-    pub(crate) line: u64,
-    pub(crate) cause: Cause,
+    pub line: u64,
+    pub cause: Cause,
 }
 
 /// What is wrong on the line of a [`Fault`].
-pub(crate) enum Cause {
+pub enum Cause {
     /// It is nested more than [`SETTINGS_DEPTH_MAX`] deep.
     TooDeep,
     /// The parser's message.
@@ -24,7 +24,7 @@ pub(crate) enum Cause {
 }
 
 /// The top-level table of a text.
-pub(crate) fn parse(text: &str) -> Result<DeTable<'_>, Fault> {
+pub fn parse(text: &str) -> Result<DeTable<'_>, Fault> {
     if let Some(at) = too_deep_at(text) {
         return Err(Fault { line: line_at(text, at), cause: Cause::TooDeep });
     }
@@ -35,7 +35,7 @@ pub(crate) fn parse(text: &str) -> Result<DeTable<'_>, Fault> {
 }
 
 /// The number of the line that has this offset.
-pub(in crate::shell) fn line_at(text: &str, at: usize) -> u64 {
+pub(crate) fn line_at(text: &str, at: usize) -> u64 {
     1 + text.bytes().take(at).filter(|&byte| byte == b'\n').count() as u64
 }
 

@@ -1,7 +1,6 @@
 //! The requests of native clients. Each is permitted or answered here, before the event loop sees it.
 
 use super::{Door, Kind};
-use crate::access::{Caller, native};
 use crate::ring::Table;
 use crate::shell::net::{Net, NetEvent};
 use crate::types::{ConnId, Instant, Now};
@@ -13,6 +12,7 @@ use crate::wire::client::{
 use crate::wire::codec::DecodeError;
 use crate::wire::frame::Frame;
 use crate::wire::pack::PACK;
+use gtstore_cluster::access::{Caller, native};
 
 impl Door {
     /// Adds what may pass of a frame to `passed`. A frame that cannot be decoded closes its connection.
@@ -40,19 +40,14 @@ impl Door {
     }
 
     /// Counts the bytes of an answer against the limits of a native client.
-    pub(in crate::shell) fn charge(&self, now: Now, conn: ConnId, bytes: usize) {
+    pub(crate) fn charge(&self, now: Now, conn: ConnId, bytes: usize) {
         if let Some(session) = self.sessions.get(&conn) {
             session.caller.charge(now.mono, 0, bytes);
         }
     }
 
     /// Counts a reply to a native client, and returns what a user gets in its place.
-    pub(in crate::shell) fn screen_reply(
-        &self,
-        now: Now,
-        conn: ConnId,
-        reply: &ClientReply,
-    ) -> Option<ClientReply> {
+    pub(crate) fn screen_reply(&self, now: Now, conn: ConnId, reply: &ClientReply) -> Option<ClientReply> {
         self.passwords.as_ref()?;
         if let ClientReply::Data(DataReply { result: DataResult::Found { values, .. }, .. }) = reply {
             self.charge(now, conn, values.iter().map(|version| version.value.len()).sum());

@@ -7,8 +7,6 @@
 
 use super::passwords::Check;
 use super::{Door, Kind, Waiting};
-use crate::access::audit::Entry;
-use crate::access::{Digest, Evidence, Principal, Refusal, Shown, login_of};
 use crate::gateway::http::Header;
 use crate::limits::MEMBERS_MAX;
 use crate::secret::Secret;
@@ -16,6 +14,8 @@ use crate::shell::net::{Net, NetEvent, host};
 use crate::text::from_base64;
 use crate::types::{ConnId, NodeId, Now};
 use crate::wire::hello::{Login, Role};
+use gtstore_cluster::access::audit::Entry;
+use gtstore_cluster::access::{Digest, Evidence, Principal, Refusal, Shown, login_of};
 use std::sync::Arc;
 
 impl Door {
@@ -80,7 +80,7 @@ impl Door {
 
     /// Logs a session in, or with `None` out. A Redis session's answer comes with the
     /// [news](Self::take_redis_news).
-    pub(in crate::shell) fn log_in(&mut self, net: &mut Net, now: Now, conn: ConnId, login: Option<Login>) {
+    pub(crate) fn log_in(&mut self, net: &mut Net, now: Now, conn: ConnId, login: Option<Login>) {
         let (Some(session), Some(passwords)) = (self.sessions.get(&conn), &mut self.passwords) else {
             return self.news.answers.push((conn, Err(Refusal::NoLogin)));
         };

@@ -19,14 +19,14 @@ mod passwords;
 
 use super::audit;
 use super::net::{DoorEvent, Net, NetEvent, Proof, RedisEvent};
-use crate::access::audit::Entry;
-use crate::access::lately::Unready;
-use crate::access::{AccessList, Caller, Digest, Evidence, Gate, Line, Principal, Refusal, Shown};
 use crate::gateway::http::Request;
 use crate::limits::door::{ENDED_SESSION_MS, REVOKED_SHOWN_MS, SESSION_LOOK_MS};
 use crate::ring::Table;
 use crate::types::{ConnId, Instant, NodeId, Now, WallMs};
 use ahash::AHashMap;
+use gtstore_cluster::access::audit::Entry;
+use gtstore_cluster::access::lately::Unready;
+use gtstore_cluster::access::{AccessList, Caller, Digest, Evidence, Gate, Line, Principal, Refusal, Shown};
 use passwords::Passwords;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};

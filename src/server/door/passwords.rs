@@ -7,13 +7,13 @@
 //! Hosts take turns. Equal logins from one host, as from a pool that connects, share a check. An unknown user takes as
 //! long as a known one.
 
-use crate::access::{HashMemory, PasswordHash, User};
 use crate::limits::door::{
     GUESSERS_MAX, GUESSES_NICE, PASSWORD_CHECKS_MAX, PASSWORD_CHECKS_PER_HOST_MAX,
     WRONG_PASSWORD_REST_MS_MAX, WRONG_PASSWORD_REST_TIMES,
 };
 use crate::secret::Secret;
 use crate::types::ConnId;
+use gtstore_cluster::access::{HashMemory, PasswordHash, User};
 use mio::Waker;
 use std::collections::VecDeque;
 use std::io;

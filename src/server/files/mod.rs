@@ -33,7 +33,7 @@ const CACHED_PIECE_BYTES_MAX: u64 = 2 << 20;
 ///
 /// # Errors
 /// A message with the problem and its remedy.
-pub(crate) fn check_directory(path: &Path) -> Result<(), String> {
+pub fn check_directory(path: &Path) -> Result<(), String> {
     let name = path.display();
     if path.as_os_str().is_empty() {
         return Err("the data directory has an empty name: name one with --data-dir".to_owned());

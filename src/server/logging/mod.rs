@@ -5,6 +5,7 @@
 
 mod queue;
 mod repeats;
+mod targets;
 
 use super::console::say;
 use crate::limits::{LOG_DRAIN_WITHIN, LOG_QUEUE_BYTES_MAX};
@@ -18,12 +19,13 @@ use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Instant;
+use targets::{Targeted, with_target};
 
 static LOGGER: OnceLock<Logger> = OnceLock::new();
 
 struct Logger {
     /// Filters and formats records, and appends them to `stderr`.
-    formatter: RwLock<env_logger::Logger>,
+    formatter: RwLock<Targeted>,
     repeats: Mutex<Repeats>,
     stderr: Queue,
     stdout: Queue,
@@ -39,7 +41,7 @@ pub(super) fn start(level: Option<&str>) -> Result<(), String> {
     let (repeats, announced) = Default::default();
     let logger = LOGGER.get_or_init(|| Logger { formatter, repeats, stderr, stdout, announced });
     log::set_logger(logger).map_err(|error| format!("cannot start logging: {error}"))?;
-    log::set_max_level(logger.formatter().filter());
+    log::set_max_level(logger.formatter().0.filter());
     // A panic aborts the process, and the last lines may explain it.
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -49,23 +51,30 @@ pub(super) fn start(level: Option<&str>) -> Result<(), String> {
     Ok(())
 }
 
+/// Starts logging in a program that is no server, straight to standard error. `RUST_LOG` overrides `level`.
+pub fn start_unqueued(level: &str) {
+    let logger = Builder::from_env(Env::default().default_filter_or(level)).build();
+    log::set_max_level(logger.filter());
+    let _ = log::set_boxed_logger(Box::new(Targeted(logger)));
+}
+
 /// Changes the level, which means the same as in [`start`].
 pub(super) fn set_level(level: Option<&str>) {
     if let Some(logger) = LOGGER.get() {
         let next = formatter(level, &logger.stderr);
-        log::set_max_level(next.filter());
+        log::set_max_level(next.0.filter());
         *logger.formatter.write().unwrap_or_else(PoisonError::into_inner) = next;
     }
 }
 
-fn formatter(level: Option<&str>, stderr: &Queue) -> env_logger::Logger {
+fn formatter(level: Option<&str>, stderr: &Queue) -> Targeted {
     let mut builder = Builder::new();
     builder.write_style(if has_colours() { WriteStyle::Always } else { WriteStyle::Never });
     match level {
         Some(level) => builder.parse_filters(level),
         None => builder.parse_env(Env::default().default_filter_or("info")),
     };
-    builder.target(Target::Pipe(Box::new(stderr.clone()))).build()
+    Targeted(builder.target(Target::Pipe(Box::new(stderr.clone()))).build())
 }
 
 /// Prints a status line on standard output, once. Scripts read addresses from these lines, and a node that restarts
@@ -118,7 +127,7 @@ fn has_colours() -> bool {
 }
 
 impl Logger {
-    fn formatter(&self) -> RwLockReadGuard<'_, env_logger::Logger> {
+    fn formatter(&self) -> RwLockReadGuard<'_, Targeted> {
         self.formatter.read().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -151,7 +160,7 @@ impl Log for Logger {
     }
 
     fn log(&self, record: &Record<'_>) {
-        if !self.formatter().matches(record) {
+        if !with_target(record, |record| self.formatter().0.matches(record)) {
             return;
         }
         // A debug log shows everything.

@@ -5,24 +5,24 @@ use super::row::Place;
 
 /// One setting of one server.
 #[derive(Debug)]
-pub(crate) struct Described {
+pub struct Described {
     /// Its key in a file.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     /// `None` if only a file or a variable can give it.
-    pub(crate) flag: Option<String>,
+    pub flag: Option<String>,
     /// The placeholder of its value; `None` for a switch.
-    pub(crate) hint: Option<String>,
+    pub hint: Option<String>,
     /// What it does. It begins in lower case and has no final full stop.
-    pub(crate) help: String,
+    pub help: String,
     /// Its default, range and variables, and whether it is reloaded, as sentences.
-    pub(crate) facts: Vec<String>,
+    pub facts: Vec<String>,
 }
 
 impl Server {
-    pub(crate) const BOTH: [Self; 2] = [Self::Manager, Self::Node];
+    pub const BOTH: [Self; 2] = [Self::Manager, Self::Node];
 
     /// All its settings, also those that `--help` leaves out.
-    pub(crate) fn described(self) -> impl Iterator<Item = Described> {
+    pub fn described(self) -> impl Iterator<Item = Described> {
         self.settings().map(move |setting| {
             let variables: Vec<String> = setting.variables(self).collect();
             let facts = [

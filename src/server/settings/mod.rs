@@ -22,7 +22,10 @@ mod row;
 pub(super) mod table;
 #[cfg(test)]
 pub(super) mod tests;
+mod tls;
 mod values;
+
+pub(crate) use tls::TlsSettings;
 
 pub use row::Setting;
 pub(super) use {

@@ -6,25 +6,25 @@
 
 use super::row::{Setting, Value};
 use super::{Server, Values, table};
-use crate::access::certs::check_host;
 use crate::limits::NODE_PORT;
 use crate::shell::args::{MANAGER_PORT, with_default_port};
 use crate::shell::certs::machine_name;
 use crate::text::host_of;
+use gtstore_cluster::access::certs::check_host;
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 
 /// `HOST[:PORT]`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::shell) struct Addr {
+pub(crate) struct Addr {
     host: String,
     port: Option<u16>,
 }
 
 /// Where a further port of a server listens, such as that for HTTP.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::shell) enum Port {
+pub(crate) enum Port {
     /// On this address, at the port that follows from the native one. If that is taken, at a free one.
     Usual(SocketAddr),
     Exact(SocketAddr),
@@ -53,12 +53,12 @@ impl Addr {
     }
 
     /// The machine that `--host` names, without a port.
-    pub(in crate::shell) fn of_machine(values: &Values) -> Option<Self> {
+    pub(crate) fn of_machine(values: &Values) -> Option<Self> {
         values.text(&table::HOST).map(|host| Self { host, port: None })
     }
 
     /// `HOST:PORT`, with this port unless it has its own.
-    pub(in crate::shell) fn or_port(&self, port: u16) -> String {
+    pub(crate) fn or_port(&self, port: u16) -> String {
         format!("{}:{}", self.host, self.port.unwrap_or(port))
     }
 
@@ -80,11 +80,7 @@ impl fmt::Display for Addr {
 
 impl Port {
     /// Reads `--http` or `--redis`, for a server whose native port listens on `native`.
-    pub(in crate::shell) fn of(
-        values: &Values,
-        setting: &Setting,
-        native: SocketAddr,
-    ) -> Result<Self, String> {
+    pub(crate) fn of(values: &Values, setting: &Setting, native: SocketAddr) -> Result<Self, String> {
         match values.addr(setting) {
             Some(addr) if addr.port.is_some() => addr.resolve(setting, 0).map(Self::Exact),
             Some(addr) => addr.resolve(setting, 0).map(Self::Usual),
@@ -95,7 +91,7 @@ impl Port {
     }
 
     /// The address that is tried first, given the usual port. Port 0 stands for a free one.
-    pub(in crate::shell) fn addr(self, usual_port: u16) -> Option<SocketAddr> {
+    pub(crate) fn addr(self, usual_port: u16) -> Option<SocketAddr> {
         match self {
             Self::Usual(mut addr) => {
                 addr.set_port(usual_port);
@@ -107,7 +103,7 @@ impl Port {
     }
 
     /// Listens, unless the port is off, and returns the bound address.
-    pub(in crate::shell) fn bind(
+    pub(crate) fn bind(
         self,
         usual_port: u16,
         mut listen: impl FnMut(SocketAddr) -> io::Result<SocketAddr>,
@@ -118,7 +114,7 @@ impl Port {
 }
 
 /// Where the native protocol listens.
-pub(in crate::shell) fn listen(values: &Values) -> Result<SocketAddr, String> {
+pub(crate) fn listen(values: &Values) -> Result<SocketAddr, String> {
     let port = match values.server() {
         Server::Manager => MANAGER_PORT,
         Server::Node => NODE_PORT,

@@ -12,7 +12,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The loop's end of the thread.
-pub(in crate::shell) struct Reloads<S> {
+pub(crate) struct Reloads<S> {
     /// `None` without `--config`.
     fresh: Option<Receiver<S>>,
     waker: Arc<Mutex<Option<Arc<mio::Waker>>>>,
@@ -29,7 +29,7 @@ pub(super) struct Reloaded<S> {
 
 impl<S: Configured> Reloads<S> {
     /// Takes SIGHUP over if there is a file. Reloads during the start are kept for the loop's first turn.
-    pub(in crate::shell) fn start(mut running: Values) -> Result<Self, String> {
+    pub(crate) fn start(mut running: Values) -> Result<Self, String> {
         let waker = Arc::<Mutex<Option<Arc<mio::Waker>>>>::default();
         let Some(file) = running.text(&table::CONFIG) else { return Ok(Self { fresh: None, waker }) };
         let failed = |error| format!("cannot start the thread that reloads {file}: {error}");
@@ -55,7 +55,7 @@ impl<S: Configured> Reloads<S> {
     }
 
     /// From now on a reload wakes this poll.
-    pub(in crate::shell) fn wake(&self, net: &Net) {
+    pub(crate) fn wake(&self, net: &Net) {
         *self.waker.lock().unwrap_or_else(PoisonError::into_inner) = Some(net.waker());
         if self.takes_sighup() {
             // One may have come during the start.
@@ -64,12 +64,12 @@ impl<S: Configured> Reloads<S> {
     }
 
     /// Whether SIGHUP reloads. Otherwise it stops the server.
-    pub(in crate::shell) fn takes_sighup(&self) -> bool {
+    pub(crate) fn takes_sighup(&self) -> bool {
         self.fresh.is_some()
     }
 
     /// The settings after the reloads since the last call. Only those that reload differ from the ones at the start.
-    pub(in crate::shell) fn take(&self) -> Option<S> {
+    pub(crate) fn take(&self) -> Option<S> {
         self.fresh.as_ref()?.try_iter().last()
     }
 }

@@ -8,7 +8,6 @@ use super::row::Kind::{
     self, Advertised, Choice, List, Listen, ListenOrOff, Number, Path, Size, Switch, Text,
 };
 use super::row::{Place, Setting, Usual};
-use crate::access::certs::Invitation;
 use crate::certificate::MEMBER_NAME as USUAL_MEMBER_NAME;
 use crate::gateway::Origins;
 use crate::limits::{
@@ -19,6 +18,7 @@ use crate::ring::{Keyspace, KeyspaceSettings};
 use crate::shell::args::{addr_list, check_addr};
 use crate::shell::certs::{INVITATION_FILE_VARIABLE, INVITATION_VARIABLE};
 use crate::shell::tls;
+use gtstore_cluster::access::certs::Invitation;
 
 /// Lower bound on the eviction delay, which leaves a machine time to restart.
 const EVICT_AFTER_SECONDS_MIN: u64 = 10;
@@ -31,7 +31,7 @@ const SECONDS: Kind = Number("SECONDS", 0, u64::MAX);
 /// Defines a constant for each row, and `ALL`.
 macro_rules! table {
     ($($row:ident = $setting:expr;)*) => {
-        $(pub(in crate::shell) const $row: Setting = $setting;)*
+        $(pub(crate) const $row: Setting = $setting;)*
         pub(super) const ALL: &[&Setting] = &[$(&$row),*];
     };
 }

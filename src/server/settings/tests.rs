@@ -4,19 +4,15 @@ use super::ports::best_to_listen_on;
 use super::reload::reload;
 use super::row::{Kind, Place, Usual};
 use super::*;
-use crate::access::certs::Invitation;
 use crate::certificate::Fingerprint;
+use gtstore_cluster::access::certs::Invitation;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use tempfile::TempDir;
 
 /// The values of a server with these arguments, separated by spaces, and these variables.
-pub(in crate::shell) fn values(
-    server: Server,
-    args: &str,
-    variables: &[(&str, &str)],
-) -> Result<Values, String> {
+pub(crate) fn values(server: Server, args: &str, variables: &[(&str, &str)]) -> Result<Values, String> {
     let args: Vec<String> = args.split_terminator(' ').map(str::to_owned).collect();
     let variable = |name: &str| variables.iter().find(|pair| pair.0 == name).map(|pair| pair.1.to_owned());
     Values::read(server, &server.parse(&args).unwrap(), variable)
@@ -211,7 +207,7 @@ fn manual_table(only: Option<Server>) -> String {
 #[test]
 fn the_manual_has_the_table() {
     const HEADING: &str = "## Both servers\n";
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/settings.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/settings.md");
     let page = std::fs::read_to_string(path).unwrap();
     let [both, manager, node] = [None, Some(Server::Manager), Some(Server::Node)].map(manual_table);
     let head = page.split_once(HEADING).unwrap().0;

@@ -1,13 +1,12 @@
 //! The settings of TLS that both servers have.
 
-use super::folder::Tls;
-use super::keys::Dates;
-use crate::shell::settings::{Values, table};
+use super::{Values, table};
+use gtstore_net::tls::{Dates, Tls};
 use std::path::PathBuf;
 
 /// The values of `--tls` and `--member-name`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::shell) struct Settings {
+pub(crate) struct TlsSettings {
     /// The folder of certificates; `None` for a server without TLS.
     pub dir: Option<PathBuf>,
     /// The DNS name that makes a certificate a member's.
@@ -18,7 +17,7 @@ pub(in crate::shell) struct Settings {
     pub hosts: Vec<String>,
 }
 
-impl Settings {
+impl TlsSettings {
     /// # Errors
     /// The member name is given without a directory.
     pub fn of(values: &Values, dates: Dates, hosts: Vec<String>) -> Result<Self, String> {

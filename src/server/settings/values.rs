@@ -16,7 +16,7 @@ pub(super) type ReadFile = fn(&Path, usize) -> io::Result<Vec<u8>>;
 
 /// The given settings of one server, by name. A setting that is not given reads as its default.
 #[derive(Clone, Debug)]
-pub(in crate::shell) struct Values {
+pub(crate) struct Values {
     server: Server,
     given: BTreeMap<&'static str, (Value, Source)>,
 }
@@ -72,16 +72,16 @@ impl Values {
         };
     }
 
-    pub(in crate::shell) fn server(&self) -> Server {
+    pub(crate) fn server(&self) -> Server {
         self.server
     }
 
-    pub(in crate::shell) fn is_given(&self, setting: &Setting) -> bool {
+    pub(crate) fn is_given(&self, setting: &Setting) -> bool {
         self.given.contains_key(setting.name)
     }
 
     /// Whether the first setting is given by a stronger source than the second.
-    pub(in crate::shell) fn beats(&self, first: &Setting, second: &Setting) -> bool {
+    pub(crate) fn beats(&self, first: &Setting, second: &Setting) -> bool {
         let strength = |setting: &Setting| match self.given.get(setting.name) {
             None => 0,
             Some((_, Source::File(_))) => 1,
@@ -91,43 +91,43 @@ impl Values {
         strength(first) > strength(second)
     }
 
-    pub(in crate::shell) fn flag(&self, setting: &Setting) -> bool {
+    pub(crate) fn flag(&self, setting: &Setting) -> bool {
         self.value(setting) == Some(Value::Switch(true))
     }
 
     /// A number or size. The row's range must fit into `T`.
-    pub(in crate::shell) fn number<T: TryFrom<u64>>(&self, setting: &Setting) -> Option<T> {
+    pub(crate) fn number<T: TryFrom<u64>>(&self, setting: &Setting) -> Option<T> {
         let (Value::Number(number) | Value::Size(number)) = self.value(setting)? else { return None };
         number.try_into().ok()
     }
 
     /// A number of seconds, in milliseconds.
-    pub(in crate::shell) fn ms(&self, setting: &Setting) -> Option<u64> {
+    pub(crate) fn ms(&self, setting: &Setting) -> Option<u64> {
         self.number::<u64>(setting).map(|seconds| seconds.saturating_mul(1000))
     }
 
-    pub(in crate::shell) fn text(&self, setting: &Setting) -> Option<String> {
+    pub(crate) fn text(&self, setting: &Setting) -> Option<String> {
         if let Value::Text(text) = self.value(setting)? { Some(text) } else { None }
     }
 
     /// Whether a choice is this word.
-    pub(in crate::shell) fn is(&self, setting: &Setting, word: &str) -> bool {
+    pub(crate) fn is(&self, setting: &Setting, word: &str) -> bool {
         self.text(setting).is_some_and(|text| text == word)
     }
 
-    pub(in crate::shell) fn path(&self, setting: &Setting) -> Option<PathBuf> {
+    pub(crate) fn path(&self, setting: &Setting) -> Option<PathBuf> {
         self.text(setting).map(PathBuf::from)
     }
 
-    pub(in crate::shell) fn list(&self, setting: &Setting) -> Vec<String> {
+    pub(crate) fn list(&self, setting: &Setting) -> Vec<String> {
         if let Some(Value::List(items)) = self.value(setting) { items } else { Vec::new() }
     }
 
-    pub(in crate::shell) fn addr(&self, setting: &Setting) -> Option<Addr> {
+    pub(crate) fn addr(&self, setting: &Setting) -> Option<Addr> {
         if let Value::Addr(addr) = self.value(setting)? { Some(addr) } else { None }
     }
 
-    pub(in crate::shell) fn secret(&self, setting: &Setting) -> Option<Secret> {
+    pub(crate) fn secret(&self, setting: &Setting) -> Option<Secret> {
         if let Value::Secret(secret) = self.value(setting)? { Some(secret) } else { None }
     }
 

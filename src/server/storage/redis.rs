@@ -117,9 +117,10 @@ impl Redis {
     pub(super) fn advance(&mut self, now: Now, node: &Node) -> Option<LocalRequest> {
         self.pass_replies();
         loop {
-            self.sessions.run(now, node).for_each(|(ticket, job)| self.runner.submit(ticket, job));
+            self.sessions.run(now, &NodeHost(node)).for_each(|(ticket, job)| self.runner.submit(ticket, job));
             if self.runner.is_due() || self.runner.deadline().is_some_and(|due| due <= now.mono) {
-                let local = Local { now, table: Host::table(node), time: node.cluster_time(now) };
+                let local =
+                    Local { now, table: node.table().map(AsRef::as_ref), time: node.cluster_time(now) };
                 if let Some(request) = self.runner.advance(&local) {
                     return Some(request);
                 }
@@ -171,29 +172,32 @@ fn usual_port(native: u16) -> u16 {
     native.checked_sub(NODE_PORT).and_then(|at| USUAL_PORTS.clone().nth(at.into())).unwrap_or(0)
 }
 
-impl Host for Node {
+/// The node and its process, as sessions see them.
+struct NodeHost<'a>(&'a Node);
+
+impl Host for NodeHost<'_> {
     fn id(&self) -> NodeId {
-        super::own_id(self.identity())
+        super::own_id(self.0.identity())
     }
 
     fn table(&self) -> Option<&Table> {
-        Node::table(self).map(AsRef::as_ref)
+        self.0.table().map(AsRef::as_ref)
     }
 
     fn leader(&self, shard: Shard) -> Option<NodeId> {
-        self.leader_of(shard)
+        self.0.leader_of(shard)
     }
 
     fn redis_addr(&self, peer: NodeId) -> Option<&str> {
-        self.redis_addr_of(peer)
+        self.0.redis_addr_of(peer)
     }
 
     fn estimate_keys(&self, keyspace: KeyspaceId) -> (u64, u64) {
-        Node::estimate_keys(self, keyspace)
+        self.0.estimate_keys(keyspace)
     }
 
     fn keys_in_slot(&self, keyspace: KeyspaceId, slot: u16) -> Option<Vec<Key>> {
-        Node::keys_in_slot(self, keyspace, slot)
+        self.0.keys_in_slot(keyspace, slot)
     }
 
     fn cpu_us(&self) -> u64 {

@@ -4,7 +4,6 @@ use super::disk::DiskOptions;
 use super::inspect::Inspection;
 use super::managers::Managers;
 use super::redis;
-use crate::access::certs::Invitation;
 use crate::gateway::Hosts;
 use crate::limits::{GARBAGE_SEGMENTS, LEFTOVERS_EVERY_MS};
 use crate::mutant::Planted;
@@ -14,6 +13,7 @@ use crate::shell::memory::memory_bytes;
 use crate::shell::settings::{self, Addr, Configured, Server, Setting, Values, table};
 use crate::shell::{certs, random, tls, web};
 use crate::text::human_bytes;
+use gtstore_cluster::access::certs::Invitation;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -31,7 +31,7 @@ pub(super) struct Settings {
     /// Completed at each start by [`node_options`](Self::node_options).
     pub(super) node: node::Options,
     pub(super) disk: DiskOptions,
-    pub(super) tls: tls::Settings,
+    pub(super) tls: crate::settings::TlsSettings,
     invitation: Option<Invitation>,
     pub(super) is_open_meant: bool,
     pub(super) http: web::Settings,
@@ -59,7 +59,7 @@ impl Configured for Settings {
             data_dir: values.path(&table::DATA_DIR),
             node: given_options(values),
             disk: DiskOptions::of(values)?,
-            tls: tls::Settings::of(values, tls::Dates::Handshake, Vec::new())?,
+            tls: crate::settings::TlsSettings::of(values, tls::Dates::Handshake, Vec::new())?,
             invitation: None,
             is_open_meant: values.flag(&table::OPEN),
             http: web::Settings::of(values, listen)?,

@@ -9,8 +9,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use gtstore::access::admin::{Change, UserEdit};
 use gtstore::client::Credentials;
-use gtstore::limits::tls::STRANGER_TIMEOUT;
 use gtstore::wire::client::{ClientReply, ClientRequest};
+use gtstore_net::limits::STRANGER_TIMEOUT;
 use std::process::Command;
 use std::time::{Duration, Instant};
 

@@ -289,7 +289,7 @@ fn route(&(method, target, _): &(&str, &str, &str)) -> (String, String) {
 
 fn documented_routes() -> BTreeSet<(String, String)> {
     let file: serde_json::Value =
-        serde_json::from_str(include_str!("../../../src/gateway/openapi.json")).unwrap();
+        serde_json::from_str(include_str!("../../../src/ports/gateway/openapi.json")).unwrap();
     let paths = file["paths"].as_object().unwrap().iter();
     paths
         .flat_map(|(path, it)| it.as_object().unwrap().keys().map(|method| (method.clone(), path.clone())))

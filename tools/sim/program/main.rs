@@ -78,7 +78,7 @@ fn main() -> ExitCode {
         say(format_args!("gtstore-sim: signals cannot be handled: {error}"));
         return ExitCode::FAILURE;
     }
-    env_logger::Builder::from_env(env_logger::Env::default().default_filter_or("off")).init();
+    gtstore_server::logging::start_unqueued("off");
     let mut program = program();
     let matches = match program.parse(&args::of_process()) {
         Ok(matches) => matches,

@@ -9,7 +9,7 @@
 
 use super::RedisReport;
 use super::workload::{LISTS, Op, TOKENS};
-use crate::redis::reply::Reply;
+use gtstore_cluster::values::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a client was told.

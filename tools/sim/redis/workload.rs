@@ -4,10 +4,10 @@
 //! own, so that it knows which keys that has. No key is written there twice.
 
 use crate::limits::VALUE_BYTES_MAX;
-use crate::redis::call::Call;
-use crate::redis::run::{Database, Job, Watched};
-use crate::sim::rng::Rng;
 use bytes::Bytes;
+use gtstore_cluster::values::call::Call;
+use gtstore_engine::testing::Rng;
+use gtstore_ports::redis::run::{Database, Job, Watched};
 use std::collections::{BTreeMap, VecDeque};
 
 pub(super) const LISTS: u64 = 2;

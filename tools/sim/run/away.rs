@@ -6,10 +6,10 @@ use super::{HEAL_US, Run};
 use crate::client::{Answer, Call, Item};
 use crate::engine::{Kind, Outline};
 use crate::sim::process::ProcId;
-use crate::sim::rng::Rng;
 use crate::sim::weather::send_away;
 use crate::types::Key;
 use bytes::Bytes;
+use gtstore_engine::testing::Rng;
 
 /// One in this many seeds runs this phase.
 const ONE_IN: u64 = 4;

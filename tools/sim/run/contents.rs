@@ -2,10 +2,10 @@
 
 use super::Run;
 use crate::engine::{FileName, Kind, Location, Storage, Stretch, read_stretch, value_of};
-use crate::sim::disk::SimDisk;
 use crate::sim::workload::{Asked, Told, key_bytes};
 use crate::types::{Dot, Key, KeyspaceId, SectorId};
 use bytes::Bytes;
+use gtstore_engine::testing::SimDisk;
 
 impl Run {
     /// Compares what every node holds with what clients asked for.

@@ -12,6 +12,7 @@ use crate::sim::world::MANAGER;
 use crate::types::KeyspaceId;
 use crate::version::Sibling;
 use crate::wire::hello::Server;
+use gtstore_engine::StoredSibling;
 
 /// After healing: the longest that a request (2 s) or a broken link (3 s and a redial) lives on.
 const QUIET_US: u64 = 6_000_000;

@@ -6,9 +6,9 @@
 use super::{FORM_US, Run};
 use crate::ring::{MemberState, Table};
 use crate::sim::process::ProcId;
-use crate::sim::rng::Rng;
 use crate::sim::world::MANAGER;
 use crate::types::NodeId;
+use gtstore_engine::testing::Rng;
 use std::collections::BTreeSet;
 
 /// One in this many seeds runs this phase.

@@ -7,13 +7,13 @@ use crate::client::{self, Call, CallId, Item};
 use crate::ring::{Change, MemberState, Table};
 use crate::sim::climate::Climate;
 use crate::sim::process::{ProcId, Running};
-use crate::sim::rng::Rng;
 use crate::sim::strong::KEYSPACE;
 use crate::sim::workload::key_bytes;
 use crate::sim::world::{MANAGER, Outside};
 use crate::types::NodeId;
 use crate::wire::client::ClusterCommand;
 use bytes::Bytes;
+use gtstore_engine::testing::Rng;
 
 /// One in this many seeds runs this phase.
 const ONE_IN: u64 = 4;

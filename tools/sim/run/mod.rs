@@ -14,7 +14,6 @@ use super::checks::check;
 use super::climate::Climate;
 use super::clocks::Clocks;
 use super::process::{ProcId, Running};
-use super::rng::Rng;
 use super::strong::{Strong, StrongReport};
 use super::swarm::{Mix, Space, Tuning, draw_spaces, draw_zones, thin_out};
 use super::transactions::{TransactionReport, Transactions};
@@ -25,6 +24,7 @@ use crate::client::{self, Call, CallId, Client, Routing, Target};
 use crate::mutant::Planted;
 use crate::types::{ClientId, OpId};
 use crate::wire::client::ClientRequest;
+use gtstore_engine::testing::Rng;
 use rebuilds::Quarantines;
 use std::collections::BTreeMap;
 

@@ -18,12 +18,12 @@ use crate::ring::{Conflict, Durability, KeyspaceSettings};
 use crate::sim::boot::{open_manager, open_node};
 use crate::sim::climate::Climate;
 use crate::sim::process::{ProcId, Running};
-use crate::sim::rng::Rng;
 use crate::sim::swarm::Tuning;
 use crate::sim::world::{MANAGER, Outside, World};
 use crate::types::ClientId;
 use crate::wire::client::ClientRequest;
 use bytes::Bytes;
+use gtstore_engine::testing::Rng;
 use std::collections::BTreeSet;
 
 const KEYSPACE: &str = "trials";

@@ -5,8 +5,8 @@
 //! anew for every message. A message of the cluster is one of the four *legs* of the paper, by its
 //! kind.
 
-use crate::sim::rng::Rng;
 use crate::wire::peer::{ABSENT, CONFIRM, CONFIRMED, HELD, READ, SAME, STORE, STORED};
+use gtstore_engine::testing::Rng;
 
 /// One hop of a request between two nodes: W, A, R or S in the paper.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,7 +23,7 @@ pub enum Leg {
 
 impl Leg {
     /// The leg of a message kind; `None` for messages that no request waits for.
-    pub(in crate::sim) fn of_kind(kind: u8) -> Option<Self> {
+    pub(crate) fn of_kind(kind: u8) -> Option<Self> {
         match kind {
             STORE => Some(Leg::Write),
             STORED => Some(Leg::Ack),

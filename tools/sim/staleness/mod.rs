@@ -23,9 +23,9 @@ mod monte_carlo;
 pub use legs::{Leg, Model};
 pub use monte_carlo::{MonteCarlo, Pattern};
 
-use super::rng::Rng;
 use crate::mutant::Planted;
 use cluster::Cluster;
+use gtstore_engine::testing::Rng;
 
 /// Copies of each key.
 pub const N: u8 = 3;

@@ -7,7 +7,7 @@
 use super::legs::{Leg, Model};
 use super::{Share, Trial};
 use crate::limits::HEDGE_DELAY_US;
-use crate::sim::rng::Rng;
+use gtstore_engine::testing::Rng;
 
 /// Replicas of each key.
 const N: usize = 3;

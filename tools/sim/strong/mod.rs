@@ -20,13 +20,13 @@ pub use lapses::Excuse;
 pub(super) use workload::{Asked, KEYSPACE};
 
 use super::process::{ProcId, Running};
-use super::rng::Rng;
 use super::swarm::one_of;
 use super::world::{MANAGER, Outside, World};
 use crate::client::{self, CallId, Outcome};
 use crate::ring::{Durability, Table};
 use crate::wire::client::{Action, Command, Condition};
 use copies::Copies;
+use gtstore_engine::testing::Rng;
 use lapses::{Lapse, Lapses};
 use model::{Event, Life, Op};
 use std::collections::BTreeMap;

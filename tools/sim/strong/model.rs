@@ -173,6 +173,7 @@ impl State {
             Condition::Exists => self.value.is_none(),
             Condition::Version(version) => self.is_newer || self.with_version(*version).is_none(),
             Condition::Value(value) => self.value.as_ref() != Some(value),
+            _ => false,
         }
     }
 
@@ -210,7 +211,7 @@ impl State {
             }
             Action::Expire(_) => self.life = life,
             Action::Persist => self.life = Life::Endless,
-            Action::Ttl | Action::Lease { .. } | Action::Redis { .. } => {}
+            _ => {}
         }
         Ok(0)
     }

@@ -2,15 +2,15 @@
 
 use super::model::Event;
 use crate::client::{Answer, Call, ErrorKind, Item, Outcome};
-use crate::sim::rng::Rng;
 use crate::sim::swarm::one_of;
 use crate::version::Context;
 use crate::wire::client::{Action, Command, Condition, Effect, Reason, Status};
 use bytes::Bytes;
+use gtstore_engine::testing::Rng;
 use std::collections::BTreeMap;
 
 /// The keyspace's name.
-pub(in crate::sim) const KEYSPACE: &str = "strong";
+pub(crate) const KEYSPACE: &str = "strong";
 /// How long no client uses a resting key. Most rests are long enough for a dead key to be reaped.
 const REST_US: (u64, u64) = (2_000_000, 16_000_000);
 /// A lifetime that outlasts the run, but not a clock that is an hour ahead.
@@ -18,7 +18,7 @@ const LONG_TTL_MS: u64 = 1_800_000;
 
 /// A call as a client made it.
 #[derive(Clone, Debug)]
-pub(in crate::sim) struct Asked {
+pub(crate) struct Asked {
     pub(super) key: usize,
     /// `None` for a get.
     pub(super) command: Option<Command>,
@@ -162,7 +162,7 @@ impl Asked {
             }
             (Ok(Answer::Stored { context, .. }), Some(command)) => context
                 .version()
-                .map(|version| Event::Done(command, Effect { status: Status::Applied, version, number: 0 })),
+                .map(|version| Event::Done(command, Effect::new(Status::Applied, version, 0))),
             (Ok(answer), command) => {
                 command.zip(answer.effect()).map(|(command, effect)| Event::Done(command, effect))
             }

@@ -11,7 +11,7 @@ use crate::wire::client::{
 };
 
 /// The keyspaces of transactions. They share the first with the clients of single keys.
-pub(in crate::sim) const KEYSPACES: [&str; 2] = [KEYSPACE, "second"];
+pub(crate) const KEYSPACES: [&str; 2] = [KEYSPACE, "second"];
 /// A prepared transaction also holds a key of this prefix and its call's number. So a listing shows which call it is,
 /// even if that call was never answered.
 const TAG: &str = "call";
@@ -57,7 +57,7 @@ impl Layout {
 
     fn op(self, name: Name, action: Option<Action>) -> Op {
         let (keyspace, key) = self.key(name);
-        Op { action, ..Op::get(key).in_keyspace(keyspace) }
+        Op::from_parts(keyspace.to_owned(), key.into(), action, None)
     }
 
     fn comparison(self, name: Name, test: Test) -> Comparison {
@@ -102,12 +102,12 @@ impl Layout {
         };
         let (ops, first): (Vec<Op>, _) = (steps.iter().map(op).collect(), Name::List(steps[0].list()));
         match branch {
-            Branch::Then => Transaction { then: ops, ..Transaction::new() },
+            Branch::Then => Transaction::from_parts(vec![], ops, vec![]),
             // A list is no number, and a missing one counts as 0.
-            Branch::Else => Transaction { otherwise: ops, ..Transaction::new() }
+            Branch::Else => Transaction::from_parts(vec![], vec![], ops)
                 .when(self.comparison(first, Test::Number { relation: Relation::Equal, number: 1 }))
                 .then(self.op(first, Some(Action::Delete))),
-            Branch::Rejected => Transaction { then: ops, ..Transaction::new() }
+            Branch::Rejected => Transaction::from_parts(vec![], ops, vec![])
                 .then(append(first))
                 .then(self.op(first, Some(Action::Add(1)))),
         }
@@ -126,11 +126,11 @@ impl Layout {
                 store(of_target.amount + amount),
             ),
         };
-        Transaction {
+        Transaction::from_parts(
             compare,
-            then: vec![self.op(source, Some(debit)), self.op(target, Some(credit))],
-            otherwise: vec![self.op(source, None), self.op(target, None)],
-        }
+            vec![self.op(source, Some(debit)), self.op(target, Some(credit))],
+            vec![self.op(source, None), self.op(target, None)],
+        )
     }
 }
 
@@ -158,7 +158,7 @@ pub(super) fn told(asked: &Asked, outcome: &Outcome) -> Option<Told> {
 
 fn appended(answer: &Answer) -> Option<OpResult> {
     let effect = answer.effect().filter(|effect| effect.status == Status::Applied)?;
-    Some(OpResult { existed: true, version: effect.version, number: effect.number, value: None })
+    Some(OpResult::new(true, effect.version, effect.number, None))
 }
 
 fn found(answer: &Answer) -> Option<OpResult> {
@@ -169,7 +169,7 @@ fn found(answer: &Answer) -> Option<OpResult> {
         Answer::Missing { context, .. } => (None, context),
         _ => return None,
     };
-    Some(OpResult { existed: value.is_some(), version: context.version()?, number: 0, value })
+    Some(OpResult::new(value.is_some(), context.version()?, 0, value))
 }
 
 fn replied(asked: &Asked, reply: TransactionReply) -> Option<Told> {

@@ -15,7 +15,7 @@ pub(super) struct Entry {
 
 /// What a client wants.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::sim) enum Asked {
+pub(crate) enum Asked {
     Work(Work, Mode),
     Decide(TransactionId, Decision),
     List,
@@ -23,7 +23,7 @@ pub(in crate::sim) enum Asked {
 
 /// How work is sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::sim) enum Mode {
+pub(crate) enum Mode {
     /// As a get or an append, outside of a transaction. The work has one step.
     Plain,
     Run,
@@ -31,14 +31,14 @@ pub(in crate::sim) enum Mode {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::sim) enum Decision {
+pub(crate) enum Decision {
     Commit,
     Abort,
 }
 
 /// What a transaction does.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::sim) enum Work {
+pub(crate) enum Work {
     /// It appends to each list at most once.
     Lists(Vec<Step>, Branch),
     /// Funds the accounts, unless that was done.
@@ -53,14 +53,14 @@ pub(in crate::sim) enum Work {
 
 /// An operation on a list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::sim) enum Step {
+pub(crate) enum Step {
     Get(usize),
     Append(usize),
 }
 
 /// Where the steps of a transaction on lists stand.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::sim) enum Branch {
+pub(crate) enum Branch {
     /// In `then`, without a comparison.
     Then,
     /// In `else`, behind a comparison that never holds.
@@ -71,7 +71,7 @@ pub(in crate::sim) enum Branch {
 
 /// The comparisons of a transfer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::sim) enum Guard {
+pub(crate) enum Guard {
     /// The source has more than the amount.
     More,
     /// The source has exactly the amount, and is deleted.
@@ -82,7 +82,7 @@ pub(in crate::sim) enum Guard {
 
 /// An account as it was read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(in crate::sim) struct Balance {
+pub(crate) struct Balance {
     pub(super) amount: i64,
     pub(super) version: u64,
 }
@@ -96,7 +96,7 @@ pub(super) enum Name {
 
 /// The outcome of a call.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::sim) enum Told {
+pub(crate) enum Told {
     /// The work is applied, or prepared under an id.
     Ran { prepared: Option<TransactionId>, succeeded: bool, ops: Vec<OpResult> },
     /// The decision that stands; `None` if the transaction is not prepared.

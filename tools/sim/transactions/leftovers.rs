@@ -7,7 +7,7 @@ use crate::sim::world::World;
 use crate::types::WallMs;
 
 /// One register that is still pinned or, with `must_reap`, one record or deleted key that is still stored.
-pub(in crate::sim) fn leftover(world: &World, table: &Table, must_reap: bool) -> Option<String> {
+pub(crate) fn leftover(world: &World, table: &Table, must_reap: bool) -> Option<String> {
     let keyspaces: Vec<_> = KEYSPACES.iter().filter_map(|name| table.keyspace(name)).collect();
     for (proc, node) in world.nodes() {
         for shard in node.engine().places(Default::default()) {

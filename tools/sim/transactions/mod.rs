@@ -26,13 +26,13 @@ pub(super) use history::{Asked, Decision, Mode, Told, Work};
 pub(super) use leftovers::leftover;
 
 use super::process::ProcId;
-use super::rng::Rng;
 use super::strong::{Excuse, draw_settings, skew_clock};
 use super::swarm::one_of;
 use super::world::{Outside, World};
 use crate::client::{self, CallId, Outcome};
 use crate::ring::Durability;
 use calls::Layout;
+use gtstore_engine::testing::Rng;
 use history::{Branch, Entry, Fate, Step};
 use std::collections::BTreeMap;
 use workload::Workload;

@@ -6,7 +6,7 @@ use crate::wire::client::{OpResult, TransactionId};
 use Decision::{Abort, Commit};
 use Step::{Append, Get};
 
-const ID: TransactionId = TransactionId(7);
+const ID: TransactionId = TransactionId::from_bits(7);
 const ACCOUNTS: usize = 2;
 
 type Span = (u64, u64);
@@ -23,13 +23,13 @@ fn ran(prepared: Option<TransactionId>, ops: Vec<OpResult>) -> Told {
 fn get(list: usize, calls: &[usize]) -> (Step, OpResult) {
     let value: Vec<u8> = calls.iter().flat_map(|&call| lists::element(call)).collect();
     let (existed, version) = (!calls.is_empty(), calls.len() as u64);
-    (Get(list), OpResult { existed, version, number: 0, value: existed.then(|| value.into()) })
+    (Get(list), OpResult::new(existed, version, 0, existed.then(|| value.into())))
 }
 
 /// An append that gives the list this length.
 fn append(list: usize, length: usize) -> (Step, OpResult) {
     let number = (length * lists::element(0).len()) as i64;
-    (Append(list), OpResult { existed: length > 1, version: length as u64, number, value: None })
+    (Append(list), OpResult::new(length > 1, length as u64, number, None))
 }
 
 fn on_lists(steps: &[Step], mode: Mode) -> Asked {
@@ -60,12 +60,7 @@ fn listing(span: Span, has_it: bool) -> Entry {
 }
 
 fn on_bank(work: Work, succeeded: bool, amounts: [i64; ACCOUNTS]) -> Entry {
-    let found = |amount: i64| OpResult {
-        existed: true,
-        version: 1,
-        number: 0,
-        value: Some(amount.to_string().into()),
-    };
+    let found = |amount: i64| OpResult::new(true, 1, 0, Some(amount.to_string().into()));
     entry(
         (0, 1),
         Asked::Work(work, Mode::Run),
@@ -147,7 +142,10 @@ fn an_append_is_told_its_place_and_its_version() {
     fails(&[run((0, 1), &[append(0, 2)]), run((2, 3), &[get(0, &[0])])], "element 2");
     let (step, op) = get(0, &[0]);
     fails(
-        &[run((0, 1), &[append(0, 1)]), run((2, 3), &[(step, OpResult { version: 9, ..op })])],
+        &[
+            run((0, 1), &[append(0, 1)]),
+            run((2, 3), &[(step, OpResult::new(op.existed, 9, op.number, op.value))]),
+        ],
         "version 9",
     );
 }

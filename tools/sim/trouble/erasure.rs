@@ -13,9 +13,9 @@ use crate::client::{
 use crate::engine::Storage;
 use crate::mutant::Planted;
 use crate::sim::climate::Climate;
-use crate::sim::disk::SimDisk;
 use crate::sim::swarm::Tuning;
 use crate::types::Instant;
+use gtstore_engine::testing::SimDisk;
 use std::collections::BTreeMap;
 
 const NODES: u8 = 5;

@@ -7,11 +7,11 @@ use crate::ring::{Durability, KeyspaceSettings};
 use crate::sim::boot::open_node;
 use crate::sim::climate::Climate;
 use crate::sim::process::ProcId;
-use crate::sim::rng::Rng;
 use crate::sim::swarm::Tuning;
 use crate::sim::world::{Outside, World};
 use crate::types::Shard;
 use crate::wire::client::{Action, ClientRequest, Command, Condition, Transaction, TransactionCall};
+use gtstore_engine::testing::Rng;
 use std::ops::Range;
 
 pub(super) const KEYSPACE: &str = "strong";

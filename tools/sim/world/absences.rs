@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(in crate::sim) struct Absences {
+pub(crate) struct Absences {
     /// The highest fence that a node enforced when it reaped.
     reaped: Fence,
     nodes: BTreeMap<ProcId, Observed>,
@@ -25,7 +25,7 @@ struct Observed {
 
 impl Absences {
     /// The number of nodes that had missed a reaping, and did not know it, at some time in this period.
-    pub(in crate::sim) fn unaware_during(&self, from_us: u64, until_us: u64) -> usize {
+    pub(crate) fn unaware_during(&self, from_us: u64, until_us: u64) -> usize {
         let overlaps = |&(from, until): &(u64, u64)| from <= until_us && from_us <= until;
         self.nodes.values().filter(|node| node.unaware.iter().any(overlaps)).count()
     }

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const ONE_IN: u64 = 4;
 
 /// Each write's shard and key, and when it was first sent.
-pub(in crate::sim) type Written = BTreeMap<Dot, (KeyspaceId, SectorId, Key, u64)>;
+pub(crate) type Written = BTreeMap<Dot, (KeyspaceId, SectorId, Key, u64)>;
 
 impl World {
     /// Records a write's shard and key.
@@ -89,12 +89,12 @@ impl World {
     }
 
     /// How many nodes account for a write just now.
-    pub(in crate::sim) fn copies_held(&self, dot: Dot) -> Option<usize> {
+    pub(crate) fn copies_held(&self, dot: Dot) -> Option<usize> {
         self.copies_of(dot, usize::MAX, |_| true, |_| None)
     }
 
     /// How many current owners account for a write. Copies elsewhere do not count, because they are never read.
-    pub(in crate::sim) fn copies_of_owners(&self, dot: Dot, table: &Table) -> Option<usize> {
+    pub(crate) fn copies_of_owners(&self, dot: Dot, table: &Table) -> Option<usize> {
         let (keyspace, sector, ..) = self.written.get(&dot)?;
         let n = usize::from(table.keyspaces.get(keyspace)?.settings.n);
         let owners: Vec<NodeId> = table.sector(*sector).nodes(n).collect();
@@ -133,7 +133,7 @@ impl World {
         Some((0..self.procs.len()).filter(|&id| counts_at_all(id) && counts(id)).take(enough).count())
     }
 
-    pub(in crate::sim) fn node_id(&self, proc: ProcId) -> Option<NodeId> {
+    pub(crate) fn node_id(&self, proc: ProcId) -> Option<NodeId> {
         match &self.procs[proc.0].running {
             Running::Node(node) => match node.identity().server {
                 crate::wire::hello::Server::Node(id) => Some(id),

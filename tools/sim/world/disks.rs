@@ -4,8 +4,8 @@ use super::{Outside, What, World};
 use crate::engine::{DiskEvent, DiskRequest, is_full};
 use crate::manager;
 use crate::node;
-use crate::sim::disk::DiskCall;
 use crate::sim::process::{ProcId, Running};
+use gtstore_engine::testing::DiskCall;
 use std::io::ErrorKind;
 
 /// Retry interval on a full disk, as in the shell.

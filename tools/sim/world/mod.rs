@@ -16,9 +16,7 @@ pub(super) use rot::Rot;
 pub(super) use seen::{Harm, Seen};
 
 use super::climate::Climate;
-use super::disk::SimDisk;
 use super::process::{LinkKey, ProcId, Process, Running};
-use super::rng::Rng;
 use super::staleness::Model;
 use crate::client;
 use crate::engine::{DiskRequest, FileName, ReadRequest};
@@ -32,6 +30,8 @@ use crate::wire::hello::{Hello, Welcome};
 use crate::wire::manager::ManagerToNode;
 use crate::wire::peer::{ClusterReply, Introduction, PeerReply, PeerRequest};
 use bytes::Bytes;
+use gtstore_engine::testing::Rng;
+use gtstore_engine::testing::SimDisk;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::hash::Hasher;

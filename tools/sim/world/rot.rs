@@ -4,15 +4,15 @@ use super::World;
 use crate::engine::{FileName, Kind, Manifest, Outline, SEGMENT_HEADER_BYTES};
 use crate::ring::{Durability, Slot};
 use crate::sim::process::{ProcId, Running};
-use crate::sim::rng::Rng;
 use crate::types::{Key, KeyspaceId, SectorId, Shard};
+use gtstore_engine::testing::Rng;
 
 /// Candidate values to try before skipping the fault.
 const TRIES: usize = 4;
 
 /// The kind of corruption.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::sim) enum Rot {
+pub(crate) enum Rot {
     /// In a value. Detected when the value is read.
     Value,
     /// Anywhere in a segment, and in its index file. Detected during recovery.
@@ -40,7 +40,7 @@ impl World {
     ///
     /// Skipped if any keyspace has a single replica. A damaged log range could belong to any shard, so all are
     /// affected, and that keyspace could not be rebuilt.
-    pub(in crate::sim) fn rot(&mut self, rng: &mut Rng, victim: ProcId) -> Option<Rot> {
+    pub(crate) fn rot(&mut self, rng: &mut Rng, victim: ProcId) -> Option<Rot> {
         if self.has_single_copies(victim) {
             return None;
         }

@@ -15,32 +15,32 @@ use twox_hash::XxHash3_64;
 
 /// The observations of one run.
 #[derive(Debug, Default)]
-pub(in crate::sim) struct Seen {
+pub(crate) struct Seen {
     /// A hash of each dot's content. A dot must never name two writes.
-    pub(in crate::sim) dots: BTreeMap<(u16, Bytes, Dot), u64>,
+    pub(crate) dots: BTreeMap<(u16, Bytes, Dot), u64>,
     /// Violations found during the run, such as a dot given to two writes.
-    pub(in crate::sim) twice: Vec<String>,
+    pub(crate) twice: Vec<String>,
     /// Writes that were retried.
-    pub(in crate::sim) retried: BTreeSet<OpId>,
+    pub(crate) retried: BTreeSet<OpId>,
     /// Writes that a process has forwarded. Storing one itself afterwards counts as a retry.
     forwarded: BTreeSet<(OpId, ProcId)>,
     /// Each client's latest write, and the context it carried.
-    pub(in crate::sim) last_op: BTreeMap<ClientId, (OpId, Context)>,
+    pub(crate) last_op: BTreeMap<ClientId, (OpId, Context)>,
     /// Each epoch's table, by a hash.
-    pub(in crate::sim) tables: BTreeMap<u64, u64>,
+    pub(crate) tables: BTreeMap<u64, u64>,
     /// Events that the watch over the strong keyspace has not taken yet.
-    pub(in crate::sim) harms: Vec<(ProcId, Harm)>,
+    pub(crate) harms: Vec<(ProcId, Harm)>,
     /// Data losses so far.
     losses: Vec<Loss>,
     /// Reap events, by keyspace and key.
     reaped: BTreeMap<(KeyspaceId, Key), Vec<Reaped>>,
     /// Members that reaping has excluded.
-    pub(in crate::sim) absences: Absences,
+    pub(crate) absences: Absences,
 }
 
 /// An event that bears on whether a node has lost its copies of strong keys.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::sim) enum Harm {
+pub(crate) enum Harm {
     /// Its unsynced writes may be gone.
     Unsynced,
     /// A bit has flipped on its disk.
@@ -89,46 +89,41 @@ impl Seen {
         }
     }
 
-    pub(in crate::sim) fn note_loss(&mut self, at_us: u64, node: ProcId, of: Durability) {
+    pub(crate) fn note_loss(&mut self, at_us: u64, node: ProcId, of: Durability) {
         self.harms.extend((of == Durability::Os).then_some((node, Harm::Unsynced)));
         self.losses.push(Loss { at_us, node, of, is_put_back: false, told_us: u64::MAX });
     }
 
     /// Records that a node's directory was restored from a snapshot.
-    pub(in crate::sim) fn note_put_back(&mut self, at_us: u64, node: ProcId) {
+    pub(crate) fn note_put_back(&mut self, at_us: u64, node: ProcId) {
         self.losses.push(Loss { at_us, node, of: Durability::Sync, is_put_back: true, told_us: u64::MAX });
     }
 
     /// Records that a node has learned of its restore.
-    pub(in crate::sim) fn note_told(&mut self, at_us: u64, node: ProcId) {
+    pub(crate) fn note_told(&mut self, at_us: u64, node: ProcId) {
         let is_its = |loss: &&mut Loss| loss.node == node && loss.is_put_back;
         self.losses.iter_mut().filter(is_its).for_each(|loss| loss.told_us = loss.told_us.min(at_us));
     }
 
     /// Records that a node crashed with its identity unwritten, which is where it notes its latest restore.
-    pub(in crate::sim) fn note_untold(&mut self, node: ProcId) {
+    pub(crate) fn note_untold(&mut self, node: ProcId) {
         if let Some(loss) = self.losses.iter_mut().rfind(|loss| loss.node == node && loss.is_put_back) {
             loss.told_us = u64::MAX;
         }
     }
 
     /// Whether a node was restored after `write_us` and was still unaware of it at `read_us`.
-    pub(in crate::sim) fn was_unaware(&self, write_us: u64, read_us: u64) -> bool {
+    pub(crate) fn was_unaware(&self, write_us: u64, read_us: u64) -> bool {
         self.losses.iter().any(|loss| loss.is_put_back && loss.at_us >= write_us && loss.told_us >= read_us)
     }
 
     /// Records that part of a node's disk is unreadable.
-    pub(in crate::sim) fn note_rot(&mut self, node: ProcId) {
+    pub(crate) fn note_rot(&mut self, node: ProcId) {
         self.note_loss(u64::MAX, node, Durability::Sync);
     }
 
     /// How many nodes may have lost a write started at `since_us` to an injected fault.
-    pub(in crate::sim) fn lost_since(
-        &self,
-        since_us: u64,
-        durability: Durability,
-        spared: Option<NodeId>,
-    ) -> usize {
+    pub(crate) fn lost_since(&self, since_us: u64, durability: Durability, spared: Option<NodeId>) -> usize {
         self.losers_since(since_us, durability, spared).len()
     }
 
@@ -154,7 +149,7 @@ impl Seen {
     }
 
     /// Whether a node may have lost such a write without a trace. Corruption does not count, because it is detected.
-    pub(in crate::sim) fn is_forgotten_since(&self, since_us: u64, durability: Durability) -> bool {
+    pub(crate) fn is_forgotten_since(&self, since_us: u64, durability: Durability) -> bool {
         self.forgetful_since(since_us, durability).next().is_some()
     }
 
@@ -176,29 +171,23 @@ impl Seen {
     }
 
     /// Whether a write was reaped by `by_us`, so that no node needs to remember it.
-    pub(in crate::sim) fn is_reaped(&self, keyspace: KeyspaceId, key: &Key, dot: Dot, by_us: u64) -> bool {
+    pub(crate) fn is_reaped(&self, keyspace: KeyspaceId, key: &Key, dot: Dot, by_us: u64) -> bool {
         self.reaped_of(keyspace, key, dot).any(|reaped| reaped.at_us <= by_us)
     }
 
     /// The last time up to `by_us` at which a write was reaped along with its whole key.
-    pub(in crate::sim) fn gone_at(
-        &self,
-        keyspace: KeyspaceId,
-        key: &Key,
-        dot: Dot,
-        by_us: u64,
-    ) -> Option<u64> {
+    pub(crate) fn gone_at(&self, keyspace: KeyspaceId, key: &Key, dot: Dot, by_us: u64) -> Option<u64> {
         let gone = self.reaped_of(keyspace, key, dot).filter(|reaped| reaped.left.is_empty());
         gone.map(|reaped| reaped.at_us).filter(|&at_us| at_us <= by_us).max()
     }
 
     /// Whether a node was restored in this time.
-    pub(in crate::sim) fn was_restored(&self, from_us: u64, until_us: u64) -> bool {
+    pub(crate) fn was_restored(&self, from_us: u64, until_us: u64) -> bool {
         self.losses.iter().any(|loss| loss.is_put_back && (from_us..=until_us).contains(&loss.at_us))
     }
 
     /// The numbers of keys reaped and of contexts trimmed.
-    pub(in crate::sim) fn reaped(&self) -> (usize, usize) {
+    pub(crate) fn reaped(&self) -> (usize, usize) {
         let all = || self.reaped.values().flatten();
         let gone = all().filter(|reaped| reaped.left.is_empty()).count();
         (gone, all().count() - gone)

@@ -22,7 +22,7 @@ use crate::types::WallMs;
 use crate::wire::certs::{Application, CertsReply, Invited, Issued, Name, Revoked, SHARED_NAME, Terms};
 use crate::wire::field::{List, Plain};
 use crate::wire::layout::structs;
-use rustls::pki_types::ServerName;
+use rustls_pki_types::ServerName;
 
 /// The records about certificates.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

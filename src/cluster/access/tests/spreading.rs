@@ -17,8 +17,8 @@ use crate::access::sync::{ToManager, ToNode};
 use crate::access::{ADMIN, AccessList, Mode, Rights, User, Version};
 use crate::limits::access::{ACCESS_RECOVERY_MS, ACCESS_ROLL_CALL_MS, ACCESS_STORE_RETRY_MS};
 use crate::mutant::{Mutant, Planted};
-use crate::sim::Rng;
 use crate::types::{ClusterId, ConnId, Instant, NodeId, WallMs};
+use gtstore_engine::testing::Rng;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 

@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::ring::{MemberState, Slot};
-use crate::sim::SimDisk;
 use crate::types::{DiskUuid, SectorId, WallMs};
 use crate::wire::Vitals;
 use crate::wire::client::{ClientRequest, ClusterPlan};
 use crate::wire::manager::{Arrived, NodeToManager};
+use gtstore_engine::testing::SimDisk;
 
 pub(super) const SECTORS: u16 = 64;
 

@@ -11,11 +11,11 @@ use super::keyspaces::KEYSPACE_WAIT_MS;
 use super::*;
 use crate::limits::{MEMBERS_AWAITED_MS, REPORT_STALE_MS};
 use crate::ring::{Keyspace, KeyspaceSettings, Member};
-use crate::sim::SimDisk;
 use crate::types::{DiskUuid, WallMs};
 use crate::wire::Vitals;
 use crate::wire::client::ClientRequest;
 use crate::wire::manager::NodeToManager;
+use gtstore_engine::testing::SimDisk;
 
 fn told_epoch(manager: &mut Manager, known: Epoch) -> Option<Epoch> {
     let mut out = Vec::new();

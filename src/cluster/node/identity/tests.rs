@@ -1,7 +1,7 @@
 //! The identity file through restarts, crashes and damage.
 
 use super::*;
-use crate::sim::{Rng, SimDisk};
+use gtstore_engine::testing::{Rng, SimDisk};
 use std::collections::BTreeSet;
 
 #[test]

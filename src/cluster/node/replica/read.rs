@@ -10,6 +10,7 @@ use crate::node::pending::{Event, Owner, RowId};
 use crate::ring::Durability;
 use crate::types::{Fence, Instant, Key, WallMs};
 use crate::wire::peer::{PeerReply, Place, Question, Questions, ReadReply, Refusal};
+use gtstore_engine::StoredSibling;
 
 /// A peer's read of one key.
 #[derive(Debug)]

@@ -11,6 +11,7 @@ use crate::node::base::Base;
 use crate::node::io::Output;
 use crate::types::{Fence, NodeId, Shard, WallMs};
 use crate::wire::peer::{Place, ReapCandidate, ReapReply, Tenure};
+use gtstore_engine::StoredSibling;
 
 /// Least time between two warnings that clocks differ.
 const CLOCK_WARNING_EVERY_MS: u64 = 600_000;

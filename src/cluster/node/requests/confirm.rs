@@ -27,6 +27,7 @@ use crate::wire::client::{Reason, write_found, write_value};
 use crate::wire::codec::Writer;
 use crate::wire::peer::{PeerReply, PeerRequest, Question, Questions};
 use bytes::Bytes;
+use gtstore_engine::StoredSibling;
 use smallvec::SmallVec;
 use std::ops::Range;
 

@@ -122,7 +122,6 @@ fn nothing_is_dropped_for_an_owner_that_has_reaped_nothing_of_the_shard_since() 
 }
 
 /// The simulator needs a write that only its coordinator has, and that is old when the coordinator returns.
-#[cfg(feature = "planted-bugs")]
 #[test]
 fn a_member_that_drops_its_own_writes_is_caught() {
     let mut stage = stage_with(Planted::one(Mutant::ReturnWithoutOwn));
@@ -195,14 +194,12 @@ fn a_member_that_returns_drops_its_hints() {
 }
 
 /// The excluded member must be the fallback of a key that is deleted and reaped while it is away.
-#[cfg(feature = "planted-bugs")]
 #[test]
 fn a_member_that_returns_with_its_hints_is_caught() {
     assert!(keeps_hint(Planted::one(Mutant::ReturnWithHints)));
 }
 
 /// The read must reach the member before the first heartbeat does.
-#[cfg(feature = "planted-bugs")]
 #[test]
 fn a_member_that_serves_a_read_from_behind_a_missed_fence_is_caught() {
     let reply = read(&mut stage_with(Planted::one(Mutant::ReadAcrossFence)), 5);

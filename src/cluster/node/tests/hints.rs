@@ -411,7 +411,6 @@ fn transfer(stage: &mut Stage, role: TransferRole, place: Place, object: &Object
 }
 
 /// The simulator rarely meets it: two owners must be lost while a third node keeps a write and becomes one.
-#[cfg(feature = "planted-bugs")]
 #[test]
 fn a_node_that_takes_a_copy_beside_what_it_keeps_is_caught() {
     let planted = Planted::one(crate::mutant::Mutant::OwnBesideKept);

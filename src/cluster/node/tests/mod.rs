@@ -28,7 +28,6 @@ use crate::limits::WAITING_REQUESTS_MAX;
 use crate::machine::Machine;
 use crate::mutant::{Mutant, Planted};
 use crate::ring::{Member, MemberState, Slot, Table};
-use crate::sim::SimDisk;
 use crate::types::{
     Actor, ClientId, ClusterId, ConnId, DiskUuid, Dot, Epoch, Fence, Incarnation, Instant, Key, KeyspaceId,
     Lived, NodeId, Now, OpId, RequestId, SectorId, Stamp, WallMs,
@@ -44,6 +43,7 @@ use crate::wire::peer::{
     ReadReply, ReapReply, Records, Refusal, TimeLeft, TransferRole,
 };
 use bytes::Bytes;
+use gtstore_engine::testing::SimDisk;
 
 const CLUSTER: ClusterId = ClusterId(7);
 const CLIENT: ConnId = ConnId(1);

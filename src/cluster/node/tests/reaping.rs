@@ -170,7 +170,6 @@ fn nothing_is_reaped_after_a_refusal_a_stray_copy_or_an_owners_loss() {
 }
 
 /// Harm comes of it only if that owner has lost the tombstone, and is sent the old value in time.
-#[cfg(feature = "planted-bugs")]
 #[test]
 fn a_leader_that_reaps_after_an_owners_restart_is_caught() {
     assert_eq!(held_after(Planted::one(Mutant::ReapAfterRestart), restarted), [""; 0]);
@@ -218,7 +217,6 @@ fn another_nodes_round_serves_the_keys_that_were_agreed_on_before_it() {
 }
 
 /// An old value must be read between that round's fence and the agreement, and arrive after the reaping.
-#[cfg(feature = "planted-bugs")]
 #[test]
 fn a_leader_that_reaps_behind_an_earlier_fence_is_caught() {
     assert_eq!(held_after_round_of_another(Planted::one(Mutant::ReapBehindEarlierFence), false), [""; 0]);
@@ -304,7 +302,6 @@ fn nothing_is_let_go_while_a_copy_is_on_its_way() {
 }
 
 /// So narrow that few seeds of the simulator meet it: what the tombstone replaced must be on its way still.
-#[cfg(feature = "planted-bugs")]
 #[test]
 fn a_leader_that_lets_go_while_a_copy_is_on_its_way_is_caught() {
     assert_eq!(held_while_moving(Planted::one(Mutant::ReapWhileMoving)), [""; 0]);
@@ -326,7 +323,6 @@ fn a_copy_from_before_the_fence_brings_nothing_back() {
 }
 
 /// The copy has to be on its way for as long as a whole round takes: few seeds have that.
-#[cfg(feature = "planted-bugs")]
 #[test]
 fn an_owner_that_takes_copies_from_before_the_fence_is_caught() {
     assert!(is_back_with_a_late_copy(Planted::one(Mutant::AcceptOldFence), Fence(0)));
@@ -344,7 +340,6 @@ fn with_a_read_in_hand(planted: Planted) -> (Stage, Vec<(u32, RequestId, PeerReq
 
 /// So narrow that the simulator does not meet it: a copy read before the fence must come back while all
 /// owners let go of what had replaced it.
-#[cfg(feature = "planted-bugs")]
 #[test]
 fn a_leader_that_does_not_wait_for_what_it_has_in_hand_is_caught() {
     let (stage, _) = with_a_read_in_hand(Planted::one(Mutant::ReapWithOldRows));

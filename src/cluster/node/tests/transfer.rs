@@ -177,7 +177,6 @@ fn a_write_from_before_a_move_is_refused() {
     assert!(!stores_under_old_owners(Planted::NONE));
 }
 
-#[cfg(feature = "planted-bugs")]
 #[test]
 fn an_owner_that_takes_writes_from_before_a_move_is_caught() {
     assert!(stores_under_old_owners(Planted::one(crate::mutant::Mutant::AcceptOldOwners)));

@@ -5,8 +5,8 @@ use crate::limits::{REDIS_PICKS_MAX, REDIS_SCRIPTS_MAX, VALUE_BYTES_MAX};
 use crate::redis::commands::{Kind, Scripts, Stored, View, glob};
 use crate::redis::reply::{Reply, double_text};
 use crate::redis::table::{self, Class, Flags};
-use crate::sim::Rng;
 use bytes::Bytes;
+use gtstore_engine::testing::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
 const NOW_MS: u64 = 1_000_000;
@@ -320,7 +320,7 @@ fn no_words_and_no_stored_bytes_cause_a_panic_or_a_change_that_is_not_declared()
 
 #[test]
 fn the_manual_lists_every_command_on_data() {
-    let page = include_str!("../../../docs/redis.md");
+    let page = include_str!("../../../../docs/redis.md");
     let listed: BTreeSet<_> = page.split(|letter: char| !letter.is_ascii_uppercase()).collect();
     for (_, spec) in table::all().filter(|(_, spec)| !matches!(spec.class, Class::Session)) {
         assert!(listed.contains(&spec.name.to_uppercase()[..]), "docs/redis.md lacks {}", spec.name);

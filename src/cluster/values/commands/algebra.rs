@@ -188,7 +188,7 @@ fn of_sorted_sets(view: &mut View, args: &[Bytes], operation: Operation, used: U
     Ok(sorted::listing(entries, query.has_scores))
 }
 
-pub(in crate::redis) fn sintercard(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn sintercard(view: &mut View, args: &[Bytes]) -> Outcome {
     const TOO_FEW: Reply = Reply::fixed_error("ERR Number of keys can't be greater than number of args");
     let count = at_least(1, &args[1], "ERR numkeys should be greater than 0")?;
     let (keys, options) = args[2..].split_at_checked(count).ok_or(TOO_FEW)?;
@@ -199,54 +199,54 @@ pub(in crate::redis) fn sintercard(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(Query::open(view, Operation::Intersection, keys, Kind::Set)?.run(view).len().min(limit)))
 }
 
-pub(in crate::redis) fn sunion(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn sunion(view: &mut View, args: &[Bytes]) -> Outcome {
     of_sets(view, args, Operation::Union, Use::List)
 }
 
-pub(in crate::redis) fn sunionstore(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn sunionstore(view: &mut View, args: &[Bytes]) -> Outcome {
     of_sets(view, args, Operation::Union, Use::Store)
 }
 
-pub(in crate::redis) fn sinter(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn sinter(view: &mut View, args: &[Bytes]) -> Outcome {
     of_sets(view, args, Operation::Intersection, Use::List)
 }
 
-pub(in crate::redis) fn sinterstore(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn sinterstore(view: &mut View, args: &[Bytes]) -> Outcome {
     of_sets(view, args, Operation::Intersection, Use::Store)
 }
 
-pub(in crate::redis) fn sdiff(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn sdiff(view: &mut View, args: &[Bytes]) -> Outcome {
     of_sets(view, args, Operation::Difference, Use::List)
 }
 
-pub(in crate::redis) fn sdiffstore(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn sdiffstore(view: &mut View, args: &[Bytes]) -> Outcome {
     of_sets(view, args, Operation::Difference, Use::Store)
 }
 
-pub(in crate::redis) fn zunion(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zunion(view: &mut View, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Union, Use::List)
 }
 
-pub(in crate::redis) fn zunionstore(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zunionstore(view: &mut View, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Union, Use::Store)
 }
 
-pub(in crate::redis) fn zinter(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zinter(view: &mut View, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Intersection, Use::List)
 }
 
-pub(in crate::redis) fn zinterstore(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zinterstore(view: &mut View, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Intersection, Use::Store)
 }
 
-pub(in crate::redis) fn zintercard(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zintercard(view: &mut View, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Intersection, Use::Count)
 }
 
-pub(in crate::redis) fn zdiff(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zdiff(view: &mut View, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Difference, Use::List)
 }
 
-pub(in crate::redis) fn zdiffstore(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zdiffstore(view: &mut View, args: &[Bytes]) -> Outcome {
     of_sorted_sets(view, args, Operation::Difference, Use::Store)
 }

@@ -40,19 +40,19 @@ fn invalid(args: &[Bytes]) -> Reply {
     Reply::error(format!("ERR invalid expire time in '{}' command", name(args)))
 }
 
-pub(in crate::redis) fn expire(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn expire(view: &mut View, args: &[Bytes]) -> Outcome {
     set(view, args, Unit::EX)
 }
 
-pub(in crate::redis) fn pexpire(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn pexpire(view: &mut View, args: &[Bytes]) -> Outcome {
     set(view, args, Unit::PX)
 }
 
-pub(in crate::redis) fn expireat(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn expireat(view: &mut View, args: &[Bytes]) -> Outcome {
     set(view, args, Unit::EXAT)
 }
 
-pub(in crate::redis) fn pexpireat(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn pexpireat(view: &mut View, args: &[Bytes]) -> Outcome {
     set(view, args, Unit::PXAT)
 }
 
@@ -81,7 +81,7 @@ fn set(view: &mut View, args: &[Bytes], unit: Unit) -> Outcome {
     Ok(is_allowed.into())
 }
 
-pub(in crate::redis) fn persist(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn persist(view: &mut View, args: &[Bytes]) -> Outcome {
     let had_expiry = view.expiry_ms(&args[1]).is_some();
     if had_expiry {
         view.expire(&args[1], None);
@@ -89,19 +89,19 @@ pub(in crate::redis) fn persist(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(had_expiry.into())
 }
 
-pub(in crate::redis) fn ttl(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn ttl(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(tell(view, &args[1], Unit::EX))
 }
 
-pub(in crate::redis) fn pttl(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn pttl(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(tell(view, &args[1], Unit::PX))
 }
 
-pub(in crate::redis) fn expiretime(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn expiretime(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(tell(view, &args[1], Unit::EXAT))
 }
 
-pub(in crate::redis) fn pexpiretime(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn pexpiretime(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(tell(view, &args[1], Unit::PXAT))
 }
 

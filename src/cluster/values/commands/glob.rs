@@ -15,7 +15,7 @@ pub fn checked<P: AsRef<[u8]>>(pattern: P) -> Result<P, Reply> {
 }
 
 /// The error for a pattern over the limit.
-pub(in crate::redis) fn too_long() -> Reply {
+pub(in crate::values) fn too_long() -> Reply {
     Reply::error(format!("ERR pattern too long: at most {REDIS_PATTERN_BYTES_MAX} bytes"))
 }
 

@@ -58,20 +58,20 @@ fn write(view: &mut View, key: &Bytes, pairs: &[[Bytes; 2]]) -> Result<usize, Re
     Ok(new)
 }
 
-pub(in crate::redis) fn hset(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hset(view: &mut View, args: &[Bytes]) -> Outcome {
     let (pairs, []) = args[2..].as_chunks() else { return Err(wrong_arity(args)) };
     write(view, &args[1], pairs).map(Reply::count)
 }
 
-pub(in crate::redis) fn hmset(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hmset(view: &mut View, args: &[Bytes]) -> Outcome {
     hset(view, args).map(|_| Reply::OK)
 }
 
-pub(in crate::redis) fn hsetnx(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hsetnx(view: &mut View, args: &[Bytes]) -> Outcome {
     if named(view, args)?.is_some() { Ok(false.into()) } else { hset(view, args) }
 }
 
-pub(in crate::redis) fn hdel(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hdel(view: &mut View, args: &[Bytes]) -> Outcome {
     let hash = view.entries(&args[1], Kind::Hash)?;
     let removed: BTreeSet<_> = args[2..].iter().filter_map(|field| position(hash, field)).collect();
     let count = removed.len();
@@ -79,7 +79,7 @@ pub(in crate::redis) fn hdel(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(count))
 }
 
-pub(in crate::redis) fn hincrby(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hincrby(view: &mut View, args: &[Bytes]) -> Outcome {
     let by = integer(&args[3])?;
     let held = named(view, args)?.map_or(Ok(0), |held| integer(&held));
     let sum = add_integers(held.map_err(|_| Reply::fixed_error("ERR hash value is not an integer"))?, by)?;
@@ -87,7 +87,7 @@ pub(in crate::redis) fn hincrby(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::Integer(sum))
 }
 
-pub(in crate::redis) fn hincrbyfloat(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hincrbyfloat(view: &mut View, args: &[Bytes]) -> Outcome {
     if float(&args[3]).ok_or(NOT_A_FLOAT)?.is_infinite() {
         return Err(Reply::fixed_error("ERR value is NaN or Infinity"));
     }
@@ -98,47 +98,47 @@ pub(in crate::redis) fn hincrbyfloat(view: &mut View, args: &[Bytes]) -> Outcome
     Ok(Reply::Bulk(sum))
 }
 
-pub(in crate::redis) fn hget(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hget(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(named(view, args)?.into())
 }
 
-pub(in crate::redis) fn hmget(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hmget(view: &mut View, args: &[Bytes]) -> Outcome {
     let hash = view.entries(&args[1], Kind::Hash)?;
     Ok(Reply::Array(args[2..].iter().map(|field| value(hash, field).into()).collect()))
 }
 
-pub(in crate::redis) fn hexists(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hexists(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(named(view, args)?.is_some().into())
 }
 
-pub(in crate::redis) fn hstrlen(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hstrlen(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(named(view, args)?.map_or(0, |value| value.len())))
 }
 
-pub(in crate::redis) fn hlen(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hlen(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(view.entries(&args[1], Kind::Hash)?.len()))
 }
 
-pub(in crate::redis) fn hgetall(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hgetall(view: &mut View, args: &[Bytes]) -> Outcome {
     let hash = view.entries(&args[1], Kind::Hash)?;
     Ok(Reply::Map((0..hash.len()).map(|at| bulk_pair(hash, at)).collect()))
 }
 
-pub(in crate::redis) fn hkeys(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hkeys(view: &mut View, args: &[Bytes]) -> Outcome {
     let hash = view.entries(&args[1], Kind::Hash)?;
     Ok(Reply::bulks((0..hash.len()).map(|at| pair(hash, at).0)))
 }
 
-pub(in crate::redis) fn hvals(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hvals(view: &mut View, args: &[Bytes]) -> Outcome {
     let hash = view.entries(&args[1], Kind::Hash)?;
     Ok(Reply::bulks((0..hash.len()).map(|at| pair(hash, at).1)))
 }
 
-pub(in crate::redis) fn hrandfield(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hrandfield(view: &mut View, args: &[Bytes]) -> Outcome {
     picks::random(view, args, Kind::Hash, Some("withvalues"), bulk_pair)
 }
 
-pub(in crate::redis) fn hscan(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn hscan(view: &mut View, args: &[Bytes]) -> Outcome {
     scan::collection(view, args, Kind::Hash, |hash, at| {
         let (field, value) = pair(hash, at);
         (field, Some(value))

@@ -6,19 +6,19 @@ use super::words::{NO_SUCH_KEY, Outcome, is};
 use crate::redis::reply::Reply;
 use bytes::Bytes;
 
-pub(in crate::redis) fn del(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn del(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(args[1..].iter().filter_map(|key| view.take(key)).count()))
 }
 
-pub(in crate::redis) fn exists(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn exists(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(args[1..].iter().filter_map(|key| view.item(key)).count()))
 }
 
-pub(in crate::redis) fn kind(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn kind(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::Status(view.item(&args[1]).map_or("none", |item| item.kind.name())))
 }
 
-pub(in crate::redis) fn rename(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn rename(view: &mut View, args: &[Bytes]) -> Outcome {
     view.item(&args[1]).ok_or(NO_SUCH_KEY)?;
     if args[1] != args[2] {
         let item = view.take(&args[1]);
@@ -27,7 +27,7 @@ pub(in crate::redis) fn rename(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::OK)
 }
 
-pub(in crate::redis) fn renamenx(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn renamenx(view: &mut View, args: &[Bytes]) -> Outcome {
     view.item(&args[1]).ok_or(NO_SUCH_KEY)?;
     let is_free = view.item(&args[2]).is_none();
     if is_free {
@@ -36,7 +36,7 @@ pub(in crate::redis) fn renamenx(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(is_free.into())
 }
 
-pub(in crate::redis) fn copy(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn copy(view: &mut View, args: &[Bytes]) -> Outcome {
     match args[3..].iter().position(|word| !is(word, "replace")).map(|at| &args[3 + at..]) {
         Some([word, _, ..]) if is(word, "db") => {
             return Err(Reply::fixed_error("ERR Copying to another database is not allowed in cluster mode"));
@@ -55,7 +55,7 @@ pub(in crate::redis) fn copy(view: &mut View, args: &[Bytes]) -> Outcome {
 }
 
 /// Answers the name that Redis has for the most similar encoding.
-pub(in crate::redis) fn object_encoding(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn object_encoding(view: &mut View, args: &[Bytes]) -> Outcome {
     const EMBEDDED_BYTES_MAX: usize = 44;
     let Some(item) = view.item(&args[2]) else { return Ok(Reply::Nil) };
     Ok(Reply::bulk(match item.kind {
@@ -66,21 +66,21 @@ pub(in crate::redis) fn object_encoding(view: &mut View, args: &[Bytes]) -> Outc
     }))
 }
 
-pub(in crate::redis) fn object_freq(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn object_freq(view: &mut View, args: &[Bytes]) -> Outcome {
     const UNTRACKED: &str = "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note \
         that when switching between policies at runtime LRU and LFU data will take some time to adjust.";
     view.item(&args[2]).map_or(Ok(Reply::Nil), |_| Err(Reply::fixed_error(UNTRACKED)))
 }
 
-pub(in crate::redis) fn object_idletime(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn object_idletime(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(view.item(&args[2]).map_or(Reply::Nil, |_| Reply::Integer(0)))
 }
 
-pub(in crate::redis) fn object_refcount(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn object_refcount(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(view.item(&args[2]).map_or(Reply::Nil, |_| Reply::Integer(1)))
 }
 
-pub(in crate::redis) fn object_help(_: &mut View, _: &[Bytes]) -> Outcome {
+pub(in crate::values) fn object_help(_: &mut View, _: &[Bytes]) -> Outcome {
     let lines = [
         "OBJECT <subcommand> <key>. Subcommands are:",
         "ENCODING <key>: the name of Redis' most similar encoding.",
@@ -92,7 +92,7 @@ pub(in crate::redis) fn object_help(_: &mut View, _: &[Bytes]) -> Outcome {
 }
 
 /// Answers the bytes of the key and of its stored value.
-pub(in crate::redis) fn memory_usage(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn memory_usage(view: &mut View, args: &[Bytes]) -> Outcome {
     for option in args[3..].chunks(2) {
         if !matches!(option, [word, samples] if is(word, "samples") && integer(samples)? >= 0) {
             return Err(Reply::SYNTAX);

@@ -44,19 +44,19 @@ fn push(view: &mut View, key: &Bytes, end: End, elements: &[Bytes]) -> Outcome {
     })
 }
 
-pub(in crate::redis) fn lpush(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn lpush(view: &mut View, args: &[Bytes]) -> Outcome {
     push(view, &args[1], End::Left, &args[2..])
 }
 
-pub(in crate::redis) fn rpush(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn rpush(view: &mut View, args: &[Bytes]) -> Outcome {
     push(view, &args[1], End::Right, &args[2..])
 }
 
-pub(in crate::redis) fn lpushx(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn lpushx(view: &mut View, args: &[Bytes]) -> Outcome {
     if view.item(&args[1]).is_some() { lpush(view, args) } else { Ok(Reply::Integer(0)) }
 }
 
-pub(in crate::redis) fn rpushx(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn rpushx(view: &mut View, args: &[Bytes]) -> Outcome {
     if view.item(&args[1]).is_some() { rpush(view, args) } else { Ok(Reply::Integer(0)) }
 }
 
@@ -82,11 +82,11 @@ fn pop(view: &mut View, args: &[Bytes], end: End) -> Outcome {
     }
 }
 
-pub(in crate::redis) fn lpop(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn lpop(view: &mut View, args: &[Bytes]) -> Outcome {
     pop(view, args, End::Left)
 }
 
-pub(in crate::redis) fn rpop(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn rpop(view: &mut View, args: &[Bytes]) -> Outcome {
     pop(view, args, End::Right)
 }
 
@@ -99,21 +99,21 @@ fn pop_first(view: &mut View, args: &[Bytes], end: End) -> Outcome {
     Ok(Reply::bulks([key.clone()].into_iter().chain(take(view, key, end, 1)?)))
 }
 
-pub(in crate::redis) fn blpop(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn blpop(view: &mut View, args: &[Bytes]) -> Outcome {
     pop_first(view, args, End::Left)
 }
 
-pub(in crate::redis) fn brpop(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn brpop(view: &mut View, args: &[Bytes]) -> Outcome {
     pop_first(view, args, End::Right)
 }
 
-pub(in crate::redis) fn lmpop(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn lmpop(view: &mut View, args: &[Bytes]) -> Outcome {
     let (keys, end, count) = multi_pop(&args[1..], ENDS)?;
     let Some(key) = keys.iter().find(|key| view.item(key).is_some()) else { return Ok(Reply::NilArray) };
     Ok(Reply::Array(vec![Reply::Bulk(key.clone()), Reply::bulks(take(view, key, end, count)?)]))
 }
 
-pub(in crate::redis) fn blmpop(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn blmpop(view: &mut View, args: &[Bytes]) -> Outcome {
     multi_pop(&args[2..], ENDS)?;
     timeout_ms(&args[1])?;
     lmpop(view, &args[1..])
@@ -138,30 +138,30 @@ fn shift(view: &mut View, args: &[Bytes], from: End, to: End) -> Outcome {
     Ok(Reply::Bulk(element))
 }
 
-pub(in crate::redis) fn lmove(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn lmove(view: &mut View, args: &[Bytes]) -> Outcome {
     shift(view, args, one_of(&args[3], ENDS)?, one_of(&args[4], ENDS)?)
 }
 
-pub(in crate::redis) fn blmove(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn blmove(view: &mut View, args: &[Bytes]) -> Outcome {
     let (from, to) = (one_of(&args[3], ENDS)?, one_of(&args[4], ENDS)?);
     timeout_ms(&args[5])?;
     shift(view, args, from, to)
 }
 
-pub(in crate::redis) fn rpoplpush(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn rpoplpush(view: &mut View, args: &[Bytes]) -> Outcome {
     shift(view, args, End::Right, End::Left)
 }
 
-pub(in crate::redis) fn brpoplpush(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn brpoplpush(view: &mut View, args: &[Bytes]) -> Outcome {
     timeout_ms(&args[3])?;
     rpoplpush(view, args)
 }
 
-pub(in crate::redis) fn llen(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn llen(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(view.entries(&args[1], Kind::List)?.len()))
 }
 
-pub(in crate::redis) fn lindex(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn lindex(view: &mut View, args: &[Bytes]) -> Outcome {
     let list = view.entries(&args[1], Kind::List)?;
     if list.is_empty() {
         return Ok(Reply::Nil);
@@ -169,13 +169,13 @@ pub(in crate::redis) fn lindex(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(position(list, integer(&args[2])?).map(|at| list.share(at)).into())
 }
 
-pub(in crate::redis) fn lrange(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn lrange(view: &mut View, args: &[Bytes]) -> Outcome {
     let span = Span::parse(&args[2], &args[3])?;
     let list = view.entries(&args[1], Kind::List)?;
     Ok(Reply::bulks(span.of_entries(list.len()).map(|at| list.share(at))))
 }
 
-pub(in crate::redis) fn lpos(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn lpos(view: &mut View, args: &[Bytes]) -> Outcome {
     const ZERO_RANK: &str = "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or \
         use negative to start from the end of the list";
     let (mut rank, mut count, mut compared) = (1, None, 0);
@@ -208,7 +208,7 @@ fn all_if_zero(count: usize) -> usize {
     if count == 0 { usize::MAX } else { count }
 }
 
-pub(in crate::redis) fn lset(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn lset(view: &mut View, args: &[Bytes]) -> Outcome {
     view.item(&args[1]).ok_or(NO_SUCH_KEY)?;
     let list = view.entries(&args[1], Kind::List)?;
     let at = position(list, integer(&args[2])?).ok_or(Reply::fixed_error("ERR index out of range"))?;
@@ -219,7 +219,7 @@ pub(in crate::redis) fn lset(view: &mut View, args: &[Bytes]) -> Outcome {
     })
 }
 
-pub(in crate::redis) fn linsert(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn linsert(view: &mut View, args: &[Bytes]) -> Outcome {
     let offset = one_of(&args[2], &[("before", 0), ("after", 1)])?;
     let list = view.scanned(&args[1], Kind::List)?;
     let Some(pivot) = list.iter().position(|element| element == args[3]) else {
@@ -231,7 +231,7 @@ pub(in crate::redis) fn linsert(view: &mut View, args: &[Bytes]) -> Outcome {
     })
 }
 
-pub(in crate::redis) fn lrem(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn lrem(view: &mut View, args: &[Bytes]) -> Outcome {
     let count = signed_count(&args[2])?;
     let list = view.scanned(&args[1], Kind::List)?;
     let matches = End::of(count).walk(list).filter(|&at| list.get(at) == args[3]);
@@ -241,7 +241,7 @@ pub(in crate::redis) fn lrem(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(count))
 }
 
-pub(in crate::redis) fn ltrim(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn ltrim(view: &mut View, args: &[Bytes]) -> Outcome {
     let span = Span::parse(&args[2], &args[3])?;
     view.edit(&args[1], Kind::List, 0, |list| {
         let kept = span.of_entries(list.len());

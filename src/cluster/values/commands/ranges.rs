@@ -128,31 +128,31 @@ fn list(view: &mut View, args: &[Bytes], fixed: Option<(By, End)>) -> Outcome {
     select(view, &args[1..], fixed, true).map(|(entries, has_scores)| listing(entries, has_scores))
 }
 
-pub(in crate::redis) fn zrange(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zrange(view: &mut View, args: &[Bytes]) -> Outcome {
     list(view, args, None)
 }
 
-pub(in crate::redis) fn zrevrange(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zrevrange(view: &mut View, args: &[Bytes]) -> Outcome {
     list(view, args, Some((By::Rank, End::Max)))
 }
 
-pub(in crate::redis) fn zrangebyscore(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zrangebyscore(view: &mut View, args: &[Bytes]) -> Outcome {
     list(view, args, Some((By::Score, End::Min)))
 }
 
-pub(in crate::redis) fn zrevrangebyscore(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zrevrangebyscore(view: &mut View, args: &[Bytes]) -> Outcome {
     list(view, args, Some((By::Score, End::Max)))
 }
 
-pub(in crate::redis) fn zrangebylex(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zrangebylex(view: &mut View, args: &[Bytes]) -> Outcome {
     list(view, args, Some((By::Member, End::Min)))
 }
 
-pub(in crate::redis) fn zrevrangebylex(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zrevrangebylex(view: &mut View, args: &[Bytes]) -> Outcome {
     list(view, args, Some((By::Member, End::Max)))
 }
 
-pub(in crate::redis) fn zrangestore(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zrangestore(view: &mut View, args: &[Bytes]) -> Outcome {
     let (entries, _) = select(view, &args[2..], None, false)?;
     view.store(&args[1], Kind::SortedSet, entries)
 }
@@ -163,11 +163,11 @@ fn positions(view: &mut View, args: &[Bytes], by: By) -> Result<Range<usize>, Re
     Ok(bounds.ranks(view.entries(&args[1], Kind::SortedSet)?, End::Min))
 }
 
-pub(in crate::redis) fn zcount(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zcount(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(positions(view, args, By::Score)?.len()))
 }
 
-pub(in crate::redis) fn zlexcount(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zlexcount(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(positions(view, args, By::Member)?.len()))
 }
 
@@ -177,14 +177,14 @@ fn remove(view: &mut View, args: &[Bytes], by: By) -> Outcome {
     Ok(Reply::count(removed.len()))
 }
 
-pub(in crate::redis) fn zremrangebyrank(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zremrangebyrank(view: &mut View, args: &[Bytes]) -> Outcome {
     remove(view, args, By::Rank)
 }
 
-pub(in crate::redis) fn zremrangebyscore(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zremrangebyscore(view: &mut View, args: &[Bytes]) -> Outcome {
     remove(view, args, By::Score)
 }
 
-pub(in crate::redis) fn zremrangebylex(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zremrangebylex(view: &mut View, args: &[Bytes]) -> Outcome {
     remove(view, args, By::Member)
 }

@@ -136,7 +136,7 @@ fn split(args: &[Bytes]) -> Result<(&[Bytes], &[Bytes]), Reply> {
         .ok_or(Reply::fixed_error("ERR Number of keys can't be greater than number of args"))
 }
 
-pub(in crate::redis) fn eval(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn eval(view: &mut View, args: &[Bytes]) -> Outcome {
     let (keys, values) = split(args)?;
     let script = recognise(&args[1]).ok_or(UNKNOWN)?;
     match (keys.first(), values) {
@@ -146,7 +146,7 @@ pub(in crate::redis) fn eval(view: &mut View, args: &[Bytes]) -> Outcome {
 }
 
 /// Reached only for a script that [`Scripts::prepare`] does not remember.
-pub(in crate::redis) fn evalsha(_: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn evalsha(_: &mut View, args: &[Bytes]) -> Outcome {
     split(args)?;
     Err(Reply::fixed_error("NOSCRIPT No matching script. Please use EVAL."))
 }

@@ -24,15 +24,15 @@ fn remove(view: &mut View, key: &Bytes, members: &[Bytes]) -> Outcome {
     Ok(Reply::count(count))
 }
 
-pub(in crate::redis) fn sadd(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn sadd(view: &mut View, args: &[Bytes]) -> Outcome {
     add(view, &args[1], &args[2..])
 }
 
-pub(in crate::redis) fn srem(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn srem(view: &mut View, args: &[Bytes]) -> Outcome {
     remove(view, &args[1], &args[2..])
 }
 
-pub(in crate::redis) fn smove(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn smove(view: &mut View, args: &[Bytes]) -> Outcome {
     let (source, target) = (&args[1], &args[2]);
     if view.item(source).is_none() {
         return Ok(false.into());
@@ -47,7 +47,7 @@ pub(in crate::redis) fn smove(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(is_member.into())
 }
 
-pub(in crate::redis) fn spop(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn spop(view: &mut View, args: &[Bytes]) -> Outcome {
     let count = match &args[2..] {
         [] => None,
         [count] => Some(pop_count(count)?),
@@ -61,31 +61,31 @@ pub(in crate::redis) fn spop(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(if count.is_some() { Reply::Set(members) } else { members.pop().unwrap_or(Reply::Nil) })
 }
 
-pub(in crate::redis) fn scard(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn scard(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(view.entries(&args[1], Kind::Set)?.len()))
 }
 
-pub(in crate::redis) fn sismember(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn sismember(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(view.entries(&args[1], Kind::Set)?.position(&args[2]).is_some().into())
 }
 
-pub(in crate::redis) fn smismember(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn smismember(view: &mut View, args: &[Bytes]) -> Outcome {
     let set = view.entries(&args[1], Kind::Set)?;
     Ok(Reply::Array(args[2..].iter().map(|member| set.position(member).is_some().into()).collect()))
 }
 
-pub(in crate::redis) fn smembers(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn smembers(view: &mut View, args: &[Bytes]) -> Outcome {
     let set = view.entries(&args[1], Kind::Set)?;
     Ok(Reply::Set((0..set.len()).map(|at| Reply::Bulk(set.share(at))).collect()))
 }
 
-pub(in crate::redis) fn srandmember(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn srandmember(view: &mut View, args: &[Bytes]) -> Outcome {
     if args.len() > 3 {
         return Err(Reply::SYNTAX);
     }
     picks::random(view, args, Kind::Set, None, |set, at| (Reply::Bulk(set.share(at)), Reply::Nil))
 }
 
-pub(in crate::redis) fn sscan(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn sscan(view: &mut View, args: &[Bytes]) -> Outcome {
     scan::collection(view, args, Kind::Set, |set, at| (set.share(at), None))
 }

@@ -43,11 +43,11 @@ pub(super) fn listing(entries: impl IntoIterator<Item = Bytes>, has_scores: bool
     }
 }
 
-pub(in crate::redis) fn zadd(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zadd(view: &mut View, args: &[Bytes]) -> Outcome {
     add(view, args, false)
 }
 
-pub(in crate::redis) fn zincrby(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zincrby(view: &mut View, args: &[Bytes]) -> Outcome {
     add(view, args, true)
 }
 
@@ -99,7 +99,7 @@ fn add(view: &mut View, args: &[Bytes], is_increment: bool) -> Outcome {
     Ok(if incr { last } else { Reply::count(count) })
 }
 
-pub(in crate::redis) fn zrem(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zrem(view: &mut View, args: &[Bytes]) -> Outcome {
     let set = view.searched(&args[1], args.len() - 2)?;
     let removed: BTreeSet<_> = args[2..].iter().filter_map(|member| set.rank(member)).collect();
     let count = removed.len();
@@ -107,7 +107,7 @@ pub(in crate::redis) fn zrem(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(count))
 }
 
-pub(in crate::redis) fn zcard(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zcard(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::count(view.entries(&args[1], Kind::SortedSet)?.len()))
 }
 
@@ -115,12 +115,12 @@ fn score_at(set: &Entries, rank: Option<usize>) -> Reply {
     rank.map_or(Reply::Nil, |at| Reply::Double(score(set.get(at))))
 }
 
-pub(in crate::redis) fn zscore(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zscore(view: &mut View, args: &[Bytes]) -> Outcome {
     let set = view.searched(&args[1], 1)?;
     Ok(score_at(set, set.rank(&args[2])))
 }
 
-pub(in crate::redis) fn zmscore(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zmscore(view: &mut View, args: &[Bytes]) -> Outcome {
     let set = view.searched(&args[1], args.len() - 2)?;
     Ok(Reply::Array(args[2..].iter().map(|member| score_at(set, set.rank(member))).collect()))
 }
@@ -157,11 +157,11 @@ fn rank(view: &mut View, args: &[Bytes], end: End) -> Outcome {
     })
 }
 
-pub(in crate::redis) fn zrank(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zrank(view: &mut View, args: &[Bytes]) -> Outcome {
     rank(view, args, End::Min)
 }
 
-pub(in crate::redis) fn zrevrank(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zrevrank(view: &mut View, args: &[Bytes]) -> Outcome {
     rank(view, args, End::Max)
 }
 
@@ -186,11 +186,11 @@ fn pop(view: &mut View, args: &[Bytes], end: End) -> Outcome {
     }
 }
 
-pub(in crate::redis) fn zpopmin(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zpopmin(view: &mut View, args: &[Bytes]) -> Outcome {
     pop(view, args, End::Min)
 }
 
-pub(in crate::redis) fn zpopmax(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zpopmax(view: &mut View, args: &[Bytes]) -> Outcome {
     pop(view, args, End::Max)
 }
 
@@ -203,15 +203,15 @@ fn pop_first(view: &mut View, args: &[Bytes], end: End) -> Outcome {
     Ok(Reply::Array([Reply::Bulk(key.clone())].into_iter().chain(flat(take(view, key, end, 1)?)).collect()))
 }
 
-pub(in crate::redis) fn bzpopmin(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn bzpopmin(view: &mut View, args: &[Bytes]) -> Outcome {
     pop_first(view, args, End::Min)
 }
 
-pub(in crate::redis) fn bzpopmax(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn bzpopmax(view: &mut View, args: &[Bytes]) -> Outcome {
     pop_first(view, args, End::Max)
 }
 
-pub(in crate::redis) fn zmpop(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zmpop(view: &mut View, args: &[Bytes]) -> Outcome {
     let (keys, end, count) = multi_pop(&args[1..], ENDS)?;
     let Some(key) = keys.iter().find(|key| view.item(key).is_some()) else { return Ok(Reply::NilArray) };
     let pairs =
@@ -219,17 +219,17 @@ pub(in crate::redis) fn zmpop(view: &mut View, args: &[Bytes]) -> Outcome {
     Ok(Reply::Array(vec![Reply::Bulk(key.clone()), Reply::Array(pairs.collect())]))
 }
 
-pub(in crate::redis) fn bzmpop(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn bzmpop(view: &mut View, args: &[Bytes]) -> Outcome {
     multi_pop(&args[2..], ENDS)?;
     timeout_ms(&args[1])?;
     zmpop(view, &args[1..])
 }
 
-pub(in crate::redis) fn zrandmember(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zrandmember(view: &mut View, args: &[Bytes]) -> Outcome {
     picks::random(view, args, Kind::SortedSet, Some("withscores"), |set, at| pair(set.share(at)))
 }
 
-pub(in crate::redis) fn zscan(view: &mut View, args: &[Bytes]) -> Outcome {
+pub(in crate::values) fn zscan(view: &mut View, args: &[Bytes]) -> Outcome {
     scan::collection(view, args, Kind::SortedSet, |set, at| {
         let entry = set.share(at);
         (entry.slice_ref(member(&entry)), Some(double_text(score(&entry)).into()))

@@ -171,18 +171,18 @@ impl View {
 
     /// The first error for one of this store's limits. Redis has none of them, so no application expects
     /// the rest of a MULTI to be applied.
-    pub(in crate::redis) fn over_limit(&self) -> Option<&Reply> {
+    pub fn over_limit(&self) -> Option<&Reply> {
         self.over_limit.get()
     }
 
     /// Records the error of a command that is over such a limit, and returns it.
-    pub(in crate::redis) fn note_over_limit(&self, error: Reply) -> Reply {
+    pub(in crate::values) fn note_over_limit(&self, error: Reply) -> Reply {
         self.over_limit.get_or_init(|| error.clone());
         error
     }
 
     /// The bytes of the values that [`View::take_changes`] would return.
-    pub(in crate::redis) fn changed_bytes(&self) -> usize {
+    pub(in crate::values) fn changed_bytes(&self) -> usize {
         self.changed_bytes
     }
 }

@@ -17,7 +17,7 @@ pub fn reply_too_large() -> Reply {
 }
 
 /// Whether a word is this option, in any case.
-pub(super) fn is(word: &[u8], option: &str) -> bool {
+pub fn is(word: &[u8], option: &str) -> bool {
     word.eq_ignore_ascii_case(option.as_bytes())
 }
 
@@ -65,7 +65,7 @@ impl Span {
 }
 
 /// The timeout of a blocking pop, from seconds. `u64::MAX` is for ever.
-pub(in crate::redis) fn timeout_ms(word: &[u8]) -> Result<u64, Reply> {
+pub(in crate::values) fn timeout_ms(word: &[u8]) -> Result<u64, Reply> {
     let seconds = float(word).ok_or(Reply::fixed_error("ERR timeout is not a float or out of range"))?;
     match (seconds * 1000.0).ceil() {
         ..0.0 => Err(Reply::fixed_error("ERR timeout is negative")),

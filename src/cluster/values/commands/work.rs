@@ -12,7 +12,7 @@ pub(super) const SCANNED_ENTRY: usize = 8;
 pub(super) const SORTED_ENTRY: usize = 150;
 
 /// The error for a command that would pass the cap.
-pub(in crate::redis) const TOO_MUCH_WORK: Reply = Reply::fixed_error(
+pub(in crate::values) const TOO_MUCH_WORK: Reply = Reply::fixed_error(
     "ERR too much work for one atomic step; name fewer or smaller keys, or split the transaction",
 );
 
@@ -31,7 +31,7 @@ impl Default for Work {
 
 impl Work {
     /// Lowers the cap to an equal share for each of a transaction's keys.
-    pub(in crate::redis) fn share_among(&self, keys: usize) {
+    pub(in crate::values) fn share_among(&self, keys: usize) {
         self.steps_max.set(REDIS_STEPS_MAX / keys.max(1));
     }
 
@@ -42,12 +42,12 @@ impl Work {
     }
 
     /// Counts work that a value's size bounds. It may pass the cap, and then the next command is refused.
-    pub(in crate::redis) fn charge(&self, steps: usize) {
+    pub(in crate::values) fn charge(&self, steps: usize) {
         self.steps.set(self.steps().saturating_add(steps));
     }
 
     /// Counts work that is yet to be done, unless it would pass the cap.
-    pub(in crate::redis) fn reserve(&self, steps: usize) -> Result<(), Reply> {
+    pub(in crate::values) fn reserve(&self, steps: usize) -> Result<(), Reply> {
         if self.steps().saturating_add(steps) > self.steps_max.get() {
             return Err(TOO_MUCH_WORK);
         }

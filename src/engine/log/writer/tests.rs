@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::engine::log::testing::{Log, recovered};
-use crate::sim::{DiskCall, Rng};
+use crate::testing::{DiskCall, Rng};
 
 fn lose_power(log: &Log, seed: u64) -> Vec<u64> {
     let mut disk = log.disk.clone();

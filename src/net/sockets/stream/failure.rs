@@ -7,7 +7,7 @@ use std::fmt;
 
 /// The failure of a TLS session. Its text calls the peer "it".
 #[derive(Debug)]
-pub(in crate::shell::net) enum Failure {
+pub(in crate::sockets) enum Failure {
     /// We refuse the peer's certificate.
     Untrusted(String),
     /// The peer refuses our certificate.
@@ -24,7 +24,7 @@ pub(in crate::shell::net) enum Failure {
 
 impl Failure {
     /// `has_spoken`: the peer has shown that it speaks TLS.
-    pub(super) fn of(error: &Error, has_spoken: bool) -> Self {
+    pub fn of(error: &Error, has_spoken: bool) -> Self {
         use AlertDescription as Alert;
         match error {
             Error::InvalidCertificate(_) => Self::Untrusted(format!("its certificate {}", fault::of(error))),

@@ -23,13 +23,13 @@ thread_local! {
 
 /// The outcome of a read.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::shell::net) struct Reading {
+pub(in crate::sockets) struct Reading {
     /// Bytes given to the caller; 0 if no record is whole yet.
-    pub(in crate::shell::net) count: usize,
+    pub(in crate::sockets) count: usize,
     /// Bytes to charge to the turn's budget. Padded records cost more than they yield.
-    pub(in crate::shell::net) cost: usize,
+    pub(in crate::sockets) cost: usize,
     /// Another read may yield more, without a new event.
-    pub(in crate::shell::net) has_more: bool,
+    pub(in crate::sockets) has_more: bool,
 }
 
 #[derive(Debug)]

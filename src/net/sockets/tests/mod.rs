@@ -7,7 +7,7 @@ mod tls;
 mod trust;
 
 use super::*;
-use crate::gateway::http::{Fault, Response};
+use crate::http::{Fault, Response};
 use crate::limits::{
     CONNECTIONS_MAX, HTTP_BYTES_MAX, NODE_CONNECTIONS_MAX, OPEN_SEGMENTS_MAX, REPLY_BYTES_HIGH,
 };

@@ -137,9 +137,7 @@ impl Node {
                 let value = Bytes::from(vec![b'v'; 1 << 20]);
                 DataResult::Found { values: vec![Version { value, ..version(1) }], context }
             }
-            (Node::Executes(status), DataRequest::Put { .. }) => {
-                Effect { status, version: 7, number: 1 }.into_result(0)
-            }
+            (Node::Executes(status), DataRequest::Put { .. }) => Effect::new(status, 7, 1).into_result(0),
             (_, DataRequest::Put { terms, .. }) if terms.quorum == Command::QUORUM => {
                 DataResult::Refused(Reason::NOT_STRONG)
             }

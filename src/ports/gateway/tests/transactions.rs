@@ -14,14 +14,14 @@ pub(super) fn reply(write: &Write) -> DataResult {
     let Content::Value(value) = &write.content else { panic!("a tombstone") };
     let run = |transaction: Transaction, done: fn(Results) -> TransactionReply| {
         let value = Some(Bytes::from(vec![0xff; 30_000]));
-        let ops = vec![OpResult { existed: true, version: 7, number: 3, value }; transaction.then.len()];
+        let ops = vec![OpResult::new(true, 7, 3, value); transaction.then.len()];
         match transaction.keys().next().map(|(_, key)| &key[..]) {
-            Some(b"held") => TransactionReply::Blocked(TransactionId(1)),
+            Some(b"held") => TransactionReply::Blocked(TransactionId::from_bits(1)),
             Some(b"text") => {
                 TransactionReply::Rejected { succeeded: true, op: 0, status: Status::NotANumber }
             }
             Some(b"large") => TransactionReply::ResultsTooLarge,
-            Some(_) | None => done(Results { id: TransactionId(1), succeeded: true, version: 7, ops }),
+            Some(_) | None => done(Results::new(TransactionId::from_bits(1), true, 7, ops)),
         }
     };
     let reply = match TransactionCall::decode(value.clone()).unwrap() {
@@ -29,19 +29,20 @@ pub(super) fn reply(write: &Write) -> DataResult {
         TransactionCall::Prepare(transaction) | TransactionCall::Vote(transaction) => {
             run(transaction, TransactionReply::Prepared)
         }
-        TransactionCall::Commit(id) | TransactionCall::Abort(id) => match id.0 {
+        TransactionCall::Commit(id) | TransactionCall::Abort(id) => match id.bits() {
             1 => TransactionReply::Committed,
             2 => TransactionReply::Aborted,
             _ => TransactionReply::NotPrepared,
         },
         TransactionCall::List => TransactionReply::Listed(vec![prepared(1, 61_000), prepared(2, 5000)]),
+        other => panic!("{other:?}"),
     };
     TransactionReply::carrier(reply.encoded())
 }
 
 fn prepared(id: u128, age_ms: u64) -> InDoubt {
     let (node, keys) = (NodeId(1), vec![("s".to_owned(), Key::from(format!("k{id}")))]);
-    InDoubt { id: TransactionId(id), age_ms, node, voters: vec![node], key_count: 1, keys }
+    InDoubt::new(TransactionId::from_bits(id), age_ms, node, vec![node], 1, keys)
 }
 
 const TXN: &str = "/v1/txn";
@@ -134,7 +135,7 @@ fn health_lists_all_prepared_transactions_and_finds_fault_with_the_old_ones() {
     assert_eq!(health["prepared"].as_array().map(Vec::len), Some(2));
     let found =
         health["findings"].as_array().unwrap().iter().find(|found| found["kind"] == "in_doubt").unwrap();
-    let id = TransactionId(1);
+    let id = TransactionId::from_bits(1);
     let text = format!("a prepared transaction is in doubt: {id}, prepared 1 min 1 s ago, keys: \"k1\" in s");
     assert_eq!((&found["count"], &found["text"]), (&json!(1), &json!(text)));
 }

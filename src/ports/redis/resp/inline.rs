@@ -13,7 +13,7 @@ pub(super) fn is_http(line: &[u8]) -> bool {
 }
 
 /// The words of a line; `None` if its quotes are unbalanced, or it has more than `words_max`.
-pub(crate) fn split<Word: From<Vec<u8>>>(mut line: &[u8], words_max: usize) -> Option<Vec<Word>> {
+pub fn split<Word: From<Vec<u8>>>(mut line: &[u8], words_max: usize) -> Option<Vec<Word>> {
     let mut words = Vec::new();
     loop {
         line = line.trim_ascii_start();

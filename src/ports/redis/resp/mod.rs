@@ -5,7 +5,7 @@
 
 mod decoder;
 mod encoder;
-pub(crate) mod inline;
+pub mod inline;
 #[cfg(test)]
 mod tests;
 

@@ -107,7 +107,7 @@ impl Ask {
                 others.push(of.clone());
             }
             let (keyspace, key) = (of.keyspace().to_owned(), stored_name(key));
-            transaction.then.push(Op { keyspace, key, action: Some(action), ttl_ms: None });
+            transaction.then.push(Op::from_parts(keyspace, key, Some(action), None));
         }
         let call = TransactionCall::Run(transaction);
         let (encoded, writes) = (call.encoded(), !call.is_read());

@@ -212,7 +212,7 @@ fn clocks(reports: &Replies<SelfReport>) -> impl Iterator<Item = Finding> {
 }
 
 /// The manager's clock minus the cluster's: the smallest difference that a node has measured.
-pub(crate) fn manager_clock_offset_ms(reports: &Replies<SelfReport>) -> Option<i64> {
+pub fn manager_clock_offset_ms(reports: &Replies<SelfReport>) -> Option<i64> {
     let offsets = answered(reports).filter_map(|(_, report)| report.manager_clock_offset_ms);
     offsets.min_by_key(|offset_ms| offset_ms.unsigned_abs())
 }
@@ -225,7 +225,7 @@ fn in_doubt(survey: &Survey) -> Option<Finding> {
 }
 
 /// The damaged logs that one server's status shows.
-pub(crate) fn diagnose_damage(status: &ClusterStatus) -> Vec<Finding> {
+pub fn diagnose_damage(status: &ClusterStatus) -> Vec<Finding> {
     status.nodes.iter().filter_map(damaged).collect()
 }
 

@@ -17,7 +17,7 @@ pub(super) const MANAGER: NodeId = NodeId(0);
 
 /// One problem of the cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Finding {
+pub enum Finding {
     /// Too few nodes have joined, or sectors are still being assigned.
     NotServing { members: usize, needed: usize },
     /// The nodes form groups that do not hear each other.
@@ -86,7 +86,7 @@ pub(crate) enum Finding {
 
 /// Where a node looks for the manager.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Dial {
+pub struct Dial {
     pub(super) addr: String,
     /// Its last error there; empty while it is connected.
     pub(super) trouble: String,
@@ -94,7 +94,7 @@ pub(crate) struct Dial {
 
 /// Why dead keys are not reaped.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Holdup {
+pub enum Holdup {
     /// Reaping waits for these members.
     Members(BTreeSet<NodeId>),
     /// Reaping goes on without these members, except for the keys that they have written.
@@ -109,7 +109,7 @@ pub(crate) enum Holdup {
 
 /// The hints for one node, summed over all holders.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Debt {
+pub struct Debt {
     pub(super) hints: u64,
     pub(super) bytes: u64,
     pub(super) holders: BTreeSet<NodeId>,
@@ -117,7 +117,7 @@ pub(crate) struct Debt {
 
 /// Why a node's hints have not been delivered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum WaitsFor {
+pub enum WaitsFor {
     /// The node is unreachable, or has only just returned.
     Return,
     /// The node is up, but its disk is full.
@@ -131,7 +131,7 @@ pub(crate) enum WaitsFor {
 
 /// One node's health as the others see it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Sight {
+pub struct Sight {
     pub(crate) node: NodeId,
     /// Whether it is known to answer requests.
     pub(crate) answers: bool,
@@ -291,7 +291,7 @@ impl Finding {
 }
 
 /// Lists the findings under a headline, then each piece of their advice once. `None` if there are no findings.
-pub(crate) fn explain(findings: &[Finding]) -> Option<String> {
+pub fn explain(findings: &[Finding]) -> Option<String> {
     (!findings.is_empty())
         .then(|| format!("Not all is well:\n{}\n{}", listed(findings), what_to_do(findings)))
 }

@@ -31,11 +31,11 @@ pub(crate) struct Facts {
 
 /// The answer of `/readyz`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Verdict {
+pub struct Verdict {
     /// Why the process is not ready; empty if it is.
-    pub(crate) reasons: Vec<String>,
+    pub reasons: Vec<String>,
     /// Why a node that counts as ready cannot serve yet.
-    pub(crate) note: Option<String>,
+    pub note: Option<String>,
 }
 
 /// See the module.

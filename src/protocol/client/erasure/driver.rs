@@ -28,7 +28,7 @@ use std::collections::BTreeSet;
 
 /// What the caller must do before it calls [`Eraser::step`] again.
 #[derive(Debug)]
-pub(crate) enum Step {
+pub enum Step {
     /// Make these calls, and pass their outcomes in the same order.
     Call(Vec<Call>),
     /// Wait for this many milliseconds.
@@ -39,7 +39,7 @@ pub(crate) enum Step {
 
 /// Drives one erasure.
 #[derive(Debug)]
-pub(crate) struct Eraser {
+pub struct Eraser {
     erasure: Erasure,
     parts: Vec<Part>,
     /// Its id at the nodes. The receipt has the salt, so the two are independent.
@@ -104,7 +104,7 @@ impl Eraser {
     ///
     /// # Errors
     /// The keys or prefixes are invalid, or the keyspace does not exist.
-    pub(crate) fn new(
+    pub fn new(
         (table, keyspace): (Table, &str),
         erasure: Erasure,
         random: [u128; 2],
@@ -145,7 +145,7 @@ impl Eraser {
     }
 
     /// Takes the outcomes of the last step's calls, which are none at first and after a pause.
-    pub(crate) fn step(&mut self, now: Instant, outcomes: Vec<Outcome>) -> Step {
+    pub fn step(&mut self, now: Instant, outcomes: Vec<Outcome>) -> Step {
         let next = match std::mem::replace(&mut self.awaited, Awaited::Pause) {
             Awaited::Pause => Ok(self.ask_members()),
             Awaited::Members(asked) => {
@@ -164,7 +164,8 @@ impl Eraser {
         })
     }
 
-    pub(crate) fn progress(&self) -> ErasureProgress {
+    /// How far it is.
+    pub fn progress(&self) -> ErasureProgress {
         let troubled = self.members.iter().find(|member| member.trouble.is_some());
         ErasureProgress(troubled.map_or(self.doing, |member| Doing::Awaiting(member.node)))
     }

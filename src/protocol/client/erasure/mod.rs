@@ -11,7 +11,7 @@ mod driver;
 mod member;
 mod receipt;
 
-pub(crate) use driver::{Eraser, Step};
+pub use driver::{Eraser, Step};
 pub use receipt::{ErasedNode, Receipt};
 
 use super::{Error, ErrorKind};
@@ -24,8 +24,8 @@ use std::fmt;
 /// The keys and prefixes of one erasure. Each node rewrites its log once for all of them.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Erasure {
-    pub(crate) keys: Vec<Key>,
-    pub(crate) prefixes: Vec<Key>,
+    keys: Vec<Key>,
+    prefixes: Vec<Key>,
 }
 
 /// How far an erasure is. It is displayed as one line, which names no key.
@@ -82,6 +82,12 @@ impl Erasure {
     }
 
     /// Checks the keys and prefixes, and divides them among requests. The parts name no keyspace yet.
+    /// Its keys and its prefixes.
+    #[doc(hidden)]
+    pub fn names(&self) -> (&[Key], &[Key]) {
+        (&self.keys, &self.prefixes)
+    }
+
     fn parts(&self) -> Result<Vec<Part>, Error> {
         let usage = |text: String| Err(Error::new(ErrorKind::Usage, text));
         let names = self.keys.iter().map(|key| (key, false)).chain(self.prefixes.iter().map(|it| (it, true)));

@@ -15,10 +15,10 @@ use crate::wire::peer::is_pinned;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The sector and the key after which a listing continues; `None` at its start.
-pub(crate) type Cursor = Option<(SectorId, Key)>;
+pub type Cursor = Option<(SectorId, Key)>;
 
 /// One page of a node's keys, and the cursor of the next page if there is one.
-pub(crate) type Page = (Vec<DumpEntry>, Cursor);
+pub type Page = (Vec<DumpEntry>, Cursor);
 
 /// The sort key of all listings: sector, key hash, key.
 type Position = (SectorId, u32, Key);
@@ -37,7 +37,7 @@ pub struct ListedKey {
 
 /// See the module.
 #[derive(Debug)]
-pub(crate) struct Merge {
+pub struct Merge {
     is_strong: bool,
     sources: BTreeMap<NodeId, Source>,
 }
@@ -60,15 +60,16 @@ enum Progress {
 
 /// What the nodes hold of one key.
 #[derive(Debug)]
-pub(crate) struct Copies {
+pub struct Copies {
     /// The copy with the latest write.
-    pub(crate) newest: DumpEntry,
+    pub newest: DumpEntry,
     /// Some copy has a value, or a transaction's lock, which may contain a committed one.
-    pub(crate) may_exist: bool,
+    pub may_exist: bool,
 }
 
 impl Merge {
-    pub(crate) fn new(nodes: impl IntoIterator<Item = NodeId>, after: Cursor, is_strong: bool) -> Self {
+    /// Starts behind `after` on each node.
+    pub fn new(nodes: impl IntoIterator<Item = NodeId>, after: Cursor, is_strong: bool) -> Self {
         let start = after.map(position);
         let source =
             |node| (node, Source { keys: VecDeque::new(), progress: Progress::After(start.clone()) });
@@ -76,20 +77,20 @@ impl Merge {
     }
 
     /// The pages to fetch next. Once [`pop`](Self::pop) has nothing, there are none only at the end of the listing.
-    pub(crate) fn wanted(&self) -> BTreeMap<NodeId, Cursor> {
+    pub fn wanted(&self) -> BTreeMap<NodeId, Cursor> {
         let low = self.sources.iter().filter(|(_, source)| source.keys.len() < DUMP_ENTRIES_MAX / 2);
         low.filter_map(|(&node, source)| Some((node, source.scanned()?.clone().map(cursor)))).collect()
     }
 
     /// Takes a node's next page. A node that fails is not asked again.
-    pub(crate) fn add(&mut self, node: NodeId, page: Result<Page, String>) {
+    pub fn add(&mut self, node: NodeId, page: Result<Page, String>) {
         if let Some(source) = self.sources.get_mut(&node) {
             source.progress = page.and_then(|page| source.append(page)).unwrap_or_else(Progress::Failed);
         }
     }
 
     /// The next key of the merged listings, unless a page must be fetched first or there is none.
-    pub(crate) fn pop(&mut self) -> Option<Copies> {
+    pub fn pop(&mut self) -> Option<Copies> {
         let fronts = self.sources.values().filter_map(|source| source.keys.front());
         let least = fronts.map(|front| &front.0).min()?.clone();
         if self.scanned().is_some_and(|scanned| scanned.as_ref() < Some(&least)) {
@@ -107,12 +108,12 @@ impl Merge {
     }
 
     /// Where a later listing must continue, once [`pop`](Self::pop) has nothing; `None` if this one has ended.
-    pub(crate) fn rest(&self) -> Cursor {
+    pub fn rest(&self) -> Cursor {
         self.scanned()?.clone().map(cursor)
     }
 
     /// The nodes that failed, and why.
-    pub(crate) fn failures(&self) -> impl Iterator<Item = (NodeId, &str)> {
+    pub fn failures(&self) -> impl Iterator<Item = (NodeId, &str)> {
         self.sources.iter().filter_map(|(&node, source)| match &source.progress {
             Progress::Failed(why) => Some((node, why.as_str())),
             Progress::After(_) | Progress::Complete => None,
@@ -120,12 +121,12 @@ impl Merge {
     }
 
     /// Whether there are nodes, and all of them have failed.
-    pub(crate) fn have_all_failed(&self) -> bool {
+    pub fn have_all_failed(&self) -> bool {
         !self.sources.is_empty() && self.failures().count() == self.sources.len()
     }
 
     /// Why a finished listing may lack keys, if it may. `tables` are from before and after it.
-    pub(crate) fn gap(&self, tables: (&Table, &Table), settings: KeyspaceSettings) -> Option<String> {
+    pub fn gap(&self, tables: (&Table, &Table), settings: KeyspaceSettings) -> Option<String> {
         let complete =
             self.sources.iter().filter(|(_, source)| matches!(source.progress, Progress::Complete));
         let listed: BTreeSet<NodeId> = complete.map(|(&node, _)| node).collect();
@@ -175,7 +176,8 @@ impl Source {
 
 impl ListedKey {
     /// A key with values of these lengths; `None` if it has none.
-    pub(crate) fn new(key: &[u8], lengths: impl Iterator<Item = usize>) -> Option<Self> {
+    #[doc(hidden)]
+    pub fn new(key: &[u8], lengths: impl Iterator<Item = usize>) -> Option<Self> {
         let (values, value_bytes) = lengths.fold((0, 0), |(count, sum), bytes| (count + 1, sum + bytes));
         // The key must not keep the receive buffer alive.
         (values > 0).then(|| Self { key: Key::copy_from_slice(key), values, value_bytes })

@@ -146,27 +146,32 @@ impl Client {
 
     /// Sets whether new calls are retried for [`INSIST_MS`] while nodes are down or overloaded. For import and
     /// export, which can wait longer than an interactive user.
-    pub(crate) fn insist(&mut self, insists: bool) {
+    #[doc(hidden)]
+    pub fn insist(&mut self, insists: bool) {
         self.insists = insists;
     }
 
     /// Waits longer for each Welcome, because the server checks a password first. A new dial would queue again.
-    pub(crate) fn allow_for_password(&mut self) {
+    #[doc(hidden)]
+    pub fn allow_for_password(&mut self) {
         self.servers.await_welcomes_for(PASSWORD_WELCOME_MS);
     }
 
     /// The highest stamp that the client has given a write, or has seen.
-    pub(crate) fn latest_stamp(&self) -> Stamp {
+    #[doc(hidden)]
+    pub fn latest_stamp(&self) -> Stamp {
         self.clock.latest()
     }
 
     /// Stamps further writes above this one.
-    pub(crate) fn observe_stamp(&mut self, stamp: Stamp, now: Now) {
+    #[doc(hidden)]
+    pub fn observe_stamp(&mut self, stamp: Stamp, now: Now) {
         self.clock.observe(stamp, now.wall);
     }
 
     /// Whether the server at this address has accepted our connection but sent no Welcome.
-    pub(crate) fn hangs(&self, addr: &str) -> bool {
+    #[doc(hidden)]
+    pub fn hangs(&self, addr: &str) -> bool {
         self.servers.at(addr).is_some_and(Peer::hangs)
     }
 

@@ -8,7 +8,7 @@ use crate::types::{ClientId, OpId};
 
 /// Hands out operation ids.
 #[derive(Debug)]
-pub(crate) struct Names {
+pub struct Names {
     /// The first client id that was never used.
     unused: ClientId,
     /// The client ids without a write in flight.
@@ -17,7 +17,7 @@ pub(crate) struct Names {
 }
 
 impl Names {
-    pub(crate) fn new(base: ClientId) -> Self {
+    pub fn new(base: ClientId) -> Self {
         Self { unused: base, free: Vec::new(), last_seq: 0 }
     }
 

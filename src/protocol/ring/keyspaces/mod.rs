@@ -74,6 +74,7 @@ impl SettingsChoice {
 
 impl Keyspace {
     /// Whether it is deleted for clients, and is kept only until its transactions have ended. No request can name it.
+    #[inline]
     #[must_use]
     pub fn is_draining(&self) -> bool {
         self.name.is_empty()
@@ -152,12 +153,14 @@ impl Table {
     }
 
     /// Whether a keyspace is deleted, so that its data can be dropped. An unknown one may be in a later table.
+    #[inline]
     #[must_use]
     pub fn is_deleted(&self, id: KeyspaceId) -> bool {
         self.revisions.contains_key(&id) && !self.keyspaces.contains_key(&id)
     }
 
     /// Whether a keyspace is [draining](Keyspace::is_draining).
+    #[inline]
     #[must_use]
     pub fn is_draining(&self, id: KeyspaceId) -> bool {
         self.revisions.contains_key(&id) && self.keyspaces.get(&id).is_some_and(Keyspace::is_draining)

@@ -31,6 +31,7 @@ impl Eq for Holders {}
 impl Table {
     /// A sector's fallbacks in order: the distinct holders of the following sectors that have no slot in this one.
     /// The scan stops once all possible fallbacks are found.
+    #[inline]
     #[must_use]
     pub fn fallbacks(&self, id: SectorId) -> Vec<NodeId> {
         let mut told: BTreeSet<NodeId> = self.sector(id).slots.iter().flat_map(Slot::nodes).collect();

@@ -111,6 +111,7 @@ pub enum Durability {
 
 impl Durability {
     /// The durability for a record that nobody waits for: stored in the same way, but without a sync of its own.
+    #[inline]
     #[must_use]
     pub fn unsynced(self) -> Self {
         match self {
@@ -195,11 +196,12 @@ pub struct Table {
     /// Changes that an operator has staged, in order.
     pub staged: Vec<Change>,
     /// A cache of the nodes that hold sectors.
-    pub(crate) holders: Holders,
+    pub holders: Holders,
 }
 
 impl Slot {
     /// The slot's one or two nodes, the old one first.
+    #[inline]
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
         let (first, second) = match *self {
             Slot::Settled(node) => (node, None),
@@ -209,6 +211,7 @@ impl Slot {
     }
 
     /// The node whose copy is complete.
+    #[inline]
     #[must_use]
     pub fn holder(&self) -> NodeId {
         match *self {
@@ -220,22 +223,26 @@ impl Slot {
 
 impl Sector {
     /// Every node that stores the sector, old and new alike, of its first `n` slots.
+    #[inline]
     pub fn nodes(&self, n: usize) -> impl Iterator<Item = NodeId> + '_ {
         self.slots.iter().take(n).flat_map(Slot::nodes)
     }
 
     /// Nodes with a complete copy, in order of preference. Only these may coordinate.
+    #[inline]
     pub fn holders(&self, n: usize) -> impl Iterator<Item = NodeId> + '_ {
         self.slots.iter().take(n).map(Slot::holder)
     }
 
     /// Whether a copy is moving to this node.
+    #[inline]
     #[must_use]
     pub fn is_arriving(&self, node: NodeId) -> bool {
         self.slots.iter().any(|slot| matches!(slot, Slot::Moving { new, .. } if *new == node))
     }
 
     /// Whether some slot is moving.
+    #[inline]
     #[must_use]
     pub fn is_moving(&self) -> bool {
         self.slots.iter().any(|slot| matches!(slot, Slot::Moving { .. }))
@@ -244,6 +251,7 @@ impl Sector {
 
 impl Member {
     /// Whether it may own sectors.
+    #[inline]
     #[must_use]
     pub fn may_own(&self) -> bool {
         match self.state {
@@ -259,7 +267,8 @@ impl Member {
 
 impl KeyspaceSettings {
     /// What a request to create a keyspace means: the settings for the table, and whether the keyspace is strong.
-    pub(crate) fn resolved(self) -> (Self, bool) {
+    #[doc(hidden)]
+    pub fn resolved(self) -> (Self, bool) {
         let is_strong = self == Self::strong(self.n, self.durability);
         (
             if is_strong { Self { durability: self.durability, ..Self::majority(self.n) } } else { self },
@@ -268,12 +277,14 @@ impl KeyspaceSettings {
     }
 
     /// The settings that create a strong keyspace with `n` copies. R and W are 0, because it always uses majorities.
+    #[inline]
     #[must_use]
     pub fn strong(n: u8, durability: Durability) -> Self {
         Self { n, r: 0, w: 0, conflict: Conflict::Lww, durability }
     }
 
     /// The settings of `default` in a cluster of `n` copies: majorities, last writer wins, synced.
+    #[inline]
     #[must_use]
     pub fn majority(n: u8) -> Self {
         Self { n, r: n / 2 + 1, w: n / 2 + 1, conflict: Conflict::Lww, durability: Durability::Sync }
@@ -282,6 +293,7 @@ impl KeyspaceSettings {
 
 impl Profile {
     /// Longest key in bytes.
+    #[inline]
     #[must_use]
     pub fn key_bytes_max(self) -> usize {
         match self {
@@ -291,6 +303,7 @@ impl Profile {
     }
 
     /// Longest value in bytes.
+    #[inline]
     #[must_use]
     pub fn value_bytes_max(self) -> usize {
         match self {
@@ -349,12 +362,14 @@ impl Table {
     }
 
     /// The sector a key belongs to.
+    #[inline]
     #[must_use]
     pub fn sector_of(&self, key: &[u8]) -> SectorId {
         sector_of(key, self.sectors.len())
     }
 
     /// A sector's owners; empty for an id beyond the table.
+    #[inline]
     #[must_use]
     pub fn sector(&self, id: SectorId) -> &Sector {
         static NONE: Sector = Sector { conf_epoch: Epoch(0), slots: Vec::new() };
@@ -362,6 +377,7 @@ impl Table {
     }
 
     /// The slots that hold a keyspace's copies of a sector: its first `n`.
+    #[inline]
     #[must_use]
     pub fn slots(&self, id: SectorId, n: u8) -> &[Slot] {
         let slots = &self.sector(id).slots;
@@ -369,6 +385,7 @@ impl Table {
     }
 
     /// A keyspace by its name; the empty name is `default`.
+    #[inline]
     #[must_use]
     pub fn keyspace(&self, name: &str) -> Option<(KeyspaceId, &Keyspace)> {
         let name = if name.is_empty() { Keyspace::DEFAULT } else { name };
@@ -376,6 +393,7 @@ impl Table {
     }
 
     /// Whether a member is evicted. It is sent no requests, and no hints are kept for it.
+    #[inline]
     #[must_use]
     pub fn is_lost(&self, node: NodeId) -> bool {
         self.members.get(&node).is_some_and(|member| member.state == MemberState::Lost)
@@ -423,12 +441,14 @@ impl Table {
     }
 
     /// Whether sectors have owners, so that requests can be served.
+    #[inline]
     #[must_use]
     pub fn is_serving(&self) -> bool {
         self.sectors.first().is_some_and(|sector| !sector.slots.is_empty())
     }
 
     /// Whether any slot is moving.
+    #[inline]
     #[must_use]
     pub fn is_moving(&self) -> bool {
         self.sectors.iter().any(Sector::is_moving)

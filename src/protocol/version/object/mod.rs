@@ -5,7 +5,7 @@
 
 mod digest;
 
-pub(crate) use digest::Digest;
+pub use digest::Digest;
 
 use super::vector::{Context, VersionVector};
 use crate::types::{Actor, Dot, Stamp, WallMs};
@@ -16,7 +16,7 @@ use smallvec::SmallVec;
 pub type Few<T> = SmallVec<[T; 1]>;
 
 /// An object's context entries and siblings, borrowed.
-pub(crate) type Parts<'a, C> = (&'a [(Actor, u64)], &'a [Sibling<C>]);
+pub type Parts<'a, C> = (&'a [(Actor, u64)], &'a [Sibling<C>]);
 
 /// An object whose values are borrowed. `None` is a tombstone.
 pub type ObjectRef<'a> = Object<Option<&'a [u8]>>;
@@ -77,11 +77,14 @@ impl<C> Default for Object<C> {
 
 impl Content {
     /// A copy of a value, or a tombstone for `None`.
-    pub(crate) fn copy_of(value: Option<&[u8]>) -> Self {
+    #[inline]
+    #[doc(hidden)]
+    pub fn copy_of(value: Option<&[u8]>) -> Self {
         value.map_or(Content::Tombstone, |value| Content::Value(Bytes::copy_from_slice(value)))
     }
 
     /// The value; `None` for a tombstone.
+    #[inline]
     pub(crate) fn value(&self) -> Option<&[u8]> {
         match self {
             Content::Value(value) => Some(value),
@@ -91,17 +94,21 @@ impl Content {
 }
 
 impl Sibling {
-    pub(crate) fn borrowed(&self) -> SiblingRef<'_> {
+    /// The same sibling, with its value borrowed.
+    #[inline]
+    pub fn borrowed(&self) -> SiblingRef<'_> {
         self.with(self.content.value())
     }
 
     /// Bytes of its value.
+    #[inline]
     #[must_use]
     pub fn value_bytes(&self) -> usize {
         self.content.value().map_or(0, <[u8]>::len)
     }
 
     /// Whether a reader at wall time `now` sees a value here.
+    #[inline]
     #[must_use]
     pub fn is_live(&self, now: WallMs) -> bool {
         matches!(self.content, Content::Value(_)) && !self.has_expired(now)
@@ -109,6 +116,7 @@ impl Sibling {
 
     /// Whether a node dropped this value as expired although it has not expired at wall time `now`. Other replicas
     /// may still have it. A delete has no expiry, so it never matches.
+    #[inline]
     #[must_use]
     pub fn is_emptied_early(&self, now: WallMs) -> bool {
         self.expiry.is_some_and(|at| now < at) && matches!(self.content, Content::Tombstone)
@@ -118,7 +126,7 @@ impl Sibling {
 impl<C> Sibling<C> {
     /// The same write with its content in another form.
     #[inline(always)]
-    pub(crate) fn with<D>(&self, content: D) -> Sibling<D> {
+    pub fn with<D>(&self, content: D) -> Sibling<D> {
         Sibling { dot: self.dot, stamp: self.stamp, expiry: self.expiry, content }
     }
 
@@ -152,7 +160,7 @@ impl<C: Clone> Object<C> {
 
     /// From siblings that are already sorted and covered by the context, as the index stores them.
     #[must_use]
-    pub(crate) fn from_sorted(context: VersionVector, siblings: Few<Sibling<C>>) -> Self {
+    pub fn from_sorted(context: VersionVector, siblings: Few<Sibling<C>>) -> Self {
         Self { context, siblings }
     }
 
@@ -228,7 +236,7 @@ impl<C: Clone> Object<C> {
     }
 
     /// The context's entries and the siblings.
-    pub(crate) fn parts(&self) -> Parts<'_, C> {
+    pub fn parts(&self) -> Parts<'_, C> {
         (self.context.entries(), &self.siblings)
     }
 
@@ -289,7 +297,7 @@ impl<C: Clone> Object<C> {
     }
 
     /// A planted bug for the simulator: a digest that covers only the first actor.
-    pub(crate) fn digest_of_first_actor(&self, key_hash: u64) -> u64 {
+    pub fn digest_of_first_actor(&self, key_hash: u64) -> u64 {
         let mut digest = Digest::of_key(key_hash);
         for &(actor, seq) in self.context.entries().iter().take(1) {
             digest = digest.with_dot(Dot { actor, seq });
@@ -318,12 +326,14 @@ impl Object {
     }
 
     /// Bytes of all values held.
+    #[inline]
     #[must_use]
     pub fn value_bytes(&self) -> usize {
         self.siblings.iter().map(Sibling::value_bytes).sum()
     }
 
     /// The same object with borrowed values.
+    #[inline]
     #[must_use]
     pub fn borrowed(&self) -> ObjectRef<'_> {
         self.map(|sibling| sibling.content.value())
@@ -332,12 +342,14 @@ impl Object {
 
 impl ObjectRef<'_> {
     /// The same object with copies of its values.
+    #[inline]
     #[must_use]
     pub fn owned(&self) -> Object {
         self.map(|sibling| Content::copy_of(sibling.content))
     }
 
     /// Bytes of all values held.
+    #[inline]
     #[must_use]
     pub fn value_bytes(&self) -> usize {
         self.siblings.iter().map(|sibling| sibling.content.map_or(0, <[u8]>::len)).sum()

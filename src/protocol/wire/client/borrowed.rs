@@ -21,34 +21,36 @@ const MISSING: u8 = 3;
 
 /// A [`DataRequest`] whose key and value are borrowed. [`Terms`] explains the fields.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct RequestRef<'a> {
-    pub(crate) keyspace: &'a str,
-    pub(crate) key: &'a [u8],
-    pub(crate) quorum: u8,
-    pub(crate) direct: bool,
-    pub(crate) strict: bool,
-    pub(crate) trace: bool,
+#[allow(missing_docs, reason = "the fields are those of the owned form")]
+pub struct RequestRef<'a> {
+    pub keyspace: &'a str,
+    pub key: &'a [u8],
+    pub quorum: u8,
+    pub direct: bool,
+    pub strict: bool,
+    pub trace: bool,
     /// None for a get.
-    pub(crate) write: Option<WriteRef<'a>>,
+    pub write: Option<WriteRef<'a>>,
 }
 
 /// A [`Write`] whose value is borrowed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct WriteRef<'a> {
-    pub(crate) op: OpId,
-    pub(crate) attempt: u8,
-    pub(crate) stamp: Stamp,
-    pub(crate) ttl_ms: Option<u64>,
+#[allow(missing_docs, reason = "the fields are those of the owned form")]
+pub struct WriteRef<'a> {
+    pub op: OpId,
+    pub attempt: u8,
+    pub stamp: Stamp,
+    pub ttl_ms: Option<u64>,
     /// Boxed, because it would double the size of every request.
-    pub(crate) context: Option<Box<Context>>,
+    pub context: Option<Box<Context>>,
     /// None for a delete.
-    pub(crate) value: Option<&'a [u8]>,
+    pub value: Option<&'a [u8]>,
 }
 
 impl<'a> RequestRef<'a> {
     /// Reads the body of a [`ClientRequest::Data`](super::ClientRequest::Data).
     #[inline(always)]
-    pub(crate) fn read(body: &'a [u8]) -> Result<(TimeLeft, Self), DecodeError> {
+    pub fn read(body: &'a [u8]) -> Result<(TimeLeft, Self), DecodeError> {
         let mut cursor = Cursor::over(body);
         let time_left = TimeLeft { ttl_ms: cursor.u32()?, sent_us: cursor.u64()? };
         let tag = cursor.u8()?;
@@ -66,19 +68,20 @@ impl<'a> RequestRef<'a> {
     }
 
     /// Whether it carries a [`Command`].
-    pub(crate) fn is_command(&self) -> bool {
+    #[inline]
+    pub fn is_command(&self) -> bool {
         self.quorum == Command::QUORUM && self.write.is_some()
     }
 
     /// Its write and the encoded [`TransactionCall`], if it carries one.
     #[inline]
-    pub(crate) fn transaction(&self) -> Option<(&WriteRef<'a>, &'a [u8])> {
+    pub fn transaction(&self) -> Option<(&WriteRef<'a>, &'a [u8])> {
         let write = self.write.as_ref().filter(|_| self.quorum == Command::QUORUM)?;
         Some((write, write.value.filter(|value| TransactionCall::is_in(value))?))
     }
 
     /// A copy that can be kept beyond this turn.
-    pub(crate) fn owned(&self) -> DataRequest {
+    pub fn owned(&self) -> DataRequest {
         let Self { keyspace, key, quorum, direct, strict, trace, .. } = *self;
         let (keyspace, key) = (keyspace.to_owned(), Key::copy_from_slice(key));
         let terms = Terms { keyspace, key, quorum, direct, strict, trace };
@@ -109,7 +112,9 @@ impl<'a> WriteRef<'a> {
 }
 
 impl DataRequest {
-    pub(crate) fn borrowed(&self) -> RequestRef<'_> {
+    #[inline]
+    #[doc(hidden)]
+    pub fn borrowed(&self) -> RequestRef<'_> {
         let Terms { ref keyspace, ref key, quorum, direct, strict, trace } = *self.terms();
         let write = match self {
             DataRequest::Get { .. } => None,
@@ -131,14 +136,14 @@ impl DataRequest {
 
 /// Appends the result "stored".
 #[inline]
-pub(crate) fn write_stored(context: &Context, out: &mut Writer) {
+pub fn write_stored(context: &Context, out: &mut Writer) {
     out.u8(STORED);
     encode_context(context, out);
 }
 
 /// Appends the result "missing", or the start of "found". Each value must follow with [`write_value`].
 #[inline]
-pub(crate) fn write_found(context: &Context, values: usize, out: &mut Writer) {
+pub fn write_found(context: &Context, values: usize, out: &mut Writer) {
     out.u8(if values == 0 { MISSING } else { FOUND });
     encode_context(context, out);
     if values > 0 {
@@ -148,7 +153,7 @@ pub(crate) fn write_found(context: &Context, values: usize, out: &mut Writer) {
 
 /// Appends one value of the result "found".
 #[inline]
-pub(crate) fn write_value<C>(sibling: &Sibling<C>, value: &[u8], out: &mut Writer) {
+pub fn write_value<C>(sibling: &Sibling<C>, value: &[u8], out: &mut Writer) {
     out.fixed::<32>(|head| {
         head[..16].copy_from_slice(&dot_bytes(sibling.dot));
         LittleEndian::write_u64(&mut head[16..24], sibling.stamp.0);

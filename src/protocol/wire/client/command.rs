@@ -156,9 +156,10 @@ impl Command {
     #[doc(hidden)]
     pub const QUORUM: u8 = u8::MAX;
     /// The cap on an encoded command. An expected and a new value share it.
-    pub(crate) const BYTES_MAX: usize = VALUE_BYTES_MAX + 16;
+    pub const BYTES_MAX: usize = VALUE_BYTES_MAX + 16;
 
     /// A command that takes `action` if `condition` holds.
+    #[inline]
     #[must_use]
     pub fn new(condition: Condition, action: Action) -> Self {
         Self { condition, action }
@@ -172,23 +173,30 @@ impl Command {
     }
 
     /// Whether it never changes its key.
-    pub(crate) fn is_read(&self) -> bool {
+    #[inline]
+    #[doc(hidden)]
+    pub fn is_read(&self) -> bool {
         self.action.is_read()
     }
 
     /// The cap on a command that is encoded like this. Redis commands bring their key and options beside the value.
-    pub(crate) fn bytes_max(encoded: &[u8]) -> usize {
+    #[inline]
+    #[doc(hidden)]
+    pub fn bytes_max(encoded: &[u8]) -> usize {
         if encoded.starts_with(&[0, 7]) { CARRIED_BYTES_MAX } else { Self::BYTES_MAX }
     }
 
-    pub(crate) fn decode(value: Bytes) -> Result<Self, DecodeError> {
+    #[doc(hidden)]
+    pub fn decode(value: Bytes) -> Result<Self, DecodeError> {
         decode(value)
     }
 }
 
 impl Action {
     /// Whether it needs room on the disk.
-    pub(crate) fn adds_value(&self) -> bool {
+    #[inline]
+    #[doc(hidden)]
+    pub fn adds_value(&self) -> bool {
         match self {
             Action::Put(_) | Action::Add(_) | Action::Append(_) => true,
             Action::Redis { grows, .. } => *grows,
@@ -199,27 +207,42 @@ impl Action {
     }
 
     /// Whether it never changes its key.
-    pub(crate) fn is_read(&self) -> bool {
+    #[inline]
+    #[doc(hidden)]
+    pub fn is_read(&self) -> bool {
         matches!(self, Action::Ttl | Action::Redis { writes: false, .. })
     }
 
     /// Whether it may start a lifetime by itself.
-    pub(crate) fn sets_lifetime(&self) -> bool {
+    #[inline]
+    #[doc(hidden)]
+    pub fn sets_lifetime(&self) -> bool {
         matches!(self, Action::Expire(_) | Action::Redis { writes: true, .. })
     }
 }
 
 impl Effect {
+    /// For the other crates of GTStore, which cannot use a struct expression.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn new(status: Status, version: u64, number: i64) -> Self {
+        Self { status, version, number }
+    }
+
     /// In a receipt: a prepared transaction held the key. The client gets [`Reason::HELD`] for it.
-    pub(crate) const HELD: Self = Self { status: Status::Unmet, version: 0, number: -1 };
+    #[doc(hidden)]
+    pub const HELD: Self = Self { status: Status::Unmet, version: 0, number: -1 };
 
     /// The result that carries it.
-    pub(crate) fn into_result(self, key_mark: u32) -> DataResult {
+    #[doc(hidden)]
+    pub fn into_result(self, key_mark: u32) -> DataResult {
         let carrier = Version { dot: Dot::default(), stamp: Stamp(0), expiry: None, value: encode(&self) };
         DataResult::Found { values: vec![carrier], context: Context::of_version(self.version, key_mark) }
     }
 
     /// The effect in the values of a result, if that answers a command.
+    #[inline]
     #[doc(hidden)]
     #[must_use]
     pub fn among(values: &[Version]) -> Option<Self> {
@@ -230,7 +253,8 @@ impl Effect {
 
 impl DataResult {
     /// The result that carries the encoded replies to an [`Action::Redis`]. They may be longer than one value.
-    pub(crate) fn of_replies(mut replies: Bytes, writes: bool) -> Self {
+    #[doc(hidden)]
+    pub fn of_replies(mut replies: Bytes, writes: bool) -> Self {
         let stamp = if writes { WRITE_REPLIES } else { READ_REPLIES };
         let carrier = |value| Version { dot: Dot::default(), stamp, expiry: None, value };
         let mut values = Vec::with_capacity(1);
@@ -242,7 +266,8 @@ impl DataResult {
     }
 
     /// The replies that it [carries](Self::of_replies), if it does.
-    pub(crate) fn replies(&self) -> Option<Bytes> {
+    #[doc(hidden)]
+    pub fn replies(&self) -> Option<Bytes> {
         let DataResult::Found { values, .. } = self else { return None };
         let first = values.first().filter(|first| first.dot == Dot::default())?;
         matches!(first.stamp, READ_REPLIES | WRITE_REPLIES).then(|| match values.len() {
@@ -254,19 +279,24 @@ impl DataResult {
 
 impl Version {
     /// Whether it carries the replies to Redis commands that may have written.
-    pub(crate) fn answers_redis_write(&self) -> bool {
+    #[inline]
+    #[doc(hidden)]
+    pub fn answers_redis_write(&self) -> bool {
         (self.dot, self.stamp) == (Dot::default(), WRITE_REPLIES)
     }
 }
 
 impl Context {
     /// The context of a strong key. A write that brings it is applied only if the key still has this version.
-    pub(crate) fn of_version(version: u64, key_mark: u32) -> Self {
+    #[inline]
+    #[doc(hidden)]
+    pub fn of_version(version: u64, key_mark: u32) -> Self {
         let vector = Dot { actor: Actor::default(), seq: 1 }.into();
         Self { vector, own: None, stamp: Stamp(version), key_mark }
     }
 
     /// The key's version if its keyspace is strong. It is 0 for a key without a value.
+    #[inline]
     #[must_use]
     pub fn version(&self) -> Option<u64> {
         (self.vector.entries() == [(Actor::default(), 1)]).then_some(self.stamp.0)
@@ -275,13 +305,14 @@ impl Context {
 
 impl DataReply {
     /// Refuses a write whose stamp is too far from `time`. The client may send it again under a new id and stamp.
-    pub(crate) fn wrong_clock(by: Provenance, time: Stamp) -> Self {
+    #[doc(hidden)]
+    pub fn wrong_clock(by: Provenance, time: Stamp) -> Self {
         Self::refused_with(Reason::WRONG_CLOCK, by, vec![Dot { actor: Actor::default(), seq: time.0 }])
     }
 
     /// Refuses to read a Redis collection as a value. `kind` is the number under which its kind is stored.
-    #[cfg(feature = "programs")]
-    pub(crate) fn wrong_kind(by: Provenance, kind: u8) -> Self {
+    #[doc(hidden)]
+    pub fn wrong_kind(by: Provenance, kind: u8) -> Self {
         Self::refused_with(Reason::WRONG_KIND, by, vec![Dot { actor: Actor::default(), seq: kind.into() }])
     }
 
@@ -293,7 +324,8 @@ impl DataReply {
     }
 
     /// The time in a [`wrong_clock`](Self::wrong_clock) reply.
-    pub(crate) fn cluster_time(&self) -> Option<Stamp> {
+    #[doc(hidden)]
+    pub fn cluster_time(&self) -> Option<Stamp> {
         let step =
             self.by.trace.last().filter(|_| self.result == DataResult::Refused(Reason::WRONG_CLOCK))?;
         Some(Stamp(step.dots.first()?.seq))

@@ -18,7 +18,7 @@ pub(crate) fn veiled(sector: SectorId, tag: u32) -> (SectorId, Key) {
 }
 
 /// Where a cursor stands: its sector, its tag, and its key, which is empty if it is veiled.
-pub(crate) fn position((sector, key): (SectorId, Key)) -> (SectorId, u32, Key) {
+pub fn position((sector, key): (SectorId, Key)) -> (SectorId, u32, Key) {
     match key.first_chunk().filter(|_| sector.0 & VEILED != 0) {
         Some(tag) => (SectorId(sector.0 & !VEILED), u32::from_be_bytes(*tag), Key::new()),
         None => (sector, tag_of(&key), key),
@@ -26,7 +26,7 @@ pub(crate) fn position((sector, key): (SectorId, Key)) -> (SectorId, u32, Key) {
 }
 
 /// A page with its cursor veiled, if the reply is a page with a cursor. The keys of that tag move to the next page.
-pub(crate) fn veil_page(reply: &ClientReply) -> Option<ClientReply> {
+pub fn veil_page(reply: &ClientReply) -> Option<ClientReply> {
     let ClientReply::Dump { entries, next: Some((sector, key)) } = reply else { return None };
     let (mut entries, tag) = (entries.clone(), tag_of(key));
     while entries.pop_if(|entry| entry.sector == *sector && tag_of(&entry.key) == tag).is_some() {}

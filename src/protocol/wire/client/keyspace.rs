@@ -33,7 +33,7 @@ impl Edit {
     }
 
     /// The edit that a request carries, if it carries one.
-    pub(crate) fn of(request: &ClientRequest) -> Option<(KeyspaceId, Self)> {
+    pub fn of(request: &ClientRequest) -> Option<(KeyspaceId, Self)> {
         let ClientRequest::Data { request: DataRequest::Put { terms, write }, .. } = request else {
             return None;
         };

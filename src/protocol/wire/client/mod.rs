@@ -6,7 +6,7 @@
 mod addresses;
 mod borrowed;
 mod command;
-pub(crate) mod cursor;
+pub mod cursor;
 mod encoding;
 mod figures;
 pub mod http_addr;
@@ -17,14 +17,14 @@ mod reason;
 mod transaction;
 mod value;
 
-pub(crate) use borrowed::{RequestRef, WriteRef, write_found, write_stored, write_value};
+pub use borrowed::{RequestRef, WriteRef, write_found, write_stored, write_value};
 pub(crate) use command::collection_in;
 pub use command::{Action, Command, Condition, Effect, Status};
-pub(crate) use encoding::{DATA_REPLY, DATA_REQUEST};
+pub use encoding::{DATA_REPLY, DATA_REQUEST};
 pub use figures::{FigureStep, Figures, Work};
 pub use membership::{ClusterCommand, ClusterPlan, PlanRow, SectorLoad, TransferStatus};
 pub use process::ProcessFigures;
-pub(crate) use reason::Retry;
+pub use reason::Retry;
 pub use reason::{Outcome, Reason};
 pub use transaction::{
     Comparison, InDoubt, Op, OpResult, Relation, Results, Test, Transaction, TransactionCall, TransactionId,
@@ -411,7 +411,8 @@ pub struct DumpEntry {
 
 impl Provenance {
     /// The bytes of a [`DataReply`] before its result.
-    pub(crate) fn encoded(&self) -> Bytes {
+    #[doc(hidden)]
+    pub fn encoded(&self) -> Bytes {
         let mut out = Writer::with_capacity(Self::BYTES_MIN);
         self.write(&mut out);
         out.into_bytes()
@@ -420,6 +421,7 @@ impl Provenance {
 
 impl DataRequest {
     /// The key and options.
+    #[inline]
     #[must_use]
     pub fn terms(&self) -> &Terms {
         match self {
@@ -428,6 +430,7 @@ impl DataRequest {
     }
 
     /// The key and options, mutably.
+    #[inline]
     pub fn terms_mut(&mut self) -> &mut Terms {
         match self {
             DataRequest::Get { terms } | DataRequest::Put { terms, .. } => terms,
@@ -444,6 +447,7 @@ impl DataRequest {
     }
 
     /// Bytes of key and value.
+    #[inline]
     #[must_use]
     pub fn payload_bytes(&self) -> usize {
         let value = match self {
@@ -456,6 +460,7 @@ impl DataRequest {
 
 impl DataReply {
     /// A refusal of a request that reached no coordinator.
+    #[inline]
     #[must_use]
     pub fn refused(reason: Reason) -> Self {
         Self { by: Provenance::default(), result: DataResult::Refused(reason) }

@@ -100,7 +100,7 @@ enum Fault {
 
 /// Whether repeating a refused request can help.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Retry {
+pub enum Retry {
     /// On another node, or after a short pause.
     Soon,
     /// Only on an owner with free space. A node tries every owner before it gives this refusal to a client, and
@@ -160,7 +160,8 @@ impl Reason {
     }
 
     /// Whether repeating the request can help.
-    pub(crate) fn retry(self) -> Retry {
+    #[doc(hidden)]
+    pub fn retry(self) -> Retry {
         self.classify().1
     }
 

@@ -89,6 +89,7 @@ pub fn write_frame(out: &mut Writer, request: RequestId, message: &impl Message)
 }
 
 /// Reserves space for a header. Write the body next, then call [`end_frame`].
+#[inline]
 pub(super) fn begin_frame(out: &mut Writer) -> Mark {
     let start = out.mark();
     out.raw(&[0; HEADER_BYTES]);
@@ -96,6 +97,7 @@ pub(super) fn begin_frame(out: &mut Writer) -> Mark {
 }
 
 /// Fills in the header of the frame that began at `start`.
+#[inline]
 pub(super) fn end_frame(out: &mut Writer, start: Mark, kind: u8, request: RequestId) {
     let length = u32::try_from(out.len() - start.total - HEADER_BYTES).unwrap_or(u32::MAX);
     let mut body_crc = 0;
@@ -103,6 +105,7 @@ pub(super) fn end_frame(out: &mut Writer, start: Mark, kind: u8, request: Reques
     out.patch(start, &header(length, kind, request, body_crc));
 }
 
+#[inline]
 fn header(length: u32, kind: u8, request: RequestId, body_crc: u32) -> [u8; HEADER_BYTES] {
     let mut bytes = [0; HEADER_BYTES];
     LittleEndian::write_u32(&mut bytes[..KIND_AT], length);
@@ -114,6 +117,7 @@ fn header(length: u32, kind: u8, request: RequestId, body_crc: u32) -> [u8; HEAD
     bytes
 }
 
+#[inline]
 fn header_crc(header: &[u8; HEADER_BYTES]) -> u32 {
     let mut fields = [0; CHECKED_BYTES];
     fields.copy_from_slice(&header[..CHECKED_BYTES]);
@@ -122,7 +126,8 @@ fn header_crc(header: &[u8; HEADER_BYTES]) -> u32 {
 
 /// The CRC-32C of a header's fields. They are copied to aligned memory so that the processor can take eight
 /// bytes at a time; at an arbitrary offset in a buffer it would mostly go byte by byte.
-pub(crate) fn sum_of_header(fields: [u8; CHECKED_BYTES]) -> u32 {
+#[inline]
+pub fn sum_of_header(fields: [u8; CHECKED_BYTES]) -> u32 {
     #[repr(align(8))]
     struct Aligned([u8; CHECKED_BYTES]);
     let Aligned(fields) = &Aligned(fields);
@@ -144,12 +149,14 @@ impl Decoder {
     }
 
     /// Bytes received and not yet returned in a frame.
+    #[inline]
     #[must_use]
     pub fn buffered(&self) -> usize {
         self.buffer.len() + self.pack.left()
     }
 
     /// Whether the bytes that are not yet part of a returned frame begin like this.
+    #[inline]
     #[must_use]
     pub fn begins_with(&self, bytes: &[u8]) -> bool {
         self.buffer.starts_with(bytes)
@@ -157,6 +164,7 @@ impl Decoder {
 
     /// The body length of the partly received frame; 0 until its header is complete. Trust it only after
     /// [`next_frame`](Self::next_frame) has accepted that header.
+    #[inline]
     #[must_use]
     pub fn begun(&self) -> usize {
         let length = self.buffer.get(..HEADER_BYTES).map_or(0, LittleEndian::read_u32);
@@ -168,6 +176,7 @@ impl Decoder {
     ///
     /// # Errors
     /// After any error the stream has no frame boundaries left; close the connection.
+    #[inline]
     pub fn next_frame(&mut self, cap: usize) -> Result<Option<Frame>, FrameError> {
         self.next_frames(cap, None)
     }

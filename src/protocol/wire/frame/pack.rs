@@ -131,6 +131,7 @@ impl Unpacker {
     }
 
     /// The number of messages, if all are of this kind.
+    #[inline]
     pub(super) fn count_of(&self, kind: u8) -> Option<usize> {
         let (entries, _) = self.pack.get(self.entry_at..)?.as_chunks();
         entries.iter().all(|entry| Entry::read(entry).kind == kind).then_some(entries.len())
@@ -142,6 +143,7 @@ impl Unpacker {
     }
 
     /// The bytes from the next message to the end of the pack.
+    #[inline]
     pub(super) fn left(&self) -> usize {
         self.pack.len() - self.body_at
     }
@@ -150,6 +152,7 @@ impl Unpacker {
 impl Iterator for Unpacker {
     type Item = Frame;
 
+    #[inline]
     fn next(&mut self) -> Option<Frame> {
         let entry = Entry::read(self.pack.get(self.entry_at..)?.first_chunk()?);
         let body_end = self.body_at + usize::from(entry.length);
@@ -177,6 +180,7 @@ impl Frame {
 }
 
 /// A pack's bodies and its entries.
+#[inline]
 fn split(pack: &[u8]) -> Option<(&[u8], &[[u8; ENTRY_BYTES]])> {
     let (rest, count) = pack.split_last_chunk::<2>()?;
     let entries_bytes = usize::from(LittleEndian::read_u16(count)) * ENTRY_BYTES;

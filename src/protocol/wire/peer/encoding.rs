@@ -16,11 +16,10 @@ use crate::wire::field::{Field, List, Max, NoneIsZero, Optional, Plain, Shared};
 use crate::wire::layout::{enums, messages, structs};
 
 /// The kinds of message that carry tables.
-#[cfg(feature = "tools")]
 pub(in crate::wire) const TABLE_KINDS: [u8; 4] = [PUSH_TABLE, PUSH_CHANGES, TABLE, CHANGES];
 
 /// Keys or objects in one bulk message.
-pub(crate) const TRANSFER_ENTRIES_MAX: usize = 4096;
+pub const TRANSFER_ENTRIES_MAX: usize = 4096;
 
 type OneKey = Max<KEY_BYTES_MAX>;
 type Keys = List<TRANSFER_ENTRIES_MAX, OneKey>;

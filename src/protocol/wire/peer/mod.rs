@@ -7,11 +7,9 @@ mod records;
 mod scan;
 mod step;
 
-#[cfg(feature = "tools")]
 pub(super) use encoding::TABLE_KINDS;
-#[cfg(feature = "tools")]
-pub(crate) use encoding::{ABSENT, CONFIRM, CONFIRMED, FORWARD_REQUEST, HELD, READ, SAME, STORE, STORED};
-pub(crate) use encoding::{FORWARDED, TRANSFER_ENTRIES_MAX};
+pub use encoding::{ABSENT, CONFIRM, CONFIRMED, FORWARD_REQUEST, HELD, READ, SAME, STORE, STORED};
+pub use encoding::{FORWARDED, TRANSFER_ENTRIES_MAX};
 
 pub use super::time_left::TimeLeft;
 pub use proposal::{Accepted, Envelope, Motion, Proposal, Report, Vote, is_pinned};
@@ -20,7 +18,7 @@ pub use reaping::{
 };
 pub use records::{Body, Question, Questions, Record, Records};
 pub use scan::{CopyPage, KeyCopy, Position, Scan};
-pub(crate) use step::Runs;
+pub use step::Runs;
 pub use step::{
     Address, Branch, Commit, End, Part, PartOp, Prepared, Run, Step, StepId, StepReply, StepRequest, Trial,
     Verdict,
@@ -53,6 +51,7 @@ pub struct Place {
 
 impl Place {
     /// Keyspace and sector, without the configuration.
+    #[inline]
     #[must_use]
     pub fn shard(self) -> Shard {
         (self.keyspace, self.sector)

@@ -62,10 +62,11 @@ pub struct Envelope {
 
 impl Envelope {
     /// The low 16 bits of the stamp while a transaction needs the register.
-    pub(crate) const PINNED: u64 = 0xffff;
+    pub const PINNED: u64 = 0xffff;
 }
 
 /// Whether a transaction still needs the register whose sibling has this stamp.
+#[inline]
 #[must_use]
 pub fn is_pinned(stamp: Stamp) -> bool {
     stamp.0 & Envelope::PINNED == Envelope::PINNED
@@ -121,6 +122,7 @@ pub struct Accepted {
 
 impl Accepted {
     /// The later of two states. Under one checkpoint absence is the later: a crash may have cut the removals short.
+    #[inline]
     #[must_use]
     pub fn later(self, other: Self) -> Self {
         std::cmp::max_by_key(self, other, |state| (state.ballot, state.stored.is_none()))
@@ -129,6 +131,7 @@ impl Accepted {
 
 impl Envelope {
     /// Whether the register has no value.
+    #[inline]
     #[must_use]
     pub fn is_tombstone(&self) -> bool {
         self.expiry == Some(WallMs::DELETED)
@@ -137,6 +140,7 @@ impl Envelope {
 
 impl Motion {
     /// The bytes of its keys and values.
+    #[inline]
     #[must_use]
     pub fn payload_bytes(&self) -> usize {
         match self {

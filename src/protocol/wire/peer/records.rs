@@ -76,6 +76,7 @@ pub struct Question<'a> {
 
 impl Records {
     /// A single record.
+    #[inline]
     #[must_use]
     pub fn one(place: Place, write: Option<(OpId, Dot)>, key: &[u8], object: &Object) -> Self {
         let mut out = Writer::default();
@@ -84,12 +85,14 @@ impl Records {
     }
 
     /// The record that begins at a byte offset.
+    #[inline]
     #[must_use]
     pub fn at(&self, offset: usize) -> Option<Record<'_>> {
         Record::read(self.keyspace, &mut Cursor::over(self.bytes.get(offset..)?)).ok()
     }
 
     /// The records in order. An error is the last item.
+    #[inline]
     pub fn iter(&self) -> impl Iterator<Item = Result<Record<'_>, DecodeError>> {
         items(&self.bytes, HEAD_BYTES, |cursor| Record::read(self.keyspace, cursor))
     }
@@ -136,6 +139,7 @@ impl<'a> Record<'a> {
 
 impl<'a> Body<'a> {
     /// Whether the checksum matches.
+    #[inline]
     #[must_use]
     pub fn is_intact(self) -> bool {
         crc32c::crc32c(self.bytes) == self.crc
@@ -153,6 +157,7 @@ impl<'a> Body<'a> {
 
 impl Questions {
     /// The questions in order. An error is the last item.
+    #[inline]
     pub fn iter(&self) -> impl Iterator<Item = Result<Question<'_>, DecodeError>> {
         items(&self.bytes, QUESTION_HEAD_BYTES, |cursor| {
             let place = read_place(self.keyspace, cursor)?;

@@ -21,6 +21,27 @@ pub struct Address {
     pub key: Key,
 }
 
+impl Address {
+    /// The start of all keys of records and directories. It is not text in UTF-8.
+    pub const PREFIX: &'static [u8] = b"\xff\xfe\0tx";
+    const DIRECTORY: &'static [u8] = b"\xff\xfe\0tx-prepared";
+
+    /// The register in which a transaction is decided.
+    #[must_use]
+    pub fn record(id: TransactionId) -> Self {
+        Self {
+            keyspace: id.keyspace(),
+            key: [Self::PREFIX, b"{", &id.tag(), b"}", &id.0.to_le_bytes()].concat().into(),
+        }
+    }
+
+    /// The register that lists the prepared transactions whose records are in a keyspace.
+    #[must_use]
+    pub fn directory(keyspace: KeyspaceId) -> Self {
+        Self { keyspace, key: Key::from_static(Self::DIRECTORY) }
+    }
+}
+
 /// Matches a reply to its step.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct StepId {
@@ -332,7 +353,7 @@ impl StepReply {
 }
 
 /// The form of a directory's runs.
-pub(crate) type Runs = List<PREPARED_MAX>;
+pub type Runs = List<PREPARED_MAX>;
 type Ops = List<TRANSACTION_OPS_MAX>;
 
 structs! {

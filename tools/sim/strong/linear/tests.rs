@@ -12,10 +12,7 @@ fn read(span: (u64, u64), value: &'static str, version: u64) -> Op {
 }
 
 fn applied(span: (u64, u64), condition: Condition, action: Action, version: u64, number: i64) -> Op {
-    op(
-        span,
-        Event::Done(Command::new(condition, action), Effect { status: Status::Applied, version, number }),
-    )
+    op(span, Event::Done(Command::new(condition, action), Effect::new(Status::Applied, version, number)))
 }
 
 fn put(span: (u64, u64), value: &'static str, version: u64) -> Op {
@@ -65,7 +62,7 @@ fn only_one_of_two_swaps_wins() {
 #[test]
 fn a_condition_that_holds_is_not_refused() {
     let unmet = |condition| {
-        let effect = Effect { status: Status::Unmet, version: 1, number: 0 };
+        let effect = Effect::new(Status::Unmet, 1, 0);
         op((2, 3), Event::Done(Command::new(condition, Action::Delete), effect))
     };
     assert!(is_linear(&[put((0, 1), "a", 1), unmet(Condition::Absent)]));

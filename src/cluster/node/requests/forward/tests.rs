@@ -7,13 +7,13 @@ use crate::node::io::{Input, Output};
 use crate::node::tests::introduced;
 use crate::node::tests::options;
 use crate::ring::{Keyspace, KeyspaceSettings, Member, MemberState, Sector, Slot, Table};
-use crate::sim::SimDisk;
 use crate::types::{ClusterId, ConnId, DiskUuid, Epoch, KeyspaceId, Now, OpId, RequestId, Stamp, WallMs};
 use crate::version::{Content, Context};
 use crate::wire::client::{ClientReply, ClientRequest, Terms, Write};
 use crate::wire::encode_table;
 use crate::wire::manager::ManagerToNode;
 use bytes::Bytes;
+use gtstore_engine::testing::SimDisk;
 
 const ME: NodeId = NodeId(2);
 const OTHER: NodeId = NodeId(1);

@@ -132,12 +132,12 @@ fn in_doubt(verdict: &Verdict, room: &mut usize, env: &Env) -> Option<InDoubt> {
         *room = room.checked_sub(name.len() + key.len() + 8)?;
         Some((name.clone(), key.clone()))
     });
-    Some(InDoubt {
-        id: verdict.run.transaction,
-        age_ms: env.cluster_now().0.saturating_sub(prepared.at.0),
-        node: verdict.run.node,
-        voters: prepared.voters.clone(),
-        key_count: verdict.keys.len() as u16,
-        keys: keys.collect(),
-    })
+    Some(InDoubt::new(
+        verdict.run.transaction,
+        env.cluster_now().0.saturating_sub(prepared.at.0),
+        verdict.run.node,
+        prepared.voters.clone(),
+        verdict.keys.len() as u16,
+        keys.collect(),
+    ))
 }

@@ -78,6 +78,7 @@ impl Transactions {
             TransactionCall::Run(_) | TransactionCall::Prepare(_) | TransactionCall::Vote(_) => {
                 Box::new(Runner::new(client, call, (write, value), self.run_number(env), env)?)
             }
+            _ => return Err(Reason::BAD_COMMAND),
         };
         self.start(job, strong, env);
         Ok(())

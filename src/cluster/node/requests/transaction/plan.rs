@@ -100,7 +100,7 @@ impl Plan {
         }
         let writes = self.parts.iter().any(|part| part.branch(succeeded).iter().any(PartOp::writes));
         Ok((
-            Results { id, succeeded, version: if writes { version.0 } else { 0 }, ops },
+            Results::new(id, succeeded, if writes { version.0 } else { 0 }, ops),
             Commit { version, succeeded, at: None },
         ))
     }

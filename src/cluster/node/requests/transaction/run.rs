@@ -127,9 +127,7 @@ impl Runner {
             }
             TransactionCall::Prepare(transaction) => (Kind::Prepares, transaction),
             TransactionCall::Vote(transaction) => (Kind::Votes(XxHash3_64::oneshot(value)), transaction),
-            TransactionCall::Commit(_) | TransactionCall::Abort(_) | TransactionCall::List => {
-                return Err(Reason::BAD_COMMAND);
-            }
+            _ => return Err(Reason::BAD_COMMAND),
         };
         let table = env.serving_table()?;
         let plan = Plan::new(transaction, matches!(kind, Kind::Reads | Kind::Writes), table)?;

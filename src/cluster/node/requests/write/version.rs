@@ -16,6 +16,7 @@ use crate::ring::{Conflict, Slot};
 use crate::types::{Dot, Shard, Stamp, WallMs};
 use crate::version::{Context, Few, Object, ObjectRef, Replaces, Sibling, SiblingRef};
 use crate::wire::client::{Reason, WriteRef};
+use gtstore_engine::StoredSibling;
 
 /// A write that is ready to be stored.
 #[derive(Debug)]

@@ -9,13 +9,13 @@ use crate::node::io::{Input, Lane, Output};
 use crate::node::tests::{CLUSTER, options, settled, table};
 use crate::node::{Node, Options};
 use crate::ring::{Durability, Keyspace, KeyspaceSettings, Member, MemberState, Slot, Table};
-use crate::sim::SimDisk;
 use crate::types::{ConnId, DiskUuid, Epoch, Instant, KeyspaceId, NodeId, Now, RequestId, WallMs};
 use crate::wire::client::{ClientReply, DataResult, Reason};
 use crate::wire::encode_table;
 use crate::wire::local::KeyPage;
 use crate::wire::manager::{ManagerToNode, NodeToManager};
 use crate::wire::peer::{PeerReply, PeerRequest, Step, StepReply, TransferRole};
+use gtstore_engine::testing::SimDisk;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const KEYSPACE: &str = "strong";

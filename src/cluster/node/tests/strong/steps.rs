@@ -70,7 +70,7 @@ impl Cluster {
     pub(super) fn run(&mut self) -> Run {
         self.calls += 1;
         let transaction =
-            TransactionId(u128::from(self.calls) << 16 | u128::from(KeyspaceId::FIRST_STRONG.0));
+            TransactionId::from_bits(u128::from(self.calls) << 16 | u128::from(KeyspaceId::FIRST_STRONG.0));
         Run {
             number: self.calls,
             transaction,

@@ -36,7 +36,8 @@ impl Transaction {
     }
 
     /// The keyspace and key of each comparison and operation.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = (&str, &Key)> {
+    #[doc(hidden)]
+    pub fn keys(&self) -> impl Iterator<Item = (&str, &Key)> {
         let compared = self.compare.iter().map(|comparison| (comparison.keyspace.as_str(), &comparison.key));
         compared.chain(self.then.iter().chain(&self.otherwise).map(|op| (op.keyspace.as_str(), &op.key)))
     }
@@ -146,7 +147,8 @@ impl Op {
 
 impl Relation {
     /// Whether it holds between two values in this order. `None` means that they cannot be compared.
-    pub(crate) fn holds(self, order: Option<Ordering>) -> bool {
+    #[doc(hidden)]
+    pub fn holds(self, order: Option<Ordering>) -> bool {
         match self {
             Self::Equal => order.is_some_and(Ordering::is_eq),
             Self::NotEqual => order.is_none_or(Ordering::is_ne),

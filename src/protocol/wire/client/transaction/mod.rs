@@ -5,6 +5,7 @@
 //! its id as a dot in the trace of the refusal.
 
 mod builder;
+mod parts;
 
 use super::command::{decode, encode};
 use super::{Action, DataReply, DataResult, Provenance, Reason, Status, TraceStep, Version};
@@ -267,9 +268,11 @@ enums! {
 
 impl InDoubt {
     /// Most nodes that vote for one transaction.
-    pub(crate) const VOTERS_MAX: usize = 32;
+    #[doc(hidden)]
+    pub const VOTERS_MAX: usize = 32;
     /// Most transactions in a list. Without their keys they fill less than half of a reply.
-    pub(crate) const LISTED_MAX: usize = 2 * PREPARED_MAX;
+    #[doc(hidden)]
+    pub const LISTED_MAX: usize = 2 * PREPARED_MAX;
 }
 
 impl Field for TransactionId {
@@ -286,17 +289,20 @@ impl Field for TransactionId {
 
 impl TransactionId {
     /// The transaction that the trace of a [`DataReply::held`] names.
-    pub(crate) fn in_trace(trace: &[TraceStep]) -> Option<Self> {
+    #[doc(hidden)]
+    pub fn in_trace(trace: &[TraceStep]) -> Option<Self> {
         let Dot { actor, seq } = *trace.last()?.dots.first()?;
         Some(Self(u128::from(actor.node.0) << 96 | u128::from(actor.incarnation.0) << 64 | u128::from(seq)))
     }
 
     /// An id of 96 bits of `hash`, and of where its record is: in this keyspace, and in the sector of this hash tag.
-    pub(crate) fn new(hash: u128, keyspace: KeyspaceId, tag: [u8; 2]) -> Self {
+    #[doc(hidden)]
+    pub fn new(hash: u128, keyspace: KeyspaceId, tag: [u8; 2]) -> Self {
         Self(hash << 32 | u128::from(u16::from_le_bytes(tag)) << 16 | u128::from(keyspace.0))
     }
 
-    pub(crate) fn keyspace(self) -> KeyspaceId {
+    #[doc(hidden)]
+    pub fn keyspace(self) -> KeyspaceId {
         let [low, high, ..] = self.0.to_le_bytes();
         KeyspaceId(u16::from_le_bytes([low, high]))
     }
@@ -309,7 +315,8 @@ impl TransactionId {
 
 impl DataReply {
     /// Refuses a write because a prepared transaction holds its key, or held it at the first attempt.
-    pub(crate) fn held(by: Provenance, holder: Option<TransactionId>) -> Self {
+    #[doc(hidden)]
+    pub fn held(by: Provenance, holder: Option<TransactionId>) -> Self {
         let dot = holder.map(|TransactionId(id)| {
             let bytes = id.to_be_bytes();
             let (node, incarnation) = (BigEndian::read_u32(&bytes), BigEndian::read_u32(&bytes[4..]));
@@ -348,11 +355,14 @@ impl TransactionCall {
     }
 
     /// Whether the value of a command is one of these.
-    pub(crate) fn is_in(value: &[u8]) -> bool {
+    #[inline]
+    #[doc(hidden)]
+    pub fn is_in(value: &[u8]) -> bool {
         value.first() == Some(&MARK)
     }
 
-    pub(crate) fn decode(value: Bytes) -> Result<Self, DecodeError> {
+    #[doc(hidden)]
+    pub fn decode(value: Bytes) -> Result<Self, DecodeError> {
         if Self::is_in(&value) {
             decode(value.slice(1..))
         } else {
@@ -361,7 +371,8 @@ impl TransactionCall {
     }
 
     /// Whether it never changes a key.
-    pub(crate) fn is_read(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_read(&self) -> bool {
         match self {
             Self::Run(transaction) => transaction.then.iter().chain(&transaction.otherwise).all(Op::is_read),
             Self::List => true,
@@ -371,18 +382,21 @@ impl TransactionCall {
 }
 
 impl TransactionReply {
-    pub(crate) fn encoded(&self) -> Bytes {
+    #[doc(hidden)]
+    pub fn encoded(&self) -> Bytes {
         encode(self)
     }
 
     /// The result that carries an encoded reply.
-    pub(crate) fn carrier(encoded: Bytes) -> DataResult {
+    #[doc(hidden)]
+    pub fn carrier(encoded: Bytes) -> DataResult {
         let carrier = Version { dot: Dot::default(), stamp: CARRIER, expiry: None, value: encoded };
         DataResult::Found { values: vec![carrier], context: Context::default() }
     }
 
     /// Whether these values carry the reply to a request that may have written.
-    pub(crate) fn is_of_write(values: &[Version]) -> bool {
+    #[doc(hidden)]
+    pub fn is_of_write(values: &[Version]) -> bool {
         Self::among(values).is_some_and(|reply| {
             !matches!(reply, Self::Listed(_) | Self::Applied(Results { version: 0, .. }))
         })

@@ -1,0 +1,84 @@
+//! The limits and intervals of the command line and of the files that it reads, each with its reason.
+
+pub use gtstore_protocol::limits::KEY_BYTES_MAX;
+pub use gtstore_protocol::limits::VALUE_BYTES_MAX;
+
+// Former paths, from when this was one crate.
+
+#[allow(unused_imports, hidden_glob_reexports)]
+pub use gtstore_protocol::limits::*;
+#[allow(unused_imports, hidden_glob_reexports)]
+pub(crate) mod access {
+    pub(crate) use super::*;
+    pub(crate) use gtstore_protocol::limits::access::*;
+}
+#[allow(unused_imports, hidden_glob_reexports)]
+pub(crate) mod certs {
+    pub(crate) use super::*;
+    pub(crate) use gtstore_protocol::limits::certs::*;
+}
+#[allow(unused_imports, hidden_glob_reexports)]
+pub(crate) mod cli {
+    pub(crate) use super::*;
+    pub(crate) use gtstore_protocol::limits::cli::*;
+}
+
+/// How long a command waits for all nodes to confirm a change before it names those that have not.
+pub(crate) const ACCESS_CONFIRM_MS: u64 = 2000;
+/// How long `gtstore security close` watches a client without an open connection before it takes it for gone.
+pub(crate) const CLIENT_QUIET_MS: u64 = 5000;
+
+/// Fewest characters of a new password.
+pub(crate) const PASSWORD_CHARS_MIN: usize = 8;
+
+/// Default time in which an invitation must be used: enough to paste it, too short to be found in old notes.
+pub(crate) const INVITATION_MS: u64 = 3_600_000;
+
+/// Longest lifetime of a server's certificate that Apple's systems accept, in days.
+pub(crate) const APPLE_VALID_DAYS_MAX: u64 = 825;
+
+/// Longest line read from a terminal without a line editor, in bytes. Linux itself cuts lines at 4096.
+pub(crate) const TYPED_LINE_BYTES_MAX: usize = 64 << 10;
+/// Longest line of a script, and longest text of a transaction, in bytes. As in an imported line, escapes can make the
+/// text several times as long as its values.
+pub(crate) const SCRIPT_BYTES_MAX: usize = IMPORT_LINE_BYTES_MAX;
+/// Most words of such a text, or values if it is JSON: as many as Linux passes to a program. Each takes far more memory
+/// than the two bytes that it needs in the text.
+pub(crate) const SCRIPT_WORDS_MAX: usize = 1 << 18;
+/// Lines that the prompt's history keeps.
+pub(crate) const HISTORY_LINES_MAX: usize = 1000;
+/// Longest line that is saved in the history, in bytes.
+pub(crate) const HISTORY_LINE_BYTES_MAX: usize = 4096;
+/// Largest history file that is used, in bytes. It is read whole. Its escapes may double a line.
+pub(crate) const HISTORY_FILE_BYTES_MAX: usize = 8 << 20;
+const _: () = assert!(HISTORY_FILE_BYTES_MAX > HISTORY_LINES_MAX * (2 * HISTORY_LINE_BYTES_MAX + 2));
+/// Keys that `gtstore keys` sorts in memory: at most 100 MiB. More are printed in the order in which they come.
+pub(crate) const KEYS_SORTED_MAX: usize = 100_000;
+/// Timeout of a request that only improves a hint, such as the keyspaces for Tab, in milliseconds. The user waits.
+pub(crate) const HINT_TIMEOUT_MS: u32 = 500;
+/// Longest line of an imported file, in bytes: the largest key and value, with every byte escaped to six in JSON,
+/// and some slack. A longer line means the wrong kind of file, and may never end.
+pub(crate) const IMPORT_LINE_BYTES_MAX: usize = 8 << 20;
+const _: () = assert!(IMPORT_LINE_BYTES_MAX >= (KEY_BYTES_MAX + VALUE_BYTES_MAX) * 6 + 1024);
+/// Bytes at the start of an imported file that decide its format.
+pub(crate) const IMPORT_HEAD_BYTES: usize = 1 << 20;
+/// How long an import waits for more of these bytes from a pipe, in milliseconds. A slow writer's first records are
+/// stored that much later.
+pub(crate) const IMPORT_HEAD_WAIT_MS: u64 = 500;
+/// Most cells of an imported row, fields of an object or words of a command: the columns of an Excel sheet. Each takes
+/// far more memory than the one byte that it needs in the file.
+pub(crate) const IMPORT_COLUMNS_MAX: usize = 16_384;
+/// Largest settings file in bytes. It is parsed whole, into many times its size.
+pub(crate) const IMPORT_SETTINGS_BYTES_MAX: usize = 1 << 20;
+/// Most bytes of an imported file without a record: empty lines, white space or padding, which may never end. It allows
+/// for the million empty rows of a spreadsheet.
+pub(crate) const IMPORT_GAP_BYTES_MAX: usize = 64 << 20;
+/// Keys that an import remembers to tell of repeated ones, as hashes in 5 MiB.
+pub(crate) const IMPORT_KEYS_REMEMBERED_MAX: usize = 400_000;
+/// Largest window of an imported zstd file in bytes, which the decoder holds in memory. The `zstd` program has the same
+/// default limit.
+pub(crate) const IMPORT_ZSTD_WINDOW_BYTES_MAX: u64 = 128 << 20;
+/// Bytes of records that an import reads ahead.
+pub(crate) const IMPORT_QUEUE_BYTES: usize = 512 << 10;
+/// Writes that an import keeps in flight. Each waits for a sync, so this many per sync bound its rate.
+pub(crate) const IMPORT_IN_FLIGHT: usize = 2048;

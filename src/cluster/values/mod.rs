@@ -1,0 +1,13 @@
+//! What Redis commands do to the value of a key. They run in the key's [register](crate::register).
+//!
+//! | module | owns |
+//! |---|---|
+//! | [`table`], [`call`], [`reply`] | the table of all commands; one command with its arguments; its reply |
+//! | [`commands`] | what commands on keys mean |
+//! | [`batch`] | the commands for one key, as its leader runs them |
+
+pub mod batch;
+pub mod call;
+pub mod commands;
+pub mod reply;
+pub mod table;

@@ -1,0 +1,24 @@
+//! What clients and servers need from the operating system to talk: sockets, TLS, time and chance.
+//!
+//! | module | owns |
+//! |---|---|
+//! | [`sockets`] | connections and the `mio` poll: whole frames in, whole messages out |
+//! | [`tls`] | a server's certificates, and a client's credentials |
+//! | [`client_conns`] | a client's connections |
+//! | [`whole_file`] | small files: read up to a limit, and replaced atomically |
+//! | [`clock`], [`random`] | time; chance |
+
+pub mod client_conns;
+pub mod clock;
+pub mod limits;
+mod log_limit;
+pub mod random;
+pub mod sockets;
+pub mod tls;
+pub mod whole_file;
+
+// Former paths, from when this was one crate.
+
+use crate as shell;
+use gtstore_protocol::{certificate, client, http, secret, types, wire};
+use sockets as net;

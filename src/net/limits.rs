@@ -1,0 +1,121 @@
+//! The limits and intervals of connections, each with its reason.
+
+pub use gtstore_protocol::limits::CLIENT_REQUESTS_PER_TURN;
+pub use gtstore_protocol::limits::HTTP_BYTES_MAX;
+pub use gtstore_protocol::limits::MEMBERS_MAX;
+pub use gtstore_protocol::limits::OPEN_SEGMENTS_MAX;
+pub use gtstore_protocol::limits::PEER_BODY_BYTES_MAX;
+pub use gtstore_protocol::limits::READ_BYTES_PER_TURN;
+pub use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use std::time::Duration;
+
+// Former paths, from when this was one crate.
+
+#[allow(unused_imports, hidden_glob_reexports)]
+pub use gtstore_protocol::limits::*;
+#[allow(unused_imports, hidden_glob_reexports)]
+pub(crate) mod certs {
+    pub(crate) use super::*;
+    pub(crate) use gtstore_protocol::limits::certs::*;
+}
+#[allow(unused_imports, hidden_glob_reexports)]
+pub(crate) mod tls {
+    pub(crate) use super::*;
+    pub(crate) use gtstore_protocol::limits::tls::*;
+}
+
+/// Body cap of a frame before the Hello is answered. Small, because the sender is still unknown.
+pub(crate) const HELLO_BODY_BYTES_MAX: usize = 1024;
+/// Body cap of a reply to a client: every sibling of an object, or a whole table.
+pub(crate) const REPLY_BODY_BYTES_MAX: usize = PEER_BODY_BYTES_MAX;
+
+/// Connections reserved for other nodes, so that clients cannot make a node unreachable. Each peer uses two.
+pub(crate) const NODE_CONNECTIONS_MAX: usize = MEMBERS_MAX;
+/// Connections that may wait to be accepted on each port. After a restart all clients and nodes dial at once, and a
+/// connect that finds the queue full waits a second. Linux lowers this to `net.core.somaxconn`.
+pub(crate) const ACCEPT_QUEUE_MAX: i32 = 16_384;
+/// Bytes of large replies written per turn: a millisecond or two of copying.
+pub(crate) const LARGE_WRITE_BYTES_PER_TURN: usize = 2 << 20;
+/// Messages read from one link per turn. It covers what a turn of the peer sends even if nothing is batched.
+pub(crate) const MESSAGES_PER_LINK_PER_TURN: usize = 2 * CLIENT_REQUESTS_PER_TURN;
+/// Bytes read from all clients together per turn. A peer reads as much from this node in one of its turns, so few
+/// writes queue between nodes, and the turn's buffers stay in the processor's cache.
+pub(crate) const CLIENT_BYTES_PER_TURN: usize = READ_BYTES_PER_TURN;
+/// How long a new connection may take to say Hello.
+pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Least and most time after which a dial also tries the next address of a name, in milliseconds (RFC 8305, section 5).
+pub(crate) const NEXT_ADDRESS_MS: (u64, u64) = (10, 250);
+/// Most host names cached or being resolved: enough for all members.
+pub(crate) const NAMES_MAX: usize = 2 * MEMBERS_MAX;
+/// Most concurrent name lookups. Each takes a thread, for half a minute if no DNS server answers.
+pub(crate) const LOOKUPS_MAX: usize = 32;
+
+/// File descriptors reserved for uses other than connections: open segments and files being written.
+pub(crate) const OPEN_FILES_RESERVE: u64 = OPEN_SEGMENTS_MAX as u64 + 128;
+/// Most bytes of partly received large frames, for clients and for nodes separately. Further frames wait in their
+/// sockets. This is over two hundred of the largest values; receiving more at once would not be faster.
+pub(crate) const ARRIVING_BYTES_MAX: usize = 256 << 20;
+/// Most bytes of replies that all clients together may leave unread. Above it, clients with unread replies are not
+/// read from, and very slow readers are disconnected. At twice the cap, the client with the largest backlog is
+/// disconnected.
+pub(crate) const UNREAD_BYTES_MAX: usize = 512 << 20;
+/// While unread replies are over their cap, a client must read [`UNREAD_BYTES_MIN`] within this time.
+pub(crate) const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
+/// See [`UNREAD_TIMEOUT`].
+pub(crate) const UNREAD_BYTES_MIN: usize = 1 << 20;
+
+/// Most HTTP connections. The cap is separate, so that browsers and silent connections cannot crowd out clients
+/// and nodes. At the cap, the longest-idle connection is closed to admit a new one.
+pub(crate) const HTTP_CONNECTIONS_MAX: usize = 2048;
+/// How long an HTTP request may take to arrive as a whole, from its first byte on.
+pub(crate) const HTTP_REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a client may take to read a response, or each [`HTTP_LEAVING_BYTES_MIN`] of a longer one.
+pub(crate) const HTTP_RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Bytes that a slow client must read per [`HTTP_RESPONSE_TIMEOUT`]: the largest value in a minute, or 17 kB/s.
+pub(crate) const HTTP_LEAVING_BYTES_MIN: usize = VALUE_BYTES_MAX;
+/// How long a closing connection is still read from, so that the client receives the final response.
+pub(crate) const HTTP_LINGER: Duration = Duration::from_secs(2);
+/// Bytes of unsent events at which a stream is closed because its client has stopped reading.
+pub(crate) const HTTP_STREAM_BYTES_MAX: usize = 256 << 10;
+
+/// Bytes of unsent replies at which a Redis client's requests wait. Far above `REPLY_BYTES_HIGH`, because many
+/// clients write a whole pipeline before they read, and would never finish.
+pub(crate) const REDIS_UNSENT_BYTES_MAX: usize = 64 << 20;
+/// How long an ending Redis connection is still read from, so that the client receives the last reply.
+pub(crate) const REDIS_LINGER: Duration = Duration::from_secs(2);
+
+/// Bytes of an applicant's request: a key, a secret and `HOSTS_MAX` names.
+pub(crate) const APPLICATION_BYTES_MAX: usize = 8 << 10;
+
+/// Most bytes read from a connection before its login, and again for its TLS handshake. A chain of certificates takes
+/// a few KiB, and so do a browser's headers.
+pub(crate) const STRANGER_BYTES_MAX: usize = 16 << 10;
+/// How long an HTTP or Redis connection may take to log in, its TLS handshake included.
+pub const STRANGER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Applicants for certificates get places of their own: one for this many of clients. Each stays for one round trip.
+pub(crate) const APPLICANT_SHARE: usize = 4;
+/// Strangers may hold one in this many HTTP places at the cost of idle connections that have logged in. Without a
+/// share, newcomers to a full server would close each other before their logins.
+pub(crate) const HTTP_STRANGER_SHARE: usize = 8;
+/// Bytes buffered by all HTTP connections above which a stranger's response is not kept if its socket does not take
+/// it. The other half is for those that have logged in.
+pub(crate) const HTTP_STRANGER_BYTES_MAX: usize = HTTP_BYTES_MAX / 2;
+/// While the loop has other work, accepted TLS handshakes get one part in this many of its time.
+pub(crate) const HANDSHAKE_SHARE: u32 = 4;
+/// Longest time that one turn spends on accepted TLS handshakes: about five of them.
+pub(crate) const HANDSHAKE_TIME_PER_TURN: Duration = Duration::from_millis(1);
+/// Pause before files that cannot be used are read a second time at a start. A renewal syncs between its renames.
+pub(crate) const PEM_SETTLE: Duration = Duration::from_millis(100);
+/// Most authorities that a server trusts. Each could sign a login, so a system's bundle of about 140 must not pass.
+pub(crate) const AUTHORITIES_MAX: usize = 100;
+/// Most bytes of the certificates that one side sends, in DER. With the rest they fit into [`STRANGER_BYTES_MAX`].
+pub(crate) const CHAIN_BYTES_MAX: usize = 12 << 10;
+/// Most bytes of its authorities' names that a server sends when it asks for a certificate. Beyond that it sends none.
+pub(crate) const AUTHORITY_NAMES_BYTES_MAX: usize = 2 << 10;
+/// Most authorities that a server sends with its certificate. More would not fit into a handshake.
+pub(crate) const AUTHORITIES_SENT_MAX: usize = 4;
+/// Interval at which a server checks that the certificates of its open connections are still good.
+pub(crate) const TRUST_SWEEP_EVERY: Duration = Duration::from_millis(500);
+/// Interval at which a server or client looks for new certificates in its directory.
+pub(crate) const TLS_RELOAD_EVERY: Duration = Duration::from_secs(1);

@@ -1,0 +1,20 @@
+//! The HTTP and Redis ports, which turn their protocols into requests of the node or manager. Pure.
+//!
+//! | module | owns |
+//! |---|---|
+//! | [`gateway`] | the HTTP API, the metrics and the web console |
+//! | [`redis`] | Redis sessions, and carrying their commands out on the cluster |
+//! | [`report`] | health and status reports, which the command line prints too |
+
+pub mod gateway;
+pub mod limits;
+pub mod redis;
+pub mod report;
+
+// Former paths, from when this was one crate.
+
+use gtstore_cluster::{access, node, register};
+use gtstore_engine::lookup;
+use gtstore_protocol::{
+    certificate, client, clock, histogram, machine, mutant, ring, text, types, version, wire,
+};

@@ -1,0 +1,90 @@
+//! The limits and intervals of the HTTP and Redis ports, each with its reason.
+
+pub use gtstore_protocol::limits::VALUE_BYTES_MAX;
+
+// Former paths, from when this was one crate.
+
+#[allow(unused_imports, hidden_glob_reexports)]
+pub use gtstore_protocol::limits::*;
+#[allow(unused_imports, hidden_glob_reexports)]
+pub(crate) mod erasure {
+    pub(crate) use super::*;
+    pub(crate) use gtstore_protocol::limits::erasure::*;
+}
+
+/// Most open event streams.
+pub(crate) const HTTP_STREAMS_MAX: usize = 64;
+/// Most recent events kept for later subscribers.
+pub(crate) const EVENTS_MAX: usize = 200;
+/// Most operations in a batch. They are all in flight at once.
+pub(crate) const BATCH_OPERATIONS_MAX: usize = 1000;
+/// Most JSON values in a request body: enough for a full batch with all fields, or a partition of all members. A
+/// parsed value takes up to a hundred times its encoded size.
+pub(crate) const HTTP_JSON_VALUES_MAX: usize = 16 * BATCH_OPERATIONS_MAX;
+/// Bytes of values read for one HTTP request at which its further reads are refused. The values are all in memory
+/// at once, and are encoded in one turn of the loop.
+pub(crate) const HTTP_VALUE_BYTES_MAX: usize = 8 << 20;
+
+/// Most bytes of one Redis request, and of the commands of one MULTI. It is well above the largest value, so that one
+/// that is too large gets an error and keeps its connection.
+pub(crate) const REDIS_REQUEST_BYTES_MAX: usize = 8 << 20;
+/// Most arguments of a Redis request. Each takes 32 bytes of memory besides its own.
+pub(crate) const REDIS_ARGUMENTS_MAX: usize = 1 << 18;
+/// Longest inline command in bytes, as in Redis.
+pub(crate) const REDIS_INLINE_BYTES_MAX: usize = 64 << 10;
+/// Most bytes of the requests of all Redis clients together. Above it, a client whose large share grows is closed.
+pub(crate) const REDIS_HELD_BYTES_MAX: usize = 256 << 20;
+/// Keys that one Redis connection may have in flight: at first, and at most.
+pub const REDIS_WINDOW_KEYS: (usize, usize) = (16, 256);
+/// Keys in flight for all Redis connections at which each gets one command at a time. The rest waits in the sockets.
+pub(crate) const REDIS_KEYS_IN_FLIGHT_MAX: usize = 2048;
+/// A Redis command with more keys does not overlap others of its connection. Comparing their slots would cost more.
+pub(crate) const REDIS_OVERLAPPING_KEYS_MAX: usize = 32;
+/// Fewest commands of a pipeline that run as one transaction: if all read, and otherwise. A write in a transaction
+/// costs more than alone and locks its key, which pays only where round trips would dominate.
+pub(crate) const REDIS_BUNDLE_CALLS_MIN: (usize, usize) = (4, 32);
+/// Keys in flight up to which pipelines run as transactions. Beyond it they would fight for locks.
+pub(crate) const REDIS_BUNDLED_KEYS_MAX: usize = 512;
+/// How long replies wait for those to the rest of their pipeline, in milliseconds. A write to a socket costs a third of
+/// a command.
+pub const REDIS_CORK_MS: u64 = 5;
+/// Most memory of those commands. They must stay well within the cap of a transaction.
+pub(crate) const REDIS_BUNDLE_BYTES_MAX: usize = VALUE_BYTES_MAX / 4;
+/// Bytes that are read ahead from a Redis client that does not read its replies yet: two million short commands.
+pub(crate) const REDIS_READ_AHEAD_BYTES_MAX: usize = 64 << 20;
+/// The pause between two attempts of a blocking pop, in milliseconds: initial and maximum. It doubles.
+pub(crate) const REDIS_POP_PAUSE_MS: (u64, u64) = (5, 100);
+/// Longest name of a Redis client or of its library, in bytes.
+pub(crate) const REDIS_NAME_BYTES_MAX: usize = 256;
+/// Most entries that the slow log can be set to keep.
+pub(crate) const REDIS_SLOWLOG_ENTRIES_MAX: usize = 4096;
+
+/// How long a node that starts before the others stays unready, in milliseconds. Nodes that are started together have
+/// met by then.
+pub(crate) const READY_ALONE_AFTER_MS: u64 = 5000;
+/// How long `/readyz` waits for the manager's view, in milliseconds. Orchestrators give a probe one second.
+pub(crate) const READY_MANAGER_WAIT_MS: u32 = 500;
+
+/// A clock that is further from the cluster's is reported. Twice the error of a reading, and far above NTP's.
+pub(crate) const CLOCK_OFFSET_MS_MAX: u64 = 1000;
+
+/// Age at which `health` reports a prepared transaction as a problem. A working coordinator decides far sooner.
+pub(crate) const PREPARED_OVERDUE_MS: u64 = 60_000;
+/// First phases that an HTTP follower remembers: two entries each for more than a leader has in flight.
+pub(crate) const FOLLOWER_VOTES_MAX: usize = 256;
+
+/// The pause before such a request is repeated, in milliseconds: initial and maximum. It doubles.
+pub(crate) const REDIS_PAUSE_MS: (u64, u64) = (2, 64);
+/// Most Redis commands for one key that travel to its leader together.
+pub(crate) const REDIS_BATCH_CALLS_MAX: usize = 1024;
+/// Values that one Redis command reads at once.
+pub(crate) const REDIS_FETCHES_MAX: usize = 64;
+/// Most bytes of values that a command combines. Decoded, a collection may take twelve times its bytes.
+pub(crate) const REDIS_COMBINED_BYTES_MAX: usize = 16 * VALUE_BYTES_MAX;
+/// Requests for single keys that one Redis command has in flight, as FLUSHDB does.
+pub(crate) const REDIS_FAN_OUT_MAX: usize = 1000;
+/// Pages that one SCAN fetches before it answers with fewer keys than were asked for.
+pub(crate) const SCAN_PAGES_MAX: usize = 8;
+
+/// Erasures that an HTTP gateway runs or remembers. The oldest finished one makes room.
+pub(crate) const HTTP_ERASURES_MAX: usize = 64;

@@ -1,0 +1,30 @@
+//! What clients and servers agree on. Pure: time, randomness and the network come in as inputs.
+//!
+//! | module | owns |
+//! |---|---|
+//! | [`types`], [`limits`] | ids, times and keys; the caps and intervals that several crates share |
+//! | [`version`], [`clock`] | the versions of a key, and how they merge; the stamps of writes |
+//! | [`ring`] | the table: which nodes own a key, and plans that change it |
+//! | [`wire`], [`http`] | messages as bytes; the HTTP/1.1 codec |
+//! | [`machine`], [`client`] | the trait of all state machines; the client as one |
+//! | [`certificate`], [`secret`] | what a certificate says; passwords and tokens |
+//! | [`histogram`], `text` | latencies; bytes, sizes and times as text |
+//! | [`mutant`] | planted bugs, for the simulator to catch |
+
+#![warn(missing_docs)]
+
+pub mod certificate;
+pub mod client;
+pub mod clock;
+pub mod histogram;
+pub mod http;
+pub mod limits;
+pub mod machine;
+pub mod mutant;
+pub mod ring;
+pub mod secret;
+#[cfg(feature = "programs")]
+pub mod text;
+pub mod types;
+pub mod version;
+pub mod wire;
