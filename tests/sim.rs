@@ -391,7 +391,7 @@ planted! {
     await_silent_owner_is_caught: AwaitSilentOwner, 3;
 }
 
-// These and the rarer bugs of strong keyspaces also have scenarios, in `src/node/tests/strong`.
+// These and the rarer bugs of strong keyspaces also have scenarios, in `src/cluster/node/tests/strong`.
 planted! {
     STRONG;
     promise_twice_is_caught: PromiseTwice, 0;

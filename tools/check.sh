@@ -29,14 +29,13 @@ tools/lint.sh
 step "lints"
 cargo clippy --locked -- -D warnings
 step "lints, of the client library alone"
-cargo clippy --locked --lib --no-default-features --features client -- -D warnings
+cargo clippy --locked --package gtstore --lib --no-default-features --features client -- -D warnings
 step "lints, with tests, benches and planted bugs"
 cargo clippy --all-targets --locked -- -D warnings
-step "documentation"
-RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --locked --lib
-# rustdoc checks neither the links nor the missing docs of hidden modules.
-step "documentation, with the inner modules"
-RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --locked --features internal-docs --document-private-items
+step "documentation, of the client library"
+RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --locked --package gtstore --lib --no-default-features --features client
+step "documentation, of all crates"
+RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --locked --document-private-items
 if [ "$test" = yes ]; then
   step "tests"
   cargo test --locked

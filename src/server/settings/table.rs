@@ -1,6 +1,7 @@
 //! Every setting of the two servers, in the order of `--help`.
 //!
-//! After a change, `GTSTORE_BLESS=1 cargo test --lib settings` writes the tables of `docs/reference/settings.md`.
+//! After a change, `GTSTORE_BLESS=1 cargo test -p gtstore-server settings` writes the tables of
+//! `docs/reference/settings.md`.
 
 use super::Server;
 use super::ports::machine;

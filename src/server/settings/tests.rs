@@ -215,6 +215,6 @@ fn the_manual_has_the_table() {
     if std::env::var_os("GTSTORE_BLESS").is_some() {
         std::fs::write(path, &expected).unwrap();
     } else {
-        assert!(page == expected, "run GTSTORE_BLESS=1 cargo test --lib settings");
+        assert!(page == expected, "run GTSTORE_BLESS=1 cargo test -p gtstore-server settings");
     }
 }

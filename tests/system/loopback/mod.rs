@@ -1,7 +1,7 @@
 //! A cluster of real processes on loopback: what it promises, and what it makes of harm.
 //!
 //! Each test has a cluster of its own; ports come from the kernel and every wait is for a
-//! condition. What a simulated cluster can show, `gtstore::sim` shows over many more seeds: here
+//! condition. What a simulated cluster can show, the simulator shows over many more seeds: here
 //! are sockets, files, signals and the binaries themselves.
 
 mod addresses;

@@ -24,7 +24,7 @@ enum Hunt {
     Troubles,
     /// An erasure under faults, after which the disks are searched.
     Erasure,
-    /// A scenario in `src/node/tests`, which `cargo test` runs. Seeds seldom meet the bug.
+    /// A scenario in `src/cluster/node/tests`, which `cargo test` runs. Seeds seldom meet the bug.
     Scenario,
     /// One engine, crashed at every operation of its disk.
     Crashes,
