@@ -55,7 +55,7 @@ records_as '%s\t%s\n' >"$top/in.tsv"
 { echo key,value; records_as '%s,%s\n'; } >"$top/in.csv"
 gzip -c "$top/in.jsonl" >"$top/in.jsonl.gz"
 
-echo '| Command | Records/s | Processor s, program | Processor s, servers | Peak MiB, program |'
+echo '| Command | Records/s | CPU s, program | CPU s, servers | Peak MiB, program |'
 echo '|---|---|---|---|---|'
 for format in jsonl tsv csv jsonl.gz; do
   start_manager manager --rep $((nodes < 3 ? nodes : 3))

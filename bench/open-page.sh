@@ -62,8 +62,8 @@ done | awk -v seconds="$seconds" '
   END {
     for (how in count) {
       server[how] /= count[how] * 10; other[how] /= count[how] * 10
-      printf "%-8s a page: the node that serves it %.2f %% of a processor, each other %.2f %%\n", how, server[how], other[how]
+      printf "%-8s a web console: the node that serves it %.2f %% of a CPU, each other %.2f %%\n", how, server[how], other[how]
     }
-    printf "the page costs %.2f %% and %.2f %%; it asks %.1f times a second\n",
+    printf "the web console costs %.2f %% and %.2f %%; it asks %.1f times a second\n",
       server["with"] - server["without"], other["with"] - other["without"], answers / count["with"] / seconds
   }'

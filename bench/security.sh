@@ -136,7 +136,7 @@ def report(name, unit, figures, base, bound, note=""):
 
 for cluster in clusters: load(cluster, "--fill", "--pipeline", "16")
 plain, encrypted = zip(*((cost("open"), cost("closed")) for _ in range(rounds)))
-kept = [report(name, "us a request", figures, plain, 1.3) for name, figures in (("open", plain), ("closed", encrypted))]
+kept = [report(name, "us a request", figures, plain, 1.3) for name, figures in (("open", plain), ("secure", encrypted))]
 
 stages = {"undisturbed": None, f"{logins} wrong logins a second": guess, f"{handshakes} half-open handshakes": stop_halfway}
 measured = [list(zip(*stage)) for stage in zip(*([p99_us(disturb) for disturb in stages.values()] for _ in range(rounds)))]
@@ -145,7 +145,7 @@ for name, (figures, counts) in zip(stages, measured):
     kept.append(report(name, "us at p99   ", figures, measured[0][0], 1.2, note))
 if os.environ.get("GTSTORE_BENCH_SMOKE"): sys.exit()
 for (_, counts), least in zip(measured[1:], (0.9 * logins * (1 + seconds), handshakes)):
-    if min(counts) < least: sys.exit("a disturbance has got too little processor time; lower --rate")
+    if min(counts) < least: sys.exit("a disturbance has got too little CPU time; lower --rate")
 print(f"{errors} requests failed")
 sys.exit(0 if all(kept) and errors == 0 else 1)
 P

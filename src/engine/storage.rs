@@ -129,7 +129,7 @@ impl fmt::Display for ReadFault {
         f.write_str(match self {
             ReadFault::Failed => "the disk gave an error",
             ReadFault::Missing => "the file is not there",
-            ReadFault::Damaged => "what is there is not what was written",
+            ReadFault::Damaged => "the data is corrupt",
             ReadFault::Busy => "too much is being read already",
         })
     }

@@ -114,7 +114,7 @@ impl Server {
         turn.stop = was_woken && self.signals.take();
         turn.is_overdue = self.stop_by.is_some_and(|by| by <= turn.now.mono);
         if turn.is_overdue {
-            log::warn!("requests in hand were not finished within {} s", STOP_WITHIN.as_secs());
+            log::warn!("requests in flight were not finished within {} s", STOP_WITHIN.as_secs());
         }
         Ok(())
     }
@@ -122,7 +122,7 @@ impl Server {
     /// Starts the shutdown deadline for work in flight.
     pub(super) fn end_soon(&mut self, now: Instant) {
         if self.stop_by.is_none() {
-            log::info!("stopping: finishing what is in hand");
+            log::info!("stopping: finishing the requests in flight");
             self.stop_by = Some(now.after(STOP_WITHIN));
         }
     }
@@ -277,7 +277,7 @@ impl Meter {
             return false;
         }
         log::warn!(
-            "the loop stood still for {} ms; everything waited for it ({} times since it was last said, \
+            "the event loop was stalled for {} ms, which delayed every request ({} times since the last report, \
              {} in all); is the machine overloaded, or its disk?",
             took_us / 1000,
             self.stalls - self.stalls_told,

@@ -258,7 +258,7 @@ fn a_cluster_that_is_closed_under_a_load_is_said_to_refuse_it() {
         Process::start(LOAD, &command(&manager, &["--tls", "off", "--duration", "600", "--rate", "200"]));
     wait_until("the load's first key", || (!cluster.ok(&["keys"]).is_empty()).then_some(()));
     cluster.ok(&["security", "close", "--yes"]);
-    load.logged.after("refused: the cluster is closed");
+    load.logged.after("refused: the cluster is secure");
     load.signal("INT");
     load.wait();
     let told: Value = serde_json::from_str(&format!("{{{}", load.said.after("{"))).unwrap();

@@ -137,7 +137,7 @@ fn ask_on(net: &mut Net, conn: ConnId) -> Result<Cluster, String> {
                     | ClientReply::Dropped(_)
                     | ClientReply::Process(_)
                     | ClientReply::KeyspaceCreated(_) => {
-                        return Err("it answers what was not asked".to_owned());
+                        return Err("its reply does not match the request".to_owned());
                     }
                 },
                 NetEvent::Closed { why, .. } => return Err(why),

@@ -155,7 +155,7 @@ tests:
         exp_samples: [{labels: '{alertname="GTStoreManagerClockDiffers",gtstore_cluster="a"}', value: 1}]
       - {eval_time: 6m, expr: *firing, exp_samples: []}
 
-  - name: a certificate ends soon, and is renewed
+  - name: a certificate expires soon, and is renewed
     interval: 1m
     input_series:
       - *a1

@@ -22,7 +22,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: "If its process has ended, start it again from its data directory; its log says why."
+          description: "If its process has exited, restart it from its data directory; its log says why."
       - alert: GTStoreRestarts
         expr: |
           (changes(process_start_time_seconds[15m]) >= 3)
@@ -30,7 +30,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has started {{ $value }} times in 15 minutes"
-          description: "Its log says why it ends. If it says nothing, look for the kernel's out-of-memory killer."
+          description: "Its log says why it exits. If it says nothing, look for the kernel's out-of-memory killer."
       - alert: GTStoreNotReady
         expr: (gtstore_ready == 0) * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
         for: 5m
@@ -85,7 +85,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off the cluster's"
-          description: "Lifetimes and the order of concurrent writes depend on it. Check that machine's time service."
+          description: "TTLs and the order of concurrent writes depend on it. Check that machine's time service."
       - alert: GTStoreManagerClockDiffers
         expr: |
           min by (gtstore_cluster) (
@@ -103,7 +103,7 @@ groups:
           * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }}, or its authority, ends in {{ $value | humanizeDuration }}"
+          summary: "The certificate of {{ $labels.instance }}, or its CA, expires in {{ $value | humanizeDuration }}"
           description: "Nobody accepts the server after that. Run gtstore certs renew, or replace your own certificate."
       - alert: GTStoreCertificateNotRenewed
         expr: |
@@ -196,7 +196,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "More than one request in a hundred fails"
+          summary: "More than 1 % of the requests fail"
           description: "See 'gtstore health': too few owners that are up, full disks, or more work than the nodes can do."
       - alert: GTStoreSlow
         expr: |
@@ -207,8 +207,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "One {{ $labels.operation }} in a hundred takes more than 250 ms"
-          description: "Look at gtstore_sync_seconds (the disk) and gtstore_loop_turn_seconds (the processor)."
+          summary: "The p99 latency of {{ $labels.operation }} is above 250 ms"
+          description: "Look at gtstore_sync_seconds (the disk) and gtstore_loop_turn_seconds (the CPU)."
       - alert: GTStoreOverloaded
         expr: |
           (irate(gtstore_refused_total[5m]) > 0)
@@ -217,7 +217,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot keep up, and refuses requests"
-          description: "Nothing was done of what it refuses. Ask less, or add nodes."
+          description: "Refused requests are not applied. Reduce the load, or add nodes."
       - alert: GTStoreTransactionInDoubt
         expr: |
           max by (gtstore_cluster) (
@@ -279,8 +279,8 @@ groups:
           * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} had no room for writes that node {{ $labels.owed_to }} misses"
-          description: "Comparing copies brings them once that node is back."
+          summary: "{{ $labels.instance }} has dropped hints for node {{ $labels.owed_to }}"
+          description: "Anti-entropy repairs those writes once that node is back."
       - alert: GTStoreReapingWaits
         expr: |
           sum by (gtstore_cluster) (

@@ -71,7 +71,8 @@ pub(super) fn close(
     if !is_forced && !yes {
         let clients = Clients::at_work(store, is_cut_off)?;
         let question = format!(
-            "These clients are reading or writing keys, and would be refused:\n{}Close the cluster and cut them off?",
+            "These clients are reading or writing keys, and would be refused:\n{}\
+             Make the cluster secure and cut them off?",
             clients.lines()
         );
         terminal::confirm(&question, clients.is_empty())?;
@@ -90,7 +91,7 @@ pub(super) fn close(
             "warning: {server} served clients without {lacking} in the last {lately}; they are refused now"
         ));
     }
-    changed.print(out, format, &format!("the cluster is {}", Mode::Closed { allows_plain }))
+    changed.print(out, format, &format!("the cluster is secure (mode {})", Mode::Closed { allows_plain }))
 }
 
 /// `security open`.
@@ -129,8 +130,10 @@ fn summary(standing: &Standing) -> String {
     let meaning = match standing.mode {
         Mode::Open => "open: anybody who reaches a port gets in. See 'gtstore help security'",
         Mode::Mixed => "mixed: logins work, but anybody still gets in until 'gtstore security close'",
-        Mode::Closed { allows_plain: true } => "closed: clients must log in, and may do so without TLS",
-        Mode::Closed { allows_plain: false } => "closed: clients need TLS and a login",
+        Mode::Closed { allows_plain: true } => {
+            "secure (mode closed): clients must log in, and may do so without TLS"
+        }
+        Mode::Closed { allows_plain: false } => "secure (mode closed): clients need TLS and a login",
     };
     match standing.audited.join(", ").as_str() {
         "" => format!("The cluster is {meaning}.\n"),

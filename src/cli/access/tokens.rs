@@ -33,8 +33,8 @@ pub(super) fn create(
         return Ok(print_json(out, fields)?);
     }
     if format == Format::Table {
-        let ends =
-            lifetime_ms.map_or("never ends".to_owned(), |ms| format!("ends in {}", human_span(ms / 1000)));
+        let ends = lifetime_ms
+            .map_or("never expires".to_owned(), |ms| format!("expires in {}", human_span(ms / 1000)));
         say(format!("The token {} of {user} {ends}. It is shown only this once:", digest.id()));
     }
     Ok(writeln!(out, "{}", secret.expose())?)

@@ -31,10 +31,7 @@ pub(super) fn init(
         return print(out, format, &made);
     }
     if made.is_empty() {
-        return Ok(writeln!(
-            out,
-            "OK, {dir} has an authority and the manager's certificate; nothing was changed"
-        )?);
+        return Ok(writeln!(out, "OK, {dir} has a CA and the manager's certificate; nothing was changed")?);
     }
     for (path, certificate) in &made {
         writeln!(out, "Wrote {}: {}, until {}", path.display(), certificate.name, date(certificate.ends))?;
@@ -130,7 +127,7 @@ fn read_invitation() -> Result<Invitation, Failure> {
 fn usual_folder(invitation: &Invitation) -> Result<PathBuf, Failure> {
     let usual = config::dir().filter(|_| !invitation.is_member).map(|dir| dir.join(config::TLS_DIR));
     usual.ok_or_else(|| {
-        Failure::usage_of("certs", "name the folder for this certificate: gtstore certs join DIR")
+        Failure::usage_of("certs", "name the directory for this certificate: gtstore certs join DIR")
     })
 }
 

@@ -93,7 +93,7 @@ pub(super) fn invite(
 pub(crate) fn new_invitation(store: &mut Store, asked: &Invite) -> Result<Invitation, Failure> {
     let authority = ask(store, CertsRequest::List)?.authority.ok_or_else(|| {
         failed(
-            "the manager cannot sign certificates: its --tls folder has no authority of 'gtstore certs init'",
+            "the manager cannot sign certificates: its --tls directory has no CA from 'gtstore certs init'",
         )
     })?;
     let mut chance = [0; 32];
@@ -303,5 +303,5 @@ fn print(out: &mut dyn Write, format: Format, records: &[Record], names: &Names)
         row
     };
     let rows = records.iter().map(row).collect();
-    Ok(print_rows(out, format, &["Name", "Kind", "State", "Ends", "Id", "Node"], &[5], rows)?)
+    Ok(print_rows(out, format, &["Name", "Kind", "State", "Expires", "Id", "Node"], &[5], rows)?)
 }

@@ -20,10 +20,7 @@ fn ask(store: &mut Store) -> Result<Heat, Failure> {
     let status = ask_status(store)?;
     let replies = ask_members(store, &status, survey::heat);
     if all_silent(&replies) {
-        return Err(Failure::new(
-            Exit::Unavailable,
-            "no node says what is asked of it; see `gtstore health`",
-        ));
+        return Err(Failure::new(Exit::Unavailable, "no node reports its load; see `gtstore health`"));
     }
     Ok(Heat::of(&replies))
 }
@@ -32,7 +29,7 @@ fn ask(store: &mut Store) -> Result<Heat, Failure> {
 pub(super) fn measure(store: &mut Store) -> Result<Vec<SectorLoad>, Failure> {
     let heat = ask(store)?;
     if heat.total() == 0 {
-        let text = "nothing was asked of the cluster in the last half minute: there is no load to plan by";
+        let text = "the cluster had no requests in the last 30 s: there is no load to plan by";
         return Err(Failure::new(Exit::Conflict, text));
     }
     let load = |(&sector, &rate): (&SectorId, &u64)| SectorLoad {
@@ -70,7 +67,7 @@ fn rows(heat: &Heat, table: &Table, most: usize) -> Vec<Vec<String>> {
 fn text(heat: &Heat, of: &Table) -> String {
     let mut text = String::new();
     if heat.rates.is_empty() {
-        text += "Nothing was asked of the cluster in the last half minute.\n";
+        text += "The cluster had no requests in the last 30 s.\n";
     } else {
         text += &table(&["Sector", "Operations/s", "%", "Owners"], &[0, 1, 2], rows(heat, of, SHOWN));
         text += &format!(
@@ -84,7 +81,7 @@ fn text(heat: &Heat, of: &Table) -> String {
     }
     if !heat.silent.is_empty() {
         let silent: Vec<String> = heat.silent.iter().map(ToString::to_string).collect();
-        text += &format!("Without what went through nodes that do not answer: {}.\n", silent.join(", "));
+        text += &format!("Not counted are the nodes that do not answer: {}.\n", silent.join(", "));
     }
     text
 }

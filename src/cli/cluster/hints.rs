@@ -24,7 +24,7 @@ pub(crate) fn hints(store: &mut Store, globals: &Globals, out: &mut dyn Write) -
         .collect();
     match globals.format {
         Format::Json => print_json(out, json_hints(&answers))?,
-        Format::Table if kept.is_empty() => writeln!(out, "Nothing is kept for other nodes.")?,
+        Format::Table if kept.is_empty() => writeln!(out, "No node holds hints.")?,
         Format::Table | Format::Plain => {
             let rows = kept.iter().map(|(holder, hint)| row(*holder, hint, globals.format)).collect();
             let rows = ask_labels(store, globals.format).label_rows(rows, &[0, 1]);

@@ -325,8 +325,8 @@ fn called_off(before: &Table, after: &Table) -> String {
     }
     match after.moves() {
         0 => {}
-        1 => text += "1 copy that is rebuilt for a node given up goes on.\n",
-        moves => text += &format!("{moves} copies that are rebuilt for nodes given up go on.\n"),
+        1 => text += "1 copy that is rebuilt for an evicted node goes on.\n",
+        moves => text += &format!("{moves} copies that are rebuilt for evicted nodes go on.\n"),
     }
     if !after.staged.is_empty() {
         text += "What is staged stays staged: 'gtstore cluster revert' forgets it.\n";
@@ -412,7 +412,7 @@ mod tests {
         );
         assert_eq!(said, expected);
         let on = called_off(&moving, &moving);
-        assert_eq!(on, format!("{} copies that are rebuilt for nodes given up go on.\n", moving.moves()));
+        assert_eq!(on, format!("{} copies that are rebuilt for evicted nodes go on.\n", moving.moves()));
     }
 
     #[test]

@@ -98,7 +98,7 @@ impl Outlook {
         }
         if !self.losses.is_empty() {
             text += &format!(
-                "\nWARNING: these keys are lost for good, since all their copies are on nodes that are given up:\n{}\n",
+                "\nWARNING: these keys are lost for good, since all their copies are on nodes that are evicted:\n{}\n",
                 self.losses.join("\n")
             );
         }
@@ -277,7 +277,7 @@ mod tests {
     fn a_plan_says_what_changes_for_whom_how_long_it_takes_and_what_to_type() {
         let text = outlook().text();
         for said in [
-            "Staged, at epoch 9:\n  node 2 joins\n  node 3 is given up, and rebuilt on the others\n",
+            "Staged, at epoch 9:\n  node 2 joins\n  node 3 is evicted, and rebuilt on the others\n",
             "waiting to join -> joining   8 -> 6",
             "10 copies of sectors move, 6.0 MiB in all.\nHow long that takes is told with --bytes-per-second",
             "gtstore cluster apply --epoch 9\n",

@@ -76,7 +76,7 @@ fn wait(store: &mut Store, nodes: &Roster, rows: &mut Rows) -> CommandResult {
             let before = rows.get(&node).and_then(|row| row.as_ref().ok()).copied().unwrap_or_default();
             let answer = match answer {
                 Ok(row) if done(&row) < done(&before) => {
-                    Err("it was started again, or asked again by somebody else".to_owned())
+                    Err("it has restarted, or another client has begun a repair".to_owned())
                 }
                 Ok(row) => {
                     silent.remove(&node);
@@ -118,7 +118,7 @@ fn conclude(status: &ClusterStatus, rows: &Rows, asked: Repair) -> CommandResult
     }
     let left: u64 = rows.values().flatten().map(|row| row.left).sum();
     if asked.waits && left > 0 {
-        let text = format!("{left} shards are left when the time is over; the nodes go on with them");
+        let text = format!("{left} shards are left at the timeout; the nodes go on with them");
         return Err(Failure::new(Exit::Unavailable, text));
     }
     // After waiting, success promises that all copies are equal. The gaps were reported above.

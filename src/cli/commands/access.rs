@@ -83,7 +83,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "token list",
         usage: "",
-        summary: "the tokens and when they end",
+        summary: "the tokens and when they expire",
         options: &[],
         parse: |given| bare(given, AccessAction::ListTokens),
         help: TOKEN_HELP,
@@ -91,7 +91,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "token revoke",
         usage: "ID",
-        summary: "end a token and its sessions",
+        summary: "revoke a token, and end its sessions",
         options: &[],
         parse: revoke_token,
         help: TOKEN_HELP,
@@ -99,7 +99,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "security status",
         usage: "",
-        summary: "whether the cluster is closed, node by node",
+        summary: "whether the cluster is secure, node by node",
         options: &[],
         parse: |given| bare(given, AccessAction::Status),
         help: SECURITY_HELP,
@@ -321,7 +321,7 @@ gtstore token list
 gtstore token revoke ID
 
 A token logs a program in with the rights of a user: yours, if none is named. 'create' prints it
-once, and the cluster keeps only its hash. It ends after 90d unless --expires says otherwise.
+once, and the cluster keeps only its hash. It expires after 90d unless --expires says otherwise.
 Give it to gtstore in GTSTORE_TOKEN, to HTTP as a Bearer token, and to Redis as the password.
 
 'revoke' takes an id from 'list', and ends the token's sessions. All three need the role admin.
@@ -335,15 +335,15 @@ gtstore security audit KEYSPACE... | --none
 
   open     the servers run without --tls: anybody who reaches a port gets in
   mixed    the manager of an open cluster was restarted with --tls: both ways work
-  closed   servers need certificates, and clients TLS and a login
+  closed   a secure cluster: servers need certificates, and clients TLS and a login
 
-A new cluster whose manager starts with --tls is closed ('gtstore help certs'). To close an open
+A new cluster whose manager starts with --tls is secure ('gtstore help certs'). To secure an open
 one while it serves, restart the manager and then each node with --tls, give the clients their
 logins, and run 'close'. 'status' shows the nodes and clients that are not ready.
 
 'close' lists the clients that it would cut off while they read or write keys, and asks; -y, --yes
 answers. It refuses while a node is away or has no certificate; --force locks such nodes and clients
-out. With --allow-plain clients must log in, but need no TLS, as behind a proxy that ends TLS.
+out. With --allow-plain clients must log in, but need no TLS, as behind a proxy that terminates TLS.
 
 'open' goes back to mixed, after a question that -y, --yes answers. Servers may then start
 without --tls.

@@ -16,7 +16,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "certs init",
         usage: "DIR",
-        summary: "make an authority for a new manager",
+        summary: "make a CA for a new manager",
         options: &[value("host"), flag("admin")],
         parse: |given| {
             let [dir] = given.exactly()?;
@@ -75,7 +75,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "certs show",
         usage: "DIR|FILE",
-        summary: "what certificates say, and when they end",
+        summary: "show certificates and when they expire",
         options: &[],
         parse: |given| given.exactly().map(|[path]| Command::Certs(CertsAction::Show(path))),
         help: CERTS_HELP,
@@ -143,22 +143,22 @@ gtstore certs renew [DIR]
 gtstore certs revoke NAME|ID|PATH
 gtstore certs show DIR|FILE
 
-A closed cluster, in four lines:
+A secure cluster, in four lines:
 
   gtstore certs init tls
   gtstore-manager --tls tls &
   export GTSTORE_TLS=$PWD/tls/admin
   GTSTORE_INVITATION=$(gtstore certs invite node n1) gtstore-storage --tls n1 &
 
-'init' makes an authority in DIR, the manager's certificate beside it, and in DIR/admin that of
+'init' makes a CA in DIR, the manager's certificate beside it, and in DIR/admin that of
 the first administrator. Run again, it replaces the manager's certificate if that is missing,
-is outside its dates, or lacks a name of --host; and the authority's if that is outside its dates
+is outside its dates, or lacks a name of --host; and the CA's if that is outside its dates
 or about to expire. With --admin it also replaces a DIR/admin that is missing or out of date.
 
 'invite' prints an invitation. It is a secret, and works once. Its receiver makes a key, and the
 manager signs it: no key travels. A user must exist first ('gtstore user add').
 'invite nodes' prints one that COUNT nodes can use. Each is named after its own --host, and uses
-it only if it has no certificate. 'revoke nodes' ends it; the nodes keep their certificates.
+it only if it has no certificate. 'revoke nodes' cancels it; the nodes keep their certificates.
 
   --host NAMES     names and addresses by which browsers and Redis clients reach the server,
                    separated by commas. Its machine's name, localhost and the addresses that it
@@ -168,8 +168,8 @@ it only if it has no certificate. 'revoke nodes' ends it; the nodes keep their c
   --at HOST:PORT   where the receiver reaches the manager, if not where this command does
 
 'join' reads the invitation from $GTSTORE_INVITATION, from the file $GTSTORE_INVITATION_FILE, or
-from standard input. Without DIR a user's certificate goes to the configuration folder, and the
-manager's address into config.toml there, so that later commands need no options. No setting in
+from standard input. Without DIR a user's certificate goes to the configuration directory, and
+the manager's address into config.toml there, so that later commands need no options. No setting in
 that file is replaced. 'join' asks before it replaces a certificate, or needs -y, --yes. A node
 needs no 'join': gtstore-storage reads the same variables.
 
@@ -177,9 +177,9 @@ needs no 'join': gtstore-storage reads the same variables.
 do so by themselves when a third of the time is left. 'renew DIR' renews a user's certificate,
 also one that was signed under a wrong clock. Programs that run with DIR take it up.
 
-'revoke' ends a certificate with all its renewals, and their connections; or an invitation. ID
-is what 'list' and 'show' print. PATH is a certificate or its folder, with a slash in it. Of
-another authority's certificate, the key is revoked.
+'revoke' cancels an invitation, or a certificate with all its renewals and their connections. ID
+is what 'list' and 'show' print. PATH is a certificate or its directory, with a slash in it. Of
+another CA's certificate, the key is revoked.
 
 'invite', 'list', 'revoke', and 'renew' without DIR need an administrator and the manager.
 ";

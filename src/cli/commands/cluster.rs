@@ -46,7 +46,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "hints",
         usage: "",
-        summary: "writes kept for unreachable nodes, by holder",
+        summary: "the hints for unreachable nodes, by holder",
         options: &[],
         parse: |given| given.none().map(|()| Command::Hints),
         help: HINTS_HELP,
@@ -119,7 +119,7 @@ Then one row per node. The first letter is its health as the contacted server se
 S suspected: silent for a moment; C cut off: others hear it; D down: nobody does), the second
 its standing: N normal; J joining, being given its first sectors; L leaving, handing over all
 it has; W waiting, owning nothing until 'cluster join', as a node that is started with --manual
-does; G given up, its copies being rebuilt on other nodes, and not let in again. A node that
+does; G evicted, its copies being rebuilt on other nodes, and not let in again. A node that
 has left is no longer shown.
 'First in' counts the sectors whose preferred coordinator it is, 'Working on' its requests in
 flight. 'Incarnation' rises at each start, and whenever it has dropped sectors, so it does not
@@ -143,7 +143,7 @@ The table is one server's view: name a node with --manager to see the cluster fr
 Values that this server does not know are shown as '-' (null in json): a node that is down
 works on nothing, and one that the manager has not heard of since its own start has no keys.
 
-With -o json each node also says how its process does (null if it does not answer within a
+With -o json each node also reports its process' metrics (null if it does not answer within a
 second): turns of its loop and how long they took, stalls, events, bytes received, sent and
 waiting, syncs; the contacted server reports these metrics too.
 ";
@@ -177,7 +177,7 @@ The causes follow: a split cluster; nodes that are suspected, cut off or down, a
 that do not vote because they may have lost writes; disks that are full, stalled or damaged;
 sectors that lack copies; hints; dead keys that pile up; overload; wrong clocks. Then comes what
 to do about them. When nobody answers at all: 4. --watch looks again each second until Ctrl-C,
-in place on a terminal, else a line each time; how it ends says nothing of the cluster.
+in place on a terminal, else a line each time; its exit code says nothing of the cluster.
 
 -o json: well, state (healthy, degraded or unavailable), summary, nodes, moving, repairs,
 findings[kind, node, count, text, advice], and sides[nodes, without_majority, unserved,
@@ -209,12 +209,11 @@ reasons, and 4 if it does not answer. For the whole cluster use 'gtstore health'
 const HINTS_HELP: &str = "\
 gtstore hints
 
-A write whose owner is away is kept for it by a fallback, or noted by another owner, and handed
-over when it is back. Every node is asked what it keeps: for whom, of how many keys ('hints'),
-of how many bytes; and of how many keys it was to keep one ('missed'): each of them is kept yet,
-or was handed over ('delivered'), or dropped for want of room. What was dropped reaches its
-owner when copies are compared, which is begun once it answers, or when a read finds it missing
-there: 'gtstore health' says how much of that is left to do.
+A hint records a write that an owner has missed. A fallback or another owner holds it, and
+delivers it when the owner is back. Each row has a holder, the owner, and the keys ('hints') and
+bytes held. 'Missed' counts all keys that needed a hint: those still held, those 'delivered',
+and those 'dropped' for lack of room. Dropped writes reach their owner by anti-entropy once it
+answers, or by read repair: 'gtstore health' says how much of that is left to do.
 
 Missed, delivered and dropped are counted since the holder's own start. One that is restarted
 begins with the hints it finds on its disk, as missed, and with nothing delivered or dropped:
@@ -239,8 +238,8 @@ A row per node: shards compared (a shard is one keyspace's keys in one sector, p
 owner), keys sent to other owners and fetched from them since this began, shards left, and
 shards missed, whose other owner is away or cannot do it: those are tried again for some
 seconds. Copies in quarantine are missed, too, and filled all the same: see 'gtstore health'.
-Waits until nothing is left, with its progress on standard error; --timeout-ms sets an end to
-that, and so does Ctrl-C. The nodes go on all the same. --no-wait only begins. Asked again
+Waits until nothing is left, with its progress on standard error; --timeout-ms or Ctrl-C
+stops the waiting, and the nodes go on. --no-wait only begins. Asked again
 while it is under way it begins anew, and of all sectors if they differ.
 
 Exit code 0: every copy was compared with every other. 4: some were not, because nodes do not

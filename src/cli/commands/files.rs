@@ -98,7 +98,7 @@ line on standard error says it. A file may be compressed with gzip or zstd, and 
 UTF-16 or Windows-1252. The formats, by their names for --format:
 
   jsonl         an object per line: {\"key\":\"k\",\"value\":\"v\"}. Other bytes than UTF-8 are in
-                \"key_base64\" and \"value_base64\", a lifetime in \"expires_ms\" (since 1970),
+                \"key_base64\" and \"value_base64\", an expiry in \"expires_ms\" (since 1970),
                 \"ttl_ms\" or \"ttl\" (seconds). Numbers, lists and objects are stored as JSON text
   json          such objects in any layout, also from redis-dump, Consul and etcd
   json-object   one object, whose names are the keys
@@ -124,7 +124,7 @@ Options:
   --no-header       the first row of a table is data
   --separator C     the character between the cells of a table
   --encoding NAME   such as windows-1251 or shift_jis; 'bytes' converts nothing
-  --ttl SPAN        the lifetime of records that have none
+  --ttl SPAN        the TTL of records that have none
   -q, --quiet       no progress, and no line about the format
 
 A file that is not understood is refused with exit code 2, and nothing of it is stored. Only a
@@ -151,7 +151,7 @@ gtstore export FILE|- [--prefix PREFIX] [--format jsonl|json-array|tsv|csv]
 Writes every key of the keyspace, or those that begin with a prefix, each read by quorum. The
 name tells the format: .csv, .tsv (also .tab and .txt), and otherwise JSON Lines. With .gz or
 .zst after that, the file is compressed. Keys written meanwhile may be in it or not. Concurrent
-values are written as several records. tsv cannot carry lifetimes, and says how many are lost;
+values are written as several records. tsv cannot carry TTLs, and says how many are lost;
 csv cannot carry bytes that are not UTF-8, and fails at them.
 
 A cell that a spreadsheet would run as a formula, such as =1+1, is written so that it stays

@@ -249,9 +249,9 @@ once W replicas have it durably. In an 'lww' keyspace it replaces what is there;
 keyspace it stands beside it, unless --context says what it replaces. Exit code 4: nothing was
 written. 5: it may have been; read the key.
 With --ttl the value is missing to every reader once it has expired; nobody deletes it, and
-a later put starts anew. Nodes whose clocks differ end it so much earlier or later.
+a later put starts anew. It expires early or late on a node whose clock is off.
 
-In a strong keyspace it prints the key's new version, lifetimes follow the cluster's clock, and
+In a strong keyspace it prints the key's new version, TTLs follow the cluster's clock, and
 the write can have a condition. If that does not hold: exit code 6, and nothing is changed.
   --if-absent      the key has no value
   --if-version V   the key has this version, as get or put gave it; 0 for no value
@@ -401,7 +401,7 @@ Settles a key's concurrent versions: reads it, and writes with the context that 
 that nothing unseen is replaced. --keep leaves the version of that number, or of that name, as
 'siblings' shows them (a name stays what it is when other versions come and go); --latest the
 one with the highest stamp, --value a value of yours, --delete none. A version that is kept is
-written anew, with the time to live that it had left. With one version there is nothing to
+written anew, with the TTL that it had left. With one version there is nothing to
 settle, and nothing is changed. No such key: 3.
 
 Exit code 6, nothing written: there is no such version any more; or, with the --context that

@@ -197,7 +197,7 @@ Of servers: a node that is started joins by itself, and is given sectors at once
 started with --manual: then it waits for 'cluster join'. One that is started with
 --leave-on-stop hands over all it has when it is told to stop (SIGTERM), and has left for good
 when it ends; told a second time it stops at once, and stays a member. A manager of
---evict-after SECONDS replaces by itself a node that has been away for so long. --min-nodes K
+--evict-after SECONDS replaces by itself a node that has been down for that long. --min-nodes K
 of a new cluster's manager has nothing served, and no sectors given out, before K nodes have
 joined: so that the first do not get all.
 
@@ -289,8 +289,8 @@ weight says, and between half and twice its share of sectors. At most one copy i
 for it in one plan. The number of sectors is fixed: none is split, and one that is hotter than a
 node's whole share stays hot. A later plan, as for a join, goes by number again unless it is
 told the same. --balance count stages just that: by number.
-'WARNING' names sectors whose every copy is on dead nodes ('orphans'): applying gives up what
-was in them. Where nothing is staged: what is under way.
+'WARNING' names sectors whose every copy is on dead nodes ('orphans'): applying loses their
+keys. Where nothing is staged: what is under way.
 ";
 
 const APPLY_HELP: &str = "\
@@ -315,9 +315,9 @@ gtstore cluster cancel
 
 Calls off the moves that are under way: what has not arrived stays where it is. Nodes that were
 leaving stay members; nodes that were joining and own nothing yet wait for 'cluster join'; nodes
-that were weighed anew weigh what they did (unless the manager was started again since: its plan
+that were weighed anew weigh what they did (unless the manager has restarted since: its plan
 shows what they weigh). What has arrived is not moved back, and what is rebuilt for nodes that
-are given up goes on.
+are evicted goes on.
 ";
 
 const TRANSFERS_HELP: &str = "\

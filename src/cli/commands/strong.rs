@@ -46,7 +46,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "expire",
         usage: "KEY SPAN",
-        summary: "give a value a new lifetime",
+        summary: "give a value a new TTL",
         options: &[KEYSPACE, ESCAPED, IF_VERSION],
         parse: expire,
         help: EXPIRE_HELP,
@@ -54,7 +54,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "persist",
         usage: "KEY",
-        summary: "remove its lifetime",
+        summary: "remove its TTL",
         options: &[KEYSPACE, ESCAPED, IF_VERSION],
         parse: persist,
         help: PERSIST_HELP,
@@ -138,7 +138,7 @@ gtstore cas KEY OLD NEW [--ttl SPAN]
 
 Compare and swap, in a strong keyspace: writes NEW if the value is exactly OLD. If it is another
 or the key is missing: exit code 6, and nothing is changed. As with put, the new value has the
-lifetime of --ttl or none. To notice a value that was changed and changed back, use
+TTL of --ttl, or none. To notice a value that was changed and changed back, use
 'put --if-version'.
 
   gtstore -k orders cas order:7 paid shipped
@@ -179,8 +179,8 @@ and of concurrent values the one that expires last counts.
 const EXPIRE_HELP: &str = "\
 gtstore expire KEY SPAN [--if-version V]
 
-Ends a value in a strong keyspace after SPAN from now: 1500ms, 10s, 5m, 2h or 1d. This replaces
-any earlier lifetime, and the version stays. No such key: exit code 3. Not version V: 6.
+Makes a value in a strong keyspace expire SPAN from now: 1500ms, 10s, 5m, 2h or 1d. This replaces
+any earlier TTL, and the version stays. No such key: exit code 3. Not version V: 6.
 
   gtstore -k sessions expire session:7 30m
 ";
@@ -188,7 +188,7 @@ any earlier lifetime, and the version stays. No such key: exit code 3. Not versi
 const PERSIST_HELP: &str = "\
 gtstore persist KEY [--if-version V]
 
-Removes the lifetime of a value in a strong keyspace, so that it never expires. The version
+Removes the TTL of a value in a strong keyspace, so that it never expires. The version
 stays. No such key: exit code 3. Not version V: 6.
 ";
 

@@ -162,7 +162,7 @@ Options
   --rep N              copies of each key; 3 if not given, or as many as there are nodes
   --data-dir DIR       keep data (manager/, node-1/, ...) and logs here, and start again what is
                        found here. Without it everything is deleted at the end
-  --secure             a closed cluster: TLS everywhere, and nobody gets in without a login. Its
+  --secure             a secure cluster: TLS everywhere, and nobody gets in without a login. Its
                        certificates are in tls/, and the prompt logs in as admin
   --profile default|gtstore
                        limits of keys and values: the usual ones, or 20 and 1000 bytes. Like --rep
@@ -177,16 +177,16 @@ Options
   --no-shell           no prompt: run until Ctrl-C or SIGTERM
   --words sharded      another vocabulary for the prompt; see 'gtstore help shell'
 
-The manager listens on port 7400 and the nodes from 7401 on. Each server's page and HTTP API are
-1000 above its port. The nodes answer Redis clients from port 7379 on. If a port is taken, the
-system chooses another.
+The manager listens on port 7400 and the nodes from 7401 on. Each server's web console and HTTP
+API are 1000 above its port. The nodes answer Redis clients from port 7379 on. If a port is taken,
+the system chooses another.
 
 A node that does not start, or whose directory is gone, is reported; the others serve what has
 enough copies on them. 'restart node-N' tries again, by the directory's name. Nothing is started
-in the directories of nodes that have left or were given up.
+in the directories of nodes that have left or were evicted.
 
 -o json prints one line when ready: manager, page, data_dir, nodes[id, addr, pid, http, redis],
 failed (directories whose node did not start), missing (members that are not here), former
-(directories of nodes that have left or were given up), tls (the folder with admin's certificate).
+(directories of nodes that have left or were evicted), tls (the directory of admin's certificate).
 ",
 );

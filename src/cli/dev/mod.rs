@@ -339,8 +339,8 @@ fn print_ready(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResult {
     if cluster.secure.is_some() {
         writeln!(
             out,
-            "\nThe cluster is closed, and the prompt is logged in as admin. For the page, set a password\n\
-             with 'user passwd admin'. The browser will warn, since it does not know the authority."
+            "\nThe cluster is secure, and the prompt is logged in as admin. For the web console, set a\n\
+             password with 'user passwd admin'. The browser will warn, since it does not know the CA."
         )?;
     }
     if cluster.temporary {

@@ -219,7 +219,7 @@ impl Tally {
     fn tell(&self, asked: &Export, form: Form, progress: &Progress) {
         if form == Form::Tabs && self.expiring > 0 {
             say(format_args!(
-                "gtstore: tab-separated lines cannot carry the time to live of {}: what is imported from this file \
+                "gtstore: tab-separated lines cannot carry the TTL of {}: what is imported from this file \
                  never expires; --format jsonl carries it",
                 counted(self.expiring as u64, "value")
             ));

@@ -213,7 +213,8 @@ fn is_read_only(error: &io::Error) -> bool {
 fn temporary() -> io::Result<(File, PathBuf)> {
     let path = std::env::temp_dir().join(format!("gtstore-{:032x}.partial", random::id()?));
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(|error| {
-        let text = format!("its folder takes no new file, nor does {}: {error}; set TMPDIR", path.display());
+        let text =
+            format!("no file can be created in its directory or in {}: {error}; set TMPDIR", path.display());
         io::Error::new(error.kind(), text)
     })?;
     Ok((file, path))

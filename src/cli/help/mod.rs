@@ -27,7 +27,7 @@ Options, before or after the command
                        If not given, the environment's GTSTORE_MANAGER, or else 127.0.0.1. A storage
                        node answers everything but changes of keyspaces and 'cluster' (its
                        'transfers' apart)
-  --tls DIR|off        the folder with the cluster's ca.pem, and your cert.pem and key.pem if you
+  --tls DIR|off        the directory with the cluster's ca.pem, and your cert.pem and key.pem if you
                        log in with those. If not given, GTSTORE_TLS, or ~/.config/gtstore/tls
   --user NAME          log in with a password: GTSTORE_PASSWORD, or else it is asked for. A token
                        goes in GTSTORE_TOKEN. ~/.config/gtstore/config.toml may hold manager, tls,
@@ -39,7 +39,7 @@ Options, before or after the command
   -w W                 replicas that must acknowledge a write, instead of its W
   --strict             count only owners toward R and W; usually a fallback counts in place of an
                        unreachable owner
-  --ttl SPAN           the lifetime of the written value: 1500ms, 10s, 5m, 2h or 1d
+  --ttl SPAN           the TTL of the written value: 1500ms, 10s, 5m, 2h or 1d
   --context HEX        replace what was read with this context; what came between is kept beside it.
                        For put, del and trace put; for resolve, see there
   --escaped            keys are typed as 'keys' prints them: \\xNN is any byte

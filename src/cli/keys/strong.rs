@@ -107,8 +107,8 @@ fn print_applied(
         Action::Append(_) if format == Format::Table => "appended to",
         Action::Add(_) | Action::Append(_) | Action::Ttl => return Ok(writeln!(out, "{number}")?),
         Action::Delete => "deleted",
-        Action::Expire(_) => "set the lifetime of",
-        Action::Persist => "removed the lifetime of",
+        Action::Expire(_) => "set the TTL of",
+        Action::Persist => "removed the TTL of",
         _ => "stored",
     };
     print_written(out, format, verb, key, written)

@@ -93,7 +93,7 @@ impl Holder {
             }
         };
         if let Err(error) = lock.release() {
-            say(format_args!("gtstore: {what} may stay taken until its lease ends: {error}"));
+            say(format_args!("gtstore: {what} may stay taken until its lease expires: {error}"));
         }
         status
     }

@@ -208,8 +208,8 @@ fn outcome(op: &Op, result: &OpResult) -> String {
         _ if !result.existed => "(not found)".to_owned(),
         None => escaped(result.value.as_deref().unwrap_or_default()),
         Some(Action::Delete) => "deleted".to_owned(),
-        Some(Action::Expire(_)) => "lifetime set".to_owned(),
-        Some(Action::Persist) => "lifetime removed".to_owned(),
+        Some(Action::Expire(_)) => "TTL set".to_owned(),
+        Some(Action::Persist) => "TTL removed".to_owned(),
         Some(Action::Ttl) => lifetime(result.number),
         Some(_) => "done".to_owned(),
     }

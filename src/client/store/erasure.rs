@@ -50,7 +50,10 @@ impl Store {
         let (mut outcomes, mut pause_ms) = (Vec::new(), 0);
         loop {
             if report(&eraser.progress()).is_break() {
-                return Err(Error::new(ErrorKind::Unknown, "not erased: given up; some keys may be deleted"));
+                return Err(Error::new(
+                    ErrorKind::Unknown,
+                    "not erased: cancelled; some keys may be deleted",
+                ));
             }
             if pause_ms > 0 {
                 let slice_ms = POLL_MS.1.min(pause_ms);

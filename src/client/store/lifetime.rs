@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// A [`Store`] whose written values expire, from [`Store::with_ttl`].
 #[derive(Debug)]
-#[must_use = "the lifetime applies only to writes that are made through this"]
+#[must_use = "the TTL applies only to writes that are made through this"]
 pub struct WithTtl<'a> {
     store: &'a mut Store,
     /// The store's own setting, which returns when this is dropped.

@@ -302,10 +302,10 @@ impl Refusal {
 impl Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::NoLogin => "the cluster is closed: log in with a password, a token or a certificate",
-            Self::WrongLogin => "the user, password or token is wrong, or has ended",
+            Self::NoLogin => "the cluster is secure: log in with a password, a token or a certificate",
+            Self::WrongLogin => "the user, password or token is wrong, or has expired",
             Self::NeedsTls => {
-                "the cluster is closed: connect with TLS, and log in; see `gtstore help security`"
+                "the cluster is secure: connect with TLS, and log in; see `gtstore help security`"
             }
             Self::Certificate(why) => why,
             Self::NotReady => "this server has not received the access list yet; try again, and see its log",

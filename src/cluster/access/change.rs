@@ -224,8 +224,8 @@ fn check_certified(nodes: &[(NodeId, Link)]) -> Result<(), Refusal> {
         return Ok(());
     }
     Err(Refusal::Conflict(format!(
-        "the cluster was not closed: {}. Start every node with --tls (see `gtstore security status`), or lock these \
-         out with --force",
+        "the cluster was not made secure: {}. Start every node with --tls (see `gtstore security status`), or lock \
+         these out with --force",
         troubles.join(", ")
     )))
 }

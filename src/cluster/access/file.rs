@@ -54,7 +54,7 @@ impl AccessList {
         match stored.filter(|list| list.mode != Mode::Open) {
             Some(list) if has_tls => Ok(list),
             Some(list) if list.mode.is_closed() => {
-                Err("this server's cluster is closed, so it does not start without --tls DIR. To go back to an open \
+                Err("this server's cluster is secure, so it does not start without --tls DIR. To go back to an open \
                      cluster, run `gtstore security open` while the server runs with --tls"
                     .to_owned())
             }

@@ -17,7 +17,7 @@ impl Manager {
         if self.awake_since.is_none() {
             self.awake_since = Some(now);
         } else if gap_us > REPORT_STALE_MS * 1000 && self.members.is_any_connected() {
-            log::warn!("nothing was heard for {} ms: the manager stood still, or was cut off", gap_us / 1000);
+            log::warn!("nothing was heard for {} ms: the manager was stalled, or cut off", gap_us / 1000);
             self.awake_since = Some(now);
         }
     }

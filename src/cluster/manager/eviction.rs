@@ -100,7 +100,7 @@ impl Manager {
         for &node in self.silences.spared.difference(&logged) {
             log::warn!(
                 "node {node} has been away for too long, and is not evicted: it has the only copy of keys of keyspace \
-                 {}. Start it again, or give them up with `gtstore cluster replace {node}` or --evict-single-copies",
+                 {}. Start it again, or drop those keys with `gtstore cluster replace {node}` or --evict-single-copies",
                 self.single_copies_of(next, node).unwrap_or_default()
             );
         }

@@ -207,7 +207,7 @@ impl Manager {
         }
         log::warn!("adopting the members' table of epoch {}", table.epoch);
         if let Err(fault) = check_descent(&self.table, &table) {
-            log::error!("what was changed since this manager was started is undone by it: {fault}");
+            log::error!("that table undoes the changes since this manager's start: {fault}");
         }
         if let Some(roll_call) = &mut self.roll_call {
             roll_call.table = table.clone();

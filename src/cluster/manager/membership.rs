@@ -341,8 +341,8 @@ impl Manager {
             None => &[],
             Some(load) if load == self.measured.0 => &self.measured.1,
             Some(_) => {
-                let text = "the manager was started again, and the load that was measured is not known any more: \
-                            measure it anew with 'gtstore cluster plan --balance load'";
+                let text = "the manager has restarted, and has lost the measured load: measure it \
+                            again with 'gtstore cluster plan --balance load'";
                 return Err(ChangeError::Other(text.to_owned()));
             }
         };

@@ -346,7 +346,7 @@ impl Manager {
 
     /// Discards a table that failed validation, and refuses the client requests that went into it.
     fn drop_table(&mut self, now: Now, next: &Table, fault: Fault, tell: Vec<Output>, out: &mut Vec<Output>) {
-        log::error!("a table that must not be was planned, and is dropped: {fault}");
+        log::error!("an invalid table was planned, and is dropped: {fault}");
         self.epoch_at = now.mono.after_ms(EPOCH_GAP_MS);
         let text = format!("this cannot be done now: {fault}; nothing was changed");
         let mut refuse = |conn, request| {

@@ -46,7 +46,7 @@ impl Manager {
                 None => return self.wishes.commands.push((asker, command)),
             },
             ClientRequest::Process => {
-                ClientReply::Error("the manager is alone here: no loop runs it".to_owned())
+                ClientReply::Error("this manager runs outside a server process".to_owned())
             }
             ClientRequest::Faults { .. } | ClientRequest::Dropped => {
                 ClientReply::Error("the manager injects no faults; ask a storage node".to_owned())

@@ -99,8 +99,8 @@ impl Faults {
         if dropped != self.dropped {
             let names: Vec<String> = dropped.iter().map(ToString::to_string).collect();
             match names.is_empty() {
-                true => log::warn!("faults on purpose: no message is dropped any more"),
-                false => log::warn!("faults on purpose: no message from or to node {}", names.join(", ")),
+                true => log::warn!("fault injection: no message is dropped any more"),
+                false => log::warn!("fault injection: no message from or to node {}", names.join(", ")),
             }
         }
         self.dropped = dropped;

@@ -33,7 +33,7 @@ impl Node {
     #[must_use]
     pub fn why_not_left(&self) -> Option<&'static str> {
         (self.departure == Departure::Wanted)
-            .then_some("this node has not left the cluster as it was to: it is still a member, with data")
+            .then_some("this node has not finished leaving the cluster: it is still a member, with data")
     }
 
     /// Records an orderly stop, so that the next start trusts the log on any machine. Everything that was written must
@@ -52,9 +52,7 @@ impl Node {
         // A member that waits to be admitted owns nothing, but must leave, too: reaping waits for every member.
         let is_member = base.view.is_staying() || base.view.member_state() == Some(MemberState::Leaving);
         if base.options.leave_on_stop && is_member && self.departure == Departure::None {
-            log::info!(
-                "leaving the cluster: handing over all there is; told again to stop, this node stops at once"
-            );
+            log::info!("leaving the cluster: handing over all data; a second signal stops this node at once");
             self.departure = Departure::Wanted;
             self.report();
         } else {

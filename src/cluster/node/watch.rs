@@ -25,7 +25,7 @@ impl Node {
         let now = self.env.now();
         let Some(late_us) = self.env.peers.schedule.overdue_us(now) else { return };
         if late_us > STALL_MS * 1000 {
-            log::warn!("this node stood still for {} ms", late_us / 1000);
+            log::warn!("this node was stalled for {} ms", late_us / 1000);
             self.env.peers.forgive(now, late_us);
         }
         let me = self.env.replica.identity.actor();
@@ -143,8 +143,8 @@ impl Node {
         let Env { base, replica, peers, .. } = &mut self.env;
         if let Some((_, own)) = rumors.iter().find(|rumor| rumor.0 == base.view.me()) {
             if own.lived.life == replica.identity.incarnation && own.beat > peers.beat() {
-                let text = "this process was put back to an earlier state together with its memory: others have heard \
-                            more of it than it has said. Start it again, and it catches up with them";
+                let text = "this process was restored from a memory snapshot: its peers know a later state of \
+                            it. Start it again, and it catches up with them";
                 base.out.push(Output::Fatal(text.to_owned()));
             }
             if own.starts > replica.identity.starts {
@@ -179,7 +179,7 @@ impl Node {
     fn go_on_without(&mut self, peer: NodeId) {
         match self.env.peers.health(peer) {
             Health::CutOff => log::warn!("node {peer} does not answer this node, though others hear it"),
-            Health::Down => log::warn!("node {peer} is down: it answers nobody who was asked"),
+            Health::Down => log::warn!("node {peer} is down: no node that was asked hears it"),
             Health::Up | Health::Suspected => {}
         }
         self.lose(peer, Lane::Foreground);

@@ -78,7 +78,7 @@ pub fn check(storage: &mut impl Storage) -> Result<Report, RecoveryError> {
     report.damage = damage;
     let settled: Vec<Damage> = settled;
     let starts: BTreeSet<u64> = settled.iter().map(|damage| damage.segment).collect();
-    let dropped = "what a bad stretch in it held was given up, for other owners to bring again";
+    let dropped = "the records in a damaged range were dropped; other owners restore them";
     report.faults.extend(starts.into_iter().map(|start| (FileName::Segment(start), dropped)));
     census.close(&mut report);
     let tail = found.next_position > found.segment;

@@ -63,7 +63,7 @@ impl Engine {
     /// Ends a round. The next starts no sooner than a day after this one started.
     fn end_round(&mut self, now: Instant) {
         if self.scrub.round_bytes > 0 {
-            log::info!("scrub: {} bytes of the log are as they were written", self.scrub.round_bytes);
+            log::info!("scrub: {} bytes of the log are intact", self.scrub.round_bytes);
         }
         let next = self.scrub.began.after_ms(SCRUB_EVERY_MS).max(now.after_ms(SCAN_PAUSE_MS));
         self.scrub = Scrub { due: Some(next), began: next, ..Scrub::default() };

@@ -16,8 +16,8 @@ pub fn check_addr(text: &str) -> Result<String, String> {
     let shown = text.escape_debug();
     if text.contains("://") {
         return Err(format!(
-            "'{shown}' is a URL, not HOST:PORT as in 127.0.0.1:7400. If it is that of the page, its port is the one \
-             for HTTP: by default 1000 above the server's own"
+            "'{shown}' is a URL, not HOST:PORT as in 127.0.0.1:7400. If it is the web console's, it has the HTTP \
+             port: by default 1000 above the server's own"
         ));
     }
     let (host, port) = text.rsplit_once(':').unwrap_or((text, ""));

@@ -28,7 +28,7 @@ impl Net {
         }
         if is_closed {
             let is_plain = |conn: &Conn| conn.stream.is_settled() && !conn.stream.is_encrypted();
-            self.end_all(&"the cluster is closed, and this link has no TLS", |conn| {
+            self.end_all(&"the cluster is secure, and this link has no TLS", |conn| {
                 conn.is_dialed && is_plain(conn)
             });
         }

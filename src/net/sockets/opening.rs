@@ -237,7 +237,7 @@ impl Net {
             } else if self.find(conn).is_some_and(Conn::is_known) {
                 self.lose(conn, format!("no answer within {seconds} s"), events);
             } else {
-                self.reject(conn, &format_args!("no Hello was said and answered within {seconds} s"));
+                self.reject(conn, &format_args!("the Hello handshake did not finish within {seconds} s"));
             }
         }
     }

@@ -180,7 +180,7 @@ impl Net {
             let may_end = |conn: &Conn| conn.unread > 0 && (is_full || conn.unread_due.0 <= now);
             let found = self.open_conns().filter(|(_, conn)| may_end(conn));
             let Some(conn) = found.max_by_key(|(_, conn)| conn.unread).map(|(conn, _)| conn) else { return };
-            self.end(conn, &"answers that are not read fill the memory for them");
+            self.end(conn, &"unread replies fill the memory for replies");
         }
     }
 }

@@ -16,7 +16,7 @@ use std::time::Instant;
 
 const REVOKED: &str = "its certificate is revoked";
 const EXPIRED: &str = "its certificate has expired";
-const AUTHORITY_REMOVED: &str = "the authority of its certificate is no longer trusted";
+const AUTHORITY_REMOVED: &str = "the CA of its certificate is no longer trusted";
 
 /// See [`Net::trust_until`].
 type LastsUntil = dyn Fn(&Certificate) -> Option<WallMs> + Send + Sync;

@@ -7,7 +7,7 @@ pub(crate) fn of(error: &Error) -> String {
     use CertificateError as Fault;
     let Error::InvalidCertificate(fault) = error else { return format!("cannot be used: {error}") };
     let words = match fault {
-        Fault::UnknownIssuer | Fault::BadSignature => "is not signed by an authority that is trusted here",
+        Fault::UnknownIssuer | Fault::BadSignature => "is not signed by a CA that is trusted here",
         Fault::Expired | Fault::ExpiredContext { .. } => {
             "has expired, or an intermediate CA in its chain has"
         }

@@ -69,9 +69,7 @@ impl Keys {
         for side in [Side::Server, Side::Client] {
             verifier.verify(side, &certificate, &identity.cert).map_err(|error| {
                 let (ca, why) = (&files.ca.name, fault::of(&error));
-                format!(
-                    "{file} must be signed by an authority in {ca}, for servers and clients, but it {why}"
-                )
+                format!("{file} must be signed by a CA in {ca}, for servers and clients, but it {why}")
             })?;
         }
         let read = |all: &[CertificateDer<'_>]| -> Vec<Certificate> {

@@ -64,7 +64,7 @@ fn a_folder_that_other_members_would_refuse_is_refused_at_the_start() {
     assert!(why().contains("for servers and clients"), "{}", why());
     authority.fill(dir.path(), &subject("node", &[MEMBER_NAME]));
     std::fs::write(dir.path().join(CA_FILE), Authority::new().pem()).unwrap();
-    assert!(why().contains("must be signed by an authority"), "{}", why());
+    assert!(why().contains("must be signed by a CA"), "{}", why());
     std::fs::write(dir.path().join(KEY_FILE), authority.sign(&params).1).unwrap();
     assert!(why().contains("is not the key of"), "{}", why());
 }

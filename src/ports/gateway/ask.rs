@@ -21,7 +21,7 @@ pub(super) fn ask_status(
     Next::ask(call, 0, move |gateway, now, outcome| match outcome.map_err(|error| failed(&error))? {
         Answer::Told(ClientReply::Status(status)) => then(gateway, now, status),
         Answer::Told(_) | Answer::Stored { .. } | Answer::Found { .. } | Answer::Missing { .. } => {
-            Err(problem(500, "internal", "the answer fits no question"))
+            Err(problem(500, "internal", "the reply does not match the request"))
         }
     })
 }

@@ -103,7 +103,7 @@ fn read(operation: &Value, terms: &Terms) -> Result<(Kind, Key, Call), String> {
     let key = Key::from(bytes_of_json(fields, "key")?);
     let context: Option<Context> = match fields.get("context") {
         None | Some(Value::Null) => None,
-        Some(text) => Some(text.as_str().and_then(context_from_hex).ok_or("its context is none")?),
+        Some(text) => Some(text.as_str().and_then(context_from_hex).ok_or("its context is malformed")?),
     };
     let item = || ttl_ms(fields).map(|ttl_ms| Item { ttl_ms, ..terms.to_write(key.clone()) });
     let (kind, call) = match (command(op, fields)?, op) {

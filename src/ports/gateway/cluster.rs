@@ -115,7 +115,7 @@ pub(super) fn faults(request: &Request, params: Params) -> Answered {
         Method::Get | Method::Head => faults_in_force(),
         Method::Put => set_faults(super::upload::body(request)?),
         Method::Post | Method::Delete | Method::Options | Method::Other => {
-            let refused = problem(405, "method_not_allowed", "faults are read and put");
+            let refused = problem(405, "method_not_allowed", "this route takes GET and PUT");
             Err(refused.with("Allow", "GET, HEAD, PUT"))
         }
     }

@@ -202,15 +202,17 @@ fn node_changes(
         tell("node", level, node, format!("node {id} is {}", now.health));
     }
     if before.incarnation != now.incarnation && before.incarnation.0 != 0 {
-        tell("node", Level::Info, node, format!("node {id} has begun its life {}", now.incarnation.0));
+        tell("node", Level::Info, node, format!("node {id} has restarted, or has dropped sectors"));
     }
     if before.state != now.state {
         let level = if now.state == MemberState::Lost { Level::Bad } else { Level::Info };
         tell("node", level, node, format!("node {id} is {}", crate::report::standing::word(now.state)));
     }
     match (before.vitals.hint_bytes, now.vitals.hint_bytes) {
-        (0, 1..) => tell("hints", Level::Info, node, format!("node {id} keeps writes for one that is away")),
-        (1.., 0) => tell("hints", Level::Good, node, format!("node {id} has handed over what it kept")),
+        (0, 1..) => {
+            tell("hints", Level::Info, node, format!("node {id} holds hints for a node that is away"))
+        }
+        (1.., 0) => tell("hints", Level::Good, node, format!("node {id} has delivered its hints")),
         (_, _) => {}
     }
     match (before.vitals.damaged, now.vitals.damaged) {

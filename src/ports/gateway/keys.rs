@@ -227,5 +227,5 @@ pub(super) fn written(answer: Answer) -> Result<Written, Error> {
 }
 
 pub(super) fn other_answer() -> Error {
-    Error::new(ErrorKind::Unknown, "the answer fits no question")
+    Error::new(ErrorKind::Unknown, "the reply does not match the request")
 }

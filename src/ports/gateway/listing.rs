@@ -67,7 +67,7 @@ impl Search {
         ask_each(&self.roster.only(|node| wanted.contains_key(&node)), question, move |_, now, pages| {
             pages.into_iter().for_each(|(node, page)| self.merge.add(node, page));
             if self.merge.have_all_failed() {
-                return Err(problem(503, "unavailable", "no node has told its keys"));
+                return Err(problem(503, "unavailable", "no node has listed its keys"));
             }
             self.collect(now)
         })
@@ -117,11 +117,11 @@ fn row(entry: &DumpEntry) -> Option<Value> {
 
 /// Parses a cursor made by [`Search::tell`].
 fn read_cursor(text: &[u8]) -> Result<(SectorId, Key), Response> {
-    let bytes = from_hex(text).ok_or_else(|| wrong("the cursor is none that was given out here"))?;
+    let bytes = from_hex(text).ok_or_else(|| wrong("the cursor is not one that this cluster returned"))?;
     match &bytes[..] {
         [high, low, key @ ..] if !key.is_empty() => {
             Ok((SectorId(u16::from_be_bytes([*high, *low])), Key::copy_from_slice(key)))
         }
-        _ => Err(wrong("the cursor is none that was given out here")),
+        _ => Err(wrong("the cursor is not one that this cluster returned")),
     }
 }

@@ -190,18 +190,14 @@ impl Text {
     }
 
     fn process(&mut self, process: &ProcessFigures, redis: Option<&session::Metrics>) {
-        let help = "Time of the loop's turns, from being woken to having sent everything.";
+        let help = "Duration of event loop turns, from the wake-up to the last send.";
         self.head("gtstore_loop_turn_seconds", "histogram", help);
         self.histogram("gtstore_loop_turn_seconds", "", &process.turns);
-        let help = "What the loop has handled: messages, and news of connections and of the disk.";
+        let help = "Events that the loop has handled: messages, connection events and disk completions.";
         self.one("gtstore_loop_events_total", "counter", help, process.events);
-        let help = "Turns of the loop that took over a tenth of a second: everybody waited.";
+        let help = "Event loop turns that took over 100 ms, and so delayed every request.";
         self.one("gtstore_loop_stalls_total", "counter", help, process.stalls);
-        self.head(
-            "gtstore_sync_seconds",
-            "histogram",
-            "Time the disk took to make what was written durable.",
-        );
+        self.head("gtstore_sync_seconds", "histogram", "Duration of disk syncs.");
         self.histogram("gtstore_sync_seconds", "", &process.syncs);
         let connections = [("native", process.native_connections), ("http", process.http_connections)];
         let connections =
@@ -215,13 +211,18 @@ impl Text {
         let help = "Bytes that wait to leave, on all connections.";
         self.one("gtstore_queued_bytes", "gauge", help, process.queued_bytes);
         let cpu = seconds(process.cpu_us);
-        self.one("process_cpu_seconds_total", "counter", "Time that the process has computed.", cpu);
+        self.one("process_cpu_seconds_total", "counter", "CPU time of the process.", cpu);
         let resident = process.resident_bytes;
-        self.one("process_resident_memory_bytes", "gauge", "Memory that the process has.", resident);
+        self.one("process_resident_memory_bytes", "gauge", "Resident memory of the process.", resident);
         self.one("process_open_fds", "gauge", "Files and sockets that are open.", process.open_files);
         self.one("process_max_fds", "gauge", "Files and sockets that may be open.", process.open_files_max);
         let start = process.started.0 as f64 / 1e3;
-        self.one("process_start_time_seconds", "gauge", "When the process began, since 1970.", start);
+        self.one(
+            "process_start_time_seconds",
+            "gauge",
+            "Start time of the process, in seconds since 1970.",
+            start,
+        );
     }
 
     fn status(&mut self, status: &ClusterStatus) {
@@ -324,11 +325,10 @@ impl Text {
 
     fn figures(&mut self, figures: &Figures) {
         let name = "gtstore_request_seconds";
-        self.head(name, "histogram", "Time from a client's request to its answer, by what was asked.");
+        self.head(name, "histogram", "Latency of clients' requests, by operation.");
         self.histogram(name, "operation=\"read\"", &figures.work.reads);
         self.histogram(name, "operation=\"write\"", &figures.work.writes);
-        let help =
-            "Clients' requests that the cluster could not do, or not in time; callers' mistakes are none.";
+        let help = "Clients' requests that failed or timed out, not counting callers' mistakes.";
         self.one("gtstore_requests_failed_total", "counter", help, figures.work.failed);
         self.head(
             "gtstore_replica_seconds",
@@ -356,20 +356,20 @@ impl Text {
         self.one("gtstore_transaction_runs_aborted_total", "counter", help, counts.runs_aborted);
         let help = "Prepared transactions that wait for a decision. One node reports each.";
         self.one("gtstore_transactions_prepared", "gauge", help, counts.prepared);
-        let (help, age) = ("Age of the oldest of them.", counts.prepared_age_ms as f64 / 1e3);
+        let (help, age) = ("Age of the oldest prepared transaction.", counts.prepared_age_ms as f64 / 1e3);
         self.one("gtstore_transactions_prepared_age_seconds", "gauge", help, age);
     }
 
     fn hints(&mut self, status: &ClusterStatus, hints: &[HintStatus]) {
         type Row = (&'static str, &'static str, &'static str, fn(&HintStatus) -> u64);
         const ROWS: [Row; 4] = [
-            ("gtstore_hints", "gauge", "Writes kept for a node that is away.", |hint| hint.hints),
-            ("gtstore_hint_bytes", "gauge", "Bytes of writes kept for it.", |hint| hint.bytes),
-            ("gtstore_hints_delivered_total", "counter", "Writes handed over to it.", |hint| hint.delivered),
+            ("gtstore_hints", "gauge", "Hints held for a node that is away.", |hint| hint.hints),
+            ("gtstore_hint_bytes", "gauge", "Bytes of hints held for a node.", |hint| hint.bytes),
+            ("gtstore_hints_delivered_total", "counter", "Hints delivered to a node.", |hint| hint.delivered),
             (
                 "gtstore_hints_dropped_total",
                 "counter",
-                "Writes that there was no room to keep for it; comparing copies brings them.",
+                "Hints dropped for lack of room; anti-entropy repairs those writes.",
                 |hint| hint.dropped,
             ),
         ];
@@ -387,7 +387,7 @@ impl Text {
         let left = |copy: &TransferStatus| copy.keys_total.saturating_sub(copy.keys);
         let help = "Copies of sectors that are on their way from here.";
         self.one("gtstore_transfers", "gauge", help, copies.iter().filter(|copy| !copy.done).count());
-        let help = "Keys of them that are yet to arrive.";
+        let help = "Keys of outgoing transfers that are yet to arrive.";
         self.one("gtstore_transfer_keys_left", "gauge", help, copies.iter().map(left).sum::<u64>());
     }
 }

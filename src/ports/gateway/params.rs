@@ -47,7 +47,7 @@ impl Params {
         let mut all: Vec<(Bytes, Bytes)> = Vec::new();
         for (name, value) in pairs(query) {
             if all.len() >= PARAMS_MAX {
-                return Err(wrong("there are more parameters than are known anywhere"));
+                return Err(wrong("the query has too many parameters"));
             }
             let (Some(name), Some(value)) = (decoded(&name), decoded(&value)) else {
                 return Err(wrong("the query has a % without two digits"));

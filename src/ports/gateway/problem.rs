@@ -7,8 +7,7 @@ use crate::wire::client::Provenance;
 use serde_json::Value;
 
 /// The message for a read whose values do not fit in memory.
-pub(super) const NO_ROOM: &str =
-    "answers on their way to clients fill the memory for them; nothing was done: ask again in a moment";
+pub(super) const NO_ROOM: &str = "the memory for replies is full; nothing was done: ask again in a moment";
 
 /// The code of a 412.
 pub(super) const UNMET: &str = "condition_failed";
@@ -57,7 +56,7 @@ pub(super) fn no_room() -> Response {
 /// 503: the process stalled, and the client may no longer want the write.
 pub(super) fn too_late() -> Response {
     let text =
-        "this process stood still, and the request may have waited too long: nothing was done; ask again";
+        "this process was stalled, and the request may have waited too long: nothing was done; ask again";
     problem(503, "stood_still", text)
 }
 

@@ -53,7 +53,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
 /// A file of the page.
 pub(super) fn file(request: &Request, name: &[u8]) -> Answered {
     let Some(&(_, content_type, bytes)) = FILES.iter().find(|file| file.0.as_bytes() == name) else {
-        return Err(problem(404, "no_route", "the page has no such file"));
+        return Err(problem(404, "no_route", "the web console has no such file"));
     };
     let tag = format!("\"{:08x}\"", crc32c::crc32c(bytes));
     let content = || Response::new(200, content_type, Bytes::from_static(bytes));

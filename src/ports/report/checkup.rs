@@ -175,8 +175,8 @@ impl Checkup {
             return String::new();
         }
         format!(
-            "\nThe cluster is open: anybody who reaches {} over the network can read, write and change it. To close \
-             it, see 'gtstore help security'; if it is meant, start the servers with --open.\n",
+            "\nThe cluster is open: anybody who reaches {} over the network can read, write and change it. To \
+             secure it, see 'gtstore help security'; if it is meant, start the servers with --open.\n",
             names(&self.open)
         )
     }

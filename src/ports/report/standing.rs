@@ -6,7 +6,7 @@ use crate::wire::client::{ClusterStatus, NodeStatus};
 
 /// The legend for [`state_letters`].
 pub const LETTERS: &str = "State: U up, S suspected, C cut off, D down; \
-                                  N normal, J joining, L leaving, W waiting, G given up";
+                                  N normal, J joining, L leaving, W waiting, G evicted";
 
 /// Two letters, as in `nodetool status`: Up, Suspected, Cut off or Down; Joining, Normal, Leaving,
 /// Waiting, Given up, and `X` for left.
@@ -65,7 +65,7 @@ pub fn advice(status: &ClusterStatus) -> Option<String> {
     });
     let lost = named(MemberState::Lost).map(|ids| {
         format!(
-            "Given up: node {ids}: it cannot rejoin; with an empty directory its machine joins as a new node."
+            "Evicted: node {ids}: it cannot rejoin; with an empty directory its machine joins as a new node."
         )
     });
     let dead = status.nodes.iter().find(|node| node.health == Health::Down && node.sectors.0 > 0);
@@ -110,6 +110,6 @@ mod tests {
         assert_eq!(others.iter().map(state_letters).collect::<Vec<_>>(), ["UW", "UW", "UG"]);
         let said = advice(&status(others.to_vec())).unwrap();
         assert!(said.starts_with("Waiting: node 4, 5: owns nothing"), "{said}");
-        assert!(said.contains("\nGiven up: node 2: it cannot rejoin"), "{said}");
+        assert!(said.contains("\nEvicted: node 2: it cannot rejoin"), "{said}");
     }
 }

@@ -224,7 +224,7 @@ impl Found {
         if let Some(known) = Header::of(header.name) {
             let Some(place) = self.places.get_mut(known as usize) else { return Ok(()) };
             if std::mem::replace(place, Place::of(head, header.value)).is_some() && !known.is_list() {
-                return Err(Fault::bad("a header that can be there once is there twice"));
+                return Err(Fault::bad("a header that may appear only once appears twice"));
             }
         } else if is("content-length") {
             let digits = std::str::from_utf8(header.value).ok().filter(|text| {

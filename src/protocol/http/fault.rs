@@ -16,7 +16,7 @@ impl Fault {
     pub const HEAD_TOO_LARGE: Fault =
         Fault { status: 431, what: "the headers are over the limit of 16 KiB, or more than 64" };
     /// The memory cap shared by all connections leaves no room for this body.
-    pub const NO_ROOM: Fault = Fault { status: 429, what: "other requests fill the memory for them" };
+    pub const NO_ROOM: Fault = Fault { status: 429, what: "the memory for requests is full" };
     /// The request did not arrive completely in time.
     pub const TOO_SLOW: Fault = Fault { status: 408, what: "the request did not come in time" };
 

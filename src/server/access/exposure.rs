@@ -34,7 +34,7 @@ impl Exposure {
             if mode == Mode::Mixed { "run `gtstore security close`" } else { "see `gtstore help security`" };
         log::warn!(
             "this server is OPEN: anybody who reaches {addr} can read, write and change the cluster without a login. \
-             To close it, {remedy}; if it is meant, start with --open"
+             To secure it, {remedy}; if it is meant, start with --open"
         );
     }
 }

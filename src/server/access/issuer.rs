@@ -190,7 +190,7 @@ fn check_not_own(own: &Certificate, id: Holder) -> Result<(), Refusal> {
     if own.id() != id {
         return Ok(());
     }
-    let text = "the manager uses that certificate. Give it another first: remove cert.pem from its folder, and run \
+    let text = "the manager uses that certificate. Give it another first: remove cert.pem from its directory, and run \
                 'gtstore certs init' there";
     Err(Refusal::Conflict(text.to_owned()))
 }

@@ -95,7 +95,7 @@ fn join_at(
     hosts: &[String],
 ) -> Result<(Certificate, String), String> {
     if dir.join(AUTHORITY_KEY_FILE).exists() {
-        return Err(format!("{} is a manager's folder: name another", dir.display()));
+        return Err(format!("{} is a manager's directory: name another", dir.display()));
     }
     let folder = Folder::open(dir)?;
     let application = Application {

@@ -62,7 +62,7 @@ impl Authority {
         let (key_path, ca_path) = (dir.join(AUTHORITY_KEY_FILE), dir.join(CA_FILE));
         if !key_path.exists() {
             return Err(format!(
-                "no certificate can be signed here: {} is missing. 'gtstore certs init' makes an authority",
+                "no certificate can be signed here: {} is missing. 'gtstore certs init' makes a CA",
                 key_path.display()
             ));
         }
@@ -72,7 +72,7 @@ impl Authority {
         let certificate = all.into_iter().find(|authority| authority.name == name);
         let certificate = certificate.ok_or_else(|| {
             let (ca, key) = (ca_path.display(), key_path.display());
-            format!("{ca} lacks the authority that 'gtstore certs init' made with {key}")
+            format!("{ca} lacks the CA that 'gtstore certs init' made with {key}")
         })?;
         Ok(Self { issuer: Issuer::new(params_of(&key), key), certificate, trusted })
     }

@@ -29,7 +29,7 @@ impl Folder {
     /// Opens the folder, or makes it for its owner alone, and finishes a replacement that was cut off.
     pub(super) fn open(dir: &Path) -> Result<Self, String> {
         let lock = DirBuilder::new().recursive(true).mode(0o700).create(dir).and_then(|()| File::open(dir));
-        let lock = lock.map_err(|error| format!("cannot use the folder {}: {error}", dir.display()))?;
+        let lock = lock.map_err(|error| format!("cannot use the directory {}: {error}", dir.display()))?;
         // Some network file systems have no locks. They matter only where processes share a folder.
         let _ = lock.lock();
         let folder = Self { dir: dir.to_owned(), _lock: lock };

@@ -32,7 +32,7 @@ pub fn init(dir: &Path, hosts: &[String], admin: bool) -> Result<Vec<(PathBuf, C
             (Some(file), false) => {
                 let dir = dir.display();
                 return Err(format!(
-                    "{dir} has a {file} but no {AUTHORITY_KEY_FILE}: name a new folder, or the manager's"
+                    "{dir} has a {file} but no {AUTHORITY_KEY_FILE}: name a new directory, or the manager's"
                 ));
             }
             (None, _) => {
@@ -86,7 +86,7 @@ pub(super) fn sign_own(dir: &Path, own_hosts: &[String]) -> Result<Certificate, 
     let (folder, authority) = (Folder::open(dir)?, Authority::load(dir)?);
     let grant = folder.certificate()?.as_ref().and_then(Grant::after);
     let grant = grant.ok_or_else(|| {
-        format!("{0} has no certificate of its own authority; run 'gtstore certs init {0}'", dir.display())
+        format!("{0} has no certificate from its own CA; run 'gtstore certs init {0}'", dir.display())
     })?;
     let signed = authority.sign(&grant.with_own_hosts(own_hosts), &folder.next_key()?, clock::wall())?;
     folder.install(&signed, &authority.trusted)

@@ -133,7 +133,7 @@ impl Renewer {
         let before = tls.authorities();
         let renewed = self.renew(cause, &own_hosts(&wanted)).and_then(|new| tls.reload().map(|()| new));
         for new in tls.authorities().iter().filter(|new| before.iter().all(|old| old.key != new.key)) {
-            log::warn!("now also trusts the authority {}, from the manager's ca.pem", new.fingerprint);
+            log::warn!("now also trusts the CA {}, from the manager's ca.pem", new.fingerprint);
         }
         tls.set_renewal_failure(renewed.as_ref().err().cloned());
         match renewed {
@@ -152,7 +152,7 @@ impl Renewer {
             }
             Err(why) => {
                 let ends = utc(tls.certificate().ends.0);
-                log::warn!("cannot renew its certificate, which ends at {ends}: {why}; trying again");
+                log::warn!("cannot renew its certificate, which expires at {ends}: {why}; trying again");
             }
         }
     }

@@ -332,7 +332,7 @@ pub(super) fn forget_cached(file: &File, offset: u64, length: u64) {
     let offset = offset - offset % CACHED_PIECE_BYTES_MAX;
     let length = if length == 0 { 0 } else { end.map_or(0, |end| end - offset) };
     if let Err(error) = rustix::fs::fadvise(file, offset, NonZeroU64::new(length), Advice::DontNeed) {
-        log::debug!("the page cache keeps what it has of a file: {error}");
+        log::debug!("a file cannot be dropped from the page cache: {error}");
     }
 }
 

@@ -124,7 +124,7 @@ impl<D: Disk> LogThread<D> {
             Ok(log) => log,
             // The thread rechecks the queue after it releases the lock.
             Err(TryLockError::WouldBlock) => return Ok(false),
-            Err(TryLockError::Poisoned(_)) => return Err("the log thread has ended badly".to_owned()),
+            Err(TryLockError::Poisoned(_)) => return Err("the log thread has panicked".to_owned()),
         };
         log.write_queued(&self.shared, Some(LOOP_WRITE_BYTES_MAX)).map_err(|error| self.fail(&error))?;
         log.tell();
@@ -162,7 +162,7 @@ impl<D: Disk> LogThread<D> {
         for event in self.events.try_iter() {
             event.map_err(|error| fatal(&error))?;
         }
-        ended.map_err(|_| "the log thread has ended badly".to_owned())
+        ended.map_err(|_| "the log thread has panicked".to_owned())
     }
 }
 

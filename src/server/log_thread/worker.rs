@@ -123,7 +123,7 @@ impl<D: Disk> Worker<D> {
     }
 
     fn log(&self) -> io::Result<MutexGuard<'_, LogState<D>>> {
-        self.shared.log.lock().map_err(|_| io::Error::other("the loop has ended badly"))
+        self.shared.log.lock().map_err(|_| io::Error::other("the loop has panicked"))
     }
 
     /// Writes everything queued. Returns a sync plan if a sync is due.

@@ -68,7 +68,7 @@ table! {
     MEMBER_NAME = both("member-name", Text("NAME", member_name),
         "the DNS name that the certificates of all servers have, and no others")
         .usually(Usual::Word(USUAL_MEMBER_NAME));
-    OPEN = both("open", Switch, "serving anybody beyond loopback is meant: do not warn of it");
+    OPEN = both("open", Switch, "do not warn that this server is open beyond loopback");
 
     REP = manager("rep", Number("K", 1, REPLICAS_MAX as u64), "copies of each key; fixed when the cluster is made")
         .told("3");
@@ -83,14 +83,14 @@ table! {
          is made")
         .told("default");
     EVICT_AFTER = manager("evict-after", Number("SECONDS", EVICT_AFTER_SECONDS_MIN, u64::MAX),
-        "evict a node that has been away for so long, and rebuild its copies elsewhere. It cannot rejoin, so stay \
+        "evict a node that has been down for this long, and rebuild its copies elsewhere. It cannot rejoin, so stay \
          well above the time of a restart")
         .told("never").reloads();
     EVICT_SINGLE_COPIES = manager("evict-single-copies", Switch,
         "let `--evict-after` drop the keys of keyspaces that have one copy")
         .reloads();
 
-    ZONE = node("zone", Text("NAME", zone), "what fails together with this node; copies go to different zones");
+    ZONE = node("zone", Text("NAME", zone), "this node's failure domain; copies go to different zones");
     WEIGHT = node("weight", Number("W", 1, u16::MAX as u64),
         "share of the data relative to other nodes. For a member, use `gtstore cluster weight`")
         .usually(Usual::Number(100));

@@ -231,7 +231,7 @@ impl Process {
         if let Err(text) = finished {
             if may_lack_sync && let Err(error) = node.doubt_unsynced(&mut files) {
                 log::error!(
-                    "the disk does not take a note either that unsynced writes may be lost ({error}): keyspaces of \
+                    "the possible loss of unsynced writes cannot be recorded either ({error}): keyspaces of \
                      durability 'os' may lack some of them here after the next start, until copies are compared"
                 );
             }
@@ -626,8 +626,9 @@ fn open_again(dir: &Path) -> Result<Files, String> {
 
 /// Moves the files of a copied directory into a subdirectory, because the original node runs at `first`.
 fn put_by(files: &mut Files, first: &str) -> Result<(), String> {
-    let place =
-        files.put_by().map_err(|error| format!("the copy of a node's data cannot be put by: {error}"))?;
+    let place = files
+        .put_by()
+        .map_err(|error| format!("the copy of a node's data cannot be moved aside: {error}"))?;
     log::error!(
         "this data directory is a copy of that of the node at {first}, which runs: what it holds was moved to {}, and \
          this process joins as a new node. Remove the copy if nothing in it is missed; gtstore-storage --dump DIR \

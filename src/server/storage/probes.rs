@@ -36,7 +36,7 @@ pub(super) fn answer_during<T>(
             .map_err(|error| format!("cannot start the thread that answers probes: {error}"))?;
         let recovered = recover();
         drop(ending);
-        let kept = thread.join().map_err(|_| "the thread that answers probes has ended badly".to_owned())?;
+        let kept = thread.join().map_err(|_| "the thread that answers probes has panicked".to_owned())?;
         Ok((recovered?, kept?))
     })
 }

@@ -236,7 +236,7 @@ fn given_options(values: &Values) -> node::Options {
 /// What to do with a directory instead of running on it, if anything.
 fn inspection(values: &Values) -> Result<Option<Inspection>, String> {
     Ok(match (values.path(&table::CHECK), values.path(&table::DUMP), values.text(&table::KEYSPACE)) {
-        (Some(_), Some(_), _) => return Err("--check and --dump are two runs".to_owned()),
+        (Some(_), Some(_), _) => return Err("--check and --dump do not go together".to_owned()),
         (_, None, Some(_)) => return Err("--keyspace says what --dump is to print".to_owned()),
         (Some(dir), None, None) => Some(Inspection::Check(dir)),
         (None, Some(dir), None) => Some(Inspection::Dump(dir)),
@@ -330,7 +330,7 @@ mod tests {
             (&format!("--zone {}", "z".repeat(65)), "--zone"),
             ("--zone a\tb", "--zone"),
             ("--invitation-file f", "--tls"),
-            ("--check d --dump d", "two runs"),
+            ("--check d --dump d", "do not go together"),
             ("--check d --keyspace k", "--keyspace"),
         ] {
             let error = settings(args).unwrap_err();

@@ -27,7 +27,7 @@ fn the_page_of_a_closed_cluster_asks_for_a_login_and_asks_again_when_that_has_en
     browser.wait_for("tbody tr", "up");
 
     closed.change(Change::DropUser("ann".to_owned()));
-    browser.wait_for("#login:not([hidden])", "has ended");
+    browser.wait_for("#login:not([hidden])", "has expired");
     log_in("", &token);
     browser.wait_for("#user", "bob");
     browser.press("Log out");

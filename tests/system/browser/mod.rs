@@ -259,7 +259,7 @@ fn keeps_what_a_value_has_beside_its_text(browser: &Browser, cluster: &Cluster, 
     browser.open(&format!("{page}#/keys/ann?keyspace=carts"));
     browser.press("Resolve to this");
     browser.wait_for("output", "Stored by node");
-    browser.wait_for(".editor .note", "kept until");
+    browser.wait_for(".editor .note", ", expires ");
 
     // A text field has one kind of line end.
     put(browser, "lines", "one\r\ntwo\nthree");
@@ -284,7 +284,7 @@ fn saves_only_what_somebody_has_changed(browser: &Browser, cluster: &Cluster, pa
     browser.fill("//input[@type='number']", "1000");
     browser.press("Save");
     browser.wait_for("output", "Stored by node");
-    browser.wait_for(".editor .note", "kept until");
+    browser.wait_for(".editor .note", ", expires ");
     assert_eq!(store.get("bytes").unwrap().value().unwrap(), bytes);
 
     put(browser, "brief?ttl=1000", "text");
@@ -293,7 +293,7 @@ fn saves_only_what_somebody_has_changed(browser: &Browser, cluster: &Cluster, pa
     browser.fill("//textarea", "other text");
     browser.press("Save");
     browser.wait_for("output", "Stored by node");
-    browser.wait_for(".editor .note", "kept until");
+    browser.wait_for(".editor .note", ", expires ");
 
     for value in ["plums", "figs"] {
         put(browser, "bob?keyspace=carts", value);

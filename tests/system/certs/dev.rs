@@ -10,7 +10,7 @@ fn a_secure_dev_cluster_is_closed_and_stays_so() {
         gtstore(&[], &[&args, options].concat(), script)
     };
     let first = printed(dev(&["--secure"], "put k hello\nwhoami\nsecurity status\nadd\n"));
-    for said in ["GTSTORE_TLS=", "https://", "admin", "closed", "node 2 has joined"] {
+    for said in ["GTSTORE_TLS=", "https://", "admin", "is secure", "node 2 has joined"] {
         assert!(first.contains(said), "{said}: {first}");
     }
     assert!(printed(dev(&[], "get k\nrestart 1\ncerts list\n")).contains("\nhello\n"));

@@ -115,7 +115,7 @@ fn the_time_to_live_goes_through_a_file_of_json_and_is_told_to_be_lost_in_one_of
 
     let output = dev.run(&["export", "-", "--format", "tsv"]);
     assert_eq!((code(&output), text(&output.stdout).lines().count()), (0, 2));
-    assert!(text(&output.stderr).contains("the time to live of 2 values"), "{}", text(&output.stderr));
+    assert!(text(&output.stderr).contains("the TTL of 2 values"), "{}", text(&output.stderr));
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn a_repair_names_who_does_not_answer_and_what_it_could_not_compare() {
 
     let output = dev.run(&["repair", "--timeout-ms", "300"]);
     let said = text(&output.stderr);
-    assert_eq!((code(&output), said.contains("are left when the time is over")), (4, true), "{said}");
+    assert_eq!((code(&output), said.contains("are left at the timeout")), (4, true), "{said}");
     dev.pids()[..2].iter().for_each(|&pid| kill("KILL", pid));
     let output = dev.run(&["repair"]);
     assert_eq!((code(&output), text(&output.stderr).contains("no node answers")), (4, true), "{output:?}");

@@ -58,7 +58,7 @@ fn the_last_copy_of_a_key_is_dropped_only_with_a_yes() {
     let epoch = json_of(&cluster, &format!("cluster replace {dead}"))["epoch"].clone();
     let (_, plan) = run(&cluster, "cluster plan");
     assert!(
-        plan.contains("given up:\n  the keys of keyspace ") && !plan.contains("keyspace default"),
+        plan.contains("evicted:\n  the keys of keyspace ") && !plan.contains("keyspace default"),
         "{plan}"
     );
     ends_with(&cluster, &format!("cluster apply --epoch {epoch}"), 2, question);

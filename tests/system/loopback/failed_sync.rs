@@ -14,7 +14,7 @@ const UNSYNCED: &str = "unsynced";
 /// Enough keys that each node is the first owner of some.
 const KEYS_IN_HAND: usize = 64;
 /// How the log says that a stopping process does not wait any longer.
-const OVERDUE: &str = "requests in hand were not finished";
+const OVERDUE: &str = "requests in flight were not finished";
 
 /// A store that asks owners alone. `w`: how many must take a write.
 fn strict(cluster: &Cluster, keyspace: &str, w: u8) -> Store {

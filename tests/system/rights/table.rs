@@ -64,7 +64,7 @@ impl Line {
         let lacks = |text: &str| Some(Verdict::Lacks(text.split_once(" lacks a right: ")?.1.to_owned()));
         match (self, &probe.request) {
             (Self::Native(client), Request::Native(request)) => match client.ask(request) {
-                Ok(ClientReply::Error(text)) if text.contains("has ended") => Verdict::KeptOut,
+                Ok(ClientReply::Error(text)) if text.contains("is wrong, or has expired") => Verdict::KeptOut,
                 Ok(ClientReply::Error(text)) => lacks(&text).unwrap_or(Verdict::Answered),
                 Ok(_) => Verdict::Answered,
                 Err(why) => {

@@ -21,7 +21,7 @@ fn a_node_stays_closed_through_a_restart_without_the_manager() {
     cluster.kill_all();
     cluster.start_node(0);
     assert!(admits(&cluster, &node, &token));
-    assert!(complaint(gtstore(&[("GTSTORE_MANAGER", &node)], &["get", "key"], "")).contains("closed"));
+    assert!(complaint(gtstore(&[("GTSTORE_MANAGER", &node)], &["get", "key"], "")).contains("is secure"));
 
     cluster.nodes[0].kill();
     let dir = cluster.nodes[0].dir.clone();

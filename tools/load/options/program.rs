@@ -14,19 +14,19 @@ pub fn program() -> Program {
             "the manager, or any node ($GTSTORE_MANAGER, else 127.0.0.1:7400); several are tried in turn",
             "HOST[:PORT][,...]",
         )
-        .optopt("", "tls", "the folder of certificates, as for gtstore ($GTSTORE_TLS)", "DIR|off")
+        .optopt("", "tls", "the directory of certificates, as for gtstore ($GTSTORE_TLS)", "DIR|off")
         .optopt("", "user", "log in with $GTSTORE_PASSWORD; a token goes in $GTSTORE_TOKEN", "NAME")
         .optopt("c", "conns", "connections (50)", "C")
         .optopt("p", "pipeline", "requests in flight on each connection (1)", "P")
         .optopt("", "ops", "stop after N operations", "N")
-        .optopt("", "duration", "stop after so long (10)", "SECONDS");
+        .optopt("", "duration", "stop after this long (10)", "SECONDS");
     what_is_asked(&mut options);
     how_it_is_asked(&mut options);
     what_is_told(&mut options);
     Program {
         name: NAME,
         summary: "puts load on a GTStore cluster.\n\n\
-                  Says how it goes each second on stderr, and how it went on stdout. Every answer is checked.\n\
+                  Prints progress each second on stderr, and the result on stdout. Every answer is checked.\n\
                   Exits with 0 if all went well, 1 if there were errors, 2 for a wrong command line. Ctrl-C\n\
                   ends the load early.\n\n\
                   'gtstore-load compare A.json B.json [...]' sets results side by side that --json has saved.",
@@ -73,7 +73,7 @@ fn what_is_asked(options: &mut Options) {
         )
         .optopt("", "key-prefix", "what stands before each key's number (load:)", "TEXT")
         .optopt("", "value-bytes", "size of each value, or smallest and largest, as 100-2KiB (100)", "SIZE")
-        .optopt("", "ttl-ms", "lifetime of each value that is written (for ever)", "MS")
+        .optopt("", "ttl-ms", "TTL of each value that is written (none)", "MS")
         .optopt("k", "keyspace", "keyspace to read and write (default)", "NAME")
         .optopt("", "seed", "repeats a sequence of operations (random)", "S")
         .optflag("", "fill", "first put each key once")
@@ -81,7 +81,7 @@ fn what_is_asked(options: &mut Options) {
             "",
             "verify",
             "in the end read back every key written, and check that no acknowledged write is lost. While nodes \
-             are away use --strict: what others keep for them does not count there",
+             are away use --strict: it does not count hints",
         );
 }
 
@@ -90,9 +90,9 @@ fn how_it_is_asked(options: &mut Options) {
         .optopt(
             "",
             "rate",
-            "operations begun in each second, whatever becomes of those before, as long as --conns times \
-             --pipeline have room for them; times count from when each was to begin (response) and from when it \
-             was sent (service) (0: as many as are answered)",
+            "operations a second in an open loop, with at most --conns times --pipeline in flight; \
+             response time counts from the scheduled start, service time from the send (0: a closed \
+             loop)",
             "N",
         )
         .optopt(
@@ -111,7 +111,7 @@ fn how_it_is_asked(options: &mut Options) {
         )
         .optopt("r", "", "copies a get must agree with (the keyspace's)", "R")
         .optopt("w", "", "copies a put must be stored in (the keyspace's)", "W")
-        .optflag("", "strict", "count owners alone toward these, not those who stand in for them")
+        .optflag("", "strict", "count only owners toward -r and -w, not fallbacks")
         .optopt("", "timeout-ms", "how long each request is waited for (2000)", "MS")
         .optflag(
             "",
@@ -131,5 +131,5 @@ fn what_is_told(options: &mut Options) {
             "save the percentiles as HdrHistogram's plotter reads them, in PREFIX-get.hgrm and so on",
             "PREFIX",
         )
-        .optopt("", "html", "save a page with charts, which needs nothing else", "FILE");
+        .optopt("", "html", "save a self-contained HTML page with charts", "FILE");
 }

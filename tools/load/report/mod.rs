@@ -150,7 +150,7 @@ fn notes(stats: &Stats) -> Vec<String> {
     };
     note(stats.missing, "of the reads found nothing");
     note(stats.asked_again, "were asked again elsewhere, their connection being lost or silent");
-    note(stats.not_begun, "were due and not begun when the time was over: the rate was not held");
+    note(stats.not_begun, "were due but not begun at the end: the rate was not held");
     if stats.rate.is_some() {
         let text = "Times count from when each operation was to begin; of service, from when it was sent.\n";
         notes.push(text.to_owned());
@@ -167,7 +167,7 @@ fn notes(stats: &Stats) -> Vec<String> {
 }
 
 fn too_busy(busy: f64) -> Option<String> {
-    let text = "It had no time to spare: it may be what was measured here, not the cluster\n";
+    let text = "The generator was saturated: it may be the bottleneck, not the cluster\n";
     (busy > BUSY_MAX).then(|| text.to_owned())
 }
 
@@ -306,7 +306,7 @@ mod tests {
         assert_eq!(row(&text, "errors "), ["errors", "put", "first", "s", "last", "s"]);
         assert_eq!(row(&text, "no quorum"), ["no", "quorum", "1", "1.500", "1.500"]);
         assert!(text.contains("1 of the reads found nothing"));
-        assert!(text.contains("it may be what was measured"), "it was busy for 95 % of the time");
+        assert!(text.contains("it may be the bottleneck"), "it was busy for 95 % of the time");
     }
 
     #[test]

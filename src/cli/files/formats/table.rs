@@ -255,7 +255,7 @@ impl Table {
         let name = |column: usize| quoted(header.get(column).map_or(&[], |name| name.trim_ascii()));
         text += &format!(", a header, keys in {}, {}", name(self.key), values(&name));
         let lifetime = self.lifetime.map(|(column, _)| column);
-        text.extend(lifetime.map(|column| format!(", lifetimes in {}", name(column))));
+        text.extend(lifetime.map(|column| format!(", TTLs in {}", name(column))));
         let is_used = |column: usize| {
             column == self.key || self.value.is_none_or(|value| value == column) || Some(column) == lifetime
         };

@@ -219,7 +219,7 @@ impl Ledger {
         }
         if !has_room(&mut self.revoked, HOLDERS_MAX, |revoked| revoked.ends.is_some_and(|ends| ends < now)) {
             return Err(format!(
-                "{HOLDERS_MAX} revocations are in force, which is the limit: replace the authority"
+                "{HOLDERS_MAX} revocations are in force, which is the limit: replace the CA"
             ));
         }
         let invited = self.invited.extract_if(.., |invited| invited.holder() == id).last();
@@ -319,8 +319,7 @@ impl Ledger {
         if let Some(why) = self.refusal(old) {
             return Err(why);
         }
-        let grant =
-            Grant::after(old).ok_or("another authority has made this certificate, and must renew it")?;
+        let grant = Grant::after(old).ok_or("another CA has issued this certificate, and must renew it")?;
         if old.lapse(now) == Some(Lapse::Expired) && !self.was_signed_behind(old, &grant, now) {
             return Err(
                 "the certificate has expired. Get a new one with 'gtstore certs invite'; for admin, run \

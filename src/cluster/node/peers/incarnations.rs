@@ -70,10 +70,10 @@ impl Incarnations {
     /// # Errors
     /// A message, if the disk fails.
     pub fn read(storage: &mut impl Storage) -> Result<Self, String> {
-        let read = storage.read(FileName::Lives).map_err(|error| format!("the lives file: {error}"))?;
+        let read = storage.read(FileName::Lives).map_err(|error| format!("the file `lives`: {error}"))?;
         let lives = read.map(|bytes| Self::decode(&bytes)).transpose();
         Ok(lives.map(Option::unwrap_or_default).unwrap_or_else(|error| {
-            log::warn!("the lives file cannot be read ({error}): it is written anew");
+            log::warn!("the file `lives` cannot be read ({error}): it is written anew");
             Self::default()
         }))
     }

@@ -61,8 +61,8 @@ impl Ledger {
         }
         if owed.dropped == 0 {
             log::warn!(
-                "there is no room for more hints for node {node} ({} bytes are kept): what it misses \
-                 from now on it gets when its copies are compared with those of other owners",
+                "there is no room for more hints for node {node} ({} bytes are kept): anti-entropy \
+                 will repair the writes that it misses from now on",
                 owed.bytes
             );
         }

@@ -299,7 +299,7 @@ fn log_recovery(found: &Recovered, unsettled: &[Damage]) {
         log::warn!("cut {} bytes of a torn tail off the log; none had been synced", found.cut_bytes);
     }
     if found.damage.len() > unsettled.len() {
-        log::info!("the log has damage that was dealt with in an earlier life");
+        log::info!("the log has damage that was handled before this restart");
     }
     for damage in unsettled {
         let what = match damage.place {

@@ -81,7 +81,7 @@ impl Admission {
         }
         let refused = self.by(now);
         if refused == (0, 0) {
-            log::warn!("more is asked than this node can do: it refuses some of it");
+            log::warn!("this node is overloaded, and refuses some requests");
         }
         if now >= self.since.after_ms(ADMISSION_TOLD_MS) {
             self.since = now;

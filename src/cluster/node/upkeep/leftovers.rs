@@ -71,7 +71,7 @@ impl Leftovers {
     fn drop_all(&mut self, env: &mut Env) {
         let shards: Vec<Shard> = leftovers(env).filter(|&shard| is_droppable(shard, env)).collect();
         env.replica.drop_shards(&shards);
-        log::info!("gave up {} copies of sectors that other nodes own now", shards.len());
+        log::info!("dropped {} copies of sectors that other nodes own now", shards.len());
         *self = Self {
             look_at: env.now().after_ms(LEFTOVERS_LOOK_MS),
             dropped_at: Some(env.now()),

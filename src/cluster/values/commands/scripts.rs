@@ -168,7 +168,7 @@ impl Lock<'_> {
     }
 
     fn lifetime(&self) -> Result<Bytes, Reply> {
-        self.values.first().cloned().ok_or(Reply::fixed_error("ERR this lock script needs a lifetime"))
+        self.values.first().cloned().ok_or(Reply::fixed_error("ERR this lock script needs a TTL"))
     }
 
     fn pexpire(&mut self, ms: Bytes) -> Outcome {

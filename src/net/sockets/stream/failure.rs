@@ -29,11 +29,11 @@ impl Failure {
         match error {
             Error::InvalidCertificate(_) => Self::Untrusted(format!("its certificate {}", fault::of(error))),
             Error::AlertReceived(Alert::UnknownCA) => {
-                Self::Distrusted("is not signed by an authority that it trusts")
+                Self::Distrusted("is not signed by a CA that it trusts")
             }
             // An authority with the same name and another key fails at the signature.
             Error::AlertReceived(Alert::DecryptError) => Self::Distrusted(
-                "is not signed by an authority that it trusts, or not with an algorithm that it supports",
+                "is not signed by a CA that it trusts, or not with an algorithm that it supports",
             ),
             Error::AlertReceived(Alert::CertificateExpired) => Self::Distrusted(
                 "has expired, or is not valid yet by its clock; see `gtstore certs show DIR`, and renew it with \

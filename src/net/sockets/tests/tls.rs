@@ -147,12 +147,8 @@ fn frames_of_every_size_cross_an_encrypted_connection_whose_socket_fills_up() {
 fn a_client_tells_its_secret_to_no_server_that_it_does_not_trust() {
     let (ours, theirs) = (Authority::new(), Authority::new());
     for ((mut server, addr), credentials, said) in [
-        (Side::member(&theirs), ours.trusted(), "not signed by an authority"),
-        (
-            Side::member(&theirs),
-            Credentials::pinned(ours.fingerprint()).unwrap(),
-            "not signed by an authority",
-        ),
+        (Side::member(&theirs), ours.trusted(), "not signed by a CA"),
+        (Side::member(&theirs), Credentials::pinned(ours.fingerprint()).unwrap(), "not signed by a CA"),
         (
             Side::member(&ours),
             ours.trusted().with_member_name("db.example").unwrap(),
@@ -172,7 +168,7 @@ fn a_foreign_or_expired_certificate_is_reported_on_both_sides() {
     let mut expired = subject("ann", &[]);
     expired.not_after = rcgen::date_time_ymd(2001, 1, 1);
     for (credentials, said) in [
-        (authority.user(&Authority::new(), &subject("node", &[MEMBER_NAME])), "not signed by an authority"),
+        (authority.user(&Authority::new(), &subject("node", &[MEMBER_NAME])), "not signed by a CA"),
         (authority.user(&authority, &expired), "has expired"),
     ] {
         let (mut server, addr) = Side::member(&authority);

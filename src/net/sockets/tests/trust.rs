@@ -71,7 +71,7 @@ fn removing_an_authority_ends_the_connections_that_rest_on_it_and_no_others() {
 
     trust_only(&server, &dir, &new);
     sweep(&mut server);
-    let why = "the authority of its certificate is no longer trusted";
+    let why = "the CA of its certificate is no longer trusted";
     assert_eq!(server.closed(), [(old_user, why), (old_link, why)]);
     assert!([new_user, by_password, new_link].iter().all(|&conn| server.net.proof(conn).is_some()));
     assert!(matches!(server.at_door(), Some(DoorEvent::Untrusted { .. })));

@@ -150,8 +150,8 @@ function watchContact() {
       tell(
         "bad",
         `${serverName()} does not answer.`,
-        `It serves this page. ${asOf}` +
-          "The page keeps trying. The cluster may be well without it: any other node serves this page too.",
+        `It serves this web console. ${asOf}` +
+          "Retrying. The cluster may be well without it: every other node serves the web console too.",
       );
       return;
     }

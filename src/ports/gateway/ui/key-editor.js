@@ -147,7 +147,7 @@ function overtaken({ versions }) {
 
 function facts({ versions: [version], version: number }) {
   if (!version) return el("p.note", null, "There is no such key yet. Saving a value makes it.");
-  const until = version.expires_ms == null ? "" : `, kept until ${moment(version.expires_ms)}`;
+  const until = version.expires_ms == null ? "" : `, expires ${moment(version.expires_ms)}`;
   const strong = number == null ? "" : `, version ${number}`;
   return el("p.note", null, `${bytes(version.bytes)}, written ${moment(version.wall_ms)}${until}${strong}`);
 }

@@ -59,7 +59,7 @@ export function showAccess({ user, exposed }, canLogOut) {
   const warning = notice(
     "warn",
     el("strong", null, "This cluster is open."),
-    " Anybody who reaches it can read and write all keys. Close it as docs/security.md says, or start the servers" +
+    " Anybody who reaches it can read and write all keys. Secure it as docs/security.md says, or start the servers" +
       " with --open if that is meant.",
   );
   document.getElementById("exposed").replaceChildren(...(exposed ? [warning] : []));

@@ -11,7 +11,7 @@ const HEALTH = {
 };
 
 /** Membership state, by the second letter. Normal members have no label. */
-const MEMBERSHIP = { J: "joining", L: "leaving", W: "waiting", G: "given up" };
+const MEMBERSHIP = { J: "joining", L: "leaving", W: "waiting", G: "evicted" };
 
 /** Whether the node is up. */
 export function isUp({ state }) {

@@ -30,13 +30,13 @@ export function charts(page) {
       { label: "Failed", colour: "bad" },
     ],
   });
-  const time = panel(page, "Time for an answer", {
+  const time = panel(page, "Latency", {
     format: latency,
     lines: [
-      { label: "Reads, half within", colour: "reads", width: 2.5 },
-      { label: "Reads, 99 % within", colour: "reads", width: 1 },
-      { label: "Writes, half within", colour: "writes", width: 2.5, dash: DASH },
-      { label: "Writes, 99 % within", colour: "writes", width: 1, dash: DASH },
+      { label: "Reads, p50", colour: "reads", width: 2.5 },
+      { label: "Reads, p99", colour: "reads", width: 1 },
+      { label: "Writes, p50", colour: "writes", width: 2.5, dash: DASH },
+      { label: "Writes, p99", colour: "writes", width: 1, dash: DASH },
     ],
   });
   let byNode = null;
@@ -140,6 +140,6 @@ function subject(ids) {
 function timeText(points) {
   const worst = Math.max(...points.flatMap((point) => [point.read_p99_us ?? 0, point.write_p99_us ?? 0]));
   return worst
-    ? `In the slowest 5 seconds 99 % of the requests took at most ${latency(worst)}.`
+    ? `In the slowest 5 seconds the p99 was ${latency(worst)}.`
     : "There is nothing to measure yet.";
 }

@@ -20,7 +20,7 @@ export function events(page) {
         ? []
         : [
             only.checked && shown.length
-              ? empty("No trouble.", "Nothing bad has happened for as far back as this page knows.")
+              ? empty("No trouble.", "Nothing bad has happened for as far back as the web console knows.")
               : empty(
                   "Nothing has happened yet.",
                   "Nodes that come and go, sectors that move and copies that are repaired are told here.",

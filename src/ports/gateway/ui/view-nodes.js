@@ -32,13 +32,13 @@ export function nodes(page) {
       {
         head: "p50",
         number: true,
-        hint: "Half of its answers took at most this",
+        hint: "Median latency of its requests",
         text: (node) => latency(node.p50_us),
       },
       {
         head: "p99",
         number: true,
-        hint: "99 % of its answers took at most this",
+        hint: "99th percentile of its requests' latency",
         text: (node) => latency(node.p99_us),
       },
       { head: "Sectors", number: true, text: ({ sectors }) => count(sectors) },
@@ -47,7 +47,7 @@ export function nodes(page) {
       {
         head: "Hints",
         number: true,
-        hint: "Writes it keeps for nodes that have missed them",
+        hint: "Hints that it holds for nodes that have missed writes",
         text: (node) => bytes(node.hint_bytes),
       },
       {

@@ -25,11 +25,11 @@ export function overview(page) {
   const verdict = el("section.verdict", { "aria-live": "polite" });
   const tiles = {
     operations: tile("Operations", "#/charts"),
-    reads: tile("Reads, half within", "#/charts"),
-    writes: tile("Writes, half within", "#/charts"),
+    reads: tile("Reads, p50", "#/charts"),
+    writes: tile("Writes, p50", "#/charts"),
     keys: tile("Keys", "#/keys"),
     data: tile("Data", "#/nodes"),
-    hints: tile("Writes owed", "#/transfers"),
+    hints: tile("Hints", "#/transfers"),
     short: tile("Sectors short of copies", "#/ring"),
   };
   const line = el("div.spark", { "aria-hidden": "true" });
@@ -149,7 +149,7 @@ function drawStatus(tiles, { nodes, n }) {
   const owed = sum(nodes, "hint_bytes");
   tiles.hints.set(
     owed ? bytes(owed) : "none",
-    owed ? "kept for nodes that are away" : "no node has missed anything",
+    owed ? "held for nodes that are away" : "no node has missed anything",
   );
 }
 
@@ -170,7 +170,7 @@ function drawLoad(tiles, { points, step_ms: step }) {
     ["write", "writes"],
   ]) {
     const [half, most] = [last[`${kind}_p50_us`], last[`${kind}_p99_us`]];
-    tiles[name].set(latency(half), half == null ? "none just now" : `99 % within ${latency(most)}`);
+    tiles[name].set(latency(half), half == null ? "none just now" : `p99 ${latency(most)}`);
   }
   return undefined;
 }

@@ -77,9 +77,9 @@ function sectorsDone(pairs) {
 
 function hints(page) {
   const rows = table(
-    "Hints by who keeps them",
+    "Hints by holder",
     [
-      { head: "Kept by", text: ({ holder }) => `node ${holder}` },
+      { head: "Held by", text: ({ holder }) => `node ${holder}` },
       { head: "Owed to", text: (hint) => `node ${hint.owed_to}` },
       {
         head: "Handed over",
@@ -92,13 +92,13 @@ function hints(page) {
       {
         head: "Missed in all",
         number: true,
-        hint: "Since the keeper was last started",
+        hint: "Since the holder's last restart",
         text: ({ missed }) => count(missed),
       },
       {
         head: "Dropped",
         number: true,
-        hint: "Since the keeper was last started, over the limit: the copies are compared and made equal instead",
+        hint: "Over the limit, since the holder's last restart: anti-entropy repairs these writes",
         text: ({ dropped }) => count(dropped),
       },
     ],
@@ -110,7 +110,7 @@ function hints(page) {
     rows,
     empty(
       "No node is owed anything.",
-      "What a node misses while it is away is kept by others, and handed over when it is back.",
+      "Other nodes hold hints for a node that is away, and deliver them when it is back.",
     ),
   );
   page.follow("hints", ({ hints, silent }) => {

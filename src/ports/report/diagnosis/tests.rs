@@ -271,7 +271,7 @@ fn a_node_that_is_up_and_denies_the_check_is_not_blamed_on_the_network() {
 fn a_node_that_is_given_up_is_no_longer_said_to_be_down() {
     let mut survey = survey(&[(1, &[UP, DOWN])]);
     survey.status.nodes[1].state = MemberState::Lost;
-    assert_eq!(texts(&survey), ["node 2 is given up as dead: its copies of 4 sectors are being rebuilt"]);
+    assert_eq!(texts(&survey), ["node 2 is evicted: its copies of 4 sectors are being rebuilt"]);
     assert_eq!(findings(&survey)[0].kind(), "given_up");
 }
 
@@ -363,11 +363,11 @@ fn hints_are_promised_to_nobody_who_will_not_get_them() {
     let table = Table { sectors, ..Table::new(ClusterId(1), 1, 1) };
     survey.table = Some(table.clone());
     let advice = |survey: &Survey| findings(survey).last().unwrap().advice();
-    assert!(advice(&survey).contains("is back or is given up"), "{}", advice(&survey));
+    assert!(advice(&survey).contains("is back or is evicted"), "{}", advice(&survey));
     survey.table = None;
     assert!(advice(&survey).ends_with("when their node is back."), "{}", advice(&survey));
     survey.replaced.insert(NodeId(2), NodeId(3));
-    assert!(advice(&survey).contains("is back or is given up"), "{}", advice(&survey));
+    assert!(advice(&survey).contains("is back or is evicted"), "{}", advice(&survey));
 
     let (addr, zone, state) = (String::new(), String::new(), MemberState::Lost);
     let given_up = Member { addr, disk_uuid: DiskUuid(2), zone, weight: 100, state };

@@ -72,7 +72,7 @@ impl Finding {
                  most owners of a key are up."
             }
             Finding::Clock { .. } => {
-                "Set the wrong clock, and keep it right with NTP. Until then values with a lifetime may end early or \
+                "Set the wrong clock, and keep it right with NTP. Until then values with a TTL may expire early or \
                  late, and the wrong one of two concurrent writes may win."
             }
             Finding::Certificate { concern: Concern { issuer: None, .. }, .. } => {
@@ -107,7 +107,7 @@ impl Finding {
                  are close, look for a congested link or a machine that is overloaded."
             }
             Finding::GivenUp { .. } => {
-                "The copies of a node that was given up are rebuilt automatically: 'gtstore cluster transfers' shows \
+                "The copies of an evicted node are rebuilt automatically: 'gtstore cluster transfers' shows \
                  the progress."
             }
             Finding::Short { .. } => {
@@ -172,9 +172,9 @@ impl WaitsFor {
             WaitsFor::Return => "Hints are delivered automatically when their node is back.",
             WaitsFor::Operator => {
                 "Hints for a node that lost its directory, or whose sectors are moving, are delivered when that node \
-                 is back or is given up: see 'gtstore help cluster replace'."
+                 is back or is evicted: see 'gtstore help cluster replace'."
             }
-            WaitsFor::Heirs => "Hints for a node that was given up go to the other owners automatically.",
+            WaitsFor::Heirs => "Hints for an evicted node go to the other owners automatically.",
             WaitsFor::Room => {
                 "Hints for a node whose disk is full are delivered automatically once it has room."
             }

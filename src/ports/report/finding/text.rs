@@ -92,7 +92,7 @@ impl Finding {
             ),
             Finding::GivenUp { node, sectors } => {
                 let sectors = counted((*sectors).into(), "sector");
-                format!("node {node} is given up as dead: its copies of {sectors} are being rebuilt")
+                format!("node {node} is evicted: its copies of {sectors} are being rebuilt")
             }
             Finding::Short { sectors, n, fewest } => {
                 format!(

@@ -104,7 +104,7 @@ impl fmt::Display for MoveError {
             MoveError::Unowned(sector) => write!(f, "sector {sector} has no owners yet"),
             MoveError::OwnersAway(sector) => write!(
                 f,
-                "the owners that could give up sector {sector} are away: start them first, or give them up if they \
+                "the owners that could give up sector {sector} are away: start them first, or evict them if they \
                  are dead (`gtstore cluster replace NODE`)"
             ),
         }

@@ -62,7 +62,7 @@ impl fmt::Display for Change {
             Change::Leave(node) => write!(f, "node {node} leaves"),
             Change::Replace { dead, by: Some(by) } => write!(f, "node {by} replaces node {dead}"),
             Change::Replace { dead, by: None } => {
-                write!(f, "node {dead} is given up, and rebuilt on the others")
+                write!(f, "node {dead} is evicted, and rebuilt on the others")
             }
             Change::Move { to, first, last } => write!(f, "node {to} gets sectors {first} to {last}"),
             Change::Weight { node, weight } => write!(f, "node {node} weighs {weight}"),

@@ -123,7 +123,7 @@ impl Fields {
             Writer::Consul if member.is("flags") && !is_zero => sink.note("the flags of a key were left out"),
             Writer::Etcd if member.is("lease") && !is_zero => {
                 sink.note(
-                    "a key had a lease, whose end is not in the file; it gets no lifetime but that of --ttl",
+                    "a key had a lease, whose expiry is not in the file; it gets a TTL only from --ttl",
                 );
             }
             Writer::RedisDump | Writer::Consul | Writer::Etcd => {}

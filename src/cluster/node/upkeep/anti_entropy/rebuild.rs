@@ -91,8 +91,8 @@ impl Rebuild {
             if env.replica.engine.is_memory_used_up() { COMPARE_EVERY_MS } else { COMPARE_RETRY_MS };
         if self.again_at.insert(peer, env.now().after_ms(wait_ms)).is_none() {
             log::warn!(
-                "rebuild: node {peer} has not told all that it holds of {} sectors that may lack something: it \
-                 is asked again until it does",
+                "rebuild: node {peer} has not listed all its keys of {} sectors that may be incomplete; \
+                 retrying",
                 left.len()
             );
         }
