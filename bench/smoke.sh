@@ -65,10 +65,11 @@ run() {
     bench/open-page.sh) needs=(chromium curl) ;;
   esac
   for program in "${needs[@]}"; do
-    command -v "$program" >/dev/null || { echo "left out: ${words[0]}, since $program is not installed"; return; }
+    command -v "$program" >/dev/null || { .ci/left-out "${words[0]}" "no $program is installed"; return; }
   done
   if timeout 180 "${words[@]}" >"$output" 2>&1 </dev/null; then
     printf 'ok     %3d s  %s\n' $((SECONDS - began)) "$1"
+    sed -n 's/.* is left out: //p' "$output" | sort -u | while read -r why; do .ci/left-out "${1%% --[!b]*}" "$why"; done
   else
     printf 'FAILED %3d s  %s\n%s\n' $((SECONDS - began)) "$1" "$(sed 's/^/    /' "$output")"
     touch "$dir/failed"

@@ -35,7 +35,7 @@ lint() {
   if [ "$1" = 0 ]; then
     return
   elif ! command -v "$2" >/dev/null; then
-    echo "left out: $2, which is not installed; see tools/lint.sh --help" >&2
+    .ci/left-out tools/lint.sh "no $2 is installed; see tools/lint.sh --help"
   elif "${@:2}"; then
     echo "$2: $1 checked"
   else

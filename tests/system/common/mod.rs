@@ -23,9 +23,21 @@ pub const STORAGE: &str = env!("CARGO_BIN_EXE_gtstore-storage");
 /// How long anything is waited for before the test fails: far above what a loaded machine needs.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Says that a test is left out, and why: not with `eprintln!`, which the test harness hides when a test passes.
+/// Says that the current test is left out, and why, and records that in `target/tmp/left-out.tsv`. CI fails on a reason
+/// that `.ci/may-lack.txt` does not list.
 pub fn tell_left_out(why: &str) {
-    let _ = writeln!(std::io::stderr(), "left out: {why}");
+    let line = format!("{}\t{}\n", std::thread::current().name().unwrap_or("?"), why.replace('\n', " "));
+    // The test harness would hide an `eprintln!` of a test that passes.
+    let _ = write!(std::io::stderr(), "left out: {line}");
+    let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/left-out.tsv");
+    // One append per line, so that the lines of parallel tests do not mix.
+    std::fs::File::options()
+        .create(true)
+        .append(true)
+        .open(path)
+        .unwrap()
+        .write_all(line.as_bytes())
+        .unwrap();
 }
 
 /// The path of another project's program. If it is not installed, says that the test is left out.

@@ -95,6 +95,11 @@ fn owners(cluster: &Cluster) -> Vec<u64> {
 
 #[test]
 fn a_move_on_the_minority_side_waits_and_a_write_of_that_side_survives() {
+    assert!((0..5).any(|_| try_a_move_on_the_minority_side()), "the move was refused every time");
+}
+
+/// Whether the move was applied, and so the rest was checked.
+fn try_a_move_on_the_minority_side() -> bool {
     let mut cluster = Cluster::with_node_args(5, 3, &["--allow-fault-injection", "--reap-after", "1"]);
     let ids: Vec<u64> = (0..5).map(|at| id_of(&cluster, at).into()).collect();
     let at = |node: u64| ids.iter().position(|&id| id == node).unwrap();
@@ -118,7 +123,7 @@ fn a_move_on_the_minority_side_waits_and_a_write_of_that_side_survives() {
     let (code, said) = run(&cluster, &format!("cluster apply --epoch {}", plan["epoch"]));
     if code != Some(0) {
         assert!(said.contains("hears fewer than half of the members"), "{said}");
-        return crate::common::tell_left_out("the move was refused, so none was held back");
+        return false;
     }
     wait_until("a write on the minority side", || {
         let put =
@@ -149,4 +154,5 @@ fn a_move_on_the_minority_side_waits_and_a_write_of_that_side_survives() {
         let obstacle = json_of(&cluster, &format!("cluster leave {old}"))["obstacle"].to_string();
         obstacle.contains("hears fewer than half of the members").then_some(())
     });
+    true
 }
